@@ -15,7 +15,8 @@ import {
 } from 'xstate';
 
 /**
- * The description of a state for people; in a machine it is the state's `meta`. `Told` is the plan that the text is made from.
+ * The human-readable description of a state; in a machine it is the state's `meta`. `Told` is the plan that the text is made
+ * from.
  */
 export interface AboutState<Told = never> {
   /** Completes "waits for …"; by default "a change". */
@@ -27,7 +28,7 @@ export interface AboutState<Told = never> {
 /** The states of a duty, by name. */
 export type StateTable<Told = never> = Readonly<Record<string, AboutState<Told>>>;
 
-/** The names of a machine's states. States may stand in groups, whose names are never seen outside of the machine. */
+/** The names of a machine's states. States may be nested in groups, whose names are never seen outside of the machine. */
 export type StateOf<M extends AnyStateMachine> = Innermost<StateFrom<M>['value']>;
 type Innermost<Value> = Value extends string ? Value : Extract<Value[keyof Value], string>;
 
@@ -36,8 +37,8 @@ export interface Life {
   /** The machine of a life; absent for a duty, where any state may follow any other. */
   readonly machine?: AnyStateMachine;
   /**
-   * Returns true if events lead from one state to the other, directly or through other states: a controller looks at an object
-   * only now and then, and a new leader has not seen the states before.
+   * Returns true if events lead from one state to the other, directly or through other states: a controller observes an
+   * object only periodically, and a new leader has not seen the states before.
    */
   readonly canFollow: (from: string, to: string) => boolean;
 }

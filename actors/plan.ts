@@ -1,6 +1,6 @@
 /**
- * The shape of what a controller decides: facts in, a plan out. The plan names the state of the object; which states there are stands in the
- * life of its kind (life.ts).
+ * The shape of what a controller decides: facts in, a plan out. The plan names the state of the object; the states are
+ * defined in the lifecycle of its kind (life.ts).
  * Read next: actors/controllers/define-controller.ts, which observes the facts and carries out the plan.
  */
 
@@ -17,7 +17,7 @@ export interface Now {
   readonly failure?: { readonly intent: string; readonly message: string } | undefined;
 }
 
-/** An Event of the object, as people read it. */
+/** An Event of the object, as displayed. */
 export interface Note {
   readonly type: 'Normal' | 'Warning';
   readonly reason: string;
@@ -35,6 +35,6 @@ export interface Plan<I extends Intent, State extends string = string> {
   readonly notes?: readonly Note[];
   /** The time after which the object must be planned again although nothing changes. */
   readonly wakeAfterMs?: number | undefined;
-  /** The states of parts with lives of their own, such as the ordinals of a StatefulSet, as far as they are there. */
+  /** The states of parts with their own lifecycles, such as the ordinals of a StatefulSet, as far as they exist. */
   readonly parts?: ReadonlyMap<number, string>;
 }

@@ -34,7 +34,7 @@ export interface RevisionsInput {
   };
   /** Owned by it, or without an owner in its namespace. */
   readonly revisions: readonly ControllerRevision[];
-  /** Returns true if any object in the namespace has this name, whoever owns it. */
+  /** Returns true if any object in the namespace has this name, regardless of its owner. */
   readonly isTaken: (name: string) => boolean;
   /** `controller.kubernetes.io/hash` for a StatefulSet, `controller-revision-hash` for a DaemonSet. */
   readonly hashLabel: string;

@@ -1,6 +1,6 @@
 /**
- * HorizontalPodAutoscalers: every 15 seconds each looks at the scale of its target and at its metrics, and decides once
- * (actors/autoscaler/plan.ts). Between two looks there is nothing to do but to write down the last decision.
+ * HorizontalPodAutoscalers: every 15 seconds each reads the scale of its target and its metrics, and decides once
+ * (actors/autoscaler/plan.ts). Between two syncs the only work is to record the last decision.
  */
 import { concluded, decide, type Decision, NO_MEMORY, type TargetScale } from '#actors/autoscaler/plan.ts';
 import { isFenced } from '#actors/controllers/actor-host.ts';
@@ -23,7 +23,7 @@ import { createReadings } from './metric-readings.ts';
 
 /** The interval of kube-controller-manager (--horizontal-pod-autoscaler-sync-period). */
 export const LOOK_EVERY_MS = 15_000;
-/** The age at which a memory is dropped: another node has led meanwhile, and this one begins anew like every new leader. */
+/** The age at which a memory is dropped: another node has led meanwhile, and this one starts afresh like every new leader. */
 const MEMORY_MS = 300_000;
 
 interface Look {
@@ -67,7 +67,7 @@ export const autoscalers: Controller = {
         async look(_, act) {
           const look = await lookAt(context, looks, act);
           const { namespace, name = '', uid } = act.object.metadata;
-          // The memory of a deleted autoscaler would compete with its successor for ever.
+          // The memory of a deleted autoscaler would compete with its successor forever.
           if (all.get(namespace, name)?.metadata.uid === uid) looks.set(objectKey(act.object), look);
         },
       },

@@ -24,14 +24,17 @@ import {
   type Tolerance,
 } from './replicas.ts';
 
-/** The reading of a metric: values by Pod, one value in thousandths, or why there is none. */
+/** The reading of a metric: values by Pod, one value in milli-units, or why there is none. */
 export type Reading = { pods: PodReadings } | { total: number } | { error: string };
 
 export interface Scale {
   /** The replicas that its spec asks for, and those that there are. */
   replicas: number;
   present: number;
-  /** For each replica that can be measured here there are so many in all clusters; absent: 1. Those are taken to be as busy. */
+  /**
+   * The number of replicas in all clusters for each one that can be measured here; 1 if absent. The others are assumed to be
+   * equally busy.
+   */
   everywhere?: number;
 }
 
@@ -61,7 +64,7 @@ const TOLERANCE = 0.1;
 
 const milli = (quantity: string | undefined): number => quantityMilliValue(parseQuantity(quantity ?? '0'));
 
-/** Formats thousandths as a quantity; memory is written in its own format. */
+/** Formats milli-units as a quantity; memory is written in its own format. */
 function quantity(value: number, resource = ''): string {
   if (resource !== 'memory')
     return formatQuantity({ nano: BigInt(Math.round(value)) * 1_000_000n, format: 'DecimalSI' });

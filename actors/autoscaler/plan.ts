@@ -39,7 +39,7 @@ export interface AutoscalerFacts {
 }
 
 export interface Decision {
-  /** The change of the target's scale; undefined: there is none. */
+  /** The change of the target's scale; undefined if there is none. */
   rescale: { from: number; to: number; reason: string } | undefined;
   status: HorizontalPodAutoscalerStatus;
   notes: readonly Note[];

@@ -1,8 +1,7 @@
 /**
  * Computes the number of Pods for a measured value: the ratio of usage and target, times the Pods that were measured. Pods
- * without a measurement are counted so that they never make a change larger, nor turn its direction. Pure; values are
- * thousandths.
- * Source: Kubernetes 1.36 pkg/controller/podautoscaler/replica_calculator.go.
+ * without a measurement are counted so that they never make a change larger, nor turn its direction. Pure; values are in
+ * milli-units. Source: Kubernetes 1.36 pkg/controller/podautoscaler/replica_calculator.go.
  */
 import { findCondition } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';

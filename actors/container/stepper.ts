@@ -45,7 +45,7 @@ export function stepperOf<Context, Event extends { type: string }, I extends Int
     },
   };
   const heeded = new Map(Object.values(machine.states).map(({ key, ownEvents }) => [key, new Set(ownEvents)]));
-  /** The library's own form of states that were the result of a step; most steps go on from the last one. */
+  /** The library's own form of states that were the result of a step; most steps continue from the last one. */
   const snapshots = new WeakMap<MachineState<Context>, AnyMachineSnapshot>();
   return {
     step(state, event) {

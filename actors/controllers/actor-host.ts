@@ -1,7 +1,7 @@
 /**
- * Hosts the actors of one kind. An actor looks at its object when something about it changed or a timer fired: it has a plan made,
- * carries out the intents under the leader's term, waits until its own writes are seen, and looks again. When nothing is left to
- * do the actor is dropped.
+ * Hosts the actors of one kind. An actor reconciles its object when something about it changed or a timer fired: it has a
+ * plan made, carries out the intents under the leader's term, waits until its own writes are seen, and reconciles again. When
+ * nothing is left to do the actor is dropped.
  *
  *   (state named by the plan) ──intents──▶ catchingUp ──writes seen──▶ (state named by the next plan)
  *                                └refused─▶ backingOff ──TIMER.retry─▶ …
@@ -24,7 +24,7 @@ import { createWorkQueue, type WorkQueue } from './work-queue.ts';
 
 export type { Transition } from './transitions.ts';
 
-/** The time until the next look after a write whose effect does not show. */
+/** The time until the next reconcile after a write whose effect is not observed. */
 export const RECHECK_MS = 5_000;
 /** A timer does not notice that the clock on the wall jumped, so a plan that waits for a time is made again this often. */
 const WAKE_MS_MAX = 60_000;
@@ -71,7 +71,7 @@ export interface ActorKind<I extends Intent> {
 
 export interface ActorHost {
   readonly kind: string;
-  /** Reports a change that concerns this object; `change` describes it for people. */
+  /** Reports a change that concerns this object; `change` is its human-readable description. */
   changed(key: string, change?: Change): void;
   /** Reports that the object was deleted. A new object of this name begins a life of its own. */
   ended(key: string): void;
@@ -92,14 +92,14 @@ export interface ActorHost {
 export type TransitionHandler = (of: { kind: string; key: string; from: string; to: string }) => void;
 
 interface Actor {
-  /** The state as people see it: that of the last plan, `catchingUp` or `backingOff`. */
+  /** The displayed state: that of the last plan, `catchingUp` or `backingOff`. */
   state: string;
   /** The last state that says something of the object: not `catchingUp`. */
   reported: string;
   /** The last state that a plan named; '' when none is known. */
   planned: string;
   parts: ReadonlyMap<number, string>;
-  /** The reason why the last intent was refused, until the actor looks again. */
+  /** The reason why the last intent was refused, until the actor reconciles again. */
   refusal: string | undefined;
   /** The change because of which the actor looks now. */
   change: Change | undefined;
@@ -119,7 +119,7 @@ export function createActorHost<I extends Intent>(setup: HostSetup<I>): ActorHos
   return new Host(setup);
 }
 
-/** The attempt for a plan that only tells people the state of an object. */
+/** The attempt for a plan that only displays the state of an object. */
 const UNDISTURBED: Attempt = { failures: 0, failure: undefined };
 const NO_PARTS: ReadonlyMap<number, string> = new Map();
 
@@ -244,7 +244,7 @@ class Host<I extends Intent> implements ActorHost {
     }
     this.#enter(key, actor, 'catchingUp', event);
     memory.succeeded();
-    // Every write comes back as a change. Should one not (it changed nothing), look again rather than wait for ever.
+    // Every write comes back as a change. If one does not (it changed nothing), reconcile again rather than wait forever.
     memory.arm('recheck', RECHECK_MS);
   }
 
@@ -252,7 +252,7 @@ class Host<I extends Intent> implements ActorHost {
     return { term: this.#term, expectations, failures };
   }
 
-  /** Reports a transition that no event of the machine leads to, and goes on from what was observed. */
+  /** Reports a transition that no event of the machine leads to, and continues from what was observed. */
   #follow(key: string, actor: Actor, { state, parts }: Plan<I>, event: LookEvent): void {
     const { life, partLife } = this.#kind;
     const report = (transition: { part?: number; from: string; to: string }): void => {
@@ -335,7 +335,7 @@ class Host<I extends Intent> implements ActorHost {
   }
 }
 
-/** The intents of a plan. While an actor backs off only the status is written, which tells why. */
+/** The intents of a plan. While an actor backs off only the status is written, which gives the reason. */
 function intentsOf<I extends Intent>(plan: Plan<I>, isBackingOff: boolean): readonly (I | WriteStatusIntent)[] {
   if (plan.intents.length > 0 && !isBackingOff) return plan.intents;
   return plan.status === undefined ? [] : [{ kind: 'writeStatus', status: plan.status }];

@@ -28,7 +28,7 @@ export interface Failure {
 /** `retry`: after a refusal. `due`: the plan asked for it. `recheck`: a write may have changed nothing that is watched. */
 type TimerName = 'retry' | 'due' | 'recheck';
 
-/** The reason why an actor looks at its object. Changes and timers since the last look are one event. */
+/** Why an actor reconciles its object. All changes and timers since the last reconcile are one event. */
 export type LookEvent = 'OBSERVED' | 'TIMER.retry' | 'TIMER.due';
 
 export class ActorMemory implements Attempt {

@@ -50,7 +50,7 @@ export interface ControllerContext {
   signRequest?: SignRequest | undefined;
   /** Calls the controller's part of a CSI driver on a node that has it; absent: no driver is called. */
   callDriver?: CallDriver | undefined;
-  /** The nodes with a whole copy of a replicated volume; undefined: it is none. Absent: this cluster has no such volumes. */
+  /** The nodes with a whole copy of a replicated volume; undefined if it is none. Absent if this cluster has no such volumes. */
   wholeCopies?: ((volume: PersistentVolume) => readonly string[] | undefined) | undefined;
   /** A document of another API server; undefined: none serves this group and version. */
   readApi?: ((group: string, version: string, path: string) => Promise<unknown>) | undefined;
@@ -76,7 +76,7 @@ export interface ControllerConfig {
   rootCa: string;
   /** Address ranges for Services of type LoadBalancer; none: another load balancer serves them. */
   balancerAddresses: readonly string[];
-  /** Returns true if this node hears the given one now; absent: all nodes are taken to be heard. */
+  /** Returns true if this node is in contact with the given one; if absent, all nodes count as reachable. */
   isHeard?: (node: string) => boolean;
 }
 

@@ -66,7 +66,7 @@ export type { ActorView, Transition } from './actor-host.ts';
 /** Duties would hold up the writes that have waited for this leader: those go first. */
 const BEGIN_LATER_MS = 100;
 export { BEGIN_LATER_MS as TAKE_OFFICE_MS };
-/** … and from then on between the duties, too: each begins after a rest of so many times what the one before took. */
+/** … and from then on between the duties, too: each starts after a pause of this many times the previous one's duration. */
 const RESTS = 2;
 const REST_MS_MAX = 20;
 
@@ -120,7 +120,7 @@ const LOOPS: Readonly<Record<string, (context: ControllerContext) => ControlLoop
 export const CONTROLLER_NAMES: readonly string[] = Object.keys({ ...DEFINED, ...LOOPS });
 
 export interface ControllersSetup {
-  /** The node's; absent: it has one of its own. */
+  /** The node's; absent if it has one of its own. */
   cache?: Cache | undefined;
   /** Identity system:kube-controller-manager or system:masters. */
   client: Client;
@@ -137,7 +137,7 @@ export interface ControllersSetup {
   askApi?: ControllerContext['askApi'];
   callDriver?: ControllerContext['callDriver'];
   wholeCopies?: ControllerContext['wholeCopies'];
-  /** The controllers beside those that every cluster has. */
+  /** The controllers in addition to those that every cluster has. */
   more?: readonly Controller[];
   /** Called at each transition of an actor, for tests. */
   onTransition?: TransitionHandler;
@@ -157,7 +157,7 @@ export interface Controllers {
   close(): void;
   /** Live actors, for `kontiki actors`. Empty on followers. */
   listActors(): ActorView[];
-  /** The view of one object, settled or not; undefined when there is none, or no controller looks after its kind. */
+  /** The view of one object, settled or not; undefined when there is none, or no controller manages its kind. */
   viewActor(of: { kind: string; namespace: string; name: string }): ActorView | undefined;
   /** The life of each kind, for docs/reference/lifecycles.md. */
   lives(): { kind: string; life: Life }[];
@@ -215,7 +215,7 @@ export function createControllers(setup: ControllersSetup): Controllers {
   let waiting: Timer | undefined;
   let run = 0;
 
-  /** Starts one duty in each turn of the event loop, since each looks at all of its objects. */
+  /** Starts one duty in each turn of the event loop, since each scans all of its objects. */
   const begin = async (term: number, ofRun: number) => {
     log.info('leader duties begin', { term });
     const starts = [

@@ -1,5 +1,5 @@
 /**
- * A controller in one piece: which objects it looks after, what wakes them, what they need, and how that is done. The rest is
+ * A controller in one piece: which objects it manages, what wakes them, what they need, and how that is done. The rest is
  * common: the queue, the fence of the term, waiting for its own writes, back-off, the status, Events, `kontiki actors`.
  * Writes of many objects that are wanted at the same time become one proposal.
  * Read next: actors/plan.ts (the plan), actors/life.ts (the states), docs/CONTRIBUTING.md.
@@ -88,7 +88,7 @@ export function defineController<T extends KubeObject, Facts, P extends Plan<I>,
       informer.onChange((type, object, previous) => {
         const key = objectKey(object);
         if (type === 'DELETED') {
-          // The notes also go where another node leads, and no actor looks at the object any more.
+          // The notes also are dropped when another node leads, and no actor reconciles the object any more.
           notes.forget(key);
           host.ended(key);
         }
@@ -119,7 +119,7 @@ function performerOf<T extends KubeObject, Facts, P extends Plan<I>, I extends I
   };
 }
 
-/** Records the notes of a plan as Events, but not again while the plans of an object go on to say the same. */
+/** Records the notes of a plan as Events, but not again while the plans of an object keep producing the same ones. */
 function createNotes(context: ControllerContext, identity: Identity) {
   const reported = new Map<string, string>();
   return {

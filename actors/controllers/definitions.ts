@@ -67,7 +67,7 @@ export function cleanUpDefinitions(context: ControllerContext): ControlLoop {
     if (kind?.custom === undefined) return 0;
     const name = definition.metadata?.name ?? '';
     let next = places.get(name);
-    // If the place is too old by now, the next turn begins anew.
+    // If the place is too old by now, the next turn starts over.
     places.delete(name);
     let lots = 0;
     do {

@@ -8,9 +8,9 @@ import { type ControlLoop, everySweep } from './control-loop.ts';
 /** Deleted per sweep. */
 export const EVENTS_PER_SWEEP = 5_000;
 export const EVENTS_PER_PAGE = 500;
-/** The oldest that a look at all Events leaves in memory: about 5 MB. */
+/** How many of the oldest Events a full scan keeps in memory: about 5 MB. */
 export const EVENTS_REMEMBERED = 20_000;
-/** The clock of a machine may be ahead by so much. */
+/** The clock of a machine may be ahead by this much. */
 const AHEAD_MS_MAX = 600_000;
 
 interface Remembered {
@@ -30,8 +30,8 @@ interface Oldest {
 
 /**
  * Deletes Events older than the setting, and the oldest ones beyond the greatest number, in bounded sweeps. The result of one
- * look at all Events serves the sweeps until the oldest that it found are gone, so that a sweep costs as much as it deletes,
- * not as much as there is.
+ * full scan serves the sweeps until the oldest that it found are gone, so that a sweep costs as much as it deletes, not as
+ * much as there is.
  */
 export function expireEvents(context: ControllerContext): ControlLoop {
   const { client, clock, config } = context;
@@ -89,7 +89,7 @@ async function findOldest(client: Client, nowMs: number): Promise<Oldest> {
   return { events, throughMs };
 }
 
-/** The time of the Event as its writer says; but a time far in the future would keep the Event for ever. */
+/** The time of the Event according to its writer; but a time far in the future would keep the Event forever. */
 function lastSeenMs({ series, lastTimestamp, eventTime, metadata }: Event, nowMs: number): number {
   const createdMs = Date.parse(metadata.creationTimestamp ?? '') || 0;
   const reportedMs = Date.parse(series?.lastObservedTime ?? lastTimestamp ?? eventTime ?? '') || createdMs;

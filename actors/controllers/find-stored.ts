@@ -1,10 +1,10 @@
-/** Asks a quorum whether an object is there: before a step that cannot be undone, a copy that may be behind is not enough. */
+/** Asks a quorum whether an object exists: before a step that cannot be undone, a copy that may be behind is not enough. */
 import { isApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import type { Client } from '#src/client/client.ts';
 
-/** Finds a stored object; undefined: there is none of that name. */
+/** Finds a stored object; undefined if there is none of that name. */
 export async function findStored<T extends KubeObject>(
   client: Client,
   resource: ResourceRef,

@@ -1,4 +1,4 @@
-/** FlowSchemas say whether the priority level that they name is there: the column MISSINGPL of kubectl. */
+/** FlowSchemas report whether the priority level that they name exists: the column MISSINGPL of kubectl. */
 import type { Plan } from '#actors/plan.ts';
 import { type ConditionLike, findCondition, formatTime, type KubeObject, withCondition } from '#src/api/object.ts';
 import { FLOW_SCHEMAS, PRIORITY_LEVELS } from '#src/api/resources.ts';
@@ -17,7 +17,7 @@ interface Facts {
   isThere: boolean;
 }
 
-/** FlowSchemas say whether the priority level that they name is there: the column MISSINGPL of kubectl. */
+/** FlowSchemas report whether the priority level that they name exists: the column MISSINGPL of kubectl. */
 export const flowSchemas = defineController<FlowSchema, Facts, Plan<never>, never>({
   kind: 'FlowSchema',
   apiVersion: 'flowcontrol.apiserver.k8s.io/v1',

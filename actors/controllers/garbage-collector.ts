@@ -18,7 +18,7 @@ import type { MetadataOnly } from '#src/client/cache.ts';
 import { objectKey } from '#src/client/object-copy.ts';
 
 const ORPHAN = 'orphan';
-/** A new leader waits so long for the copies of custom resources, as Kubernetes does, and looks again after this. */
+/** A new leader waits this long for the copies of custom resources, as Kubernetes does, and checks again after this. */
 const CUSTOM_WAIT_MS = 30_000;
 const CUSTOM_AGAIN_MS = 500;
 /** The longest wait for the copies of custom resources whose kind is being removed. */
@@ -139,7 +139,7 @@ class Collector {
     else if (finalizers.includes(FOREGROUND)) await this.#finishForeground(known, term);
   }
 
-  /** A dependent: is there still an owner that keeps it? */
+  /** Checks whether a dependent still has an owner that keeps it. */
   async #judge(known: Known, term: number): Promise<void> {
     const { ownerReferences = [], finalizers = [], uid = '' } = known.object.metadata ?? {};
     const solid: OwnerReference[] = [];
@@ -162,7 +162,7 @@ class Collector {
   }
 
   /**
-   * Ends the block of an owner in the foreground. Dependents that are being deleted in the foreground form a circle: then none
+   * Ends the block of an owner in the foreground. Dependents that are being deleted in the foreground form a cycle: then none
    * may block its owner.
    */
   async #unblock(known: Known, term: number): Promise<Known> {
@@ -247,7 +247,7 @@ class Collector {
   }
 }
 
-/** Reports a wrong owner reference as an Event of the dependent, which its user looks at. */
+/** Reports a wrong owner reference as an Event of the dependent, where its user will see it. */
 function foreignOwners(context: ControllerContext): (dependent: Known, reference: OwnerReference) => void {
   return ({ kind, object }, { apiVersion, kind: ownerKind, name, uid }) => {
     const namespace = object.metadata?.namespace ?? '';
@@ -317,7 +317,7 @@ function createOwnerStates(setup: {
     const place = [namespace ?? '', apiVersion, ownerKind, name, uid].join('/');
     if (absent.has(place)) return 'absent';
     const kind = client.kinds().find((known) => known.apiVersion === apiVersion && known.kind === ownerKind);
-    // The kind is not served, so its object cannot be said to be gone.
+    // The kind is not served, so its object cannot be considered deleted.
     if (kind === undefined) return 'solid';
     // An object of the cluster cannot have an owner in a namespace; it says so, and is left alone.
     if (kind.namespaced && namespace === undefined) {

@@ -102,7 +102,7 @@ const byAccount = ({ metadata }: Secret) => [
 ];
 const byType = ({ type }: Secret) => [type ?? ''];
 
-/** `reads`: resources that controllers name beside those here. `cache` is the node's; without one it has its own. */
+/** `reads`: resources that controllers name in addition to those here. `cache` is the node's; without one it has its own. */
 export function createInformers(
   setup: CacheSetup & { cache?: Cache | undefined },
   reads: readonly ResourceRef[] = [],
@@ -140,7 +140,7 @@ export function createInformers(
     indices: { [ACCOUNT]: byAccount },
     only: { index: byType, key: ACCOUNT_TOKEN_TYPE },
   });
-  // The definitions tell which custom kinds there are, and the APIServices where remote groups are served.
+  // The definitions determine which custom kinds there are, and the APIServices where remote groups are served.
   const definitions = hold(resources.CUSTOM_RESOURCE_DEFINITIONS);
   for (const resource of [...READ_WHOLE, ...reads])
     if (!whole.has(resources.resourceName(resource))) hold(resource, EVERY_INDEX);

@@ -4,7 +4,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import { batchSizeOf, type Client, type Write } from '#src/client/client.ts';
 import type { WriteInLots } from './context.ts';
 
-/** Writes in one proposal: to apply them and to tell all watches takes a few milliseconds of one turn. */
+/** Writes in one proposal: to apply them and to notify all watches takes a few milliseconds of one turn. */
 export const LOT_WRITES_MAX = 128;
 
 interface Waiting {

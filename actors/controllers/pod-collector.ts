@@ -35,7 +35,7 @@ export function collectPods(context: ControllerContext): ControlLoop {
     }
     missingSinceMs.set(name, clock.monotonicMs());
     if (leading === undefined) return;
-    // A node that still answers creates its Node object anew. If it does not answer, it was deleted because it is gone for
+    // A node that still answers recreates its Node object. If it does not answer, it was deleted because it is gone for
     // good.
     const delayMs = config.isHeard?.(name) === false ? 0 : ORPHAN_QUARANTINE_MS;
     timers.set(

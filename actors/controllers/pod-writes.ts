@@ -1,4 +1,4 @@
-/** Pods made, changed and deleted for their controller, with the Events that people look for. */
+/** Creates, updates and deletes Pods for their controller, with the usual Events. */
 import { formatTime, type KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { hasEnded, observedGenerationOf } from '#src/api/pod-state.ts';

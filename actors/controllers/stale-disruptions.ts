@@ -1,6 +1,6 @@
 /**
- * A Pod that was said to go, and has not been deleted, is not going: the condition is taken back, or a later failure of its own
- * would count as one that others caused. After pkg/controller/disruption (stalePodDisruption), 1.36.
+ * Resets the disruption condition of a Pod that was marked but never deleted. Otherwise a later failure of its own would
+ * count as a disruption. After pkg/controller/disruption (stalePodDisruption), 1.36.
  */
 import { findCondition, formatTime, withCondition } from '#src/api/object.ts';
 import type { Pod, PodCondition } from '#src/api/objects/pod.ts';
@@ -16,12 +16,12 @@ export const STALE_AFTER_MS = 120_000;
 const BY_KUBELET = 'TerminationByKubelet';
 
 /**
- * A Pod that was said to go, and has not been deleted, is not going: the condition is taken back, or a later failure of its own
- * would count as one that others caused. After pkg/controller/disruption (stalePodDisruption), 1.36.
+ * Resets the disruption condition of a Pod that was marked but never deleted. Otherwise a later failure of its own would
+ * count as a disruption. After pkg/controller/disruption (stalePodDisruption), 1.36.
  */
 export function endStaleDisruptions(context: ControllerContext): ControlLoop {
   const { informers, clock, write } = context;
-  /** The time until a DisruptionTarget condition is stale; undefined: there is none, or it is true. */
+  /** The time until a DisruptionTarget condition is stale; undefined if there is none, or it is true. */
   const staleInMs = (pod: Pod): number | undefined => {
     const condition = findCondition(pod.status?.conditions, 'DisruptionTarget');
     if (condition?.status !== 'True' || condition.reason === BY_KUBELET || isEnding(pod) || hasEnded(pod))

@@ -1,7 +1,7 @@
 /**
  * Makes sure that a controller creates an object only once, even if the result of the first attempt is unknown: that create may
  * be in the log and still be applied. The next create like it uses the same name, and so finds the object if it exists by then.
- * The controller then plans anew from copies that have it. In one term entries are applied in the order of their proposals, and
+ * The controller then replans from copies that have it. In one term entries are applied in the order of their proposals, and
  * a new leader has applied those of all terms before.
  */
 import { ApiError, isApiError } from '#src/api/api-error.ts';

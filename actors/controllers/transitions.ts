@@ -33,7 +33,7 @@ export interface Change {
   readonly previous: KubeObject | undefined;
 }
 
-/** Descriptions of a change, the most telling first. */
+/** Descriptions of a change, the most informative first. */
 const NEWS: readonly { says: string; when: (change: Change) => boolean }[] = [
   { says: 'was deleted', when: ({ type }) => type === 'DELETED' },
   { says: 'was created', when: ({ type }) => type === 'ADDED' },

@@ -8,7 +8,7 @@ import { SLICE_MS } from '#src/base/slices.ts';
 /** Returns true if work may still begin in this turn. If not, `resume` is called in a later turn; callers take turns. */
 export type HasTime = (resume: () => void) => boolean;
 
-/** A clock stands for a thread. */
+/** Each clock identifies one thread. */
 const budgets = new WeakMap<Clock, HasTime>();
 
 export function turnBudgetOf(clock: Clock): HasTime {

@@ -7,7 +7,7 @@ import { objectKey } from '#src/client/object-copy.ts';
 import { type Informers, NAMESPACE } from './informers.ts';
 import type { Change } from './transitions.ts';
 
-/** Calls `wake` with the keys of the objects that a change concerns; with the change, people are told what it was. */
+/** Calls `wake` with the keys of the objects that a change concerns; the change itself is passed for display. */
 export type Wake = (
   informers: Informers,
   wake: (key: string, change?: Change) => void,

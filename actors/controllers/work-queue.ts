@@ -15,8 +15,8 @@ export const WORKERS = 16;
 /** A key that keeps changing is handled at most this often: one wave of changes, one write. */
 export const WAVE_MS = 50;
 /**
- * On a busy thread the key rests longer: so many times the work that the thread did while the key was handled, up to the maximum.
- * A rollout then writes fewer intermediate statuses and EndpointSlices, each of which would slow it down further.
+ * On a busy thread the key waits longer: this many times the work that the thread did while the key was handled, up to the
+ * maximum. A rollout then writes fewer intermediate statuses and EndpointSlices, each of which would slow it down further.
  */
 const BUSY_WAVES = 4;
 export const WAVE_MS_MAX = 500;

@@ -22,7 +22,7 @@ interface CronJobFacts {
   readonly cronJob: CronJob;
   /** Controlled by it. */
   readonly jobs: readonly Job[];
-  /** Returns true if any Job in the namespace has this name, whoever owns it. */
+  /** Returns true if any Job in the namespace has this name, regardless of its owner. */
   readonly isTaken: (name: string) => boolean;
   /** The time at which this node saw the schedule change. Times of the new schedule before it were not missed. */
   readonly rescheduledMs?: number | undefined;

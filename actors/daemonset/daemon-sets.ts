@@ -209,7 +209,7 @@ function replace(work: Work, spots: readonly Spot[], maxUnavailable: number): Ch
   return { remove: [...unavailable, ...candidates.slice(0, Math.max(0, maxUnavailable - missing))], create: [] };
 }
 
-/** The new Pod comes first, on at most so many nodes at a time. */
+/** The new Pod comes first, on at most this many nodes at a time. */
 function surge(work: Work, spots: readonly Spot[], maxSurge: number): Changes {
   const unavailable: Place[] = [];
   const candidates: Place[] = [];

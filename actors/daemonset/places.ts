@@ -14,14 +14,14 @@ import { earlierEndsOf, targetOf, tolerationsOf, type Place } from './pod.ts';
 /** The back-off after the second end in a row on a node; it doubles from there. */
 const BACKOFF_MS = 1_000;
 const BACKOFF_MS_MAX = 900_000;
-/** The back-off of a daemon that ran for so long begins anew. */
+/** The back-off is reset for a daemon that ran this long. */
 const BACKOFF_FORGOTTEN_MS = 2 * BACKOFF_MS_MAX;
 
 export interface Spot {
   readonly name: string;
   /** The node should have a Pod. */
   readonly isWanted: boolean;
-  /** A Pod that is there may stay. */
+  /** An existing Pod may stay. */
   readonly mayStay: boolean;
   /** The oldest first, those that are ending included. */
   readonly pods: readonly Pod[];
@@ -131,7 +131,7 @@ function backoffMs(work: Work, pod: Pod): number {
   return Math.max(0, wholeMs - ageMs(work, pod));
 }
 
-/** The number of ends in a row. A new template starts the count anew. */
+/** The number of ends in a row. A new template resets the count. */
 function countedEnds(work: Work, pod: Pod): number {
   return isOf(work)(pod) && ageMs(work, pod) < BACKOFF_FORGOTTEN_MS ? earlierEndsOf(pod) : 0;
 }

@@ -13,7 +13,7 @@ const TEMPLATE_GENERATION = 'pod-template-generation';
 const TEMPLATE_GENERATION_COUNT = 'deprecated.daemonset.template.generation';
 const NODE_NAME = 'metadata.name';
 
-/** A daemon tolerates the taints that tell of trouble on its node. */
+/** A daemon tolerates the taints that indicate problems on its node. */
 const TOLERATED: readonly [name: string, effect: string][] = [
   ['not-ready', 'NoExecute'],
   ['unreachable', 'NoExecute'],
@@ -59,7 +59,7 @@ export function tolerationsOf({ tolerations = [], hostNetwork }: PodSpec): Toler
     operator: 'Exists',
     effect,
   }));
-  // These taints are tolerated for ever, even if the template limits the time.
+  // These taints are tolerated forever, even if the template limits the time.
   const others = tolerations.filter(
     ({ key, operator, effect }) =>
       !own.some((one) => one.key === key && one.operator === operator && one.effect === effect),

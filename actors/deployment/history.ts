@@ -90,7 +90,7 @@ export function annotations(
   if (fresh === undefined) return { steps, revision: undefined };
   const next = nextRevision(old);
   const has = fresh.metadata.annotations ?? {};
-  // An old template taken back (rollout undo) becomes the newest revision; its former numbers are kept for people.
+  // An old template taken back (rollout undo) becomes the newest revision; its former numbers are kept for users to read.
   const revision = revisionOf(fresh) < next ? String(next) : String(revisionOf(fresh));
   const want: Record<string, string> = { ...copied(deployment), [REVISION_ANNOTATION]: revision };
   if (has[REVISION_ANNOTATION] !== undefined && has[REVISION_ANNOTATION] !== revision) {

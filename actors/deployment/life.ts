@@ -2,7 +2,7 @@
 import { setup } from 'xstate';
 import type { AboutState, StateOf } from '../life.ts';
 
-/** The facts of a rollout that its messages to people contain. */
+/** The facts of a rollout that its messages contain. */
 export interface Rollout {
   /** Old Pods that have to end first. */
   readonly draining: number;

@@ -55,7 +55,7 @@ export interface DeploymentInput {
   orphans?: readonly ReplicaSet[];
   /** Controlled by these ReplicaSets; needed for Recreate only. */
   pods?: readonly Pod[];
-  /** Returns true if any ReplicaSet in the namespace has this name, whoever owns it. */
+  /** Returns true if any ReplicaSet in the namespace has this name, regardless of its owner. */
   isTaken?: (name: string) => boolean;
 }
 
@@ -84,7 +84,7 @@ export function planDeployment(input: DeploymentInput): DeploymentPlan {
 
   if (isScalingEvent(deployment, replicaSets)) {
     const scale = proportionalScale(deployment, fresh, old);
-    // ReplicaSets whose size stays are annotated with the new total too, or this would stay a scaling event for ever.
+    // ReplicaSets whose size stays are annotated with the new total too, or this would stay a scaling event forever.
     const named = new Set(scale.map(({ name }) => name));
     const kept = replicaSets.filter((set) => sizedForOther(deployment, set) && !named.has(set.metadata.name ?? ''));
     return { ...base, scale: [...scale, ...kept.map((set) => step(set, wanted(set)))] };

@@ -28,7 +28,7 @@ export interface Account {
   readonly failedIndexes: Indexes;
   /** The Pods whose end is noted in the stored status, or does not count. */
   readonly releasable: readonly Pod[];
-  /** The last failed Pod of each index that is tried again. It stays until its successor is there. */
+  /** The last failed Pod of each index that is tried again. It stays until its successor exists. */
   readonly lastFailures: ReadonlyMap<number, Pod>;
   readonly isSettled: boolean;
 }
@@ -95,7 +95,7 @@ export function accountOf(job: Job, pods: readonly Pod[], ending: Ending): Accou
   };
 }
 
-/** The verdict on a Pod; undefined: it has not ended. */
+/** The verdict on a Pod; undefined if it has not ended. */
 function verdictOf(job: Job, pod: Pod, ending: Ending): 'succeeded' | 'failed' | 'ignored' | undefined {
   if (pod.status?.phase === 'Succeeded') return 'succeeded';
   // Once a Job has failed, each of its Pods counts as failed.
@@ -106,7 +106,7 @@ function verdictOf(job: Job, pod: Pod, ending: Ending): 'succeeded' | 'failed' |
   return ending === 'success' || goesToo ? 'ignored' : undefined;
 }
 
-/** Failures of the index up to and with this Pod, as its successor will be told. */
+/** Failures of the index up to and including this Pod, as passed to its successor. */
 export function failuresOfIndex(job: Job, pod: Pod): number {
   return countIn(pod, INDEX_FAILURES) + (judgeFailure(job, pod).action === 'Ignore' ? 0 : 1);
 }

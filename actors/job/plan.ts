@@ -35,7 +35,7 @@ export interface JobFacts {
 /** The place of a new Pod of an indexed Job. */
 export interface Place {
   readonly index: number;
-  /** The Pod that failed there last, if that is told to its successor. */
+  /** The Pod that failed there last, if that is passed to its successor. */
   readonly after: Pod | undefined;
 }
 
@@ -162,7 +162,7 @@ function endingOf(status: JobStatus | undefined): Ending {
   return isConditionTrue(status?.conditions, 'FailureTarget') ? 'failure' : undefined;
 }
 
-/** The part of the status that must be stored before the Job goes on. The rest (active, ready …) only describes. */
+/** The part of the status that must be stored before the Job proceeds. The rest (active, ready …) only describes. */
 function essence(status: JobStatus | undefined): unknown {
   const { conditions = [], succeeded = 0, failed = 0, completedIndexes = '', failedIndexes = '' } = status ?? {};
   const { succeeded: a = [], failed: b = [] } = status?.uncountedTerminatedPods ?? {};

@@ -32,7 +32,7 @@ export const SWEEP_PAGE_OBJECTS = LOT_WRITES_MAX;
 /** The finalizers that belong to a deletion policy: a deletion with another policy removes them. */
 const OF_POLICIES: ReadonlySet<string> = new Set(['orphan', 'foregroundDeletion']);
 
-/** Refusals told in a condition. */
+/** The most errors listed in a condition. */
 const FAILURES_MAX = 20;
 
 interface Sweeping {
@@ -45,9 +45,9 @@ interface Sweeping {
 type KindSwept = Omit<Sweep, 'ageMs'> & { isHeld: boolean };
 
 /**
- * The content stored here goes kind by kind. Pods go first, and the rest stays until the last of them has gone: without its
+ * The content stored here is deleted kind by kind. Pods go first, and the rest stays until the last of them has gone: without its
  * NetworkPolicies a Pod that takes its time to end would reach whatever it likes.
- * Deletes what can be deleted, and tells what is left and why.
+ * Deletes what can be deleted, and reports what is left and why.
  */
 export async function sweepContent(sweeping: Sweeping): Promise<KindSwept> {
   const { client, namespace } = sweeping;
@@ -92,7 +92,7 @@ async function deleteAll(
       if (!OF_POLICIES.has(finalizer)) finalizers[finalizer] = (finalizers[finalizer] ?? 0) + 1;
     }
     const writes = page.items
-      // Pods are told once; their kubelet ends them in their own time.
+      // Pods are deleted once; their kubelet stops them within their grace period.
       .filter(({ metadata }) => metadata?.deletionTimestamp === undefined)
       .map(({ metadata }): Write => {
         const options = { propagationPolicy: 'Background' as const, preconditions: { uid: metadata?.uid ?? '' } };

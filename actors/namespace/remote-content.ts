@@ -35,7 +35,7 @@ interface RemoteSweeping {
   confirm: () => Promise<void>;
 }
 
-/** Deletes what can be deleted, and tells what is left and why. */
+/** Deletes what can be deleted, and reports what is left and why. */
 export async function sweepRemoteContent(sweeping: RemoteSweeping): Promise<Omit<Sweep, 'ageMs'>> {
   const swept = { remaining: {} as Record<string, number>, finalizers: {} as Record<string, number> };
   const failures: string[] = [];
@@ -75,7 +75,7 @@ async function discover({ servers, namespace, readApi }: RemoteSweeping) {
   return { found: [...found.values()], undiscovered: undiscovered.toSorted() };
 }
 
-/** The resources that a server lists; undefined: it does not answer. */
+/** The resources that a server lists; undefined if it does not answer. */
 async function resourcesOf(
   { spec, status }: ApiService,
   readApi: RemoteSweeping['readApi'],
@@ -89,7 +89,7 @@ async function resourcesOf(
       .filter(({ name = '', namespaced, verbs }) => namespaced === true && !name.includes('/') && canDelete(verbs))
       .map(({ name = '' }) => name);
   } catch {
-    return undefined; // The server's APIService tells why.
+    return undefined; // The server's APIService gives the reason.
   }
 }
 

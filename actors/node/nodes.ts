@@ -45,7 +45,7 @@ export const nodes: Controller = {
     const stop = host.stop.bind(host);
     let isLeading = false;
     host.start = (term) => {
-      // Full grace from taking office.
+      // Every node gets the full grace period from the start of this leadership.
       health.reset();
       silence.start();
       isLeading = true;
@@ -201,7 +201,7 @@ function wakesOf(health: NodeHealth, graceMs: (name: string) => number): Wake {
 }
 
 /**
- * Wakes the node of a Pod that comes to a silent node, or changes there; healthy nodes need not look at every change of their
+ * Wakes the node of a Pod that is bound to a silent node, or changes there; healthy nodes need not process every change of their
  * Pods.
  */
 function wakeForPods(informers: Informers, wake: (key: string) => void, isStale: (name: string) => boolean): void {
@@ -236,7 +236,7 @@ function heartbeatOf(node: Node | undefined): string {
   return findCondition(node?.status?.conditions, 'Ready')?.lastHeartbeatTime ?? '';
 }
 
-/** Zones are judged again after this long, or when a node changes sides. */
+/** Zones are re-evaluated after this long, or when a node changes sides. */
 const ZONES_MS = 1_000;
 /**
  * The share of the grace time after which a node counts as silent for its zone: nodes that fall silent together do so within
@@ -247,7 +247,7 @@ const DOUBTFUL_SHARE = 0.75;
 interface Turn {
   /** No zone answers. */
   readonly isAloneSilent: boolean;
-  /** The time until the node may lose its Pods; undefined: it may not while its zone stays as it is. */
+  /** The time until the node may lose its Pods; undefined if it may not while its zone stays as it is. */
   readonly waitMs: number | undefined;
 }
 
@@ -264,13 +264,13 @@ interface NodeHealth {
   turnOf(node: Node): Turn;
   /** Ends the turn of a node that is well again. */
   recovered(name: string): void;
-  /** Zones have to be judged again. */
+  /** Zones have to be re-evaluated. */
   changed(): void;
 }
 
 /**
  * The leader's memory of nodes: since when each is silent, since when it has its taints, and which nodes may lose their Pods
- * next. All times are monotonic and begin when the leader takes office: it has not seen what was before.
+ * next. All times are monotonic and begin when the leader is elected: it has not seen what was before.
  */
 function createNodeHealth(setup: {
   clock: Clock;
@@ -359,7 +359,7 @@ export type ZoneState = 'normal' | 'partial' | 'full';
 const UNHEALTHY_SHARE = 0.55;
 /** The number of silent nodes up to which a zone never counts as disrupted. */
 const UNHEALTHY_NODES_MAX = 2;
-/** A larger disrupted zone goes on slowly; a smaller one stops. */
+/** In a larger disrupted zone eviction slows down; in a smaller one it stops. */
 const SMALL_ZONE_NODES_MAX = 50;
 /** The default time between evictions from two nodes of one zone. */
 const INTERVAL_MS = 10_000;

@@ -24,7 +24,10 @@ import type { AboutState, StateOf } from '../life.ts';
 const PODS_MAX = 500;
 /** The interval of checks while a node waits for others. */
 const LOOK_AGAIN_MS = 5_000;
-/** The toleration that admission gives a Pod without one (DefaultTolerationSeconds); it stands for the setting. */
+/**
+ * The toleration that admission gives a Pod without one (DefaultTolerationSeconds); the configured eviction time applies
+ * instead.
+ */
 export const DEFAULT_TOLERATION_SECONDS = 300;
 
 const PRESSURE_TAINTS: Record<string, string> = {
@@ -51,7 +54,7 @@ export type NodeIntent =
   | { readonly kind: 'writeTaints'; readonly taints: readonly Taint[] }
   | { readonly kind: 'markPodsNotReady'; readonly pods: readonly PodName[] }
   | { readonly kind: 'evictPods'; readonly pods: readonly PodName[] }
-  /** Removes Pods that were told to end, since no kubelet is there to end them. */
+  /** Removes terminating Pods that no kubelet is left to stop. */
   | { readonly kind: 'removePods'; readonly pods: readonly PodName[] };
 
 export type NodePlan = Plan<NodeIntent, NodeState>;
@@ -62,7 +65,7 @@ export interface NodeInput {
   node: Node;
   /** The Pods on this node. */
   pods: readonly Pod[];
-  /** Monotonic time since this leader saw the Lease or the status change, or took office. */
+  /** Monotonic time since this leader saw the Lease or the status change, or was elected. */
   silentMs: number;
   graceMs: number;
   /** Monotonic time since this leader saw the taint. */
@@ -95,7 +98,7 @@ export function planNode(input: NodeInput, { nowMs, failure }: Now): NodePlan {
   const eviction = suspended ? { due: [], nextMs: undefined } : evictions(input, pods, nowMs);
   const intent = ((): NodeIntent | undefined => {
     if (!sameTaints(taints, node.spec?.taints ?? [])) return { kind: 'writeTaints', taints };
-    // While no node is heard, the Pods are assumed to serve on.
+    // While no node responds, the Pods are assumed to keep serving.
     const marked = ready !== 'True' && stale && !suspended ? pods.filter(isMarkedReady) : [];
     const steps = [
       { kind: 'markPodsNotReady', pods: marked },
@@ -116,7 +119,7 @@ export function planNode(input: NodeInput, { nowMs, failure }: Now): NodePlan {
   const message = `Node ${node.metadata.name ?? ''} status is now: NodeNotReady`;
   return {
     state,
-    // People see the conditions before anything follows from them.
+    // Users see the conditions before anything follows from them.
     intents: conditions !== undefined || intent === undefined ? [] : [intent],
     status: conditions === undefined ? undefined : { ...node.status, conditions },
     notes: conditions === undefined ? [] : [{ type: 'Normal', reason: 'NodeNotReady', message }],
@@ -128,7 +131,7 @@ export function planNode(input: NodeInput, { nowMs, failure }: Now): NodePlan {
   };
 }
 
-/** Pods that were told to end, where no kubelet will do it. */
+/** Terminating Pods that no kubelet will stop. */
 function lostPods({ node, pods, isMovable }: NodeInput, { ready, stale }: { ready: Readiness; stale: boolean }): Pod[] {
   if (ready === 'True') return [];
   if (isOutOfService(node)) return pods.filter(isEnding);
@@ -237,7 +240,7 @@ function evictions(
   pods: readonly Pod[],
   nowMs: number,
 ): Evictions {
-  // Only stored taints count, so that people see the taint before the eviction.
+  // Only stored taints count, so that users see the taint before the eviction.
   const taints = (node.spec?.taints ?? []).filter(({ effect }) => effect === 'NoExecute');
   const due: Pod[] = [];
   let nextMs: number | undefined;
@@ -272,7 +275,7 @@ export function sparedPods(before: Node, after: Node, pods: () => readonly Pod[]
 }
 
 /**
- * The time that the Pod may stay under these taints: 0 if one is not tolerated, undefined for ever, else the shortest
+ * The time that the Pod may stay under these taints: 0 if one is not tolerated, undefined if unlimited, else the shortest
  * toleration. If several tolerations match a taint, the first counts.
  */
 export function toleratedMs(

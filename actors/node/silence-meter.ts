@@ -1,6 +1,6 @@
 /**
  * Measures how long each node has been silent, so that the leader never takes its own delay for silence. Time alone is not enough:
- * while the leader stands still, is overloaded or reads old copies, heartbeats wait. So in the second half of a node's grace time the
+ * while the leader is paused, is overloaded or reads old copies, heartbeats wait. So in the second half of a node's grace time the
  * leader makes rounds: a read that a quorum confirms, and then its copies catch up. The grace ends only after enough of them.
  * A leader that keeps up has made them in time; a slow one finds a dead node later, but finds it. No rounds run while all nodes renew.
  */
@@ -66,7 +66,7 @@ export function createSilenceMeter(setup: {
       if (!isApiError(error, 'NotFound')) throw error;
     });
     await Promise.all([leases.caughtUp(), nodes.caughtUp()]);
-    // A node that was heard meanwhile has a new record.
+    // A node that sent a heartbeat meanwhile has a new record.
     for (const { last } of late) last.rounds += 1;
     return pauseMs();
   }

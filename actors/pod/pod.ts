@@ -98,7 +98,7 @@ export const podMachine = setup({
       entry: { type: 'intent', params: { kind: 'startContainers' } },
       on: { SANDBOX_LOST: 'lost', ALL_DONE: 'finished', EXPIRED: 'expiring', DELETE: 'terminating' },
     },
-    /** The network is gone and with it what ran in it: all of the Pod begins anew. */
+    /** The network is gone and with it what ran in it: the whole Pod restarts. */
     lost: {
       entry: [
         { type: 'intent', params: { kind: 'dropSandbox' } },
@@ -112,7 +112,7 @@ export const podMachine = setup({
       entry: { type: 'intent', params: { kind: 'stopContainers' } },
       on: { STOPPED: 'expired', DELETE: 'terminating' },
     },
-    /** Failed, whatever its containers said last. */
+    /** Failed, whatever its containers last reported. */
     expired: { entry: { type: 'intent', params: { kind: 'retire' } }, on: { DELETE: 'terminating' } },
     terminating: {
       entry: { type: 'intent', params: { kind: 'stopContainers' } },
@@ -144,7 +144,7 @@ export const podStepper: Stepper<PodContext, PodEvent, PodIntent> = stepperOf(po
 
 export interface PodObservation {
   deleting: boolean;
-  /** Succeeded or Failed stands in the stored status. */
+  /** The stored status is Succeeded or Failed. */
   finished: boolean;
   /** The newest sandbox. */
   sandbox: { state: 'absent' | 'ready' | 'notReady'; attempt: number };

@@ -137,7 +137,7 @@ function byPods(): Wake {
   };
 }
 
-/** Pods whose `resourceClaims` name templates get a ResourceClaim of their own for each, and are told its name. */
+/** Pods whose `resourceClaims` name templates get a ResourceClaim of their own for each, and its name in their status. */
 export function makeDeviceClaims(context: ControllerContext): ControlLoop {
   const { informers, client, write } = context;
   const templates = informers.whole<ResourceClaimTemplate>(RESOURCE_CLAIM_TEMPLATES);

@@ -25,7 +25,10 @@ const NOT_BOUND: ExpiringProblemKind = {
   needsLeader: true,
 };
 
-/** The time for which a node keeps room for a Pod that may be bound to it. A leader without a quorum resigns long before. */
+/**
+ * The time for which a node reserves capacity for a Pod that may be bound to it. A leader without a quorum resigns long
+ * before.
+ */
 const DOUBT_MS_MAX = 120_000;
 
 export interface Binding {
@@ -99,7 +102,7 @@ export function createBinder(setup: { client: Client; clock: Clock; log: Log; ra
     record,
     report,
     refused,
-    /** A Pod is bound once, so that the answer to a later attempt tells that an earlier one has happened or never will. */
+    /** A Pod is bound once, so that the answer to a later attempt shows that an earlier one has happened or never will. */
     async bind(bindings, errand, failed) {
       const open = new Set(bindings);
       const settle: Settle = (binding, error) => {
@@ -165,7 +168,7 @@ export function bindWrite(pod: Pod, node: string): Write {
   return { verb: 'bind', ...idOf(pod), uid: pod.metadata.uid ?? '', node };
 }
 
-/** A victim is told why, then asked to end within its own grace period. */
+/** A victim gets a condition with the reason, and is then deleted with its own grace period. */
 export function evictionWrites(victim: Pod, nowMs: number, scheduler: string): [Write, Write] {
   const condition: PodCondition = {
     type: 'DisruptionTarget',

@@ -16,8 +16,8 @@ export interface Refused {
   /** Names of the plugins that refused. */
   readonly by: readonly string[];
   /**
-   * The node on which room is made for the Pod; empty: none any more. `victims` are the Pods (`namespace/name`) that end for
-   * it.
+   * The node on which Pods are preempted for this one; '' clears the nomination. `victims` are the preempted Pods
+   * (`namespace/name`).
    */
   readonly nominated?: string;
   readonly victims?: readonly string[];
@@ -81,7 +81,7 @@ const GANG = 'GangScheduling';
 
 /**
  * Evicts less important Pods only if enough of the group can then be placed (KEP-5710). Until they are gone the whole group
- * waits, and each member keeps its place as its nominated node. Undefined: eviction would be in vain, and no Pod is evicted.
+ * waits, and each member keeps its place as its nominated node. Undefined if eviction would not help, and no Pod is evicted.
  */
 function* makeRoomForGroup(
   group: PodGroup,
@@ -132,7 +132,7 @@ function decideOne(pod: PodInfo, profile: Profile, deciding: Deciding, mayEvict 
   return { refused: { ...outcome, by: [...unfit.by] } };
 }
 
-/** Makes room by eviction of less important Pods, where that helps. */
+/** Preempts lower-priority Pods, where that helps. */
 function makeRoom(pod: PodInfo, profile: Profile, unfit: Unfit, deciding: Deciding): Omit<Refused, 'by'> {
   const { snapshot, going, budgets, search } = deciding;
   if (unfit.nodes === 0) return { message: fitError(unfit) };

@@ -21,7 +21,7 @@ export class DomainCounts {
   readonly counted: Counted;
   readonly #namespaces: NamespaceLabels;
   readonly #counts = new Map<string, number>();
-  /** The number of domains by their count of Pods: finds the least count without a look at all domains. */
+  /** The number of domains by their count of Pods: finds the least count without scanning all domains. */
   readonly #domainsAt = new Map<number, number>();
   #least = 0;
   #total = 0;
@@ -73,7 +73,7 @@ export class DomainCounts {
     if (leftBehind === 0) this.#domainsAt.delete(before);
     else this.#domainsAt.set(before, leftBehind);
     this.#domainsAt.set(after, (this.#domainsAt.get(after) ?? 0) + 1);
-    // Counts change by one, so the next higher one is there when the least went up.
+    // Counts change by one, so the next higher one exists when the least went up.
     if (after < this.#least || (before === this.#least && leftBehind === 0)) this.#least = after;
   }
 }

@@ -1,4 +1,4 @@
-/** The message about a Pod that found no node, in Kubernetes' own words, since people search for them. */
+/** The message about a Pod that found no node, in Kubernetes' own words, since users search for them. */
 import type { Refusal } from './framework.ts';
 import type { NodeInfo } from './node-info.ts';
 

@@ -55,7 +55,7 @@ export interface Plugin {
   score?(pod: PodInfo, snapshot: Snapshot, fits: readonly NodeInfo[]): NodeScore | undefined;
   /** Returns true if a Pod that this rule refused may fit after the change. Without this function any change may help. */
   mayHelp?(pod: PodInfo, change: Change): boolean;
-  /** Tells people what would make the Pod fit where it was refused. */
+  /** Explains what would make the Pod fit where it was refused. */
   remedy?(pod: PodInfo, reason: string, snapshot: Snapshot): string | undefined;
 }
 

@@ -33,7 +33,7 @@ export class InFlight {
     this.#log = log;
   }
 
-  /** `work` calls `doubted` when it is unsure of an outcome, and goes on until it knows. */
+  /** `work` calls `doubted` when it is unsure of an outcome, and continues until it knows. */
   send(work: (doubted: () => void) => Promise<void>): void {
     const doubt = Promise.withResolvers<void>();
     const ended: Promise<void> = work(doubt.resolve)

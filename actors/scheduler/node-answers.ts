@@ -184,7 +184,7 @@ function grown<T extends Float64Array | Uint16Array>(from: T, to: T): T {
   return to;
 }
 
-/** State of a search through the nodes that the next one goes on with. */
+/** The state of a search through the nodes, from which the next search resumes. */
 export class Search {
   /** The index at which the last search ended. The next one begins there, so that all nodes get their turn. */
   next = 0;

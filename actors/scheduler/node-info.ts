@@ -6,7 +6,7 @@ import { add, allocatable, type Amounts, podInfo, type PodInfo, subtract } from 
 import type { Labels } from './selection.ts';
 
 /**
- * The numbers of all nodes of a snapshot side by side: a search that looks at thousands of nodes, of which one has
+ * The numbers of all nodes of a snapshot side by side: a search that scans thousands of nodes, of which one has
  * changed, would else wait for the memory of each.
  */
 export class NodeBoard {
@@ -42,7 +42,7 @@ export class NodeInfo {
   labels: Labels = {};
   /** The node's domain by HOSTNAME_LABEL. */
   host = '';
-  /** `zone/NAME`, which no host is called; undefined: it is in none. */
+  /** `zone/NAME`, which no host is called; undefined if it is in none. */
   zoneKey: string | undefined;
   /** Taints that keep Pods away. */
   barriers: readonly Taint[] = [];
@@ -67,7 +67,7 @@ export class NodeInfo {
     this.update(node);
   }
 
-  /** Changes with everything that is told of the node here. */
+  /** Changes with everything that is stored about the node here. */
   get version(): number {
     return this.#board.versions[this.slot] ?? 0;
   }

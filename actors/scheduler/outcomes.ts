@@ -69,7 +69,7 @@ export class Outcomes {
     const isBindable = (info: PodInfo, index: number): boolean =>
       isPlaced(info, index) && this.#undecidedOf(info).length === 0;
     // Pods that need not wait for volumes keep their places until there are enough of them; the others follow when their
-    // volumes are there.
+    // volumes are ready.
     const isHeld = isGang && pods.filter(isBindable).length < needed;
     for (const [index, info] of pods.entries()) {
       const { node, refused } = decided?.[index] ?? {};
@@ -165,7 +165,10 @@ export class Outcomes {
       queue.changed({ type: 'anything' });
   }
 
-  /** Less important Pods lose their nomination for this node, and look for room again: it may no longer be enough for them. */
+  /**
+   * Less important Pods lose their nomination for this node, and are scheduled again: the space may no longer be enough for
+   * them.
+   */
   #displaceNominated(info: PodInfo, node: string): void {
     const { watch, queue } = this.#setup;
     for (const other of watch.snapshot.nominatedOn(node)) {
@@ -209,7 +212,7 @@ export function releaseVictims({ watch, deciding }: PassSetup, evictions: readon
 
 /**
  * The scheduler's writes about Pods, as values. All writes of one kind in a pass go as one proposal.
- * The write that tells why a Pod waits, and where room is made for it ('': nowhere any more); undefined if its status says so
+ * The write that records why a Pod waits, and its nominated node ('' clears it); undefined if its status says so
  * already.
  */
 function waitingWrite(pod: Pod, message: string, nominated: string | undefined, nowMs: number): Write | undefined {

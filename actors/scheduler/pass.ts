@@ -13,13 +13,13 @@ import { groupsOf } from './waiting-groups.ts';
 
 /** The longest time that placement may hold the event loop before other work gets a turn. */
 const SLICE_MS = 4;
-/** The most nodes checked in one slice. It alone bounds the slice where the clock stands still (virtual time). */
+/** The most nodes checked in one slice. It alone bounds the slice where the clock does not advance (virtual time). */
 export const NODE_CHECKS_PER_SLICE = 20_000;
 /** Bindings that go as one proposal; each copy of the store applies them in one turn of its event loop. */
 export const BINDINGS_PER_BATCH = 256;
 
 export interface Pass {
-  /** Ends when nothing is ready, or when `isCurrent` says no. Bindings in doubt may go on after it. */
+  /** Ends when nothing is ready, or when `isCurrent` returns false. Bindings in doubt may continue after it. */
   run(term: number, isCurrent: () => boolean): Promise<void>;
 }
 
@@ -27,7 +27,7 @@ export function createPass(setup: PassSetup): Pass {
   const { watch, queue, binder, count } = setup;
   const inFlight = new InFlight(setup.log);
   const pauses = createPauses(setup);
-  /** Tells whether the leadership whose bindings are in flight still lasts. */
+  /** Whether the leadership whose bindings are in flight still lasts. */
   let isSameOffice = (): boolean => true;
 
   const decideAll = async (waiters: readonly Waiter[], isCurrent: () => boolean): Promise<Decisions> => {

@@ -121,7 +121,7 @@ export interface Checks {
 }
 
 /**
- * Prepares the filters for the Pod. The first filter that refuses a node gives the reason; those that look at one node alone
+ * Prepares the filters for the Pod. The first filter that refuses a node gives the reason; those that depend on one node alone
  * come first.
  */
 export function prepare(pod: PodInfo, snapshot: Snapshot, profile: Profile, search = new Search()): Checks {
@@ -239,7 +239,7 @@ function best(choice: Choice, { answers }: Checks): NodeInfo {
   return chosen;
 }
 
-/** All nodes that fit, the best first, for people to read. */
+/** All nodes that fit, the best first, for display. */
 export function rank(pod: PodInfo, snapshot: Snapshot, profile: Profile, fits: readonly NodeInfo[]): Ranked[] {
   const ranked = fits.map((node) => ({ node, score: 0, parts: {} as Record<string, number> }));
   eachScore({ pod, snapshot, profile, fits }, 'all', (name, scores, weight) => {

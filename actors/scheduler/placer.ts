@@ -22,7 +22,7 @@ export interface PlacedGroup extends PodGroup {
 }
 
 export interface PolicyFiles {
-  /** Files of the policy that decides, and of one that only looks on. */
+  /** The files of the active policy and of the shadow policy. */
   policy?: string | undefined;
   shadow?: string | undefined;
 }
@@ -38,13 +38,13 @@ export interface PolicyReport extends PolicyStatus {
   comparison?: Comparison;
 }
 
-/** Lets other things run when it is time for that; undefined: it is not. */
+/** Lets other things run when it is time for that; undefined if it is not. */
 export type Pause = () => Promise<void> | undefined;
 
 export interface Placer {
-  /** A decision for each Pod of each group; Pods that have found a node stand in the snapshot. */
+  /** A decision for each Pod of each group; Pods that have found a node are added to the snapshot. */
   decide(groups: readonly PlacedGroup[], between: Pause): Promise<Decision[][]>;
-  /** The built-in rules for Pods of this scheduler, which a policy may have named; undefined: they are not ours. */
+  /** The built-in rules for Pods of this scheduler, which a policy may have named; undefined if they are not ours. */
   profileOf(schedulerName: string | undefined): Profile | undefined;
   start(): void;
   stop(): void;
@@ -170,7 +170,7 @@ async function byDefault(group: PlacedGroup, deciding: Deciding, between: Pause)
   }
 }
 
-/** Adopts the decisions of a policy; undefined: they cannot all be carried out. */
+/** Adopts the decisions of a policy; undefined if they cannot all be carried out. */
 function adopt(
   group: PlacedGroup,
   decisions: readonly Decision[],

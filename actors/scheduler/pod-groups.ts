@@ -18,7 +18,7 @@ export type Membership =
   | { is: 'held'; pending: readonly Pod[]; why: string }
   | { is: 'gang'; pending: readonly Pod[]; needed: number; name: string };
 
-/** `namespace/name`; undefined: it is in none. */
+/** `namespace/name`; undefined if it is in none. */
 export function groupKeyOf({ metadata, spec }: Pod): string | undefined {
   const name = spec?.schedulingGroup?.podGroupName;
   return name === undefined || name === '' ? undefined : `${metadata.namespace ?? ''}/${name}`;

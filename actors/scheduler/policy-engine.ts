@@ -1,6 +1,6 @@
 /**
- * Runs a policy beside the node: a copy of the cluster that follows by changes, and the scheduler's own code with the
- * policy's rules. Questions and answers are values, since they go to another thread.
+ * Runs a policy outside the node's main thread: a copy of the cluster that follows by changes, and the scheduler's own code
+ * with the policy's rules. Questions and answers are values, since they go to another thread.
  */
 import type { KubeObject } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
@@ -42,7 +42,7 @@ export interface AskedGroup {
 export interface PolicyQuestion {
   changes: ClusterChanges;
   budgets: readonly PodDisruptionBudget[];
-  /** The scheduler's setting, for a policy that does not look at all nodes. */
+  /** The scheduler's setting, for a policy that does not score all nodes. */
   percentageOfNodesToScore?: number;
   /** Room that was made for these is not free. */
   nominated?: readonly { pod: Pod; node: string }[];

@@ -86,7 +86,7 @@ export class PolicySlot {
   #isStarted = false;
   /** Counts starts and stops: what an earlier one began ends when it notices. */
   #round = 0;
-  /** The first look at the file since the start. */
+  /** The first read of the file since the start. */
   #first: Promise<unknown> = Promise.resolve();
   #status: PolicyStatus;
 
@@ -171,7 +171,7 @@ export class PolicySlot {
   /** Reports an error of the policy that does not stop it. */
   report(error: string): void {
     const { file, mode } = this.#setup;
-    // Thousands of Pods may tell the same.
+    // Thousands of Pods may report the same error.
     if (this.#status.error !== error)
       this.#log.warn('a scheduling policy failed; the default goes on', { file, mode, error });
     if (this.#status.state === 'failed') this.#log.problems.failed(POLICY_FAILS, error, file);
@@ -195,7 +195,7 @@ export class PolicySlot {
       }
     } catch (error) {
       if (round !== this.#round) return;
-      // The policy that runs goes on.
+      // The running policy stays active.
       if (this.#running === undefined) this.#status = { ...this.#status, state: 'failed' };
       if (this.#status.error !== messageOf(error)) this.report(messageOf(error));
     }

@@ -10,7 +10,7 @@ import type { Plugin, Profile } from './framework.ts';
 import type { PodInfo } from './pod-info.ts';
 import { DEFAULT_PROFILE, PROFILES } from './profiles.ts';
 
-/** A node with its Pods. CPU is in thousandths of a core, memory in bytes. A policy must not change it. */
+/** A node with its Pods. CPU is in millicores, memory in bytes. A policy must not change it. */
 export interface PolicyNode {
   readonly name: string;
   readonly node: Node;
@@ -28,7 +28,7 @@ export interface PolicyPod {
 
 export interface PolicyFilter {
   name: string;
-  /** The reason why the node cannot take the Pod, which completes "3 …"; undefined: it can. */
+  /** The reason why the node cannot take the Pod, which completes "3 …"; undefined if it can. */
   refuse(pod: PolicyPod, node: PolicyNode): string | undefined;
 }
 

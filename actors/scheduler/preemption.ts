@@ -21,7 +21,7 @@ const CANDIDATES_PERCENT = 10;
 /** A Pod that was chosen to go. */
 export interface Going {
   readonly info: PodInfo;
-  /** The store's revision with which it was ending; absent: it is not yet. */
+  /** The store's revision with which it was ending; absent if it is not yet. */
   readonly revision?: number;
 }
 
@@ -32,7 +32,7 @@ export interface PreemptionRequest {
   readonly profile: Profile;
   readonly budgets: readonly PodDisruptionBudget[];
   readonly going: ReadonlyMap<string, Going>;
-  /** The search state, which tells at which node to begin, so that not always the same nodes are emptied. */
+  /** The search state, which determines at which node to begin, so that not always the same nodes are emptied. */
   readonly search: Search;
 }
 
@@ -41,7 +41,7 @@ export interface Preemption {
   readonly victims: readonly PodInfo[];
 }
 
-/** The reason why this Pod may not preempt others; undefined: it may. */
+/** The reason why this Pod may not preempt others; undefined if it may. */
 export function notEligible(pod: PodInfo, unfit: Unfit, snapshot: Snapshot): string | undefined {
   if (pod.pod.spec?.preemptionPolicy === 'Never') return 'not eligible due to preemptionPolicy=Never.';
   const node = snapshot.node(roomUnderWay(pod, snapshot) ?? '');
@@ -52,7 +52,7 @@ export function notEligible(pod: PodInfo, unfit: Unfit, snapshot: Snapshot): str
 
 /**
  * The node on which Pods were preempted for this one and are ending. Pods that end for another reason do not count: they may
- * take long, and leave too little room.
+ * take long, and free too little.
  */
 export function roomUnderWay(pod: PodInfo, snapshot: Snapshot): string | undefined {
   const nominated = snapshot.node(pod.pod.status?.nominatedNodeName ?? '');

@@ -78,7 +78,7 @@ export function profileOf(name: string | undefined, profiles: readonly Profile[]
 }
 
 /**
- * The filters that no policy overrules: without them a kubelet would refuse the Pod, or it would wait for its volumes for ever.
+ * The filters that no policy overrules: without them a kubelet would refuse the Pod, or it would wait for its volumes forever.
  */
 export const SAFETY: Profile = {
   name: 'safety',

@@ -174,7 +174,7 @@ export class SchedulingQueue {
     this.#backingOff.set(parked.priority, waiters.add(parked));
   }
 
-  /** More important Pods end their back-off with it. Otherwise it would take their room, only to be preempted a moment later. */
+  /** More important Pods end their back-off with it. Otherwise it would take their place, only to be preempted a moment later. */
   #release(parked: Parked): void {
     const before = [...this.#backingOff].flatMap(([priority, waiters]) =>
       priority > parked.priority ? [...waiters] : [],

@@ -59,9 +59,9 @@ export interface SchedulerSetup {
   /** The node's cache; absent: the scheduler makes one of its own. */
   cache?: Cache;
   metrics?: Metrics | undefined;
-  /** The nodes with a whole copy of a replicated volume; undefined: it is none. */
+  /** The nodes with a whole copy of a replicated volume; undefined if it is none. */
   wholeCopies?: Storage['wholeCopies'];
-  /** The policies of the settings; absent: there are only the built-in rules. */
+  /** The policies of the settings; absent if there are only the built-in rules. */
   policies?: Policies | undefined;
   /** The files of the settings `scheduler.policy` and `scheduler.shadow`. */
   files?: PolicyFiles | undefined;
@@ -101,7 +101,7 @@ function queueFeed(setup: {
     },
     onSettled(key) {
       const kept = snapshot().denominate(key);
-      // The room that the Pod does not take is free for others.
+      // The capacity that the Pod does not take is free for others.
       if (kept !== undefined && kept !== snapshot().nodeOf(key)) queue.changed({ type: 'anything' });
       queue.remove(key);
     },

@@ -15,7 +15,7 @@ export interface Selectable {
   readonly isEnding: boolean;
 }
 
-/** The labels of a namespace; undefined: it is not known. */
+/** The labels of a namespace; undefined if it is not known. */
 export type NamespaceLabels = (name: string) => Labels | undefined;
 
 export interface PodSelection {

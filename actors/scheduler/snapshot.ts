@@ -1,6 +1,6 @@
 /**
- * The cluster as placement sees it, changed in place as nodes and Pods come and go; nothing is summed up anew.
- * A what-if (preemption, groups) takes Pods out or puts them in, asks, and puts all back before anybody else looks.
+ * The cluster as placement sees it, changed in place as nodes and Pods come and go; nothing is recomputed.
+ * A what-if (preemption, groups) takes Pods out or puts them in, asks, and puts all back before any other code reads it.
  * Owns: NodeInfos, counts by domain, terms that placed Pods hold.
  */
 import type { Node } from '#src/api/objects/node.ts';
@@ -203,7 +203,7 @@ export class Snapshot {
     this.#attach(node, pod);
   }
 
-  /** Adds a follower, which gets all further changes. At first it has all objects that are there. */
+  /** Adds a follower, which gets all further changes. At first it has all existing objects. */
   follow(): SnapshotFollower {
     const nodes = new Set(this.#nodes.keys());
     const follower = { nodes, pods: new Set(this.#pods.keys()), namespaces: new Set(this.#namespaces.keys()) };
@@ -235,7 +235,7 @@ export class Snapshot {
     return this.#counts.get(counted, this.#nodes.values(), this.namespaceLabels);
   }
 
-  /** The places of this controller's Pods; undefined: it has none. */
+  /** The places of this controller's Pods; undefined if it has none. */
   siblings(ownerUid: string): Spread | undefined {
     return this.#siblings.of(ownerUid);
   }
@@ -275,7 +275,7 @@ export class Snapshot {
     this.#nodes.get(node)?.changed();
   }
 
-  /** Ends the Pod's nomination, and returns the node where room was kept for it. */
+  /** Ends the Pod's nomination, and returns the node that was reserved for it. */
   denominate(podKey: string): string | undefined {
     let kept: string | undefined;
     for (const [node, pods] of this.#nominated) {
@@ -287,7 +287,7 @@ export class Snapshot {
     return kept;
   }
 
-  /** Pods that room was made for, with the node. */
+  /** Pods that others were preempted for, with their nominated node. */
   get nominations(): { pod: PodInfo; node: string }[] {
     return [...this.#nominated].flatMap(([node, pods]) => [...pods.values()].map((pod) => ({ pod, node })));
   }
@@ -348,7 +348,7 @@ export class Snapshot {
     this.#homeless.set(node, keys.add(key));
   }
 
-  /** Handles a change of the domains or their nodes: the counts are computed anew when next read. */
+  /** Handles a change of the domains or their nodes: the counts are recomputed when next read. */
   #shapeChanged(): void {
     this.#order = undefined;
     this.#hasBlemishes = undefined;

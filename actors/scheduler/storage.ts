@@ -1,4 +1,4 @@
-/** The scheduler's copies of claims, volumes and classes, and the writes that tell a claim the node of its Pod. */
+/** The scheduler's copies of claims, volumes and classes, and the writes that annotate a claim with the node of its Pod. */
 import { deepEqual } from '#src/api/object.ts';
 import type {
   CSINode,
@@ -35,7 +35,7 @@ export interface StorageCopies extends Storage {
   lists(): StorageLists;
   /** Writes for those that do not know the node yet. */
   choose(claims: readonly PersistentVolumeClaim[], node: string): Write[];
-  /** Nodes that had no room for volumes of these claims (`namespace/name`) may be tried again. */
+  /** Nodes that had no capacity for volumes of these claims (`namespace/name`) may be tried again. */
   tryAgain(claims: readonly string[]): void;
   /** Registers a handler for changes. It gets the claim whose Pods may find a place now, or undefined if any Pod may. */
   onChange(handler: (claim: PersistentVolumeClaim | undefined) => void): void;
@@ -96,7 +96,7 @@ export function createStorage(cache: Cache, wholeCopies?: Storage['wholeCopies']
       });
       volumes.onChange((type, volume, previous) => {
         if (type === 'DELETED') full.clear();
-        // The last piece of a bound claim, or room for another.
+        // The last piece of a bound claim, or capacity for another.
         if (type !== 'DELETED' && (previous === undefined || volume.status?.phase !== previous.status?.phase))
           handler(undefined);
       });

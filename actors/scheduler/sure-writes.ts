@@ -1,4 +1,4 @@
-/** Writes of the scheduler whose outcome must be known: the room or the devices that they take are not for others until then. */
+/** Writes of the scheduler whose outcome must be known: the capacity or the devices that they take stay reserved until then. */
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { isFault } from '#src/base/fault.ts';

@@ -33,7 +33,7 @@ export interface Storage {
   hasDriver?(name: string): boolean;
   /** The volumes that are attached to a node, or are to be. */
   attachments?(node: string): readonly VolumeAttachment[];
-  /** The nodes with a whole copy of a replicated volume; undefined: it is none. */
+  /** The nodes with a whole copy of a replicated volume; undefined if it is none. */
   wholeCopies?(volume: PersistentVolume): readonly string[] | undefined;
   /** The claim was to have its volume on this node, and its provisioner has given that up. */
   hadNoRoom?(claim: PersistentVolumeClaim, node: string): boolean;
@@ -42,7 +42,7 @@ export interface Storage {
 export interface VolumeNeeds {
   /** The reason why no node will do for now. */
   readonly obstacle?: string;
-  /** The reason why this node will not do; undefined: it will. */
+  /** The reason why this node will not do; undefined if it will. */
   refuse(node: Node): string | undefined;
   /** Claims that get their volume once the Pod has a node; the Pod is bound after them. */
   readonly undecided: readonly PersistentVolumeClaim[];

@@ -34,7 +34,7 @@ export function giveAddresses(context: ControllerContext): ControlLoop {
         if (address !== undefined)
           recorder.record(subject(service), { type: 'Normal', reason: 'IPAllocated', message });
       } catch (error) {
-        // Changed or gone meanwhile, which we shall hear of.
+        // Changed or gone meanwhile, which a watch event will report.
         if (!isFenced(error) && !isApiError(error, 'NotFound') && !isApiError(error, 'Conflict')) throw error;
       }
     }

@@ -1,5 +1,5 @@
 /**
- * The EndpointSlices of a Service: which Pods stand behind it, in slices of at most 100, changing as few slices as
+ * The EndpointSlices of a Service: which Pods back it, in slices of at most 100, changing as few slices as
  * possible. Pure. After kubernetes/staging/src/k8s.io/endpointslice (reconciler.go, utils.go), 1.36.
  */
 import { labelMapMatcher } from '#src/api/selectors.ts';
@@ -250,7 +250,7 @@ function portsKey(ports: readonly EndpointPort[]): string {
 const sliceKey = ({ addressType, ports }: Pick<EndpointSlice, 'addressType' | 'ports'>): string =>
   `${addressType} ${portsKey(ports ?? [])}`;
 
-/** Endpoints stay in the slice they are in; new ones fill the fullest slice with room; the rest gets new slices. */
+/** Endpoints stay in the slice they are in; new ones fill the fullest slice that has space; the rest gets new slices. */
 function fill(
   service: Service,
   group: Group,

@@ -102,7 +102,7 @@ function servicesOf({ metadata: { namespace = '', labels = {} } }: Pod, { servic
 
 const zoneOf = (node: Node | undefined): string | undefined => node?.metadata.labels?.[ZONE_LABEL];
 
-/** A node with another zone wakes the Services of its Pods, whose slices tell of the last one. */
+/** A node with another zone wakes the Services of its Pods, whose slices still name the previous one. */
 function movedNodes(): Wake {
   return (informers, wake) => {
     const { nodes, pods } = informers;

@@ -15,7 +15,7 @@ export function wantsZoneHints({ metadata: { annotations = {} } }: Service): boo
   return mode === 'Auto' || mode === 'auto';
 }
 
-/** What a node adds to its zone; undefined: it is not counted. */
+/** What a node adds to its zone; undefined if it is not counted. */
 export function capacityOf({
   metadata: { labels = {} },
   status,

@@ -88,7 +88,7 @@ async function approve(
 }
 
 const HOUR_MS = 3_600_000;
-/** An answered request is kept so long, for people who look. */
+/** An answered request is kept this long, so that users can inspect it. */
 const ANSWERED_MS = HOUR_MS;
 const PENDING_MS = 24 * HOUR_MS;
 /** The validity of a certificate whose request names none (--cluster-signing-duration). */

@@ -43,7 +43,7 @@ function planSteps(facts: StatefulSetFacts, { nowMs }: Now): StatefulSetPlan {
   }
   const current = history.find(({ metadata }) => metadata.name === set.status?.currentRevision) ?? newest;
   const { next, wakeAfterMs } = statusOf(set, { owned, current, newest, nowMs });
-  // The status alone tells which template the lower ordinals have, so it is stored first.
+  // The status alone records which template the lower ordinals have, so it is stored first.
   if (!deepEqual(essence(set.status), essence(next))) return { state: 'recording', intents: [], status: next };
   const rest = {
     status: deepEqual(set.status, next) ? undefined : next,

@@ -200,7 +200,7 @@ function update(scene: Scene, { first, end, kept }: Ranks): Steps {
   let isBehind = false;
   for (let ordinal = end - 1; ordinal >= first + partition; ordinal -= 1) {
     const pod = kept.get(ordinal);
-    // All Pods are there, or `fill` waits for a claim.
+    // All Pods exist, or `fill` waits for a claim.
     if (pod === undefined) break;
     if (isUpdated(pod)) continue;
     isBehind = true;

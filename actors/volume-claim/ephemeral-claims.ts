@@ -56,7 +56,7 @@ export function makeEphemeralClaims(context: ControllerContext): ControlLoop {
         .filter((pod) => lackingOf(pod).length > 0)
         .map(objectKey),
     handle,
-    // A claim that is there already will be seen in a moment.
+    // A claim that already exists will be seen in a moment.
     outdated: ['Conflict', 'NotFound', 'AlreadyExists'],
   });
   informers.pods.onChange((type, pod) => {

@@ -6,7 +6,7 @@ import { HOSTNAME_LABEL, PROVISIONED_BY_ANNOTATION } from '#src/api/well-known.t
 
 const MODES = ['ReadWriteOnce', 'ReadWriteOncePod'];
 
-/** The reason why no volume can be made; undefined: it can. */
+/** The reason why no volume can be made; undefined if it can. */
 export function refusalOf({ spec = {} }: PersistentVolumeClaim, node: Node | undefined): string | undefined {
   const wrong = (spec.accessModes ?? []).find((mode) => !MODES.includes(mode));
   if (wrong !== undefined)

@@ -277,7 +277,7 @@ export const volumeClaims = defineController<PersistentVolumeClaim, ClaimFacts, 
         const chosen = object.metadata.annotations?.[SELECTED_NODE];
         const isTied =
           chosen !== undefined && Object.keys(topologyOf(context, storageClass.provisioner, chosen)).length > 0;
-        // Elsewhere there may be room: the scheduler chooses again.
+        // Another node may have capacity: the scheduler chooses again.
         if (isExhausted(error) && isTied)
           await write([patch(object, { metadata: { annotations: { [SELECTED_NODE]: null } } })]);
         throw error;
@@ -314,7 +314,7 @@ export const volumeClaims = defineController<PersistentVolumeClaim, ClaimFacts, 
       }
     },
     async bindClaim({ volume }, { object, write }) {
-      // First the volume, as it was seen: should another claim have taken it, this is refused and planned anew.
+      // First the volume, as it was seen: should another claim have taken it, this is refused and replanned.
       if (volume.spec?.claimRef?.uid !== object.metadata.uid)
         await write([{ verb: 'update', resource: PERSISTENT_VOLUMES, object: claimed(volume, object) }]);
       const isOurChoice = (object.spec?.volumeName ?? '') === '';
@@ -391,7 +391,7 @@ function byClasses(): Wake {
   };
 }
 
-/** A claim waits until what it is made from is there, and a deleted one until others have been made from it. */
+/** A claim waits until its data source exists, and a deleted one until others have been made from it. */
 function bySources(): Wake {
   return (informers, wake) => {
     const claims = informers.whole<PersistentVolumeClaim>(VOLUME_CLAIMS);

@@ -56,7 +56,7 @@ export function keepAttachments(context: ControllerContext): ControlLoop {
       clock.wallMs(),
       spec.attacher === REPLICATED ? 0 : FORCE_DETACH_MS,
     );
-    // With an infinite time, a change of the node's status tells when it has released the volume.
+    // With an infinite time, a change of the node's status signals when it has released the volume.
     if (leftMs === 0) {
       const options = { preconditions: { uid: metadata.uid ?? '' } };
       await write(term, { verb: 'delete', resource: VOLUME_ATTACHMENTS, name: metadata.name ?? '', options });

@@ -1,5 +1,5 @@
 /**
- * The controller's part of CSI drivers. In Kubernetes, programs beside the driver do it (csi-provisioner, csi-attacher,
+ * The controller's part of CSI drivers. In Kubernetes, the driver's sidecars do it (csi-provisioner, csi-attacher,
  * csi-resizer, csi-snapshotter). If none of them runs, the leader has a node with the driver do it. docs/volumes.md.
  */
 import { ATTACHMENT_FINALIZER } from '#actors/volume-attachment/plan.ts';
@@ -30,7 +30,7 @@ export type Sidecar =
   | 'snapshot-controller';
 
 /**
- * A node whose driver does this part; undefined: none, or a program in the cluster does it (`sidecar`; absent: it was begun here,
+ * A node whose driver does this part; undefined: none, or a program in the cluster does it (`sidecar`; absent if it was begun here,
  * and no program would end it). `preferred` goes first, then one where the class has its volumes: many drivers make them where
  * they are asked.
  */
@@ -102,7 +102,7 @@ export function isFromHere({ metadata: { name = '', finalizers = [] } }: VolumeA
   return isAttachmentName(name) || finalizers.includes(ATTACHMENT_FINALIZER);
 }
 
-/** Returns true if the driver has no room at the place that it was asked for, by its gRPC status. */
+/** Returns true if the driver has no capacity in the requested topology, by its gRPC status. */
 export function isExhausted(error: unknown): boolean {
   return messageOf(error).includes('rpc error: code = RESOURCE_EXHAUSTED');
 }

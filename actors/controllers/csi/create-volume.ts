@@ -19,7 +19,7 @@ import { contentSourceOf } from './content-source.ts';
 
 const PREFIX = 'csi.storage.k8s.io/';
 export const DELETION_SECRET = 'volume.kubernetes.io/provisioner-deletion-secret';
-/** A term of a class stands for each combination of its values. */
+/** A term of a class expands to each combination of its values. */
 const PLACES_MAX = 1000;
 
 interface Made {

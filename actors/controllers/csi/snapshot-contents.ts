@@ -1,7 +1,7 @@
 /**
- * What the driver is asked for a VolumeSnapshotContent: to take the snapshot, whether it is ready, to delete it. In Kubernetes the
- * program csi-snapshotter beside the driver asks; where it runs, this is left to it.
- * After external-snapshotter/pkg/sidecar-controller, 8.
+ * What the driver is asked for a VolumeSnapshotContent: to take the snapshot, whether it is ready, to delete it. In
+ * Kubernetes the driver's csi-snapshotter sidecar asks; where it runs, this is left to it. After
+ * external-snapshotter/pkg/sidecar-controller, 8.
  */
 import { abilitiesOf } from '#src/api/csi-volumes.ts';
 import { reaches } from '#src/api/volume-binding.ts';
@@ -120,7 +120,7 @@ function isWanted({ metadata, spec, status }: VolumeSnapshotContent): boolean {
   // Nobody wants a snapshot any more that was deleted before it was taken.
   const isVain = annotations[BEING_DELETED] !== undefined && spec.source.snapshotHandle === undefined;
   if (deletionTimestamp === undefined) return status?.readyToUse !== true && !isVain;
-  // A content that is deleted while its snapshot is there stays for it.
+  // A content that is deleted while its snapshot exists is kept for it.
   const isUnbound = spec.source.snapshotHandle !== undefined && (spec.volumeSnapshotRef.uid ?? '') === '';
   return finalizers.includes(CONTENT_IS_BOUND) && (isUnbound || annotations[BEING_DELETED] !== undefined);
 }
@@ -140,7 +140,7 @@ function nodeFor(context: ControllerContext, { spec }: VolumeSnapshotContent): s
   return makerOf(informers, { driver, ability: 'snapshot', sidecar: 'csi-snapshotter', preferred });
 }
 
-/** `atWork`: the driver has to be asked again. A failure stands in the content's status and its Events. */
+/** `atWork`: the driver has to be asked again. A failure is recorded in the content's status and its Events. */
 async function ask(duty: Duty, content: VolumeSnapshotContent, node: string): Promise<'done' | 'atWork' | 'failed'> {
   const isEnding = content.metadata.deletionTimestamp !== undefined;
   try {
@@ -204,7 +204,7 @@ async function create(duty: Duty, content: VolumeSnapshotContent, node: string):
     parameters: Object.fromEntries(parameters),
     secrets: await secretOf(context, snapshotClass && snapshotSecretOf(snapshotClass, content)),
   };
-  // Whoever deletes the content then knows that the driver may have something for it.
+  // A later deletion of the content then knows that the driver may hold a snapshot for it.
   if (content.metadata.annotations?.[BEING_CREATED] === undefined)
     await patch(duty, content, { metadata: { annotations: { [BEING_CREATED]: 'yes' } } });
   const done = () => patch(duty, content, { metadata: { annotations: { [BEING_CREATED]: null } } });
@@ -220,7 +220,7 @@ async function create(duty: Duty, content: VolumeSnapshotContent, node: string):
   }
 }
 
-/** The driver has said no, and is at work no more. */
+/** The driver has refused, and is no longer working on it. */
 const isRefusal = (error: unknown): boolean =>
   /rpc error: code = (?!ABORTED|CANCELLED|DEADLINE_EXCEEDED|UNAVAILABLE)/.test(messageOf(error));
 

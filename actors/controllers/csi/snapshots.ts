@@ -1,6 +1,6 @@
 /**
- * Snapshots of volumes, as in Kubernetes the program snapshot-controller looks after them: each VolumeSnapshot gets a content,
- * which stands for the data at the driver, and then shows what the content says. If that program runs in the cluster, this loop
+ * Manages volume snapshots, as snapshot-controller does in Kubernetes: each VolumeSnapshot gets a content,
+ * which represents the data at the driver, and then shows the content's status. If that program runs in the cluster, this loop
  * leaves its part to it. The kinds are custom resources, which a cluster may lack, so that only their names are held in memory:
  * the objects are read when something about them has changed.
  * After external-snapshotter/pkg/common-controller, 8.
@@ -47,7 +47,7 @@ import { createContentDuty, snapshotSecretOf, type Duty } from './snapshot-conte
 
 /** Most of them may wait for a driver; snapshot-contents.ts sees to it that one driver has not all. */
 const WORKERS = 64;
-/** What a snapshot lacks may come without anybody telling. */
+/** What a snapshot is waiting for may appear without a watch event. */
 const RETRY_MIN_MS = 1_000;
 const RETRY_MAX_MS = 60_000;
 const API_VERSION = `${SNAPSHOT_GROUP}/v1`;
@@ -201,7 +201,7 @@ function retryAfterMs({ clock }: ControllerContext, since: string): number {
   return Math.min(Math.max((clock.wallMs() - Date.parse(since)) / 2, RETRY_MIN_MS), RETRY_MAX_MS);
 }
 
-/** What is wrong with a snapshot, as its Event and its status say it. It is looked at again. */
+/** A snapshot's failure, as reported in its Event and status. The snapshot is retried. */
 class Trouble extends Fault {
   readonly reason: string;
   constructor(reason: string, message: string) {
@@ -439,7 +439,7 @@ async function keepContent(duty: Duty, content: VolumeSnapshotContent): Promise<
   if (uid === '') return false;
   const snapshot = await findStored<VolumeSnapshot>(context.client, SNAPSHOTS, { namespace, name });
   if (snapshot?.metadata.uid === uid) return false;
-  // The content itself stays until somebody deletes it: a snapshot that is missing may come back from a backup.
+  // The content itself stays until a user deletes it: a snapshot that is missing may come back from a backup.
   return await markDeleted(duty, content);
 }
 

@@ -88,8 +88,8 @@ function attacherOf(informers: Informers, { metadata, spec }: VolumeAttachment):
     .whole<CSINode>(CSI_NODES)
     .list()
     .flatMap((one) => abilitiesOf(one, driver));
-  // Only the controller part of a driver can say that its volumes need no attaching. Where no node reaches that part, it runs beside an
-  // attacher, now or later. A driver that attaches volumes and is away for now is waited for, too.
+  // Only the controller part of a driver can say that its volumes need no attaching. Where no node reaches that part, it runs
+  // with an attacher sidecar, now or later. A driver that attaches volumes and is temporarily unavailable is waited for, too.
   const needsNone = abilities.length > 0 && !abilities.includes('attach');
   return { is: needsNone && !hasSidecar(informers, 'csi-attacher') ? 'nobody' : 'cluster' };
 }

@@ -22,8 +22,8 @@ import { commonPlace, type DevicePools, type PooledDevice } from './pools.ts';
 /** Devices of one claim, as in Kubernetes. */
 export const CLAIM_DEVICES_MAX = 32;
 /**
- * Devices looked at again for one Pod on one node, once a choice has been taken back: a few milliseconds. Without the limit, a
- * claim that no combination fits would be tried for hours. A claim that gets the first suitable devices may look at any number.
+ * Devices re-examined for one Pod on one node, after backtracking: a few milliseconds. Without the limit, a
+ * claim that no combination fits would be tried for hours. A claim that gets the first suitable devices may examine any number.
  */
 export const TRIES_MAX = 10_000;
 

@@ -14,7 +14,7 @@ import { RESOURCE_CLAIMS } from './copies.ts';
 import { type Devices, PODS_OF_CLAIM_MAX } from './devices.ts';
 
 export interface ClaimWriter {
-  /** Answers with those whose claims are all theirs; `failed` is told of the others. */
+  /** Returns those whose claims are all theirs; `failed` is called for the others. */
   reserve(
     bindings: readonly Binding[],
     errand: Errand,
@@ -62,7 +62,7 @@ export function createClaimWriter(setup: { client: Client; clock: Clock; log: Lo
   };
 
   /**
-   * Each write is for one state of its claim, so that the answer to a later one tells that an earlier one has happened or never
+   * Each write is for one state of its claim, so that the answer to a later one shows that an earlier one has happened or never
    * will. A new leader begins with all that the last one has written, and need not know.
    */
   const write = async (users: Users, errand: Errand): Promise<Map<PodInfo, Error>> => {
@@ -124,7 +124,7 @@ function protectionWrites(users: Users, devices: Devices): Map<string, Write> {
 /** The writes that reserve claims for their Pods. Claims that cannot be reserved are added to `errors`. */
 function reservations(options: { users: Users; devices: Devices; errors: Map<string, unknown>; wallMs: number }): {
   writes: Map<string, Write>;
-  /** Pods for which a claim has no room left. */
+  /** Pods for which a claim has no reservation left. */
   refused: Map<PodInfo, Error>;
 } {
   const { users, devices, errors, wallMs } = options;
@@ -148,7 +148,7 @@ function reservations(options: { users: Users; devices: Devices; errors: Map<str
   return { writes, refused };
 }
 
-/** The claim as it is reserved for these Pods, too; undefined: it is reserved for them already. */
+/** The claim as it is reserved for these Pods, too; undefined if it is reserved for them already. */
 function reserved(
   claim: ResourceClaim,
   more: readonly PodInfo[],

@@ -25,7 +25,7 @@ interface Place {
 
 interface Pool {
   readonly devices: PooledDevice[];
-  /** All slices of the pool are there. A request for all devices cannot use half a pool. */
+  /** All slices of the pool are present. A request for all devices cannot use half a pool. */
   readonly isComplete: boolean;
   /** The amounts that the devices of the pool share, by `set/counter`. */
   readonly counters: ReadonlyMap<string, number>;
@@ -43,7 +43,7 @@ export class DevicePools {
   constructor(slices: Iterable<ResourceSlice>) {
     const byPool = Map.groupBy(slices, ({ spec }) => poolKey(spec.driver, spec.pool.name));
     for (const [key, all] of byPool) {
-      // A driver that changes a pool publishes it anew with a higher generation; the older slices go later.
+      // A driver that changes a pool republishes it with a higher generation; the older slices go later.
       const generation = Math.max(...all.map(({ spec }) => spec.pool.generation));
       const current = all.filter(({ spec }) => spec.pool.generation === generation);
       const devices = current.flatMap(devicesOf);

@@ -73,7 +73,7 @@ function obstacleOf(
   return undefined;
 }
 
-/** Tells how many devices there are and how many are free, so that people know whether to wait or to correct the claim. */
+/** Reports how many devices exist and how many are free, so that users know whether to wait or to correct the claim. */
 function missing(pod: PodInfo, devices: Devices): string {
   const all = devices.pools.all();
   const free = all.filter(({ id }) => !devices.isTaken(id)).length;

@@ -10,7 +10,7 @@ import type { PodInfo } from '../pod-info.ts';
 
 const TOO_MANY = 'Too many pods';
 
-/** An amount as a manifest would have it: `64`, `500m`, `2Gi`. The scheduler counts CPU in thousandths. */
+/** An amount as a manifest would have it: `64`, `500m`, `2Gi`. The scheduler counts CPU in millicores. */
 function quantityText(name: string, amount: number): string {
   if (name === 'cpu') return canonicalQuantity(`${amount}m`);
   return amount % 2 ** 20 === 0 ? binaryQuantity(amount) : canonicalQuantity(amount);

@@ -41,7 +41,7 @@ export const nodeVolumeLimits: Plugin = {
         if (limits.length === 0) return undefined;
         const attached = volumesOn(node, storage);
         const isFull = limits.some(({ name, allocatable }) => {
-          // A volume that is already attached for another Pod takes no more room.
+          // A volume that is already attached for another Pod does not count again.
           const more = [...wanted].filter(([volume, driver]) => driver === name && !attached.has(volume)).length;
           return more > 0 && countOf(attached, name) + more > (allocatable?.count ?? Infinity);
         });
