@@ -34,7 +34,10 @@ export function isRemote(registry: Registry, route: Route): boolean {
   return registry.aggregation.find(place.group, place.version) !== undefined;
 }
 
-/** Returns true for the kinds that every Kontiki has. Most requests are for them, and need no look at APIServices and definitions. */
+/**
+ * Returns true for the kinds that every Kontiki has. Most requests are for them, and need no lookup of APIServices and
+ * definitions.
+ */
 export function isFixed(route: Route): boolean {
   return route.type === 'resource' && findKind(route) !== undefined;
 }

@@ -56,7 +56,7 @@ export interface ApiServerOptions {
     PathSettings,
     'readinessChecks' | 'livenessChecks' | 'clock' | 'metrics' | 'tokens' | 'kinds' | 'remoteGroups' | 'remoteOpenApi'
   >;
-  /** The reason why the cluster has no leader, as a text for people; undefined when there is one. */
+  /** The human-readable reason why the cluster has no leader; undefined when there is one. */
   outage?: () => string | undefined;
   readinessChecks?: HealthCheck[];
   livenessChecks?: HealthCheck[];
@@ -76,13 +76,16 @@ export interface ApiServerOptions {
 export interface ApiServer {
   /** For the other ports of the node: their requests share seats and audit log with those of the API. */
   gate: Gate;
-  /** What its port answers beside the Kubernetes API. */
+  /** What its port answers in addition to the Kubernetes API. */
   routes: readonly Route[];
   handle: (request: HttpRequest, response: HttpResponse) => void;
   upgrade: (upgrade: HttpUpgrade) => void;
   /** @throws the faults of Http.serve. */
   start(options: Omit<HttpServeOptions, 'handle' | 'upgrade'>): Promise<HttpServer>;
-  /** Lets requests under way end, and refuses others: their clients ask another server. Watches and streams go on until `stop`. */
+  /**
+   * Lets requests under way end, and refuses others: their clients ask another server. Watches and streams continue until
+   * `stop`.
+   */
   settle(): Promise<void>;
   /** Stops the server; safe to call twice. */
   stop(): Promise<void>;

@@ -26,15 +26,15 @@ export function authenticate(registry: Registry, request: HttpRequest): Caller |
 }
 
 /**
- * Authenticates by the certificate alone. A browser shows it unasked, also when the page of another site sends the request, so it
- * does not count then.
+ * Authenticates by the certificate alone. A browser presents it automatically, even when the page of another site sends the
+ * request, so it does not count then.
  */
 export function certifiedIdentity(request: HttpRequest): Identity | undefined {
   const { client, headers } = request;
   if (client === undefined || client.commonName === '' || isFromOtherSite(request)) return undefined;
   const identity: Identity = { user: client.commonName, groups: [...client.organizations, 'system:authenticated'] };
   if (!client.fingerprint) return withAgent(identity, headers);
-  // Audit logs and webhooks can tell two certificates of one user apart.
+  // Audit logs and webhooks can distinguish two certificates of one user.
   const extra = { 'authentication.kubernetes.io/credential-id': [`X509SHA256=${client.fingerprint}`] };
   return withAgent({ ...identity, extra }, headers);
 }

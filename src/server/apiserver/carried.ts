@@ -8,7 +8,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 
-/** Bytes that wait for a slow agent before the API server is told to wait. */
+/** The bytes buffered for a slow agent before backpressure reaches the API server. */
 const BUFFERED_MAX = 256 * 1024;
 
 export function serveCarried(options: {

@@ -19,7 +19,7 @@ const COMPRESSED = { compress: true };
 
 export type ResponseHeaders = Record<string, string | string[]>;
 
-/** Is told what the answer is, for audit and metrics. Its functions must not throw. */
+/** Observes the response, for audit and metrics. Its functions must not throw. */
 export interface AnswerObserver {
   started(status: number): void;
   answered(status: number, contentType: string, body: Uint8Array): void;

@@ -1,7 +1,7 @@
 /**
  * `/apis/cluster.karmada.io/v1alpha1/clusters/NAME/proxy/…`: the API of another cluster of the federation, through this one. Here it is
- * asked whether the user may do the same in this cluster; the other one decides as whom it lets him in. A request goes as the header of a
- * stream of bytes, with its body behind it. The answer comes as a line of JSON with the status and headers, and its body.
+ * asked whether the user may do the same in this cluster; the other one decides which identity the user gets. A request goes as
+ * the header of a stream of bytes, with its body behind it. The answer comes as a line of JSON with the status and headers, and its body.
  */
 import { ApiError } from '#src/api/api-error.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -29,7 +29,7 @@ const KEPT_BACK =
 
 /**
  * What a client gets of the head of another cluster's answer. To a browser it would be an answer of this cluster: it must set no cookies, and
- * a page of somebody else must not act here in the name of who looks at it.
+ * a foreign page must not act here on behalf of its viewer.
  */
 const ANSWERED =
   /^(?:content-(?:type|encoding|disposition)|cache-control|etag|last-modified|retry-after|vary|warning|x-kubernetes-pf-.*|x-stream-protocol-version|sec-websocket-.*)$/iu;
@@ -50,7 +50,7 @@ export interface FarRequest {
   length?: number;
   /** The protocol that the client wants to speak instead of HTTP. */
   upgrade?: string;
-  /** Who asks, and whether he may do this in his own cluster. */
+  /** The requesting user, and whether that user may do this in their own cluster. */
   user: string;
   isAllowed: boolean;
 }
@@ -69,7 +69,7 @@ interface FarAnswer extends Head {
   body: AsyncGenerator<Uint8Array>;
 }
 
-/** The cluster whose API is asked for; undefined: it is a request for this one. */
+/** The cluster whose API is asked for; undefined if it is a request for this one. */
 export function farClusterOf(
   route: Route,
   /** A cluster in no federation has no such kind. */
@@ -257,7 +257,7 @@ export async function refuseFar(stream: ByteStream, message: string): Promise<vo
   stream.end();
 }
 
-/** Answers another cluster, with the rights of `identity`. The certificate must be allowed to stand in for it. */
+/** Answers another cluster, with the rights of `identity`. The certificate must be allowed to impersonate it. */
 export async function answerFar(
   stream: ByteStream,
   { method, url, headers, hasBody, length, upgrade }: FarRequest,

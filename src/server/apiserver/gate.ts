@@ -50,7 +50,7 @@ export interface GateOptions {
   log: Log;
   metrics: Metrics;
   audit?: AuditOptions | undefined;
-  /** The reason why the cluster has no leader, as a text for people; undefined when there is one. */
+  /** The human-readable reason why the cluster has no leader; undefined when there is one. */
   outage?: (() => string | undefined) | undefined;
 }
 
@@ -74,7 +74,7 @@ export interface Gate {
     routes: readonly Route[],
     api?: KubernetesApi,
   ): { handle: (request: HttpRequest, response: HttpResponse) => void; upgrade: (upgrade: HttpUpgrade) => void };
-  /** Refuses further requests to the Kubernetes API, and resolves when those under way have ended. Streams go on. */
+  /** Refuses further requests to the Kubernetes API, and resolves when those under way have ended. Streams continue. */
   settle(): Promise<void>;
 }
 
@@ -172,7 +172,10 @@ async function serve(state: GateState, handler: Handler, request: HttpRequest, r
   trail?.complete(isMistake, exchange.annotations);
 }
 
-/** The paths of a route are its own: a door has `/api/…` of the Pod behind it. @throws ApiError 400. */
+/**
+ * The paths of a route are its own: a port opened by the dashboard serves `/api/…` of the Pod behind it. @throws ApiError
+ * 400.
+ */
 function targetOf(handler: Handler, { url }: HttpRequest): Target {
   if (!isRoute(handler)) return parseTarget(url);
   const [path = '', ...query] = url.split('?');
@@ -199,8 +202,8 @@ function infoOf(handler: Handler, request: HttpRequest, target: Target): Request
 }
 
 /**
- * Bodies of these routes hold keys and tokens, so none is audited. They have no deadline and go on while the server stops, which is
- * when operators ask for its status.
+ * Bodies of these routes hold keys and tokens, so none is audited. They have no deadline and keep working while the server
+ * stops, which is when operators ask for its status.
  */
 async function serveRoute(
   state: GateState,
@@ -291,7 +294,7 @@ async function requireAny(registry: Registry, identity: Identity, permissions: r
   });
 }
 
-/** Tells the audit log of the status that a route sends. */
+/** Reports the status that a route sends to the audit log. */
 class ObservedResponse implements HttpResponse {
   hasHead = false;
   readonly #inner: HttpResponse;
@@ -320,7 +323,7 @@ class ObservedResponse implements HttpResponse {
   onClose = (handle: () => void): void => this.#inner.onClose(handle);
 }
 
-/** Asks the quorum for a read. Whoever reads is told when that fails. */
+/** Asks the quorum for a read. A failure surfaces in the read that uses it. */
 function askAhead({ registry }: GateOptions): Promise<number> {
   const newest = registry.newest();
   newest.catch(() => undefined);
@@ -333,7 +336,7 @@ function readsNewest({ method }: HttpRequest, { route, query }: Target): boolean
   return isRead && (query.size === 0 || !(query.has('resourceVersion') || query.has('watch') || query.has('continue')));
 }
 
-/** The audit record names the authenticated user, and beside it the impersonated one. */
+/** The audit record names the authenticated user, and also the impersonated one. */
 function auditedUser({ identity, behind }: Caller): { identity: Identity; as?: Identity } {
   return behind === undefined ? { identity } : { identity: behind, as: identity };
 }

@@ -46,7 +46,7 @@ export interface PathSettings extends HealthSettings {
   /** The OpenAPI v3 documents of those groups. */
   remoteOpenApi: RemoteOpenApi;
   describe?: Describe | undefined;
-  /** The keys of tokens, whose public half is shown; absent: there are no tokens. */
+  /** The keys of tokens, whose public half is shown; absent if there are no tokens. */
   tokens?: TokenKeys | undefined;
 }
 

@@ -171,7 +171,7 @@ interface ContainerState {
   lastState?: { terminated?: object };
 }
 
-/** A container that has not started has no log. The refusal has the words of Kubernetes, which people search for. */
+/** A container that has not started has no log. The refusal has Kubernetes' wording, which users search for. */
 function refuseUnstarted(pod: Pod, request: LogRequest): void {
   const status = pod.status as
     | {

@@ -47,7 +47,7 @@ export async function dialPod(
   });
 }
 
-/** The message of a failure, in the words that people search for. */
+/** The message of a failure, in the wording that users search for. */
 function forwardFailure({ pod }: ForwardTarget, port: number, error: unknown): Uint8Array {
   const { name = '', uid = '' } = pod.metadata;
   return new TextEncoder().encode(`error forwarding port ${port} to pod ${name}, uid ${uid}: ${messageOf(error)}`);
@@ -98,7 +98,7 @@ export class PortForwarder {
 }
 
 /**
- * Only a port that cannot be reached is told on the error stream: kubectl ends all of its forwarding with the first thing
+ * Only a port that cannot be reached is reported on the error stream: kubectl ends all of its forwarding with the first thing
  * that it reads there. A connection that breaks later, from whichever side, is over, and no other one with it.
  */
 async function forward(
@@ -233,7 +233,7 @@ function startChannel(
   return {
     write: async (bytes) => {
       last = last.then(async () => await (await dialled).write(bytes));
-      await last.catch(() => undefined); // The reading side tells what broke.
+      await last.catch(() => undefined); // The reading side reports the failure.
     },
     cancel: () => void dialled.then((stream) => stream.cancel('the client went away')).catch(() => undefined), // The stream was never opened.
     over: run(),

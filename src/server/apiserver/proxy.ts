@@ -185,7 +185,7 @@ export function rewriteLocation(location: string, at: PageAddress & { base: stri
   try {
     resolved = new URL(location, `http://${host}${at.base}`);
   } catch {
-    return location; // The text is no URL: the client may judge it.
+    return location; // The text is not a URL: that is left to the client.
   }
   if (!at.hosts.some((own) => new URL(`http://${own}`).host === resolved.host)) return location;
   const { pathname, search, hash } = resolved;
@@ -249,7 +249,7 @@ export async function proxyUpgrade(upgrade: HttpUpgrade, asked: ProxyContext & {
   const { request } = upgrade;
   const { at } = await authorized(asked, request.method);
   if (at.kind.resource === 'nodes') {
-    // A WebSocket begins with GET; whoever may only read has no business in containers.
+    // A WebSocket begins with GET; read access alone must not give access to containers.
     at.verbs.require(at.kind, 'create', { name: at.route.name, subresource: 'proxy' });
     const query = new URLSearchParams(request.url.split('?').slice(1).join('?'));
     return await upgradeAtKubelet(upgrade, { ...(await kubeletOf(at)), query });

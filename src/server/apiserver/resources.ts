@@ -178,7 +178,7 @@ async function answerWatch(call: Call, name: string | undefined): Promise<void> 
   const presenter = presenterOf(call, ['table', 'metadata', 'metadataList']);
   const asked = watchOptions(exchange.query, route.namespace);
   const byName = name === undefined ? {} : { fieldSelector: `metadata.name=${name}` };
-  // In Kubernetes 0 does not mean "at once" either: clients send it to watch for ever.
+  // In Kubernetes 0 does not mean "at once" either: clients send it to watch forever.
   const timeoutSeconds = asked.timeoutSeconds === 0 ? undefined : asked.timeoutSeconds;
   const options = { ...asked, ...byName, timeoutSeconds: timeoutSeconds ?? WATCH_TIMEOUT_SECONDS_DEFAULT };
   const watch = await verbs.watch(kind, options).catch(endingIn);
@@ -333,7 +333,7 @@ async function handleSubresource(call: Call, name: string): Promise<void> {
   const place: Place = { namespace: route.namespace, name: route.name ?? '', subresource: name };
   const verb = SUBRESOURCE_VERBS[exchange.request.method];
   if (verb === undefined || !subresource.verbs.includes(verb)) throw notAllowed();
-  // Who lacks the permission learns nothing else, not even that the request has a wrong form.
+  // A caller without the permission learns nothing else, not even that the request is malformed.
   if (name === 'log') call.verbs.require(kind, 'get', place);
   if (STREAMS.has(name)) call.verbs.require(kind, 'create', place);
   switch (name) {

@@ -1,6 +1,6 @@
 /**
- * Tables of routes: what a port of a node answers beside the Kubernetes API. A route declares what its caller needs, and the gate
- * (gate.ts) checks that before the route sees the request.
+ * Tables of routes: what a port of a node answers in addition to the Kubernetes API. A route declares what its caller needs,
+ * and the gate (gate.ts) checks that before the route sees the request.
  */
 import type { ResourceRef } from '#src/api/resources.ts';
 import type { HttpRequest, HttpResponse, HttpUpgrade } from '#src/base/ports/http.ts';

@@ -51,8 +51,8 @@ export function notFoundPath(): ApiError {
 }
 
 /**
- * Turns any thrown value into a refusal. An error that is no Fault is a mistake in our code, and its message is not shown.
- * `outage` is the reason why there is no leader, as a text for people.
+ * Turns any thrown value into a refusal. An error that is not a Fault is a bug, and its message is not shown.
+ * `outage` is the human-readable reason why there is no leader.
  */
 export function apiErrorOf(error: unknown, outage?: () => string | undefined): ApiError {
   if (error instanceof ApiError) return error;

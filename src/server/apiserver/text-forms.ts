@@ -1,4 +1,4 @@
-/** Answers as indented JSON or as YAML, for clients that ask for a form that people can read. */
+/** Answers as indented JSON or as YAML, for clients that ask for a human-readable form. */
 import { encodeProtobufObject } from '#src/api/protobuf-encode.ts';
 import type { HttpRequest } from '#src/base/ports/http.ts';
 import { utf8 } from '#src/server/registry/bytes.ts';
@@ -7,12 +7,12 @@ import { booleanOf } from './query.ts';
 
 /** Formatting decodes and encodes the answer again, which holds the event loop: larger answers stay as they are. */
 const REFORMED_BYTES_MAX = 512 * 1024;
-/** Programs whose output people read, as in Kubernetes. */
+/** Clients whose output is read by humans, as in Kubernetes. */
 const PEOPLES_AGENTS = ['curl', 'Wget', 'Mozilla/5.0'];
 
 const LONG_NUMBER = /[:[,]-?[\d.]{16,}/;
 
-/** Sends JSON in the requested form: indented for people (`?pretty=true`, browsers, curl), as YAML or as protobuf. */
+/** Sends JSON in the requested form: indented (`?pretty=true`, browsers, curl), as YAML or as protobuf. */
 export function inAskedForm(
   asked: { request: HttpRequest; query: URLSearchParams },
   contentType: string,
@@ -62,7 +62,7 @@ function isFilled(value: unknown): value is Record<string, unknown> | unknown[] 
   return Array.isArray(value) ? value.length > 0 : Object.keys(value).length > 0;
 }
 
-/** `isInline`: the output already stands where the first entry begins. */
+/** `isInline`: the output is already positioned where the first entry begins. */
 function block(value: Record<string, unknown> | unknown[], indent: string, out: string[], isInline: boolean): void {
   let isFirst = isInline;
   const begin = (): void => {

@@ -191,7 +191,7 @@ function bookmarkOf(presenter: Presenter, kind: Kind, event: { revision: number;
   };
   const { presentation } = presenter;
   if (presentation.form === 'table') {
-    // The metadata of a table has no annotations: the annotation that ends the initial events stands in a row.
+    // The metadata of a table has no annotations: the annotation that ends the initial events goes into a row.
     const marks = event.initialEventsEnd ? [{ apiVersion: kind.apiVersion, kind: kind.kind, metadata }] : [];
     const { resourceVersion } = metadata;
     return tableFor(presenter, marks, { withColumns: false, listMeta: { resourceVersion } });

@@ -56,7 +56,7 @@ export interface Rbac {
   pathGrantOf(question: PathQuestion): RoleGrant | undefined;
   /** For the Node authorizer; absent: no object is related to any node. */
   isRelated?: IsRelated;
-  /** Judges what nothing else allows; absent: nobody does. */
+  /** Authorizes what nothing else allows; absent if there is no webhook. */
   webhook?: AccessWebhook | undefined;
   /** Returns true if the roles that every cluster starts with exist. */
   isSeeded(): boolean;

@@ -23,7 +23,7 @@ export interface ProxiedRequest {
   headers: HttpHeaders;
   /** Absent: the request has no body. */
   body?: AsyncIterable<Uint8Array>;
-  /** The size of the body in bytes; absent: it comes in chunks. */
+  /** The size of the body in bytes; absent if it comes in chunks. */
   length?: number;
   /** Time until the head of the answer arrives. */
   timeoutMs?: number;
@@ -185,7 +185,7 @@ async function whole(answer: HttpAnswer): Promise<Uint8Array> {
   return bytes;
 }
 
-/** The address that people know the server by: that of its Service. */
+/** The address shown to users: that of the server's Service. */
 function shownUrl(core: RegistryCore, { spec }: ApiService): string {
   const { namespace = '', name = '', port = 443 } = spec?.service ?? {};
   const kind = findKind({ group: '', version: 'v1', resource: 'services' });
@@ -203,8 +203,8 @@ function trustOf({ spec }: ApiService): { authorityPem?: string; systemAuthoriti
 }
 
 /**
- * A server that only starts would refuse tokens that are right, and clients take its 401 or 403 for the truth: until its check
- * has passed, they are told to come again. @throws ApiError 503.
+ * A server that is still starting would refuse valid tokens, and clients take its 401 or 403 as final: until its check
+ * has passed, they are told to retry. @throws ApiError 503.
  */
 function requireAvailable({ metadata, status }: ApiService): void {
   const condition = findCondition(status?.conditions, 'Available');

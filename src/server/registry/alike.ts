@@ -12,9 +12,9 @@ const ALIKE_CHARS_MAX = 16 * 1024;
 
 /** The content of an object without the fields that are different in each object. */
 export interface Likeness {
-  /** JSON of the members beside apiVersion, kind and metadata. */
+  /** JSON of the members other than apiVersion, kind and metadata. */
   readonly content: string;
-  /** `content` with a gap wherever the name of a Pod's token volume stands. */
+  /** `content` with a gap wherever the name of a Pod's token volume occurs. */
   readonly shape: string;
   readonly metadata: string;
 }
@@ -52,7 +52,7 @@ export class Alike {
     if (shape.length <= ALIKE_CHARS_MAX) this.#valid.set(kind, shape);
   }
 
-  /** The entries for a new object; undefined: they must be computed. */
+  /** The entries for a new object; undefined if they must be computed. */
   managedFields(kind: Kind, { content, metadata }: Likeness, writer: Writer): ManagedFieldsEntry[] | undefined {
     const last = this.#last.get(kind);
     if (last === undefined || last.content !== content || last.metadata !== metadata) return undefined;

@@ -39,7 +39,7 @@ export function applyPatch(
   return { object, warnings: decoded.warnings };
 }
 
-/** Who may patch a Secret may not always read it, and refusals come into logs. */
+/** A user who may patch a Secret may not always read it, and error messages end up in logs. */
 function shownOf({ typeName }: PatchedType, patch: Patch, patched: unknown): string {
   if (typeName === SECRET_TYPE) return REDACTED;
   return patch.type === 'strategic' ? goText(patch.body) : shortened(patched);

@@ -34,7 +34,7 @@ function dataOf({ client, frontProxy, frontProxyNames }: AuthenticationTrust): R
   };
 }
 
-/** Authorities that somebody has added stay, and so does what they hold beside. */
+/** Authorities that others have added are kept, and so is their other data. */
 function merged(
   before: Record<string, string>,
   own: Record<string, string>,

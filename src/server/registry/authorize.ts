@@ -9,7 +9,7 @@ import { COMPONENTS, fits } from './fixed-rules.ts';
 import { nodeRuleOf } from './node-authorizer.ts';
 import { qualified } from './refusals.ts';
 
-/** system:kube-controller-manager stands for the controllers of the leader, which may do everything. */
+/** system:kube-controller-manager represents the controllers of the leader, which may do everything. */
 export const UNLIMITED_USERS: readonly string[] = ['system:kube-controller-manager', 'system:apiserver'];
 
 /** Questions about the caller need no permission, only an authenticated user. */

@@ -1,6 +1,6 @@
 /**
  * Admission of a request whose body is not the object itself: a binding, an eviction, a Scale, a token request, the options of
- * exec, attach, port-forward and proxy. Only webhooks and policies are asked; the plugins judge whole objects.
+ * exec, attach, port-forward and proxy. Only webhooks and policies are asked; the plugins handle whole objects.
  */
 import type { KubeObject } from '#src/api/object.ts';
 import type { StoreView } from '#src/base/store/view.ts';

@@ -15,7 +15,7 @@ export function utf8(text: string): Uint8Array {
 
 /**
  * Splits an object around the digits of metadata.resourceVersion and ignores the present ones. `content` is the JSON of the
- * members beside the metadata, if the caller has it already.
+ * members other than the metadata, if the caller has it already.
  */
 export function splitAroundRevision(object: KubeObject, content?: string): { head: Uint8Array; tail: Uint8Array } {
   const { apiVersion, kind, metadata, ...rest } = object;

@@ -37,7 +37,7 @@ export type Committed = ({ ok: true } & WriteAnswer) | { ok: false; error: Error
 
 /**
  * Independent writes as one proposal; those that lost a race are planned and proposed again together. A write that was refused
- * before it could be planned is there with its refusal.
+ * before it could be planned is included with its refusal.
  */
 export async function commitAll(
   core: RegistryCore,
@@ -185,7 +185,7 @@ async function planOne(core: RegistryCore, planner: Planner, options: WriteOptio
 }
 
 /**
- * The error belongs to one write of several, even if it is a mistake in our code: the other writes go on. Faults of the replica
+ * The error belongs to one write of several, even if it is a bug: the other writes proceed. Faults of the replica
  * concern all writes.
  */
 function refusalOf(error: unknown): { committed: Committed } {

@@ -1,4 +1,4 @@
-/** The settings of the registry, and of the servers that know users and permissions beside it. */
+/** The settings of the registry, and of external authentication and authorization servers. */
 import type { PodSecuritySettings } from '#src/api/pod-security.ts';
 import type { WebAlgorithm } from '#src/base/ports/web-keys.ts';
 
@@ -62,7 +62,7 @@ export interface RegistryConfig {
   roundQuotasMax?: number;
   /** Defaults and exemptions of Pod Security admission. */
   podSecurity?: PodSecuritySettings;
-  /** Servers that know users and permissions beside the cluster. */
+  /** External authentication and authorization servers. */
   outside?: OutsideSettings;
 }
 

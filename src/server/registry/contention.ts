@@ -1,6 +1,6 @@
 /**
- * Writes that have lost a race for one key take turns. Without that, each round of N such writes has one winner and N - 1 plans
- * in vain. A write that meets no other never comes here.
+ * Writes that have lost a race for one key take turns. Without that, each round of N such writes has one winner and N - 1 wasted
+ * plans. A write that meets no other never comes here.
  */
 import type { Key } from '#src/base/store/command.ts';
 

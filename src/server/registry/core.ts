@@ -31,7 +31,7 @@ export interface RegistryPorts {
   log: Log;
   proposer: Proposer;
   reader: Reader;
-  /** Signs and verifies the tokens of ServiceAccounts; absent: there are none. */
+  /** Signs and verifies the tokens of ServiceAccounts; absent if there are none. */
   tokens?: TokenKeys;
   /** Verifies tokens of an OpenID issuer. */
   webKeys?: WebKeys | undefined;
@@ -41,7 +41,7 @@ export interface RegistryPorts {
   measureNode?: MeasureNode;
   /** Returns true while the cluster takes part in a federation. */
   isFederated?: (view: StoreView) => boolean;
-  /** The Pod range that the cluster has given a node; undefined: it has no record of that node. */
+  /** The Pod range that the cluster has given a node; undefined if it has no record of that node. */
   podCidrOf?: (view: StoreView, node: string) => string | undefined;
   /** Warnings about the data that only this node has. */
   cordonWarnings?: (
@@ -49,7 +49,7 @@ export interface RegistryPorts {
     node: string,
     objects: { nodes: readonly Node[]; volumes: readonly PersistentVolume[] },
   ) => string[];
-  /** Judges the settings of Kontiki that people write. */
+  /** Validates the user-written settings of Kontiki. */
   settingsChecks?: SettingsChecks;
   /** The certificate that this server shows to aggregated API servers. */
   frontProxy?: () => Promise<{ certificatePem: string; privateKeyPem: string }>;
@@ -109,7 +109,7 @@ export async function viewOf(core: RegistryCore, freshness: Freshness): Promise<
 export class FinalRefusal extends ApiError {}
 
 /**
- * A refusal that depends on one object alone. If the confirmed state has the same version of it, the refusal stands and no
+ * A refusal that depends on one object alone. If the confirmed state has the same version of it, the refusal holds and no
  * webhook is called again.
  */
 export class RefusalOfObject extends ApiError {
@@ -122,7 +122,7 @@ export class RefusalOfObject extends ApiError {
 }
 
 /**
- * Judges a request by the local state. A refusal is given only after ReadIndex has confirmed that state. `judge` may wait for
+ * Evaluates a request against the local state. A refusal is given only after ReadIndex has confirmed that state. `judge` may wait for
  * webhooks: the conditions of its plan cover changes in between.
  */
 export async function judged<T>(core: RegistryCore, judge: (view: StoreView) => T | Promise<T>): Promise<T> {

@@ -30,7 +30,7 @@ export function planCreate(core: RegistryCore, asked: Asked, sent: KubeObject, {
   };
 }
 
-/** What the server gives the new object. It stays when the write is planned anew: webhooks are then not asked again. */
+/** What the server gives the new object. It stays when the write is replanned: webhooks are then not asked again. */
 interface Given {
   uid: string;
   creationTimestamp: string;

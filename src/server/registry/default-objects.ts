@@ -22,7 +22,7 @@ const RECORD = { namespace: 'kube-system', name: 'kontiki-first-objects' };
 /** Beside the names of what was given once. */
 const RELEASE = 'manifests';
 
-/** Releases without the record gave this class to new clusters, and this role to all: so the role's age tells the cluster's. */
+/** Releases without the record gave this class to new clusters, and this role to all: so the role's age gives the cluster's. */
 const OLD_CLASS = 'StorageClass.local-path';
 const OLD_ROLE = 'system:certificates.k8s.io:kube-apiserver-client-approver';
 /** A new cluster has all of its first objects by then. */
@@ -43,7 +43,7 @@ const DEFINITIONS: ResourceRef = {
 const GIVEN_ANNOTATION = 'kontiki/given';
 
 export interface Manifests {
-  /** Objects that exist, as `isThere` tells by type and name, may be left out. */
+  /** Objects that exist, as `isThere` reports by type and name, may be left out. */
   read: (isThere?: (head: KubeObject) => Promise<boolean>) => Promise<KubeObject[]> | KubeObject[];
   /** Another release with other manifests says something else. */
   version: string;
@@ -58,7 +58,7 @@ export async function isThere(client: Client, { apiVersion = '', kind = '', meta
     await client.get(resource, name, namespace === undefined ? {} : { namespace });
     return true;
   } catch {
-    return false; // Whoever creates it hears why not.
+    return false; // The attempt to create it reports the error.
   }
 }
 
@@ -193,7 +193,7 @@ type Access = KubeObject & Pick<ClusterRole, 'rules' | 'aggregationRule'> & Pick
 const isSame = (a: Subject, b: Subject): boolean =>
   a.kind === b.kind && a.name === b.name && (a.namespace ?? '') === (b.namespace ?? '');
 
-/** Undefined: it has everything. */
+/** Undefined if it has everything. */
 function completed(stored: Access, wanted: Access): Access | undefined {
   if (stored.metadata?.annotations?.[AUTO_UPDATE] === 'false') return undefined;
   // The rules of an aggregated role are gathered from its parts.

@@ -1,6 +1,6 @@
 /**
- * POST pods/NAME/eviction: a delete that PodDisruptionBudgets can refuse. The budget is judged by the state that the
- * delete itself rests on and written in the same transaction, so that two evictions never spend the same allowance.
+ * POST pods/NAME/eviction: a delete that PodDisruptionBudgets can refuse. The budget is checked against the state that the
+ * delete itself is planned from and written in the same transaction, so that two evictions never spend the same allowance.
  * Source: Kubernetes 1.36 pkg/registry/core/pod/storage/eviction.go, pkg/controller/disruption/disruption.go.
  */
 import { ApiError } from '#src/api/api-error.ts';

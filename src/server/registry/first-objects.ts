@@ -10,7 +10,7 @@ import { firstServiceIp, serviceIpAt } from './services.ts';
 /** default, kube-system, kube-public, kube-node-lease. */
 export const FIRST_NAMESPACES: readonly string[] = ['default', 'kube-system', 'kube-public', 'kube-node-lease'];
 
-/** So many are created in one proposal: a new cluster waits for all of them. */
+/** This many are created in one proposal: a new cluster waits for all of them. */
 const BATCH_OBJECTS = 10;
 
 /**
@@ -25,7 +25,7 @@ export async function applyFirstObjects(
   const writes = manifests.map((object) => ({ verb: 'create' as const, resource: servedKind(client, object), object }));
   let created = 0;
   while (writes.length > 0) {
-    // The objects after a namespace may lie in it.
+    // The objects after a namespace may belong to it.
     const isNamespace = writes[0]?.object.kind === 'Namespace';
     const results = await client.batch(writes.splice(0, isNamespace ? 1 : BATCH_OBJECTS), options);
     for (const result of results) {

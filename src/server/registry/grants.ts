@@ -1,9 +1,9 @@
-/** What allows a request, and its description for people. The words for roles and bindings are those of Kubernetes. */
+/** What allows a request, and its human-readable description. The words for roles and bindings are those of Kubernetes. */
 import type { PolicyRule } from '#src/api/objects/access.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { Grant, RoleGrant } from './access-questions.ts';
 
-/** The answer to "why?", as it stands in `status.reason` of a SubjectAccessReview. */
+/** The answer to "why?", as it appears in `status.reason` of a SubjectAccessReview. */
 export function reasonOf(grant: Grant, { user, groups }: Identity): string {
   switch (grant.by) {
     case 'unlimited':

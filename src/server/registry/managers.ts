@@ -57,7 +57,7 @@ function managersOfNew(draft: Draft): () => Entries {
   const { core, kind, result, sentManagers } = draft;
   if (draft.isApply || (draft.isChecked === true && sentManagers !== undefined)) return () => sentManagers;
   const writer = writerOf(core, draft.identity, draft);
-  // A write that is planned anew shows webhooks the same object.
+  // A replanned write shows webhooks the same object.
   writer.time = result.metadata.creationTimestamp ?? writer.time;
   const likeness = likenessOfNew(draft);
   const known = likeness && core.alike.managedFields(kind, likeness, writer);

@@ -1,6 +1,6 @@
 /**
  * When the present namespace of a name began. A right in a namespace covers the history of this one only: what an earlier namespace
- * of the same name held belongs to other people.
+ * of the same name held belongs to other users.
  */
 import type { StoreView } from '#src/base/store/view.ts';
 import { decodeValue } from './bytes.ts';

@@ -7,8 +7,8 @@ import type { ResourceRef } from '#src/api/resources.ts';
 import { EVENTS, fits, READ, rule, WRITE, type FixedRule } from './fixed-rules.ts';
 
 /**
- * The subresource for the reduced lists of node-view.ts. It is a right of its own, so that whoever asks whether a node may list Pods,
- * such as the dashboard, is told no.
+ * The subresource for the reduced lists of node-view.ts. It is a right of its own, so that an access review of whether a node may
+ * list Pods, such as the dashboard's, is denied.
  */
 export const REDUCED = 'reduced';
 

@@ -20,7 +20,7 @@ import type { RawWatch, RawWatchEvent } from './watch.ts';
 
 /** Pods as others may see them, by their stored version: all watches share them, and their frames. */
 const reduced = new WeakMap<Value, RawObject>();
-/** What they show, without the revision, which every change has anew. */
+/** What they show, without the revision, which differs with every change. */
 const shownTexts = new WeakMap<RawObject, string>();
 
 export function withNodeView(core: RegistryCore, verbs: Verbs, node: string): Verbs {
@@ -40,10 +40,10 @@ export function withNodeView(core: RegistryCore, verbs: Verbs, node: string): Ve
       unlessRefused(
         () => confirmed(() => verbs.get(kind, place)),
         async (refusal) => {
-          // A kubelet waits for an attachment that is not there yet, and must tell that from a refusal.
+          // A kubelet waits for an attachment that does not exist yet, and must distinguish that from a refusal.
           if (!mayReduced(kind, 'get')) throw refusal;
           await readObject(core, kind, place);
-          // It is there, and may have come since the refusal.
+          // It exists, and may have been created since the refusal.
           return await verbs.get(kind, place);
         },
       ),

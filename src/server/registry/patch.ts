@@ -40,7 +40,7 @@ export interface Change {
   from?: Value;
 }
 
-/** The fields that each subresource may write, beside those of metadata. The other fields keep their values. */
+/** The fields that each subresource may write, in addition to those of metadata. The other fields keep their values. */
 const SUBRESOURCE_FIELDS: Record<string, string[]> = {
   binding: ['spec', 'status'],
   status: ['status'],

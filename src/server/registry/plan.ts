@@ -1,4 +1,4 @@
-/** What a write is on its way between the two forms that others see: asked for as `Write`, applied as `Transaction`. */
+/** A write in between its two public forms: requested as `Write`, applied as `Transaction`. */
 import type { Kind } from '#src/api/kinds.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import type { Transaction } from '#src/base/store/command.ts';
@@ -13,7 +13,7 @@ export interface Place {
   subresource?: string | undefined;
 }
 
-/** A write without its content. It is the same object whenever the write is planned anew. */
+/** A write without its content. It is the same object whenever the write is replanned. */
 export interface Asked extends Place {
   readonly kind: Kind;
   readonly identity: Identity;
@@ -33,7 +33,7 @@ export interface WriteAnswer {
 
 /**
  * The transaction of a write, whose first operation is that on the object itself, and what its caller is answered when it is applied.
- * `object` is there without its new resourceVersion; an unchanged or removed object has the old one. Without operations nothing is
+ * `object` does not yet have its new resourceVersion; an unchanged or removed object has the old one. Without operations nothing is
  * written.
  */
 export interface Plan extends Transaction, Omit<WriteAnswer, 'bytes'> {

@@ -14,7 +14,7 @@ import type { ServedKinds } from './served-kinds.ts';
 /** Kinds that are checked for one policy, as in Kubernetes. */
 const KINDS_MAX = 10;
 
-/** Scalars with one type in CEL. Others have another type there, or several: only evaluation can judge them. */
+/** Scalars with one type in CEL. Others have another type there, or several: only evaluation can check them. */
 const SCALARS: Record<string, CelType> = {
   string: 'string',
   boolean: 'bool',

@@ -12,7 +12,7 @@ import { objectOf, type NamedObject } from './raw.ts';
 
 const { indexOf, lastIndexOf } = Buffer.prototype;
 
-/** A key stands between plain quotes, which no JSON string contains. */
+/** A key is between plain quotes, which no JSON string contains. */
 const BOOKS = utf8(',"managedFields":[');
 const BOOK = utf8('{"manager":"');
 const BOOK_FIELDS = utf8('"fieldsType":');
@@ -28,7 +28,7 @@ const STATUS_TEXT = '{"phase":"Pending","qosClass":"';
 const STATUS = utf8(`},"status":${STATUS_TEXT}`);
 const QUOTE = 0x22;
 /**
- * Each of these can forbid the binding or change its result, also where somebody manages a node name that the Pod does not
+ * Each of these can forbid the binding or change its result, even where a field manager owns a node name that the Pod does not
  * have.
  */
 const LEFT_TO_OTHERS = ['"deletionTimestamp":', 'nodeName":', '"schedulingGates":', '"f:status":'].map(utf8);
@@ -57,7 +57,7 @@ interface Places {
   readonly statusEnd: number;
 }
 
-/** The texts that a binding inserts. They are split where the time stands. */
+/** The texts that a binding inserts. They are split at the timestamp. */
 interface Texts {
   readonly head: Uint8Array;
   readonly book: readonly string[];

@@ -42,7 +42,7 @@ function isReady(kind: Kind, value: Value): boolean {
   const { bytes, revisionAt } = value;
   // In a custom resource any field may have such a null, and its schema says which nulls are allowed.
   if (kind.custom !== undefined) return indexOf.call(bytes, ANY_NULL) < 0;
-  // These fields stand before managedFields, the last and longest part of the metadata.
+  // These fields precede managedFields, the last and longest part of the metadata.
   const end = indexOf.call(bytes, MANAGED_FIELDS, revisionAt);
   return indexOf.call(end < 0 ? bytes : bytes.subarray(revisionAt, end), LEFT_NULL) < 0;
 }
@@ -127,14 +127,14 @@ export class MadeRaw implements RawObject {
   }
 }
 
-/** Bytes of objects that stay decoded, since the selectors of many watchers look at the same event. */
+/** Bytes of objects that stay decoded, since the selectors of many watchers read the same event. */
 export const DECODED_BYTES_MAX = 8 * 1024 * 1024;
 
 const SKIMMED_MAX = 256;
 
 /** The most recent decoded values. They are shared: never change one. */
 export class DecodedCache {
-  /** Decoded objects by value. Each has its kind beside it, since another version of a kind has other fields. */
+  /** Decoded objects by value. Each is stored with its kind, since another version of a kind has other fields. */
   readonly #objects = new Map<Value, { kind: Kind | 'stored'; object: NamedObject }[]>();
   #bytes = 0;
   /** Labels of the most recently selected values, for the next selector. */

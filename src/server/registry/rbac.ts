@@ -16,7 +16,7 @@ import { Lookups } from './stored-objects.ts';
 const GROUP = 'rbac.authorization.k8s.io';
 
 export function createRbac(reader: Reader, decoded: DecodedCache): Rbac {
-  /** Reads between two writes look at the same bindings. */
+  /** Reads between two writes use the same bindings. */
   const lookups = new Lookups(decoded);
   const kindOf = (resource: string): Kind | undefined => findKind({ group: GROUP, version: 'v1', resource });
 

@@ -1,4 +1,4 @@
-/** The refusals of the API in the words of Kubernetes, since clients and people match them. */
+/** The refusals of the API in Kubernetes' wording, since clients and users match them. */
 import { ApiError, type StatusCause } from '#src/api/api-error.ts';
 import { invalid } from '#src/api/validation.ts';
 import type { ResourceRef } from '#src/api/resources.ts';

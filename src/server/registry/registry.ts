@@ -61,7 +61,7 @@ export interface Registry {
   requirePath(identity: Identity, verb: string, path: string): void;
   /** Checks the permission for a resource that another API server has. @throws ApiError 403. */
   requireAllowed(question: Omit<Attributes, 'rbac'>): void;
-  /** The identity that a request is to be judged as. @throws ApiError 403 when `identity` may not impersonate it. */
+  /** The identity that a request is to be authorized as. @throws ApiError 403 when `identity` may not impersonate it. */
   impersonate(identity: Identity, as: Impersonated): Identity;
   /** The number of objects of a kind in the local state, in one namespace or in all. */
   countOf(kind: Kind, namespace?: string): number;
@@ -79,7 +79,7 @@ export interface Registry {
   spendToken(person: Person): Promise<boolean>;
   /** Ends all sessions that this user has now, on all nodes. Faults: those of `Proposer.propose`. */
   spendTokensOf(user: string): Promise<void>;
-  /** Judges what no rule here allows; absent: the settings name none. */
+  /** Authorizes what no rule here allows; absent if the settings name none. */
   readonly webhook: AccessWebhook | undefined;
   /** API groups that other API servers have. */
   readonly aggregation: Aggregation;

@@ -1,6 +1,6 @@
 /**
- * Kinds that are questions: the caller's name, permissions, and the owner of a token. The same authorizer answers them as
- * judges requests, so that the answer fits what a request would get. Reviews are never stored.
+ * Kinds that are questions: the caller's name, permissions, and the owner of a token. They are answered by the authorizer that decides
+ * requests, so that the answer fits what a request would get. Reviews are never stored.
  */
 import { isApiError } from '#src/api/api-error.ts';
 import { KINDS, type Kind } from '#src/api/kinds.ts';

@@ -14,7 +14,7 @@ const CLOSE_BRACE = 0x7d;
 /** Undefined: the bytes have another form than we write, and must be decoded. */
 export type FieldSkimmer = (value: Value) => boolean | undefined;
 
-/** Members to read; `true` stands for the whole value. */
+/** Members to read; `true` means the whole value. */
 type Wanted = Map<string, Wanted | true>;
 
 /**
@@ -45,7 +45,7 @@ export function fieldSkimmer(fields: FieldMatcher): FieldSkimmer {
   };
 }
 
-/** Every object whose field has this value contains one of these texts; undefined: there is no such text. */
+/** Every object whose field has this value contains one of these texts; undefined if there is no such text. */
 function textsOf({ path, value }: FieldTerm): Buffer[] | undefined {
   // The value of a list is joined from its members.
   if (path === 'status.podIPs' || value === absentFieldValue(path) || value === '') return undefined;

@@ -1,6 +1,6 @@
 /**
  * Reads the labels of a stored object without decoding the rest. The stored bytes begin `metadata` with the gap for the
- * revision (bytes.ts), so that little stands before `labels`. A string is skipped by a search for its end.
+ * revision (bytes.ts), so that little precedes `labels`. A string is skipped by a search for its end.
  */
 import type { Value } from '#src/base/store/command.ts';
 
@@ -59,7 +59,7 @@ export function skimMetadata({ bytes, revisionAt }: Value): Uint8Array | undefin
 const BOOKS = new TextEncoder().encode(',"managedFields":[');
 const { indexOf } = Buffer.prototype;
 
-/** The place of `managedFields`, the last member of `metadata`, with the comma before it; undefined: there are none. */
+/** The place of `managedFields`, the last member of `metadata`, with the comma before it; undefined if there are none. */
 export function skimManagedFields({ bytes, revisionAt }: Value): { from: number; to: number } | undefined {
   const from = indexOf.call(bytes, BOOKS, revisionAt);
   const to = from < 0 ? -1 : valueEnd(bytes, from + BOOKS.length - 1);

@@ -1,5 +1,5 @@
 /**
- * Finds the stored objects that writes are judged by: policies, webhooks, quotas, limits, classes, accounts. Each version is
+ * Finds the stored objects that writes are checked against: policies, webhooks, quotas, limits, classes, accounts. Each version is
  * decoded once, and a result is reused as long as the store has not changed, since every write of a batch asks the same. The
  * objects are shared: never change one.
  */
@@ -12,7 +12,7 @@ export class Lookups {
   readonly #decoded: DecodedCache;
   #view: StoreView | undefined;
   #revision = -1;
-  /** Results by kind, then by namespace; '' stands for all namespaces. */
+  /** Results by kind, then by namespace; '' means all namespaces. */
   readonly #found = new Map<Kind, Map<string, readonly NamedObject[]>>();
 
   constructor(decoded: DecodedCache) {

@@ -22,7 +22,7 @@ export class Turns {
     this.#perTurn = perTurn;
   }
 
-  /** Calls `goOn` at once while this turn has room. */
+  /** Calls `goOn` at once while this turn has budget left. */
   take(goOn: () => void): void {
     this.#schedule();
     if (this.#taken < this.#perTurn && this.#next === this.#waiting.length) {

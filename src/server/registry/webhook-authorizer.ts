@@ -1,7 +1,7 @@
 /**
  * The webhook authorizer: a server outside of the cluster that is asked what neither roles nor fixed rules allow, by a
- * SubjectAccessReview. It can allow, never forbid: it is the last in line. Permissions are judged without waiting, so a refused
- * request waits for the answer and is then judged again (apiserver/exchange.ts); the answer is remembered for that. Source:
+ * SubjectAccessReview. It can allow, never forbid: it is the last in line. Permissions are checked synchronously, so a refused
+ * request waits for the answer and is then checked again (apiserver/exchange.ts); the answer is remembered for that. Source:
  * Kubernetes 1.36 apiserver/plugin/pkg/authorizer/webhook.
  */
 import { messageOf } from '#src/base/fault.ts';

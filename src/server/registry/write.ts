@@ -37,7 +37,7 @@ const STAGES: readonly Stage[] = [
   admit,
 ];
 
-/** A deletion has no new object that could be prepared, judged or managed. */
+/** A deletion has no new object that could be prepared, validated or managed. */
 const DELETION_STAGES: readonly Stage[] = [mutate, admit];
 
 /** The plan of a draft, from the stage `from` on. @throws ApiError. */
@@ -83,7 +83,7 @@ function judge(draft: Draft): void {
   const { core, view, kind, result, old } = draft;
   const isChecked = draft.isChecked === true;
   if (old === undefined && !isChecked && isPodKind(kind)) draft.likeness = likenessOfNew(draft);
-  // The rules of Pods look at the spec alone: they are not asked again about one that the last new Pod had.
+  // The rules of Pods read the spec alone: they are not asked again about one that the last new Pod had.
   const isKnown = draft.likeness !== undefined && core.alike.isKnown(kind, draft.likeness);
   const found = causesOf(draft, result, old, isKnown || isChecked);
   if (found.length > 0) {
@@ -95,7 +95,7 @@ function judge(draft: Draft): void {
   if (draft.subresource === '') checkPolicyTypes(core.kinds, kind, result);
 }
 
-/** `isKnown`: a new object is valid beside its metadata. */
+/** `isKnown`: a new object is valid apart from its metadata. */
 function causesOf(draft: Draft, object: NamedObject, old: NamedObject | undefined, isKnown: boolean): StatusCause[] {
   const { view, kind, subresource } = draft;
   const validateNew = isKnown ? validateNewMetadata : validateCreate;

@@ -1,6 +1,6 @@
 /**
  * Writes the audit log: lines are collected in bounded memory and appended to a file, which is rotated by size. When the disk
- * is slow or full, lines are dropped and counted, and requests go on.
+ * is slow or full, lines are dropped and counted, and requests are still served.
  */
 import { messageOf } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';

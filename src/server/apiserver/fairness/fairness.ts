@@ -55,7 +55,7 @@ export interface Fairness {
    * (WIDTH_PART_MAX). @throws ApiError 429 when the queue is full or the wait too long.
    */
   admit(identity: Identity, info: RequestInfo, width?: () => number): Promise<Seat>;
-  /** The seat of a request that waits for none, as those of administrators; undefined: it must ask `admit`. */
+  /** The seat of a request that waits for none, as those of administrators; undefined if it must ask `admit`. */
   exempt(identity: Identity, info: RequestInfo): Seat | undefined;
   /** Replaces the configuration; mandatory objects are added. Requests that wait or run stay in their level. */
   configure(configuration: FlowConfiguration): void;

@@ -1,6 +1,6 @@
 /**
- * Applies stored FlowSchemas and PriorityLevelConfigurations. They are read from the local state, beside the built-in ones that
- * no object replaces. If their kinds are not served, only the built-in ones apply.
+ * Applies stored FlowSchemas and PriorityLevelConfigurations. They are read from the local state, together with the built-in
+ * ones that no object replaces. If their kinds are not served, only the built-in ones apply.
  */
 import { findKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';

@@ -89,7 +89,7 @@ export class QueueSet {
 
   /**
    * Starts the next request; false when none waits, or when it needs more seats than are free. No other request may overtake
-   * it: a wide one would otherwise wait for ever among narrow ones.
+   * it: a wide one would otherwise wait forever among narrow ones.
    */
   dispatchNext(nowMs: number, hasRoom: (width: number) => boolean): boolean {
     this.#advance(nowMs);

@@ -8,7 +8,7 @@ import type { RequestInfo } from '../request-info.ts';
 export const WIDTH_MAX = 10;
 /** Objects for each seat, as in the work estimator of Kubernetes. */
 export const OBJECTS_PER_SEAT = 100;
-/** The part of its level's nominal seats that one request may use, so that it finds room while others run. */
+/** The part of its level's nominal seats that one request may use, so that it finds seats while others run. */
 export const WIDTH_PART_MAX = 0.15;
 
 /**

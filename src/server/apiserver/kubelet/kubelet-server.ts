@@ -1,7 +1,7 @@
 /**
- * The HTTP server of this node's kubelet, at port 10250 where it is free: for Prometheus, metrics-server and whoever finds a kubelet
- * by the status of its Node. Callers show a client certificate or a token of the cluster; what they may ask is decided by roles
- * with `nodes/metrics`, `nodes/stats`, `nodes/proxy` and the like (access.ts).
+ * The HTTP server of this node's kubelet, at port 10250 where it is free: for Prometheus, metrics-server and any client that
+ * finds a kubelet by the status of its Node. Callers show a client certificate or a token of the cluster; what they may ask
+ * is decided by roles with `nodes/metrics`, `nodes/stats`, `nodes/proxy` and the like (access.ts).
  */
 import { ApiError } from '#src/api/api-error.ts';
 import { NODES } from '#src/api/resources.ts';
@@ -137,7 +137,7 @@ export function kubeletRoutes(of: { registry: Registry; clock: Clock; streams: P
       path: '*',
       needs: ['signed-in', permissions],
       lasts: true,
-      // Nobody stands in for others here.
+      // Impersonation is not supported here.
       credentials: (request) => ({
         ...request,
         headers: Object.fromEntries(

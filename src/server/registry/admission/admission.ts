@@ -1,7 +1,7 @@
 /**
  * Admission in the order of Kubernetes: first the plugins that change a new object, then, after the rules of its kind, the
- * plugins that judge it; quotas are charged last. Plugins look at one state of the store and are synchronous. They run again
- * when a write is planned anew.
+ * plugins that validate it; quotas are charged last. Plugins read one state of the store and are synchronous. They run again
+ * when a write is replanned.
  * Owns: the order. Read next: attributes.ts (the interface of a plugin), then a file per plugin.
  */
 import { isApiError, type StatusCause } from '#src/api/api-error.ts';
@@ -109,7 +109,7 @@ export function mutate(attributes: Attributes): Promise<void> | undefined {
 }
 
 /**
- * Adds what the transaction has to carry beside the object to `effect`; quotas are charged last.
+ * Adds what the transaction has to carry in addition to the object to `effect`; quotas are charged last.
  * @throws ApiError.
  */
 export function validate(attributes: Attributes, effect: AdmissionEffect): void | Promise<void> {

@@ -23,9 +23,9 @@ export interface BodyKind {
 
 export interface Attributes {
   core: WriteContext;
-  /** What the caller asked for: the same object whenever the write is planned anew. */
+  /** What the caller asked for: the same object whenever the write is replanned. */
   request: object;
-  /** The state that this write is planned from. When it is planned anew, the whole chain runs again with a newer state. */
+  /** The state that this write is planned from. When it is replanned, the whole chain runs again with a newer state. */
   view: StoreView;
   operation: AdmissionOperation;
   kind: Kind;
@@ -60,7 +60,7 @@ export interface Draft extends Attributes {
   readonly result: NamedObject;
   /** modRevision of the stored object that the write starts from; 0 for a new object. */
   readonly revision: number;
-  /** For a new object: what had its name when this plan began. If the name is taken later, the write is planned anew. */
+  /** For a new object: what had its name when this plan began. If the name is taken later, the write is replanned. */
   readonly taken?: Value | undefined;
   /** Fields that the server has filled in, and that mutating admission does not see. */
   readonly unsent?: readonly SystemField[];
@@ -76,7 +76,7 @@ export interface Draft extends Attributes {
   readonly isGenerated?: boolean;
   /** The warnings of decoding and patching, which come before those of admission. */
   readonly sentWarnings: readonly string[];
-  /** Conditions and operations of the transaction, beside those of the object itself. */
+  /** Conditions and operations of the transaction, in addition to those of the object itself. */
   readonly conditions: Condition[];
   readonly operations: Operation[];
   /** Addresses and ports that a changed Service takes and frees. */
@@ -99,7 +99,7 @@ export interface AdmissionPlugin {
   readonly name: string;
   /** Changes `object` in place. @throws ApiError. */
   mutate?(attributes: Attributes): void;
-  /** Judges the object in the form in which it will be stored. @throws ApiError. */
+  /** Validates the object in the form in which it will be stored. @throws ApiError. */
   validate?(attributes: Attributes): AdmissionEffect | undefined;
 }
 
@@ -136,7 +136,7 @@ export function judgeKind(resource: string): Kind {
 const OWN_WRITER = /^system:(?!serviceaccount:|anonymous$)/;
 
 /**
- * The tables of field rules judge only what enters the cluster. Its own parts make objects from stored ones, which a release with
+ * The tables of field rules validate only what enters the cluster. Its own parts make objects from stored ones, which a release with
  * fewer rules may have accepted: the Pods of an old template, the mirror of a Pod that runs already. ratchet.ts covers all other rules.
  */
 export function isFromOutside({ identity, isChecked }: Pick<Draft, 'identity' | 'isChecked'>): boolean {

@@ -1,4 +1,7 @@
-/** CordonWarnings: whoever cordons a node, as `kubectl drain` does first, is warned of data that only this node has. It refuses nothing. */
+/**
+ * CordonWarnings: a user who cordons a node, as `kubectl drain` does first, is warned of data that only this node has. It
+ * refuses nothing.
+ */
 import type { Node } from '#src/api/objects/node.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import { fixedKind, type AdmissionPlugin } from './attributes.ts';

@@ -8,7 +8,7 @@ import type { AdmissionPlugin } from './attributes.ts';
 /**
  * The names of a custom resource are accepted if no other definition of the group has them (../definitions.ts). Every write of a
  * definition also writes a key of its group. So two definitions that are written at the same time conflict, and the later one
- * is planned anew.
+ * is replanned.
  */
 export const definitionNames: AdmissionPlugin = {
   name: 'DefinitionNames',

@@ -1,7 +1,7 @@
 /**
  * Objects of a federation. A new workload that one of its policies selects runs nothing until it is placed: the leader of the cluster gives it
  * its share, or lets it run here alone when no majority of the clusters answers. While its policy suspends it, what runs here stays as it is,
- * whatever is written. What people change in a copy is noted on it.
+ * whatever is written. What users change in a copy is recorded on it.
  */
 import { type Claimant, decidingPolicy, isSuspendedIn } from '#src/api/claims.ts';
 import { EDITABLE, notedChanges } from '#src/api/copy-changes.ts';

@@ -37,7 +37,7 @@ export function isExempt({ kind, subresource, body }: Attributes): boolean {
   return isConfiguration || (body === undefined && !WHOLE_SUBRESOURCES.includes(subresource));
 }
 
-/** The kind as which the write is shown to the webhook or policy; undefined: it does not apply. */
+/** The kind as which the write is shown to the webhook or policy; undefined if it does not apply. */
 export function matchedKind(matching: Matching, attributes: Attributes): Kind | undefined {
   const isUnder = (kind: Kind): boolean =>
     (matching.rules ?? []).some((rule) => matchesRule(rule, kind, attributes)) &&

@@ -24,7 +24,7 @@ import { lookUp, otherUid } from '../tokens/bound-objects.ts';
 import { API_AUDIENCES } from '../tokens/tokens.ts';
 import { isPodKind, type AdmissionPlugin, type Attributes } from './attributes.ts';
 
-/** Returns what the node may not do, as the end of a sentence that begins with its name; undefined: it may. */
+/** Returns what the node may not do, as the end of a sentence that begins with its name; undefined if it may. */
 type Check = (node: string, write: Attributes) => string | undefined;
 
 /** The writes that were checked. Plug-ins run again after a webhook, whose changes are not the node's. */

@@ -1,6 +1,6 @@
 /**
- * Settings of the whole cluster are judged when they are written, while whoever made a mistake still looks. What was wrong before stands in
- * the way of no other change. Who writes them where they do not count is told so.
+ * Cluster-wide settings are validated when they are written, so that
+ * the writer sees the error. An existing error blocks no other change. Writing them where they have no effect gives a warning.
  */
 import { deepEqual } from '#src/api/object.ts';
 import type { ConfigMap } from '#src/api/objects/namespace.ts';
@@ -68,7 +68,7 @@ function judgeMap({ core, view, name, object, old, warnings }: Attributes, cause
   for (const section of ALL) if (SECTIONS[section].name === name) warnings.push(...whichCounts(section, { own, map }));
 }
 
-/** What is wrong in data that is not as before, by its key; without one, it is judged as a whole. */
+/** The errors in changed data, by key; without a key, the data is validated as a whole. */
 function mistakesIn(
   checks: SettingsChecks[string] | undefined,
   data: Readonly<Record<string, string>> = {},

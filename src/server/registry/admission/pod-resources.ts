@@ -24,7 +24,7 @@ export function podResources(spec: PodSpec, side: Side): Quantities {
   for (const container of spec.initContainers ?? []) {
     const own = quantitiesOf(resourcesOf(container, side));
     if (container.restartPolicy === 'Always') {
-      // A sidecar keeps running beside every container that starts after it.
+      // A sidecar keeps running alongside every container that starts after it.
       add(sidecars, own);
       raise(peak, sidecars);
       continue;

@@ -1,4 +1,4 @@
-/** PodSecurity for namespaces: their labels must be readable, and a stricter policy tells which Pods violate it already. */
+/** PodSecurity for namespaces: their labels must be readable, and a stricter policy warns which Pods violate it already. */
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Policy } from '#src/api/pod-security.ts';
 import { invalid } from '#src/api/validation.ts';
@@ -9,7 +9,7 @@ import { checkLabels, isStricter, policiesOf, textOf } from './pod-security-poli
 import { violationsIn } from './pod-security-verdict.ts';
 
 const PODS = fixedKind('', 'v1', 'pods');
-/** Pods of one namespace that are judged for the warnings. */
+/** The most Pods of one namespace that are checked for the warnings. */
 const PODS_MAX = 3000;
 
 /** @throws ApiError 422 for a new label that cannot be read. */

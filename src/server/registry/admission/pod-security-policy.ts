@@ -35,7 +35,7 @@ export function policiesOf(labels: Labels, { defaults }: PodSecuritySettings): R
     };
   };
   const [enforce, audit, warn] = [read('enforce'), read('audit'), read('warn')];
-  // Whoever labels a namespace with `enforce` alone is also warned about templates whose Pods would be refused.
+  // A namespace labelled with `enforce` alone also warns about templates whose Pods would be refused.
   const isAlone = labels[`${LABEL_PREFIX}warn`] === undefined && isLevel(labels[`${LABEL_PREFIX}enforce`]);
   if (!isAlone || !isStricter(enforce, warn)) return { enforce, audit, warn };
   const version = labels[`${LABEL_PREFIX}warn-version`] === undefined ? enforce.version : warn.version;

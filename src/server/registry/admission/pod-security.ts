@@ -64,7 +64,7 @@ export const podSecurity: AdmissionPlugin = {
 function judgePod(attributes: Attributes, object: NamedObject): void {
   const pod = object as NamedObject & Pod;
   const old = attributes.old as Pod | undefined;
-  // A Pod that was admitted stays, also when the policy has become stricter: only other containers are judged.
+  // A Pod that was admitted stays, even if the policy has become stricter: only other containers are checked.
   if (old !== undefined && deepEqual(containersOf(old), containersOf(pod))) return;
   if (isExempt(attributes, pod)) return;
   const policies = policiesOf(labelsOf(attributes), attributes.core.config.podSecurity);

@@ -1,6 +1,6 @@
 /**
  * How much of a quota's resources one object uses, and whether a quota applies to it. Units are whole numbers; CPU is in
- * thousandths.
+ * millicores.
  */
 import type { Kind } from '#src/api/kinds.ts';
 import type { Pod, PodSpec } from '#src/api/objects/pod.ts';
@@ -44,7 +44,7 @@ export function unitsOf(resource: string, quantity: Quantity): number {
   return Math.max(0, Math.min(units, Number.MAX_SAFE_INTEGER));
 }
 
-/** A quantity as people write it in a quota: `500m`, `1Gi`. */
+/** A quantity as written in a quota: `500m`, `1Gi`. */
 export function textOf(resource: string, units: number, like: string): string {
   const { format } = parseQuantity(like);
   const nano = BigInt(units) * (isCpu(resource) ? 1_000_000n : 1_000_000_000n);

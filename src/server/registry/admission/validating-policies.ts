@@ -1,4 +1,4 @@
-/** ValidatingAdmissionPolicy and its bindings (KEP-3488): CEL expressions that judge writes. */
+/** ValidatingAdmissionPolicy and its bindings (KEP-3488): CEL expressions that validate writes. */
 import { ApiError, type StatusReason } from '#src/api/api-error.ts';
 import { fromJson, toJson, type CelValue } from '#src/api/cel/cel.ts';
 import type { Kind } from '#src/api/kinds.ts';

@@ -43,7 +43,7 @@ interface Asked {
 const asked = new WeakMap<Attributes['request'], Asked[]>();
 
 /**
- * A write is planned anew when it is refused by a state that is not confirmed yet, or lost a race. A webhook that then would see the
+ * A write is replanned when it is refused by a state that is not confirmed yet, or lost a race. A webhook that then would see the
  * same again is not called: its first answer counts. Throws plain errors, whose message continues the text `failed calling webhook`.
  */
 export async function askWebhook(call: Call): Promise<ReviewResponse> {

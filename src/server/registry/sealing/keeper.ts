@@ -1,8 +1,8 @@
 /**
  * The leader's work on encrypted values. It makes the first key, gives each value the form that the settings want, and drops old
- * keys. All of its progress is in the store, so that another leader goes on at any step:
+ * keys. All of its progress is in the store, so that another leader can resume at any step:
  *
- *   rewriting   values in clear, or under an old key, are written anew in small lots
+ *   rewriting   values in clear, or under an old key, are rewritten in small batches
  *   waiting     the history still has what was there before; a watch may ask for it
  *   clean       the old keys are dropped, and each node removes older logs and snapshots (`cleanIndex`)
  */
@@ -39,7 +39,7 @@ import { halvesOf, isSealed, keyIdOf, sealHalves, type SealKey } from './sealed-
 
 /** The command version at which all members can read encrypted values. */
 export const VERSION = 3;
-/** The pause between two lots, so that other writes go on. */
+/** The pause between two batches, so that other writes proceed. */
 const REST_MS = 20;
 const LOT_OBJECTS = 64;
 const LOT_BYTES = 256 * 1024;
@@ -247,7 +247,7 @@ class Office {
     const { view: viewOf, proposer, appliedIndex, forgetHistory, log } = this.#of;
     const view = viewOf();
     const old = keysIn(view, OLD_KEYS);
-    // An older program must not meet a value that is still encrypted, also when nobody can read it.
+    // An older program must not meet a value that is still encrypted, even if nobody can read it.
     const isOpen = settings.isOff === true && unreadable === 0 && view.get(SEALED_KEY) !== undefined;
     if (old.length === 0 && settings.isStale !== true && !isOpen) return LOOK_MS;
     if (view.compactedRevision <= settledRevision) {

@@ -20,7 +20,7 @@ const UNREADABLE: ExpiringProblemKind = {
   expiresMs: 3_600_000,
 };
 
-/** Opened values are remembered up to this many bytes, since many readers look at the same one. */
+/** Decrypted values are cached up to this many bytes, since many readers read the same one. */
 export const OPENED_BYTES_MAX = 16 * 1024 * 1024;
 /** Values that were reported as unreadable; beyond this limit they are reported again. */
 const REPORTED_MAX = 1000;

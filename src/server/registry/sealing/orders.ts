@@ -33,7 +33,7 @@ export type SealingState =
 
 export interface SealingReport {
   state: SealingState;
-  /** The key for new values; absent: there is none. */
+  /** The key for new values; absent if there is none. */
   key?: { id: string; madeMs: number };
   oldKeys: { id: string; madeMs: number }[];
   resources: {
@@ -97,7 +97,7 @@ export function createOrders(of: KeeperOptions & { reader: Reader }): SealingOrd
     const revision = view.get(key)?.modRevision ?? 0;
     await write({
       conditions: [{ type: 'modRevision', key, revision }, unchanged(view)],
-      // With encryption off it may have been the last one: the leader looks again.
+      // With encryption off it may have been the last one: the leader checks again.
       operations: [
         { type: 'delete', key },
         ...(settings.isOff === true ? [putRecord(SETTINGS, { ...settings, isHurried: true })] : []),

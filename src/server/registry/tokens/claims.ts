@@ -62,7 +62,7 @@ export function identityOf({ jti, 'kubernetes.io': { namespace, serviceaccount, 
 }
 
 /**
- * Undefined unless all claims are there and have the right types: another version of this program may have signed the token.
+ * Undefined unless all claims are present and have the right types: another version of this program may have signed the token.
  */
 export function claimsIn(value: Record<string, unknown>): Claims | undefined {
   const { iss, sub, aud, exp, nbf, iat, jti, 'kubernetes.io': own } = value as Partial<Claims>;

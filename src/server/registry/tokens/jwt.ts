@@ -1,6 +1,6 @@
 /**
  * JSON Web Tokens in compact form (RFC 7515 §7.1), our own signed with ES256 only. This file reads and writes them and does not
- * judge their claims.
+ * validate their claims.
  */
 import { utf8 } from '../bytes.ts';
 

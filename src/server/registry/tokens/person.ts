@@ -1,6 +1,6 @@
 /**
- * Tokens of people who use the dashboard. A page in a browser has no certificate of its own, so a node signs what a certificate
- * said: the name and the groups. A login only opens a session, a session is accepted by the API.
+ * Tokens of dashboard users. A page in a browser has no certificate of its own, so a node signs the identity from a certificate:
+ * the name and the groups. A login only opens a session, a session is accepted by the API.
  */
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Random } from '#src/base/ports/random.ts';

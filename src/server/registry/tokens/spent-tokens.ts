@@ -14,7 +14,7 @@ const SIGNED_OUT = '/kontiki/signed-out/';
 export const SPENT_MAX = 10_000;
 /** Records that are over, and are removed with one new record. */
 const REMOVED_MAX = 100;
-/** People wait for it in a browser. */
+/** A user is waiting for it in a browser. */
 const DEADLINE_MS = 5_000;
 /** Enough for the seconds of a time, so that keys are in the order of the ends. */
 const DIGITS = 12;

@@ -90,7 +90,7 @@ export function createTokenJudge(core: RegistryCore, keys: TokenKeys): TokenJudg
   };
 }
 
-/** Somebody at the dashboard, who speaks to the API alone. */
+/** A dashboard user, whose token is valid for the API only. */
 function judgedPerson(person: Person, asked: readonly string[], keys: TokenKeys): Judgement {
   if (person.via !== undefined && keys.isWithdrawn?.(person.via) === true)
     return refused('the kubeconfig with which the session began was withdrawn');
@@ -126,13 +126,13 @@ function problemOfObjects(core: RegistryCore, view: StoreView, claims: Claims, n
   return undefined;
 }
 
-/** The refusal of a text that is no token of the one who judges it. */
+/** The error for a text that is not one of this authenticator's tokens. */
 export const INVALID_TOKEN = INVALID;
 export const refusedToken = (why: string): Judgement => ({ ok: false, why: `[${INVALID_TOKEN}, ${why}]` });
 
 /**
- * Several judges of tokens as one: that of the cluster's own tokens, and those that know users of elsewhere.
- * Asks one judge after the other. A token that one of them knows and refuses is shown to no other.
+ * Chains token authenticators: the one for the cluster's own tokens, and those for external users.
+ * Asks them in order. A token that one of them recognizes and rejects is not shown to the others.
  */
 export function firstJudgement(judges: readonly TokenJudge[]): TokenJudge {
   return async (token, audiences) => {
