@@ -1,7 +1,7 @@
 /**
  * Adds the fields that Kubernetes always writes, even when they are empty. Typed clients refuse an Event without `eventTime`,
  * and read `status.replicas` without a check. The type facts say which fields these are. The rule applies to every write,
- * beside the defaults; reads pass stored bytes through.
+ * like the defaults; reads pass stored bytes through.
  */
 import { type FieldFacts, fieldsOf, findType } from './facts/facts.ts';
 import { deepCopy, deepEqual } from './object.ts';

@@ -9,7 +9,7 @@ const SUFFIX = '-clusterset';
 const NAME_CHARS_MAX = 63;
 const HASH_DIGITS = 10;
 
-/** The name of that Service. Long names are cut, with a hash that tells them apart. */
+/** The name of that Service. Long names are cut, with a hash that distinguishes them. */
 export function importedName(name: string): string {
   if (name.length + SUFFIX.length <= NAME_CHARS_MAX) return `${name}${SUFFIX}`;
   const hash = toHex(sha256(new TextEncoder().encode(name))).slice(0, HASH_DIGITS);

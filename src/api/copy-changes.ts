@@ -1,5 +1,5 @@
 /**
- * What people change in the copy of an object that runs in several clusters is meant for all of them. It is noted on the copy in the same
+ * What users change in the copy of an object that runs in several clusters is meant for all of them. It is recorded on the copy in the same
  * write, so that nothing is lost when the object changes elsewhere at that moment, or this cluster is cut off from the others.
  */
 import { typeNameOf } from './kinds.ts';
@@ -8,7 +8,7 @@ import { withEmptied } from './patch/emptied.ts';
 import { strategicDifference } from './patch/strategic-difference.ts';
 import { CHANGES_ANNOTATION, FEDERATION_MANAGER, HOME_LABEL } from './well-known.ts';
 
-/** A cluster that is cut off for long keeps at most so much beside a copy. What is older than that is told as one change. */
+/** A cluster that is cut off for long keeps at most this much on a copy. Older changes are merged into one change. */
 const CHANGES_CHARS_MAX = 64 * 1024;
 
 /** Of other kinds a server adds more than the defaults, which is no change that anybody has asked for. */
@@ -25,7 +25,7 @@ export const EDITABLE: ReadonlySet<string> = new Set([
 export interface CopyChange {
   /** The resourceVersion of the copy before it. */
   id: string;
-  /** A strategic merge patch. Absent: the whole copy is as people want it. */
+  /** A strategic merge patch. Absent: the whole copy is as users want it. */
   patch?: Record<string, unknown>;
 }
 
@@ -36,7 +36,7 @@ export function changesOf({ metadata }: KubeObject): CopyChange[] {
   try {
     return JSON.parse(text) as CopyChange[];
   } catch {
-    return []; // Somebody has damaged it.
+    return []; // The annotation is malformed.
   }
 }
 

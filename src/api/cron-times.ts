@@ -1,4 +1,4 @@
-/** The times of a schedule in its time zone. It follows robfig/cron v3, also when clocks change. */
+/** The times of a schedule in its time zone. It follows robfig/cron v3, including when clocks change. */
 import type { CronSchedule } from './cron.ts';
 
 const MINUTE_MS = 60_000;
@@ -25,7 +25,7 @@ export function isTimeZone(zone: string): boolean {
   }
 }
 
-/** The first time after `afterMs`; undefined: there is none. `zone` is a name of the IANA database. */
+/** The first time after `afterMs`; undefined if there is none. `zone` is a name of the IANA database. */
 export function nextCronTime(schedule: CronSchedule, afterMs: number, zone = 'UTC'): number | undefined {
   if (schedule.type === 'every') return Math.floor(afterMs / 1000) * 1000 + schedule.seconds * 1000;
   // Time zones differ by whole minutes.
@@ -105,8 +105,8 @@ function localTime(atMs: number, zone: string): Local {
 }
 
 /**
- * The time that a clock in the zone shows, as if it were UTC. With Intl the first use of a zone holds the event loop for so long that a
- * leader on a busy machine loses its office.
+ * The time that a clock in the zone shows, as if it were UTC. With Intl the first use of a zone blocks the event loop for so long that a
+ * leader on a busy machine loses leadership.
  */
 function asUtc(atMs: number, zone: string): number {
   const { offsetNanoseconds } = Temporal.Instant.fromEpochMilliseconds(atMs).toZonedDateTimeISO(zone);

@@ -18,7 +18,7 @@ export type ControllerAbility =
   | 'snapshot'
   | 'listSnapshots'
   | 'clone'
-  /** Tells a volume for one Pod from one for the Pods of a node. */
+  /** Distinguishes a volume for one Pod from one for the Pods of a node. */
   | 'onePod';
 
 export function abilitiesOf({ metadata }: CSINode, driver: string): readonly ControllerAbility[] {
@@ -29,7 +29,7 @@ export function abilitiesOf({ metadata }: CSINode, driver: string): readonly Con
     >;
     return Array.isArray(all[driver]) ? all[driver] : [];
   } catch {
-    return []; // Somebody has overwritten the annotation; the node will write it again.
+    return []; // The annotation was overwritten; the node will write it again.
   }
 }
 
@@ -70,7 +70,7 @@ export function capabilitiesOf(of: {
   return accessModes.map((mode) => ({ ...access, accessMode: { mode: MODES[mode] ?? MODE.podsOfOneNode } }));
 }
 
-/** The same for a driver: one that does not tell a volume for one Pod from one for the Pods of a node hears only of the node. */
+/** The same for a driver: one that does not distinguish a volume for one Pod from one for the Pods of a node gets the node mode. */
 export function capabilityForDriver(capability: VolumeCapability, supportsSinglePod: boolean): VolumeCapability {
   const isForOneNode = [MODE.onePod, MODE.podsOfOneNode].includes(capability.accessMode.mode);
   return isForOneNode && !supportsSinglePod ? { ...capability, accessMode: { mode: MODE.oneNode } } : capability;

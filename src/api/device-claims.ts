@@ -9,7 +9,7 @@ export const CLAIM_PROTECTION = 'resource.kubernetes.io/delete-protection';
 export interface PodDeviceClaim {
   /** The name of the entry in `spec.resourceClaims`. */
   readonly name: string;
-  /** `namespace/name` of the claim; undefined: it is still to be made from its template. */
+  /** `namespace/name` of the claim; undefined if it is still to be made from its template. */
   readonly claim: string | undefined;
 }
 

@@ -35,12 +35,12 @@ export function metadataPartsOf(kind: Kind, subresource: string): readonly Metad
   return BESIDE_STATUS[`${kind.apiVersion} ${kind.kind}`] ?? EVERYTHING;
 }
 
-/** Paths from the root; `*` stands for every item of a list. */
+/** Paths from the root; `*` matches every item of a list. */
 type Paths = readonly (readonly string[])[];
 
 const STATUS: Paths = [['status']];
 
-/** Fields that a write of the object itself does not change, beside the metadata that belongs to the system. */
+/** Fields that a write of the object itself does not change, apart from the metadata that belongs to the system. */
 export function resetPaths(kind: Kind): Paths {
   if (kind.group === '' && kind.resource === 'namespaces') return [...STATUS, ['spec', 'finalizers']];
   // The spec of a request records its sender and never changes.

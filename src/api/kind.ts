@@ -16,7 +16,7 @@ export interface Subresource {
   readonly kind?: string;
   /** The full name of the body's type. */
   readonly typeName?: string;
-  /** Versions of the body's group that are accepted beside `version` and mean the same. */
+  /** Versions of the body's group that are accepted in addition to `version` and mean the same. */
   readonly olderVersions?: readonly string[];
 }
 
@@ -102,7 +102,7 @@ export interface Kind {
   readonly storagePrefix: string;
   /** The kind in whose form objects are stored, when it is another (events.k8s.io/v1 Event is stored as v1). */
   readonly storedAs: { readonly apiVersion: string; readonly kind: string };
-  /** Paths for field selectors, beside metadata.name and metadata.namespace, which all kinds have. */
+  /** Paths for field selectors, apart from metadata.name and metadata.namespace, which all kinds have. */
   readonly selectableFields: readonly string[];
   readonly hasStatus: boolean;
   /** Top-level fields whose change increases metadata.generation; empty: the kind has no generation. */

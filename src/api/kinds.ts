@@ -126,7 +126,7 @@ export const UNATTENDED: Readonly<Record<string, string>> = {
 };
 
 /**
- * Kinds that are stored and served, but have no controller here. A warning tells the user, who would otherwise wait for ever.
+ * Kinds that are stored and served, but have no controller here. A warning tells the user, who would otherwise wait forever.
  * When a kind gets a controller, its row goes: test/actors/controllers/unattended.test.ts fails until it does.
  * Warnings for a request that creates an object or changes its spec.
  */

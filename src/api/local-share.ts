@@ -29,7 +29,7 @@ export function asHere<T extends KubeObject>(object: T): T {
   return here;
 }
 
-/** An annotation that somebody has damaged is as good as none; the federation writes it again. */
+/** A malformed annotation counts as absent; the federation writes it again. */
 function parsed(text: string | undefined): unknown {
   if (text === undefined) return undefined;
   try {

@@ -1,5 +1,5 @@
 /**
- * When a Pod is created, matchLabelKeys and mismatchLabelKeys become part of the selector beside them, with the values of the
+ * When a Pod is created, matchLabelKeys and mismatchLabelKeys become part of the selector next to them, with the values of the
  * Pod's own labels, as in Kubernetes (KEP-3633, KEP-3243). So the scheduler reads only selectors.
  */
 import type { PodAffinityTerm } from './objects/placement.ts';

@@ -109,7 +109,7 @@ export function isLabelValue(value: string): string[] {
   return wrong;
 }
 
-/** Names that can stand in the path of a URL: the rule for RBAC, and the minimum for every name. */
+/** Names that can appear in the path of a URL: the rule for RBAC, and the minimum for every name. */
 export function isPathSegmentName(value: string): string[] {
   if (value === '.' || value === '..') return [`may not be '${value}'`];
   return ['/', '%'].filter((part) => value.includes(part)).map((part) => `may not contain '${part}'`);

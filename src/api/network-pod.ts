@@ -1,6 +1,6 @@
 /**
  * What every node may know of a Pod, wherever it runs: enough for packet rules and for the names of DNS. An agent gets its own Pods
- * whole and the others so; who reads Pods by this type asks for no more.
+ * whole and others in this form; code that uses this type needs no more.
  */
 import type { ObjectMeta } from './object.ts';
 import type { Container } from './objects/container.ts';
@@ -11,7 +11,7 @@ type Ports = Pick<Container, 'name' | 'ports'>;
 
 /**
  * What every node may know of a Pod, wherever it runs: enough for packet rules and for the names of DNS. An agent gets its own Pods
- * whole and the others so; who reads Pods by this type asks for no more.
+ * whole and others in this form; code that uses this type needs no more.
  */
 export interface NetworkPod {
   apiVersion?: string;

@@ -37,13 +37,13 @@ export function problemsFrom(value: unknown): Problem[] {
   });
 }
 
-/** None for a node that is silent: what it said last may be long over. */
+/** None for a node that is silent: its last report may be stale. */
 export function problemsOf({ metadata, status }: Node): Problem[] {
   if (findCondition(status?.conditions, 'Ready')?.status === 'Unknown') return [];
   try {
     return problemsFrom(JSON.parse(metadata.annotations?.[PROBLEMS_ANNOTATION] ?? '[]'));
   } catch {
-    return []; // Somebody has edited it; the node writes it again.
+    return []; // It was edited; the node writes it again.
   }
 }
 

@@ -175,7 +175,7 @@ function shapeSchema(field: FieldFacts, component: string | undefined): Schema {
 function valueSchema(field: FieldFacts, component: string | undefined, isItem: boolean): Schema {
   const fallback = defaultOf(field, isItem);
   if (component !== undefined) {
-    // OpenAPI 3.0 needs an `allOf` around a reference that has other keywords beside it.
+    // OpenAPI 3.0 needs an `allOf` around a reference that has other keywords next to it.
     return { allOf: [{ $ref: `#/components/schemas/${component}` }], ...fallback };
   }
   const schema: Schema = { ...SCALARS[field.type], ...fallback };

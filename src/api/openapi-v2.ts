@@ -55,7 +55,7 @@ function pathItemOf(item: Json): Json {
   return result;
 }
 
-/** In v2 the schema of a parameter stands beside its name. */
+/** In v2 the schema of a parameter is next to its name. */
 function parameterOf(parameter: Json): Json {
   const { schema, ...rest } = parameter;
   return { ...(schema as Json), ...rest };
@@ -138,7 +138,7 @@ export function schemaOf(schema: Json): Json {
   return result;
 }
 
-/** Returns true if the choice stands for a quantity or a port; other choices are rules of a custom resource. */
+/** Returns true if the choice represents a quantity or a port; other choices are rules of a custom resource. */
 function isNumberOrText(oneOf: unknown): boolean {
   if (!Array.isArray(oneOf) || oneOf.length === 0) return false;
   return (oneOf as Json[]).every(({ type }) => type === 'integer' || type === 'number' || type === 'string');

@@ -8,7 +8,7 @@ import type { Node } from './objects/node.ts';
 import type { ContainerStatus, Pod } from './objects/pod.ts';
 import { parseQuantity, quantityMilliValue, quantityValue } from './quantity.ts';
 
-/** CPU in thousandths of a core, everything else in whole units. */
+/** CPU in millicores, everything else in whole units. */
 export type Amounts = Record<string, number>;
 
 export function amountsOf(quantities: Record<string, string> | undefined): Amounts {
@@ -59,7 +59,7 @@ export function podRequests(pod: Pod): Amounts {
 
 /**
  * While a container is resized, its node reserves the larger of the present and the wanted resources. A request that the node can
- * never fulfil takes no room from other Pods (KEP-1287).
+ * never fulfil takes no capacity from other Pods (KEP-1287).
  */
 function requestsOf(
   { name, resources }: Container,

@@ -13,7 +13,7 @@ export interface Violation {
   detail: string;
 }
 
-/** The parts of a Pod that a check looks at. */
+/** The parts of a Pod that a check reads. */
 interface Subject {
   pod: Pod;
   spec: PodSpec;

@@ -19,7 +19,7 @@ const PREFIX = 'snapshot.storage.kubernetes.io/';
 export const SNAPSHOT_IS_SOURCE = `${PREFIX}volumesnapshot-as-source-protection`;
 /** Keeps a snapshot until its content is gone, if that goes with it. */
 export const SNAPSHOT_IS_BOUND = `${PREFIX}volumesnapshot-bound-protection`;
-/** Keeps a content until the driver has deleted what it stands for. */
+/** Keeps a content until the driver has deleted what it represents. */
 export const CONTENT_IS_BOUND = `${PREFIX}volumesnapshotcontent-bound-protection`;
 /** Keeps a claim of which a snapshot is being taken. */
 export const CLAIM_IS_SOURCE = `${PREFIX}pvc-as-source-protection`;

@@ -24,7 +24,7 @@ export interface UsageReport {
   pods: { uid: string; containers: ({ name: string } & Usage)[] }[];
 }
 
-/** Asks a node for its usage and that of its Pods; undefined: it has not answered. Never rejects. */
+/** Asks a node for its usage and that of its Pods; undefined if it has not answered. Never rejects. */
 export type MeasureNode = (node: string) => Promise<UsageReport | undefined>;
 
 const PODS_MAX = 10_000;

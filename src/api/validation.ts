@@ -100,7 +100,7 @@ function decoded({ typeName }: Kind, object: KubeObject): KubeObject {
   try {
     return decodeObject(object, typeName, { fieldValidation: 'Ignore' }).object;
   } catch {
-    return object; // It is judged as it is.
+    return object; // It is validated as it is.
   }
 }
 

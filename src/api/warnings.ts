@@ -120,7 +120,7 @@ function aboutPodSpec(field: string, spec: PodSpec | undefined, warn: Warn): voi
   }
 }
 
-/** These resources have no thousandths: a user who writes `100m` mostly means `100Mi`. */
+/** These resources have no milli-units: a user who writes `100m` mostly means `100Mi`. */
 const WHOLE = ['memory', 'ephemeral-storage'];
 
 function aboutContainer(field: string, container: Container, warn: Warn): void {

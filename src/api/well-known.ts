@@ -37,12 +37,13 @@ export const HERE_ANNOTATION = 'kontiki/here';
 /** On such an object: the status of what runs in this cluster, in JSON. `status` is that of all clusters. */
 export const STATUS_HERE_ANNOTATION = 'kontiki/status-here';
 /**
- * A condition of a binding, only while it is False: the federation has no majority, and what other clusters have told of the object is old.
+ * A condition of a binding, only while it is False: the federation has no majority, and what other clusters have reported about
+ * the object is old.
  */
 export const BINDING_CURRENT = 'Current';
 /** On a copy of such an object: the cluster in which it was written. */
 export const HOME_LABEL = 'kontiki/home';
-/** On such a copy: what people have changed in it, until all clusters know (`src/api/claims.ts`). */
+/** On such a copy: what users have changed in it, until all clusters know (`src/api/claims.ts`). */
 export const CHANGES_ANNOTATION = 'kontiki/changes';
 /** On an object at home: the last change of each cluster's copy that it has taken (`src/federation/workloads/edit-log.ts`). */
 export const TAKEN_ANNOTATION = 'kontiki/taken';
@@ -54,7 +55,7 @@ export const BETA_DEFAULT_CLASS_ANNOTATION = 'storageclass.beta.kubernetes.io/is
 export const NOT_READY_TAINT = 'node.kubernetes.io/not-ready';
 export const UNREACHABLE_TAINT = 'node.kubernetes.io/unreachable';
 export const UNSCHEDULABLE_TAINT = 'node.kubernetes.io/unschedulable';
-/** Set by people on a node that is off for certain. */
+/** Set by an operator on a node that is off for certain. */
 export const OUT_OF_SERVICE_TAINT = 'node.kubernetes.io/out-of-service';
 
 /** The type of a Secret that holds the token of a ServiceAccount. */

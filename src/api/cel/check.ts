@@ -12,7 +12,7 @@ export interface Problem {
   readonly at: number;
 }
 
-/** Names that stand for values of type `type`, unless a variable hides them. */
+/** Names that denote values of type `type`, unless a variable hides them. */
 export const TYPE_NAMES: ReadonlySet<string> = new Set(
   'bool bytes double int list map null_type string type uint optional_type google.protobuf.Timestamp google.protobuf.Duration'.split(
     ' ',

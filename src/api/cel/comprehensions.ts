@@ -4,7 +4,7 @@ import { CelFailure, noSuchOverload } from './failure.ts';
 import { type Eval, type Frame, type Scope, withLocal } from './frame.ts';
 import { CelMap, type CelValue, EntryMap } from './values.ts';
 
-/** The cost of each iteration beside the body, equal to that of the accumulators in cel-go. */
+/** The cost of each iteration in addition to the body, equal to that of the accumulators in cel-go. */
 const TURN_COST = 3;
 const APPEND_COST = 12;
 

@@ -5,7 +5,7 @@ import { type CelValue, kindOf } from './values.ts';
 
 /** The part of the running evaluation that a function may use. */
 export interface CallContext {
-  /** Charges cost beside the one unit for each call. Throws when the budget is spent. */
+  /** Charges cost in addition to the one unit for each call. Throws when the budget is spent. */
   charge(units: number): void;
 }
 

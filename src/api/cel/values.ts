@@ -55,7 +55,7 @@ export class TypeValue {
 }
 
 export class Optional {
-  /** Undefined stands for none. */
+  /** Undefined means none. */
   readonly value: CelValue | undefined;
   constructor(value: CelValue | undefined) {
     this.value = value;

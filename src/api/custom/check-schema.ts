@@ -17,7 +17,7 @@ interface Here {
   path: string;
   depth: number;
   isRoot: boolean;
-  /** Below allOf, anyOf, oneOf or not, where a schema may only judge and not define structure. */
+  /** Below allOf, anyOf, oneOf or not, where a schema may only validate and not define structure. */
   isValue: boolean;
 }
 

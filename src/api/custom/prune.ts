@@ -72,7 +72,7 @@ function pruneMetadata(metadata: unknown, path: string, unknown: string[]): void
 
 /**
  * A null member counts as absent if its schema allows no null and has no default: an empty `key:` in YAML. Items of lists stay,
- * and the schema judges them.
+ * and the schema validates them.
  */
 export function dropNulls(value: unknown, schema: JsonSchema): void {
   if (Array.isArray(value)) {

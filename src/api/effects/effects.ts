@@ -1,7 +1,7 @@
 /**
  * The effect of each field of a Pod and of a Service: one row for each field of the types that they are made of. The kubelet
  * refuses by this table (src/kubelet/spec/security.ts), its section in docs/reference/fields.md is made from it (`npx node test/scripts/fields.ts`), and
- * test/api/effects.test.ts fails when a field of the type facts has no row. Other kinds get a file of their own beside pod.ts,
+ * test/api/effects.test.ts fails when a field of the type facts has no row. Other kinds get a file of their own next to pod.ts,
  * and a line in TABLES.
  */
 import {

@@ -1,5 +1,5 @@
 /** Types of io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1. The notation is in facts.ts.
-    Values of any shape (JSON, a schema or a boolean) are RawExtension here; src/api/custom judges them. */
+    Values of any shape (JSON, a schema or a boolean) are RawExtension here; src/api/custom validates them. */
 export const apiextensionsV1 = `
 CustomResourceDefinitionSpec group:string#1 names:CustomResourceDefinitionNames#3& scope:string#4|Cluster|Namespaced
   versions:[]CustomResourceDefinitionVersion#7@atomic conversion:CustomResourceConversion#9?

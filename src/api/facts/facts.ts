@@ -8,7 +8,7 @@
  *   ?  left out of JSON when empty     *  a pointer: zero is a value     ~  optional, yet always written     !  required, yet `?`
  *   &  a struct or a time that is no pointer in Go: always written, whatever `?` says
  *   @atomic @set @map(keys) @granular     list or map semantics of server-side apply
- *   ^merge:key                  strategy of strategic merge patch, and the key that tells the items apart
+ *   ^merge:key                  strategy of strategic merge patch, and the key that identifies the items
  *   =value                      default, in JSON or as plain text     |A|B   closed set of values (`_` for a space)
  */
 import { admissionV1 } from './admission-v1.ts';

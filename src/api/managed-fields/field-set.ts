@@ -2,7 +2,7 @@
  * Sets of field paths, as FieldsV1 writes them: a tree whose edges are path elements.
  *   f:NAME   a field of a struct, or a key of a map      k:{…}   an item of a list, by its keys
  *   v:VALUE  an item of a set                            i:N     an item of a list, by position
- * A node belongs to the set when `member` is true; JSON writes that as `{}` for a leaf, or as '.' beside children.
+ * A node belongs to the set when `member` is true; JSON writes that as `{}` for a leaf, or as '.' next to children.
  */
 export interface FieldSet {
   member: boolean;
@@ -31,7 +31,7 @@ export function isEmptySet(set: FieldSet): boolean {
   return true;
 }
 
-/** A quick check that need not look at the children. */
+/** A quick check that need not visit the children. */
 function isNothing(set: FieldSet): boolean {
   return !set.member && set.children.size === 0;
 }
@@ -108,7 +108,7 @@ export function without(set: FieldSet, cut: FieldSet): FieldSet {
   return { member: set.member, children };
 }
 
-/** The members at or below those of `kept`, with the path to them. `*` in `kept` stands for any element. */
+/** The members at or below those of `kept`, with the path to them. `*` in `kept` matches any element. */
 export function within(set: FieldSet, kept: FieldSet): FieldSet {
   if (kept.member) return set;
   const children = new Map<string, FieldSet>();
@@ -192,7 +192,7 @@ function byElement(a: string, b: string): number {
   return rank.indexOf(a[0] ?? '') - rank.indexOf(b[0] ?? '') || (a < b ? -1 : a > b ? 1 : 0);
 }
 
-/** The path as people read it: `.spec.containers[name="web"].image`. */
+/** The path as displayed: `.spec.containers[name="web"].image`. */
 export function pathText(path: readonly string[]): string {
   return path.map(elementText).join('');
 }

@@ -97,7 +97,7 @@ function goTypeOf(value: unknown): string {
   return Array.isArray(value) ? '[]interface {}' : 'map[string]interface {}';
 }
 
-/** The schema of the definition judges the values later. */
+/** The schema of the definition validates the values later. */
 function ofCustom(schema: Schema, value: unknown, path: Path, note: Note): void {
   if (Array.isArray(value)) {
     ofItems(schema, value, path, note);

@@ -114,7 +114,7 @@ const isDeclared = (schema: Schema, element: string): boolean =>
 
 /**
  * The set with every declared field that has members below it, since a struct exists when it has content. An item of a list or map
- * exists only while somebody owns the item itself.
+ * exists only while a manager owns the item itself.
  */
 export function withNamedParents(set: FieldSet, schema: Schema): FieldSet {
   const children = new Map<string, FieldSet>();

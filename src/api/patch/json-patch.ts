@@ -10,7 +10,7 @@ export const JSON_PATCH_OPERATIONS_MAX = 10_000;
 export const JSON_PATCH_COPY_MAX = 3 * 1024 * 1024;
 
 /**
- * What a copied object or list counts for beside its text. An empty one has two characters and costs as much as a line of text: a
+ * What a copied object or list counts for in addition to its text. An empty one has two characters and costs as much as a line of text: a
  * million of them, which twenty copies make, took a second.
  */
 const CONTAINER_CHARS = 32;

@@ -29,7 +29,7 @@ type Fields = Record<string, unknown>;
 export const isFields = (value: unknown): value is Fields =>
   typeof value === 'object' && value !== null && !Array.isArray(value);
 
-/** Undefined: they are equal. Lists are replaced whole. */
+/** Undefined if they are equal. Lists are replaced whole. */
 export function differenceOf(from: unknown, to: unknown): unknown {
   if (deepEqual(from, to)) return undefined;
   if (!isFields(from) || !isFields(to)) return to;

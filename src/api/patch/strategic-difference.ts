@@ -10,7 +10,7 @@ const isRecord = (value: unknown): value is JsonValue =>
 /** A label may be called like something that every object inherits. */
 const own = (value: JsonValue, key: string): unknown => (Object.hasOwn(value, key) ? value[key] : undefined);
 
-/** Undefined: they are equal. `applyStrategicMerge` applies the result, also to a value that was changed elsewhere meanwhile. */
+/** Undefined if they are equal. `applyStrategicMerge` applies the result, also to a value that was changed elsewhere meanwhile. */
 export function strategicDifference(from: JsonValue, to: JsonValue, typeName: string): JsonValue | undefined {
   return deepEqual(from, to) ? undefined : differenceOf(from, to, findType(typeName));
 }
@@ -46,7 +46,7 @@ function changeOf(key: string, { before, after, field }: Change): JsonValue {
   return { [key]: after, ...(removed.length === 0 ? {} : { [`$deleteFromPrimitiveList/${key}`]: removed }) };
 }
 
-/** Undefined: the key does not tell the items apart, for example a port that is there for TCP and UDP. */
+/** Undefined if the key does not distinguish the items, for example a port listed for both TCP and UDP. */
 function itemChanges(
   before: unknown[],
   after: unknown[],

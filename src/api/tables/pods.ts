@@ -61,7 +61,7 @@ function restartsText({ restarts, lastRestartMs }: Progress, nowMs: number): str
   return `${restarts} (${ageOf(new Date(lastRestartMs).toISOString(), nowMs)} ago)`;
 }
 
-/** A sidecar: an init container that keeps running beside the others. */
+/** A sidecar: an init container that keeps running alongside the others. */
 function isSidecar(container: Container): boolean {
   return container.restartPolicy === 'Always';
 }

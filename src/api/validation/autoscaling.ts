@@ -51,7 +51,7 @@ function validateReference(causes: Causes, field: string, reference: CrossVersio
   }
 }
 
-/** Of several sources in one metric, the first in this order is judged. */
+/** Of several sources in one metric, the first in this order is validated. */
 const SOURCES: Record<string, 'object' | 'pods' | 'resource' | 'containerResource' | 'external'> = {
   Object: 'object',
   External: 'external',

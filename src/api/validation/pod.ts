@@ -349,7 +349,7 @@ function validateMode(causes: Causes, field: string, mode: number | undefined): 
   if (mode !== undefined && (mode < 0 || mode > 0o777)) causes.invalid(field, mode, MODE);
 }
 
-/** A file lies below its volume, and names that begin with two dots are the kubelet's. */
+/** A file is inside its volume, and names that begin with two dots are the kubelet's. */
 function validatePath(causes: Causes, field: string, path: string | undefined): void {
   if (!path) {
     causes.required(field);

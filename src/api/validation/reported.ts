@@ -7,7 +7,7 @@ import type { StatusCause } from '../api-error.ts';
 import type { Definition } from '../custom/definition.ts';
 import { deepEqual } from '../object.ts';
 
-/** In a path, `[]` stands for a position in a list. `only` is tried on the message, which starts with the reason. */
+/** In a path, `[]` matches a position in a list. `only` is tried on the message, which starts with the reason. */
 type Rename = readonly [path: string, reported: string, only?: RegExp];
 
 const IMMUTABLE = /field is immutable/;

@@ -1,4 +1,4 @@
-/** Fields that cannot change, beside those that the rules of their kinds name. */
+/** Fields that cannot change, in addition to those that the rules of their kinds name. */
 import { deepEqual } from '../../object.ts';
 import type { Causes } from '../causes.ts';
 import type { CSINode } from '../../objects/storage.ts';

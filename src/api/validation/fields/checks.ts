@@ -5,16 +5,16 @@ import { isQuantity, parseQuantity } from '../../quantity.ts';
 import type { Causes } from '../causes.ts';
 import { CONTAINER_RESOURCE } from '../vocabulary.ts';
 
-/** Judges a value that is there. */
+/** Validates a value that is present. */
 export type Check = (causes: Causes, field: string, value: never, facts: FieldFacts) => void;
 
-/** Judges a whole struct. `field` is '' at the root. */
+/** Validates a whole struct. `field` is '' at the root. */
 export type StructCheck = (causes: Causes, field: string, value: never) => void;
 
 /** The field must not be absent or empty. */
 export const REQUIRED = 'required';
 
-/** An absent or empty text is judged by the checks, instead of being skipped. */
+/** An absent or empty text is passed to the checks, instead of being skipped. */
 export const EVEN_EMPTY = 'even empty';
 
 export interface TypeRules {
@@ -31,7 +31,7 @@ export const text =
   (causes, field, value: string) =>
     causes.invalidEach(field, value, problemsOf(value));
 
-/** With EVEN_EMPTY: an empty text is reported as missing, and the further checks judge it too. */
+/** With EVEN_EMPTY: an empty text is reported as missing, and the further checks validate it too. */
 export const filled: Check = (causes, field, value: string) => {
   if (value === '') causes.required(field);
 };

@@ -24,7 +24,7 @@ export const DEFINITION_RULES: RuleTable = {
   },
 };
 
-/** Other keywords judge the object as a whole, while a write of the status subresource is judged by its part of the schema alone. */
+/** Other keywords validate the object as a whole, while a write of the status subresource is validated by its part of the schema alone. */
 const BESIDE_STATUS =
   'description type format title maximum exclusiveMaximum minimum exclusiveMinimum maxLength minLength pattern maxItems minItems uniqueItems multipleOf required items properties externalDocs example x-kubernetes-preserve-unknown-fields x-kubernetes-validations'.split(
     ' ',

@@ -1,4 +1,4 @@
-/** Rules of the fields of workloads and their autoscalers, beside those of their Pods. */
+/** Rules of the fields of workloads and their autoscalers, apart from those of their Pods. */
 import { isTimeZone } from '../../cron-times.ts';
 import { isDns1123Label } from '../../names.ts';
 import type { CrossVersionObjectReference } from '../../objects/autoscaling-v2.ts';
