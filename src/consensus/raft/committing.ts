@@ -78,7 +78,7 @@ export function commitTo(core: Core, index: number): void {
   goOnWithChange(core);
 }
 
-/** When the configuration is committed: end a joint change, or the office of a leader that removed itself. */
+/** When the configuration is committed: end a joint change, or the leadership of a leader that removed itself. */
 export function goOnWithChange(core: Core): void {
   if (core.log.configurationIndex > core.commitIndex) return;
   if (!isJoint(core.configuration)) {
@@ -91,7 +91,7 @@ export function goOnWithChange(core: Core): void {
   appendConfiguration(core, leaveJoint(core.configuration));
 }
 
-/** A leader that removed itself tells the members of the commit, and asks another one to lead. */
+/** A leader that removed itself notifies the members of the commit, and asks another one to lead. */
 function leaveOffice(core: Core): void {
   core.mark('raft: leader removed itself');
   core.replication.sendToAll();

@@ -16,11 +16,11 @@ import { Replication, Outbox } from './replication.ts';
 import { memberOf, ticksOf, TODAYS_RULES, type Member, type RaftRules } from './rules.ts';
 import type { Configuration, Entry, Message, NodeId, Role, HardState, SnapshotMeta } from './types.ts';
 
-/** The ids of reads in one process, and the number of processes that are told apart: together they stay below 2^53. */
+/** The ids of reads in one process, and the number of processes that are distinguished: together they stay below 2^53. */
 export const READ_IDS = 2 ** 32;
 const READ_BASES = 2 ** 20;
 const INQUIRIES = 2 ** 31;
-/** Stands in `votedFor` for a vote that was given, and nobody knows to whom. It is no member's name. */
+/** The value of `votedFor` for a vote that was given to an unknown member. It is no member's name. */
 export const SOMEBODY = '?';
 
 export interface RaftConfig {
@@ -33,8 +33,8 @@ export interface RaftConfig {
   electionSpread?: number;
   heartbeatTicks: number;
   /**
-   * While nothing happens heartbeats come so many ticks later than ever. The leader tells the members, and they wait for it that much longer.
-   * The death of a leader that no closed link tells of is then noticed later. Not used with leases, which each heartbeat renews.
+   * When idle, heartbeats come this many ticks later than usual. The leader notifies the members, and they wait for it that much longer.
+   * The death of a leader that no closed link signals is then noticed later. Not used with leases, which each heartbeat renews.
    */
   restingHeartbeatTicks?: number;
   /** Bytes of entry data in one append; one entry may exceed it. */
@@ -44,14 +44,14 @@ export interface RaftConfig {
   /** Proposals are refused above this many bytes not yet committed. */
   uncommittedBytesMax: number;
   /**
-   * How reads are confirmed: by a round of heartbeats, or under the leader's lease (thesis §6.4.1), which rests on clocks that run at about
-   * the same speed. All members must have the same mode: with 'lease' a restarted member refuses votes for an election timeout, since it
-   * does not know which leader it had heard. The caller tells the time (`passTime`).
+   * How reads are confirmed: by a round of heartbeats, or under the leader's lease (thesis §6.4.1), which relies on clocks that
+   * run at about the same speed. All members must have the same mode: with 'lease' a restarted member refuses votes for an
+   * election timeout, since it does not know which leader it had followed. The caller supplies the time (`passTime`).
    */
   readMode?: 'index' | 'lease';
   /** The length of a lease, from the sending of the heartbeat that a quorum confirmed; below the shortest election timeout. */
   leaseMs?: number;
-  /** After a write was cut off, a voter that does not say where its log ends is waited for this long (doubt.ts). Default: for ever. */
+  /** After a write was cut off, a voter that does not report where its log ends is waited for this long (doubt.ts). Default: forever. */
   doubtTicks?: number;
   /** Rules that differ from today's. */
   rules?: Partial<RaftRules> | undefined;
@@ -125,7 +125,7 @@ export class Core {
   /** The answers in this election, by voter. */
   readonly votes = new Map<NodeId, boolean>();
   campaignTransfer = false;
-  /** While nothing happens heartbeats come so much later: as this leader says, or as its leader has told it. 0: as ever. */
+  /** The extra heartbeat delay when idle: set by this leader, or received from the leader. 0 means none. */
   restTicks = 0;
   /**
    * With leases: before this tick this member votes for nobody, itself included. It does so also when its link to the leader has closed:
@@ -134,7 +134,7 @@ export class Core {
   promisedTick = 0;
   /** Entries up to here may have been acknowledged by this member, and its disk has lost some. */
   repairTo: number;
-  /** None of the lost entries is of a newer term. Infinity: nobody knows, since the disk had said that it had them. */
+  /** None of the lost entries is of a newer term. Infinity: unknown, since the disk had reported them as stored. */
   repairTerm: number;
 
   /** Set while it is not known whether an acknowledged entry is missing here. */
@@ -157,7 +157,7 @@ export class Core {
   uncommittedBytes = 0;
   nowMs = 0;
   readonly reads = new ReadRounds();
-  /** Added to the ids of reads, which begin anew with each process: an answer to the process before must not fit (A3.5). */
+  /** Added to the ids of reads, which restart with each process: an answer to the process before must not fit (A3.5). */
   readonly readBase: number;
   readonly replication: Replication;
 
@@ -180,7 +180,7 @@ export class Core {
     this.heartbeatTimeout = options.config.heartbeatTicks;
     this.repairTo = repairTo ?? 0;
     this.safeguards = safeguardsWith(options.config.mutations);
-    // This member does not know which leader it had heard before the restart, and what that one counts on.
+    // This member does not know which leader it had followed before the restart, and what that one relies on.
     if (options.config.readMode === 'lease' && hardState !== undefined)
       this.promisedTick = this.safeguards.promisedTicks(this.electionTicks);
     this.randomBelow = options.randomBelow;
@@ -306,7 +306,7 @@ export class Core {
     this.reads.reset();
     this.releaseHeld();
     // A higher term alone is no sign of a leader: otherwise a candidate that cannot win would keep those waiting that can (A3.29). A member
-    // that led has no timer that could go on.
+    // that led has no timer that could keep running.
     if (leader !== undefined || wasLeader) this.resetElection();
   }
 

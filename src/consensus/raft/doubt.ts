@@ -2,7 +2,7 @@
  * Doubt about the last write of a log, which was cut off when the node stopped. Mostly it was never acknowledged: the power went in the
  * middle of it. But a disk that loses a write which it had called safe leaves the same traces. Then a committed entry may be missing here,
  * and nobody would notice (etcd has this gap). The readable front of the write says how far the log went. Until it is known that nothing of
- * the write was committed, this member does not stand for election, and does not vote for a log that ends before it.
+ * the write was committed, this member does not campaign, and does not vote for a log that ends before it.
  *
  * The doubt is settled by a leader's entries, since a leader has everything that is committed, or by the logs of the others. After a power
  * cut of all nodes each may have such a write, so one disk at a time is assumed to lie: a committed entry is whole on another voter. A member
@@ -34,7 +34,7 @@ export interface Doubt {
   readonly untilTick: number;
   /** The members to ask: the voters of this log, and those that answers have named. */
   readonly asked: Set<NodeId>;
-  /** Members whose logs end before that entry, with the ends that they have told in this round. */
+  /** Members whose logs end before that entry, with the ends that they have reported in this round. */
   readonly lacking: Map<NodeId, EntryId>;
 }
 
@@ -42,7 +42,7 @@ export function newDoubt({ index, term }: EntryId, inquiry: number, untilTick: n
   return { index, term, inquiry, answeredRounds: 0, untilTick, asked: new Set(), lacking: new Map() };
 }
 
-/** What this file needs of the core, which lies above it. */
+/** What this file needs of the core, which imports it. */
 export interface Doubter {
   readonly id: NodeId;
   readonly log: RaftLog;
@@ -73,7 +73,7 @@ export function endsBefore(
 
 /**
  * The doubt ends when the log has come to the end of the lost write, or has an entry of a newer term: it then equals that of a leader up to
- * there, which had everything of it that was committed. This member need not have heard of the commit: members that wait for that may wait
+ * there, which had everything of it that was committed. This member need not know of the commit: members that wait for that may wait
  * for each other. A member that is the only voter has nobody to ask.
  */
 export function isInDoubt(core: Doubter): boolean {

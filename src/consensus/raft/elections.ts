@@ -1,4 +1,4 @@
-/** Elections: when a member stands, who votes for it, and how votes are counted (Raft §5.2, §5.4.1; Ongaro thesis §9.6). */
+/** Elections: when a member campaigns, who votes for it, and how votes are counted (Raft §5.2, §5.4.1; Ongaro thesis §9.6). */
 import { takeEntries } from './committing.ts';
 import { becomeLeader } from './leading.ts';
 import { isLost, isVoter, membersOf } from './configuration.ts';
@@ -7,12 +7,12 @@ import { answerTo, inquire, isInDoubt, onAnswer } from './doubt.ts';
 import { ticksOf } from './rules.ts';
 import type { Message, NodeId } from './types.ts';
 
-/** A tick in which no leader was heard. */
+/** A tick without contact from a leader. */
 export function tickElection(core: Core): void {
   core.electionElapsed += 1;
   if (core.electionElapsed < core.electionTimeout + core.restTicks) return;
   core.resetElection();
-  // This member gives up the silent leader even if it does not stand itself: otherwise it would refuse its vote to the others (A3.11).
+  // This member gives up the silent leader even if it does not campaign itself: otherwise it would refuse its vote to the others (A3.11).
   core.leader = undefined;
   if (!isInDoubt(core) || inquire(core)) stand(core);
 }
@@ -35,7 +35,7 @@ export function hastenElection(core: Core): void {
   core.electionTimeout = promised > 0 ? soon : Math.min(core.electionTimeout, soon);
 }
 
-/** `pre`: ask whether this member would be elected; `transfer`: the leader has asked it to stand. */
+/** `pre`: ask whether this member would be elected; `transfer`: the leader has asked it to campaign. */
 export function campaign(core: Core, kind: 'pre' | 'real' | 'transfer'): void {
   core.leader = undefined;
   core.votes.clear();
@@ -53,7 +53,7 @@ export function campaign(core: Core, kind: 'pre' | 'real' | 'transfer'): void {
   }
   if (!isVoter(core.configuration, core.id)) core.mark('raft: stood though no voter by its newest configuration');
   // The others write their votes while this member writes its own. But what it says about its log must be true after a power cut, too, and
-  // a member whose disk hangs would be elected in vain, again and again: then its own writes come first.
+  // a member whose disk hangs would be elected to no effect, repeatedly: then its own writes come first.
   const isWritten = core.log.persistedIndex === core.log.lastIndex && core.writes.areDone;
   for (const to of membersOf(core.configuration))
     if (to !== core.id && isVoter(core.configuration, to)) askForVote(core, to, isWritten);
@@ -77,7 +77,7 @@ function askForVote(core: Core, to: NodeId, isWritten: boolean, agreedIndex = co
 }
 
 /**
- * Voters may stand. So may a member that an uncommitted entry removes from the voters: it may be the only one with this entry, and then
+ * Voters may campaign. So may a member that an uncommitted entry removes from the voters: it may be the only one with this entry, and then
  * nobody else can be elected (Ongaro thesis §4.2.2).
  */
 export function mayCampaign(core: Core): boolean {
@@ -119,7 +119,7 @@ export function onVote(core: Core, from: NodeId, message: Message & { type: 'vot
 
 /**
  * Where all members reach only one, and its log is short, Raft elects nobody: that one gets no votes, and the others reach no majority. So a
- * voter that hears no leader sends the candidate what it lacks. The log of a voter that is more up to date has everything that was committed,
+ * voter that has no leader sends the candidate what it lacks. The log of a voter that is more up to date has everything that was committed,
  * as a leader's has, and only it may take the place of entries of the candidate (docs/developers/raft-traps.md A3.30). Returns true if it sent some.
  */
 function sendMissing(core: Core, to: NodeId, message: Message & { type: 'vote' }): boolean {
@@ -161,7 +161,7 @@ export function onMissing(core: Core, from: NodeId, message: Message & { type: '
     // A later leader may have committed an entry that the voter has never seen.
     if (at <= core.commitIndex) return;
     if (at <= log.lastIndex && !safeguards.mayCut(core)) {
-      // The voter hears no leader, and would vote for the complete log: that is a pre-vote. A majority of them begins the next term.
+      // The voter has no leader, and would vote for the complete log: that is a pre-vote. A majority of them begins the next term.
       core.votes.set(from, true);
       countVotes(core);
       return;
@@ -180,7 +180,7 @@ export function onMissing(core: Core, from: NodeId, message: Message & { type: '
 
 export function onVoteReply(core: Core, from: NodeId, message: Message & { type: 'voteReply' }): void {
   if (message.inquiry !== undefined) {
-    // This member asked instead of standing for election: now it may stand.
+    // This member asked instead of standing for election: now it may campaign.
     if (onAnswer(core, from, message) && core.role === 'follower' && !core.hearsLeader) stand(core);
     return;
   }

@@ -79,7 +79,7 @@ export function createClusterChecker(): ClusterChecker {
     if (other === node.id) return;
     leaders.set(node.currentTerm, node.id);
     for (const [index, entry] of committed) {
-      // A candidate that stood still may win a term that is long over. It lacks what later terms have committed, and does no harm.
+      // A candidate that was paused may win a term that is long over. It lacks what later terms have committed, and does no harm.
       if (entry.committedInTerm >= node.currentTerm) continue;
       const own = node.log.termAt(index);
       if (own === undefined ? index > node.log.lastIndex : own !== entry.term) {
@@ -95,7 +95,7 @@ export function createClusterChecker(): ClusterChecker {
     check(nodes) {
       const found: string[] = [];
       for (const node of nodes) {
-        // A restarted node begins anew below what it had shown.
+        // A restarted node starts again below what it had shown.
         if ((checkedTo.get(node.id) ?? 0) > node.commitIndex) checkedTo.set(node.id, node.commitIndex);
         checkCommitted(node, found);
         if (node.role === 'leader') checkLeader(node, found);

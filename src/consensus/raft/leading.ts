@@ -1,5 +1,5 @@
 /**
- * The work of a leader: it takes office, sends entries and heartbeats, takes the members' answers, and hands over (thesis §3.10).
+ * The work of a leader: it starts its term, sends entries and heartbeats, takes the members' answers, and hands over (thesis §3.10).
  */
 import { assert } from '#src/base/fault.ts';
 import { advanceCommit, append, goOnWithChange } from './committing.ts';
@@ -28,7 +28,7 @@ export function becomeLeader(core: Core): void {
   core.heartbeatDue = true;
 }
 
-/** Returns true if a quorum was heard of so lately that this member still leads at `tick`. */
+/** Returns true if a quorum responded so recently that this member still leads at `tick`. */
 export function hearsQuorum(core: Core, tick: number): boolean {
   const limit = 2 * core.electionTicks;
   return core.quorum((id) => id === core.id || tick - (core.progress.get(id)?.contactTick ?? tick) <= limit);
@@ -73,7 +73,7 @@ function restWhenIdle(core: Core): void {
   core.heartbeatIndex = core.log.lastIndex;
 }
 
-/** Nothing was written since the last heartbeat, nothing is asked for, and all members that are there have the whole log. */
+/** Nothing was written since the last heartbeat, nothing is asked for, and all live members have the whole log. */
 function isIdle(core: Core): boolean {
   const { lastIndex } = core.log;
   if (core.heartbeatIndex !== lastIndex || core.commitIndex !== lastIndex) return false;
@@ -88,7 +88,7 @@ function finishTransfer(core: Core, to: NodeId): void {
   else core.mark('raft: transfer waited for the heir');
 }
 
-/** Since when entries or reads have waited for others to go with them, as the rules are told it. */
+/** Since when entries or reads have waited for others to go with them, as passed to the rules. */
 function waitingSince(core: Core, since: number | undefined, count: number): { since: number; waiting: Waiting } {
   const from = since ?? core.tick;
   return { since: from, waiting: { count, ticks: core.tick - from } };
@@ -167,7 +167,7 @@ export function onHeartbeatReply(core: Core, from: NodeId, context: number): voi
   confirmReads(core);
 }
 
-/** See Raft.keepLeadership. The lease stays given up: the member that was asked may still stand. */
+/** See Raft.keepLeadership. The lease stays given up: the member that was asked may still campaign. */
 export function endTransfer(core: Core): void {
   core.transferee = undefined;
   goOnWithChange(core);

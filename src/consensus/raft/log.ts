@@ -67,7 +67,7 @@ export class RaftLog {
     return this.#configurations.slice(first).map(({ configuration }) => configuration);
   }
 
-  /** Undefined when the entry is compacted away or not there yet. */
+  /** Undefined when the entry is compacted or not yet appended. */
   termAt(index: number): number | undefined {
     if (index === this.#offset) return this.#offsetTerm;
     return this.#entries[index - this.#offset - 1]?.term;

@@ -59,7 +59,7 @@ const MISTAKES = {
   'joint-single-majority': { decidingVoters: (configuration) => ({ ...configuration, votersOutgoing: [] }) },
   /** A leader that removed itself stays. */
   'removed-leader-stays': { isRemoved: () => false },
-  /** Votes are given while a leader is heard. */
+  /** Votes are given while a leader is live. */
   'vote-under-live-leader': { mayEndTerm: () => true },
   /** A pre-candidate raises its term. */
   'pre-vote-raises-term': {

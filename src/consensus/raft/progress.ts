@@ -17,7 +17,7 @@ export interface Progress {
   nextIndex: number;
   replication: Replication;
   /**
-   * How often sending began anew. A refusal of an earlier message is no news: on a network that changes the order of messages each refusal
+   * How often sending was restarted. A refusal of an earlier message is stale: on a network that changes the order of messages each refusal
    * would otherwise have everything sent once more.
    */
   generation: number;
@@ -93,10 +93,10 @@ export function forget(progress: Progress, agreeIndex: number): boolean {
 /** The member has refused an append. False when newer things are known already. */
 export function reject(progress: Progress, rejectedIndex: number, agreeIndex: number): boolean {
   const { state } = progress.replication;
-  // The refusal is about a message from before the snapshot: the transfer decides how sending goes on.
+  // The refusal is about a message from before the snapshot: the transfer decides how sending continues.
   if (state === 'snapshot') return false;
   // An old refusal, or that of a member whose disk has lost what it acknowledged. The same probe would be refused again at once, without end;
-  // the next heartbeat tells that member of its loss.
+  // the next heartbeat notifies that member of its loss.
   if (rejectedIndex <= progress.matchIndex) return false;
   if (state === 'probe' && rejectedIndex !== progress.nextIndex - 1) return false;
   becomeProbe(progress);

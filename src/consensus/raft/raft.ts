@@ -3,10 +3,10 @@
  * ReadIndex, learners, joint consensus and leadership transfer. Inputs in, a `Ready` out; no
  * socket, file, clock or randomness of its own.
  * Owns: term, vote, log, roles, what each member has. Imports: std.
- * Never: what the data of an entry means, how messages travel, when a disk has synced (the core is told).
+ * Never: what the data of an entry means, how messages travel, when a disk has synced (the core is notified).
  * Read next: types.ts and options.ts (what crosses the border), then core.ts (the state) and what is done with it:
  * elections.ts, leading.ts (with replication.ts, progress.ts, configuration.ts). safeguards.ts has the decisions on which safety
- * hangs, invariants.ts checks what must hold, and docs/developers/internals.md tells the life of a failover.
+ * depends, invariants.ts checks what must hold, and docs/developers/internals.md describes a failover.
  */
 import { assert } from '#src/base/fault.ts';
 import { advanceCommit, append, changeConfiguration, commitTo, takeEntries } from './committing.ts';
@@ -57,7 +57,7 @@ export class Raft extends RaftView {
   /** Some ticks of time have passed. One call with many ticks does the same as many calls with one. */
   tick(count = 1): void {
     const { core } = this;
-    // No member is heard of between these ticks: a quorum that counts as alive after the last of them does so after each.
+    // No member responds between these ticks: a quorum that counts as alive after the last of them does so after each.
     const isQuorumSure = count > 1 && core.role === 'leader' && hearsQuorum(core, core.tick + count);
     for (let i = 0; i < count; i += 1) {
       core.tick += 1;
@@ -79,8 +79,8 @@ export class Raft extends RaftView {
   }
 
   /**
-   * For leases: the caller tells the time before ticks, reads and messages, in monotonic milliseconds that are never ahead of the true
-   * time. A lease begins when its heartbeat is sent, so a time that is told late only shortens it.
+   * For leases: the caller supplies the time before ticks, reads and messages, in monotonic milliseconds that are never ahead of the true
+   * time. A lease begins when its heartbeat is sent, so a time that is supplied late only shortens it.
    */
   passTime(nowMs: number): void {
     const { core } = this;
@@ -219,7 +219,7 @@ export class Raft extends RaftView {
     core.log.compact(index);
   }
 
-  /** Returns true if a snapshot that `from` offers is worth receiving. Its term is judged like the term of a message. */
+  /** Returns true if a snapshot that `from` offers is worth receiving. Its term is checked like the term of a message. */
   offersSnapshot(from: NodeId, term: number, meta: SnapshotMeta): boolean {
     const { core } = this;
     if (!core.admitTerm(from, { type: 'append', term, prevIndex: 0, prevTerm: 0, entries: [], commitIndex: 0 }))
@@ -236,7 +236,7 @@ export class Raft extends RaftView {
     checkState(core);
   }
 
-  /** Sending the snapshot to `to` has ended. After a failure it is tried again when the member is heard of. */
+  /** Sending the snapshot to `to` has ended. After a failure it is tried again when the member responds. */
   snapshotSent(to: NodeId, ok: boolean): void {
     const { core } = this;
     const progress = core.progress.get(to);
@@ -373,7 +373,7 @@ function lacks(core: Core, { commitIndex, commitTerm }: Message & { type: 'heart
 /** See Raft.offersSnapshot. */
 function onSnapshotOffer(core: Core, from: NodeId, meta: SnapshotMeta): boolean {
   core.followLeader(from);
-  // When the log has the last entry of the snapshot already, the offer only tells that the entry is committed.
+  // When the log has the last entry of the snapshot already, the offer only shows that the entry is committed.
   if (core.log.matches(meta.index, meta.term)) commitTo(core, meta.index);
   if (core.safeguards.isNewer(core, meta)) return true;
   core.mark('raft: snapshot offered but superseded');

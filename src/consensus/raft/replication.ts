@@ -130,7 +130,7 @@ export class Replication {
     } else if (message.impaired === true) this.send(from, progress);
   }
 
-  /** A member has answered a heartbeat: it is sent to again, since a lost message or answer must not pause it for ever. */
+  /** A member has answered a heartbeat: it is sent to again, since a lost message or answer must not pause it forever. */
   heard(from: NodeId, progress: Progress, tick: number): void {
     // When the first heartbeat of a new leader is answered, its first entries are hardly on their way: they are not sent twice.
     const isFirst = tick - progress.sinceTick < this.#limits.heartbeatTicks && progress.generation === 1;
@@ -154,7 +154,7 @@ export class Replication {
 
   /**
    * Send an empty append behind everything that was sent. When it is accepted, everything in flight has arrived; when it is refused, the
-   * answer tells where to begin again. Without it a loss would show only when there is something more to send.
+   * answer shows where to begin again. Without it a loss would show only when there is something more to send.
    */
   #askForMatch(to: NodeId, progress: Progress, tick: number): void {
     const prevIndex = progress.nextIndex - 1;

@@ -34,8 +34,8 @@ const WANTED: Readonly<Record<keyof RaftRules, Wanted>> = {
 type AnyRule = (member: Member, ...more: unknown[]) => unknown;
 
 /**
- * The same rules with their answers checked. When a rule throws, or gives what it may not give, it throws a Fault RAFT_RULE with its name,
- * the member that asked and the value. `tell` is told, too: on its way up the fault may end as something else.
+ * The same rules with their answers checked. When a rule throws, or returns an invalid value, it throws a Fault RAFT_RULE with its name,
+ * the member that asked and the value. `tell` is called, too: on its way up the fault may end as something else.
  */
 export function checkedRules(
   rules: Partial<RaftRules> | undefined,

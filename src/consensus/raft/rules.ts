@@ -1,8 +1,8 @@
 /**
- * The decisions of a member that are matters of taste, not of proof: when it stands for election, which candidates it favours, how the
- * leader answers reads, and when entries leave. Each rule can be replaced for an experiment (docs/developers/laboratory.md). Safety does not hang on
- * them and is checked elsewhere (safeguards.ts), except for `reads`, where one answer is unsafe on purpose. A rule that is not given is
- * today's, below.
+ * The decisions of a member that are matters of taste, not of proof: when it campaigns, which candidates it favours, how the
+ * leader answers reads, and when entries leave. Each rule can be replaced for an experiment (docs/developers/laboratory.md).
+ * Safety does not depend on them and is checked elsewhere (safeguards.ts), except for `reads`, where one answer is unsafe on
+ * purpose. A rule that is not given is today's, below.
  * Read next: options.ts (what each may answer).
  */
 import type { NodeId, Role } from './types.ts';
@@ -22,7 +22,7 @@ export interface Member {
   /** The shortest silence before an election, in ticks, and the random part of each wait as a part of it. */
   readonly electionTicks: number;
   readonly electionSpread: number;
-  /** True if a leader of this term was heard within `electionTicks`. */
+  /** True if a leader of this term made contact within `electionTicks`. */
   readonly hearsLeader: boolean;
   /** Uniform integer in [0, bound). */
   readonly randomBelow: (bound: number) => number;
@@ -45,13 +45,14 @@ export interface Waiting {
 }
 
 export interface RaftRules {
-  /** Ticks of silence before this member stands. This is asked for each new leader, each vote given and each attempt. */
+  /** Ticks of silence before this member campaigns. This is asked for each new leader, each vote given and each attempt. */
   electionWait: (member: Member) => number;
   /**
-   * The link to the leader has closed: this member stands after at most this many ticks from now. Undefined: a closed link means nothing.
+   * The link to the leader has closed: this member campaigns after at most this many ticks from now. Undefined: a closed link
+   * means nothing.
    */
   lostLinkWait: (member: Member) => number | undefined;
-  /** The wait is over: whether this member stands. False: another wait begins. */
+  /** The wait is over: whether this member campaigns. False: another wait begins. */
   stands: (member: Member) => boolean;
   /**
    * Returns true if this member first asks who would vote for it, and raises its term only when these are enough (thesis §9.6).
@@ -61,7 +62,7 @@ export interface RaftRules {
   favours: (member: Member, candidate: Candidate) => boolean;
   /**
    * Returns true if a voter sends a candidate the entries that it lacks. This is asked when the vote was refused only because the candidate's
-   * log is short, and this member hears no leader. Only a member that is given this rule asks for such entries and takes them.
+   * log is short, and this member has no leader. Only a member that is given this rule asks for such entries and takes them.
    */
   completes: (member: Member, candidate: Candidate) => boolean;
   /** Returns true if the leader lets heartbeats be further apart while nothing happens. */

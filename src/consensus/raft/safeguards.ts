@@ -12,7 +12,7 @@ import type { Configuration, Entry, Message, NodeId, Role, SnapshotMeta } from '
 type Vote = Message & { type: 'vote' };
 type EntryId = { index: number; term: number };
 
-/** What the decisions need of the core, which lies above them. core.ts says what each means. */
+/** What the decisions need of the core, which imports them. core.ts says what each means. */
 interface State extends Doubter {
   readonly config: { readonly leaseMs?: number };
   readonly configuration: Configuration;
@@ -92,10 +92,10 @@ export const SAFEGUARDS = {
   /** Entries of a term come from its leader. A candidate that took them would count its votes by the voters that this leader has chosen. */
   isTermTaken: ({ currentTerm }: State, { lastLogTerm }: Pick<Vote, 'lastLogTerm'>): boolean =>
     lastLogTerm >= currentTerm,
-  /** The next batch of a voter begins behind this one. Otherwise a conflict that lies more than a batch ahead is never reached. */
+  /** The next batch of a voter begins behind this one. Otherwise a conflict that is more than a batch ahead is never reached. */
   agreedIndex: ({ commitIndex }: State, batch: readonly Entry[]): number =>
     Math.max(commitIndex, batch.at(-1)?.index ?? 0),
-  /** A member that has lost entries does not stand until the leader has refilled it. */
+  /** A member that has lost entries does not campaign until the leader has refilled it. */
   isWhole: (core: State): boolean => !core.impaired,
 
   // ── committing ──────────────────────────────────────────────────────────────────────────────
@@ -105,8 +105,8 @@ export const SAFEGUARDS = {
   /** An entry of an older term can still be overwritten when a majority has it (Raft §5.4.2, figure 8). */
   isOfOwnTerm: ({ log, currentTerm }: State, index: number): boolean => log.termAt(index) === currentTerm,
   /**
-   * The commit index that a heartbeat tells a member: never more than the member is known to have, since it could take an older entry for
-   * committed.
+   * The commit index that a heartbeat sends to a member: never more than the member is known to have, since it could take an
+   * older entry for committed.
    */
   commitFor: (log: RaftLog, commitIndex: number, matchIndex: number): { commitIndex: number; commitTerm?: number } => {
     const known = Math.min(commitIndex, matchIndex);
@@ -115,7 +115,7 @@ export const SAFEGUARDS = {
   },
   /**
    * A learner gets entries only when the leader has committed one of its term. Otherwise it could be left with the newest log: it never
-   * stands, and would refuse a candidate whose uncommitted configuration needs its vote.
+   * campaigns, and would refuse a candidate whose uncommitted configuration needs its vote.
    */
   waitsForCommit: ({ commitIndex, termStartIndex, configuration }: State, id: NodeId): boolean =>
     commitIndex < termStartIndex && !isVoter(configuration, id),
@@ -129,7 +129,7 @@ export const SAFEGUARDS = {
     entries.findIndex(({ index, term }) => !log.matches(index, term)),
   /** A snapshot may be older than what this member has by now (etcd #18055). */
   isNewer: ({ commitIndex }: State, { index }: SnapshotMeta): boolean => index > commitIndex,
-  /** A message may be lost, or its answer: a member that is heard of is sent to again. */
+  /** A message may be lost, or its answer: a member that responds is sent to again. */
   resend: (core: State, to: NodeId, progress: Progress): void => core.replication.heard(to, progress, core.tick),
 
   // ── changes of members ──────────────────────────────────────────────────────────────────────
@@ -142,9 +142,9 @@ export const SAFEGUARDS = {
   },
   /** The configuration that is changed. It remembers removed ids, which never come back: a copy of their disk would vote twice (A3.12). */
   configurationToChange: (configuration: Configuration): Configuration => configuration,
-  /** A leader that removed itself leaves its office. */
+  /** A leader that removed itself steps down. */
   isRemoved: ({ configuration, id }: State): boolean => !isVoter(configuration, id),
-  /** While leadership is handed over nothing is appended: the heir, which was told to stand, would lack it. */
+  /** While leadership is handed over nothing is appended: the target, which was told to campaign, would lack it. */
   isHandingOver: ({ transferee }: State): boolean => transferee !== undefined,
   /** Only a member with the whole log is told to take over. */
   mayTakeOver: (core: State, heir: NodeId): boolean => core.progress.get(heir)?.matchIndex === core.log.lastIndex,
@@ -155,7 +155,7 @@ export const SAFEGUARDS = {
   isTermCommitted: ({ commitIndex, termStartIndex }: State): boolean => commitIndex >= termStartIndex,
   /** A leader that was replaced does not know it: a quorum has to confirm that it still leads. */
   isConfirmed: (core: State, hasConfirmed: (id: NodeId) => boolean): boolean => core.quorum(hasConfirmed),
-  /** The ids of reads begin anew with the process: an answer to the process before is not for this one (A3.5). */
+  /** The ids of reads restart with the process: an answer to the process before is not for this one (A3.5). */
   isOfThisProcess: (id: number, { from, count }: { from: number; count: number }): boolean =>
     id >= from && id < from + count,
   /** How long a lease lasts after the heartbeat that a quorum has confirmed. */

@@ -27,7 +27,7 @@ export type Configuration = {
   learners: NodeId[];
   /** Peer addresses (host:port) by id, of every member. */
   addresses: Record<NodeId, string>;
-  /** The reason of the change that made it, for people. */
+  /** The human-readable reason for the change that made it. */
   reason?: string;
   /** The ids of removed members, oldest first. They may not come back: a copy of their disk would vote twice (A3.12). */
   removed?: NodeId[];
@@ -53,7 +53,7 @@ export type Message =
       transfer: boolean;
       /** Up to here the sender's log equals that of the receiver. Absent: the sender does not take the message `missing`. */
       commitIndex?: number;
-      /** In a pre-vote: the sender does not stand for election, it wants to know where the log ends (doubt.ts). */
+      /** In a pre-vote: the sender does not campaign, it wants to know where the log ends (doubt.ts). */
       inquiry?: number;
     }
   | {
@@ -86,7 +86,7 @@ export type Message =
       prevTerm: number;
       entries: Entry[];
       commitIndex: number;
-      /** How often the leader had begun anew with this member; the answer repeats it. */
+      /** How often the leader had restarted sending to this member; the answer repeats it. */
       generation?: number;
     }
   | {

@@ -62,7 +62,7 @@ export class RaftView {
 
   /**
    * The disk of this member has lost some of the entries up to `repairTo` that it had acknowledged (docs/developers/raft-traps.md A3.18). Until the
-   * leader has refilled it, it does not stand for election, and votes only for a log that has everything it may have lost. So no majority
+   * leader has refilled it, it does not campaign, and votes only for a log that has everything it may have lost. So no majority
    * with this vote elects a leader without an entry that was committed with this member's help. Entries that it writes meanwhile are
    * durable and count like any other's. Its stored term and vote have to be whole (they are kept twice): only they keep it from voting
    * again, once refilled, in a term in which it has voted.
@@ -92,7 +92,7 @@ export class RaftView {
     );
   }
 
-  /** Ticks since the leader was last heard; 0 on the leader, which has a quorum. */
+  /** Ticks since the last contact from the leader; 0 on the leader, which has a quorum. */
   get silentTicks(): number {
     return this.core.role === 'leader' ? 0 : this.core.electionElapsed;
   }

@@ -1,5 +1,5 @@
 /**
- * Mistakes that tests and the simulator plant in a replica (docs/developers/raft-traps.md), beside those in its core,
+ * Mistakes that tests and the simulator plant in a replica (docs/developers/raft-traps.md), in addition to those in its core,
  * its log and its store. Each takes the place of a method of one part.
  */
 import { RAFT_MUTATIONS, type RaftMutation } from '#src/consensus/raft/raft.ts';
@@ -41,7 +41,7 @@ const MISTAKES = {
         options,
       );
   },
-  /** A leader whose disk hangs goes on (A3.19). */
+  /** A leader whose disk hangs keeps leading (A3.19). */
   'disk-hang-ignored': ({ consensus }) => {
     consensus.pauseForDisk = () => false;
   },

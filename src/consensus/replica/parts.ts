@@ -1,7 +1,7 @@
 /**
  * What all parts of one replica share. Each part is given it as a record with the other parts, and names at its top what it uses of them.
  * Imports go one way: consensus/ ← state/ ← writes/ and reads/ ← members/ ← replica.ts.
- * A constructor only keeps the record: the parts that are made after it are not there yet.
+ * A constructor only keeps the record: the parts that are made after it do not exist yet.
  */
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -26,14 +26,14 @@ export interface Shared {
   readonly settings: ReplicaSettings;
   readonly mark: (mark: ReplicaMark) => void;
 
-  /** The consensus core. Only `consensus.drive` changes it; every part may look at it. */
+  /** The consensus core. Only `consensus.drive` changes it; every part may read it. */
   readonly raft: Raft;
   readonly wal: Wal;
   readonly store: Store;
 
   /** Between `start` and the end. */
   readonly isRunning: boolean;
-  /** This replica cannot go on: it stops, and tells the process. */
+  /** This replica cannot continue: it stops, and notifies the process. */
   fail(error: unknown): void;
 }
 

@@ -122,7 +122,7 @@ async function bootstrapped(wal: Wal, recovered: Recovered, config: ReplicaConfi
   return { ...begin, snapshot: undefined };
 }
 
-/** A start goes on over damage that other members can make good (docs/developers/raft-traps.md A3.18). */
+/** A start continues despite damage that other members can repair (docs/developers/raft-traps.md A3.18). */
 async function openAndRestore(options: WalOptions, store: Store): Promise<{ wal: Wal; recovered: Recovered }> {
   const opened = await openWal({ ...options, repair: { distrustSnapshots: false } });
   try {

@@ -6,8 +6,8 @@ export interface ReplicaSettings {
   tickMs: number;
   heartbeatMs: number;
   /**
-   * How linearizable reads are confirmed: by a round of heartbeats for the reads of each turn, or under the leader's lease. A lease rests
-   * on clocks that run at about the same speed (LEASE_OF_ELECTION) and never stand still. Clocks of real machines do, and there it is
+   * How linearizable reads are confirmed: by a round of heartbeats for the reads of each turn, or under the leader's lease. A lease relies
+   * on clocks that run at about the same speed (LEASE_OF_ELECTION) and never stop. Clocks of real machines do, and there it is
    * always a round. All members must have the same.
    */
   reads: 'index' | 'lease';
@@ -19,12 +19,12 @@ export interface ReplicaSettings {
   diskHangMs: number;
   /**
    * After a power cut, a node whose last write was cut off waits this long for voters that may have the entry: as long as machines that got
-   * their power back together may start apart. When the others go on without an absent voter, entries are lost that only it has and that
-   * this disk has lost. But a disk loses an entry only when it has broken its word, and a majority without a leader is an outage: etcd does
-   * not wait.
+   * their power back together may start apart. When the others continue without an absent voter, entries are lost that only it has and that
+   * this disk has lost. But a disk loses an entry only if it breaks its sync promise, and a majority without a leader is an
+   * outage: etcd does not wait.
    */
   doubtMs: number;
-  /** A call waits this long for an election; less when no majority is heard that could elect a leader (consensus/ticker.ts). */
+  /** A call waits this long for an election; less when no majority is in contact that could elect a leader (consensus/ticker.ts). */
   leaderWaitMs: number;
   /** History is kept this long … */
   retainMs: number;
@@ -44,7 +44,7 @@ export interface ReplicaSettings {
   trailingBytes: number;
   /**
    * Bytes of the log kept in memory for a member that is catching up, whether there is a snapshot or not. Otherwise, under sustained
-   * writes, it would come out of each snapshot behind the log, and need another one for ever.
+   * writes, it would come out of each snapshot behind the log, and need another one forever.
    */
   laggingBytes: number;
   /** The outcomes of a session are forgotten when it was not used for this long, far above every deadline of a write. */
@@ -130,15 +130,15 @@ export const READ_ROUNDS_MAX = 4;
 export const READERS_MAX = 20_000;
 /** Applying yields to other work after this. */
 export const APPLY_SLICE_MS = 8;
-/** On a small disk the history may take this part of the space: it goes into each snapshot, two of which have to fit beside the log. */
+/** On a small disk the history may take this part of the space: it goes into each snapshot, two of which have to fit alongside the log. */
 export const RETAIN_PART_OF_SCARCE = 1 / 32;
 export const RETAIN_BYTES_MIN = 1024 * 1024;
-/** Under load the leader looks whether to compact each time that this part of `retainBytes` has been written. */
+/** Under load the leader checks whether to compact each time that this part of `retainBytes` has been written. */
 export const RETAIN_SLACK = 1 / 8;
 /** Retention samples, one a second, cover the longest retention. */
 export const SAMPLE_INTERVAL_MS = 1000;
 export const SAMPLES_MAX = 3600;
-/** The least rest of a timer: a shorter one could vanish when it is added to the time, and the timer would fire again at the same moment, for ever. */
+/** The shortest timer delay: a shorter one could vanish when added to the time, and the timer would refire forever. */
 export const REST_MS = 0.1;
 /** When a member was silent for this long, the log that it needs may have left the memory, and it gets a snapshot. */
 export const AWAY_MS = 60_000;
@@ -190,7 +190,7 @@ export const REFILL_RETRY_MS = 200;
 /** The time from the leader's first byte until the own log has everything that the leader's state holds. */
 export const REFILL_TIMEOUT_MS = 60_000;
 /**
- * The time between two signs of life of a snapshot's stream. A link may be dead without either side being told, and a member that waits for
+ * The time between two signs of life of a snapshot's stream. A link may be dead without either side noticing, and a member that waits for
  * it refuses every other snapshot. The receiver's last answer comes when its disk has everything.
  */
 export const SNAPSHOT_STALL_MS = 10_000;

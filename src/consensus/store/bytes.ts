@@ -26,7 +26,7 @@ export class ByteWriter {
     return this.#bytes.subarray(0, this.#length);
   }
 
-  /** The written bytes, which the caller keeps: the writer begins anew. */
+  /** The written bytes, which the caller keeps: the writer starts over. */
   take(): Uint8Array {
     const taken = this.#bytes.slice(0, this.#length);
     this.#length = 0;
@@ -131,7 +131,7 @@ const PIECE_BYTES_MAX = ARENA_BYTES / 8;
 export class Arena {
   #memory = EMPTY;
 
-  /** Room for one piece; `keep` tells how much of it was used, before the next piece is asked for. */
+  /** Space for one piece; `keep` reports how much of it was used, before the next piece is asked for. */
   room(length: number): Uint8Array {
     if (length > PIECE_BYTES_MAX) return new Uint8Array(length);
     if (this.#memory.length < length) this.#memory = new Uint8Array(ARENA_BYTES);

@@ -16,7 +16,7 @@ const WORDS_FROM_BYTES = 32;
 
 /**
  * The sum always differs when one bit does, and nearly always when more do. It is a signed 32-bit number, which V8 keeps in place of a
- * pointer. `shared`: all words of the buffer in which the bytes lie, when there is such a view already.
+ * pointer. `shared`: all words of the buffer that holds the bytes, when there is such a view already.
  */
 export function checksum(bytes: Uint8Array, shared?: Int32Array): number {
   // A pattern such as `[a, b] = [c, d]` is slow until V8 has compiled the function, and a start calls this for each value.

@@ -10,14 +10,14 @@ import type { Key, Operation, Transaction } from '#src/base/store/command.ts';
 import type { StoreState } from './state.ts';
 
 const PREFIX = '/kontiki/floors/';
-/** Floors stand for everything written above `since` and up to `through`. */
+/** Floors cover everything written above `since` and up to `through`. */
 const SINCE: Key = `${PREFIX}since`;
 const THROUGH: Key = `${PREFIX}through`;
 const OF = `${PREFIX}of`;
 
 /** At most this many kinds have a floor of their own. Above it those that were quiet longest are forgotten, and count as written. */
 export const FLOORS_MAX = 4096;
-/** At most this many restores are told apart; above it everything before the last one is forgotten. */
+/** At most this many restores are distinguished; above it everything before the last one is forgotten. */
 const LIVES_MAX = 64;
 
 const lifeKeys = (life: number): { known: Key; begins: Key } => ({

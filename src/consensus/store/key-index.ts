@@ -1,6 +1,6 @@
 /**
  * Keys in code-unit order: a list of sorted chunks, each counting its live keys, so that a count over
- * a range costs one step a chunk. A Map beside it answers single keys.
+ * a range costs one step a chunk. A separate Map answers single keys.
  */
 import { assert } from '#src/base/fault.ts';
 import type { Key } from '#src/base/store/command.ts';
@@ -13,7 +13,7 @@ type Chunk = { records: KeyRecord[]; live: number };
 
 /**
  * Keys in code-unit order: a list of sorted chunks, each counting its live keys, so that a count over
- * a range costs one step a chunk. A Map beside it answers single keys.
+ * a range costs one step a chunk. A separate Map answers single keys.
  */
 export class KeyIndex {
   /**
@@ -41,7 +41,7 @@ export class KeyIndex {
     return found;
   }
 
-  /** Add a key that is not there yet. It counts as live unless its latest version is a tombstone. */
+  /** Add a key that does not exist yet. It counts as live unless its latest version is a tombstone. */
   insert(record: KeyRecord): void {
     this.load(record);
     this.#known.set(record.key, record);

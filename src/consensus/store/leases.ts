@@ -11,7 +11,7 @@ export const LEASES_MAX = 10_000;
 /** A lease has at most this many keys; a put above fails. This bounds what one revoke deletes. */
 export const LEASE_KEYS_MAX = 10_000;
 export const LEASE_ID_LENGTH_MAX = 128;
-/** A leader looks at leases a few times a second, so less than this cannot be promised. */
+/** A leader checks leases a few times a second, so less than this cannot be promised. */
 export const LEASE_TTL_MS_MIN = 1000;
 export const LEASE_TTL_MS_MAX = 7 * 24 * 3600 * 1000;
 
@@ -64,7 +64,7 @@ export class Leases {
     for (const key of lease.keys) this.#byKey.set(key, id);
   }
 
-  /** Attach a key to a lease, or to none. The lease must exist and have room (`mayAttach`). */
+  /** Attach a key to a lease, or to none. The lease must exist and not be full (`mayAttach`). */
   attach(key: Key, id: LeaseId | undefined): void {
     const before = this.#byKey.get(key);
     if (before === id) return;

@@ -21,9 +21,9 @@ export const SAFEGUARDS = {
   transactionsOf: (transactions: Transaction[]): Transaction[] => transactions,
   /** Compaction removes a key only when its newest version is a deletion. */
   isGone: isDeletion,
-  /** The state of a snapshot goes on with its revision: none is given out twice. */
+  /** The state of a snapshot continues from its revision: none is given out twice. */
   restore: (reader: SnapshotReader): StoreState => reader.finish(),
-  /** Watches get every event, and are told how far they have come only when they have got it. */
+  /** Watches get every event, and get a progress notification only when they have got it. */
   openHub: (state: StoreState, mark: (mark: StoreMark) => void): WatchHub => new WatchHub(state, mark),
 };
 

@@ -1,7 +1,7 @@
 /**
  * Finds what is left of a damaged snapshot, for `kontiki recover`: when it is the last copy, one wrong byte must not cost all of it. Every
- * record has its length in front, and a value tells its own revision, so a record proves itself. After a damaged place the stream goes on
- * at the next record that does. History is lost; of each key the newest version that can be read stays.
+ * record has its length in front, and a value contains its own revision, so a record proves itself. After a damaged place the
+ * stream resumes at the next record that does. History is lost; of each key the newest version that can be read stays.
  * Imports: std, this folder. The format of the stream: snapshot.ts.
  */
 import { ByteReader, ByteWriter } from './bytes.ts';
@@ -15,7 +15,7 @@ const RECORD_BYTES_MAX = 16 * 1024 * 1024;
 const NOTHING: Uint8Array = new Uint8Array(0);
 
 export interface SnapshotDamage {
-  /** The number of records that were written and cannot be read; undefined when the end is missing, so that nobody knows. */
+  /** The number of records that were written and cannot be read; undefined when the end is missing, so that it is unknown. */
   lost: number | undefined;
   /** Keys that are written or deleted where the damage is: their value or their name may have changed. */
   doubtful: Key[];

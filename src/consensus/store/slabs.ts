@@ -1,6 +1,6 @@
 /**
- * Memory for values: small ones share one buffer. A buffer of its own costs about 300 bytes beside the value, and a visit of the garbage
- * collector, which V8 makes in the middle of an allocation: with many buffers a turn takes tens of milliseconds.
+ * Memory for values: small ones share one buffer. A buffer of its own costs about 300 bytes in addition to the value, and a visit
+ * of the garbage collector, which V8 makes in the middle of an allocation: with many buffers a turn takes tens of milliseconds.
  *
  * A shared buffer lives as long as any value in it: a Pod that is written once among a thousand Leases would keep the memory of them all.
  * So each slab knows its values, and the last ones are moved out when most have left.
@@ -48,14 +48,14 @@ export class Slabs {
     return this.#heldBytes;
   }
 
-  /** Zeroed bytes for one value. The value that keeps them is told to `settle` before anything else is taken. */
+  /** Zeroed bytes for one value. The value that keeps them is passed to `settle` before anything else is taken. */
   take(length: number): Uint8Array {
     if (length > SHARED_BYTES_MAX) return new Uint8Array(length);
     if (this.#current === undefined || this.#current.used + length > SLAB_BYTES) {
       const full = this.#current;
       this.#current = new Slab(new Uint8Array(SLAB_BYTES));
       this.#heldBytes += SLAB_BYTES;
-      // Most values may have left while the slab was filled, as writes that were taken back do; the last ones may stay for ever.
+      // Most values may have left while the slab was filled, as writes that were taken back do; the last ones may stay forever.
       if (full !== undefined && isSparse(full)) this.#empty(full);
     }
     const from = this.#current.used;
@@ -63,7 +63,7 @@ export class Slabs {
     return this.#current.memory.subarray(from, from + length);
   }
 
-  /** Make a slab of memory in which values lie already. Each is moved by `aligned`, and settles there; then `adopted` is called. */
+  /** Make a slab of memory that already holds values. Each is moved by `aligned`, and settles there; then `adopted` is called. */
   adopt(memory: Uint8Array): Slab {
     this.#heldBytes += memory.length;
     return new Slab(memory);

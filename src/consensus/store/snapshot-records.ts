@@ -62,7 +62,7 @@ export function readEvent(reader: ByteReader, state: StoreState, slab: Slab | un
     if (older?.deleted === false && deleted) state.index.adjustLive(key, -1);
   }
   const revision = value.modRevision;
-  // The value that was deleted at the floor lies below it and is gone. Watches begin above the floor, so none of them shows this event.
+  // The value that was deleted at the floor is below it and is gone. Watches begin above the floor, so none of them shows this event.
   const event: VersionEvent = deleted
     ? { type: 'delete', key, revision, value, previous: previous ?? value }
     : { type: 'put', key, revision, value, previous };

@@ -93,13 +93,13 @@ export class StoreState {
     for (let revision = firstRevision; revision <= this.revision; revision++) {
       const event = this.history.at(revision)!;
       event.value.endsTransaction = revision === this.revision;
-      // The checksum stands for the bytes of the value, which are long.
+      // The checksum replaces the bytes of the value, which are long.
       this.hash = mixNumber(mixString(mixNumber(this.hash, revision), event.key), event.value.checksum);
       if (event.type === 'delete') this.hash = mixNumber(this.hash, 1);
     }
   }
 
-  /** The number of live keys in [from, to) at a revision; undefined when more was written since than there are keys to look at. */
+  /** The number of live keys in [from, to) at a revision; undefined when more was written since than there are keys to scan. */
   countAt(from: Key, to: Key, revision: number): number | undefined {
     let count = this.index.countLive(from, to);
     if (this.revision - revision > count) return undefined;

@@ -81,9 +81,9 @@ export interface Store extends StoreView {
   outcomeOf(session: string, sequence: number): Outcome | undefined;
   /** The sessions of proposers, with their remembered outcomes. */
   readonly sessions: Iterable<[string, Readonly<Session>]>;
-  /** Capture the whole state; applying may go on while it is read. */
+  /** Capture the whole state; applying may continue while it is read. */
   snapshot(): StoreSnapshot;
-  /** Replace the state by that of a snapshot. Watches go on from its history, or fail with STORE_COMPACTED. */
+  /** Replace the state by that of a snapshot. Watches continue from its history, or fail with STORE_COMPACTED. */
   restore(chunks: Iterable<Uint8Array>): void;
   /**
    * The state for a new life of the cluster, from a backup or after a forced recovery: the revision is far ahead and
@@ -241,7 +241,7 @@ class MemoryStore implements Store {
     return applied;
   }
 
-  /** The version goes down only when nothing of a higher version is left: then the state is one of the lower version as it stands. */
+  /** The version goes down only when nothing of a higher version is left: then the state is one of the lower version as it is. */
   #setVersion(to: number): void {
     const state = this.#state;
     const { min, max } = this.commands;

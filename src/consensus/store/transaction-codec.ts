@@ -80,7 +80,7 @@ function writeOperation(writer: ByteWriter, operation: Operation): void {
 }
 
 export function readTransaction(reader: ByteReader, version: CommandVersion): Transaction {
-  // Most transactions have one condition and one operation, and a list that grows from nothing has room for seventeen.
+  // Most transactions have one condition and one operation, and a list that grows from nothing allocates seventeen.
   let left = reader.varint();
   const conditions = left === 0 ? [] : [readCondition(reader, version)];
   while (--left > 0) conditions.push(readCondition(reader, version));

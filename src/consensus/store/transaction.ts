@@ -1,10 +1,10 @@
-/** Judges and executes one transaction: all of it happens, or nothing. */
+/** Evaluates and executes one transaction: all of it happens, or nothing. */
 import { unreachable } from '#src/base/fault.ts';
 import type { Condition, Key, LeaseId, Operation, Transaction, TransactionResult } from '#src/base/store/command.ts';
 import { mixNumber, mixString } from './hash.ts';
 import type { StoreState } from './state.ts';
 
-/** One deleteRange deletes no more keys than this, whatever its limit says. Its result tells the number, and the caller goes on. */
+/** One deleteRange deletes no more keys than this, whatever its limit says. Its result has the number, and the caller continues. */
 export const DELETE_RANGE_KEYS_MAX = 10_000;
 
 /** `entry`: the log entry of the transaction. The events are put at the end of the state's history. */
@@ -101,7 +101,7 @@ class Run {
     }
   }
 
-  /** Most transactions write once, and a list that grows from nothing has room for seventeen. */
+  /** Most transactions write once, and a list that grows from nothing allocates seventeen. */
   #wrote(revision: number): void {
     if (this.#revisions === undefined) this.#revisions = [revision];
     else this.#revisions.push(revision);
@@ -147,7 +147,7 @@ class Run {
     return this.#state.delete(key).revision;
   }
 
-  /** False when the lease does not exist or has no room. */
+  /** False when the lease does not exist or is full. */
   #attach(key: Key, lease: LeaseId | undefined): boolean {
     const { leases } = this.#state;
     if (leases.size === 0) return lease === undefined;

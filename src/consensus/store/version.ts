@@ -30,7 +30,7 @@ export class Version implements Value, Tenant {
     older: Version | undefined;
     /** The slabs from which `bytes` were just taken. */
     slabs: Slabs;
-    /** The slab in which they lie, if it is one that was adopted. */
+    /** The slab that holds them, if it is one that was adopted. */
     slab?: Slab | undefined;
     isIntact?: boolean;
   }) {
@@ -67,7 +67,7 @@ export type KeyRecord = { readonly key: Key; latest: Version };
 /** An event of the history; `value` is the version itself. */
 export type VersionEvent = StoreEvent & { value: Version };
 
-/** The bytes that an event costs beside its key and value: objects, pointers. For bounds, not for accounting. */
+/** The bytes that an event costs in addition to its key and value: objects, pointers. For bounds, not for accounting. */
 const EVENT_BYTES_OVERHEAD = 160;
 
 /** The bytes that keeping this event costs, roughly: the measure of retention and of watch queues. */

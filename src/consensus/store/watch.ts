@@ -68,8 +68,8 @@ export class WatchHub {
   }
 
   /**
-   * A snapshot was installed: every watch goes on from the new history, or fails when that begins too late for its kind. All fail when the
-   * state before `isDoubtful`: events that they got from it may not have happened.
+   * A snapshot was installed: every watch continues from the new history, or fails when that begins too late for its kind. All
+   * fail when the state before `isDoubtful`: events that they got from it may not have happened.
    */
   replaceState(state: StoreState, { isDoubtful }: { isDoubtful: boolean }): void {
     const oldRevision = this.state.revision;

@@ -234,7 +234,7 @@ export class EndNotes {
     try {
       await this.#host.write(this.#host.end());
     } catch (error) {
-      // The note only helps a later start to tell damage from a torn tail; the log itself is whole.
+      // The note only helps a later start to distinguish damage from a torn tail; the log itself is whole.
       this.#log.warn('could not note the end of the log', { reason: messageOf(error) });
     } finally {
       this.#writing = undefined;

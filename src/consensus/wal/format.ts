@@ -6,7 +6,7 @@
  *   record    = length u32 | type u8 | last u8 | 0 u16 | epoch u64 | previous u32 | crc u32 | payload | pad to 8
  *
  * `epoch` numbers the batches of the log's whole life. Batch e+1 is begun only when batch e is synced, so a
- * valid record of epoch e+2 proves that batch e+1 had been on the disk: that tells damage from a torn tail.
+ * valid record of epoch e+2 proves that batch e+1 had been on the disk: that distinguishes damage from a torn tail.
  * `crc` is seeded with the segment's id and owners, so nothing an earlier life of the file held validates;
  * `previous` is the crc of the record before, so nothing can be missing between two records.
  * A batch never rewrites a sector that holds an acknowledged record.
@@ -19,7 +19,7 @@ export const formatVersion = 1;
 export const sectorBytes = 512;
 export const recordHeaderBytes = 24;
 const entryHeadBytes = 24;
-/** Longer data goes to the disk from where it lies; shorter data is copied, which is cheaper than one more chunk. */
+/** Longer data is written without a copy; shorter data is copied, which is cheaper than one more chunk. */
 const copyBytesMax = 4096;
 const segmentMagic = 0x314c574b; // 'KWL1'
 const slotMagic = 0x3154534b; // 'KST1'
@@ -201,7 +201,7 @@ export function findRecord(segment: Uint8Array, offset: number, seed: number): F
   return { typeCode, last: last === 1, epoch, previous: getU32(segment, offset + 16), crc, payload, end };
 }
 
-/** The end of a record at `offset` that may not be whole. When its head does not go on from `chain`, the end of the head. */
+/** The end of a record at `offset` that may not be whole. When its head does not continue from `chain`, the end of the head. */
 export function claimedEnd(segment: Uint8Array, offset: number, chain: number): number {
   const headEnd = offset + recordHeaderBytes;
   const isNext = headEnd <= segment.length && getU32(segment, offset + 16) === chain;
@@ -210,8 +210,8 @@ export function claimedEnd(segment: Uint8Array, offset: number, chain: number): 
 
 /**
  * How far a batch that is not whole was to go: as its first record says, or as far as the heads of its entries can be read. Undefined when
- * its front is missing, or it had no entries. The checksum of a record does not cover a part of it, but a head that goes on from `previous`
- * in the very next epoch is of this batch.
+ * its front is missing, or it had no entries. The checksum of a record does not cover a part of it, but a head that continues
+ * from `previous` in the very next epoch is of this batch.
  */
 export function claimedLogEnd(
   segment: Uint8Array,
@@ -264,7 +264,7 @@ export function decodeRecord({ typeCode, payload }: FoundRecord): LogRecord | un
   return undefined;
 }
 
-/** A note beside the log: batches up to this epoch have been synced. */
+/** A note next to the log: batches up to this epoch have been synced. */
 export function encodeSlot(slot: { epoch: number; index: number }, seed: number): Uint8Array {
   const sector = new Uint8Array(sectorBytes);
   putU32(sector, 0, slotMagic);

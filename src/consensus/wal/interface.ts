@@ -25,7 +25,7 @@ export interface SnapshotReader {
   read(): AsyncIterable<Uint8Array>;
 }
 
-/** The facts that a leader tells about the snapshot that it sends. */
+/** The facts that a leader gives about the snapshot that it sends. */
 export interface SnapshotOffer {
   bytes: number;
   /** Lower-case hex, of all bytes. */
@@ -42,8 +42,8 @@ export interface Wal {
    * Append entries, and store the hard state. Both are durable when this resolves. Entries are contiguous; they begin at most one behind
    * the last entry and above the snapshot. An entry at or below the last index replaces the one there and all behind it. A start finds
    * either everything of a call or nothing. Calls made in one turn, or during a sync, share the next sync.
-   * Faults: DISK_FULL (nothing of this call, or of those queued behind it, is kept; the log goes on when there is space), WAL_BUSY (too
-   * much is queued), WAL_FAILED (the disk refused a write or sync, and nobody knows what it holds until it is read again, so the process
+   * Faults: DISK_FULL (nothing of this call, or of those queued behind it, is kept; the log continues when there is space), WAL_BUSY (too
+   * much is queued), WAL_FAILED (the disk refused a write or sync, and its content is unknown until it is read again, so the process
    * must end), WAL_CLOSED.
    */
   append(batch: { hardState?: HardState; entries?: Entry[] }): Promise<void>;
@@ -67,7 +67,7 @@ export interface Wal {
   openSnapshot(): Promise<SnapshotReader | undefined>;
   /** The space that the log takes on the disk, with its snapshot, and the space that is free. Faults: those of the disk. */
   spaceBytes(): Promise<number>;
-  /** Release segments all of whose entries lie at or below both `index` and the snapshot. */
+  /** Release segments all of whose entries are at or below both `index` and the snapshot. */
   compact(index: number): Promise<void>;
   /** Index of the last entry appended, durable or not; the snapshot's when there is none behind it. */
   readonly lastIndex: number;
@@ -78,7 +78,7 @@ export interface Wal {
   readonly snapshotIndex: number;
   /**
    * From the next write on the log uses new files, and removes the older ones when it releases them. Returns false when there is no
-   * room for that now.
+   * space for that now.
    */
   renewFiles(): Promise<boolean>;
   readonly lastSyncMs: number;

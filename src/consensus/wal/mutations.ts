@@ -17,7 +17,7 @@ const MISTAKES = {
   },
   /** Damage in the middle of the newest segment is cut like a torn tail (Alagappan et al., FAST 2018). */
   'damage-cut-like-torn-tail': { isMissing: () => false },
-  /** The note that tells damage in the newest batch from a torn tail goes with the power. */
+  /** The note that distinguishes damage in the newest batch from a torn tail is lost in a power cut. */
   // The doubt about a batch that was cut off guards against the same loss, and would hide that this guard is missing.
   'note-not-synced': { syncNote: () => undefined, noteDoubt: () => Promise.resolve(undefined) },
   /** The name of a new segment is not durable when entries in it are acknowledged. */

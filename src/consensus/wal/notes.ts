@@ -1,5 +1,5 @@
 /**
- * Notes beside the log that have to outlive the process: what is wrong with the data on this disk. A note is one line of JSON with its
+ * Notes next to the log that have to outlive the process: what is wrong with the data on this disk. A note is one line of JSON with its
  * checksum, written whole or not at all. A repair of the log leaves the notes where they are.
  * Imports: ports, std.
  */
@@ -11,7 +11,7 @@ import { openWorn } from './worn-file.ts';
 const NOTE_BYTES_MAX = 64 * 1024;
 const suffix = '.json';
 
-/** Notes lie in the directory of the log. */
+/** Notes are kept in the directory of the log. */
 export const notePath = (directory: string, name: string): string => `${directory}/${name}${suffix}`;
 export const isNote = (name: string): boolean => name.endsWith(suffix);
 

@@ -1,5 +1,5 @@
 /**
- * Reads the log after a start: which entries it has, where writing goes on, and whether missing entries may have been acknowledged. A torn
+ * Reads the log after a start: which entries it has, where writing resumes, and whether missing entries may have been acknowledged. A torn
  * tail (the batch that was being written when the power went) is cut. Anything else that does not validate stops the start, since an
  * acknowledged entry may be in it (Alagappan et al., "Protocol-aware recovery", FAST 2018).
  * Imports: ports, std, ./format.ts. Writes nothing.
@@ -85,7 +85,7 @@ async function readSegments(place: Place, names: string[]): Promise<ReadSegment[
     while (ids.includes(id)) {
       const reading = begin(id);
       const older = ids.filter((one) => one < id);
-      // Its failure is told when it turns out to be the one before.
+      // Its failure is reported when it turns out to be the one before.
       if (older.length > 0) begin(Math.max(...older)).catch(() => undefined);
       const { bytes, holes } = await reading;
       const header = checkHeader(place, id, bytes);
@@ -188,7 +188,7 @@ export function readBatch(
 }
 
 /**
- * Returns true if the disk cannot read what lies behind the last whole batch, at `position`. A torn tail can be read, so this may
+ * Returns true if the disk cannot read what follows the last whole batch, at `position`. A torn tail can be read, so this may
  * have been acknowledged.
  */
 export function isUnreadable(
@@ -209,7 +209,7 @@ export function isUnreadable(
 }
 
 /**
- * Looks at what lies behind the last whole batch. Records of the next batch, in any shape, are a torn tail. A record of a later batch
+ * Examines what follows the last whole batch. Records of the next batch, in any shape, are a torn tail. A record of a later batch
  * proves that the next one had been acknowledged.
  */
 function checkTail(

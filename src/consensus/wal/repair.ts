@@ -1,6 +1,6 @@
 /**
  * Makes a sound log of a damaged one. The new log lacks entries, and a durable note says how far it may have acknowledged them: until the
- * leader has refilled it up to there, this node does not stand for election, and votes only for members that have everything (raft's
+ * leader has refilled it up to there, this node does not campaign, and votes only for members that have everything (raft's
  * `impaired`). The damaged files are kept in `<directory>/damaged`, those of one repair. Every step can be repeated after a crash:
  *
  *   new log in <directory>/repaired → note {stage: 'built'} → old files to damaged/ → new files up → {stage: 'refilling'}
@@ -48,8 +48,8 @@ export async function readRepairNote({
 }
 
 /**
- * Note that entries up to this one are missing. No damage shows it, only the leader has told. Without the note the next start would take
- * the log for whole, and vote with it.
+ * Note that entries up to this one are missing. No damage shows it, only the leader has reported it. Without the note the next
+ * start would take the log for whole, and vote with it.
  */
 export async function noteLoss(place: Place, { index, term }: { index: number; term: number }): Promise<void> {
   const earlier = await readRepairNote(place);
@@ -75,7 +75,7 @@ export async function endRepair({ disk, directory }: Pick<Place, 'disk' | 'direc
   try {
     await disk.syncDirectory(`${directory}/${ASIDE}`);
   } catch (error) {
-    // The files may have been removed before, to make room.
+    // The files may have been removed before, to free space.
     if (!isFault(error, 'DISK_NOT_FOUND')) throw error;
   }
 }

@@ -34,7 +34,7 @@ export const SAFEGUARDS = {
   },
   /** The name of a new segment is durable before entries in it are acknowledged. */
   syncNames: (disk: Disk, directory: string): Promise<void> => disk.syncDirectory(directory),
-  /** The note that tells damage in the newest batch from a torn tail has to outlive a power cut. */
+  /** The note that distinguishes damage in the newest batch from a torn tail has to outlive a power cut. */
   syncNote: (slot: DiskFile | undefined): Promise<void> | undefined => slot?.sync(),
   /**
    * Returns true if a batch was on the disk that the log does not have: then it is damaged, since the batch may have been

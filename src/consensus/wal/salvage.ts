@@ -50,7 +50,7 @@ interface Seen {
   configuration: { epoch: number; value: Configuration } | undefined;
   /** The epoch of the last sound batch before the damage. */
   soundEpoch: number;
-  /** The last crc of that batch, from which the next segment has to go on; undefined before the first segment. */
+  /** The last crc of that batch, from which the next segment has to continue; undefined before the first segment. */
   soundChain: number | undefined;
   /** The id of the last segment. When the end of another one is missing, the segment behind it shows that. */
   newestId: number | undefined;
@@ -123,7 +123,7 @@ function contiguousIds(names: readonly string[]): number[] {
   return result;
 }
 
-/** Where a segment ended when the log went on in the next one, as the header of that one says. A torn batch may lie behind. */
+/** Where a segment ended when the log continued in the next one, as the header of that one says. A torn batch may follow. */
 interface End {
   offset: number;
   chain: number;
@@ -141,7 +141,7 @@ function isOwn(place: Place, id: number, header: SegmentHeader | undefined): boo
 }
 
 /**
- * Replays the batches while everything is sound, and after the damage only looks at them. Returns whether the segment was sound to its end.
+ * Replays the batches while everything is sound, and after the damage only inspects them. Returns whether the segment was sound to its end.
  */
 async function readSegment(
   place: Place,
@@ -210,7 +210,7 @@ function note(seen: Seen, record: LogRecord, epoch: number): void {
   }
 }
 
-/** The newest snapshot whose file is there and whole. */
+/** The newest snapshot whose file exists and is intact. */
 async function wholeSnapshot(place: Place, names: readonly string[], seen: Seen): Promise<SnapshotRecord | undefined> {
   for (const snapshot of seen.snapshots.toReversed()) {
     if (!names.includes(snapshot.file)) continue;

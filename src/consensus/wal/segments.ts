@@ -1,6 +1,6 @@
 /**
  * The files of the log: the segment being written, older ones, pre-written spares and the reserve.
- * Owns: every name in the log's directory except snapshots. `roll` and the writes may run beside
+ * Owns: every name in the log's directory except snapshots. `roll` and the writes may run concurrently with
  * `release` and `prepareSpare`, of which writer.ts lets one run at a time.
  * Imports: ports, std.
  *
@@ -32,7 +32,7 @@ import type { OpenPlace, Place } from './safeguards.ts';
 import type { Entry, HardState, SnapshotMeta } from '#src/consensus/raft/types.ts';
 import type { Hole } from './worn-file.ts';
 
-/** How many spares are kept: as many as lie between two snapshots of a busy log (about 160 MB). Others are removed. */
+/** How many spares are kept: as many as are used between two snapshots of a busy log (about 160 MB). Others are removed. */
 const sparesMax = 10;
 /** A small disk keeps fewer spares, since the log needs the space. */
 const sparesMaxSmall = 1;
@@ -166,7 +166,7 @@ export class Segments {
       await disk.rename(this.#path(from), this.#path(segmentName(segmentId)));
       await this.#syncNewest();
     } catch (error) {
-      // Where files are not overwritten in place (btrfs, a thin volume) the disk may be full even here. The log goes on.
+      // Where files are not overwritten in place (btrfs, a thin volume) the disk may be full even here. The log continues.
       await file.close();
       await disk.remove(this.#path(from));
       throw error;
@@ -195,7 +195,7 @@ export class Segments {
     }
   }
 
-  /** Notes are written also when the disk is full: their two sectors are there from the beginning. */
+  /** Notes are written even if the disk is full: their two sectors exist from the beginning. */
   async #roomForNotes(slot: DiskFile): Promise<void> {
     const size = await slot.size();
     if (size >= 2 * sectorBytes) return;
@@ -214,7 +214,7 @@ export class Segments {
     await this.#place.safeguards.syncNote(this.#slot);
   }
 
-  /** Release the segments in front whose entries all lie at or below `index`; some become spares. */
+  /** Release the segments in front whose entries all are at or below `index`; some become spares. */
   async release(index: number): Promise<void> {
     const { disk, directory } = this.#place;
     const fresh: string[] = [];
@@ -244,7 +244,7 @@ export class Segments {
     this.#spares = [];
     for (const name of older) await this.#place.disk.remove(this.#path(name));
     await this.prepareSpare();
-    // Without a file that is ready the next write could fail for want of room.
+    // Without a file that is ready the next write could fail for lack of space.
     if (this.#spares.length === 0 || this.#list.length === 0) return false;
     this.#renewedUntil = this.active.id;
     return true;
@@ -291,7 +291,7 @@ export class Segments {
   /** `isOrderly`: nothing has failed, and nothing is under way. */
   async close({ isOrderly }: { isOrderly: boolean }): Promise<void> {
     const spares = this.#spares;
-    // A snapshot that is being saved may still look for room.
+    // A snapshot that is being saved may still need space.
     this.#spares = [];
     const { disk } = this.#place;
     if (isOrderly) for (const name of spares) await disk.rename(this.#path(name), this.#path(name + unusedSuffix));
@@ -361,7 +361,7 @@ export class Segments {
     return name;
   }
 
-  /** Do work that only improves things: a full disk is reported, and the log goes on without it. */
+  /** Do work that only improves things: a full disk is reported, and the log continues without it. */
   async #whenThereIsSpace(what: string, work: () => Promise<void>): Promise<void> {
     try {
       await work();
@@ -373,7 +373,7 @@ export class Segments {
   }
 }
 
-/** Noise by xorshift (Marsaglia 2003): file systems that compress (btrfs, ZFS) would keep no room for zeros. */
+/** Noise by xorshift (Marsaglia 2003): file systems that compress (btrfs, ZFS) would reserve no space for zeros. */
 function noise(bytes: number): Uint8Array {
   let state = 0x9e3779b9;
   const words = new Int32Array(Math.ceil(bytes / 4));

@@ -14,7 +14,7 @@ import { openWorn, type WornFile } from './worn-file.ts';
 const headerBytes = 8;
 /**
  * The file is synced after each part of this size. The kernel would otherwise write a whole snapshot to the disk at once in the end, and
- * the syncs of the log, for which writers wait, would stand behind it.
+ * the syncs of the log, for which writers wait, would queue behind it.
  */
 const syncBytes = 8 * 1024 * 1024;
 /** The event loop turns between blocks: hashing one of this size takes a few milliseconds. */
@@ -22,7 +22,7 @@ const blockBytesMax = 1024 * 1024;
 
 /** The usual length of the store's blocks. */
 const usualBlockBytes = 256 * 1024;
-/** So many reads are under way while the caller works on a block. */
+/** This many reads are under way while the caller works on a block. */
 const readsAhead = 2;
 
 export type Chunks = AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
@@ -32,7 +32,7 @@ export type FileFacts = Pick<SnapshotRecord, 'bytes' | 'sha256' | 'chain'>;
 
 /**
  * Write and sync the file. `over`: the chunks begin with the bytes that readPartialFile gave of an earlier attempt. They are written once
- * more, since nobody knows which of them the disk has. Faults: those of the disk, and of the source of the chunks.
+ * more, since it is unknown which of them the disk has. Faults: those of the disk, and of the source of the chunks.
  */
 export async function writeSnapshotFile(
   disk: Disk,
@@ -130,7 +130,7 @@ export async function measureSnapshotFile(disk: Disk, path: string): Promise<Fil
   }
 }
 
-/** Behind a damaged block the next checksum may go on from either of two: the sum that is written there, or that of its bytes. */
+/** Behind a damaged block the next checksum may continue from either of two: the sum that is written there, or that of its bytes. */
 const chainsMax = 2;
 
 /** At most this many blocks with a wrong byte each are put right; they are held in memory until the whole is proven. */
@@ -173,7 +173,7 @@ export async function* salvageSnapshotFile(disk: Disk, path: string, facts: File
 
 interface Guess {
   bytes: Uint8Array;
-  /** A sum for each checksum from which it may go on. */
+  /** A sum for each checksum from which it may continue. */
   sums: number[];
   fits: boolean;
 }
@@ -268,7 +268,7 @@ class Ahead {
 
   #begin(offset: number): void {
     const bytes = this.#file.read(offset, this.#length);
-    // A failure is told to the caller that comes to this place.
+    // A failure is reported to the caller that reaches this position.
     bytes.catch(() => undefined);
     this.#reads.push(bytes);
   }

@@ -1,4 +1,4 @@
-/** The files of snapshots beside the log: written under another name, verified, and then renamed. */
+/** The files of snapshots next to the log: written under another name, verified, and then renamed. */
 import { Fault, isFault } from '#src/base/fault.ts';
 import type { SnapshotRecord } from './format.ts';
 import type { PartialSnapshot, SnapshotOffer, SnapshotReader } from './interface.ts';
@@ -13,7 +13,7 @@ import {
   writeSnapshotFile,
 } from './snapshot-file.ts';
 
-/** The files of snapshots beside the log: written under another name, verified, and then renamed. */
+/** The files of snapshots next to the log: written under another name, verified, and then renamed. */
 export class SnapshotFiles {
   readonly #place: Place;
   readonly #finding: FindingRoom;
@@ -41,7 +41,7 @@ export class SnapshotFiles {
     const { disk, directory } = this.#place;
     const name = offer === undefined ? file + temporarySuffix : partialName(offer.sha256);
     const temporary = this.#path(name);
-    // A partial file of another snapshot, which nobody will offer again once this one is there.
+    // A partial file of another snapshot, which nobody will offer again once this one exists.
     for (const other of await disk.list(directory))
       if (isPartial(other) && other !== name) await disk.remove(this.#path(other));
     let isKept = offer !== undefined;
@@ -59,7 +59,7 @@ export class SnapshotFiles {
       await disk.syncDirectory(directory);
       return facts;
     } catch (error) {
-      // The part that has come is kept for the next attempt, unless the disk needs the room or the part is wrong.
+      // The part that has come is kept for the next attempt, unless the disk needs the space or the part is wrong.
       if (!isKept || isFault(error, 'DISK_FULL')) await disk.remove(temporary);
       throw error;
     }

@@ -154,7 +154,7 @@ async function openSound(place: OpenPlace, options: WalOptions): Promise<{ wal: 
   };
 }
 
-/** A small disk has room for at least three segments, and for a snapshot beside the log and the snapshot before it. */
+/** A small disk has space for at least three segments, and for a snapshot in addition to the log and the snapshot before it. */
 function segmentBytesFor(space: number): number {
   let bytes = segmentBytesDefault;
   while (bytes > segmentBytesMin && bytes * segmentsOfSpace > space) bytes /= 2;

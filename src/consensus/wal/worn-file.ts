@@ -1,5 +1,5 @@
 /**
- * Reads a file that may have bad places. A disk answers for those with an error, and not with wrong bytes. Here zeros stand for them, so
+ * Reads a file that may have bad sectors. A disk answers for those with an error, and not with wrong bytes. Here zeros replace them, so
  * that the checksums find them like any other damage, and the data around them still counts.
  * Imports: ports, std.
  */
@@ -11,7 +11,7 @@ const pageBytes = 4096;
 /** At most this many in one file (1 MiB). With more the disk does not work, and each may take it seconds. */
 const holesMax = 256;
 
-/** A page that cannot be read; `to` is not included, and may lie behind the end of the file. */
+/** A page that cannot be read; `to` is not included, and may be beyond the end of the file. */
 export interface Hole {
   from: number;
   to: number;

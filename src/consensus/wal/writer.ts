@@ -48,7 +48,7 @@ export class LogWriter implements Wal {
   #queue: Request[] = [];
   #queuedBytes = 0;
   #running: Promise<void> | undefined;
-  /** Maintenance of files, one task after the other, beside the appends. */
+  /** Maintenance of files, one task after the other, concurrently with the appends. */
   #background: Promise<void> = Promise.resolve();
   /** The last note of entries that the disk has lost: they are written one after the other. */
   #noted: Promise<void> = Promise.resolve();
@@ -138,7 +138,7 @@ export class LogWriter implements Wal {
     this.#checkOpen();
     if (meta.index <= (this.#durable.snapshot?.meta.index ?? 0)) {
       this.#place.log.info('ignored a snapshot that is not newer than ours', { index: meta.index });
-      for await (const chunk of chunks) void chunk; // whoever also reads along gets the whole of it
+      for await (const chunk of chunks) void chunk; // any other reader of the stream gets all of it
       if (!this.#savingSnapshot) this.#segments.keptBytes = 0;
       return;
     }
@@ -218,7 +218,10 @@ export class LogWriter implements Wal {
     void this.#inBackground(work).catch(() => undefined); // noted by #fail
   }
 
-  /** The log that a start has found was synced once more. A note tells later starts so, since the next append may be long in coming. */
+  /**
+   * The log that a start has found was synced once more. A note records that for later starts, since the next append may be
+   * long in coming.
+   */
   noteStart(): void {
     if (this.#clock !== undefined) this.#notes.whenIdle();
   }
@@ -301,7 +304,7 @@ export class LogWriter implements Wal {
         throw error;
       }
     });
-    this.#background = done.catch(() => undefined); // the next task is told by #state
+    this.#background = done.catch(() => undefined); // the next task learns of it from #state
     return done;
   }
 

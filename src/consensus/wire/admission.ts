@@ -1,6 +1,6 @@
 /**
- * Decides which processes may come in when a link begins: nodes of this cluster with the right certificate, and one process of each
- * name. A refusal is a fault, which the other side and the log are told.
+ * Decides which processes are admitted when a link begins: nodes of this cluster with the right certificate, and one process of each
+ * name. A refusal is a fault, which is sent to the other side and logged.
  */
 import { Fault } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';

@@ -9,7 +9,7 @@ export const AGENT_ORGANIZATION = 'kontiki:agents';
 /** What an agent may ask of any node. */
 const REQUESTS: ReadonlySet<string> = new Set([
   'agent.report',
-  // Nodes of one machine agree on who gives way when that has too little room.
+  // Nodes of one machine agree on who gives way when that has too little capacity.
   'kubelet.shortage',
   // The records of replicated volumes, for the process that carries them.
   'volumes.ask',

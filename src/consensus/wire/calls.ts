@@ -2,7 +2,7 @@
 import { Fault } from '#src/base/fault.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 
-/** Not below what a sum of times can show: else the timer fires again at the same moment, for ever. */
+/** Not below what a sum of times can show: else the timer fires again at the same moment, forever. */
 const EARLY_MS = 0.1;
 
 type Call = {

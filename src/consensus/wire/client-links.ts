@@ -16,7 +16,7 @@ export const CLIENT_ORGANIZATION = 'kontiki:clients';
 const CLIENT_LINKS_MAX = 256;
 /** Requests of one client being answered; above, they are refused. */
 const CLIENT_REQUESTS_MAX = 4096;
-/** A client that comes before this node has read its disk waits so long: less than until it takes the link for dead (SILENCE_MAX_MS). */
+/** A client that comes before this node has read its disk waits this long: less than until it takes the link for dead (SILENCE_MAX_MS). */
 const START_MS = 4000;
 const CONNECT_TIMEOUT_MS = 1500;
 

@@ -58,7 +58,7 @@ const packr = new Packr({
   mapsAsObjects: true,
   int64AsType: 'number',
   variableMapSize: true,
-  // Values that hold themselves, or one another many times: a few hundred bytes would be billions of things to look at.
+  // Values that hold themselves, or one another many times: a few hundred bytes would be billions of things to visit.
   structuredClone: false,
 });
 

@@ -3,8 +3,8 @@ import type { Clock, Timer } from '#src/base/ports/clock.ts';
 
 export const PING_INTERVAL_MS = 1000;
 /**
- * A ping that is due waits at least so long for a frame to go with. Sent alone, pings and their answers are more than a third of what wakes an
- * idle node.
+ * A ping that is due waits at least this long for a frame to go with. Sent alone, pings and their answers are more than a third
+ * of what wakes an idle node.
  */
 const PING_WAIT_MS = 250;
 /** A frame takes a ping along that is due so soon: every fourth heartbeat of an idle leader comes when one is due, or a moment before. */
@@ -12,9 +12,9 @@ const PING_SOON_MS = 50;
 export const SILENCE_MAX_MS = 5000;
 /** A clock is read only from answers that came within this. */
 const CLOCK_ROUND_TRIP_MAX_MS = 1000;
-/** So many round trips are remembered, one a second. */
+/** This many round trips are remembered, one a second. */
 const ANSWERS_KEPT = 60;
-/** An answer that takes so much longer than the quickest was late: TCP sends a lost packet again after 200 ms at the earliest. */
+/** An answer that takes this much longer than the quickest was late: TCP sends a lost packet again after 200 ms at the earliest. */
 const LATE_MS = 150;
 /** The reason begins with this when a link is given up for its silence. */
 export const SILENT = 'silent for';
@@ -101,7 +101,7 @@ export class Heartbeat {
     this.#tookMs[this.#answers++ % ANSWERS_KEPT] = tookMs;
     const usualMs = Math.min(...this.#tookMs);
     this.#late = this.#waitedMs.filter((ms) => ms - usualMs > LATE_MS).length;
-    // An answer that took long tells little: it was written at some moment of that time.
+    // An answer that took long is imprecise: it was written at some moment of that time.
     if (wallMs !== undefined && tookMs <= CLOCK_ROUND_TRIP_MAX_MS)
       this.#clockAheadMs = Math.round(wallMs + tookMs / 2 - this.#clock.wallMs());
   }
@@ -118,7 +118,7 @@ export class Heartbeat {
     return id;
   }
 
-  /** All links look at the same moments, and pings do not put that off: Node wakes also for a timer that was cancelled. */
+  /** All links check at the same moments, and pings do not put that off: Node wakes also for a timer that was cancelled. */
   #wait(): void {
     const pauseMs = this.#clock.shared?.(PING_INTERVAL_MS) ?? PING_INTERVAL_MS;
     this.#timer = this.#clock.after(pauseMs, () => this.#look());

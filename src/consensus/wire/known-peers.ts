@@ -24,7 +24,7 @@ export interface Peer {
   unheard: number;
   /** When the last link was made, monotonic ms. */
   sinceMs: number;
-  /** When its last link that has ended was heard last, monotonic ms. */
+  /** When its last closed link last received data, monotonic ms. */
   heardMs: number | undefined;
   retry: Timer | undefined;
   /** The last reason in the log, so that a repeated one is not logged again and again. */

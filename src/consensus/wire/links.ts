@@ -18,7 +18,7 @@ const CONNECT_TIMEOUT_MS = 1500;
 /** Links of a kind that one peer may have open here: it needs one, and those given up unheard take SILENCE_MAX_MS to go. */
 export const LINKS_PER_PEER_MAX = 32;
 
-/** What links are made with, and who may come in by them. */
+/** What links are made with, and which peers they admit. */
 export interface LinkOptions {
   transport: Transport;
   clock: Clock;
@@ -116,7 +116,7 @@ export class Links {
     });
   }
 
-  /** The other side has said who it is. Faults refuse it. */
+  /** The other side has identified itself. Faults refuse it. */
   #introduced(
     peer: Peer,
     { link, isDialed, other, established }: { link: Link; isDialed: boolean; other: Hello; established: PeerLink },
@@ -149,7 +149,7 @@ export class Links {
     if (isBrief && peer.loggedReason === reason) log.debug('disconnected', { peer: name, reason });
     else log.info('disconnected', { peer: name, reason });
     peer.loggedReason = reason;
-    // The connections of streams are as dead, and nothing would tell the parts that wait for a byte.
+    // The connections of streams are as dead, and nothing would notify the parts that wait for a byte.
     if (reason.startsWith(SILENT)) this.#dropStreams(peer, reason);
     handlers.disconnected(name, reason);
     this.dialer.dialAgain(peer);
@@ -249,7 +249,7 @@ const BACKOFF_MAX_MS = 1000;
 /** A link that ends this soon was not wanted over there: the next try waits as after a failure. */
 const BRIEF_MS = 1000;
 /**
- * A peer whose links end so often before it has introduced itself probably belongs elsewhere. It is dialed more seldom, since each
+ * A peer whose links end this often before it has introduced itself probably belongs elsewhere. It is dialed less often, since each
  * try is a line in its log.
  */
 const UNHEARD_MAX = 5;

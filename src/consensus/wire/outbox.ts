@@ -14,9 +14,9 @@ export function estimateBytes(value: unknown, depth = 0): number {
   return size;
 }
 
-/** Requests and answers are not dropped: a peer that lets so much of them wait does not read, and the link ends. */
+/** Requests and answers are not dropped: a peer that lets this much of them wait does not read, and the link ends. */
 const UNREAD_BYTES_MAX = 64 * 1024 * 1024;
-/** A frame is begun anew above this, so that a heartbeat does not wait behind a large one. */
+/** A new frame is started above this, so that a heartbeat does not wait behind a large one. */
 const FRAME_BYTES_TARGET = 256 * 1024;
 /** A frame up to this is as quick as a ping alone, also on a slow link. */
 const SMALL_FRAME_BYTES = 1024;

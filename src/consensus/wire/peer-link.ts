@@ -38,7 +38,7 @@ export interface PeerLinkOptions {
   clock: Clock;
   log: Log;
   hello: Hello;
-  /** Judge the other side's hello; a fault refuses the link. It may have come before this link is returned. */
+  /** Check the other side's hello; a fault refuses the link. It may have come before this link is returned. */
   admit: (hello: Hello, self: PeerLink) => void;
   onMessage: (channel: string, payload: unknown) => void;
   onRequest: (method: string, payload: unknown) => Promise<unknown>;
@@ -109,7 +109,7 @@ export function createPeerLink(options: PeerLinkOptions): PeerLink {
       if (link.bufferedBytes() <= SEND_BUFFER_BYTES_MAX) outbox.post(message, estimateBytes(message));
     },
     request(method, payload, timeoutMs) {
-      // A request on a closed link would wait for ever.
+      // A request on a closed link would wait forever.
       if (closed) {
         const why = `the link to ${peer} is closed; ${method} was not sent`;
         return Promise.reject(new Fault('WIRE_UNREACHABLE', why, 'later'));

@@ -43,11 +43,11 @@ export interface Wire extends Peers {
   onClientRequest(method: string, handle: ClientHandler): void;
   /** Dial also the peers that would dial us: they may not know where we are. */
   reachOut(on: boolean): void;
-  /** This node belongs to another cluster from the next link on; open links go on. */
+  /** This node belongs to another cluster from the next link on; open links stay open. */
   belongTo(clusterId: string): void;
-  /** Ask `refusal` about the peers that came in before it could judge. */
+  /** Ask `refusal` about the peers that were admitted before it could decide. */
   judgeAgain(): void;
-  /** Show and check other certificates from the next link on; open links go on. */
+  /** Present and check other certificates from the next link on; open links stay open. */
   renew(identity: LinkIdentity): void;
   close(): Promise<void>;
 }

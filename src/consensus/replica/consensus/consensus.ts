@@ -22,13 +22,13 @@ import { LogWrites } from './log-writes.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { READ_INDEX_TIMEOUT_MS } from '../settings.ts';
 
-/** A read under a lease is asked again when this process stood still longer than this within one turn. */
+/** A read under a lease is asked again when this process was paused longer than this within one turn. */
 const LEASE_PAUSE_MS_MAX = 20;
 
-/** Where an entry lies in the log of this leader. It is not committed yet. */
+/** The position of an entry in the log of this leader. It is not committed yet. */
 export type EntryPlace = { index: number; term: number };
 
-/** The parts that rest on this one: what it tells them, and what it asks them. */
+/** The parts that depend on this one: what it notifies them of, and what it asks them. */
 interface Parts extends Shared {
   readonly consensus: Consensus;
   readonly state: {
@@ -48,7 +48,7 @@ interface Parts extends Shared {
 }
 
 export class Consensus {
-  /** How long calls wait for somebody to lead. */
+  /** How long calls wait for a leader. */
   readonly leaderWait: LeaderWait;
   readonly logTail: LogTail;
   readonly logRepair: LogRepair;
@@ -62,9 +62,9 @@ export class Consensus {
   readonly #pace: ElectionPace;
   #isRoundDue = false;
   #isStopped = false;
-  /** When the core was last told the time. */
+  /** When the core's time was last updated. */
   #reportedMs = -Infinity;
-  /** The state that the other parts were last told. */
+  /** The state that was last reported to the other parts. */
   #seen = { role: '', term: 0, leader: undefined as NodeId | undefined };
 
   constructor(parts: Parts, damage: Damage) {
@@ -166,7 +166,7 @@ export class Consensus {
     return new Fault('REPLICA_NOT_LEADER', `${id} is ${role} in term ${currentTerm}; ${who}`, 'elsewhere');
   }
 
-  /** A caller on this member waits for the entry at `index`: the member is told at once when the entry is committed. */
+  /** A caller on this member waits for the entry at `index`: the member is notified at once when the entry is committed. */
   awaits(member: NodeId, index: number): void {
     this.#outgoing.awaits(member, index);
   }
@@ -240,14 +240,14 @@ export class Consensus {
       for (const { id, index } of ready.reads) this.#readRounds.confirm(id, index);
       for (const to of ready.snapshotsFor) void state.giveSnapshot(to);
       this.#noticeChange();
-      // Entries that this member has to acknowledge come first, unless somebody waits here for those that were committed before.
+      // Entries that this member has to acknowledge come first, unless a caller waits here for those that were committed before.
       const mayWait = ready.entries.length > 0 && !writes.busy && !reads.busy;
       if (ready.committed.length > 0) state.applier.enqueue(ready.committed, { mayWait });
     }
     this.#noticeChange();
   }
 
-  /** Tell the other parts when this member's role, the term or the leader is another than before. */
+  /** Notifies the other parts when this member's role, the term or the leader has changed. */
   #noticeChange(): void {
     const { role, currentTerm: term, leader } = this.#raft;
     const seen = this.#seen;
@@ -306,14 +306,14 @@ export class Consensus {
     this.#guard(() => this.#raft.setElectionTimeout(ticks));
   }
 
-  /** Leases rest on the time. The core is told it right before anything that a lease may vouch for. */
+  /** Leases depend on the time. The core's time is updated right before anything that a lease may vouch for. */
   #advanceTime(): void {
     if (this.#parts.settings.reads !== 'lease') return;
     this.#reportedMs = this.#parts.clock.monotonicMs();
     this.#raft.passTime(this.#reportedMs);
   }
 
-  /** Looks at the clock again after a lease was judged: this process may have stood still in between (docs/developers/raft-traps.md A3.6). */
+  /** Reads the clock again after a lease was checked: this process may have been paused in between (docs/developers/raft-traps.md A3.6). */
   #pausedSinceAdvance(): boolean {
     const { settings, clock } = this.#parts;
     return settings.reads === 'lease' && clock.monotonicMs() - this.#reportedMs > LEASE_PAUSE_MS_MAX;

@@ -9,27 +9,27 @@ import { ELECTION_STRETCH_MAX } from '#src/consensus/raft/raft.ts';
 import type { Configuration } from '#src/consensus/raft/types.ts';
 import type { ReplicaSettings } from '../settings.ts';
 
-/** The election timeout has room for this many of the slowest write of late. */
+/** The election timeout allows for this many of the slowest recent write. */
 const SYNCS_IN_ELECTION = 4;
-/** It also has room for this many round trips to a majority, for several rounds of heartbeats and pre-votes (etcd's tuning guide: ten). */
+/** It also allows for this many round trips to a majority, for several rounds of heartbeats and pre-votes (etcd's tuning guide: ten). */
 const ROUND_TRIPS_IN_ELECTION = 10;
 /**
- * It is at least so long for each thousand keys. The leader holds the same state, and the pauses of its garbage collector grow with
+ * It is at least this long for each thousand keys. The leader holds the same state, and the pauses of its garbage collector grow with
  * it: with 35,000 keys on a loaded machine they were up to 500 ms.
  */
 const PAUSE_MS_PER_THOUSAND_KEYS = 30;
 /**
  * It is one configured timeout for each such share of the time that this thread works. A leader has twice a follower's work, and
- * when it also competes for processors, it stands still for several hundred milliseconds.
+ * when it also competes for processors, it stalls for several hundred milliseconds.
  */
 const BUSY_SHARE_PER_TIMEOUT = 1 / 8;
 const LOAD_WINDOW_MS = 500;
-/** Longer than the longest timeout: followers have nothing to do while the leader stands still. */
+/** Longer than the longest timeout: followers have nothing to do while the leader is stalled. */
 const LOAD_FORGOTTEN_MS = 3000;
 const SLOW_SYNC_FORGOTTEN_MS = 10_000;
 /** Links measure their round trips once a second. */
 const ROUND_TRIPS_KEPT_MS = 1000;
-/** The usual write is the middle one of so many. */
+/** The usual write time is the median of this many. */
 const SYNCS_KEPT = 15;
 
 export class ElectionPace {

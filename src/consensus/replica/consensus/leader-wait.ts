@@ -1,11 +1,11 @@
 /**
  * Decides how long calls wait for a leader. An election takes about a second, and callers should not notice it. A node that is cut
- * off, or a cluster without a quorum, gets no leader by waiting: callers are told so within seconds, not at their deadline.
+ * off, or a cluster without a quorum, gets no leader by waiting: callers get an error within seconds, not at their deadline.
  */
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 
-/** Calls fail when there was no leader for this long, and no majority was heard that could elect one. */
+/** Calls fail when there was no leader for this long, and no majority was in contact that could elect one. */
 export const LEADERLESS_MS = 2000;
 /** Where elections take long, calls wait for this many of the longest election timeouts: a member is silent in between, and a message may be lost. */
 const ELECTIONS_MIN = 2;
@@ -15,7 +15,7 @@ export const LEADERLESS_WAIT_MS = 1000;
 export interface LeaderWaitSetup {
   clock: Clock;
   self: NodeId;
-  /** Calls wait this long while a majority is heard, which may still elect a leader. */
+  /** Calls wait this long while a majority is in contact, which may still elect a leader. */
   leaderWaitMs: number;
   /** The longest election timeout of now, which slow disks and links stretch. */
   electionMsMax: () => number;
@@ -27,7 +27,7 @@ export class LeaderWait {
   readonly #setup: LeaderWaitSetup;
   /** Since when there is no leader; undefined while there is one. */
   #leaderlessSinceMs: number | undefined;
-  /** When each member was last heard since then. */
+  /** When each member was last in contact since then. */
   readonly #heard = new Map<NodeId, number>();
 
   constructor(setup: LeaderWaitSetup) {
@@ -55,7 +55,7 @@ export class LeaderWait {
     return nowMs >= since + waitMs && !this.#mayElect(nowMs - waitMs);
   }
 
-  /** Returns true if enough voters for an election were heard since then. */
+  /** Returns true if enough voters for an election were in contact since then. */
   #mayElect(sinceMs: number): boolean {
     const { self, isQuorum } = this.#setup;
     return isQuorum((id) => id === self || (this.#heard.get(id) ?? -Infinity) > sinceMs);

@@ -43,7 +43,7 @@ export class LogRepair {
     this.#parts.wal.endRepair().catch((error: unknown) => this.#parts.fail(error));
   }
 
-  /** The leader tells of a loss while this node runs. The disk shows nothing of it, and the next start would take the log for whole. */
+  /** The leader reports a loss while this node runs. The disk shows nothing of it, and the next start would take the log for whole. */
   #noticeLoss(): void {
     const { lostTo, log } = this.#parts.raft;
     if (lostTo.index <= this.#lostTo) return;

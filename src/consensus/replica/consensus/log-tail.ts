@@ -29,7 +29,7 @@ export class LogTail {
   }
 
   /**
-   * Snapshots may lie far apart, so entries that all members have leave the memory before the next one. A member that needs
+   * Snapshots may be far apart, so entries that all members have leave the memory before the next one. A member that needs
    * entries which are gone gets a snapshot.
    */
   trim(appliedIndex: number): void {
@@ -40,7 +40,7 @@ export class LogTail {
     this.#cut(appliedIndex, AWAY_MS / tickMs);
   }
 
-  /** Drop entries up to this index, except those that a member needs which was heard within `silentTicksMax`. */
+  /** Drop entries up to this index, except those that a member needs which responded within `silentTicksMax`. */
   #cut(index: number, silentTicksMax: number): void {
     const { log, progress } = this.#parts.raft;
     let cutTo = index;

@@ -26,7 +26,7 @@ export interface Parts extends Shared {
 
 export class LogWrites {
   readonly #parts: Parts;
-  /** The time in which this process stood still does not count as the disk's. */
+  /** The time in which this process was paused does not count as the disk's. */
   readonly #time: RunningTime;
   /** When each write under way began, by #time, oldest first. */
   #writes: Look[] = [];

@@ -1,9 +1,9 @@
 /**
  * Decides which messages of the core leave at once, and which wait a moment to travel with others. Entries go to all members in
- * the turn that made them: the quicker half of the members decides when a write is done. A message that only tells the commit
+ * the turn that made them: the quicker half of the members decides when a write is done. A message that only carries the commit
  * index waits for the next entries, which carry the index along. Under load they follow within a millisecond, and a message of its
- * own, with its answer, would double the work of all members. Any message may be late in Raft, so nothing rests on this. A member
- * on which a caller waits for the index is told at once.
+ * own, with its answer, would double the work of all members. Any message may be late in Raft, so nothing depends on this. A member
+ * on which a caller waits for the index is notified at once.
  */
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Message, NodeId, Ready } from '#src/consensus/raft/types.ts';
@@ -18,10 +18,10 @@ const HOLD_MS = 2;
 /**
  * Decides which messages of the core leave at once, and which wait a moment to travel with others. Entries go to all members in
  * the turn that made them: the quicker half of the members decides when a write is done. Entries that go to the quickest majority
- * first, and to the others 5 ms later, save a third of the messages and made no write faster. A message that only tells the commit
+ * first, and to the others 5 ms later, save a third of the messages and made no write faster. A message that only carries the commit
  * index waits for the next entries, which carry the index along. Under load they follow within a millisecond, and a message of its
- * own, with its answer, would double the work of all members. Any message may be late in Raft, so nothing rests on this. A member
- * on which a caller waits for the index is told at once.
+ * own, with its answer, would double the work of all members. Any message may be late in Raft, so nothing depends on this. A member
+ * on which a caller waits for the index is notified at once.
  *
  * A single client still writes more slowly than with etcd, and it is not for messages or system calls: for one write the three processes
  * make 14 reads, 15 writes and 3 syncs and wait 21 times, those of etcd make 21, 14 and 4 and wait 90 times (strace -c -f, /proc). But
@@ -53,7 +53,7 @@ export class Outgoing {
     this.#timer?.cancel();
   }
 
-  /** A caller on this member waits for the entry at `index`: the member is told at once when the entry is committed. */
+  /** A caller on this member waits for the entry at `index`: the member is notified at once when the entry is committed. */
   awaits(member: NodeId, index: number): void {
     this.#awaited.set(member, index);
   }

@@ -14,7 +14,10 @@ type Heartbeat = Message & { type: 'heartbeat' };
 const LATE_MS = 4;
 /** This often all are asked, to see who answers first now. */
 const RACE_MS = 1000;
-/** Each member hears its leader at least this often while there are reads: a heartbeat that was due may have gone with a round of them. */
+/**
+ * Each member hears from its leader at least this often while there are reads: a heartbeat that was due may have gone with a
+ * round of them.
+ */
 const SILENCE_MS = 20;
 
 export class ReadRoute {

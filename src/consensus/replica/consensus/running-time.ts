@@ -1,6 +1,6 @@
 /**
- * Measures how long this process was able to hear its disk. A monotonic clock goes on while a process is stopped or its thread is
- * busy. The process cannot take the disk's answer in that time, so the time does not count against the disk.
+ * Measures how long this process was able to receive its disk's answers. A monotonic clock advances while a process is stopped or
+ * its thread is busy. The process cannot take the disk's answer in that time, so the time does not count against the disk.
  */
 import type { Clock } from '#src/base/ports/clock.ts';
 

@@ -1,6 +1,6 @@
 /**
  * Gives the core its ticks. They are counted when something is due, not one by one, so that an idle node wakes for heartbeats
- * and deadlines only. A timer that fires late says that this process stood still, not that the others were silent. An election
+ * and deadlines only. A timer that fires late means that this process was paused, not that the others were silent. An election
  * that falls due with such a timer waits for the next timer, so that messages of the others are seen first. It waits only once:
  * on a loaded machine every timer is late, and a leader must be elected there, too.
  */
@@ -18,9 +18,12 @@ const BUSY_SLEEP_TICKS_MAX = 2;
 /** Where ticks are short, both sleeps last at least this many ms: deadlines do not come sooner. */
 const SLEEP_MS = 20;
 const BUSY_SLEEP_MS = 8;
-/** The last housekeeping before an election is so many ticks earlier: it notes when the leader was heard, which the core then forgets. */
+/**
+ * The last housekeeping before an election is this many ticks earlier: it notes when the leader made contact, which the core
+ * then forgets.
+ */
 const BEFORE_ELECTION_TICKS = 5;
-/** A message that comes so many ticks after the last housekeeping brings about the next one, and the timer is put off. */
+/** A message that comes this many ticks after the last housekeeping triggers the next one, and the timer is postponed. */
 const HOUSEKEEPING_TICKS = 15;
 /** A timer later than this is late. */
 const LATE_TICKS = 2;
@@ -130,7 +133,7 @@ export class Ticker {
   }
 
   /**
-   * Returns true if what was due has been put off, with so many ticks left until something is due: the tick that is owed does not
+   * Returns true if what was due has been postponed, with `ticksLeft` ticks until something is due: the tick that is owed does not
    * count then.
    */
   isPutOff(ticksLeft: number): boolean {
@@ -151,7 +154,7 @@ export class Ticker {
     const elapsed = passed + (this.#owesTick ? 1 : 0);
     if (elapsed <= 0) return;
     const count = Math.min(elapsed, most);
-    // The time beyond what is due is dropped: a process that stood still could not hear the others.
+    // The time beyond what is due is dropped: a paused process could not hear from the others.
     this.#tickedMs = elapsed > most ? nowMs : this.#tickedMs + passed * this.#tickMs;
     this.#owesTick = elapsed > most;
     if (count > 0) this.#pass(count);

@@ -2,9 +2,9 @@
  * Hands leadership over to another voter: on request, and as the first step of a clean end (docs/developers/raft-traps.md A3.24).
  *
  * Until the new leader has answered a write, five messages and two disk writes follow each other: the votes and the first entry, each on two
- * disks at once. Nothing else holds it up: its other work in that time comes in pieces of a few milliseconds. To put off telemetry's look at the
- * targets after a change of leader makes no difference. Where three nodes share two cores, each step takes one to three milliseconds, since
- * most of its code runs for the first time in the process; that is the distance to etcd.
+ * disks at once. Nothing else holds it up: its other work in that time comes in pieces of a few milliseconds. To put off
+ * telemetry's check of the targets after a change of leader makes no difference. Where three nodes share two cores, each step
+ * takes one to three milliseconds, since most of its code runs for the first time in the process; that is the distance to etcd.
  */
 import { pause } from '#src/base/loop.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
@@ -106,7 +106,7 @@ export class Handover {
         );
       if (leads && !availability.stays(target)) target = this.#offer(transfer);
       else if (leads && transferee === undefined && to === undefined && !late.has(target)) {
-        // The process of the target may stand still, or just be slow: without another candidate it is waited for.
+        // The process of the target may be paused, or just be slow: without another candidate it is waited for.
         late.add(target);
         if (this.#successor(late) !== undefined) target = this.#offer(transfer);
       }

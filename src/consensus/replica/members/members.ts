@@ -50,7 +50,7 @@ export interface Membership {
   transferLeadership(to?: NodeId): Promise<NodeId>;
   /**
    * Leader only: raise or lower the cluster's command version. It rises by itself; it is lowered to go back to an older program, and then
-   * stays down until the nodes are restarted. Faults: REPLICA_NOT_LEADER, REPLICA_VERSION (which member cannot, or what stands in the way),
+   * stays down until the nodes are restarted. Faults: REPLICA_NOT_LEADER, REPLICA_VERSION (which member cannot, or what prevents it),
    * REPLICA_OUTCOME_UNKNOWN.
    */
   changeCommandVersion(to: number): Promise<void>;
@@ -156,7 +156,7 @@ export class Members implements Membership {
 
   // ── what the other parts tell ───────────────────────────────────────────────────────────────
 
-  /** Tell the wire where the members are. */
+  /** Passes the members' addresses to the wire. */
   announceAddresses(): void {
     const { raft } = this.#parts;
     this.#addresses.announce(raft.log, raft.commitIndex);
@@ -211,7 +211,7 @@ export class Members implements Membership {
   }
 
   /**
-   * Returns true if a joint configuration is in force, or the configuration after it is not committed: the change goes on by
+   * Returns true if a joint configuration is in force, or the configuration after it is not committed: the change proceeds by
    * itself. Until then a removed member may be needed for a quorum, and the next change would be refused.
    */
   #isChanging(): boolean {
@@ -233,12 +233,12 @@ function lost(): Fault {
 }
 
 /**
- * Tells the wire where the members are. While a change of members is not committed, the members before and after it count: the next
+ * Passes the members' addresses to the wire. While a change of members is not committed, the members before and after it count: the next
  * leader may never have heard of the change, and a member that leaves may be needed for the quorum that decides it.
  */
 export class Addresses {
   readonly #peers: Pick<Peers, 'self' | 'setAddress'>;
-  /** The addresses that the wire was told last. */
+  /** The addresses that were last passed to the wire. */
   #announced: Record<NodeId, string> = {};
 
   constructor(peers: Pick<Peers, 'self' | 'setAddress'>) {
@@ -260,15 +260,15 @@ export class Addresses {
 }
 
 /**
- * Tells when this member begins and ends to lead. Duties of a leader begin when the no-op of its term is applied here: only then does it
- * know everything that the leaders before it have committed.
+ * Reports when this member gains and loses leadership. Duties of a leader begin when the no-op of its term is applied here: only
+ * then does it know everything that the leaders before it have committed.
  */
 class Leadership {
   readonly #parts: Parts;
   readonly #handlers = new Set<(term: number | undefined) => void>();
   /** The term of the last no-op that was applied. */
   #noopTerm = 0;
-  /** The term in which this member leads, as it was told last. */
+  /** The term in which this member leads, as last reported. */
   #term: number | undefined;
   #isStopped = false;
 
@@ -311,13 +311,13 @@ const STOPPING_CHANNEL = 'replica.stops';
 
 /**
  * Knows which members can take over leadership: those that neither stop nor are gone. A leader that stops hands over to one of them.
- * When a whole cluster is stopped there is none, and nobody waits for a successor; silence alone would tell that a second late.
+ * When a whole cluster is stopped there is none, and nobody waits for a successor; silence alone would show that a second late.
  */
 class Availability {
   readonly #parts: Parts;
-  /** Processes that have said that they stop, for as long as their link is open. */
+  /** Processes that have announced their shutdown, for as long as their link is open. */
   readonly #stopping = new Set<NodeId>();
-  /** Members whose link has closed, and from which nothing was heard since. */
+  /** Members whose link has closed, and from which nothing was received since. */
   readonly #gone = new Set<NodeId>();
   #isStopAnnounced = false;
 
@@ -342,7 +342,7 @@ class Availability {
 
   /**
    * Returns true if this member refuses to lead, since it stops. A leader that asks did not know: its link was down, and it is
-   * told again.
+   * notified again.
    */
   refusesOffice(from: NodeId): boolean {
     if (this.#isStopAnnounced) this.#notify(from);
@@ -358,7 +358,7 @@ class Availability {
     return !this.#stopping.has(id) && (!this.#gone.has(id) || this.#isBack(id));
   }
 
-  /** Returns true if no voter beside this one stays. */
+  /** Returns true if no voter other than this one stays. */
   isAlone(): boolean {
     const { self, raft } = this.#parts;
     return !raft.configuration.voters.some((id) => id !== self && this.stays(id));

@@ -1,4 +1,4 @@
-/** The status of a replica, for people and for the voter manager (src/cluster). Pure. */
+/** The status of a replica, for display and for the voter manager (src/cluster). Pure. */
 import type { Raft } from '#src/consensus/raft/raft.ts';
 import type { Configuration, NodeId } from '#src/consensus/raft/types.ts';
 import type { Store } from '#src/consensus/store/store.ts';
@@ -38,7 +38,7 @@ export interface ReplicaStatus {
   diverged: boolean;
   /** Why the log of this node takes nothing now. It cannot follow, and clients should ask another node. This is among the alarms, too. */
   stalled: string | undefined;
-  /** The disk is full, and the log goes on only in files that it has already. Nodes tell it of themselves; a replica alone does not know. */
+  /** The disk is full, and the log continues only in files that it has already. Nodes report it; a replica alone does not know. */
   isDiskFull?: true;
   /** While nobody leads: why this node may be of no help in an election. */
   hindered?: string | undefined;

@@ -202,7 +202,7 @@ export class Reads implements Reader {
   }
 
   #expire(reader: Waiting, now: number, fault?: () => Fault): void {
-    // A read that waits for a revision is told at its deadline that this node has not got it.
+    // A read that waits for a revision fails at its deadline because this node has not reached it.
     const isOver = fault === undefined && this.#parts.consensus.leaderWait.isOver(reader.beganAt, now);
     if (reader.settled || (reader.deadlineAt > now && !isOver)) return;
     const message = `the read was not confirmed by a leader before the deadline (${this.#lastTrouble}); try again`;
@@ -217,9 +217,9 @@ export class Reads implements Reader {
   }
 }
 
-/** `note` is called every few ticks. When it was not called for this long, this process stood still. */
+/** `note` is called every few ticks. When it was not called for this long, this process was paused. */
 const STOOD_STILL_MS = 1000;
-/** Messages that come this soon after that had waited for the process, nobody knows how long. */
+/** Messages that arrive this soon after a pause were queued during it, for an unknown time. */
 const OLD_NEWS_MS = 100;
 
 /** Knows how old the local state may be: the time since a quorum last confirmed it, also while no leader is known. */
@@ -228,7 +228,7 @@ class Confirmation {
   /** When a quorum last confirmed the state, in monotonic ms. */
   #at: number | undefined;
   #notedAt: number;
-  /** Contact before this time proves nothing: ticks do not count the time in which this process stood still. */
+  /** Contact before this time proves nothing: ticks do not count the time in which this process was paused. */
   #doubtedTo = -Infinity;
 
   constructor(parts: Parts) {
@@ -257,7 +257,10 @@ class Confirmation {
   }
 }
 
-/** On the leader: how long ago the slowest member of the quickest majority answered. On a follower: how long ago the leader was heard. */
+/**
+ * On the leader: how long ago the slowest member of the quickest majority answered. On a follower: how long ago the leader
+ * made contact.
+ */
 export function confirmedAgoMs(raft: Raft, tickMs: number): number | undefined {
   if (raft.role !== 'leader') return raft.leader === undefined ? undefined : raft.silentTicks * tickMs;
   const { voters } = raft.configuration;

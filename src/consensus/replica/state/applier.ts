@@ -9,7 +9,7 @@ import type { Parts } from './checks.ts';
 const ENTRIES_PER_LOOK = 8;
 /** … or this many bytes: under load one entry holds hundreds of transactions. */
 const BYTES_PER_LOOK = 64 * 1024;
-/** A slice ends here whatever the clock says: in virtual time it stands still during a turn. */
+/** A slice ends here whatever the clock says: in virtual time it does not advance during a turn. */
 const SLICE_ENTRIES_MAX = 512;
 
 /** Applies committed entries to the store, in order and in slices, so that a long run of them delays no heartbeat. */

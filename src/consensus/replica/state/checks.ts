@@ -1,5 +1,5 @@
 /**
- * Compares the states of the replicas. The leader puts a checkpoint into the log, and every replica tells it the hash of its state at that
+ * Compares the states of the replicas. The leader puts a checkpoint into the log, and every replica reports the hash of its state at that
  * entry. A state that a majority of the voters does not share has diverged. A `deep` checkpoint hashes all bytes, in slices, since the
  * running hash cannot see what a broken memory changes later. Each value is compared with its checksum on the way, so that a replica
  * finds by itself what its memory has lost.
@@ -95,7 +95,7 @@ export class Checks {
       this.#reported(from, message);
       return;
     }
-    // Only the leader judges, and only what this replica has reported itself.
+    // Only the leader compares, and only what this replica has reported itself.
     const mine = this.#mine.get(message.index);
     if (this.#parts.consensus.leader?.id !== from || mine?.term !== message.term || mine.hash !== message.hash) return;
     this.#parts.state.refill.begin(
@@ -111,7 +111,7 @@ export class Checks {
     else this.#report(index, term, running);
   }
 
-  /** Reports go one at a time. A checkpoint that comes meanwhile is not reported, and so not judged. */
+  /** Reports go one at a time. A checkpoint that comes meanwhile is not reported, and so not compared. */
   async #reportDeep(index: number, term: number, running: string): Promise<void> {
     if (this.#hashing) return;
     this.#hashing = true;

@@ -1,4 +1,4 @@
-/** Copies the log and the snapshot of a diverged replica, for whoever looks for the cause. */
+/** Copies the log and the snapshot of a diverged replica, for later diagnosis. */
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
@@ -11,14 +11,14 @@ const ROOM_LEFT_BYTES = 256 * 1024 * 1024;
 interface Wanted {
   disk: Disk;
   log: Log;
-  /** The directory of the log. The copy lies beside it. */
+  /** The directory of the log. The copy is placed next to it. */
   directory: string;
   /** The index at which the state had diverged. */
   index: number;
   isStopped: () => boolean;
 }
 
-/** Keeps one copy, and none when the disk has no room for it. */
+/** Keeps one copy, and none when the disk has no space for it. */
 export async function keepAside(wanted: Wanted): Promise<void> {
   const { disk, log, directory, index } = wanted;
   const aside = `${directory}.diverged`;
@@ -31,13 +31,13 @@ export async function keepAside(wanted: Wanted): Promise<void> {
     await disk.syncDirectory(aside);
     log.info('log and snapshot were kept aside', { directory: aside, index });
   } catch (error) {
-    // The copy is for people; the cluster needs this replica to go on.
+    // The copy is for diagnosis; the cluster needs this replica to continue.
     log.warn('log and snapshot could not be kept aside', { directory: aside, why: messageOf(error) });
     await removeAll(wanted, aside);
   }
 }
 
-/** Half a copy helps nobody, and its room is needed. */
+/** Half a copy is useless, and its space is needed. */
 async function removeAll({ disk, log }: Wanted, directory: string): Promise<void> {
   try {
     for (const name of await disk.list(directory)) await disk.remove(`${directory}/${name}`);

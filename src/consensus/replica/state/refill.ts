@@ -1,11 +1,11 @@
 /**
- * Replaces a state that has diverged by the leader's. The log of this replica is sound, only what was made of it is not, so consensus goes
- * on meanwhile and no entry is lost.
+ * Replaces a state that has diverged by the leader's. The log of this replica is sound, only what was made of it is not, so
+ * consensus continues meanwhile and no entry is lost.
  *
- *   sound → aside (a copy of log and snapshot is kept for whoever looks for the cause) → asking (nothing is applied, reads are refused)
+ *   sound → aside (a copy of log and snapshot is kept for later diagnosis) → asking (nothing is applied, reads are refused)
  *   → installed, as soon as the own log has everything that the leader's state holds → sound
  *
- * A diverged leader hands over first. The snapshot on disk may have been made of the diverged state. A note beside the log says so until
+ * A diverged leader hands over first. The snapshot on disk may have been made of the diverged state. A note next to the log says so until
  * there is another snapshot, and a start that finds the note begins here again.
  */
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';

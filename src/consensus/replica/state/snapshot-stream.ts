@@ -1,6 +1,6 @@
 /**
  * Sends and receives snapshots over a byte stream, in two forms. A state that is read from memory has its CRC-32C behind it (four bytes,
- * big endian). A snapshot file, whose length and SHA-256 were told with the offer, begins where the receiver says that it was cut off
+ * big endian). A snapshot file, whose length and SHA-256 were sent with the offer, begins where the receiver says that it was cut off
  * before (eight bytes, big endian). The receiver answers both with one byte when everything is installed.
  */
 import { crc32c } from '#src/base/crc32c.ts';
@@ -101,14 +101,14 @@ const OFFSET_BYTES = 8;
 /** The bytes that are sent at once; between two such parts the pace is looked at. */
 const PACED_BYTES = 256 * 1024;
 
-/** Tell the sender how many bytes are there already: this comes first. */
+/** Tell the sender how many bytes were already received: this comes first. */
 async function askFrom(stream: ByteStream, offset: number): Promise<void> {
   const word = new Uint8Array(OFFSET_BYTES);
   new DataView(word.buffer).setBigUint64(0, BigInt(offset));
   await stream.write(word);
 }
 
-/** Send a snapshot file from where the receiver wants it, no faster than told, and wait for its answer. */
+/** Send a snapshot file from where the receiver wants it, no faster than allowed, and wait for its answer. */
 async function sendSnapshotFile(
   stream: ByteStream,
   file: { bytes: number; read(): AsyncIterable<Uint8Array> },
@@ -201,7 +201,7 @@ export class SnapshotGiver {
 
   /**
    * Returns true if the member has it. After the second failure in a row this answers after a pause, which doubles each time: a
-   * member whose disk is full refuses at once, and the core asks again as soon as it hears of the failure.
+   * member whose disk is full refuses at once, and the core asks again as soon as it learns of the failure.
    */
   async give(to: NodeId): Promise<boolean> {
     if (await this.#send(to)) {
@@ -245,7 +245,7 @@ export class SnapshotGiver {
     }
   }
 
-  /** A snapshot from which the log in memory goes on. The log may begin behind the snapshot on disk: then another one is taken. */
+  /** A snapshot from which the log in memory continues. The log may begin behind the snapshot on disk: then another one is taken. */
   async #newest(to: NodeId): Promise<SavedSnapshot> {
     const { mark, raft, state, wal } = this.#parts;
     const { snapshots } = state;
@@ -277,7 +277,7 @@ const SNAPSHOT_METHOD = 'replica.snapshot';
 export class SnapshotReceiver {
   readonly #parts: Parts;
   #installing: { from: NodeId; term: number; meta: SnapshotMeta; stream: ByteStream } | undefined;
-  /** The last snapshot that was offered and that this node has no room for, or cannot read. */
+  /** The last snapshot that was offered and that this node has no space for, or cannot read. */
   #untaken: { index: number; why: string } | undefined;
   #isStopped = false;
 

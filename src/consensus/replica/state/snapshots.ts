@@ -1,6 +1,6 @@
 /**
  * Saves the state in snapshots, so that the log can be cut. One is taken when the log has grown over its bounds, when the disk has little
- * room for more log, or when there is time for it.
+ * space for more log, or when there is time for it.
  */
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import type { Proposer } from '#src/base/store/command.ts';
@@ -35,7 +35,7 @@ export interface Parts extends Shared {
 }
 
 export class Snapshots {
-  /** Members that need a snapshot for which there is no room on this disk. */
+  /** Members that need a snapshot for which there is no space on this disk. */
   readonly awaitedBy = new Set<NodeId>();
   readonly #parts: Parts;
   /** The log since the last snapshot. */
@@ -69,7 +69,7 @@ export class Snapshots {
     return this.#taking !== undefined;
   }
 
-  /** The last snapshot found no room on this disk. */
+  /** The last snapshot found no space on this disk. */
   get foundNoRoom(): boolean {
     return this.#foundNoRoom;
   }
@@ -121,7 +121,7 @@ export class Snapshots {
     return Math.max(SPACE_LOOK_BYTES, SPACE_LOOK_PART * this.#lastBytes);
   }
 
-  /** The log may grow to its bounds only while there is space beside it for the snapshot that shortens it. */
+  /** The log may grow to its bounds only while there is space left for the snapshot that shortens it. */
   #lookForSpace(): void {
     this.#spaceLookAt += this.#spaceStep();
     if (this.#parts.state.isSaving || this.#isStopped) return;
@@ -177,7 +177,7 @@ export class Snapshots {
       if (!this.#isStopped) consensus.logTail.compact(meta.index);
       log.info('snapshot saved', { index: meta.index, revision: capture.revision });
     } catch (error) {
-      // A full disk is not the end: the log goes on in its reserve, and the snapshot is tried again.
+      // A full disk is not the end: the log continues in its reserve, and the snapshot is tried again.
       this.#foundNoRoom = isFault(error, 'DISK_FULL');
       if (this.#foundNoRoom) log.error('snapshot not saved', { why: messageOf(error) });
       else if (isFault(error, 'STATE_ROTTEN')) state.rotten(error);
@@ -203,7 +203,7 @@ export class Snapshots {
     this.#lastBytes = bytes;
   }
 
-  /** The position in the log for which a snapshot of the present store stands. */
+  /** The position in the log that a snapshot of the present store represents. */
   #metaNow(): SnapshotMeta {
     const { raft, state } = this.#parts;
     const index = state.applier.appliedIndex;

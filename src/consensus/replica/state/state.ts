@@ -23,7 +23,7 @@ import { LEASE_LOOK_MS, LEASE_REVOKE_DEADLINE_MS, LEASE_REVOKES_MAX } from '../s
 
 const PURGE_LOOK_MS = 100;
 
-/** The parts that rest on this one: what it tells them. Some of its own work is a write like those of callers. */
+/** The parts that depend on this one: what it notifies them of. Some of its own work is a write like those of callers. */
 interface Parts extends Shared {
   readonly consensus: Consensus;
   readonly state: State;
@@ -84,7 +84,7 @@ export class State {
     return this.alarm === undefined ? undefined : `${this.alarm}; ask another node`;
   }
 
-  /** Why nothing is applied here now, though the other members go on. */
+  /** Why nothing is applied here now, though the other members continue. */
   get stalled(): string | undefined {
     return this.#parts.consensus.stalled ?? this.snapshotReceiver.lacking(this.applier.appliedIndex);
   }
@@ -334,7 +334,7 @@ export class LeaseClock {
     this.#lookedAt = now;
     const { leases } = this.#parts.store;
     if (leases.size === 0 && this.#watched.size === 0) return;
-    // While this process stood still it could not receive keep-alives, so that time does not count. An idle replica may miss one look.
+    // While this process was paused it could not receive keep-alives, so that time does not count. An idle replica may miss one check.
     const pause = elapsed > 3 * LEASE_LOOK_MS ? elapsed - LEASE_LOOK_MS : 0;
     if (pause > 0) this.#parts.mark('replica: pause of the leader not counted against leases');
     const expired: Transaction[] = [];

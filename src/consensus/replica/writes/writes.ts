@@ -242,7 +242,7 @@ export class Writes implements Proposer {
     try {
       await this.#handOver(leader, messageOf(items));
       for (const [at, item] of items.entries()) {
-        // A change of leader may have begun another attempt meanwhile, which is judged by its own reply.
+        // A change of leader may have begun another attempt meanwhile, which is settled by its own reply.
         if (item.progress === attempt[at] && item.progress.state === 'sent') item.progress.state = 'accepted';
       }
     } catch (error) {
@@ -273,7 +273,7 @@ export class Writes implements Proposer {
       return;
     }
     if (outcome.type === 'done') this.#answer(item, outcome.results);
-    // An entry has said so: with one attempt there is no other that may have been executed.
+    // An entry has shown it: with one attempt there is no other that may have been executed.
     else this.#sessionLost(item, item.uncertainAttempts > 1);
     if (this.#waiting.length > 0) this.#flushLater();
   }
