@@ -23,7 +23,7 @@ export interface Account {
 }
 
 export interface Reigns {
-  /** Who led, and since when. */
+  /** The leaders, and since when each led. */
   leaders: [member: string, sinceMs: number][];
   /** From the loss of a leader to the next one. */
   failovers: [fromMs: number, toMs: number][];
@@ -32,7 +32,7 @@ export interface Reigns {
   elections: number;
 }
 
-/** So long may writes wait while somebody leads: a busy machine and a slow disk take some 100 ms. */
+/** Writes may wait this long while there is a leader: a busy machine and a slow disk take some 100 ms. */
 export const SILENCE_MS = 500;
 
 export function reignsIn({ notes, writes, faults, fromMs, toMs }: Account): Reigns {

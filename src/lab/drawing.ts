@@ -16,7 +16,7 @@ export type Ink = 'text' | 'grid' | `#${string}`;
 export interface Drawing {
   width: number;
   height: number;
-  /** What it shows, for people who do not see it. */
+  /** The text alternative, for screen readers. */
   label: string;
   shapes: readonly Shape[];
 }

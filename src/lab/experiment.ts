@@ -10,13 +10,13 @@ export interface World {
   tier: (typeof TIERS)[number];
   /** The clusters of the tier of federations, each in a site of its own. */
   sites?: readonly SiteOf[];
-  /** The Deployment of whole nodes. `cpu` is the request of each Pod in thousandths of a core. */
+  /** The Deployment of whole nodes. `cpu` is the request of each Pod in millicores. */
   pods: { replicas: number; cpu: number };
   /** Of the tier of the scheduler. */
   workload?: WorkloadOf;
   /** Voters, n1 to n9. */
   members: number;
-  /** The member that leads when the load begins; absent: whoever was elected. */
+  /** The member that leads when the load begins; absent: whichever was elected. */
   leader?: string;
   network: NetworkOf;
   /** The duration of a sync. */
@@ -33,7 +33,7 @@ export interface World {
 export interface NetworkOf {
   /** The least delay; with `delay` its median. */
   delayMs: number;
-  /** At most so much is added, equally likely. */
+  /** At most this much is added, uniformly distributed. */
   jitterMs: number;
   loss: number;
   delay?: Distribution;
@@ -211,7 +211,7 @@ export interface Outcome {
   samples: Record<string, number[]>;
   /** Times without a leader: from and to, in ms since the load began. */
   gaps?: [number, number][];
-  /** Who led, and from when on, in ms since the load began. */
+  /** The leaders, and when each began, in ms since the load began. */
   leaders?: [member: string, fromMs: number][];
   virtualMs: number;
   /** A hash of faults, load and delays, equal for all variants of a seed. */

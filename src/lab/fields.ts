@@ -1,6 +1,6 @@
 /**
  * Reads YAML and reports all mistakes at once, each with line, column and field. A wrong value is replaced by its fallback, so
- * that reading can go on.
+ * that reading can continue.
  */
 import { isMap, isScalar, isSeq, type LineCounter, type Node, type Pair, type YAMLMap } from 'yaml';
 import { Fault } from '#src/base/fault.ts';
@@ -64,7 +64,7 @@ export class Field {
   readonly #offset: number;
   /** Where the field's name begins in the text. */
   readonly #nameOffset: number;
-  /** Fields that stand in place of those in the text. */
+  /** Fields that override those in the text. */
   readonly #replaced: ReadonlyMap<string, Field>;
 
   constructor(

@@ -20,7 +20,7 @@ const ROW = 20;
 const CAPTION_ROW = 16;
 /** The length of a line in the legend: enough for the longest pattern of dashes to repeat. */
 const SAMPLE = 42;
-/** Colours that colour-blind people can distinguish (Okabe and Ito); the dashes of the lines differ, too. */
+/** Colours that colour-blind users can distinguish (Okabe and Ito); the dashes of the lines differ, too. */
 const COLOURS = ['#0072b2', '#d55e00', '#009e73', '#cc79a7', '#e69f00', '#56b4e9', '#808080'] as const;
 /** One more than there are colours, so that 56 lines differ, and any eight in a row differ in black and white. */
 const DASHES = [[], [8, 4], [2, 3], [10, 3, 2, 3], [4, 7], [16, 4], [8, 3, 2, 3, 2, 3], [2, 8]] as const;

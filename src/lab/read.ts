@@ -238,7 +238,7 @@ function distributionOf(field: Field, subject: Subject): Distribution {
   return kind === 'normal' ? { normal: [first, second] } : { uniform: [first, second] };
 }
 
-/** More values are thinned out to so many quantiles. */
+/** More values are thinned out to this many quantiles. */
 const MEASURED_MAX = 2000;
 
 /** A number of milliseconds on each line. */

@@ -16,9 +16,9 @@ export interface Results {
   origin?: Origin;
 }
 
-/** What somebody else needs to play the same. */
+/** What others need to reproduce the run. */
 export interface Origin {
-  /** The commit of the program; undefined: nothing tells. */
+  /** The commit of the program; undefined if unknown. */
   commit?: string | undefined;
   /** Simulated runs repeat exactly, runs on real processes do not. */
   target: 'simulator' | 'local';

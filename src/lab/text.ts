@@ -143,7 +143,7 @@ function notesOn(results: Results, name: string): string[] {
   ];
 }
 
-/** Who led: how many runs began with each member as leader, and how often each came to lead. */
+/** Leaders: how many runs began with each member as leader, and how often each came to lead. */
 export function leaderRows({ experiment, outcomes }: Results): string[][] {
   const members = [...new Set(outcomes.flatMap(({ leaders = [] }) => leaders.map(([member]) => member)))].sort();
   const rows = [['VARIANT', '', ...members]];
@@ -190,7 +190,7 @@ export function samplesOf({ experiment, outcomes }: Results): string {
   return linesOf(rows);
 }
 
-/** What is said above the results; undefined: nothing was expected, and nothing went wrong. */
+/** The text above the results; undefined: nothing was expected, and nothing went wrong. */
 export function expectedText(results: Results): string | undefined {
   if (!isAsExpected(results)) return 'Not as expected';
   return results.experiment.expectations.length === 0 ? undefined : 'As expected';

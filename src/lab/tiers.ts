@@ -16,7 +16,7 @@ export interface Subject {
   /** Settings with `tier` are for whole nodes or for federations; the others are for a replica. */
   settings: Readonly<Record<string, SettingBounds>>;
   mutations: readonly string[];
-  /** Returns true for the name of a program whose mistake is hidden; absent: there are none. */
+  /** Returns true for the name of a program whose mistake is hidden; absent if there are none. */
   isProgram?: (name: string) => boolean;
   /** The faults of the tier of nodes. */
   nodeFaults: readonly FaultKind[];

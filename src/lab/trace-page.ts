@@ -1,5 +1,5 @@
 /**
- * Writes a trace as an HTML page that needs no network: a sequence diagram beside the members' states, with steps in both
+ * Writes a trace as an HTML page that needs no network: a sequence diagram next to the members' states, with steps in both
  * directions. Pure.
  */
 import { escape } from './drawing.ts';
@@ -10,7 +10,7 @@ const COLUMN = 176;
 const MARGIN = 90;
 
 /**
- * Writes a trace as an HTML page that needs no network: a sequence diagram beside the members' states, with steps in both
+ * Writes a trace as an HTML page that needs no network: a sequence diagram next to the members' states, with steps in both
  * directions. Pure.
  */
 export function tracePage(trace: RunTrace): string {

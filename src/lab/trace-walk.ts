@@ -1,7 +1,7 @@
 /** Moves through a trace in a terminal, step by step in both directions, and draws the screen. Pure. */
 import { CUT_SHORT, type Row, rowsOf, type RunTrace, tellRow, tellState } from './trace.ts';
 
-/** Lines beside the steps: title, members with their states, the rest of a long step, keys. */
+/** Lines other than the steps: title, members with their states, the rest of a long step, keys. */
 const FRAME_LINES = 7;
 /** Characters before each step: the mark and the time. */
 const HEAD = 13;

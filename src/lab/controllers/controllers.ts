@@ -129,7 +129,7 @@ function play(trial: Trial, index: number, faulted?: RunSetup['faulted']): Promi
 }
 
 /**
- * Only a run without faults has nothing to tell it that a step is complete. If it ended a step early, every slower run would
+ * Only a run without faults has no reference that shows that a step is complete. If it ended a step early, every slower run would
  * differ from it. So with real processes it waits longer than the others, unless the experiment names its own `quiet`.
  */
 function slowly({ target, quietMs, patienceMs = target.defaults.patienceMs }: Trial): Partial<RunSetup> {

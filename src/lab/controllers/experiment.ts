@@ -71,7 +71,7 @@ export type Step =
   /** Puts pretended Pods into a state (pretended-nodes.ts). */
   | { type: 'pods'; target: Selection; state: string };
 
-/** Left out of the verdict. `*` stands for any text. */
+/** Left out of the verdict. `*` matches any text. */
 export interface Ignored {
   /** `Kind/name`. */
   object: string;

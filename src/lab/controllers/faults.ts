@@ -20,7 +20,7 @@ export type PlannedFault = Place &
     | { kind: Exclude<FaultKind, 'stale-state' | 'missed-state'> }
     /** The restart comes after this step, and shows the state before the write. */
     | { kind: 'stale-state'; afterStep: number }
-    /** `throughNextStep`: the watches stand still until the next step has changed the object again. */
+    /** `throughNextStep`: the watches are paused until the next step has changed the object again. */
     | { kind: 'missed-state'; throughNextStep: boolean }
   );
 

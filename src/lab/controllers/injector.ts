@@ -16,7 +16,7 @@ export interface InjectorSetup {
   planned?: { fault: PlannedFault; names: Names } | undefined;
   /** Waits until the controller has done all that it does in its present view. */
   calm: () => Promise<unknown>;
-  /** Gets the errors of faults that go on in the background. */
+  /** Gets the errors of faults that continue in the background. */
   failed: (error: unknown) => void;
 }
 
@@ -51,7 +51,7 @@ export class Injector {
   #passed = 0;
   #underWay = 0;
   readonly #seenVersions = new Set<string>();
-  /** The newest revision that an instance was told of. */
+  /** The newest revision that an instance has received. */
   #revision = 0;
   #revisionBeforeWrite: number | undefined;
   #stale: { revision: string; listed: Set<string> } | undefined;
@@ -63,7 +63,7 @@ export class Injector {
     this.#setup = setup;
   }
 
-  /** A fault is going on, so the objects say nothing yet. */
+  /** A fault is in progress, so the objects cannot be checked yet. */
   get isBusy(): boolean {
     return this.#tasks > 0;
   }
@@ -85,7 +85,7 @@ export class Injector {
     this.#inBackground(() => this.#releaseWhenCalm('expire'));
   }
 
-  /** Call when a step has settled. Returns true if a fault begins now, after which the step has to be judged again. */
+  /** Call when a step has settled. Returns true if a fault begins now, after which the step has to be checked again. */
   stepSettled(): boolean {
     const { fault } = this.#setup.planned ?? {};
     const revision = this.#revisionBeforeWrite;

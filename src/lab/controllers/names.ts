@@ -37,7 +37,7 @@ export class Names {
       generateName !== '' && (name === '' || name.length === generateName.length + GENERATED_SUFFIX_LENGTH);
     const whole = isGenerated ? `${generateName}?????` : name;
     if (this.#patterns.has('*') && this.#patternOf(whole) === '*') return '*';
-    // The question marks stand for a random part, so that the pattern is that of the names before.
+    // The question marks mask a random part, so that the pattern is that of the names before.
     const pattern = this.#patternOf(whole);
     if (this.#patterns.has(pattern)) return pattern;
     return isGenerated ? `${generateName}*` : this.inText(name);

@@ -42,7 +42,7 @@ export const imageOf = (pod: Seen): string => pod.spec?.containers?.[0]?.image ?
 export interface NodeBehavior<T> {
   /** A story's own rule for the state of a Pod. */
   rule: (pod: T) => string | undefined;
-  /** While true, deleted Pods go on running. */
+  /** While true, deleted Pods keep running. */
   holdsDeletions: boolean;
 }
 

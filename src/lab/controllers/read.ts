@@ -19,7 +19,7 @@ import { POD_STATE } from './pretended-nodes.ts';
 const HOUR_MS = 3_600_000;
 const CONTROLLER_TYPES = ['builtIn', 'module', 'run', 'deployment'] as const;
 const TARGET_FIELDS = ['namespace', 'selector'];
-/** The fields that each step has beside its own name. */
+/** The fields that each step has apart from its own name. */
 const STEP_FIELDS: Record<Step['type'], string[]> = {
   apply: [],
   patch: ['with', 'subresource', ...TARGET_FIELDS],
@@ -30,11 +30,11 @@ const STEP_FIELDS: Record<Step['type'], string[]> = {
   sleep: [],
 };
 
-/** What lies around the file. */
+/** The context of the file. */
 export interface Surroundings {
   directory: string;
   builtIns: readonly string[];
-  /** The absolute path of a file that the experiment names; undefined: there is none. */
+  /** The absolute path of a file that the experiment names; undefined if there is none. */
   locate(name: string): string | undefined;
   read(path: string): string;
   /** The manifest files in a folder, by name; undefined: the path is no folder. */

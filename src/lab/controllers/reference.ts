@@ -31,7 +31,7 @@ export class Reference {
           this.varying.getOrInsertComputed(key, () => new Set()).add(field);
   }
 
-  /** A count may lie anywhere between those of the runs. Fields are compared with a run that has as many objects of that name. */
+  /** A count may be anywhere between those of the runs. Fields are compared with a run that has as many objects of that name. */
   compare(step: number, snapshot: Snapshot): Difference[] {
     const states = this.#steps[step];
     if (states === undefined) return [{ object: 'story', field: 'steps', expected: `${step}`, found: 'more' }];

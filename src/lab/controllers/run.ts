@@ -1,4 +1,4 @@
-/** Plays a story once, with one fault or none. After each step it waits until the cluster is quiet, and judges it. */
+/** Plays a story once, with one fault or none. After each step it waits until the cluster is quiet, and checks it. */
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import type { PlannedFault } from './faults.ts';
 import { Injector } from './injector.ts';
@@ -9,7 +9,7 @@ import type { Reference } from './reference.ts';
 import type { Difference, Trace } from './trace.ts';
 import type { Stage } from './stage.ts';
 
-/** A cluster that has not become quiet after so many times `patience` never will. */
+/** A cluster that has not become quiet after this many times `patience` never will. */
 const PATIENCES_MAX = 4;
 /** The longest pause between two writes of one step that a real process may make by default. */
 export const PAUSE_MS_MAX = 2000;
@@ -23,7 +23,7 @@ export interface Story {
 
 export interface Scene {
   readonly cluster: ObservedCluster;
-  /** Ends a step: waits until the cluster is quiet, and judges it. It rejects when the run is over. */
+  /** Ends a step: waits until the cluster is quiet, and checks it. It rejects when the run is over. */
   endStep(title: string): Promise<void>;
   /** Ends the run with an error of work in the background. */
   readonly failed: (error: unknown) => void;

@@ -54,7 +54,7 @@ export interface Change {
   object: KubeObject;
 }
 
-/** What lies between one instance and the API server. A promise of it never settles once the instance is killed. */
+/** The layer between one instance and the API server. A promise of it never settles once the instance is killed. */
 export interface Gate {
   /** Call before a write is passed on; dry runs and reviews are reads. Call the result with the API server's answer. */
   write(request: WriteRequest): Promise<(answer: WriteAnswer) => AnswerFate>;

@@ -74,7 +74,7 @@ function addFields(object: Seen, fields: Entry['fields'], plain: (text: string) 
   for (const [name, member] of Object.entries({ ...object, metadata })) walk(name, member);
 }
 
-/** Items of lists are told apart by their name or type, where they have one. */
+/** Items of lists are identified by their name or type, where they have one. */
 function labelOf(item: unknown): string {
   const { name, type } = (item ?? {}) as { name?: unknown; type?: unknown };
   const label = name ?? type;

@@ -111,7 +111,7 @@ export function allowanceLines(verdicts: readonly Verdict[]): string[] {
   ];
 }
 
-/** Says how a verdict differs from what the variant expects; undefined: it does not. */
+/** Says how a verdict differs from what the variant expects; undefined if it does not. */
 export function surpriseOf({ expect, faults }: Variant, { findings, played }: Verdict): string | undefined {
   if (findings.some(({ fault }) => fault === undefined)) return 'it fails without any fault';
   if (faults.length > 0 && played.length === 0)

@@ -28,7 +28,7 @@ export interface World {
   nextDueMs(): number | undefined;
   /** Events that wait, cancelled ones not counted. */
   size(): number;
-  /** Returns true if the present turn goes on: work for its end still waits, and runs before every other event. */
+  /** Returns true if the present turn continues: work for its end still waits, and runs before every other event. */
   inTurn(): boolean;
   /** Timers of nodes that have fired so far. */
   readonly timersFired: number;
@@ -50,9 +50,9 @@ export interface NodeClock extends Clock {
   jumpWall(byMs: number): void;
   /** Changes by how much both clocks of the node run faster. Timers that are set already keep their time. */
   setDrift(driftPpm: number): void;
-  /** Monotonic time stands still, and with it the timers; the network and the disk go on. */
+  /** Monotonic time stops, and with it the timers; the network and the disk keep running. */
   freeze(): void;
-  /** After this number of reads of the clock the process stands still for `ms`, in the middle of a turn. */
+  /** After this number of reads of the clock the process stalls for `ms`, in the middle of a turn. */
   stallAfter(looks: number, ms: number): void;
   /**
    * Gives the process other work before each of its turns, for as long as `draw` says. Events that become due meanwhile run after
@@ -67,18 +67,18 @@ export interface NodeClock extends Clock {
    */
   charge(costMs: (() => number) | undefined): void;
   busyMs(): number;
-  /** Time goes on from where it stood; timers that became due meanwhile fire now. */
+  /** Time resumes where it stopped; timers that became due meanwhile fire now. */
   thaw(): void;
   /** Runs work of a disk or of another part of the machine after `delayMs` of true time. */
   outside(delayMs: number, fire: () => void): void;
-  /** Hold back everything of this node, as SIGSTOP does; time goes on. */
+  /** Hold back everything of this node, as SIGSTOP does; time keeps advancing. */
   pause(): void;
   /** Run what became due in the meantime, in order. */
   resume(): void;
   readonly paused: boolean;
   /** The node's own time at the end of its last pause. Messages that came during the pause are taken at this moment. */
   readonly resumedMs: number;
-  /** The node has crashed: nothing it asked for ever runs. */
+  /** The node has crashed: nothing it asked forever runs. */
   revoke(): void;
   /** Something from outside reaches the node: now, after its pause, or never once it has crashed. */
   run(fire: () => void): void;
@@ -197,7 +197,7 @@ class VirtualClock implements NodeClock {
   resumedMs = -Infinity;
   /** Except with `freeze`, which is not used in runs with leases. */
   readonly neverStops = true;
-  /** The number of reads of the clock until the process stands still. */
+  /** The number of reads of the clock until the process stalls. */
   #stall: { looks: number; ms: number } | undefined;
   /** Draws the duration of other work. */
   #load: (() => number) | undefined;

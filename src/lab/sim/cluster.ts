@@ -112,7 +112,7 @@ export interface SimCluster extends Stage<Promise<boolean>> {
   /** Adds a machine with this disk and with the settings of the disk's node. */
   clone(name: string, medium: DiskMedium | undefined): SimNode;
   crash(name: string, kind: 'power' | 'process'): void;
-  /** From now on the work of the servers takes time: so many ms for each step (see `NodeClock.charge`). With 0 it is free again. */
+  /** From now on the work of the servers takes time: `stepMs` for each step (see `NodeClock.charge`). With 0 it is free again. */
   chargeWork(stepMs: number): void;
   /** A client outside of the cluster, with the administrator's certificate. */
   client(name: string): AdminClient;
@@ -403,7 +403,7 @@ class Cluster extends Stage<Promise<boolean>> implements SimCluster {
       const file = await disk.open(path);
       text = new TextDecoder().decode(await file.read(0, await file.size()));
     };
-    // A disk that crashes meanwhile never answers, so each attempt opens the file anew.
+    // A disk that crashes meanwhile never answers, so each attempt reopens the file.
     const look = (): void => {
       if (text !== undefined) return;
       const disk = node.process?.disk;

@@ -9,7 +9,7 @@ import type { Prng } from './random.ts';
 
 /** How long a sender waits for a way that is cut, or a place that is gone, before its connection breaks. */
 const sendTimeoutMs = 20_000;
-/** The same for a connection that the other side no longer knows: Linux' tcp_retries2 takes about so long. */
+/** The same for a connection that the other side no longer knows: Linux' tcp_retries2 takes about this long. */
 const halfOpenTimeoutMs = 924_000;
 /** 1 Gbit/s. */
 const bytesPerMs = 125_000;
@@ -245,7 +245,7 @@ const firstEphemeralPort = 32_768;
 export interface Place {
   readonly name: string;
   readonly clock: NodeClock;
-  /** `silent`: its power is gone and nobody is told. `gone`: its kernel answers that nobody is there. */
+  /** `silent`: its power is gone and no peer notices. `gone`: its kernel answers that nothing listens. */
   state: 'up' | 'gone' | 'silent';
   readonly ends: Set<End>;
 }
@@ -277,7 +277,7 @@ export interface End {
   close(reason: string): void;
   /** The other end of the connection. */
   readonly other: End;
-  /** This side loses the connection and the other side is not told: its items are lost. */
+  /** This side loses the connection and the other side is not notified: its items are lost. */
   forget(): void;
   /** A byte changes on its way: TLS ends the connection on both sides, and items under way are lost. */
   spoil(): void;

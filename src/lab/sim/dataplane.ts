@@ -10,7 +10,7 @@ export interface SimDataplaneHost {
   pods: Map<string, PodAttachment>;
   /** Addresses that this host answers for. */
   announced: readonly string[];
-  /** Why no connection of a Pod passes on this host; undefined: they do. */
+  /** Why no connection of a Pod passes on this host; undefined if they do. */
   failure?: string | undefined;
 }
 

@@ -54,7 +54,7 @@ export interface SimDisk extends Disk {
   readonly completions: number;
   /** Damage at rest: invert a bit of a file. */
   flipBit(path: string, offset: number, bit?: number): void;
-  /** Damage at rest: the 4096 bytes around `offset` cannot be read before they are written anew. */
+  /** Damage at rest: the 4096 bytes around `offset` cannot be read before they are rewritten. */
   loseSector(path: string, offset: number): void;
   /**
    * The node ends here: no call of it, pending or future, ever completes. `power` loses what was
@@ -63,7 +63,7 @@ export interface SimDisk extends Disk {
   crash(kind?: 'power' | 'process'): DiskMedium;
   /** A disk that acknowledged syncs too early writes all of its data now. */
   flush(): void;
-  /** The content that a power cut at this moment would leave, drawn by a generator of its own. This disk goes on. */
+  /** The content that a power cut at this moment would leave, drawn by a generator of its own. This disk keeps running. */
   afterPowerCut(prng: Prng): DiskMedium;
 }
 
@@ -344,7 +344,7 @@ interface Tree {
 
 /**
  * The directory tree of a simulated disk. A journal, as in ext4 or XFS: changes of names become
- * durable in order; after a power cut some front part of those not yet synced is there.
+ * durable in order; after a power cut a prefix of those not yet synced survives.
  * Imports: ./inode.ts, ./random.ts.
  */
 class DiskNames {

@@ -1,5 +1,5 @@
 /**
- * The engine of every simulated run. A run is a world that goes on by single events (Stage), what happens in it again and again (Rounds),
+ * The engine of every simulated run. A run is a world that advances by single events (Stage), what happens in it again and again (Rounds),
  * what breaks in it (Faults), and a story: what is done one after the other, and what must become true in which time. Everything is drawn from
  * the seed, and the first violation ends the story. A run that fails is made smaller (smallest).
  * Read next: run.ts, consensus/run.ts, federation/run.ts, sites/run.ts, volumes/run.ts: a world each.
@@ -140,7 +140,7 @@ export abstract class HostedStage extends Stage {
   }
 }
 
-/** What clients and faults do again and again: they wait, act, and wait anew when that is done. */
+/** What clients and faults do repeatedly: they wait, act, and wait again when that is done. */
 export class Rounds {
   readonly #world: World;
   readonly #waitMs: () => number;
@@ -196,11 +196,11 @@ export interface FaultRecord<Kind extends string = FaultKind> {
 export interface FaultSource<Fault> {
   /** Draws the time until the next fault. */
   waitMs?(): number;
-  /** Draws the next fault; undefined: there is no victim now. */
+  /** Draws the next fault; undefined if there is no victim now. */
   draw?(atMs: number): Fault | undefined;
-  /** False for a fault of a list whose victims are not there. */
+  /** False for a fault of a list whose victims do not exist. */
   isPossible?(fault: Fault): boolean;
-  /** Returns what ends the fault; undefined: it is over at once. */
+  /** Returns what ends the fault; undefined if it is over at once. */
   begin(fault: Fault): (() => void) | undefined;
 }
 
@@ -281,7 +281,7 @@ export class Faults<Fault extends Pick<FaultRecord<string>, 'atMs' | 'kind' | 'l
   }
 }
 
-/** Draws a kind, each as often as its weight says; undefined: there is none. */
+/** Draws a kind, each as often as its weight says; undefined if there is none. */
 export function drawKind<Kind extends string>(prng: Prng, weights: Partial<Record<Kind, number>>): Kind | undefined {
   const entries = Object.entries(weights) as [Kind, number][];
   if (entries.length === 0) return undefined;

@@ -264,7 +264,7 @@ const longMs = 12_000;
 const garbageBytesMax = 64;
 
 /**
- * Faults of connections while the network works: one side loses a connection and the other is not told, new connections are
+ * Faults of connections while the network works: one side loses a connection and the other is not notified, new connections are
  * refused, a process does not read, bytes change on their way, a peer sends bytes that are no frame. They are drawn from a
  * generator of their own. The seed decides which kinds occur, and how often.
  */

@@ -2,7 +2,7 @@
  * The history that simulated clients saw, and the check that a correct store could have shown it. Pure.
  *
  * Every write carries a content of its own (`token`), so an effect can be traced to its operation:
- *   lost      an acknowledged write is not there at the end, or was overwritten by nothing
+ *   lost      an acknowledged write is missing at the end, or was overwritten by nothing
  *   doubled   an operation took effect twice, or was refused and took effect all the same
  *   stale     a read returned less than what was known before it began
  *   watch     events out of order, twice, or missing

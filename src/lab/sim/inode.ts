@@ -58,8 +58,8 @@ export class Inode {
   }
 
   /**
-   * The kernel gave up on these pages and marked them clean (Rebello et al., ATC 2020): readers go
-   * on seeing them, some sectors are on the platter, and no later sync writes the rest.
+   * The kernel gave up on these pages and marked them clean (Rebello et al., ATC 2020): readers keep
+   * seeing them, some sectors are on the platter, and no later sync writes the rest.
    */
   failSync(covered: Set<Change>, prng: Prng): void {
     for (const change of this.#changes)

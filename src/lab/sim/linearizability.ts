@@ -144,7 +144,7 @@ export type RegisterInput =
   | { type: 'create'; token: string; outcome: RegisterOutcome }
   /** Only over the token that was read before. */
   | { type: 'swap'; expected: string; token: string; outcome: RegisterOutcome }
-  /** Only when the key is there. */
+  /** Only when the key exists. */
   | { type: 'delete'; outcome: RegisterOutcome };
 export type RegisterOutcome = 'ok' | 'refused' | 'unknown';
 

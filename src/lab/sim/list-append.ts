@@ -1,13 +1,13 @@
 /**
  * Decides from their results alone if transactions that read lists and append to them were strictly serializable (after
  * Kingsbury and Alvaro, "Elle", 2020). A list shows the order of its writers, so who came before whom is known, not
- * searched for; what must not be is a circle. Pure.
+ * searched for; what must not be is a cycle. Pure.
  *
  * Anomalies by their names since Adya (1999):
- *   G0            a circle of overwrites                       G1a   a read of something refused
- *   G1b           a read from the middle of a transaction      G1c   a circle of overwrites and reads
- *   G-single      a circle with one "read before that write"   G2    with more than one of them
- * A circle that needs the order of real time too carries `-realtime` behind its name. `incompatible-order`: two reads
+ *   G0            a cycle of overwrites                       G1a   a read of something refused
+ *   G1b           a read from the middle of a transaction      G1c   a cycle of overwrites and reads
+ *   G-single      a cycle with one "read before that write"   G2    with more than one of them
+ * A cycle that needs the order of real time too carries `-realtime` behind its name. `incompatible-order`: two reads
  * of one list of which neither begins the other. `lost-append`, `doubled-append`, `internal` say what they are.
  */
 
@@ -35,7 +35,7 @@ export interface Anomaly {
 type EdgeKind = 'ww' | 'wr' | 'rw' | 'rt';
 type Graph = Map<string, Map<string, Set<EdgeKind>>>;
 
-/** Every anomaly that is found; one circle of each knot. */
+/** Every anomaly that is found; one cycle of each strongly connected component. */
 export function checkListAppend(transactions: readonly ListTransaction[]): Anomaly[] {
   const anomalies: Anomaly[] = [];
   const writers = writersOf(transactions, anomalies);
@@ -273,7 +273,7 @@ function knots(graph: Graph): Set<string>[] {
 }
 
 /**
- * Finds the most informative circle. It looks first for a circle of overwrites alone, then for one with reads, then for one with
+ * Finds the most informative cycle. It looks first for a cycle of overwrites alone, then for one with reads, then for one with
  * reads before writes.
  */
 function circleIn(graph: Graph, knot: Set<string>): Anomaly {
@@ -302,7 +302,7 @@ function anyCircle(graph: Graph, knot: Set<string>, kinds: EdgeKind[]): string |
   return undefined;
 }
 
-/** A circle that begins with a "read before that write" and closes without a second one. */
+/** A cycle that begins with a "read before that write" and closes without a second one. */
 function circleWithOne(graph: Graph, knot: Set<string>, kinds: EdgeKind[]): string | undefined {
   for (const reader of knot)
     for (const [writer, how] of graph.get(reader) ?? []) {

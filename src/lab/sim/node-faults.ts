@@ -1,4 +1,4 @@
-/** Faults that the simulator draws and that experiments plan (lab/nodes-run.ts): processes that end or stand still, and links that are cut. */
+/** Faults that the simulator draws and that experiments plan (lab/nodes-run.ts): killed or paused processes, and cut links. */
 import type { FaultKind } from '#src/lab/faults.ts';
 import type { SimCluster } from './cluster.ts';
 import type { SimNode } from './node.ts';

@@ -32,7 +32,7 @@ export interface SimNode {
   readonly name: string;
   readonly host: string;
   readonly config: NodeConfig;
-  /** The container engine; it goes on when the node's process dies. */
+  /** The container engine; it keeps running when the node's process dies. */
   readonly engine: SimRuntimeHost;
   readonly dataplaneHost: SimDataplaneHost;
   /** Listeners on the machine's own addresses, including those of Services. */

@@ -146,7 +146,7 @@ function createView({ nodes }: SimCluster): View {
 }
 
 /**
- * Returns the check that no running container of an existing Pod was removed. It looks at the newest state of any node,
+ * Returns the check that no running container of an existing Pod was removed. It reads the newest state of any node,
  * because other nodes may not know yet that a Pod was removed.
  */
 function removalCheck(cluster: SimCluster, view: View): () => void {

@@ -23,10 +23,10 @@ import { areLevel } from './run.ts';
 const SEED = 1;
 const NODES = 3;
 const RESTORE_MS = 60_000;
-/** Controllers work at least for so long, also when all Pods are there before. */
+/** Controllers work at least this long, even if all Pods exist earlier. */
 const WORK_MS = 180_000;
 const PODS_MS = 900_000;
-/** Pods of which none has changed for so long do not come back. Evictions and the longest back-offs take less (300 s, Jobs 360 s). */
+/** Pods of which none has changed for this long do not come back. Evictions and the longest back-offs take less (300 s, Jobs 360 s). */
 const STILL_MS = 420_000;
 const LOOK_MS = 5000;
 const REQUEST_MS = 60_000;
@@ -50,7 +50,7 @@ export interface RehearsalResult {
   workloads: { name: string; before: number; now: number; nodes: string[] }[];
   /** What the rehearsal leaves out. */
   notes: string[];
-  /** Virtual time from the start of the restored node until all Pods were ready; undefined: they were not. */
+  /** Virtual time from the start of the restored node until all Pods were ready; undefined if they were not. */
   readyMs: number | undefined;
   /** The answers of `kontiki why` for Pods that did not come back. */
   explanations: unknown[];
@@ -223,7 +223,7 @@ async function leaveNodes(
 
 type Served = Pick<Kind, 'group' | 'version' | 'resource' | 'namespaced'>;
 
-/** Writes every object anew without effect: the API then judges it as a change by a user. */
+/** Rewrites every object without effect: the API then validates it as a change by a user. */
 async function judgeAll(admin: Admin): Promise<[problems: string[], found: string]> {
   const problems: string[] = [];
   let count = 0;

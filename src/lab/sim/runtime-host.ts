@@ -1,7 +1,7 @@
 /**
  * The state of the simulated container engine: sandboxes and containers as values in virtual time. It belongs to a
  * simulated host and outlives its nodes, as a real engine does: a node that crashes and comes back finds its
- * containers as they went on meanwhile.
+ * containers in the state that they have reached.
  * Owns: what runs, when it ends, how it answers; programs are given by image name.
  * Imports: ports, std.
  * Read next: runtime.ts (a node's access to it).
@@ -20,7 +20,7 @@ import type { World } from './clock.ts';
 
 /** The behaviour of the containers of an image. It may be changed while they run. */
 export interface SimProgram {
-  /** The container ends by itself after this time; undefined: it runs until it is stopped. */
+  /** The container ends by itself after this time; undefined if it runs until it is stopped. */
   runMs?: number;
   exitCode?: number;
   /** How long it takes to end after SIGTERM; 'never' waits for SIGKILL. */
@@ -49,7 +49,7 @@ export interface SimRuntimeHost {
   programFor?: (spec: ContainerSpec) => SimProgram | undefined;
   /** Milliseconds that each kind of work takes. */
   latency: { pull: number; sandbox: number; create: number; start: number; probe: number };
-  /** While set, every call is refused with RUNTIME_UNAVAILABLE: the engine is down, containers go on. */
+  /** While set, every call is refused with RUNTIME_UNAVAILABLE: the engine is down, containers keep running. */
   down: boolean;
   readonly sandboxes: Map<string, SandboxState & { node: string }>;
   readonly containers: Map<string, SimContainer>;

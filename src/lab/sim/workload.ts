@@ -19,7 +19,7 @@ export interface WorkloadOptions {
 
 /** Updates go to the newest keys, so that writers meet. */
 const hotKeys = 6;
-/** A watch without events for this time is begun anew, because a node without power does not close it. */
+/** A watch without events for this time is restarted, because a node without power does not close it. */
 const watchSilenceMs = 1500;
 const resumeMs = 50;
 
@@ -28,7 +28,7 @@ export interface Workload {
   readonly acknowledged: number;
   readonly unknown: number;
   start(): void;
-  /** No new writes and reads; watches go on. */
+  /** No new writes and reads; watches continue. */
   stop(): void;
   /** Returns true if no request waits for an answer. */
   isIdle(): boolean;

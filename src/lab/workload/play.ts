@@ -100,7 +100,7 @@ function fill(cluster: Cluster, { pods }: Workload, { ask, prng }: { ask: number
   }
 }
 
-/** Pods at their own times. Those that find no room wait, and are tried again in the order of their arrival when others end. */
+/** Pods at their own times. Those that do not fit wait, and are tried again in the order of their arrival when others end. */
 function replay(cluster: Cluster, { pods }: Workload, waitS: number[]): number {
   const arrivals = pods.toSorted((a, b) => a.arrivesS - b.arrivesS);
   const ends = new Ends();
@@ -247,7 +247,7 @@ class Cluster {
     for (const resource of RESOURCES) this.#used[resource] -= info.requests[resource] ?? 0;
   }
 
-  /** Counts the state as it has been for so long. */
+  /** Counts the state as it has been for `seconds`. */
   pass(seconds: number): void {
     if (seconds <= 0) return;
     for (const resource of RESOURCES) this.#over[resource] += seconds * this.#used[resource];

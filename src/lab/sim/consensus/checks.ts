@@ -43,7 +43,7 @@ export class GroupChecks {
   readonly #proposed = new Set<number>();
   readonly #decided = new Map<number, { hash: number; by: NodeId }>();
   readonly #promised = new Map<NodeId, Promised[]>();
-  /** The vote of a node in a term, and the newest term it has told anyone. */
+  /** The vote of a node in a term, and the newest term it has sent to anyone. */
   readonly #votes = new Map<NodeId, { term: number; candidate: NodeId }>();
   readonly #reported = new Map<NodeId, number>();
   readonly #lostWrites = new Set<NodeId>();

@@ -1,7 +1,7 @@
 /**
- * Clients of a group: they propose raw transactions at some node, read and watch, move on when a node fails, and note
- * what they saw for the judges. A request without an answer stays open: it may take effect at any later time.
- * Read next: workload.ts (who they are, and the judges), watches.ts, special-clients.ts.
+ * Clients of a group: they propose raw transactions at some node, read and watch, move on when a node fails, and record
+ * what they saw for the checkers. A request without an answer stays open: it may take effect at any later time.
+ * Read next: workload.ts (who they are, and the checkers), watches.ts, special-clients.ts.
  */
 import type { StoreView } from '#src/base/store/view.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';

@@ -78,8 +78,7 @@ export class GroupFaults {
     for (const from of core)
       for (const to of core) while (isMended(from, to) && network.isCut(from, to)) network.heal(from, to);
     for (const id of core) this.#mend(id);
-    // A leader outside of the core whose clock stands still never notices that its disk fails, and the core would follow it for
-    // ever.
+    // A leader outside of the core whose clock is frozen never notices that its disk fails, and the core would follow it forever.
     for (const { process } of this.#group.running()) if (takesNothing(process)) process.clock.thaw();
   }
 
@@ -214,7 +213,7 @@ class Stops {
 }
 
 const promoteDeadlineMs = 3000;
-/** How long a removed node goes on before it is switched off for ever. */
+/** How long a removed node keeps running before it is switched off for good. */
 const removedLivesMs = 2000;
 
 /** Changes of members, leader and addresses while other faults happen. */
@@ -232,7 +231,7 @@ class MemberFaults {
     const { world } = group;
     const replica = group.leader()?.process.replica;
     const ask = (begin: () => Promise<unknown>): void => {
-      // The request was refused or has no answer. An operator would look at the members again.
+      // The request was refused or has no answer. An operator would check the members again.
       begin().catch(() => undefined);
     };
     if (kind === 'join' && !group.nodes.has(victim)) {

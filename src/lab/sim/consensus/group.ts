@@ -3,7 +3,7 @@
  * which run many times faster than whole nodes. Everything is synchronous between two events.
  * Owns: the life of each node; its disk outlasts its processes.
  * Imports: ports, std, replica, wire's interfaces.
- * Read next: run.ts (a whole run of a seed), checks.ts (judged after every event), faults.ts, workload.ts.
+ * Read next: run.ts (a whole run of a seed), checks.ts (checked after every event), faults.ts, workload.ts.
  */
 import type { Peers } from '#src/base/ports/peers.ts';
 import { checkedRules } from '#src/consensus/raft/rule-answers.ts';
@@ -354,7 +354,7 @@ export class SimGroup extends HostedStage implements GroupState {
 }
 
 /**
- * Returns true if the node refuses to start for ever, because the damage may contain its newest vote. An operator would let the
+ * Returns true if the node refuses to start forever, because the damage may contain its newest vote. An operator would let the
  * node join again. Only a node whose disk rots or lies may do so.
  */
 export function isLost(fatals: readonly string[]): boolean {

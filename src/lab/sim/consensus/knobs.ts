@@ -138,7 +138,7 @@ interface Flaws {
   forgets: boolean;
   /** The disk of one node acknowledges syncs that it does not do. */
   lies: boolean;
-  /** One of two states has a wrong value, and nothing tells which. */
+  /** One of two states has a wrong value, and nothing shows which. */
   errs: boolean;
   /** A client writes so fast that late requests meet a session that has forgotten them. */
   hurries: boolean;
@@ -173,7 +173,7 @@ export function drawKnobs({ seed, profile, nodes, safetyMs }: KnobOptions): Knob
   // catch up.
   const laggingBytes = load.chance(0.15) && workMs === undefined ? smallLaggingBytes : undefined;
   const sessionIdleMs = load.chance(0.15) ? shortIdleMs : undefined;
-  // Leases rely on running clocks, so they make no promise for a process whose clock stands still.
+  // Leases rely on running clocks, so they make no promise for a process whose clock is frozen.
   const reads = pick(['index', 'index', 'lease'] as const);
   if (reads === 'lease') for (const kind of ['freeze', 'freeze-alone'] as const) delete weights[kind];
   if (lies && reads === 'lease') weights['stall'] = 12;

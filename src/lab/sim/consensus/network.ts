@@ -58,7 +58,7 @@ export interface Delivery {
   message: unknown;
 }
 
-/** A sent message, with the time of its arrival. Undefined: it is lost. */
+/** A sent message, with the time of its arrival. Undefined if it is lost. */
 export interface Passage extends Delivery {
   arrivesMs: number | undefined;
 }
@@ -131,7 +131,7 @@ export class PlainNetwork {
     return peers;
   }
 
-  /** Removes the process of this node. After `power` its peers are not told. */
+  /** Removes the process of this node. After `power` its peers are not notified. */
   leave(id: NodeId, kind: 'power' | 'process'): void {
     const place = this.place(id);
     const { peers } = place;

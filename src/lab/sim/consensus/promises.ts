@@ -142,7 +142,7 @@ export class Promises {
     };
   }
 
-  /** Checks that no message changes the log while a snapshot is being installed, which decides where the log on disk goes on. */
+  /** Checks that no message changes the log while a snapshot is being installed, which decides where the log on disk continues. */
   #watchInstalls(raft: Raft, isInstalling: () => boolean): void {
     const receive = raft.receive.bind(raft);
     raft.receive = (from: NodeId, message: Message) => {

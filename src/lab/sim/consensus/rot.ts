@@ -8,7 +8,7 @@ import { both, type NetworkFaults } from './network-faults.ts';
 /** Damage on a disk at rest. */
 type Damage = 'bit-flip' | 'misdirected';
 
-/** Longer than the log takes to note a sync, also when every turn is 50 ms late. */
+/** Longer than the log takes to record a sync, even if every turn is 50 ms late. */
 const quietMs = 400;
 const rotReachBytes = 8 * 1024;
 const memoryKey = 'rot/memory';

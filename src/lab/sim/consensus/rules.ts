@@ -19,7 +19,7 @@ export interface Before {
   lastTerm: number;
 }
 
-/** The rules that a node has broken in the last event. `toldTerm`: the highest term of which others have told it. */
+/** The rules that a node has broken in the last event. `toldTerm`: the highest term that it has received from others. */
 export function brokenRules(raft: Raft, before: Before | undefined, toldTerm: number): string[] {
   const { log, id, role, currentTerm, commitIndex, configuration } = raft;
   const found: string[] = [];
@@ -29,7 +29,7 @@ export function brokenRules(raft: Raft, before: Before | undefined, toldTerm: nu
   else if (configurationIndex >= log.firstIndex && log.entryAt(configurationIndex)?.type !== 'configuration')
     found.push(`${id} goes by the configuration of entry ${configurationIndex}, which is none`);
   // With entries of a voter in the place of its own, a candidate begins a new term (docs/developers/raft-traps.md). The message that brings them may
-  // tell of a new one, too, in which the member stands at once.
+  // announce a new one, too, in which the member campaigns at once.
   const asks = role === 'preCandidate' && before?.role !== 'preCandidate' && log.lastTerm === before?.lastTerm;
   if (asks && currentTerm > before.term && currentTerm > toldTerm)
     found.push(`${id} raised its term from ${before.term} to ${currentTerm} only to ask whether it could win`);
@@ -59,20 +59,20 @@ export function brokenRules(raft: Raft, before: Before | undefined, toldTerm: nu
   return found;
 }
 
-/** A leader wakes this often while it is heard, and may not have counted the ticks since. */
+/** A leader wakes this often while it is in contact, and may not have counted the ticks since. */
 const UNCOUNTED_TICKS_MAX = 6;
 
-/** Checks that votes are refused while a leader is heard, and that leadership is handed only to a member with every entry. */
+/** Checks that votes are refused while a leader is live, and that leadership is handed only to a member with every entry. */
 export class VoteRules {
   readonly #raftOf: (id: NodeId) => Raft | undefined;
   readonly #clockOf: (id: NodeId) => NodeClock | undefined;
-  /** For each received vote request: whether the asked node heard a leader every time. */
+  /** For each received vote request: whether the asked node had a live leader every time. */
   readonly #heard = new Map<string, boolean>();
 
   /** For each received vote request: whether the asked node had lost entries that the candidate may lack. */
   readonly #lacked = new Map<string, boolean>();
 
-  /** For each node the highest term of the messages that reached it. A pre-vote and its answer tell of a term that may never be. */
+  /** For each node the highest term of the messages that reached it. A pre-vote and its answer name a term that may never be. */
   readonly #toldTerms = new Map<NodeId, number>();
 
   /** The node whose disk may lose acknowledged data. A leader knows only what that disk has acknowledged. */
@@ -140,7 +140,7 @@ export class VoteRules {
   /** Called when a message leaves a node. Returns the broken rule. */
   leaving({ from, to, message }: Delivery): string | undefined {
     const raftMessage = message as Message;
-    // A paused process counts the elapsed time when the message comes, and may then find that it hears no leader. After a
+    // A paused process counts the elapsed time when the message comes, and may then find that it has no leader. After a
     // pre-vote its state still shows that; after a vote it no longer does.
     const stillHears =
       !(raftMessage.type === 'voteReply' && raftMessage.preVote) || this.#raftOf(from)?.hearsLeader === true;

@@ -180,7 +180,7 @@ export async function form(group: SimGroup, faults: GroupFaults, workload: Group
   faults.start();
 }
 
-/** The end of a story: the faults end, first in a core of the group, and the clients' histories are judged. */
+/** The end of a story: the faults end, first in a core of the group, and the clients' histories are checked. */
 export async function recover(group: SimGroup, faults: GroupFaults, workload: GroupWorkload): Promise<void> {
   faults.stop();
 
@@ -252,7 +252,7 @@ function drawCore(group: SimGroup): NodeId[] {
     if (core.length > 0 && enough()) break;
     core.push(id);
   }
-  // An old configuration may have lost its majority for ever, and does not count.
+  // An old configuration may have lost its majority forever, and does not count.
   return enough() ? core : able;
 }
 
@@ -285,7 +285,7 @@ function coreWorks(group: SimGroup, core: readonly NodeId[]): () => boolean {
     const { raft } = leader.process.replica;
     const { voters } = raft.configuration;
     const { network } = group;
-    // A link from a leader outside of the core may be cut for ever, while the other members have no reason to leave that leader.
+    // A link from a leader outside of the core may be cut forever, while the other members have no reason to leave that leader.
     // And damage to a disk may be found only now.
     const reached = core.filter(
       (id) =>

@@ -68,12 +68,12 @@ export class WatchClient {
     process.clock.run(() => {
       if (attempt === this.#attempt) this.#open(process, attempt);
     });
-    // A client is not told that its node has died.
+    // A client is not notified that its node has died.
     const sinceMs = group.world.nowMs();
     let seen = this.throughRevision;
     const look = (): void => {
       if (attempt !== this.#attempt) return;
-      // A client is not told either that its node was removed and gets no new entries.
+      // A client is not notified either that its node was removed and gets no new entries.
       const idle = seen === this.throughRevision && group.world.nowMs() - sinceMs > idleMs;
       seen = this.throughRevision;
       if (process.dead || idle) {

@@ -33,7 +33,7 @@ export interface Simulation {
   signal?: AbortSignal;
   /** A built-in controller's name, 'all', or another program. */
   subject: string | Program;
-  /** The built-in controllers that run beside the subject; by default all others. */
+  /** The built-in controllers that run alongside the subject; by default all others. */
   others?: readonly string[];
   builtIn?: BuiltInOptions;
   /** Called before each run, to add what else the subject needs: drivers, other clusters. */
@@ -187,7 +187,7 @@ class SimulatedStage implements Stage {
   }
 }
 
-/** The controllers that are not under test go on working when the term changes. */
+/** The controllers that are not under test keep working when the term changes. */
 function unfenced(client: Client): Client {
   return {
     ...client,

@@ -55,7 +55,7 @@ const CHANGES = [
 interface Asked<T> {
   untilMs: number;
   askedMs: number;
-  /** It may have reached a core: without an answer nobody knows whether it happens. */
+  /** It may have reached a core: without an answer it is unknown whether it happens. */
   isOut: boolean;
   done: (value: T) => void;
   failed: (fault: Fault) => void;
@@ -101,7 +101,7 @@ class CoreHost {
   #isStopped = false;
   /** The number of decided commands. */
   slot = 0;
-  /** What the core said last. */
+  /** The leader that the core last reported. */
   leader: NodeId | undefined;
   shown: Record<string, string | number> = {};
 
@@ -329,7 +329,7 @@ class CoreHost {
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-/** The proposer's name and number stand before the bytes of the store. */
+/** The proposer's name and number precede the bytes of the store. */
 function withOwner({ session, sequence }: { session: string; sequence: number }, content: Uint8Array): Uint8Array {
   const owner = encoder.encode(`${session} ${sequence}\n`);
   const command = new Uint8Array(owner.length + content.length);
@@ -346,7 +346,7 @@ const contentOf = (command: Uint8Array): Uint8Array => command.subarray(command.
 
 // ── the disk ────────────────────────────────────────────────────────────────────────────────────
 
-/** So many bytes hold the number of a record. Sectors are a multiple of it, so that a record is there or not. */
+/** This many bytes hold the number of a record. Sectors are a multiple of it, so that a record is written whole or not at all. */
 const RECORD_BYTES = 64;
 
 /**

@@ -108,7 +108,7 @@ class KontikiCore implements Core {
   #reads: Ready['reads'] = [];
 }
 
-/** The log as its writes have left it: each begins where its first entry stands, and cuts what was behind. */
+/** The log as its writes have left it: each begins at the index of its first entry, and cuts what was behind. */
 function foldedInto(first: { hardState: HardState; entries: Entry[] }, recovered: readonly Written[]): Written {
   let { hardState } = first;
   const log = [...first.entries];

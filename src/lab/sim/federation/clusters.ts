@@ -1,6 +1,6 @@
 /**
  * A federation of simulated clusters: groups of replicas in one world, whose leaders run the members of another group. That group is
- * judged by the same checks as each of its clusters.
+ * verified by the same checks as each of its clusters.
  * Read next: run.ts (a run of a seed).
  */
 import type { Peers } from '#src/base/ports/peers.ts';
@@ -79,7 +79,7 @@ export class SimFederation extends HostedStage implements GroupState {
   }
 
   suspect(): void {
-    // What a cluster keeps after a power cut is judged in its own group.
+    // What a cluster keeps after a power cut is checked in its own group.
   }
 
   /** All violations, also those inside clusters. */
@@ -187,8 +187,8 @@ const clusterOf = (place: string): string => place.split('/', 1)[0]!;
 
 /**
  * The links between simulated clusters. Each process of a cluster's member has a place of its own in a plain network, and is reached by
- * the cluster's name: at the newest process that the sender has a link to. So a deposed leader that some clusters still reach goes on
- * to take part there, as on real machines.
+ * the cluster's name: at the newest process that the sender has a link to. So a deposed leader that some clusters still reach keeps taking
+ * part there, as on real machines.
  */
 class WideLinks {
   readonly network: PlainNetwork;
@@ -203,7 +203,8 @@ class WideLinks {
       from: clusterOf(delivery.from),
       to: clusterOf(delivery.to),
     });
-    // The checks know the newest process of a member. What another one has heard decides only about its pre-votes, which promise nothing.
+    // The checks know the newest process of a member. What another one has received decides only about its pre-votes, which
+    // promise nothing.
     network.observe = (delivery) => {
       if (!isPreVote(delivery) || this.#isNewest(delivery.from)) seen.observe?.(named(delivery));
     };
@@ -243,7 +244,7 @@ class WideLinks {
       peers,
       leave: () => {
         const left = this.#processes.get(cluster) ?? [];
-        // The node may have begun anew in a later term.
+        // The node may have restarted in a later term.
         if (!left.includes(process)) return;
         this.#processes.set(
           cluster,

@@ -43,7 +43,7 @@ export class ApiLoad {
     this.#prefix = prefix;
   }
 
-  /** Resolves at the end of the measured time. Requests that still wait go on. */
+  /** Resolves at the end of the measured time. Requests that still wait continue. */
   async play(world: World, seed: number): Promise<void> {
     const host = this.#host;
     const startedMs = host.nowMs();

@@ -11,7 +11,7 @@ import { readText, textOf } from '../consensus/clients.ts';
 import type { GroupProcess } from '../consensus/group-state.ts';
 import type { SimGroup } from '../consensus/group.ts';
 
-/** Nobody is answered when that lasts for longer than this, with so many ways and syncs. */
+/** A gap without answers counts when it is longer than this, plus this many one-way delays and syncs. */
 const LONG_MS = 50;
 const LONG_TRIPS = 10;
 /** A client gives up after this. */
@@ -25,7 +25,7 @@ export class LabLoad {
   readonly writesMs: number[] = [];
   readonly readsMs: number[] = [];
   readonly counts = { writes: 0, reads: 0, staleReads: 0, refusedReads: 0, refusedWrites: 0, unknownWrites: 0 };
-  /** The times in which clients wrote and nobody was answered, whoever led: by them protocols can be compared. */
+  /** The times in which clients wrote and got no answer, under any leader: by them protocols can be compared. */
   readonly unansweredMs: number[] = [];
   /** When the first write began after the last acknowledgement. */
   #waitingSinceMs: number | undefined;

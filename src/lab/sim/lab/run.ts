@@ -163,7 +163,7 @@ class Traffic {
     this.messages += 1;
     this.bytes += MESSAGE_BYTES;
     const told = message as Message;
-    // Commands of a protocol of one's own stand anywhere: they are not counted.
+    // Commands of a protocol of one's own may be anywhere: they are not counted.
     if (told.type === 'append') for (const { data } of told.entries) this.bytes += (data?.length ?? 0) + ENTRY_BYTES;
   }
 }
@@ -224,7 +224,7 @@ class LeaderGaps {
   #emptySinceMs = 0;
   /** Times from the loss of a leader, or from the beginning, to the next leader. */
   readonly gaps: { fromMs: number; toMs: number }[] = [];
-  /** Who led, and since when. */
+  /** The leaders, and since when each led. */
   readonly leaders: [NodeId, number][] = [];
   /** The highest term of any member. Each election begins a new term. */
   termMax = 0;

@@ -30,7 +30,7 @@ export class RunningPods {
   lost = 0;
   /** The largest number of Pods that were missing at one time. */
   most = 0;
-  /** The largest number of surplus Pods: an isolated node goes on running Pods that were replaced elsewhere. */
+  /** The largest number of surplus Pods: an isolated node keeps running Pods that were replaced elsewhere. */
   doubled = 0;
   missingMs = 0;
   /** The time in which nodes ran without a Pod, summed over all nodes. */

@@ -5,7 +5,7 @@ import { hash } from '../random.ts';
 export const SITUATIONS_MAX = 4_000_000;
 
 export class Coverage {
-  /** States that were reached and judged. Those that were only replayed do not count. */
+  /** States that were reached and checked. Those that were only replayed do not count. */
   states = 0;
   setups = 0;
   readonly #known: readonly string[];

@@ -1,4 +1,4 @@
-/** Visits every state of a small setup. Of states that differ only in their options, those with the most stand for the others. */
+/** Visits every state of a small setup. Of states that differ only in their options, those with the most represent the others. */
 import type { Coverage } from './coverage.ts';
 import { extended, stepsOf, type Path } from './path.ts';
 import type { Branching, Broken } from './world.ts';
@@ -14,7 +14,7 @@ interface Reached<Step> {
 
 interface Kept<Step> {
   readonly options: bigint;
-  /** Undefined once it is expanded, or another state stands for it. */
+  /** Undefined once it is expanded, or another state represents it. */
   open: Reached<Step> | undefined;
 }
 

@@ -1,4 +1,4 @@
-/** Plays a case again, shrinks a finding, and tells it as a story. */
+/** Plays a case again, shrinks a finding, and describes it step by step. */
 import { smallest } from '../engine.ts';
 import type { Broken, Case, Finding, World } from './world.ts';
 
@@ -55,7 +55,7 @@ export function shrunk<Setup, Step>(
   });
 }
 
-/** The lines that tell a case: its setup, each step with its effect, and the verdict. */
+/** The lines that describe a case: its setup, each step with its effect, and the verdict. */
 export async function storyOf<Setup, Step>(
   world: World<Setup, Step>,
   played: Case<Setup, Step>,

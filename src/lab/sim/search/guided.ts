@@ -13,7 +13,7 @@ const PATHS_MAX = 4;
 /** The next situation is the best of this many that are drawn. */
 const TOURNAMENT = 30;
 
-/** A look at the processor time costs as much as some steps of a quick world. */
+/** Reading the processor time costs as much as some steps of a quick world. */
 const LOOKS_PER_SETUP = 100;
 
 interface Cell<Step> {

@@ -36,7 +36,7 @@ export type ReplicasStep =
   | ({ do: 'fault' } & Omit<FaultRecord, 'atMs'>)
   /** The faults that have begun end before their time. */
   | { do: 'mend' }
-  /** All faults end, the group has to recover, and the answers that clients got are judged. */
+  /** All faults end, the group has to recover, and the answers that clients got are checked. */
   | { do: 'heal' };
 
 export interface ReplicasCode {

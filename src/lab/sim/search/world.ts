@@ -1,5 +1,5 @@
 /**
- * What the search needs of a world. A world runs the real code, one step at a time, and judges it. The search chooses the steps.
+ * What the search needs of a world. A world runs the real code, one step at a time, and checks it. The search chooses the steps.
  * A run is never copied: the search reaches a situation again by playing the same steps from the beginning. So a setup and a list of steps
  * must always give the same run, and both must be plain JSON, since they are saved as a case.
  * Read next: replicas.ts (a short example over a simulated group), search.ts.
@@ -42,12 +42,12 @@ export interface Run<Step = unknown> {
   readonly broken: Broken | undefined;
   /**
    * Proposes steps from the present state on, each after the one before was taken, and ends when the walk is long enough. It must not change
-   * the run. To check liveness or histories, end some walks with a step that repairs everything and judges.
+   * the run. To check liveness or histories, end some walks with a step that repairs everything and checks the result.
    */
   walk(prng: Prng): Iterable<Step>;
   /** False: the step is not possible here and changed nothing, as happens when steps before it were left out. */
   take(step: Step): boolean | Promise<boolean>;
-  /** Undefined: nothing worth coming back to, as after the step that judges. */
+  /** Undefined: nothing worth coming back to, as after the final check. */
   situation(): Situation | undefined;
   /** The step that was just taken and its effect, in words. Called only for a story. */
   tell(step: Step): string;
@@ -56,11 +56,12 @@ export interface Run<Step = unknown> {
 
 export interface Situation {
   /**
-   * A coarse sketch of the state: roles, who lacks what, what is under way. Leave out names, times and counters. The search goes on from the
-   * sketches that it has tried least. Some thousands for each setup are useful; with one for each state the search is a random one.
+   * A coarse sketch of the state: roles, who lacks what, what is under way. Leave out names, times and counters. The search
+   * continues from the sketches that it has tried least. Some thousands for each setup are useful; with one for each state the
+   * search is a random one.
    */
   name: string;
-  /** How many times more often the search goes on from here than from a dull situation. Default: 1. */
+  /** How many times more often the search continues from here than from a dull situation. Default: 1. */
   worth?: number;
 }
 

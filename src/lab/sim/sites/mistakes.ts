@@ -49,7 +49,7 @@ export function makeMistake(mistake: SiteMistake, { sites, shop }: { sites: Site
 
 type Rewritten<T> = T | 'removed' | undefined;
 
-/** Writes a record anew each time that it changes. `change`: undefined leaves it as it is. */
+/** Rewrites a record each time that it changes. `change`: undefined leaves it as it is. */
 function rewrite<T extends object>(sites: Sites, key: string, change: (record: T) => Rewritten<T>): () => void {
   let isOn = true;
   let seen: number | undefined;
@@ -65,7 +65,7 @@ function rewrite<T extends object>(sites: Sites, key: string, change: (record: T
     const next = change(record);
     if (next === undefined || next === record) return;
     const operations = [writeOf(key, next === 'removed' ? undefined : next)];
-    // Somebody else may be faster; then the record changes once more.
+    // Another writer may be faster; then the record changes once more.
     leading.proposer
       .propose([{ conditions: [ifStill(key, revision)], operations }], { deadlineMs: DEADLINE_MS })
       .catch(() => undefined);

@@ -12,7 +12,7 @@ import { sharedKeyOf, type Shop, type Workload, WORKLOADS } from './shop.ts';
 import type { Site, Sites } from './sites.ts';
 import { tellCounts } from './story.ts';
 
-/** Numbers that change again within this time are told once. */
+/** Numbers that change again within this time are reported once. */
 const CALM_MS = 400;
 
 export class SiteRules {
@@ -51,7 +51,7 @@ export class SiteRules {
     this.#revision = -1;
   }
 
-  /** What runs or is shown otherwise than people have asked for; it may still become so. */
+  /** What runs or is shown otherwise than users have asked for; it may still become so. */
   unsettled(): string[] {
     const numbers = WORKLOADS.flatMap((name) => {
       const counts = this.running.counts(name);
@@ -62,7 +62,7 @@ export class SiteRules {
     return [...numbers, ...this.#unshown()];
   }
 
-  /** What people see of placements at home: the same as the clusters have agreed on. */
+  /** What users see of placements at home: the same as the clusters have agreed on. */
   #unshown(): string[] {
     return WORKLOADS.flatMap((name) => {
       const placement = this.#placements.get(sharedKeyOf(name));

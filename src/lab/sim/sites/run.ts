@@ -1,6 +1,6 @@
 /**
  * A run of a federation with its workloads from a seed. Sites are cut off, slow, lost and back, and clusters lose their leaders, while
- * people go on to change and to scale what runs. After each fault of a site everything must become whole again.
+ * users keep changing and scaling what runs. After each fault of a site everything must become whole again.
  * Read next: sites.ts (the clusters), rules.ts (what is checked after every event), rules.ts (what the checks must find).
  */
 import { Faults } from '../engine.ts';
@@ -54,7 +54,7 @@ export interface SitesResult {
   faultsByKind: Record<string, number>;
   violations: Violation[];
   traceHash: string;
-  /** What happened, for people. */
+  /** The human-readable account of the run. */
   story: string[];
   /** For a run with violations: every node and the end of its log. */
   details: string;
@@ -138,7 +138,7 @@ export class SitesRun {
     this.#shop.stop();
   }
 
-  /** The clusters make a federation, and run what people write. */
+  /** The clusters make a federation, and run what users write. */
   async #begin(): Promise<void> {
     await this.#sites.form();
     this.#sites.watch(() => (this.#events += 1));
@@ -155,7 +155,7 @@ export class SitesRun {
     return makeMistake(mistake, { sites: this.#sites, shop: this.#shop });
   }
 
-  /** Plants a mistake and lets people work until it is found, or everything is whole. Returns what was found, and mends it. */
+  /** Plants a mistake and lets users work until it is found, or everything is whole. Returns what was found, and mends it. */
   async violationsOf(mistake: SiteMistake): Promise<Violation[]> {
     const end = this.#plant(mistake);
     void this.#shop.editCopy('web');
@@ -213,7 +213,7 @@ export class SitesRun {
       end();
       this.#rules.returned(site);
     }
-    // People go on while the site comes back.
+    // Users keep working while the site comes back.
     await this.#sites.pass(this.#graceMs);
     this.#shop.stop();
     await this.#whole(`after ${kind} of ${site.name}`);

@@ -1,6 +1,7 @@
 /**
- * What people do with a federation: they write a Deployment, a StatefulSet and a ConfigMap in one cluster, with policies that spread them,
- * and go on to scale and to change them in any cluster. Every change that was acknowledged must be in force everywhere in the end.
+ * What users do with a federation: they write a Deployment, a StatefulSet and a ConfigMap in one cluster, with policies that
+ * propagate them, and keep scaling and changing them in any cluster. Every change that was acknowledged must be in force
+ * everywhere in the end.
  * Owns: the changes that were acknowledged.
  */
 import { applyMergePatch } from '#src/api/patch/merge-patch.ts';
@@ -16,7 +17,7 @@ import type { Site, Sites } from './sites.ts';
 
 const MERGE_PATCH = 'application/merge-patch+json';
 const RETRY_MS = 200;
-/** People do something this often, at most. */
+/** Users do something this often, at most. */
 const ACT_EVERY_MS = 900;
 const SCALE_CHANCE = 0.3;
 const REPLICAS_MAX = 6;
@@ -26,7 +27,7 @@ interface Kind {
   /** The key in a cluster's store, and in the shared state. */
   stored: string;
   shared: string;
-  /** Where people note something that changes no Pod. */
+  /** Where users note something that changes no Pod. */
   notes: (token: string) => object;
 }
 
@@ -153,7 +154,7 @@ export class Shop {
     if (holder !== undefined) await this.#note(holder, name);
   }
 
-  /** Acknowledged changes that are not there, in each cluster that has the object. */
+  /** Acknowledged changes that are missing, in each cluster that has the object. */
   missing(): string[] {
     const lacking = this.#options.sites.all.flatMap((site) => {
       const texts = new Map(Object.keys(KINDS).map((name) => [name, this.#textIn(site, name)]));
@@ -167,13 +168,13 @@ export class Shop {
     return [...lacking, ...scaled];
   }
 
-  /** An object as the store of a cluster has it; undefined: it has none. */
+  /** An object as the store of a cluster has it; undefined if it has none. */
   #textIn({ cluster }: Site, name: string): string | undefined {
     const bytes = newestView(cluster.nodes)?.get(KINDS[name]!.stored)?.bytes;
     return bytes && new TextDecoder().decode(bytes);
   }
 
-  /** The placement that people see at home; undefined: none. */
+  /** The placement that users see at home; undefined: none. */
   bindingOf(name: Workload): string | undefined {
     const kind = name === 'db' ? 'statefulset' : 'deployment';
     const key = `/registry/work.karmada.io/resourcebindings/default/${name}-${kind}`;
@@ -212,7 +213,7 @@ export class Shop {
   /** One after the other: of two numbers that are asked for at the same time in different clusters, either may win. */
   async #scale(site: Site, name: Workload, replicas: number): Promise<void> {
     if (this.#isScaling || this.inForce(name) !== this.wanted[name] || !this.#knowsNumber(site, name)) return;
-    // Nobody could see when the others have heard of the same number again, and it could come after the next one.
+    // Nobody could see when the others have received the same number again, and it could come after the next one.
     if (replicas === this.wanted[name]) return;
     this.#isScaling = true;
     const body = { spec: { replicas } };
@@ -229,7 +230,7 @@ export class Shop {
     this.#options.sites.story.tell(`${name} is scaled to ${replicas} in ${site.name}`);
   }
 
-  /** Whether a cluster has heard of what was asked for last: who scales without that does so at the same time as the others. */
+  /** Whether a cluster has received what was asked for last: scaling without that is concurrent with the others. */
   #knowsNumber(site: Site, name: Workload): boolean {
     const { sites, home } = this.#options;
     const { edits } = sharedRecord<ObjectRecord>(sites.shared, OBJECTS + sharedKeyOf(name)) ?? {};

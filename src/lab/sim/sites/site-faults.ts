@@ -56,7 +56,7 @@ function cutWays({ network }: Sites, near: readonly string[], far: readonly stri
 export const leaderOf = ({ cluster }: Site): SimNode | undefined =>
   cluster.nodes.find(({ process }) => process?.stage === 'running' && process.node.inspect()?.raft.role === 'leader');
 
-/** Another node leads the cluster after this, if it has one. Undefined: there is no leader now. */
+/** Another node leads the cluster after this, if it has one. Undefined if there is no leader now. */
 export function beginLeaderFault(site: Site, kind: 'kill' | 'power' | 'pause' | 'isolate'): (() => void) | undefined {
   const leader = leaderOf(site);
   return leader && beginNodeFault(site.cluster, kind, leader);

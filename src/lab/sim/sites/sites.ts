@@ -34,7 +34,7 @@ const WITNESS_HOST = '10.255.0.1';
  * nodes listen at such an address, too.
  */
 const PODS_FROM = 192;
-/** An operator waits for so long for an answer. */
+/** An operator waits this long for an answer. */
 const ANSWER_MS = 60_000;
 const FORM_MS = 60_000;
 
@@ -71,7 +71,7 @@ async function loadCode(): Promise<void> {
 
 export class Sites extends Stage<Promise<boolean>> {
   readonly prng: Prng;
-  /** What happened, for people. */
+  /** The human-readable account of the run. */
   readonly story: Story;
   readonly all: readonly Site[];
   /** Those that nobody outside reaches now. */

@@ -1,9 +1,9 @@
-/** What happened in a run, in sentences with their times, for people who look for the cause of a failure. */
+/** What happened in a run, in sentences with their times, for diagnosing a failure. */
 import type { World } from '../clock.ts';
 
 const LINES_MAX = 2000;
 
-/** What happened in a run, in sentences with their times, for people who look for the cause of a failure. */
+/** What happened in a run, in sentences with their times, for diagnosing a failure. */
 export class Story {
   readonly lines: string[] = [];
   readonly #world: World;

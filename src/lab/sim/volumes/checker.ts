@@ -67,7 +67,7 @@ export class VolumeChecker {
     }
   }
 
-  /** A writer serves. What older ones were not told by now must never happen. */
+  /** A writer serves. Writes of older ones that are unacknowledged by now must never take effect. */
   serves(generation: number, nowMs: number): void {
     if (generation <= this.#newest) return;
     this.#newest = generation;

@@ -151,7 +151,7 @@ export class VolumeDisk {
     return this.#cuts.all.flatMap(({ name, isDropped }) => (isDropped ? [] : [name]));
   }
 
-  /** Undefined: it is not on this disk. */
+  /** Undefined if it is not on this disk. */
   cutOf(name: string): number[] | undefined {
     const snapshot = this.#cuts.find(name);
     return (

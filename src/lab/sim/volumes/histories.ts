@@ -1,7 +1,7 @@
 /**
- * The judge of runs in which the record is set back, so that a volume has several histories. Each write descends from the value that its Pod
- * knew in that cell, and a disk *has* a write if its cell holds that value or a descendant. Every flushed write must be in use or set aside,
- * and each sentence of `kontiki volume` must be true of the disks.
+ * The checker of runs in which the record is set back, so that a volume has several histories. Each write descends from the value
+ * that its Pod knew in that cell, and a disk *has* a write if its cell holds that value or a descendant. Every flushed write must
+ * be in use or set aside, and each sentence of `kontiki volume` must be true of the disks.
  */
 import { CELL_BYTES } from './disk.ts';
 import { ID, type OperatedVolume, type Stored } from './operated.ts';
@@ -39,7 +39,7 @@ export class Histories {
         this.#lost(`a Pod reads ${cells[cell]} in cell ${cell}, where ${value} was flushed`);
   }
 
-  /** The record has changed. In a new epoch the history in use is that of the copy from which the volume goes on. */
+  /** The record has changed. In a new epoch the history in use is that of the copy from which the volume continues. */
   changed(): void {
     const { lineage, copies, cluster } = this.#sim.record;
     if (lineage?.epoch === this.#epoch || cluster !== this.#sim.cluster) return;
@@ -83,7 +83,7 @@ export class Histories {
         this.#lost(`${name} is said to be set aside on ${node}, and is not there`);
   }
 
-  /** What holds when all nodes have been there for a while. */
+  /** What holds when all nodes have been up for a while. */
   checkSettled(): void {
     const { view, holders, record } = this.#sim;
     const named = (view.setAside ?? []).map(({ node, name }) => holders.get(node)!.setAside.get(name)!);

@@ -22,7 +22,7 @@ const NODES = ['n1', 'n2', 'n3', 'n4'];
 const REGIONS = 4;
 const ACTION_EVERY_MS = 9000;
 const LASTS_MS = 25_000;
-/** Long enough for a writer to go on without a copy. */
+/** Long enough for a writer to continue without a copy. */
 const AWAY_MS = 4500;
 const CHECK_MS = 200;
 const HEAL_MS = 120_000;
@@ -214,7 +214,7 @@ class Operator {
     };
   }
 
-  /** The disk is wiped on the word of `kontiki member remove` alone, and the machine joins anew. */
+  /** The disk is wiped on the word of `kontiki member remove` alone, and the machine rejoins. */
   #removeMember(name: string): End {
     const sim = this.#sim;
     const { cluster, rooms } = sim;
@@ -235,7 +235,7 @@ class Operator {
     };
   }
 
-  /** This node falls behind, all others are lost, and the cluster is recovered from it. The others join anew later. */
+  /** This node falls behind, all others are lost, and the cluster is recovered from it. The others rejoin later. */
   #recover(name: string): End {
     const sim = this.#sim;
     const stale = this.#past.at(-1) ?? sim.record;

@@ -1,6 +1,7 @@
 /**
- * A run of a replicated volume from a seed. Pods write, read and flush through whoever believes to be the writer, while machines lose power,
- * links are cut and the cluster moves the volume. In the end every copy must be whole, equal, and hold what was flushed.
+ * A run of a replicated volume from a seed. Pods write, read and flush through any node that believes it is the writer, while
+ * machines lose power, links are cut and the cluster moves the volume. In the end every copy must be whole, equal, and hold what
+ * was flushed.
  */
 import { safeguardsWith, type VolumeMutation } from '#src/volumes/replication/safeguards.ts';
 import type { Answer, Writer } from '#src/volumes/replication/writer.ts';
@@ -18,7 +19,7 @@ const FAULT_EVERY_MS = 2500;
 const FAULT_LASTS_MS = 9000;
 /** After the last fault everything must be whole again within this time. */
 const HEAL_MS = 90_000;
-/** A writer that does not serve for so long is replaced by the cluster. */
+/** A writer that does not serve for this long is replaced by the cluster. */
 const REPLACED_MS = 8000;
 const UNDER_WAY_MAX = 24;
 
@@ -72,7 +73,7 @@ export interface PreparedVolume {
   isPossible: (kind: VolumeFault, node: string) => boolean;
   /** With `script` no faults are drawn, and each lasts as long as it says. */
   start(script?: readonly FaultRecord<VolumeFault>[]): void;
-  /** The end of the story: all faults end, and the result is judged. */
+  /** The end of the story: all faults end, and the result is checked. */
   heal: () => Promise<void>;
   result(): VolumeResult;
 }
@@ -407,7 +408,7 @@ function volumeFaults(
         return () => sim.start(name);
       case 'isolated': {
         node.hasCluster = prng.chance(0.3);
-        // The cluster moves the Pod, while the old one goes on as long as it can. The other copies may not remember it.
+        // The cluster moves the Pod, while the old one keeps running as long as it can. The other copies may not remember it.
         if (name === sim.record.writer && prng.chance(0.7)) {
           const others = NODES.filter((one) => one !== name && sim.nodes.get(one)!.process !== undefined);
           if (prng.chance(0.4)) for (const one of others) sim.stop(one, 'process');

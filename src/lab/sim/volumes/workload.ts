@@ -1,6 +1,6 @@
 /**
- * Who writes an operated volume: a Pod that reads all of it and then writes and flushes one cell after the other, or, while no Pod uses it,
- * the repair of its copies. Also what gives the volume to a node, as kubelet and attacher do.
+ * The writers of an operated volume: a Pod that reads all of it and then writes and flushes one cell after the other, or, while
+ * no Pod uses it, the repair of its copies. Also what gives the volume to a node, as kubelet and attacher do.
  */
 import type { Answer, Writer } from '#src/volumes/replication/writer.ts';
 import { Rounds } from '../engine.ts';
@@ -11,7 +11,7 @@ import type { OperatedVolume } from './operated.ts';
 import type { SimNode } from './world.ts';
 
 const STEP_MS = 300;
-/** A writer that does not serve for so long is replaced. */
+/** A writer that does not serve for this long is replaced. */
 const REPLACED_MS = 18_000;
 const CELLS_AT_ONCE = 16;
 

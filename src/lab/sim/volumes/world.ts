@@ -14,7 +14,7 @@ import { CELL_BYTES, VolumeDisk } from './disk.ts';
 /** How long a link without traffic takes to end, and a node to open the next. */
 const LINK_ENDS_MS = 4000;
 const LINK_OPENS_MS = 300;
-/** What was on the way when a link ended may wait so long in the buffers of the receiver. */
+/** What was in flight when a link ended may wait this long in the buffers of the receiver. */
 const LATE_MS = 8000;
 
 export interface Process {
@@ -27,9 +27,9 @@ export interface SimNode {
   name: string;
   disk: VolumeDisk;
   process: Process | undefined;
-  /** False while it does not reach the cluster: what it asks for is done late, and what it hears is old. */
+  /** False while it does not reach the cluster: what it asks for is done late, and what it receives is stale. */
   hasCluster: boolean;
-  /** The newest record that it has heard of. */
+  /** The newest record that it has received. */
   record?: WriterRecord;
   /** When its process ended last. */
   endedMs: number;
@@ -99,7 +99,7 @@ export class SimVolume extends Stage {
     return true;
   }
 
-  /** True if no writer may go on with this record. */
+  /** True if no writer may continue with this record. */
   protected isAbandoned(_record: WriterRecord): boolean {
     return false;
   }
@@ -188,7 +188,7 @@ export class SimVolume extends Stage {
     process.clock.after(TICK_MS, () => this.#tick(node, process, writer));
   }
 
-  /** The copy of this node tells its writer what is damaged. */
+  /** The copy of this node reports to its writer what is damaged. */
   check(name: string): void {
     const { disk, process } = this.nodes.get(name)!;
     const link = [...this.#links].find((one) => one.to === process && one.isOpen);

@@ -5,7 +5,10 @@ import type { Action, CoreSetup, Feature } from './setup.ts';
 
 export type Kind = Action['do'];
 
-/** The feature that each kind of action needs, and how often a walk takes it. Disks and snapshots go on like messages, and have no weight. */
+/**
+ * The feature that each kind of action needs, and how often a walk takes it. Disks and snapshots advance like messages, and
+ * have no weight.
+ */
 export const KINDS: Readonly<Record<Kind, { needs?: Feature; weight: number }>> = {
   'time-out': { weight: 1 },
   tick: { needs: 'heartbeats', weight: 2 },

@@ -27,9 +27,9 @@ const LAST_RELEASE: readonly RaftMutation[] = [
 ];
 
 const ELECTION_TICKS = 6;
-/** Without a common clock a leader is heard until a step says otherwise, and each timer fires after one tick. */
+/** Without a common clock a leader counts as live until a step says otherwise, and each timer fires after one tick. */
 const NEVER_TICKS = 1_000_000;
-/** A core asks for larger random numbers only to tell its processes apart. */
+/** A core asks for larger random numbers only to distinguish its processes. */
 const WAIT_TICKS_MAX = 100_000;
 
 export function blueprintsOf(setup: CoreSetup, code: CoreCode, mark: (name: string) => void): Blueprint[] {

@@ -1,6 +1,6 @@
 /**
  * The world `core` for the exhaustive search. A core cannot be copied, so each state of a member gets a fingerprint, and what it does on an
- * input is computed once, by playing its inputs again. A state of the group then only combines numbers. A message stays under way for ever
+ * input is computed once, by playing its inputs again. A state of the group then only combines numbers. A message stays under way forever
  * and may arrive at any time, often or never. There is no clock: any timer may fire at any moment.
  */
 import type { Core } from '#src/consensus/raft/core.ts';
@@ -14,7 +14,7 @@ import type { CoreLetter } from './letters.ts';
 import { Member, type Blueprint, type Effect, type Input, type View } from './member.ts';
 import { idsOf, type Action, type CoreSetup, type CoreStep } from './setup.ts';
 
-/** Bounds of a member besides those of the setup: writes that wait, times that a leader begins anew with a member, rounds of a doubt. */
+/** Bounds of a member besides those of the setup: writes that wait, times that a leader restarts sending to a member, rounds of a doubt. */
 const [WRITES_MAX, GENERATION_MAX, INQUIRIES_MAX] = [2, 2, 2];
 
 /** An action, or the arrival of a message. */
@@ -187,7 +187,7 @@ class GroupState implements Branching<CoreStep> {
     const history = this.#history.copy();
     const views = locals.map(({ view }) => view);
     const broken = history.judge(event.input, from.view, effect, views);
-    // The step that leaves the bounds is judged, too: a second leader has one more entry.
+    // The step that leaves the bounds is checked, too: a second leader has one more entry.
     if (to.isOutside && broken === undefined) return undefined;
     const letters = [...this.#letters, ...new Set(fresh)].filter((letter) => !isIgnored(letter, views));
     const bits = letters.reduce((all, { bit }) => all | bit, 0n);

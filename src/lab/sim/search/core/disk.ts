@@ -39,7 +39,7 @@ function contentOf({ type, data }: Entry): string {
   return `{${short(voters)}${outgoing}${learners.length > 0 ? `+${short(learners)}` : ''}}`;
 }
 
-/** The voters that the name of an entry tells: two sets for a joint configuration, none for a command. */
+/** The voters that the name of an entry encodes: two sets for a joint configuration, none for a command. */
 export function voterSetsOf(name: string): NodeId[][] {
   const sets = /\{([\d&]+)/.exec(name)?.[1]!.split('&') ?? [];
   return sets.map((digits) => Array.from(digits, (digit) => `n${digit}`));
@@ -73,7 +73,7 @@ export function cutOff(disk: Disk, { index, term }: EntryId): Disk {
 }
 
 /**
- * Returns true if the front of this batch tells all that was promised with it. It does not if the batch has a term or a vote that is
+ * Returns true if the front of this batch shows all that was promised with it. It does not if the batch has a term or a vote that is
  * newer than its last entry: the loss of such a batch can go unnoticed (docs/repair.md).
  */
 export function showsItsLoss(before: Disk, after: Disk, last: EntryId): boolean {

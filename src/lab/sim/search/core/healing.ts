@@ -30,7 +30,7 @@ export function heal(group: Group, wanted: Healing): Broken | undefined {
     const leaders = views.filter(({ role }) => role === 'leader');
     if (leaders.some((leader) => isLevel(leader, views))) return undefined;
     if (group.passTick()) for (const { id } of views) group.give(id, { do: 'tick', on: id });
-    // Each stands twice, as random timeouts let it sooner or later: at first a candidate may only learn that its term is behind.
+    // Each campaigns twice, as random timeouts let it sooner or later: at first a candidate may only learn that its term is behind.
     else if (leaders.length === 0) elect(group, hub ?? views[(round >> 1) % views.length]!.id);
     for (const { id: on } of leaders) {
       // Snapshots that got no answer are given up.
@@ -49,7 +49,7 @@ export function heal(group: Group, wanted: Healing): Broken | undefined {
 }
 
 /**
- * Only former voters have the end of a write that is in doubt. They never stand and never report a shorter log, so the doubt lasts until
+ * Only former voters have the end of a write that is in doubt. They never campaign and never report a shorter log, so the doubt lasts until
  * its time is over (docs/repair.md), which it never is here.
  */
 function waitsOutDoubt(views: readonly View[]): boolean {

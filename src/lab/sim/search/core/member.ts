@@ -79,7 +79,7 @@ export class Member {
   #reads = 0;
   /** The ids under which this process has asked the leader for reads. */
   #asked: number[] = [];
-  /** The tick of the common clock up to which the core was told the time. */
+  /** The tick of the common clock up to which the core's time was advanced. */
   #tick = 0;
   #sent: CoreLetter[] = [];
   #confirmed: Ready['reads'] = [];
@@ -138,7 +138,7 @@ export class Member {
     return { view: this.view, sent: this.#sent, confirmed: this.#confirmed, broken };
   }
 
-  /** The ids of reads begin anew with each process. */
+  /** The ids of reads restart with each process. */
   #strangeAnswer(input: Input): Broken | undefined {
     if (this.#confirmed.length === 0 || input.do !== 'receive') return undefined;
     const { message, to } = input.letter;

@@ -21,7 +21,7 @@ export class CoreRun implements Run<CoreStep> {
   readonly history: History;
   readonly mail = new Mail<Message | Offer>();
   readonly #members: Member[];
-  /** The tick of the common clock; undefined: there is none. */
+  /** The tick of the common clock; undefined if there is none. */
   #now: number | undefined;
   #isHealed = false;
   #last: { input: Input; before: View } | undefined;

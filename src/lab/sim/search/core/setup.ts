@@ -77,7 +77,7 @@ interface Theme {
   terms: readonly number[];
   learners?: readonly number[];
   entries?: readonly number[];
-  /** Less than 1 where faults lie only a few steps deep. */
+  /** Less than 1 where faults are only a few steps deep. */
   effort?: number;
   /** It has no other features, and no members of the older release. */
   isPure?: boolean;
@@ -86,7 +86,7 @@ interface Theme {
 /** The chance of a feature that a theme does not name. */
 const OTHER_CHANCE = 0.12;
 const SHALLOW = { voters: [3], terms: [3, 4, 5], effort: 0.12 };
-/** These faults lie deep, within one term, and any further feature hides them. */
+/** These faults are deep, within one term, and any further feature hides them. */
 const LOST_WRITE: Theme = {
   chances: { 'a lost write': 1, 'slow disks': 1, crashes: 1, 'no pre-vote': 1 },
   voters: [3],

@@ -1,4 +1,4 @@
-/** Tells the steps of the world `core` in words. Entries appear by their names (disk.ts). */
+/** Describes the steps of the world `core` in words. Entries appear by their names (disk.ts). */
 import type { ConfigurationChange, Entry, Message } from '#src/consensus/raft/types.ts';
 import { nameOf } from './disk.ts';
 import type { Offer } from './letters.ts';

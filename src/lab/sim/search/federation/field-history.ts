@@ -1,6 +1,6 @@
 /**
  * The acknowledged writes of one field in several clusters, and which values it may have in the end. A write replaces those that its
- * cluster had shown before, or had shown a successor of. Of writes that do not replace each other, any may win. It judges by what users
+ * cluster had shown before, or had shown a successor of. Of writes that do not replace each other, any may win. It decides by what users
  * can read, and knows nothing of the protocol.
  */
 

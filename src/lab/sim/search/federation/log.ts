@@ -20,7 +20,7 @@ export class Follower {
     return this.#entries.length - this.#applied;
   }
 
-  /** Applies so many entries; by default all. Returns the results of the last. */
+  /** Applies `count` entries; by default all. Returns the results of the last. */
   follow(count = Infinity): ReturnType<Store['apply']> {
     let results: ReturnType<Store['apply']> = [];
     for (let left = Math.min(count, this.lag); left > 0; left -= 1)
@@ -35,7 +35,7 @@ export class CommittedLog {
   term: number;
   readonly #newest: Follower;
 
-  /** `entries`: of an earlier log, which this one goes on from. */
+  /** `entries`: of an earlier log, which this one continues. */
   constructor(entries: readonly Entry[] = []) {
     this.entries = [...entries];
     this.term = entries.at(-1)?.term ?? 1;

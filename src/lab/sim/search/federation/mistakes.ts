@@ -34,7 +34,7 @@ const MISTAKES = {
       return { ...body, metadata: { ...metadata, annotations: others } };
     },
   },
-  /** A record is written although somebody else has written it since it was read. */
+  /** A record is written although another writer has written it since it was read. */
   'record-overwritten': { proposed: (transaction) => ({ ...transaction, conditions: [] }) },
   /** A copy is written although a user has changed it since the write was planned. */
   'copy-overwritten': {

@@ -28,7 +28,7 @@ const EVENTS_MAX = 100_000;
 const ROOM = { cpuMillis: 1e6, memoryBytes: 1e12, pods: 100 };
 const NOTHING = { cpuMillis: 0, memoryBytes: 0, pods: 0 };
 
-/** What the rounds only show to people is not stored. It would take most of the time, and no change depends on it. */
+/** What the rounds only show to users is not stored. It would take most of the time, and no change depends on it. */
 const isShown = ({ group }: ResourceRef): boolean => /^(cluster\.karmada|work\.karmada|about\.k8s)\.io$/u.test(group);
 
 /** What all clusters of a run share. The first one leads the federation. */
@@ -45,7 +45,7 @@ export interface Ground {
 
 /** A write in front of which the leader waits. */
 interface Held {
-  /** Of the shared record; undefined: it is a write of the object or copy in this cluster. */
+  /** Of the shared record; undefined if it is a write of the object or copy in this cluster. */
   transactions?: Transaction[];
   go(): void;
   fail(fault: Fault): void;
@@ -66,7 +66,7 @@ export class Site {
   readonly #world = createWorld();
   readonly #answers = new Map<string, Parameters<Federation['onAsk']>[1]>();
   #leader: { clock: NodeClock; stop: () => void } | undefined;
-  /** So many writes may pass before the next one is held. */
+  /** This many writes may pass before the next one is held. */
   #writesLeft = Infinity;
 
   constructor(name: string, ground: Ground, entries?: readonly Entry[]) {
@@ -85,7 +85,7 @@ export class Site {
     });
   }
 
-  /** The leader works for this time, or until it stands in front of the write after so many. Only inside of `SimHost.loop`. */
+  /** The leader works for this time, or until it has made `writes` writes and is about to make the next. Only inside of `SimHost.loop`. */
   work(ms: number, writes = Infinity): void {
     const { held } = this;
     this.#writesLeft = writes;
@@ -126,7 +126,7 @@ export class Site {
     held?.fail(new Fault('REPLICA_NO_LEADER', 'the outcome is unknown', 'later'));
   }
 
-  /** Another node leads the cluster. Its copy of the shared state lacks so many entries that the last one had. */
+  /** Another node leads the cluster. Its copy of the shared state lacks `rewound` entries that the last one had. */
   failOver(rewound: number): void {
     if (this.held?.transactions !== undefined) this.strays.push(this.held.transactions);
     this.held = undefined;

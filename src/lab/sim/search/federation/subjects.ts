@@ -1,4 +1,4 @@
-/** The objects that the world `federation` spreads, with the fields that people change. Each field has few values, so that they recur. */
+/** The objects that the world `federation` propagates, with the fields that users change. Each field has few values, so that they recur. */
 import type { KubeObject } from '#src/api/object.ts';
 import { CONFIG_MAPS, DEPLOYMENTS, SECRETS, type ResourceRef } from '#src/api/resources.ts';
 

@@ -1,5 +1,5 @@
 /**
- * The world `federation`: people change one object in three clusters, while leaders die between two writes, writes of the shared state get
+ * The world `federation`: users change one object in three clusters, while leaders die between two writes, writes of the shared state get
  * no answer or arrive late, and copies of that state lag. Every change that was acknowledged must be in force everywhere in the end, unless
  * a later or simultaneous one has replaced it, and no cluster may show a replaced
  * value again. It has no Pods and no lost sites: those are in the random runs (../../sites/run.ts).
@@ -54,17 +54,17 @@ const MARKS = {
 export interface FederationSetup {
   kind: keyof typeof SUBJECTS;
   home: string;
-  /** The fields that people change. */
+  /** The fields that users change. */
   fields: string[];
 }
 
 export type FederationStep =
   | { do: 'change'; site: string; field: string; value: string }
-  /** The leader works until it stands in front of the write after so many. `hears`: it first gets the newest shared state. */
+  /** The leader works until it is about to exceed `writes` writes. `hears`: it first gets the newest shared state. */
   | { do: 'work'; site: string; writes: number; hears: boolean }
   | { do: 'time-out' | 'arrive' | 'cut' | 'exclude'; site: string }
   | { do: 'fail-over'; site: string; rewound: number }
-  /** All faults end, and the result is judged. */
+  /** All faults end, and the result is checked. */
   | { do: 'heal' };
 
 export interface FederationCode {
