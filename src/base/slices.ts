@@ -6,7 +6,7 @@ interface Clock {
   soon(fire: () => void): void;
 }
 
-/** Well below the limit of 20 ms for one turn, because several requests may take their slices in the same turn. */
+/** Well below the limit of 20 ms for one turn, because several slices may run in the same turn (shared-slices.ts). */
 export const SLICE_MS = 4;
 
 /**

@@ -50,6 +50,25 @@ test('a large rollout on slow processors costs no leader and no node', async (t)
   t.deepEqual(stage.cluster.violations, []);
 });
 
+test('a hundred long lists at once do not hold up the leader', async (t) => {
+  const { stage, name, leader, terms } = await started(10);
+  for (let at = 0; at < 10; at += 1)
+    await stage.call(name, 'POST', '/apis/apps/v1/namespaces/default/deployments', deployment(`web-${at}`));
+  await stage.pass(5000);
+  let longestMs = 0;
+  const look = (lastMs: number): void => {
+    const nowMs = leader.clock.monotonicMs();
+    longestMs = Math.max(longestMs, nowMs - lastMs);
+    leader.clock.after(1, () => look(nowMs));
+  };
+  look(leader.clock.monotonicMs());
+  leader.clock.charge(() => 0.05);
+  const path = '/api/v1/pods?fieldSelector=status.phase=Running';
+  t.deepEqual(new Set(await stage.getAtOnce(name, path, 100)), new Set([200]));
+  t.true(longestMs < 200, `a timer waited ${longestMs} ms`);
+  t.is(stage.cluster.leaders.size, terms);
+});
+
 /** Every turn of the node's event loop takes this long, and one follows the other. Returns a function that ends it. */
 function keepBusy({ clock }: Incarnation, turnMs: number): () => void {
   const turn = (): void => {
@@ -121,6 +140,17 @@ test('under load a leader that stands still for most of a second stays', async (
   t.is(stage.cluster.leaders.size, terms);
 });
 
+test('a leader that is busy alone, or was so of late, may stand still as well', async (t) => {
+  const { stage, leader, terms } = await started(9);
+  const rest = keepBusy(leader, 5);
+  await stage.pass(6000);
+  rest();
+  await stage.pass(5000);
+  leader.clock.stallAfter(1, 1100);
+  await stage.pass(2000);
+  t.is(stage.cluster.leaders.size, terms);
+});
+
 test('under load a leader that stands still for good is replaced', async (t) => {
   const { stage, leader, terms } = await loaded(6);
   leader.clock.freeze();
@@ -140,8 +170,10 @@ test('load does not lengthen the election after a leader was killed', async (t) 
 });
 
 test('the election timeout returns to its setting when the load ends', async (t) => {
-  const { stage, leader } = await loaded(8);
-  leader.clock.load(undefined);
-  await stage.pass(5000);
+  const { stage, leader } = await started(8);
+  const rest = keepBusy(leader, 5);
+  await stage.pass(2000);
+  rest();
+  await stage.pass(9000);
   t.is(leader.node.inspect()!.members.status().electionMs, 300);
 });

@@ -12,5 +12,7 @@ test('followers of a resting leader do not stand at the same moment when its lin
     // After a split vote the next election is at least 300 ms later.
     await stage.pass(200);
     t.not(stage.leader?.name ?? name, name, `seed ${seed}`);
+    const { lines } = stage.cluster.node(stage.leader!.name).process!.log;
+    t.true(lines.some(({ fields }) => fields['why'] === `the link to ${name} has closed`));
   }
 });

@@ -136,16 +136,34 @@ export class Stage {
     return (await this.#request(node, 'GET', path)).text;
   }
 
+  /** The statuses of `count` GETs that are sent at the same time. */
+  async getAtOnce(node: string, path: string, count: number): Promise<number[]> {
+    const client = this.cluster.client('operator');
+    const asked = Array.from({ length: count }, () => this.#fetch(client, node, 'GET', path));
+    return (await settle(this.cluster.world, Promise.all(asked))).map(({ status }) => status);
+  }
+
   async #request(
     node: string,
     method: string,
     path: string,
     content?: unknown,
   ): Promise<{ status: number; headers: Record<string, string | string[] | undefined>; text: string }> {
-    const client = this.cluster.client('operator');
+    const asked = this.#fetch(this.cluster.client('operator'), node, method, path, content);
+    const { status, headers, body } = await settle(this.cluster.world, asked);
+    return { status, headers, text: new TextDecoder().decode(body) };
+  }
+
+  #fetch(
+    client: ReturnType<Stage['cluster']['client']>,
+    node: string,
+    method: string,
+    path: string,
+    content?: unknown,
+  ) {
     const { http } = client;
     const { authorityPem, certificatePem, privateKeyPem } = this.credentials ?? client;
-    const asked = http.fetch({
+    return http.fetch({
       url: `https://${this.cluster.node(node).host}:${apiPort}${path}`,
       method,
       headers: { 'content-type': 'application/json' },
@@ -156,7 +174,5 @@ export class Stage {
       certificatePem,
       privateKeyPem,
     });
-    const { status, headers, body } = await settle(this.cluster.world, asked);
-    return { status, headers, text: new TextDecoder().decode(body) };
   }
 }

@@ -78,7 +78,7 @@ export function createRecorder({ clock, log, view, moments, ask }: RecorderOptio
     const reach = (await send('objects.reach', null)) as Reach | null;
     if (reach !== null && reach.revision >= compactedRevision && reach.revision <= revision) return reach.revision;
     if (reach !== null)
-      log.info('the object history starts again: the store no longer has all changes since this node last ran');
+      log.info('the object history starts again: the store no longer has all changes since the last recorded one');
     await send('objects.begin', { sinceMs: clock.wallMs(), revision } satisfies Reach);
     return revision;
   }

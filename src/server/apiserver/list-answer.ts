@@ -4,7 +4,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import { utf8 } from '#src/server/registry/bytes.ts';
 import type { RawObject } from '#src/server/registry/raw.ts';
 import type { RawList } from '#src/server/registry/read.ts';
-import { Slices } from '#src/base/slices.ts';
+import { SharedSlices, waitInLine } from '#src/base/shared-slices.ts';
 import type { Exchange } from './exchange.ts';
 import { PARTIAL_END, partialStart, presentMany, tableFor, type Presenter } from './present.ts';
 import { sendProtobufList } from './protobuf-answer.ts';
@@ -95,7 +95,7 @@ async function sendJoined(
   end: Uint8Array,
 ): Promise<void> {
   const { exchange, clock } = to;
-  const slices = new Slices(clock, LIST_CHUNK_BYTES);
+  const slices = new SharedSlices(clock, LIST_CHUNK_BYTES);
   let waiting: Uint8Array[] = [start];
   let bytes = start.length;
   let started = false;
@@ -144,10 +144,12 @@ export async function writeAndYield(
   if (response.closed) return false;
   const isTaken =
     chunk instanceof Uint8Array ? response.write(chunk) : (response.writeAll?.(chunk) ?? response.write(joined(chunk)));
-  if (isTaken) {
-    await new Promise<void>((resolve) => clock.soon(resolve));
-    return !response.closed;
-  }
+  if (!isTaken) await drained(response, clock);
+  await waitInLine(clock);
+  return !response.closed;
+}
+
+async function drained(response: Exchange['response'], clock: Clock): Promise<void> {
   const timer = clock.after(STALLED_READER_MS, () => {
     response.abort(`the reader took nothing for ${STALLED_READER_MS} ms`);
   });
@@ -157,5 +159,4 @@ export async function writeAndYield(
     // The client has gone, which `closed` reports.
   }
   timer.cancel();
-  return !response.closed;
 }

@@ -22,7 +22,7 @@ import { badRequest, futureRevision } from './refusals.ts';
 import { CONFIRM_DEADLINE_MS, type ServedKinds } from './served-kinds.ts';
 import type { Lookups } from './stored-objects.ts';
 import type { TokenJudge, TokenKeys } from './tokens/tokens.ts';
-import type { Turns } from './turns.ts';
+import type { Turns } from '#src/base/turns.ts';
 import type { Waits } from './waits.ts';
 
 export interface RegistryPorts {

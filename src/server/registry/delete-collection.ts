@@ -1,7 +1,7 @@
 /** DELETE of a collection: lists what is selected and deletes it in lots. */
 import { ApiError } from '#src/api/api-error.ts';
 import type { Kind } from '#src/api/kinds.ts';
-import { Slices } from '#src/base/slices.ts';
+import { SharedSlices } from '#src/base/shared-slices.ts';
 import type { DeleteOptions, Identity, ListOptions } from '#src/client/client.ts';
 import { commitAll, DELETIONS_AT_ONCE } from './commit.ts';
 import { listConverted } from './conversion.ts';
@@ -61,7 +61,7 @@ export async function deleteCollection(
 }
 
 async function objectsOf(core: RegistryCore, raws: readonly RawObject[]): Promise<NamedObject[]> {
-  const slices = new Slices(core.clock, DELETE_LOT_OBJECTS);
+  const slices = new SharedSlices(core.clock, DELETE_LOT_OBJECTS);
   const objects: NamedObject[] = [];
   for (const raw of raws) {
     objects.push(raw.object());

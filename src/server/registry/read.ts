@@ -3,7 +3,7 @@ import type { ApiError } from '#src/api/api-error.ts';
 import type { Kind } from '#src/api/kinds.ts';
 import { parseFieldSelector, parseLabelSelector } from '#src/api/selectors.ts';
 import { isFault } from '#src/base/fault.ts';
-import { Slices } from '#src/base/slices.ts';
+import { SharedSlices } from '#src/base/shared-slices.ts';
 import type { Key, Value } from '#src/base/store/command.ts';
 import type { Freshness, RangeResult, StoreView } from '#src/base/store/view.ts';
 import type { ListOptions } from '#src/client/client.ts';
@@ -199,7 +199,7 @@ export async function readRange(
   });
   const { revision } = first;
   const { items } = first;
-  const slices = new Slices(core.clock, READ_SLICE_OBJECTS);
+  const slices = new SharedSlices(core.clock, READ_SLICE_OBJECTS);
   for (let more = first.more; more && (limit === 0 || items.length < limit);) {
     if (slices.isOver(READ_STEP_OBJECTS)) await slices.next();
     const last = items.at(-1);
@@ -249,7 +249,7 @@ async function readSelected(core: RegistryCore, page: Page, selection: Selection
       ? await rangeOf(core, page)
       : rangeAt(page, from, step, { revision: page.plan.atRevision, uncounted: true });
   const revision = found.revision;
-  const slices = new Slices(core.clock, SELECT_SLICE_BYTES);
+  const slices = new SharedSlices(core.clock, SELECT_SLICE_BYTES);
   for (;;) {
     for (const item of found.items) {
       const raw = rawOf(kind, item.value);

@@ -14,7 +14,7 @@ import { checkWatchOptions } from './list-options.ts';
 import { MadeRaw, rawOf, type NamedObject, type RawObject } from './raw.ts';
 import { freshnessOf, readRange, selectedRange, type Selection, selectionOf } from './read.ts';
 import { expired, tooOldRevision } from './refusals.ts';
-import { Slices } from '#src/base/slices.ts';
+import { SharedSlices } from '#src/base/shared-slices.ts';
 
 export type RawWatchEvent =
   /** `previous`: what it was, where the watch has no selection. */
@@ -37,6 +37,8 @@ export const LAST_BOOKMARK_MS = 2_000;
 export const WATCH_QUEUE_BYTES_MAX = 8 * 1024 * 1024;
 /** Initial objects are selected in lots of this many bytes, so that a large selection does not hold the loop. */
 const INITIAL_LOT_BYTES = 256 * 1024;
+/** Watches that continue in one turn: they select, encode once, and write. */
+export const WATCHES_A_TURN = 96;
 /** Events that are decoded for a selection in one turn. */
 const SELECT_LOT_EVENTS = 256;
 
@@ -251,9 +253,9 @@ class PulledWatch implements RawWatch {
   }
 
   async #initialLot(): Promise<RawWatchEvent[]> {
-    if (this.#given > 0) await new Promise<void>((resolve) => this.#core.clock.soon(resolve));
+    const slices = new SharedSlices(this.#core.clock, INITIAL_LOT_BYTES);
+    if (this.#given > 0) await slices.next();
     const { initial } = this.#start;
-    const slices = new Slices(this.#core.clock, INITIAL_LOT_BYTES);
     const lot: RawWatchEvent[] = [];
     for (let isOver = false; !isOver && this.#given < initial.length;) {
       const object = initial[this.#given++];

@@ -14,6 +14,7 @@ import { checkedRaft } from '../received.ts';
 import { ElectionPace } from './election-pace.ts';
 import { LeaderWait } from './leader-wait.ts';
 import { type Damage, LogRepair } from './log-repair.ts';
+import { LoadMeter } from './load-meter.ts';
 import { LogTail } from './log-tail.ts';
 import { Outgoing, RAFT_CHANNEL } from './outgoing.ts';
 import { Ticker } from './ticker.ts';
@@ -62,6 +63,7 @@ export class Consensus {
   readonly #pace: ElectionPace;
   #isRoundDue = false;
   #isStopped = false;
+  #isLeaderLinkLost = false;
   /** When the core's time was last updated. */
   #reportedMs = -Infinity;
   /** The state that was last reported to the other parts. */
@@ -85,7 +87,7 @@ export class Consensus {
     this.#readRoute = new ReadRoute({ clock, self: parts.self, configuration: () => raft.configuration, deliver });
     this.#outgoing = new Outgoing({ clock, deliver, heartbeats: (all) => this.#readRoute.send(all) });
     this.#readRounds = new ReadRounds(clock);
-    this.#pace = new ElectionPace(parts);
+    this.#pace = new ElectionPace(parts, new LoadMeter(parts));
     this.ticker = new Ticker({
       clock,
       tickMs: settings.tickMs,
@@ -104,6 +106,7 @@ export class Consensus {
       if (name === raft.leader) {
         // The random wait begins now. Counted from the last heartbeat it may be over for all followers, and they would split the vote.
         this.ticker.catchUp();
+        this.#isLeaderLinkLost = true;
         this.#adaptElectionTimeout(false);
       }
       this.#guard(() => raft.unreachable(name));
@@ -253,7 +256,8 @@ export class Consensus {
     const seen = this.#seen;
     if (seen.role === role && seen.term === term && seen.leader === leader) return;
     const { log, members, writes, reads } = this.#parts;
-    if (seen.leader !== leader || seen.role !== role) log.info('consensus', { role, term, leader });
+    if (seen.leader !== leader || seen.role !== role)
+      log.info('consensus', { role, term, leader, why: this.#whyLeaderless() });
     // The leader that was asked leads no more. The readers ask again, under fresh ids.
     if (leader !== seen.leader || term !== seen.term) this.#readRounds.failAll('the leader changed');
     this.#seen = { role, term, leader };
@@ -263,11 +267,19 @@ export class Consensus {
     reads.leaderChanged();
   }
 
+  /** For the log, when this member has just given up its leader and asks for votes. */
+  #whyLeaderless(): string | undefined {
+    const { leader } = this.#seen;
+    if (leader === undefined || this.#raft.role !== 'preCandidate') return undefined;
+    return this.#isLeaderLinkLost ? `the link to ${leader} has closed` : `${leader} was silent for an election timeout`;
+  }
+
   #receive(from: NodeId, message: unknown): void {
     if (this.#isStopped) return;
     const { members, state } = this.#parts;
     const received = owned(checkedRaft(message));
     members.availability.heard(from);
+    if (from === this.#raft.leader) this.#isLeaderLinkLost = false;
     this.leaderWait.heard(from);
     if (received.type === 'timeoutNow' && members.availability.refusesOffice(from)) return;
     if (this.writesToLog(received) && state.refusesAppends(received.term)) return;

@@ -5,9 +5,9 @@
  */
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
-import { ELECTION_STRETCH_MAX } from '#src/consensus/raft/raft.ts';
 import type { Configuration } from '#src/consensus/raft/types.ts';
 import type { ReplicaSettings } from '../settings.ts';
+import type { LoadMeter } from './load-meter.ts';
 
 /** The election timeout allows for this many of the slowest recent write. */
 const SYNCS_IN_ELECTION = 4;
@@ -18,14 +18,6 @@ const ROUND_TRIPS_IN_ELECTION = 10;
  * it: with 35,000 keys on a loaded machine they were up to 500 ms.
  */
 const PAUSE_MS_PER_THOUSAND_KEYS = 30;
-/**
- * It is one configured timeout for each such share of the time that this thread works. A leader has twice a follower's work, and
- * when it also competes for processors, it stalls for several hundred milliseconds.
- */
-const BUSY_SHARE_PER_TIMEOUT = 1 / 8;
-const LOAD_WINDOW_MS = 500;
-/** Longer than the longest timeout: followers have nothing to do while the leader is stalled. */
-const LOAD_FORGOTTEN_MS = 3000;
 const SLOW_SYNC_FORGOTTEN_MS = 10_000;
 /** Links measure their round trips once a second. */
 const ROUND_TRIPS_KEPT_MS = 1000;
@@ -36,6 +28,7 @@ export class ElectionPace {
   readonly #clock: Clock;
   readonly #peers: Peers;
   readonly #settings: ReplicaSettings;
+  readonly #load: LoadMeter;
   #ticks: number;
   /** The slowest write of late; it is halved from time to time. */
   #slowestSyncMs = 0;
@@ -45,11 +38,9 @@ export class ElectionPace {
   #syncs = 0;
   #roundTripMs = 0;
   #roundTripSeenMs = 0;
-  #window: { beganMs: number; busyMs: number } | undefined;
-  /** The highest load of late, in configured timeouts. */
-  #load = { timeouts: 0, seenMs: 0 };
 
-  constructor(options: { clock: Clock; peers: Peers; settings: ReplicaSettings }) {
+  constructor(options: { clock: Clock; peers: Peers; settings: ReplicaSettings }, load: LoadMeter) {
+    this.#load = load;
     this.#clock = options.clock;
     this.#peers = options.peers;
     this.#settings = options.settings;
@@ -82,7 +73,7 @@ export class ElectionPace {
    */
   adapted(configuration: Configuration, keyCount: number, hasLeader: boolean): number | undefined {
     const now = this.#clock.monotonicMs();
-    this.#measureLoad(now);
+    const loadTimeouts = this.#load.timeouts(now);
     if (now - this.#slowestNotedMs > SLOW_SYNC_FORGOTTEN_MS) {
       this.#slowestSyncMs /= 2;
       this.#slowestNotedMs = now;
@@ -94,7 +85,7 @@ export class ElectionPace {
     const { electionMs, heartbeatMs, tickMs } = this.#settings;
     const wantedMs = Math.max(
       electionMs,
-      hasLeader ? electionMs * this.#load.timeouts : 0,
+      hasLeader ? electionMs * loadTimeouts : 0,
       heartbeatMs + SYNCS_IN_ELECTION * this.#slowestSyncMs,
       ROUND_TRIPS_IN_ELECTION * this.#roundTripMs,
       PAUSE_MS_PER_THOUSAND_KEYS * Math.floor(keyCount / 1000),
@@ -103,18 +94,6 @@ export class ElectionPace {
     if (ticks === this.#ticks) return undefined;
     this.#ticks = ticks;
     return ticks;
-  }
-
-  #measureLoad(nowMs: number): void {
-    const window = this.#window;
-    if (window !== undefined && nowMs - window.beganMs < LOAD_WINDOW_MS) return;
-    const busyMs = this.#clock.busyMs?.() ?? 0;
-    this.#window = { beganMs: nowMs, busyMs };
-    if (window === undefined) return;
-    const share = (busyMs - window.busyMs) / (nowMs - window.beganMs);
-    const timeouts = Math.min(Math.floor(share / BUSY_SHARE_PER_TIMEOUT), ELECTION_STRETCH_MAX);
-    if (timeouts >= this.#load.timeouts || nowMs - this.#load.seenMs > LOAD_FORGOTTEN_MS)
-      this.#load = { timeouts, seenMs: nowMs };
   }
 
   /** The round trip to the slowest member of the quickest majority: one far member must not slow down the others. */

@@ -1,11 +1,8 @@
-/** Fair use of the event loop by open watches. */
-import type { Clock } from '#src/base/ports/clock.ts';
-
-/** Watches that continue in one turn: they select, encode once, and write. */
-export const WATCHES_A_TURN = 96;
+/** Fair use of the event loop by many callers, such as open watches. */
+import type { Clock } from './ports/clock.ts';
 
 /**
- * Shares the turns of the event loop. When many watches wait for one event, a limited number continues in each turn, and then
+ * Shares the turns of the event loop. When many callers wait, a limited number continues in each turn, and then
  * other work runs. The order is first come, first served, so that watches of one connection stay together and share its frames.
  */
 export class Turns {

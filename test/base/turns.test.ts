@@ -2,7 +2,7 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import test from 'ava';
 import type { Clock } from '#src/base/ports/clock.ts';
-import { Turns } from '#src/server/registry/turns.ts';
+import { Turns } from '#src/base/turns.ts';
 
 const PER_TURN = 4;
 

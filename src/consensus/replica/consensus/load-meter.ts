@@ -1,0 +1,66 @@
+/**
+ * Says how many election timeouts of silence the load explains. A busy leader stalls for several hundred milliseconds when it
+ * also competes for processors. A member measures its own thread, and the leader reports its figure, since it may be busy alone.
+ */
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Peers } from '#src/base/ports/peers.ts';
+import { ELECTION_STRETCH_MAX, type Raft } from '#src/consensus/raft/raft.ts';
+
+/** Members of earlier releases do not listen. */
+const LOAD_CHANNEL = 'replica.load';
+/** One timeout for each such share of the time that the thread works. */
+const BUSY_SHARE_PER_TIMEOUT = 1 / 8;
+const WINDOW_MS = 500;
+/** Load counts at least so long, which is more than the longest timeout: nothing is measured or reported while the leader is stalled. */
+const HOLD_MS_MIN = 3000;
+/** Each busy window adds to that, because the garbage of a long load is collected well after its end. */
+const HOLD_MS_PER_WINDOW = 1000;
+const HOLD_MS_MAX = 60_000;
+
+interface Parts {
+  readonly clock: Clock;
+  readonly peers: Pick<Peers, 'self' | 'send' | 'onMessage'>;
+  readonly raft: Pick<Raft, 'leader' | 'configuration'>;
+}
+
+export class LoadMeter {
+  readonly #parts: Parts;
+  #window: { beganMs: number; busyMs: number } | undefined;
+  /** The highest recent load. */
+  #peak = { timeouts: 1, untilMs: -Infinity };
+
+  constructor(parts: Parts) {
+    this.#parts = parts;
+    parts.peers.onMessage(LOAD_CHANNEL, (from, timeouts) => {
+      if (from === parts.raft.leader && typeof timeouts === 'number') this.#note(timeouts, parts.clock.monotonicMs());
+    });
+  }
+
+  /** To be called several times a second. */
+  timeouts(nowMs: number): number {
+    if (this.#window === undefined || nowMs - this.#window.beganMs >= WINDOW_MS) this.#endWindow(nowMs);
+    return nowMs < this.#peak.untilMs ? this.#peak.timeouts : 1;
+  }
+
+  #endWindow(nowMs: number): void {
+    const { clock, peers, raft } = this.#parts;
+    const window = this.#window;
+    const busyMs = clock.busyMs?.() ?? 0;
+    this.#window = { beganMs: nowMs, busyMs };
+    if (window === undefined) return;
+    const timeouts = Math.floor((busyMs - window.busyMs) / (nowMs - window.beganMs) / BUSY_SHARE_PER_TIMEOUT);
+    this.#note(timeouts, nowMs);
+    if (timeouts <= 1 || raft.leader !== peers.self) return;
+    for (const id of raft.configuration.voters) if (id !== peers.self) peers.send(id, LOAD_CHANNEL, timeouts);
+  }
+
+  #note(timeouts: number, nowMs: number): void {
+    if (!(timeouts > 1)) return;
+    const held = nowMs < this.#peak.untilMs ? this.#peak : { timeouts: 1, untilMs: nowMs };
+    const holdMs = Math.max(HOLD_MS_MIN, held.untilMs - nowMs + HOLD_MS_PER_WINDOW);
+    this.#peak = {
+      timeouts: Math.min(Math.max(timeouts, held.timeouts), ELECTION_STRETCH_MAX),
+      untilMs: nowMs + Math.min(holdMs, HOLD_MS_MAX),
+    };
+  }
+}
