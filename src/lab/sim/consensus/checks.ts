@@ -193,6 +193,13 @@ export class GroupChecks {
     return (this.#votes.get(id)?.term ?? 0) >= term;
   }
 
+  /** Checks that no other entry was committed in the place of a change that its leader has reported as done. */
+  reportedDone(id: NodeId, { index, term }: Promised): void {
+    const committed = this.#committed.get(index) ?? term;
+    if (committed !== term)
+      this.#report(`${id} said that its change in entry ${index} of term ${term} was done, and one of term ${committed} is committed there`);
+  }
+
   /** Checks that a successful change of members is committed. */
   changeDone(kind: 'join' | 'remove', id: NodeId): void {
     this.done += 1;

@@ -239,20 +239,26 @@ class MemberFaults {
       group.start(victim);
     }
     if (!replica) return;
+    // A change that is accepted is the last entry of the leader's log at once.
+    const committed = async (change: Promise<void>): Promise<void> => {
+      const { lastIndex: index, lastTerm: term } = replica.raft.log;
+      await change;
+      group.checks.reportedDone(replica.raft.id, { index, term });
+    };
     if (kind === 'join')
       ask(async () => {
-        await replica.members.addLearner(victim, addressOf(victim));
+        await committed(replica.members.addLearner(victim, addressOf(victim)));
         group.checks.changeDone('join', victim);
       });
     if (kind === 'promote') ask(() => replica.members.promote(victim, { deadlineMs: promoteDeadlineMs }));
     if (kind === 'transfer') ask(() => replica.members.transferLeadership());
-    if (kind === 'set-address') ask(() => replica.members.setAddress(victim, `${victim}:${amount}`));
-    if (kind === 'set-voters') ask(() => replica.members.setVoters([...nodes]));
+    if (kind === 'set-address') ask(() => committed(replica.members.setAddress(victim, `${victim}:${amount}`)));
+    if (kind === 'set-voters') ask(() => committed(replica.members.setVoters([...nodes])));
     if (kind === 'set-version') ask(() => replica.members.changeCommandVersion(amount));
     if (kind === 'remove-while-down') group.crash(victim, 'power');
     if (kind !== 'remove' && kind !== 'remove-while-down' && kind !== 'return') return;
     ask(async () => {
-      await replica.members.remove(victim);
+      await committed(replica.members.remove(victim));
       group.checks.changeDone('remove', victim);
       // The removed node starts once more, finds that it is no member, and is switched off.
       world.after(removedLivesMs / 2, () => group.start(victim));

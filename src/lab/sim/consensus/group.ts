@@ -199,7 +199,7 @@ export class SimGroup extends HostedStage implements GroupState {
       self: id,
       peers,
       config: {
-        settings: knobs.replica,
+        settings: { ...knobs.replica, ...knobs.replicaOf?.[id] },
         rules: this.#rules,
         walSegmentBytes: knobs.walSegmentBytes,
         ...(node.founder && !node.born

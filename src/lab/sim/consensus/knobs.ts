@@ -14,6 +14,8 @@ export interface Knobs {
   /** The time with faults, in virtual ms. */
   safetyMs: number;
   replica: Partial<ReplicaSettings>;
+  /** The settings in which single members differ. */
+  replicaOf?: Record<NodeId, Partial<ReplicaSettings>>;
   walSegmentBytes: number;
   quality: PlainQuality;
   clocks: { wallOffsetMs: number; driftPpm: number };

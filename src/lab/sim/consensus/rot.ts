@@ -52,19 +52,20 @@ export class Rot {
     return () => void group.world.after(quietMs, () => group.start(victim));
   }
 
-  /** `amount` determines the file, the byte and the bit. */
+  /** `amount` determines the file, the byte and the bit. A negative one counts bytes back from the end of the log. */
   #damage(victim: NodeId, amount: number, damage: Damage): void {
     const names = this.#group.nodes.get(victim)?.medium?.names;
     if (names === undefined) return;
     const paths = names.list('raft').map((name) => `raft/${name}`);
     const newest = paths.filter((path) => path.includes('/segment-')).at(-1);
     // Every second time the damage is in the last written part, where it is most similar to a torn end.
-    const near = amount % 2 === 0;
+    const near = amount < 0 || amount % 2 === 0;
     const file = names.file((near ? newest : paths[(amount >> 1) % Math.max(1, paths.length)]) ?? '');
     if (file === undefined || file.size === 0) return;
     // Most bytes of a log are zeros after its end, so damage near the front has more effect.
     const reach = near ? writtenBytes(file) : amount % 3 === 0 ? file.size : Math.min(file.size, rotReachBytes);
-    if (damage === 'bit-flip') file.flipBit(amount % reach, amount % 8);
+    if (amount < 0) file.flipBit(Math.max(0, reach + amount), -amount % 8);
+    else if (damage === 'bit-flip') file.flipBit(amount % reach, amount % 8);
     else misdirect(file, reach, amount);
   }
 

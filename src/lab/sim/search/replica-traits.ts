@@ -29,6 +29,16 @@ const RARE = [
   TRAITS['lacks entries that another log still has'],
 ];
 
+/** A member has these only for a moment. */
+const BRIEF = TRAITS['installs a snapshot'] | TRAITS['is in doubt'] | TRAITS['is damaged'] | TRAITS['changes the voters'] | TRAITS['hands over'];
+
+/** The brief traits that any member has now. */
+export function briefTraitsOf({ nodes, isForeign }: SimGroup): number {
+  let all = 0;
+  for (const node of nodes.values()) all |= ownTraits(node, isForeign);
+  return all & BRIEF;
+}
+
 export function traitsOf({ nodes, isForeign }: SimGroup): number[] {
   const all: number[] = [];
   // A core of one's own shows only its role.

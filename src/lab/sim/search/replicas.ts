@@ -10,7 +10,6 @@ import { FAULTS } from '#src/lab/faults.ts';
 import { FaultDraw } from '../consensus/fault-draw.ts';
 import { GroupFaults } from '../consensus/faults.ts';
 import type { SimGroup } from '../consensus/group.ts';
-import { drawKnobs, type Knobs } from '../consensus/knobs.ts';
 import { form, groupOf, recover } from '../consensus/run.ts';
 import { shapeOf, simplerKnobs } from '../consensus/shrink.ts';
 import { createGroupWorkload, type GroupWorkload } from '../consensus/workload.ts';
@@ -18,21 +17,15 @@ import type { CoreMaker } from '../cores/core.ts';
 import type { FaultRecord, SimHost } from '../engine.ts';
 import type { Prng } from '../random.ts';
 import { knownMarks } from '../state-checks.ts';
-import { inWords, situationOf, traitsOf } from './replica-traits.ts';
+import { drawSetup, type ReplicasSetup } from './replica-setup.ts';
+import { briefTraitsOf, inWords, situationOf, traitsOf } from './replica-traits.ts';
 import type { Broken, Run, Situation, World } from './world.ts';
-
-export interface ReplicasSetup {
-  seed: number;
-  knobs: Knobs;
-  /** The members have the rule `completes`. */
-  completes: boolean;
-  /** Only one walk is taken, as long and as slow as a random run. It finds what needs rare settings or long histories. */
-  isBroad?: boolean;
-}
 
 export type ReplicasStep =
   /** Time passes until the situation has changed this often, at most `ms`. */
   | { do: 'pass'; changes?: number; ms: number }
+  /** Time passes until a brief trait appears, at most `ms`. */
+  | { do: 'await'; ms: number }
   | ({ do: 'fault' } & Omit<FaultRecord, 'atMs'>)
   /** The faults that have begun end before their time. */
   | { do: 'mend' }
@@ -50,17 +43,18 @@ export interface ReplicasCode {
 /** The search does not return to a situation behind this number of events: to replay them would take most of its time. */
 const EVENTS_MAX = 12_000;
 const HEAL_CHANCE = 0.25;
-/** A broad setup costs about a third of another one. */
-const BROAD_CHANCE = 0.75;
-/** A broad walk ends after this time, or this number of events. */
-const [BROAD_MS, BROAD_EVENTS] = [6000, 60_000];
+/** A long walk ends after this number of events at the latest. */
+const LONG_EVENTS = 60_000;
+/** The chance that a fault of a long walk follows the one before within a round trip or a write. */
+const BURST_CHANCE = 0.3;
+const AWAIT_CHANCE = 0.6;
 
 export function replicasWorld(code: ReplicasCode): World<ReplicasSetup, ReplicasStep> {
   return {
     name: 'replicas',
     marks: code.core === undefined ? [...knownMarks, ...COMPLETES_MARKS] : [],
     stepsPerSetup: 800,
-    effortFor: ({ isBroad }) => (isBroad === true ? Number.EPSILON : 1),
+    effortFor: ({ walkMs }) => (walkMs === undefined ? 1 : Number.EPSILON),
     drawSetup,
     describe: ({ knobs: { voters, replica }, completes }) =>
       `${voters} voters, elections after ${replica.electionMs} ms, a snapshot every ${replica.snapshotEntries} entries` +
@@ -76,50 +70,11 @@ export function replicasWorld(code: ReplicasCode): World<ReplicasSetup, Replicas
   };
 }
 
-function drawSetup(prng: Prng): ReplicasSetup {
-  const pick = <T>(values: readonly T[]): T => values[prng.below(values.length)]!;
-  const seed = prng.uint32();
-  if (prng.chance(BROAD_CHANCE)) {
-    const knobs = drawKnobs({ seed, profile: pick(['hostile', 'hostile', 'flaky'] as const) });
-    return { seed, knobs, completes: prng.chance(0.2), isBroad: true };
-  }
-  const knobs = drawKnobs({ seed, profile: 'hostile', nodes: pick([undefined, 3, 3, 5, 5]) });
-  // Runs are short, so snapshots have to come early.
-  const early = prng.chance(0.6) ? { snapshotEntries: pick([10, 25, 60]), trailingEntries: pick([1, 5, 20]) } : {};
-  // Of the common faults only a few are kept, so that they meet each other.
-  const weights = Object.entries(knobs.weights).filter(
-    ([kind, weight]) => weight >= 4 || kind === 'kill' || prng.chance(0.4),
-  );
-  // With one slow client, many more runs fit into a second.
-  const few = {
-    registers: 1,
-    lists: 0,
-    bank: 0,
-    watchers: 0,
-    locks: 0,
-    thinkMs: pick([10, 40]),
-    padBytes: pick([0, 600]),
-  };
-  const clients = prng.chance(0.5) ? few : knobs.clients;
-  return {
-    seed,
-    knobs: {
-      ...knobs,
-      clients,
-      replica: { ...knobs.replica, ...early },
-      weights: { isolate: 2, ...Object.fromEntries(weights) },
-    },
-    completes: prng.chance(0.4),
-  };
+function stepOf({ kind, nodes, lastsMs, amount }: FaultRecord, prng: Prng): ReplicasStep {
+  // A bit that is drawn from the whole log seldom lies in the newest batch, where damage is hardest to tell from a torn write.
+  const isAtEnd = kind === 'bit-flip' && prng.chance(0.5);
+  return { do: 'fault', kind, nodes, lastsMs, amount: isAtEnd ? -1 - prng.below(2 ** (6 + prng.below(6))) : amount };
 }
-
-const stepOf = ({ kind, nodes, lastsMs, amount }: FaultRecord): ReplicasStep => ({
-  do: 'fault',
-  kind,
-  nodes,
-  lastsMs,
-  amount,
-});
 
 class ReplicasRun implements Run<ReplicasStep> {
   readonly #host: SimHost & { close(): void };
@@ -127,11 +82,11 @@ class ReplicasRun implements Run<ReplicasStep> {
   readonly #faults: GroupFaults;
   readonly #workload: GroupWorkload;
   readonly #mark: (name: string) => void;
-  readonly #isBroad: boolean;
+  readonly #walkMs: number | undefined;
   #isHealed = false;
 
   constructor(
-    { seed, knobs, completes, isBroad = false }: ReplicasSetup,
+    { seed, knobs, completes, walkMs }: ReplicasSetup,
     code: ReplicasCode,
     mark: (name: string) => void,
   ) {
@@ -144,7 +99,7 @@ class ReplicasRun implements Run<ReplicasStep> {
     this.#faults = new GroupFaults(this.#group, []);
     this.#workload = createGroupWorkload(this.#group);
     this.#mark = mark;
-    this.#isBroad = isBroad;
+    this.#walkMs = walkMs;
   }
 
   async formed(): Promise<this> {
@@ -158,17 +113,18 @@ class ReplicasRun implements Run<ReplicasStep> {
   }
 
   walk(prng: Prng): Iterable<ReplicasStep> {
-    return this.#isBroad ? this.#broadWalk(prng) : this.#shortWalk(prng);
+    return this.#walkMs === undefined ? this.#shortWalk(prng) : this.#longWalk(prng, this.#walkMs);
   }
 
-  *#broadWalk(prng: Prng): Generator<ReplicasStep, void, void> {
+  *#longWalk(prng: Prng, walkMs: number): Generator<ReplicasStep, void, void> {
     const group = this.#group;
     const faults = new FaultDraw(group, prng);
-    const endMs = group.world.nowMs() + BROAD_MS;
-    while (group.world.nowMs() < endMs && group.steps < BROAD_EVENTS) {
-      yield { do: 'pass', ms: faults.waitMs() };
+    const endMs = group.world.nowMs() + walkMs;
+    while (group.world.nowMs() < endMs && group.steps < LONG_EVENTS) {
+      if (prng.chance(BURST_CHANCE)) yield { do: 'pass', ms: prng.below(4) ** 2 };
+      else yield { do: prng.chance(AWAIT_CHANCE) ? 'await' : 'pass', ms: faults.waitMs() };
       const fault = faults.draw(0);
-      if (fault !== undefined) yield stepOf(fault);
+      if (fault !== undefined) yield stepOf(fault, prng);
     }
     yield { do: 'heal' };
   }
@@ -178,7 +134,7 @@ class ReplicasRun implements Run<ReplicasStep> {
     const untilEvents = this.#group.steps + EVENTS_MAX / 2;
     for (let count = 4 + prng.below(16); count > 0 && this.#group.steps < untilEvents; count -= 1) {
       const fault = prng.chance(0.55) ? faults.draw(0) : undefined;
-      if (fault !== undefined) yield stepOf(fault);
+      if (fault !== undefined) yield stepOf(fault, prng);
       else if (prng.chance(0.3)) yield { do: 'mend' };
       yield { do: 'pass', changes: 1 + prng.below(prng.chance(0.7) ? 2 : 8), ms: 5 * 4 ** prng.below(5) };
     }
@@ -194,6 +150,7 @@ class ReplicasRun implements Run<ReplicasStep> {
       await this.#asEvent(() => this.#faults.happen({ ...fault, atMs: group.world.nowMs() }));
     } else if (step.do === 'mend') await this.#asEvent(() => this.#faults.endPresent());
     else if (step.do === 'pass') await this.#pass(step);
+    else if (step.do === 'await') await this.#awaitBriefTrait(step.ms);
     else {
       this.#isHealed = true;
       await group.play(() => recover(group, this.#faults, this.#workload));
@@ -214,7 +171,7 @@ class ReplicasRun implements Run<ReplicasStep> {
   async #pass({ changes, ms }: ReplicasStep & { do: 'pass' }): Promise<void> {
     const group = this.#group;
     if (changes === undefined) {
-      await group.until(() => group.violations.length > 0 || group.steps > BROAD_EVENTS, ms);
+      await group.until(() => group.violations.length > 0 || group.steps > LONG_EVENTS, ms);
       return;
     }
     const untilEvents = group.steps + EVENTS_MAX / 4;
@@ -223,6 +180,17 @@ class ReplicasRun implements Run<ReplicasStep> {
       const now = this.#code();
       if (now !== last) [last, left] = [now, left - 1];
       return left === 0 || group.violations.length > 0 || group.steps > untilEvents;
+    }, ms);
+  }
+
+  async #awaitBriefTrait(ms: number): Promise<void> {
+    const group = this.#group;
+    let last = briefTraitsOf(group);
+    await group.until(() => {
+      const now = briefTraitsOf(group);
+      const hasAppeared = (now & ~last) !== 0;
+      last = now;
+      return hasAppeared || group.violations.length > 0 || group.steps > LONG_EVENTS;
     }, ms);
   }
 

@@ -6,7 +6,7 @@ import { deliveryOf, type Letter } from '../mail.ts';
 import type { Broken } from '../world.ts';
 import type { Group } from './group.ts';
 import type { View } from './member.ts';
-import type { Healing } from './setup.ts';
+import type { CoreSetup, Healing } from './setup.ts';
 import { voterSetsOf } from './disk.ts';
 
 /** In a round one timer fires, or one tick of the common clock passes, and then all messages arrive. */
@@ -81,9 +81,11 @@ function repeatsBatches({ mail: { pending }, setup: { older } }: Group): boolean
 /** The promise holds for a voter of a fixed group whose members are whole and still have all entries in their logs. */
 function mayBeHub({ views, setup }: Group, hub: NodeId): boolean {
   const isPlain = ({ impaired, doubt, disk }: View): boolean => !impaired && doubt === undefined && !disk.snapshot;
-  const { features } = setup;
-  const isFixed = !features.includes('changes') && !features.includes('one clock');
-  return features.includes('missing') && isFixed && views.every(isPlain) && views.some(({ id }) => id === hub);
+  return allowsHub(setup) && views.every(isPlain) && views.some(({ id }) => id === hub);
+}
+
+export function allowsHub({ features }: CoreSetup): boolean {
+  return features.includes('missing') && !features.includes('changes') && !features.includes('one clock');
 }
 
 /** Members may stay down if no disk has lost anything, and the others are a majority of every set of voters that any log names. */

@@ -2,6 +2,7 @@
 import type { Situation } from '../world.ts';
 import { nameAt } from './disk.ts';
 import type { Group } from './group.ts';
+import type { CoreSetup } from './setup.ts';
 import type { View } from './member.ts';
 
 const shapes = new WeakMap<readonly string[], string>();
@@ -22,14 +23,32 @@ function shapeOf(log: readonly string[]): string {
 const isActive = ({ role }: View): boolean => role === 'leader' || role === 'candidate';
 const isHurt = ({ impaired, doubt, lost }: View): boolean => impaired || doubt !== undefined || lost.length > 0;
 
-/** One sketch for all would have too many situations to try any twice, so a setup with a lost write has its own. */
+/** One sketch for all would have too many situations to try any twice, so setups with a lost write or with `missing` have their own. */
 export function situationOf(group: Group): Situation {
   const { views, history, setup } = group;
-  const { name, worth = 1 } = setup.features.includes('a lost write') ? ofLogs(group) : ofElections(group);
+  const { name, worth = 1 } = sketchFor(setup)(group);
   const termsLeft = Math.max(0, Math.min(2, setup.termMax - history.termMax));
   // Harm needs a term in which it can happen.
   const isDecided = history.leaders[setup.termMax] !== undefined && views.filter(isActive).length < 2;
   return { name: `${name} ${termsLeft} ${worth}`, worth: worth * (isDecided ? 0.1 : 5 ** termsLeft) };
+}
+
+function sketchFor({ features, voters }: CoreSetup): (group: Group) => Situation {
+  if (features.includes('a lost write')) return ofLogs;
+  return features.includes('missing') && !features.includes('changes') && voters === 3 ? ofForks : ofElections;
+}
+
+/** The logs of all members, and how they fork. With `missing` the log of a mere follower can replace that of a candidate. */
+function ofForks({ views }: Group): Situation {
+  let worth = 1;
+  for (const { log, commit } of views)
+    for (const { log: other } of views) {
+      const at = log.findIndex((name, i) => name !== other[i]);
+      // Entries that are equal and not known to be committed lie between what a member can vouch for and the fork.
+      if (at >= 0 && at < other.length) worth = Math.max(worth, at > commit ? 256 : 64);
+    }
+  const parts = views.map(({ role, log, commit }) => `${role[0]}${Math.min(2, commit)} ${shapeOf(log)}`);
+  return { name: parts.sort().join('|'), worth: worth * (views.some(({ role }) => role === 'candidate') ? 4 : 1) };
 }
 
 /** Who stands, leads or is hurt, with which log, and what is committed. */

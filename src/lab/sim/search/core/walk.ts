@@ -5,10 +5,13 @@ import type { Prng } from '../../random.ts';
 import { Weather } from '../mail.ts';
 import { isPossible, KINDS, type Kind } from './actions.ts';
 import type { Group } from './group.ts';
+import { allowsHub } from './healing.ts';
 import type { View } from './member.ts';
 import type { Action, CoreStep } from './setup.ts';
 
 const HEAL_CHANCE = 0.08;
+/** Each member is a different hub, so this healing is tried more often. */
+const HUB_CHANCE = 0.25;
 /** An election or an inquiry goes on while the messages of an earlier leader are still under way, and the other way round. */
 const HOLDABLE = [
   ['append'],
@@ -41,9 +44,8 @@ export function* walk(group: Group, prng: Prng): Generator<CoreStep, void, void>
       else yield* act(group, kinds, weather.awake, prng);
     }
   }
-  if (!prng.chance(HEAL_CHANCE)) return;
-  const hasHub = group.setup.features.includes('missing') && prng.chance(0.6);
-  if (hasHub) yield { do: 'heal', hub: pick(ids, prng) };
+  if (allowsHub(group.setup) && prng.chance(HUB_CHANCE)) yield { do: 'heal', hub: pick(ids, prng) };
+  else if (!prng.chance(HEAL_CHANCE)) return;
   else if (prng.chance(0.5))
     yield { do: 'heal', down: [...new Set([pick(ids, prng), pick(ids, prng)])].slice(prng.below(2)) };
   else yield { do: 'heal' };

@@ -1,0 +1,86 @@
+/** The conditions of the world `replicas`, and how they are drawn. */
+import type { FaultKind } from '#src/lab/faults.ts';
+import { drawKnobs, type Knobs } from '../consensus/knobs.ts';
+import type { Prng } from '../random.ts';
+
+export interface ReplicasSetup {
+  seed: number;
+  knobs: Knobs;
+  /** The members have the rule `completes`. */
+  completes: boolean;
+  /** Only one walk is taken, for this virtual time. Undefined: many short walks, guided by the situations. */
+  walkMs?: number;
+}
+
+/** The faults of a disk that rots. The weights of the other broken parts are above those of the common faults. */
+const OF_ROT: readonly string[] = ['bit-flip', 'misdirected'] satisfies FaultKind[];
+const COMMON_WEIGHT_MAX = 4;
+const NO_CLIENTS = { registers: 0, lists: 0, bank: 0, watchers: 0, locks: 0, padBytes: 0 };
+
+const pick = <T>(values: readonly T[], prng: Prng): T => values[prng.below(values.length)]!;
+
+/** A guided setup costs as much as several of the others. */
+export const drawSetup = (prng: Prng): ReplicasSetup =>
+  pick([broad, broad, narrow, narrow, narrow, narrow, narrow, guided], prng)(prng.uint32(), prng);
+
+/** The conditions of a random run. They find what needs rare settings or long histories. */
+function broad(seed: number, prng: Prng): ReplicasSetup {
+  const knobs = drawKnobs({ seed, profile: pick(['hostile', 'hostile', 'flaky'] as const, prng) });
+  return { seed, knobs, completes: prng.chance(0.2), walkMs: 6000 };
+}
+
+/**
+ * A few kinds of faults and one kind of slow clients, for a long time. Each fault comes often, meets the others in many ways, and can
+ * outlast a timeout before another one ends its victim (Groce et al., "Swarm testing", 2012).
+ */
+function narrow(seed: number, prng: Prng): ReplicasSetup {
+  const knobs = drawKnobs({ seed, profile: 'hostile', nodes: pick([undefined, 3, 3], prng) });
+  const all = Object.entries(knobs.weights);
+  const special = all.filter(([kind, weight]) => weight > COMMON_WEIGHT_MAX || OF_ROT.includes(kind));
+  const common = Array.from({ length: 2 + prng.below(4) }, () => pick(all, prng));
+  const kind = pick([{ registers: 1, watchers: 1 }, { lists: 1 }, { bank: 1 }, { locks: 2 }, { locks: 3 }], prng);
+  return {
+    seed,
+    knobs: {
+      ...knobs,
+      ...drawSnapshots(knobs, prng),
+      weights: Object.fromEntries([...special.filter(() => prng.chance(0.6)), ...common]),
+      clients: { ...NO_CLIENTS, ...kind, thinkMs: pick([40, 150, 400], prng) },
+      // The group needs time between the faults to elect a leader and to write.
+      faultEveryMs: 600 + knobs.faultLastsMs,
+    },
+    completes: prng.chance(0.3),
+    walkMs: 30_000,
+  };
+}
+
+function guided(seed: number, prng: Prng): ReplicasSetup {
+  const knobs = drawKnobs({ seed, profile: 'hostile', nodes: pick([undefined, 3, 3, 3, 5], prng) });
+  // Of the common faults only a few are kept, so that they meet each other.
+  const weights = Object.entries(knobs.weights).filter(
+    ([kind, weight]) => weight >= COMMON_WEIGHT_MAX || kind === 'kill' || prng.chance(0.4),
+  );
+  // With one slow client, many more runs fit into a second.
+  const one = { ...NO_CLIENTS, registers: 1, thinkMs: pick([10, 40], prng), padBytes: pick([0, 600], prng) };
+  return {
+    seed,
+    knobs: {
+      ...knobs,
+      ...drawSnapshots(knobs, prng),
+      clients: prng.chance(0.5) ? one : knobs.clients,
+      weights: { isolate: 2, ...Object.fromEntries(weights) },
+    },
+    completes: prng.chance(0.4),
+  };
+}
+
+/** Few entries are written, so snapshots have to come early. Members with equal settings would all drop the same entries. */
+function drawSnapshots({ replica, voters }: Knobs, prng: Prng): Partial<Knobs> {
+  if (prng.chance(0.3)) return {};
+  const early = { snapshotEntries: pick([10, 25, 60], prng), trailingEntries: pick([1, 5, 20], prng) };
+  const keepers = Array.from({ length: voters }, (_, i) => `n${i + 1}`).filter(() => prng.chance(0.35));
+  return {
+    replica: { ...replica, ...early },
+    replicaOf: Object.fromEntries(keepers.map((id) => [id, { trailingEntries: 1000 }])),
+  };
+}
