@@ -197,7 +197,9 @@ export class GroupChecks {
   reportedDone(id: NodeId, { index, term }: Promised): void {
     const committed = this.#committed.get(index) ?? term;
     if (committed !== term)
-      this.#report(`${id} said that its change in entry ${index} of term ${term} was done, and one of term ${committed} is committed there`);
+      this.#report(
+        `${id} said that its change in entry ${index} of term ${term} was done, and one of term ${committed} is committed there`,
+      );
   }
 
   /** Checks that a successful change of members is committed. */

@@ -30,7 +30,12 @@ const RARE = [
 ];
 
 /** A member has these only for a moment. */
-const BRIEF = TRAITS['installs a snapshot'] | TRAITS['is in doubt'] | TRAITS['is damaged'] | TRAITS['changes the voters'] | TRAITS['hands over'];
+const BRIEF =
+  TRAITS['installs a snapshot'] |
+  TRAITS['is in doubt'] |
+  TRAITS['is damaged'] |
+  TRAITS['changes the voters'] |
+  TRAITS['hands over'];
 
 /** The brief traits that any member has now. */
 export function briefTraitsOf({ nodes, isForeign }: SimGroup): number {

@@ -85,11 +85,7 @@ class ReplicasRun implements Run<ReplicasStep> {
   readonly #walkMs: number | undefined;
   #isHealed = false;
 
-  constructor(
-    { seed, knobs, completes, walkMs }: ReplicasSetup,
-    code: ReplicasCode,
-    mark: (name: string) => void,
-  ) {
+  constructor({ seed, knobs, completes, walkMs }: ReplicasSetup, code: ReplicasCode, mark: (name: string) => void) {
     const rules = completes ? { completes: () => true, ...code.rules } : code.rules;
     this.#host = code.createHost();
     this.#group = groupOf({ seed, knobs, mutations: [...(code.mutations ?? [])] }, this.#host, {

@@ -10,7 +10,7 @@ import { search } from '#src/lab/sim/search/search.ts';
 import type { Case } from '#src/lab/sim/search/world.ts';
 
 const options = { seed: 1, seconds: Infinity, usedSeconds };
-/** By the mistake that each shows. `last-entry-removed` is a fault that the search found in the real code. */
+/** By the mistake that each shows. The others are findings of the search in the real code. */
 const cases = JSON.parse(readFileSync(new URL('federation-cases.json', import.meta.url), 'utf8')) as Record<
   string,
   Case
@@ -63,4 +63,15 @@ test('a write replaces only what its cluster has certainly shown', (t) => {
   history.shown('c', '0');
   history.written('c', '3');
   t.deepEqual(winners(), ['0', '3']);
+});
+
+test('replicas may stop at a replaced number only on their way up to a larger one', (t) => {
+  const shows = (written: string[], shown: string[]): boolean => {
+    const history = new FieldHistory('2', { isPlaced: true });
+    for (const value of written) history.written('a', value);
+    return shown.every((value) => history.shown('b', value));
+  };
+  t.true(shows(['1', '3'], ['1', '2', '2', '3']));
+  t.false(shows(['1'], ['1', '2']));
+  t.false(shows(['1', '3'], ['3', '2']));
 });

@@ -15,15 +15,27 @@ export class FieldHistory {
   readonly #writes: Write[];
   /** For each cluster the writes that it has certainly seen. */
   readonly #seen = new Map<string, Set<Write>>();
+  /** The value that each cluster has shown last. */
+  readonly #last = new Map<string, string>();
+  readonly #isPlaced: boolean;
 
-  constructor(value: string) {
+  /** `isPlaced`: the field is a number of replicas, of which a cluster runs no more than the leading cluster has placed there. */
+  constructor(value: string, { isPlaced = false } = {}) {
+    this.#isPlaced = isPlaced;
     this.#writes = [{ value, site: '', past: new Set() }];
   }
 
   /** Several writes may have this value. Only what all of them imply is certain. False: the cluster has seen each of them replaced. */
   shown(site: string, value: string): boolean {
     const seen = this.#seenBy(site);
-    const possible = this.#writes.filter((one) => one.value === value && !isReplaced(one, seen));
+    const last = this.#last.get(site) ?? this.#writes[0]!.value;
+    if (value === last) return true;
+    this.#last.set(site, value);
+    const open = this.#writes.filter((one) => !isReplaced(one, seen));
+    // A number that rises towards a larger one may stop at an earlier placement. It then says nothing about the writes of its value.
+    if (this.#isPlaced && Number(last) < Number(value) && open.some((one) => Number(value) < Number(one.value)))
+      return true;
+    const possible = open.filter((one) => one.value === value);
     const isImplied = (write: Write): boolean => possible.every((one) => one === write || one.past.has(write));
     if (possible.length > 0) for (const write of this.#writes) if (isImplied(write)) seen.add(write);
     return possible.length > 0;
@@ -34,6 +46,7 @@ export class FieldHistory {
     const write = { value, site, past: new Set(seen) };
     this.#writes.push(write);
     seen.add(write);
+    this.#last.set(site, value);
   }
 
   /** The writes that no other replaces. */

@@ -9,6 +9,8 @@ export interface Field {
   /** A strategic merge patch. */
   patch(value: string): object;
   subresource?: 'scale';
+  /** See `FieldHistory`. */
+  isPlaced?: boolean;
 }
 
 export interface Shown extends KubeObject {
@@ -78,6 +80,7 @@ export const SUBJECTS = {
         read: ({ spec }) => String(spec!.replicas),
         patch: (value) => ({ spec: { replicas: Number(value) } }),
         subresource: 'scale',
+        isPlaced: true,
       },
       image: imageOf('main'),
       'second image': imageOf('side'),

@@ -175,7 +175,9 @@ class FederationRun implements Run<FederationStep> {
     };
     this.#sites = NAMES.map((name) => new Site(name, this.#ground, formed.own.get(name)));
     for (const site of this.#sites) this.#ground.sites.set(site.name, site);
-    this.#histories = new Map(setup.fields.map((name) => [name, new FieldHistory(this.#field(name).values[0]!)]));
+    this.#histories = new Map(
+      setup.fields.map((name) => [name, new FieldHistory(this.#field(name).values[0]!, this.#field(name))]),
+    );
   }
 
   *walk(prng: Prng): Generator<FederationStep, void, void> {
