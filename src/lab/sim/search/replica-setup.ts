@@ -15,13 +15,16 @@ export interface ReplicasSetup {
 /** The faults of a disk that rots. The weights of the other broken parts are above those of the common faults. */
 const OF_ROT: readonly string[] = ['bit-flip', 'misdirected'] satisfies FaultKind[];
 const COMMON_WEIGHT_MAX = 4;
+/** Faults by which a member falls behind, or a leader is replaced. */
+const ABSENCES: readonly FaultKind[] = ['kill', 'power', 'pause', 'isolate', 'one-way', 'split'];
+const CHANGES: readonly FaultKind[] = ['join', 'promote', 'remove', 'set-address', 'set-voters', 'transfer'];
 const NO_CLIENTS = { registers: 0, lists: 0, bank: 0, watchers: 0, locks: 0, padBytes: 0 };
 
 const pick = <T>(values: readonly T[], prng: Prng): T => values[prng.below(values.length)]!;
 
 /** A guided setup costs as much as several of the others. */
 export const drawSetup = (prng: Prng): ReplicasSetup =>
-  pick([broad, broad, narrow, narrow, narrow, narrow, narrow, guided], prng)(prng.uint32(), prng);
+  pick([broad, broad, narrow, narrow, narrow, narrow, lagging, lagging, changing, guided], prng)(prng.uint32(), prng);
 
 /** The conditions of a random run. They find what needs rare settings or long histories. */
 function broad(seed: number, prng: Prng): ReplicasSetup {
@@ -43,7 +46,7 @@ function narrow(seed: number, prng: Prng): ReplicasSetup {
     seed,
     knobs: {
       ...knobs,
-      ...drawSnapshots(knobs, prng),
+      ...(prng.chance(0.6) && earlySnapshots(knobs, prng)),
       weights: Object.fromEntries([...special.filter(() => prng.chance(0.6)), ...common]),
       clients: { ...NO_CLIENTS, ...kind, thinkMs: pick([40, 150, 400], prng) },
       // The group needs time between the faults to elect a leader and to write.
@@ -53,6 +56,44 @@ function narrow(seed: number, prng: Prng): ReplicasSetup {
     walkMs: 30_000,
   };
 }
+
+/** Members miss entries and need snapshots, while leaders come and go. */
+function lagging(seed: number, prng: Prng): ReplicasSetup {
+  const knobs = drawKnobs({ seed, profile: 'flaky', nodes: pick([3, 3, 3, 5], prng) });
+  return {
+    seed,
+    knobs: {
+      ...knobs,
+      ...earlySnapshots(knobs, prng),
+      weights: { ...absences(3, prng), ...(prng.chance(0.5) && { 'slow-disk': 1 }) },
+      clients: { ...NO_CLIENTS, registers: 2, thinkMs: 20 },
+      ...{ faultEveryMs: 2500, faultLastsMs: 2000 },
+    },
+    completes: prng.chance(0.6),
+    walkMs: 20_000,
+  };
+}
+
+/** Members are changed, while leaders come and go. */
+function changing(seed: number, prng: Prng): ReplicasSetup {
+  const knobs = drawKnobs({ seed, profile: 'flaky', nodes: pick([3, 3, 4, 5], prng) });
+  const changes = CHANGES.filter(() => prng.chance(0.6)).map((kind) => [kind, 1] as const);
+  return {
+    seed,
+    knobs: {
+      ...knobs,
+      ...(prng.chance(0.3) && earlySnapshots(knobs, prng)),
+      weights: { ...absences(2, prng), ...Object.fromEntries(changes) },
+      clients: { ...NO_CLIENTS, registers: 1, thinkMs: 150 },
+      ...{ faultEveryMs: 1000, faultLastsMs: 1500 },
+    },
+    completes: prng.chance(0.3),
+    walkMs: 30_000,
+  };
+}
+
+const absences = (count: number, prng: Prng): Knobs['weights'] =>
+  Object.fromEntries(Array.from({ length: count }, () => [pick(ABSENCES, prng), 2]));
 
 function guided(seed: number, prng: Prng): ReplicasSetup {
   const knobs = drawKnobs({ seed, profile: 'hostile', nodes: pick([undefined, 3, 3, 3, 5], prng) });
@@ -66,7 +107,7 @@ function guided(seed: number, prng: Prng): ReplicasSetup {
     seed,
     knobs: {
       ...knobs,
-      ...drawSnapshots(knobs, prng),
+      ...(prng.chance(0.7) && earlySnapshots(knobs, prng)),
       clients: prng.chance(0.5) ? one : knobs.clients,
       weights: { isolate: 2, ...Object.fromEntries(weights) },
     },
@@ -75,12 +116,11 @@ function guided(seed: number, prng: Prng): ReplicasSetup {
 }
 
 /** Few entries are written, so snapshots have to come early. Members with equal settings would all drop the same entries. */
-function drawSnapshots({ replica, voters }: Knobs, prng: Prng): Partial<Knobs> {
-  if (prng.chance(0.3)) return {};
-  const early = { snapshotEntries: pick([10, 25, 60], prng), trailingEntries: pick([1, 5, 20], prng) };
+function earlySnapshots({ replica, voters }: Knobs, prng: Prng): Partial<Knobs> {
+  const early = { snapshotEntries: pick([10, 10, 25, 60], prng), trailingEntries: pick([1, 5, 20], prng) };
   const keepers = Array.from({ length: voters }, (_, i) => `n${i + 1}`).filter(() => prng.chance(0.35));
   return {
     replica: { ...replica, ...early },
-    replicaOf: Object.fromEntries(keepers.map((id) => [id, { trailingEntries: 1000 }])),
+    replicaOf: Object.fromEntries(keepers.map((id) => [id, { snapshotEntries: 1000, trailingEntries: 1000 }])),
   };
 }
