@@ -117,6 +117,15 @@ for (const [what, workMs, syncMs] of [
     t.regex(stage.reasons.join('\n'), new RegExp(`instead of ${name}, whose disk is slow`));
   });
 
+test('under load a write that takes four seconds does not count as a hanging disk', async (t) => {
+  const { stage, name, leader, terms } = await loaded(11);
+  leader.disk.faults.syncDelayMs = 4000;
+  await write(stage, name, 1);
+  leader.disk.faults.syncDelayMs = 0;
+  await stage.pass(6000);
+  t.is(stage.cluster.leaders.size, terms);
+});
+
 test('a busy leader whose disk hangs gives up', async (t) => {
   const { stage, name, leader } = await started(4);
   keepBusy(leader, 60);

@@ -331,8 +331,9 @@ export class Consensus {
     return settings.reads === 'lease' && clock.monotonicMs() - this.#reportedMs > LEASE_PAUSE_MS_MAX;
   }
 
+  /** Under load a write also waits for other writes and for snapshots, and would do so on the next leader. */
   get #diskHangs(): boolean {
-    return this.#logWrites.waitedMs() > this.#parts.settings.diskHangMs;
+    return this.#logWrites.waitedMs() > this.#parts.settings.diskHangMs * this.#pace.loadTimeouts;
   }
 
   /** While the disk hangs, or is full, the core gets no ticks: this node sends no heartbeats and is no candidate. */

@@ -29,6 +29,7 @@ export class ElectionPace {
   readonly #peers: Peers;
   readonly #settings: ReplicaSettings;
   readonly #load: LoadMeter;
+  #loadTimeouts = 1;
   #ticks: number;
   /** The slowest write of late; it is halved from time to time. */
   #slowestSyncMs = 0;
@@ -45,6 +46,11 @@ export class ElectionPace {
     this.#peers = options.peers;
     this.#settings = options.settings;
     this.#ticks = Math.max(1, Math.round(options.settings.electionMs / options.settings.tickMs));
+  }
+
+  /** The factor by which load stretches timeouts, from 1 to 4. */
+  get loadTimeouts(): number {
+    return this.#loadTimeouts;
   }
 
   /** The slowest disk write of late. */
@@ -73,7 +79,7 @@ export class ElectionPace {
    */
   adapted(configuration: Configuration, keyCount: number, hasLeader: boolean): number | undefined {
     const now = this.#clock.monotonicMs();
-    const loadTimeouts = this.#load.timeouts(now);
+    this.#loadTimeouts = this.#load.timeouts(now);
     if (now - this.#slowestNotedMs > SLOW_SYNC_FORGOTTEN_MS) {
       this.#slowestSyncMs /= 2;
       this.#slowestNotedMs = now;
@@ -85,7 +91,7 @@ export class ElectionPace {
     const { electionMs, heartbeatMs, tickMs } = this.#settings;
     const wantedMs = Math.max(
       electionMs,
-      hasLeader ? electionMs * loadTimeouts : 0,
+      hasLeader ? electionMs * this.#loadTimeouts : 0,
       heartbeatMs + SYNCS_IN_ELECTION * this.#slowestSyncMs,
       ROUND_TRIPS_IN_ELECTION * this.#roundTripMs,
       PAUSE_MS_PER_THOUSAND_KEYS * Math.floor(keyCount / 1000),

@@ -55,7 +55,10 @@ export class Promises {
   readonly #group: GroupState;
   readonly #committed: () => number;
   /** Leaders whose disk hangs, with the time of its last progress. */
-  readonly #stuck = new Map<NodeId, { raft: Raft; term: number; persisted: number; tick: number; forMs: number }>();
+  readonly #stuck = new Map<
+    NodeId,
+    { raft: Raft; term: number; persisted: number; tick: number; forMs: number; stretch: number }
+  >();
 
   /** `committed` returns the highest index that any member knew to be committed. */
   constructor(group: GroupState, committed: () => number) {
@@ -225,7 +228,8 @@ export class Promises {
         raft.role === 'leader' && persistedIndex < lastIndex && process.disk.faults.syncDelayMs === Infinity;
       const tick = process.clock.monotonicMs();
       if (!hangs || before?.raft !== raft || before.term !== raft.currentTerm || before.persisted !== persistedIndex) {
-        if (hangs) this.#stuck.set(id, { raft, term: raft.currentTerm, persisted: persistedIndex, tick, forMs: 0 });
+        if (hangs)
+          this.#stuck.set(id, { raft, term: raft.currentTerm, persisted: persistedIndex, tick, forMs: 0, stretch: 1 });
         else this.#stuck.delete(id);
         continue;
       }
@@ -233,7 +237,9 @@ export class Promises {
       if (!process.clock.paused) before.forMs += Math.min(hangLookMs, Math.max(0, tick - before.tick));
       before.tick = tick;
       const { diskHangMs = Infinity } = knobs.replica;
-      if (before.forMs > diskHangMs + hangGraceMs)
+      // Load stretches this time no more than it stretches the election timeout.
+      before.stretch = Math.max(before.stretch, raft.electionTicks / raft.config.electionTimeoutTicks);
+      if (before.forMs > diskHangMs * before.stretch + hangGraceMs)
         this.#report(
           `${id} leads term ${raft.currentTerm}, and its disk has taken nothing for ${before.forMs.toFixed(0)} ms`,
         );
