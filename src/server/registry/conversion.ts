@@ -10,7 +10,7 @@ import { reviewVersionOf } from '#src/api/review-versions.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { ListOptions, WatchOptions } from '#src/client/client.ts';
 import { splitAroundRevision } from './bytes.ts';
-import type { RegistryCore, WriteContext } from './core.ts';
+import type { RegistryCore, WebhookContext } from './core.ts';
 import type { Plan } from './plan.ts';
 import { MadeRaw, type NamedObject, type RawObject } from './raw.ts';
 import { type RawList, readList, readObject } from './read.ts';
@@ -27,7 +27,7 @@ type Convertible = NonNullable<NonNullable<Kind['custom']>['conversion']>;
 
 /** @throws ApiError 500 with the message of the webhook. */
 async function convert(
-  core: WriteContext,
+  core: WebhookContext,
   conversion: Convertible,
   objects: readonly KubeObject[],
   apiVersion: string,
@@ -60,7 +60,7 @@ function storedKind(kind: Kind): Kind {
   return kind.custom === undefined ? kind : { ...kind, custom: { ...kind.custom, readsStored: true } };
 }
 
-async function convertRaws(core: WriteContext, kind: Kind, raws: readonly RawObject[]): Promise<RawObject[]> {
+async function convertRaws(core: WebhookContext, kind: Kind, raws: readonly RawObject[]): Promise<RawObject[]> {
   const { custom } = kind;
   if (custom?.conversion === undefined) return [...raws];
   const stored = raws.map((raw) => raw.object());
@@ -111,7 +111,7 @@ export async function watchConverted(core: RegistryCore, kind: Kind, options: Wa
 }
 
 /** Plans a write, and plans it again when the webhook has converted the objects that it needs. */
-export async function withConversions<T>(core: WriteContext, plan: () => Promise<T>): Promise<T> {
+export async function withConversions<T>(core: WebhookContext, plan: () => Promise<T>): Promise<T> {
   for (let asked = 0; ; asked += 1) {
     try {
       return await plan();
@@ -125,7 +125,7 @@ export async function withConversions<T>(core: WriteContext, plan: () => Promise
 }
 
 /** Converts the object of the plan into the storage version. */
-export async function inStoredVersion(core: WriteContext, plan: Plan): Promise<Plan> {
+export async function inStoredVersion(core: WebhookContext, plan: Plan): Promise<Plan> {
   const conversion = (plan.resource as Partial<Kind>).custom?.conversion;
   const [first, ...rest] = plan.operations;
   if (conversion === undefined || first?.type !== 'put' || plan.object.apiVersion === conversion.storedVersion) {

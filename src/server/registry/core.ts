@@ -79,13 +79,19 @@ export interface RegistryCore extends RegistryPorts {
   newest?: Promise<number> | undefined;
 }
 
-/** What the stages of a write may use: they can neither propose nor wait for a read. */
-export type WriteContext = Omit<
-  RegistryCore,
-  'proposer' | 'reader' | 'newest' | 'contention' | 'turns' | 'bindings'
-> & {
-  reader: Pick<Reader, 'local'>;
-};
+/** The named parts of the core. Each stage of a write declares the ones that it uses. */
+export type Uses<Part extends keyof RegistryCore> = Pick<RegistryCore, Part>;
+
+/** What a call of a webhook uses. It reads the local state, and cannot wait for a confirmed read. */
+export type WebhookContext = Uses<'http' | 'random' | 'waits'> & { reader: Pick<Reader, 'local'> };
+
+/** What admission uses: its plugins, policies and webhooks. */
+export type AdmissionContext = WebhookContext &
+  Uses<'clock' | 'config' | 'decoded' | 'kinds' | 'log' | 'lookups' | 'programs' | 'rbac' | 'tokens'> &
+  Uses<'cordonWarnings' | 'isFederated' | 'podCidrOf' | 'settingsChecks'>;
+
+/** What all stages of a write use together. None of them can propose. */
+export type WriteContext = AdmissionContext & Uses<'alike'>;
 
 /** What one request brings along. */
 export type OfRequest = Pick<RegistryCore, 'waits' | 'newest'>;

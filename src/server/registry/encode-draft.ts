@@ -8,6 +8,7 @@ import type { Operation } from '#src/base/store/command.ts';
 import { type Draft, isPodKind } from './admission/attributes.ts';
 import { releaseQuota } from './admission/resource-quota.ts';
 import { decodeValue, splitAroundRevision } from './bytes.ts';
+import type { Uses } from './core.ts';
 import { closeMarker, isNamespaceKind, openMarker } from './namespaces.ts';
 import type { Plan } from './plan.ts';
 import type { NamedObject } from './raw.ts';
@@ -15,7 +16,7 @@ import { alreadyExists, generatedNameTaken } from './refusals.ts';
 import { deleteEndpointsOf } from './service-endpoints.ts';
 import { allocateAddresses, isServiceKind, releaseAddresses } from './services.ts';
 
-export function encode(draft: Draft): Plan {
+export function encode(draft: Draft<Uses<'clock' | 'config' | 'lookups' | 'random'>>): Plan {
   return draft.old === undefined ? planNew(draft) : planChanged(draft, draft.old);
 }
 
@@ -26,7 +27,7 @@ export function planUnchanged(kind: Kind, object: NamedObject, warnings: string[
 }
 
 /** @throws ApiError 409 when the name is taken. */
-function planNew(draft: Draft): Plan {
+function planNew(draft: Draft<Uses<'config' | 'random'>>): Plan {
   const { kind, key, name, result, taken } = draft;
   if (taken !== undefined) {
     const isGoing = decodeValue(taken).metadata.deletionTimestamp !== undefined;
@@ -58,12 +59,12 @@ function asRead(kind: Kind, object: NamedObject): NamedObject {
 }
 
 /** False for an update that leaves the object as it is. */
-function isWritten({ allocation, isSame, result, old }: Draft): boolean {
+function isWritten({ allocation, isSame, result, old }: Draft<unknown>): boolean {
   if (isSame !== true || (allocation?.operations.length ?? 0) > 0) return true;
   return !deepEqual(result.metadata.managedFields, old?.metadata.managedFields);
 }
 
-function planChanged(draft: Draft, old: NamedObject): Plan {
+function planChanged(draft: Draft<Uses<'clock' | 'lookups'>>, old: NamedObject): Plan {
   const { kind, key, name, result, allocation = { conditions: [], operations: [] } } = draft;
   const unchanged = planUnchanged(kind, old, warningsOfChange(draft, old));
   if (!isWritten(draft)) return unchanged;
@@ -92,14 +93,14 @@ function planChanged(draft: Draft, old: NamedObject): Plan {
   };
 }
 
-function warningsOfChange({ kind, operation, result, ...draft }: Draft, old: NamedObject): string[] {
+function warningsOfChange({ kind, operation, result, ...draft }: Draft<unknown>, old: NamedObject): string[] {
   const isWritersOwn = operation === 'UPDATE' && result.metadata.generation !== old.metadata.generation;
   const own = isWritersOwn ? [...unattendedWarnings(kind), ...warningsOf(kind, result)] : [];
   return [...draft.sentWarnings, ...own, ...draft.warnings];
 }
 
 /** Frees what the object holds as it is stored, not as this write would have left it. Its own delete comes first. */
-function removalOf({ core, view, kind, key, name }: Draft, old: NamedObject): Operation[] {
+function removalOf({ core, view, kind, key, name }: Draft<Uses<'clock' | 'lookups'>>, old: NamedObject): Operation[] {
   const operations: Operation[] = [{ type: 'delete', key }];
   if (isServiceKind(kind)) operations.push(...releaseAddresses(view, old));
   if (isNamespaceKind(kind)) operations.push(closeMarker(name));

@@ -10,6 +10,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { Draft } from './admission/attributes.ts';
 import { likenessOf, type Likeness } from './alike.ts';
+import type { Uses } from './core.ts';
 import { LARGE_BYTES } from './large-writes.ts';
 import { withManagedFields } from './metadata.ts';
 import type { NamedObject } from './raw.ts';
@@ -33,19 +34,19 @@ export function writerOf(
 }
 
 /** Undefined for a custom resource, and for an object so large that its JSON takes long. */
-export function likenessOfNew({ kind, result, bytes }: Draft): Likeness | undefined {
+export function likenessOfNew({ kind, result, bytes }: Draft<unknown>): Likeness | undefined {
   return kind.custom === undefined && bytes < LARGE_BYTES ? likenessOf(result) : undefined;
 }
 
 /** Finds out which fields the write changes. */
-export function compareFields(draft: Draft): void {
+export function compareFields(draft: Draft<Uses<'alike' | 'clock'>>): void {
   const compute = draft.old === undefined ? managersOfNew(draft) : managersOfChanged(draft, draft.old);
   let known: { entries: Entries } | undefined;
   draft.managersOf = () => (known ??= { entries: compute() }).entries;
 }
 
 /** Writes down who manages them. */
-export function recordManagers(draft: Draft): void {
+export function recordManagers(draft: Draft<unknown>): void {
   const { old, result, managersOf } = draft;
   if (old !== undefined) draft.isSame = saysTheSame(old, result);
   result.metadata = withManagedFields(result.metadata, managersOf?.());
@@ -53,7 +54,7 @@ export function recordManagers(draft: Draft): void {
 
 type Entries = NamedObject['metadata']['managedFields'];
 
-function managersOfNew(draft: Draft): () => Entries {
+function managersOfNew(draft: Draft<Uses<'alike' | 'clock'>>): () => Entries {
   const { core, kind, result, sentManagers } = draft;
   if (draft.isApply || (draft.isChecked === true && sentManagers !== undefined)) return () => sentManagers;
   const writer = writerOf(core, draft.identity, draft);
@@ -70,7 +71,7 @@ function managersOfNew(draft: Draft): () => Entries {
   };
 }
 
-function managersOfChanged(draft: Draft, old: NamedObject): () => Entries {
+function managersOfChanged(draft: Draft<Uses<'clock'>>, old: NamedObject): () => Entries {
   const { core, kind, result, sentManagers } = draft;
   if (draft.isApply) return () => sentManagers;
   const before = old.metadata.managedFields;

@@ -8,6 +8,7 @@ import { controllerOf, deepCopy, deepEqual, equalBut } from '#src/api/object.ts'
 import { validateCreate } from '#src/api/validation.ts';
 import { CAUSES_MAX } from '#src/api/validation/causes.ts';
 import type { Attributes } from './admission/attributes.ts';
+import type { Uses } from './core.ts';
 import { objectKey } from './keys.ts';
 import { objectOf, type NamedObject } from './raw.ts';
 
@@ -18,7 +19,11 @@ const CONTROLLERS = 'system:kube-controller-manager';
 const METADATA: ReadonlySet<string> = new Set(['metadata']);
 
 /** Those of `causes`, which `rules` found in the write, that refuse it. */
-export function refusingCauses(attributes: Attributes, causes: readonly StatusCause[], rules: Rules): StatusCause[] {
+export function refusingCauses(
+  attributes: Attributes<Uses<'kinds'>>,
+  causes: readonly StatusCause[],
+  rules: Rules,
+): StatusCause[] {
   const { object, old, isRestored, identity, kind } = attributes;
   if (causes.length === 0 || object === undefined) return [...causes];
   if (isRestored === true) {
@@ -46,7 +51,7 @@ const isAmong = (causes: readonly StatusCause[], cause: StatusCause): boolean =>
 const isOfMetadata = (cause: StatusCause | undefined): boolean => cause?.field?.startsWith('metadata.') === true;
 
 /** What is wrong with the object itself: as a new one, or in an update that changes nothing. */
-function faultsOf({ old }: Attributes, object: NamedObject, rules: Rules): StatusCause[] {
+function faultsOf({ old }: Attributes<unknown>, object: NamedObject, rules: Rules): StatusCause[] {
   const asNew = rules(deepCopy(object), undefined);
   const unchanged = old === undefined ? [] : rules(deepCopy(object), object);
   return [...asNew, ...unchanged.filter((cause) => !isAmong(asNew, cause))];
@@ -80,7 +85,11 @@ function unexcused(causes: readonly StatusCause[], object: NamedObject, known: F
 }
 
 /** A controller makes Pods, ReplicaSets and Jobs from the template of a stored owner, with the faults that it has. */
-function notInherited(attributes: Attributes, object: NamedObject, causes: readonly StatusCause[]): StatusCause[] {
+function notInherited(
+  attributes: Attributes<Uses<'kinds'>>,
+  object: NamedObject,
+  causes: readonly StatusCause[],
+): StatusCause[] {
   const { core, view, namespace } = attributes;
   const reference = controllerOf(object);
   const kind = reference && core.kinds.of(reference.apiVersion, reference.kind);

@@ -7,6 +7,7 @@ import { controllerOf, formatTime } from '#src/api/object.ts';
 import { ENDPOINTS } from '#src/api/resources.ts';
 import type { Transaction } from '#src/base/store/command.ts';
 import type { Draft } from './admission/attributes.ts';
+import type { Uses } from './core.ts';
 import { releaseQuota } from './admission/resource-quota.ts';
 import { splitAroundRevision } from './bytes.ts';
 import { objectKey } from './keys.ts';
@@ -15,7 +16,10 @@ import { type NamedObject, objectOf } from './raw.ts';
 const KIND = findKind(ENDPOINTS) as Kind;
 
 /** Endpoints with a finalizer are only marked. Those that the Service controls are left to the garbage collector. */
-export function deleteEndpointsOf(at: Pick<Draft, 'core' | 'view'>, { metadata: service }: NamedObject): Transaction {
+export function deleteEndpointsOf(
+  at: Pick<Draft<Uses<'clock' | 'lookups'>>, 'core' | 'view'>,
+  { metadata: service }: NamedObject,
+): Transaction {
   const key = objectKey(KIND, service.namespace, service.name ?? '');
   const value = at.view.get(key);
   if (value === undefined) return { conditions: [{ type: 'absent', key }], operations: [] };

@@ -5,7 +5,7 @@ import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import { parseStrictJson } from '#src/base/strict-json.ts';
 import { decodeValue, utf8 } from './bytes.ts';
-import type { WriteContext } from './core.ts';
+import type { WebhookContext } from './core.ts';
 import { objectKey, objectRange } from './keys.ts';
 
 export interface WebhookTarget {
@@ -26,7 +26,7 @@ export interface WebhookCallOptions {
 
 /** POSTs JSON and reads JSON. @throws Fault WEBHOOK_FAILED with the webhook and the reason. */
 export async function callWebhook(
-  core: WriteContext,
+  core: WebhookContext,
   target: WebhookTarget,
   body: unknown,
   timeoutMs: number,
@@ -41,7 +41,7 @@ export async function callWebhook(
 
 /** POSTs JSON and returns the answer as it came. @throws Fault WEBHOOK_FAILED with the webhook and the reason. */
 export async function postToWebhook(
-  core: WriteContext,
+  core: WebhookContext,
   target: WebhookTarget,
   body: unknown,
   { timeoutMs, query = '' }: WebhookCallOptions,
@@ -101,7 +101,7 @@ function serviceUrl({ service }: WebhookTarget): string {
   return `https://${name}.${namespace}.svc:${port}${path.startsWith('/') ? path : `/${path}`}`;
 }
 
-function addressOf(core: WriteContext, target: WebhookTarget): { url: string; serverName?: string } {
+function addressOf(core: WebhookContext, target: WebhookTarget): { url: string; serverName?: string } {
   if (target.service === undefined) return { url: target.url ?? '' };
   const { namespace, name, path = '/', port = 443 } = target.service;
   const { host, port: at } = endpointOf(core, { namespace, name, port });
@@ -120,7 +120,7 @@ const kindOf = (group: string, resource: string): Kind => findKind({ group, vers
  * none.
  */
 export function endpointOf(
-  core: WriteContext,
+  core: WebhookContext,
   { namespace, name, port }: { namespace: string; name: string; port: number },
 ): { host: string; port: number } {
   const view = core.reader.local();

@@ -10,6 +10,7 @@ import { invalid, validateCreate, validateFields, validateNewMetadata, validateU
 import { after, mutate, validate } from './admission/admission.ts';
 import { isPodKind, type Draft, isFromOutside } from './admission/attributes.ts';
 import { judgeApiService, markLocalApiService } from './api-services.ts';
+import type { AdmissionContext, Uses } from './core.ts';
 import { acceptNames, fillDefinition, judgeDefinition } from './definitions.ts';
 import { judgeDevices } from './device-rules.ts';
 import { encode } from './encode-draft.ts';
@@ -32,7 +33,7 @@ const STAGES: readonly Stage[] = [
   compareFields,
   mutateAsSent,
   applyStrategy,
-  judge,
+  validateKind,
   recordManagers,
   admit,
 ];
@@ -50,12 +51,12 @@ export function planWrite(draft: Draft, from = 0): Plan | Promise<Plan> {
   return encode(draft);
 }
 
-function fillDefaults({ kind, result }: Draft): void {
+function fillDefaults({ kind, result }: Draft<unknown>): void {
   applyDefaults(kind, result);
   fillDefinition(kind, result);
 }
 
-function mutateAsSent(draft: Draft): void | Promise<void> {
+function mutateAsSent(draft: Draft<AdmissionContext>): void | Promise<void> {
   draft.asSent = () => {
     const metadata = { ...withManagedFields(draft.result.metadata, draft.managersOf?.()) };
     for (const field of draft.unsent ?? []) delete metadata[field];
@@ -65,7 +66,7 @@ function mutateAsSent(draft: Draft): void | Promise<void> {
 }
 
 /** After mutating admission: what a LimitRange gives a Pod counts for its quality of service. */
-function applyStrategy(draft: Draft): void {
+function applyStrategy(draft: Draft<Uses<'clock' | 'config' | 'random'>>): void {
   const { core, kind, result, old, identity, subresource } = draft;
   const request = { identity, nowMs: core.clock.wallMs(), subresource };
   if (old === undefined) {
@@ -79,7 +80,7 @@ function applyStrategy(draft: Draft): void {
 }
 
 /** The rules of the kind. @throws ApiError 422 with all that is wrong. */
-function judge(draft: Draft): void {
+function validateKind(draft: Draft<Uses<'alike' | 'clock' | 'kinds'>>): void {
   const { core, view, kind, result, old } = draft;
   const isChecked = draft.isChecked === true;
   if (old === undefined && !isChecked && isPodKind(kind)) draft.likeness = likenessOfNew(draft);
@@ -96,7 +97,12 @@ function judge(draft: Draft): void {
 }
 
 /** `isKnown`: a new object is valid apart from its metadata. */
-function causesOf(draft: Draft, object: NamedObject, old: NamedObject | undefined, isKnown: boolean): StatusCause[] {
+function causesOf(
+  draft: Draft<unknown>,
+  object: NamedObject,
+  old: NamedObject | undefined,
+  isKnown: boolean,
+): StatusCause[] {
   const { view, kind, subresource } = draft;
   const validateNew = isKnown ? validateNewMetadata : validateCreate;
   const causes = [
@@ -110,6 +116,6 @@ function causesOf(draft: Draft, object: NamedObject, old: NamedObject | undefine
 }
 
 /** Validating admission; what its plugins want to hold or to count becomes part of the transaction. */
-function admit(draft: Draft): void | Promise<void> {
+function admit(draft: Draft<AdmissionContext>): void | Promise<void> {
   return validate(draft, draft);
 }

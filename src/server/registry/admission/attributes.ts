@@ -7,7 +7,7 @@ import type { Condition, Operation, Key, Value } from '#src/base/store/command.t
 import type { StoreView } from '#src/base/store/view.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { Likeness } from '../alike.ts';
-import type { WriteContext } from '../core.ts';
+import type { AdmissionContext, WriteContext } from '../core.ts';
 import type { SystemField } from '../metadata.ts';
 import type { NamedObject } from '../raw.ts';
 import type { Allocation } from '../services.ts';
@@ -21,8 +21,9 @@ export interface BodyKind {
   kind: string;
 }
 
-export interface Attributes {
-  core: WriteContext;
+export interface Attributes<Core = AdmissionContext> {
+  /** The parts of the registry that the function uses; `unknown` if it uses none. */
+  core: Core;
   /** What the caller asked for: the same object whenever the write is replanned. */
   request: object;
   /** The state that this write is planned from. When it is replanned, the whole chain runs again with a newer state. */
@@ -54,7 +55,7 @@ export interface Attributes {
 }
 
 /** A write on its way. Admission sees it as `Attributes`; the stages add what the transaction needs. */
-export interface Draft extends Attributes {
+export interface Draft<Core = WriteContext> extends Attributes<Core> {
   readonly key: Key;
   /** The object that will be stored: `object`, except for a deletion, which shows admission no new object. */
   readonly result: NamedObject;

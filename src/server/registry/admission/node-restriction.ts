@@ -16,7 +16,7 @@ import { readSigningRequest } from '#src/base/signing-request.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { Identity } from '#src/client/client.ts';
 import { limitedNodeOf, nodeNameOf } from '../authorize.ts';
-import type { RegistryCore } from '../core.ts';
+import type { Uses } from '../core.ts';
 import { namedIn, USED_BY_PODS } from '../node-relations.ts';
 import type { NamedObject } from '../raw.ts';
 import { forbidden, notFound } from '../refusals.ts';
@@ -217,7 +217,7 @@ export function requireOwnBoundPod(kind: Kind, identity: Identity, object: Named
  * A node may ask for tokens of Pods that are bound to it, and for audiences that those Pods name. @throws ApiError 403.
  */
 export function requireOwnToken(
-  core: RegistryCore,
+  core: Uses<'decoded'>,
   view: StoreView,
   asked: { kind: ResourceRef; namespace: string; name: string; identity: Identity; request: TokenRequest },
 ): void {
