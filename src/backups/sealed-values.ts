@@ -1,10 +1,10 @@
 /** Decrypts the values of a backup's store with the key of its cluster. */
 import { unhex } from '#src/cluster/join.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
-import { Keyring } from '#src/server/registry/sealing/keyring.ts';
+import { Keyring } from '#src/server/registry/encryption/keyring.ts';
 import type { Key, Value } from '#src/base/store/command.ts';
 import type { Store } from '#src/consensus/store/store.ts';
-import { isSealed, keyIdOf, openValue } from '#src/server/registry/sealing/sealed-value.ts';
+import { isSealed, keyIdOf, openValue } from '#src/server/registry/encryption/sealed-value.ts';
 
 export type Open = (key: Key, value: Value) => Value;
 export function openerOf(store: Store, crypto: Crypto, clusterKey: string): Open {

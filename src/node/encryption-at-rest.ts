@@ -1,5 +1,5 @@
 /**
- * A node's work for encryption at rest, which src/server/registry/sealing/sealing.ts implements: the leader re-encrypts objects,
+ * A node's work for encryption at rest, which src/server/registry/encryption/encryption.ts implements: the leader re-encrypts objects,
  * and each node removes logs and snapshots with older versions.
  */
 import { messageOf } from '#src/base/fault.ts';
@@ -9,7 +9,7 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import { writeWhole } from '#src/base/ports/whole-file.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
-import type { Sealing } from '#src/server/registry/sealing/sealing.ts';
+import type { Sealing } from '#src/server/registry/encryption/encryption.ts';
 
 const LOOK_MS = 2000;
 /** A file with the index up to which this disk was cleaned, so that a node that was away or stopped in the middle does it later. */

@@ -14,7 +14,7 @@ import type { Membership } from '#src/consensus/replica/replica.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
 import { CONTEXT as LINKS_CONTEXT } from '#src/federation/links/credentials.ts';
 import { SELF_KEY } from '#src/federation/own-records.ts';
-import { contextOf as keyContext, OLD_KEYS, SEALING_KEY, SETTINGS } from '#src/server/registry/sealing/keyring.ts';
+import { contextOf as keyContext, OLD_KEYS, SEALING_KEY, SETTINGS } from '#src/server/registry/encryption/keyring.ts';
 
 /** What the cluster's own key seals, beside the trust roots. */
 export const SEALED_PLACES: readonly SealedPlace[] = [

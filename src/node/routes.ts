@@ -25,7 +25,7 @@ import { backupChunks, sendBackup } from '#src/backups/backup.ts';
 import type { Examiner } from './examination.ts';
 import { heardNow } from './peer-liveness.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
-import type { Sealing } from '#src/server/registry/sealing/sealing.ts';
+import type { Sealing } from '#src/server/registry/encryption/encryption.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
 import { keysAt } from '#src/cluster/own-key.ts';
 import { checkPeerAddress, hashOf, checkMemberName, parseJoinRequest } from '#src/cluster/join.ts';

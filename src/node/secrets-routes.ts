@@ -7,8 +7,8 @@
 import { Fault } from '#src/base/fault.ts';
 import type { Route } from '#src/server/apiserver/route.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
-import type { SealingOrder } from '#src/server/registry/sealing/orders.ts';
-import type { Sealing } from '#src/server/registry/sealing/sealing.ts';
+import type { SealingOrder } from '#src/server/registry/encryption/orders.ts';
+import type { Sealing } from '#src/server/registry/encryption/encryption.ts';
 import { clusterRoute, jsonOf } from './cluster-route.ts';
 
 const ACTIONS = ['rotate', 'purge', 'on', 'off', 'include', 'exclude', 'remove'];

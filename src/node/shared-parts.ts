@@ -29,7 +29,7 @@ import { settingsOf as acmeSettingsOf } from '#src/network/ingress/acme/settings
 import { parseYaml } from '#src/server/apiserver/body.ts';
 import type { SettingsChecks } from '#src/server/registry/config.ts';
 import { createRegistry, type Registry, type RegistryPorts } from '#src/server/registry/registry.ts';
-import { createSealing, type Sealing } from '#src/server/registry/sealing/sealing.ts';
+import { createSealing, type Sealing } from '#src/server/registry/encryption/encryption.ts';
 import { isSpent } from '#src/server/registry/tokens/spent-tokens.ts';
 import { parseLogSettings } from '#src/telemetry/logs/settings.ts';
 import { checkSettings } from '#src/telemetry/settings-object.ts';

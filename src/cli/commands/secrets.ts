@@ -1,6 +1,6 @@
 /** `kontiki secrets`: how stored Secrets are encrypted; a new key, other resources, what is left of older forms. */
 import { backupKeyText } from '#src/backups/backup-key.ts';
-import type { SealingReport } from '#src/server/registry/sealing/orders.ts';
+import type { SealingReport } from '#src/server/registry/encryption/orders.ts';
 import { outputTo } from '#src/host/output-file.ts';
 import { isThere } from '#src/host/cluster-files.ts';
 import { Fault, isFault } from '#src/base/fault.ts';

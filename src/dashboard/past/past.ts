@@ -18,7 +18,7 @@ import type { Identity } from '#src/client/client.ts';
 import { objectKey, objectRange } from '#src/server/registry/keys.ts';
 import { foundRaw, objectOf } from '#src/server/registry/raw.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
-import { isSealed } from '#src/server/registry/sealing/sealed-value.ts';
+import { isSealed } from '#src/server/registry/encryption/sealed-value.ts';
 import { momentOf } from '#src/telemetry/log-query.ts';
 import type {
   Between,

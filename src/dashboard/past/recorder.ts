@@ -12,7 +12,7 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { StoreEvent, Value } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { decodeValue } from '#src/server/registry/bytes.ts';
-import { isSealed } from '#src/server/registry/sealing/sealed-value.ts';
+import { isSealed } from '#src/server/registry/encryption/sealed-value.ts';
 import { skimManagedFields } from '#src/server/registry/skim-metadata.ts';
 import type { Added, Reach, Was } from '#src/telemetry/object-questions.ts';
 

@@ -16,7 +16,7 @@ import { Fault } from '#src/base/fault.ts';
 import { createMetrics, type Counted } from '#src/base/metrics.ts';
 import { createApiServer, type VersionInfo } from '#src/server/apiserver/apiserver.ts';
 import { parseTarget } from '#src/server/apiserver/request-path.ts';
-import { createSealing } from '#src/server/registry/sealing/sealing.ts';
+import { createSealing } from '#src/server/registry/encryption/encryption.ts';
 import type { ServedKinds } from '#src/server/registry/served-kinds.ts';
 import { createAccessGuard } from '../access-guard.ts';
 import type { NodeConfig } from '../config.ts';

@@ -11,7 +11,7 @@ import { createPrng } from '#src/lab/sim/random.ts';
 import { rehearse, type RehearsalResult } from '#src/lab/sim/rehearsal.ts';
 import type { Store } from '#src/consensus/store/store.ts';
 import { settled } from '#src/cli/sim/event-loop.ts';
-import { isSealed } from '#src/server/registry/sealing/sealed-value.ts';
+import { isSealed } from '#src/server/registry/encryption/sealed-value.ts';
 import { settle } from '#test/support/virtual.ts';
 import { isLong } from './seeds.ts';
 

@@ -2,7 +2,7 @@
 import test from 'ava';
 import { CONFIG_MAPS, SECRETS } from '#src/api/resources.ts';
 import type { KubeObject } from '#src/api/object.ts';
-import { putRecord, SETTINGS } from '#src/server/registry/sealing/keyring.ts';
+import { putRecord, SETTINGS } from '#src/server/registry/encryption/keyring.ts';
 import { SEALED_KEY } from '#src/base/store/command.ts';
 import { MARKER, PLACE, sealedFixture, secretKey, secretOf } from './fixture.ts';
 

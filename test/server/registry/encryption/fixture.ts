@@ -4,7 +4,7 @@ import { SECRETS } from '#src/api/resources.ts';
 import { createSimLog } from '#src/lab/sim/log.ts';
 import { applyFirstObjects, firstNamespaces } from '#src/server/registry/first-objects.ts';
 import { createRegistry } from '#src/server/registry/registry.ts';
-import { createSealing, type Sealing, type SealingOptions } from '#src/server/registry/sealing/sealing.ts';
+import { createSealing, type Sealing, type SealingOptions } from '#src/server/registry/encryption/encryption.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
