@@ -65,7 +65,7 @@ export const autoscalers: Controller = {
       life: STATES,
       perform: {
         async look(_, act) {
-          const look = await lookAt(context, looks, act);
+          const look = await reconcile(context, looks, act);
           const { namespace, name = '', uid } = act.object.metadata;
           // The memory of a deleted autoscaler would compete with its successor forever.
           if (all.get(namespace, name)?.metadata.uid === uid) looks.set(objectKey(act.object), look);
@@ -97,7 +97,7 @@ export function planLook({ autoscaler, last, nowMs }: Facts): Plan<LookIntent, k
   };
 }
 
-async function lookAt(
+async function reconcile(
   context: ControllerContext,
   looks: ReadonlyMap<string, Look>,
   act: Act<HorizontalPodAutoscaler>,

@@ -144,7 +144,7 @@ class Host<I extends Intent> implements ActorHost {
     this.#clock = clock;
     this.#log = log;
     this.#informerFor = informerFor;
-    const handle = (key: string): Promise<void> => this.#look(key);
+    const handle = (key: string): Promise<void> => this.#reconcile(key);
     const width = workers === undefined ? {} : { workers };
     this.#queue = createWorkQueue({ name: kind.kind, clock, log, metrics, handle, ...width });
   }
@@ -202,7 +202,7 @@ class Host<I extends Intent> implements ActorHost {
     return { kind: this.kind, namespace, name, uid, state, waitsFor, transitions: this.#transitions.of(key) };
   }
 
-  async #look(key: string): Promise<void> {
+  async #reconcile(key: string): Promise<void> {
     const run = this.#run;
     const memory = this.#memories.get(key) ?? this.#remember(key);
     const event = memory.takeEvent();

@@ -115,7 +115,7 @@ class Collector {
   readonly #graph: OwnerGraph;
   readonly #owners: OwnerStates;
   readonly #seen: () => Promise<void>;
-  readonly #look: (uid: string) => void;
+  readonly #enqueue: (uid: string) => void;
 
   constructor(from: {
     context: ControllerContext;
@@ -128,19 +128,19 @@ class Collector {
     this.#graph = from.graph;
     this.#owners = from.owners;
     this.#seen = from.seen;
-    this.#look = from.look;
+    this.#enqueue = from.look;
   }
 
   async handle(known: Known, term: number): Promise<void> {
     const { deletionTimestamp, finalizers = [], ownerReferences = [] } = known.object.metadata ?? {};
     if (deletionTimestamp === undefined) {
-      if (ownerReferences.length > 0) await this.#judge(known, term);
+      if (ownerReferences.length > 0) await this.#checkOwners(known, term);
     } else if (finalizers.includes(ORPHAN)) await this.#orphanDependents(known, term);
     else if (finalizers.includes(FOREGROUND)) await this.#finishForeground(known, term);
   }
 
   /** Checks whether a dependent still has an owner that keeps it. */
-  async #judge(known: Known, term: number): Promise<void> {
+  async #checkOwners(known: Known, term: number): Promise<void> {
     const { ownerReferences = [], finalizers = [], uid = '' } = known.object.metadata ?? {};
     const solid: OwnerReference[] = [];
     let isAwaited = false;
@@ -179,13 +179,13 @@ class Collector {
   async #finishForeground(known: Known, term: number): Promise<void> {
     const { uid = '', finalizers = [] } = known.object.metadata ?? {};
     const dependents = [...this.#graph.dependentsOf(uid)].flatMap((dependent) => this.#graph.get(dependent) ?? []);
-    const look = ({ object }: Known): void => this.#look(object.metadata?.uid ?? '');
+    const look = ({ object }: Known): void => this.#enqueue(object.metadata?.uid ?? '');
     const blocks = ({ object }: Known): boolean =>
       object.metadata?.ownerReferences?.find((owner) => owner.uid === uid)?.blockOwnerDeletion === true;
     if (dependents.some(blocks)) return dependents.forEach(look);
     // The finalizer goes last: another one may keep the owner, and a new leader would then not know that its dependents have to go.
     const judge = (dependent: Known): Promise<void> =>
-      this.#judge(dependent, term).catch((error: unknown) => {
+      this.#checkOwners(dependent, term).catch((error: unknown) => {
         if (!isApiError(error) || isFenced(error)) throw error;
         // A refusal must not make it block its owner.
         look(dependent);
@@ -212,7 +212,7 @@ class Collector {
     // A controller that was about to make another one has done so by now.
     if (dependents.size > 0) await this.#seen();
     if ([...this.#graph.dependentsOf(uid)].some((dependent) => !dependents.has(dependent))) {
-      this.#look(uid);
+      this.#enqueue(uid);
       return;
     }
     await this.#patch(known, { finalizers: finalizers.filter((finalizer) => finalizer !== ORPHAN) }, term);
@@ -242,7 +242,7 @@ class Collector {
     } catch (error) {
       if (!isApiError(error, 'Conflict') || isFenced(error)) throw error;
       // The object changed, perhaps only in its status, which the copies do not follow: a Pod that starts.
-      this.#look(uid);
+      this.#enqueue(uid);
     }
   }
 }

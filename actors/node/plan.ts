@@ -23,7 +23,7 @@ import type { AboutState, StateOf } from '../life.ts';
 /** The most Pods that one intent writes; the rest follows when these writes are seen. */
 const PODS_MAX = 500;
 /** The interval of checks while a node waits for others. */
-const LOOK_AGAIN_MS = 5_000;
+const RECHECK_MS = 5_000;
 /**
  * The toleration that admission gives a Pod without one (DefaultTolerationSeconds); the configured eviction time applies
  * instead.
@@ -125,7 +125,7 @@ export function planNode(input: NodeInput, { nowMs, failure }: Now): NodePlan {
     notes: conditions === undefined ? [] : [{ type: 'Normal', reason: 'NodeNotReady', message }],
     wakeAfterMs: least([
       stale ? undefined : graceMs - silentMs,
-      suspended || held ? Math.min(turn.waitMs ?? LOOK_AGAIN_MS, LOOK_AGAIN_MS) : undefined,
+      suspended || held ? Math.min(turn.waitMs ?? RECHECK_MS, RECHECK_MS) : undefined,
       eviction.nextMs,
     ]),
   };

@@ -29,7 +29,7 @@ export interface SilenceMeter {
   silentMs(name: string): number;
 }
 
-interface Heard {
+interface Contact {
   readonly atMs: number;
   rounds: number;
 }
@@ -44,10 +44,10 @@ export function createSilenceMeter(setup: {
 }): SilenceMeter {
   const { client, clock, log, config, graceMs } = setup;
   const { nodes, leases } = setup.informers;
-  const heard = new Map<string, Heard>();
+  const heard = new Map<string, Contact>();
   const pauseMs = (): number => config.nodeMonitorGraceMs * PAUSE_SHARE;
 
-  function heardOf(name: string): Heard {
+  function contactOf(name: string): Contact {
     const known = heard.get(name) ?? { atMs: clock.monotonicMs(), rounds: 0 };
     // Pods and Leases may name any node, so only existing nodes are remembered.
     if (nodes.get(undefined, name) !== undefined) heard.set(name, known);
@@ -91,11 +91,11 @@ export function createSilenceMeter(setup: {
     stop: () => loop.stop(),
     heardFrom(name) {
       heard.delete(name);
-      heardOf(name);
+      contactOf(name);
     },
     forget: (name) => void heard.delete(name),
     silentMs(name) {
-      const { atMs, rounds } = heardOf(name);
+      const { atMs, rounds } = contactOf(name);
       const passedMs = clock.monotonicMs() - atMs;
       return rounds >= ROUNDS ? passedMs : Math.min(passedMs, graceMs(name) - pauseMs());
     },

@@ -64,7 +64,7 @@ export function* decideInSteps(
   const placed = decisions.filter(({ node }) => node !== undefined).length;
   // No Pod is evicted for members beyond the number that the group needs.
   if (placed >= group.needed) return decisions;
-  const waiting = yield* makeRoomForGroup(group, profile, deciding, decisions);
+  const waiting = yield* preemptForGroup(group, profile, deciding, decisions);
   for (const { key } of group.pods) snapshot.removePod(key);
   if (waiting !== undefined) return waiting;
   const obstacle = decisions.find(({ refused }) => refused !== undefined)?.refused;
@@ -83,7 +83,7 @@ const GANG = 'GangScheduling';
  * Evicts less important Pods only if enough of the group can then be placed (KEP-5710). Until they are gone the whole group
  * waits, and each member keeps its place as its nominated node. Undefined if eviction would not help, and no Pod is evicted.
  */
-function* makeRoomForGroup(
+function* preemptForGroup(
   group: PodGroup,
   profile: Profile,
   deciding: Deciding,
@@ -128,12 +128,12 @@ function decideOne(pod: PodInfo, profile: Profile, deciding: Deciding, mayEvict 
     snapshot.place(pod, node.name);
     return { node: node.name };
   }
-  const outcome = mayEvict ? makeRoom(pod, profile, unfit, deciding) : { message: fitError(unfit) };
+  const outcome = mayEvict ? preemptFor(pod, profile, unfit, deciding) : { message: fitError(unfit) };
   return { refused: { ...outcome, by: [...unfit.by] } };
 }
 
 /** Preempts lower-priority Pods, where that helps. */
-function makeRoom(pod: PodInfo, profile: Profile, unfit: Unfit, deciding: Deciding): Omit<Refused, 'by'> {
+function preemptFor(pod: PodInfo, profile: Profile, unfit: Unfit, deciding: Deciding): Omit<Refused, 'by'> {
   const { snapshot, going, budgets, search } = deciding;
   if (unfit.nodes === 0) return { message: fitError(unfit) };
   const reason = notEligible(pod, unfit, snapshot);

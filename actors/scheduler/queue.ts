@@ -121,7 +121,7 @@ export class SchedulingQueue {
     this.#changes = withOneMore(this.#changes, change);
     if (this.#isLooking) return;
     this.#isLooking = true;
-    this.#clock.endOfTurn(() => this.#look());
+    this.#clock.endOfTurn(() => this.#check());
   }
 
   clear(): void {
@@ -133,7 +133,7 @@ export class SchedulingQueue {
     this.#missed = [];
   }
 
-  #look(): void {
+  #check(): void {
     this.#isLooking = false;
     const changes = this.#changes;
     this.#changes = [];

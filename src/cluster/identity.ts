@@ -75,7 +75,7 @@ export const RUNS_MAX = 256;
 const KEYS = 'pki.json';
 const FILE_BYTES_MAX = 1024 * 1024;
 /** The advice never says to remove the directory, because it may be the last copy of the data. */
-const ANEW =
+const REJOIN_ADVICE =
   "while other nodes have a leader, end its membership (kontiki member remove) and let it rejoin ('kontiki join --anew' keeps its volumes)";
 
 export async function readText(disk: Disk, path: string): Promise<string | undefined> {
@@ -97,7 +97,7 @@ function parse<T>(path: string, text: string): T {
   } catch (error) {
     throw new Fault(
       'CLUSTER_IDENTITY_BROKEN',
-      `${path} in the data directory is not valid JSON; restore it from a copy of the directory, or, ${ANEW}`,
+      `${path} in the data directory is not valid JSON; restore it from a copy of the directory, or, ${REJOIN_ADVICE}`,
       'never',
       error,
     );
@@ -123,7 +123,7 @@ export async function readIdentity(
   if (keys === undefined) {
     throw new Fault(
       'CLUSTER_IDENTITY_BROKEN',
-      `${KEYS} is missing in the data directory; restore it from a copy of the directory, or, ${ANEW}`,
+      `${KEYS} is missing in the data directory; restore it from a copy of the directory, or, ${REJOIN_ADVICE}`,
       'never',
     );
   }
@@ -162,7 +162,7 @@ export async function countBoot(disk: Disk, run: string): Promise<Start> {
   if (!Number.isSafeInteger(before) || before < 0) {
     throw new Fault(
       'CLUSTER_IDENTITY_BROKEN',
-      `${BOOTS} in the data directory holds ${JSON.stringify(text)} and not a number of starts; ${ANEW}; otherwise 'kontiki recover DIR' creates a new cluster from its data`,
+      `${BOOTS} in the data directory holds ${JSON.stringify(text)} and not a number of starts; ${REJOIN_ADVICE}; otherwise 'kontiki recover DIR' creates a new cluster from its data`,
       'never',
     );
   }

@@ -123,7 +123,7 @@ export function createOwnKeyRotation(options: {
       if (record.next?.id !== id) return undefined;
       const nowMs = clock.wallMs();
       const roots = await sealedRoots(view, next, record.next.roots as TrustName[]);
-      const others = options.places.map((place) => sealedAnew({ crypto, keys, next, view }, place));
+      const others = options.places.map((place) => resealed({ crypto, keys, next, view }, place));
       return {
         conditions: [
           ...[OWN_KEY, TRUST_KEY].map((key) => unchanged(view, key)),
@@ -198,7 +198,7 @@ function bornMs(crypto: Crypto, trust: Trust): number | undefined {
 }
 
 /** The records of this place, sealed with the next key. Faults: SEAL_BROKEN. */
-function sealedAnew(
+function resealed(
   { crypto, keys, next, view }: { crypto: Crypto; keys: OwnKeys; next: string; view: StoreView },
   { prefix, field, contextOf, guard }: SealedPlace,
 ): { conditions: Condition[]; operations: Operation[] } {

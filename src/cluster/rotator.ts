@@ -39,12 +39,12 @@ const NOT_ROTATED: ExpiringProblemKind = {
   needsLeader: true,
 };
 
-const LOOK_MS = 1000;
+const CHECK_MS = 1000;
 /** A rotation that has waited long is checked less often: it may wait weeks for an operator. */
-const LOOK_MAX_MS = 60_000;
+const CHECK_MAX_MS = 60_000;
 const PATIENCE = 1 / 30;
 /** Roots that are not being replaced are looked at this often: one may have become old. */
-const AGE_LOOK_MS = 3_600_000;
+const AGE_CHECK_MS = 3_600_000;
 
 export interface RootView {
   name: TrustName;
@@ -148,12 +148,12 @@ export function createRotator(options: {
       });
       if (next.step === 'distrust' && name === 'client')
         await records.access.forget(formerOf(crypto, trust), clock.wallMs());
-      log.info(TOLD[next.step], { root: name });
+      log.info(STEP_MESSAGES[next.step], { root: name });
       return;
     }
     seen = sealed;
     const begunMs = Math.max(...Object.values(trust.rotations ?? {}).map(({ sinceMs }) => sinceMs));
-    const pauseMs = isRotating(trust) ? Math.min(LOOK_MAX_MS, (known.nowMs - begunMs) * PATIENCE) : AGE_LOOK_MS;
+    const pauseMs = isRotating(trust) ? Math.min(CHECK_MAX_MS, (known.nowMs - begunMs) * PATIENCE) : AGE_CHECK_MS;
     quietUntilMs = clock.monotonicMs() + pauseMs;
   }
 
@@ -169,7 +169,7 @@ export function createRotator(options: {
     }
   }
 
-  const loop = createLoop({ clock, look, pauseMs: LOOK_MS });
+  const loop = createLoop({ clock, look, pauseMs: CHECK_MS });
   return {
     start: () => loop.start(),
     stop: () => loop.stop(),
@@ -235,7 +235,7 @@ export function createRotator(options: {
 const formerOf = (crypto: Crypto, { rotations }: Trust): string =>
   rotations?.client?.state === 'signing' ? authorityName(crypto, rotations.client.former) : '';
 
-const TOLD = {
+const STEP_MESSAGES = {
   begin: 'a trust root is old, and is being replaced',
   sign: 'the next trust root signs now',
   distrust: 'the old trust root is no longer trusted',

@@ -19,9 +19,9 @@ import { LIVE_MS } from './voters.ts';
 const SLOW_MS = 40;
 /** Leadership moves only where writes are this many times faster, so that it does not come back. */
 const TIMES_FASTER = 4;
-const LOOK_MS = 2000;
+const CHECK_MS = 2000;
 /** A disk or a link that is busy for a moment is no reason to move. */
-const SLOW_LOOKS = 3;
+const SLOW_CHECKS = 3;
 /** After a look that found no better leader, or a transfer that failed. */
 const PAUSE_MS = 30_000;
 /** A thread that works for this share of the time is busy. */
@@ -112,7 +112,7 @@ export function createLeaderWatch(options: {
     const roundTripMs = meter.linkMs(measured.roundTripMs ?? 0);
     const status: ReplicaStatus = { ...measured, roundTripMs, ...(isFull ? { isDiskFull: true } : {}) };
     slowLooks = isSlow(status) ? slowLooks + 1 : 0;
-    if (!isFull && slowLooks < SLOW_LOOKS) return;
+    if (!isFull && slowLooks < SLOW_CHECKS) return;
     restsUntilMs = clock.monotonicMs() + PAUSE_MS;
     await moveAway(status);
   }
@@ -151,7 +151,7 @@ export function createLeaderWatch(options: {
     }
   }
 
-  const loop = createLoop({ clock, look, pauseMs: LOOK_MS });
+  const loop = createLoop({ clock, look, pauseMs: CHECK_MS });
 
   function end(): void {
     loop.stop();

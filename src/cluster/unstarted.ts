@@ -21,7 +21,7 @@ const NOT_REMOVED: ExpiringProblemKind = {
 
 /** Long enough for an operator to find out why the node did not start, and to start it again. */
 export const UNSTARTED_MS = 10 * 60_000;
-const LOOK_MS = 30_000;
+const CHECK_MS = 30_000;
 
 /** Standbys that have not contacted this leader for UNSTARTED_MS and whose process has never registered. */
 export function unstartedIn(
@@ -62,7 +62,7 @@ export function createUnstartedSweep(options: {
     }
   }
 
-  const loop = createLoop({ clock, look, pauseMs: LOOK_MS });
+  const loop = createLoop({ clock, look, pauseMs: CHECK_MS });
   return {
     start: () => loop.start(),
     stop: () => loop.stop(),

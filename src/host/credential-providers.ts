@@ -15,7 +15,7 @@ import { readYamlFile } from './user-files.ts';
 
 /** The time that Kubernetes' kubelet gives such a program, too. */
 const ANSWER_MS = 60_000;
-const SAID_CHARACTERS_MAX = 500;
+const OUTPUT_CHARACTERS_MAX = 500;
 const KEPT_MAX = 1000;
 
 interface Provider {
@@ -158,7 +158,7 @@ async function run(
   };
   child.stdin.end(JSON.stringify({ kind: 'CredentialProviderRequest', apiVersion, image, ...account }));
   const [code, output, said] = await Promise.all([ended, text(child.stdout), text(child.stderr)]);
-  if (code !== 0) throw failed(said.trim().slice(0, SAID_CHARACTERS_MAX) || `exit code ${code}`);
+  if (code !== 0) throw failed(said.trim().slice(0, OUTPUT_CHARACTERS_MAX) || `exit code ${code}`);
   try {
     return JSON.parse(output) as Answer;
   } catch (error) {

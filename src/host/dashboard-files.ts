@@ -20,7 +20,7 @@ const SOURCES = ['src/page', 'src/base', 'src/dashboard', 'src/lab', 'actors'];
 const BUILDER = join(ROOT, '.ci/page.ts');
 const BUILD_MS_MAX = 60_000;
 /** The interval between checks for changed sources. */
-const LOOK_MS = 2_000;
+const CHECK_MS = 2_000;
 /** Without folders: nothing outside of the built page can be named. */
 const FILE_NAME = /^[\w-]+(\.[\w-]+)+$/;
 const COMPRESSED = '.br';
@@ -32,7 +32,7 @@ export function createPageFiles(): PageFiles {
   const own = new Map<string, string>();
   const current = async (): Promise<string> => {
     if (existsSync(PACKED)) return PACKED;
-    if (folder === undefined || performance.now() - lookedMs > LOOK_MS) {
+    if (folder === undefined || performance.now() - lookedMs > CHECK_MS) {
       lookedMs = performance.now();
       folder = builtFolder(own);
       // The next request tries again.

@@ -14,9 +14,9 @@ import { withNodes } from './kubeconfig-file.ts';
 import { createKubeconfigRenewal } from './kubeconfig-renewal.ts';
 import { writeOutput } from './output-file.ts';
 
-const LOOK_MS = 2000;
+const CHECK_MS = 2000;
 /** The interval between checks of the certificates, each of which decodes them. */
-const RENEWAL_LOOK_MS = 10_000;
+const RENEWAL_CHECK_MS = 10_000;
 
 /** `own` is HOST:PORT of this node's API. The file is updated until the process ends. */
 export function keepKubeconfig(options: {
@@ -33,7 +33,7 @@ export function keepKubeconfig(options: {
   const renew = createKubeconfigRenewal({ data, node });
   const look = async (): Promise<number | void> => {
     const { apis, replica } = node.status();
-    const isDue = performance.now() - renewedMs >= RENEWAL_LOOK_MS;
+    const isDue = performance.now() - renewedMs >= RENEWAL_CHECK_MS;
     if (isDue && replica.leader !== undefined && !existsSync(join(data, 'birth.json'))) {
       await renew();
       // The first file is written below.
@@ -41,7 +41,7 @@ export function keepKubeconfig(options: {
     }
     const wanted = JSON.stringify(apis);
     // The whole status takes half a millisecond.
-    if (wanted === done) return RENEWAL_LOOK_MS;
+    if (wanted === done) return RENEWAL_CHECK_MS;
     // A node without a leader may have been removed. The first node gets its kubeconfig while it bootstraps.
     if (wanted === '{}' || replica.leader === undefined || existsSync(join(data, 'birth.json'))) return;
     const text = existsSync(file)
@@ -55,7 +55,7 @@ export function keepKubeconfig(options: {
     done = wanted;
   };
   createLoop({
-    ...{ clock: quietClock, look, pauseMs: LOOK_MS },
+    ...{ clock: quietClock, look, pauseMs: CHECK_MS },
     failed(error) {
       const why = messageOf(error);
       if (why !== reported) log.warn('the kubeconfig of this node is not up to date', { why });

@@ -11,12 +11,12 @@ import { quietClock } from '#src/drivers/clock.ts';
 const FLAG = 'external-memory-accounted-in-global-limit';
 /** A smaller heap is marked quickly either way, and by default unused buffers are freed sooner. */
 const LARGE_HEAP_BYTES = 96 * 1024 * 1024;
-const LOOK_MS = 10_000;
+const CHECK_MS = 10_000;
 
 /** Returns the function that restores V8's default, under which compiled code has to be saved (compiled.ts). */
 export function collectLargeHeapInSteps(): () => void {
   const loop = createLoop({
-    ...{ clock: quietClock, pauseMs: LOOK_MS },
+    ...{ clock: quietClock, pauseMs: CHECK_MS },
     look() {
       if (getHeapStatistics().used_heap_size < LARGE_HEAP_BYTES) return;
       setFlagsFromString(`--${FLAG}`);

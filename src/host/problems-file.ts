@@ -10,7 +10,7 @@ import { writeClusterFile } from './cluster-files.ts';
 import { open } from 'node:fs/promises';
 
 export const PROBLEMS_FILE = 'problems.json';
-const LOOK_MS = 2000;
+const CHECK_MS = 2000;
 /** The file is padded to this size, so that a full disk can still record that it is full. */
 const RESERVED_BYTES = 8192;
 
@@ -19,7 +19,7 @@ export function keepProblemsFile(data: string, log: Log): void {
   const path = join(data, PROBLEMS_FILE);
   let written = '';
   createLoop({
-    ...{ clock: quietClock, log, pauseMs: LOOK_MS },
+    ...{ clock: quietClock, log, pauseMs: CHECK_MS },
     problem: {
       part: 'data-directory',
       effect: 'The list of problems cannot be read while this node is down, and other writes may fail, too.',

@@ -9,11 +9,11 @@ import { quietClock } from '#src/drivers/clock.ts';
 import { giveBackMemory } from './release-memory.ts';
 
 /** A start leaves about 20 MB of garbage. It is collected as soon as the process has been idle for this long. */
-const FIRST_LOOK_MS = 2500;
+const FIRST_CHECK_MS = 2500;
 /** Long enough for the first lists and for Pods that were adopted. Then all is collected once more. */
 const SETTLED_MS = 60_000;
 /** Young objects fill memory that V8 keeps for the next ones. Collected this often, they fill little; it takes about 2 ms. */
-const LOOK_MS = 10_000;
+const CHECK_MS = 10_000;
 /** The time between two collections of all objects. */
 const ALL_MS = 10 * 60_000;
 /** The same in a small process that was busy. */
@@ -68,9 +68,9 @@ export function spareMemory(mayStandStill: () => boolean = () => true): void {
     } else if (collection === 'young') collector()({ type: 'minor', flavor: 'regular' });
     lookedMs = performance.now();
     used = process.cpuUsage();
-    return allMs === -Infinity && nowMs < settledMs ? FIRST_LOOK_MS : undefined;
+    return allMs === -Infinity && nowMs < settledMs ? FIRST_CHECK_MS : undefined;
   };
-  createLoop({ clock: quietClock, look, pauseMs: LOOK_MS }).start(FIRST_LOOK_MS);
+  createLoop({ clock: quietClock, look, pauseMs: CHECK_MS }).start(FIRST_CHECK_MS);
 }
 
 let known: Collect | undefined;

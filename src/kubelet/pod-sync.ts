@@ -30,8 +30,8 @@ const POD_FAILED: ExpiringProblemKind = {
 };
 
 /** Runtime events are hints and may be lost; a full resync runs at this interval. */
-const LOOK_MS = 10_000;
-const LOOK_RETRY_MS = 1000;
+const RESYNC_MS = 10_000;
+const RESYNC_RETRY_MS = 1000;
 /** Events of the runtime within this time cause one look. */
 const HINT_MS = 5;
 /** Static Pods wait this long for their state in the API, and then start without it. */
@@ -75,7 +75,7 @@ export class PodSync {
     this.#parts = parts;
     const { clock, log } = parts.kubelet;
     this.#loop = createLoop({
-      ...{ clock, pauseMs: LOOK_MS, retryMs: LOOK_RETRY_MS },
+      ...{ clock, pauseMs: RESYNC_MS, retryMs: RESYNC_RETRY_MS },
       look: async () => {
         this.#isLooking = true;
         await this.#lookOnce().finally(() => (this.#isLooking = false));
@@ -250,7 +250,7 @@ export class PodSync {
         this.#isProven = true;
       } catch (error) {
         kubelet.log.debug('no confirmed list of this node yet', { error: messageOf(error) });
-        await pause(kubelet.clock, LOOK_RETRY_MS);
+        await pause(kubelet.clock, RESYNC_RETRY_MS);
       }
     }
     if (!this.#stopped) this.look();

@@ -11,7 +11,7 @@ const ORDINARY_MS = 40_000;
 const CRITICAL_MS = 20_000;
 /** The time to write the statuses, which tell the leader that the Pods are to be replaced. */
 const REPORT_MS = 500;
-const LOOK_MS = 100;
+const POLL_MS = 100;
 /** The reason in a Pod's status. */
 export const SHUT_DOWN = 'Terminated';
 
@@ -41,7 +41,7 @@ export async function endPods(options: { clock: Clock; workers: () => PodWorker[
       );
     }
     const endMs = clock.monotonicMs() + limitMs;
-    while (group.some((worker) => !worker.isOver) && clock.monotonicMs() < endMs) await pause(clock, LOOK_MS);
+    while (group.some((worker) => !worker.isOver) && clock.monotonicMs() < endMs) await pause(clock, POLL_MS);
   }
   await pause(clock, REPORT_MS);
 }

@@ -26,7 +26,7 @@ const WRONG_FILE: ProblemKind = {
 };
 
 /** The interval of Kubernetes' fileCheckFrequency. */
-const LOOK_MS = 20_000;
+const POLL_MS = 20_000;
 const HASH = 'kubernetes.io/config.hash';
 const SOURCE = 'kubernetes.io/config.source';
 
@@ -129,7 +129,7 @@ export function createStaticPods(options: StaticPodOptions): StaticPods {
   }
 
   const loop = createLoop({
-    ...{ clock, look: () => files && look(files), pauseMs: LOOK_MS },
+    ...{ clock, look: () => files && look(files), pauseMs: POLL_MS },
     failed: (error) => log.warn('static pods cannot be read', { error: messageOf(error) }),
     log,
     problem: {

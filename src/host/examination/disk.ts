@@ -60,7 +60,7 @@ export const SLOW_DISK = {
 
 const roundUp = (ms: number): number => Math.max(300, Math.ceil(ms / 100) * 100);
 
-interface Room {
+interface DiskSpace {
   bytes: number;
   freeBytes: number;
   /** 0: the file system does not count them. */
@@ -68,12 +68,12 @@ interface Room {
   inodesFree: number;
 }
 
-export async function roomAt(directory: string): Promise<Room> {
+export async function roomAt(directory: string): Promise<DiskSpace> {
   const { bsize, blocks, bavail, files, ffree } = await statfs(directory);
   return { bytes: blocks * bsize, freeBytes: bavail * bsize, inodes: files, inodesFree: ffree };
 }
 
-export function spaceFinding({ bytes, freeBytes, inodes, inodesFree }: Room, directory: string): Finding {
+export function spaceFinding({ bytes, freeBytes, inodes, inodesFree }: DiskSpace, directory: string): Finding {
   const check = 'disk-space';
   const measured = `${sizeText(freeBytes)} of ${sizeText(bytes)} free at ${directory}`;
   const remedy = `free some space there ('du -xh ${directory} | sort -h' shows what uses it), or use a larger disk`;

@@ -31,7 +31,7 @@ const NO_VICTIM: ExpiringProblemKind = {
 };
 
 /** The interval of Kubernetes' eviction manager. */
-const LOOK_MS = 10_000;
+const CHECK_MS = 10_000;
 /** The node counts as short for this time after the last shortage, so that Pods do not come and go. */
 const CALM_MS = 300_000;
 /** Removed in one look. */
@@ -134,7 +134,7 @@ export function createEvictor(options: {
     const now = await room();
     if (!shortagesOf(now).has(shortage)) return undefined;
     const victim = await firstToGo(now, shortage);
-    return { rank: victim ? rankOf(victim) : null, hasEvicted: clock.monotonicMs() - evictedMs < LOOK_MS };
+    return { rank: victim ? rankOf(victim) : null, hasEvicted: clock.monotonicMs() - evictedMs < CHECK_MS };
   }
 
   async function firstToGo(now: HostRoom, shortage: Shortage): Promise<Victim | undefined> {
@@ -147,7 +147,7 @@ export function createEvictor(options: {
   ];
 
   const loop = createLoop({
-    ...{ clock, look: () => room && look(room), pauseMs: LOOK_MS },
+    ...{ clock, look: () => room && look(room), pauseMs: CHECK_MS },
     failed: (error) => log.debug('this machine cannot be measured', { error: messageOf(error) }),
     log,
     problem: {

@@ -9,7 +9,7 @@ import type { PodSandbox } from './pod-sandbox.ts';
 import type { PodSide } from './pod-side.ts';
 import type { Tracked } from './tracked.ts';
 
-const LOOK_MS = 2000;
+const CHECK_MS = 2000;
 /** A container without its volume can save nothing, so it gets little time to end. */
 const GRACE_SECONDS_MAX = 5;
 
@@ -119,7 +119,7 @@ export class MountWatch {
 
   #lookLater(): void {
     if (this.#timer !== undefined) return;
-    this.#timer = this.#kubelet.clock.after(LOOK_MS, () => {
+    this.#timer = this.#kubelet.clock.after(CHECK_MS, () => {
       this.#timer = undefined;
       if (this.#pod.closed || !['initializing', 'running'].includes(this.#pod.phase)) return;
       for (const tracked of [...this.#unknown]) this.adopt(tracked);

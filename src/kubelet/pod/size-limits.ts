@@ -10,7 +10,7 @@ import type { Runtime } from '#src/base/ports/runtime.ts';
 import type { Volumes } from '#src/base/ports/volumes.ts';
 
 /** The interval of Kubernetes' eviction manager. */
-const LOOK_MS = 10_000;
+const CHECK_MS = 10_000;
 
 export interface SizeLimits {
   start(): void;
@@ -72,7 +72,7 @@ export function watchSizeLimits(options: {
   const volumeBytes = async (name: string): Promise<number> =>
     await options.volumes.emptyDirBytes({ podUid: pod().metadata.uid ?? '', name });
 
-  async function look(): Promise<Excess | undefined> {
+  async function check(): Promise<Excess | undefined> {
     for (const { name, text, bytes } of volumeLimits(pod()))
       if ((await volumeBytes(name)) > bytes)
         return {
@@ -103,9 +103,9 @@ export function watchSizeLimits(options: {
   }
 
   const loop = createLoop({
-    ...{ clock, pauseMs: LOOK_MS },
+    ...{ clock, pauseMs: CHECK_MS },
     async look() {
-      const excess = await look();
+      const excess = await check();
       if (excess !== undefined && !stopped) options.evict(excess);
     },
     failed: (error) => log.debug('what a pod has on disk cannot be measured', { error: messageOf(error) }),

@@ -73,7 +73,7 @@ export async function openClaim(
   if (claimRef?.uid !== claim.metadata.uid) return refuse(`persistentvolume "${volumeName}" is bound to another claim`);
   const misuse = misuseOf(pod, name, volumeMode);
   if (misuse !== undefined) return refuse(misuse, 'never');
-  if (claim.spec?.accessModes?.includes('ReadWriteOncePod') === true && isUsedBeside(place, name))
+  if (claim.spec?.accessModes?.includes('ReadWriteOncePod') === true && isUsedByOthers(place, name))
     return refuse('volume uses the ReadWriteOncePod access mode and is already in use by another pod');
   if (volumeMode === 'Block' && local !== undefined) {
     await volumes.openHostPath({ path: local.path, type: 'BlockDevice' });
@@ -117,7 +117,7 @@ export async function openClaim(
 }
 
 /** A Pod with a fixed nodeName comes to its node without the scheduler, which would have kept it away. */
-function isUsedBeside({ pod, neighbours }: ClaimPlace, claim: string): boolean {
+function isUsedByOthers({ pod, neighbours }: ClaimPlace, claim: string): boolean {
   return (neighbours?.() ?? []).some(
     ({ pod: other, volumePaths }) =>
       other.metadata.uid !== pod.metadata.uid &&

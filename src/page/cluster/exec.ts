@@ -14,7 +14,7 @@ export const RESIZE = 4;
 const PIECE_BYTES = 64 * 1024;
 /** What waits in the browser before more is given to it. */
 const WAITING_BYTES_MAX = 1024 * 1024;
-const LOOK_MS = 20;
+const POLL_MS = 20;
 
 export interface ContainerPlace {
   namespace: string;
@@ -98,7 +98,7 @@ export function runIn(
 
 async function send(socket: WebSocket, input: Uint8Array): Promise<void> {
   for (let at = 0; at < input.length && socket.readyState === WebSocket.OPEN; at += PIECE_BYTES) {
-    while (socket.bufferedAmount > WAITING_BYTES_MAX) await new Promise((resolve) => setTimeout(resolve, LOOK_MS));
+    while (socket.bufferedAmount > WAITING_BYTES_MAX) await new Promise((resolve) => setTimeout(resolve, POLL_MS));
     socket.send(new Uint8Array([STDIN, ...input.subarray(at, at + PIECE_BYTES)]));
   }
 }

@@ -22,7 +22,7 @@ export interface Session {
 }
 
 const KEPT = 'kontiki-session';
-const LOOK_MS = 30_000;
+const CHECK_MS = 30_000;
 const ANONYMOUS = 'system:anonymous';
 
 export const session = new Store<Session>({ state: 'opening' });
@@ -101,7 +101,7 @@ export async function signIn(given: string): Promise<void> {
 /** Checks the session regularly, so that users learn that it has ended before they type much more. */
 setInterval(() => {
   if (session.value.state === 'in' && document.visibilityState === 'visible') whoAmI().catch(() => undefined);
-}, LOOK_MS);
+}, CHECK_MS);
 
 /** Ends the session on all nodes, so that a copy of its token is worth nothing. Without an answer the session ends here alone. */
 export function signOut(): void {

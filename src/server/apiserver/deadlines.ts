@@ -22,7 +22,7 @@ export class Deadlines {
   after(fire: () => void): Timer {
     const deadline = { dueMs: this.#clock.monotonicMs() + this.#lengthMs, fire };
     this.#open.add(deadline);
-    this.#timer ??= this.#clock.after(this.#lengthMs, () => this.#look());
+    this.#timer ??= this.#clock.after(this.#lengthMs, () => this.#check());
     return { cancel: () => this.#end(deadline) };
   }
 
@@ -33,12 +33,12 @@ export class Deadlines {
     this.#timer = undefined;
   }
 
-  #look(): void {
+  #check(): void {
     this.#timer = undefined;
     const nowMs = this.#clock.monotonicMs();
     for (const deadline of this.#open) {
       if (deadline.dueMs > nowMs) {
-        this.#timer = this.#clock.after(deadline.dueMs - nowMs, () => this.#look());
+        this.#timer = this.#clock.after(deadline.dueMs - nowMs, () => this.#check());
         return;
       }
       this.#open.delete(deadline);

@@ -8,7 +8,7 @@ import { booleanOf } from './query.ts';
 /** Formatting decodes and encodes the answer again, which holds the event loop: larger answers stay as they are. */
 const REFORMED_BYTES_MAX = 512 * 1024;
 /** Clients whose output is read by humans, as in Kubernetes. */
-const PEOPLES_AGENTS = ['curl', 'Wget', 'Mozilla/5.0'];
+const INTERACTIVE_AGENTS = ['curl', 'Wget', 'Mozilla/5.0'];
 
 const LONG_NUMBER = /[:[,]-?[\d.]{16,}/;
 
@@ -22,7 +22,7 @@ export function inAskedForm(
   const { request, query } = asked;
   const yaml = prefersYaml(request.headers['accept']);
   const agent = request.headers['user-agent'] ?? '';
-  const pretty = booleanOf(query, 'pretty') ?? PEOPLES_AGENTS.some((one) => agent.startsWith(one));
+  const pretty = booleanOf(query, 'pretty') ?? INTERACTIVE_AGENTS.some((one) => agent.startsWith(one));
   const protobuf = prefersProtobuf(request.headers['accept']);
   if (!yaml && !pretty && !protobuf) return { contentType, body };
   const text = new TextDecoder().decode(body);

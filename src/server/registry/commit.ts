@@ -70,7 +70,7 @@ export async function commitAll(
       const results = await propose(core, transactions);
       waiting = [];
       proposed.forEach(([i, plan], at) => {
-        const committed = judgeResult(plan, results[at], options);
+        const committed = interpretResult(plan, results[at], options);
         if (committed === undefined) waiting.push(i);
         else done[i] = committed;
       });
@@ -200,7 +200,11 @@ function transactionOf(plan: Plan, options: WriteOptions): Transaction {
 }
 
 /** Undefined: a condition failed, so that the write must be planned again. */
-function judgeResult(plan: Plan, result: TransactionResult | undefined, options: WriteOptions): Committed | undefined {
+function interpretResult(
+  plan: Plan,
+  result: TransactionResult | undefined,
+  options: WriteOptions,
+): Committed | undefined {
   if (result === undefined) return undefined;
   if (!result.ok) {
     const isFence = options.term !== undefined && result.failed.type === 'condition' && result.failed.index === 0;

@@ -33,7 +33,7 @@ export function judgeDevices(
   const specOf = (one: NamedObject | undefined): unknown => (one as { spec?: unknown } | undefined)?.spec;
   if (deepEqual(specOf(object), specOf(current))) return [];
   const causes = new Causes();
-  if (kind.kind === 'DeviceClass') judgeSelectors(causes, 'spec.selectors', (object as DeviceClass).spec?.selectors);
+  if (kind.kind === 'DeviceClass') validateSelectors(causes, 'spec.selectors', (object as DeviceClass).spec?.selectors);
   const claim =
     kind.kind === 'ResourceClaim'
       ? { field: 'spec', spec: (object as ResourceClaim).spec }
@@ -45,26 +45,26 @@ export function judgeDevices(
       const value = view.get(objectKey(NAMESPACES, undefined, object.metadata.namespace ?? ''));
       return value !== undefined && objectOf(NAMESPACES, value).metadata.labels?.[ADMIN_ACCESS] === 'true';
     };
-    judgeClaim(causes, claim.field, claim.spec, isAdmin);
+    validateClaim(causes, claim.field, claim.spec, isAdmin);
   }
   return causes.list;
 }
 
-function judgeClaim(causes: Causes, field: string, spec: ResourceClaimSpec, isAdmin: () => boolean): void {
+function validateClaim(causes: Causes, field: string, spec: ResourceClaimSpec, isAdmin: () => boolean): void {
   for (const [index, { exactly, firstAvailable = [] }] of (spec.devices?.requests ?? []).entries()) {
     const at = `${field}.devices.requests[${index}]`;
-    judgeSelectors(causes, `${at}.exactly.selectors`, exactly?.selectors);
+    validateSelectors(causes, `${at}.exactly.selectors`, exactly?.selectors);
     if (exactly?.adminAccess === true && !isAdmin())
       causes.forbidden(
         `${at}.exactly.adminAccess`,
         `admin access to devices requires the \`${ADMIN_ACCESS}: true\` label on the containing namespace`,
       );
     for (const [place, { selectors }] of firstAvailable.entries())
-      judgeSelectors(causes, `${at}.firstAvailable[${place}].selectors`, selectors);
+      validateSelectors(causes, `${at}.firstAvailable[${place}].selectors`, selectors);
   }
 }
 
-function judgeSelectors(causes: Causes, field: string, selectors: readonly DeviceSelector[] = []): void {
+function validateSelectors(causes: Causes, field: string, selectors: readonly DeviceSelector[] = []): void {
   for (const [index, { cel }] of selectors.entries()) {
     const at = `${field}[${index}].cel.expression`;
     const expression = cel?.expression ?? '';

@@ -169,7 +169,7 @@ class Admission implements Fairness {
     if (level.config.limited === undefined) return this.#seat(level, schema, 1, () => undefined);
     const width = Math.max(1, Math.min(asked(), Math.ceil(level.nominal * WIDTH_PART_MAX)));
     this.#meters.width.observe(labelsOf(level, schema), width);
-    if (level.queues === undefined && this.#hasRoom(level, width)) {
+    if (level.queues === undefined && this.#hasSeats(level, width)) {
       return this.#seat(level, schema, width, () => undefined);
     }
     if (level.queues === undefined) {
@@ -257,7 +257,7 @@ class Admission implements Fairness {
   #serve(level: Level): void {
     const { queues } = level;
     if (queues === undefined) return;
-    const hasRoom = (width: number): boolean => this.#hasRoom(level, width);
+    const hasRoom = (width: number): boolean => this.#hasSeats(level, width);
     while (queues.length > 0 && queues.dispatchNext(this.#clock.monotonicMs(), hasRoom));
   }
 
@@ -265,7 +265,7 @@ class Admission implements Fairness {
    * A level always gets the seats that it never lends. It gets its other nominal seats while any are free, and further seats
    * while other levels lend idle ones. No level can take seats that another never lends.
    */
-  #hasRoom(level: Level, width: number): boolean {
+  #hasSeats(level: Level, width: number): boolean {
     const executing = level.executing + width;
     if (executing <= level.nominal - level.lendable) return true;
     let total = width;

@@ -28,15 +28,15 @@ export const ownSettings: AdmissionPlugin = {
   validate(attributes) {
     const { kind, namespace, name } = attributes;
     const causes = new Causes();
-    if (kind.group === SETTINGS.group && kind.resource === SETTINGS.resource) judgeObject(attributes, causes);
+    if (kind.group === SETTINGS.group && kind.resource === SETTINGS.resource) validateObject(attributes, causes);
     else if (kind.group === '' && kind.resource === 'configmaps' && namespace === SETTINGS_NAMESPACE)
-      judgeMap(attributes, causes);
+      validateMap(attributes, causes);
     if (causes.list.length > 0) throw invalid(kind, name, causes.list);
     return undefined;
   },
 };
 
-function judgeObject({ core, view, name, object, old, warnings }: Attributes, causes: Causes): void {
+function validateObject({ core, view, name, object, old, warnings }: Attributes, causes: Causes): void {
   if (object === undefined) return;
   const own = object as ClusterSettings;
   const before = (old as ClusterSettings | undefined)?.spec;
@@ -57,7 +57,7 @@ function judgeObject({ core, view, name, object, old, warnings }: Attributes, ca
   }
 }
 
-function judgeMap({ core, view, name, object, old, warnings }: Attributes, causes: Causes): void {
+function validateMap({ core, view, name, object, old, warnings }: Attributes, causes: Causes): void {
   const checks = core.settingsChecks?.[name];
   if (checks === undefined || object === undefined) return;
   const map = object as ConfigMap;

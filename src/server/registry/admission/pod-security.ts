@@ -55,13 +55,13 @@ export const podSecurity: AdmissionPlugin = {
       if (subresource === '') judgeNamespace(attributes, object);
       return undefined;
     }
-    if (isPodKind(attributes.kind) && !EXEMPT_SUBRESOURCES.includes(subresource)) judgePod(attributes, object);
-    else if (subresource === '') judgeTemplate(attributes, object);
+    if (isPodKind(attributes.kind) && !EXEMPT_SUBRESOURCES.includes(subresource)) validatePod(attributes, object);
+    else if (subresource === '') validateTemplate(attributes, object);
     return undefined;
   },
 };
 
-function judgePod(attributes: Attributes, object: NamedObject): void {
+function validatePod(attributes: Attributes, object: NamedObject): void {
   const pod = object as NamedObject & Pod;
   const old = attributes.old as Pod | undefined;
   // A Pod that was admitted stays, even if the policy has become stricter: only other containers are checked.
@@ -103,7 +103,7 @@ function requireIsolatingNode({ core, view, kind, name }: Attributes, pod: Pod):
 const containersOf = ({ spec }: Pod): unknown[] =>
   [spec?.initContainers, spec?.containers, spec?.ephemeralContainers].map((containers) => containers ?? []);
 
-function judgeTemplate(attributes: Attributes, object: NamedObject): void {
+function validateTemplate(attributes: Attributes, object: NamedObject): void {
   const template = templateOf(attributes.kind, object);
   if (template?.spec === undefined || isExempt(attributes, template)) return;
   warnAndAudit(attributes, policiesOf(labelsOf(attributes), attributes.core.config.podSecurity), template);

@@ -19,8 +19,8 @@ export const rbacEscalation: AdmissionPlugin = {
     const { kind, object, old, subresource } = attributes;
     if (kind.group !== GROUP || object === undefined || subresource !== '') return undefined;
     if (old !== undefined && deepEqual(grantOf(old), grantOf(object))) return undefined;
-    if (ROLES.includes(kind.resource)) judgeRole(attributes);
-    if (BINDINGS.includes(kind.resource)) judgeBinding(attributes);
+    if (ROLES.includes(kind.resource)) validateRole(attributes);
+    if (BINDINGS.includes(kind.resource)) validateBinding(attributes);
     return undefined;
   },
 };
@@ -40,7 +40,7 @@ function may({ core, identity, kind, namespace }: Attributes, verb: string, name
   return isAllowed({ identity, verb, resource: asked, namespace: where, name, rbac: core.rbac });
 }
 
-function judgeRole(attributes: Attributes): void {
+function validateRole(attributes: Attributes): void {
   const { kind, object, old, name } = attributes;
   const role = object as ClusterRole;
   const before = old as ClusterRole | undefined;
@@ -54,7 +54,7 @@ function judgeRole(attributes: Attributes): void {
   requireHeld(attributes, isAggregated ? all : (role.rules ?? []));
 }
 
-function judgeBinding(attributes: Attributes): void {
+function validateBinding(attributes: Attributes): void {
   const { core, object, namespace } = attributes;
   const { roleRef } = object as unknown as { roleRef: RoleRef };
   const resource = roleRef.kind === 'Role' ? 'roles' : 'clusterroles';

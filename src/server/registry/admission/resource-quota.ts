@@ -121,7 +121,7 @@ function chargesOf(
     const resources = unknown.map(({ resource }) => resource).toSorted();
     throw forbidden(kind, name, `status unknown for quota: ${quotaName}, resources: ${resources.join(',')}`);
   }
-  requireRoom(attributes, quotaName, raised);
+  requireWithinQuota(attributes, quotaName, raised);
   return charges.flatMap(({ resource, delta, hard: limit }): Operation[] =>
     delta < 0
       ? lower(view, quota, resource, -delta)
@@ -129,7 +129,7 @@ function chargesOf(
   );
 }
 
-function requireRoom({ kind, name }: Attributes, quota: string, raised: readonly Charge[]): void {
+function requireWithinQuota({ kind, name }: Attributes, quota: string, raised: readonly Charge[]): void {
   const exceeded = raised
     .filter(({ resource, used, delta, hard }) => used + delta > unitsOf(resource, parseQuantity(hard)))
     .toSorted((a, b) => (a.resource < b.resource ? -1 : 1));

@@ -77,7 +77,7 @@ export function createSealing(options: SealingOptions): Sealing {
   };
 }
 
-const LOOK_MS = 20;
+const CHECK_MS = 20;
 const FIRST_PREFIXES = Object.keys(FIRST_RESOURCES).map(prefixOf);
 
 interface SealingProposerOptions {
@@ -104,7 +104,7 @@ function sealingProposer(options: SealingProposerOptions): Proposer {
     transactions: Transaction[],
     how: Parameters<Proposer['propose']>[1],
   ): Promise<TransactionResult[]> {
-    while (!isReady()) await pause(clock, LOOK_MS);
+    while (!isReady()) await pause(clock, CHECK_MS);
     return await proposer.propose(sealedOf(options, transactions), how);
   }
 

@@ -43,9 +43,9 @@ export const VERSION = 3;
 const REST_MS = 20;
 const LOT_OBJECTS = 64;
 const LOT_BYTES = 256 * 1024;
-const LOOK_MS = 1000;
+const CHECK_MS = 1000;
 /** A new cluster gets its first key before its first Secret. */
-const FIRST_LOOK_MS = 20;
+const FIRST_CHECK_MS = 20;
 /** Every other leader answers the writes that have waited for it before it looks: its first look takes several ms. */
 const LATER_MS = 50;
 /**
@@ -84,10 +84,10 @@ export interface SealingKeeper {
 export function createKeeper(options: KeeperOptions): SealingKeeper {
   const { clock, log } = options;
   let leading: number | undefined;
-  let office: Office | undefined;
+  let office: Leadership | undefined;
   let isBeginning = options.isNew;
   const loop = createLoop({
-    ...{ clock, look: () => office?.round(), pauseMs: LOOK_MS },
+    ...{ clock, look: () => office?.round(), pauseMs: CHECK_MS },
     failed: (error) => log.warn('the encryption of stored objects has to wait', { why: messageOf(error) }),
     log,
     problem: {
@@ -99,7 +99,7 @@ export function createKeeper(options: KeeperOptions): SealingKeeper {
   return {
     start(term) {
       leading = term;
-      office = new Office(options, () => leading === term);
+      office = new Leadership(options, () => leading === term);
       loop.stop();
       loop.start(isBeginning ? 0 : LATER_MS);
       isBeginning = false;
@@ -124,7 +124,7 @@ interface Settled {
 }
 
 /** The work of one leader in one term. */
-class Office {
+class Leadership {
   readonly #of: KeeperOptions;
   readonly #leads: () => boolean;
   /** The settings and the revision at which every value was found in its form. */
@@ -140,7 +140,7 @@ class Office {
     const { keyring, view: viewOf, commandVersion, isNew, clock } = this.#of;
     const view = viewOf();
     const settings = keyring.settings(view);
-    if (commandVersion() < VERSION) return isNew && settings === undefined ? FIRST_LOOK_MS : LOOK_MS;
+    if (commandVersion() < VERSION) return isNew && settings === undefined ? FIRST_CHECK_MS : CHECK_MS;
     if (settings === undefined) {
       await this.#begin();
       return 0;
@@ -249,13 +249,13 @@ class Office {
     const old = keysIn(view, OLD_KEYS);
     // An older program must not meet a value that is still encrypted, even if nobody can read it.
     const isOpen = settings.isOff === true && unreadable === 0 && view.get(SEALED_KEY) !== undefined;
-    if (old.length === 0 && settings.isStale !== true && !isOpen) return LOOK_MS;
+    if (old.length === 0 && settings.isStale !== true && !isOpen) return CHECK_MS;
     if (view.compactedRevision <= settledRevision) {
-      if (settings.isHurried !== true) return LOOK_MS;
+      if (settings.isHurried !== true) return CHECK_MS;
       // History ends only behind a later revision, and a quiet cluster may have none.
       if (view.revision <= settledRevision) await this.#touch();
       forgetHistory(viewOf().revision);
-      return FIRST_LOOK_MS * 5;
+      return FIRST_CHECK_MS * 5;
     }
     const { isStale: _done, isHurried: _over, ...rest } = settings;
     const conditions: Condition[] = [unchanged(view)];
@@ -266,7 +266,7 @@ class Office {
     ];
     await proposer.propose([{ conditions, operations }], { deadlineMs: DEADLINE_MS });
     log.info('the history has no older form of encrypted objects any more', { keysDropped: old.length });
-    return FIRST_LOOK_MS;
+    return FIRST_CHECK_MS;
   }
 
   async #touch(): Promise<void> {

@@ -18,7 +18,7 @@ import { nameOfKey } from './opened-view.ts';
 import { isSealed, keyIdOf } from './sealed-value.ts';
 
 const DEADLINE_MS = 10_000;
-const LOOK_OBJECTS = 256;
+const SCAN_OBJECTS = 256;
 /** Names in a report; there can be as many as there are objects. */
 const NAMES_MAX = 100;
 
@@ -90,7 +90,7 @@ export function createOrders(of: KeeperOptions & { reader: Reader }): SealingOrd
   };
 
   async function remove(name: string, view: StoreView, settings: SealingSettings): Promise<string> {
-    const { unreadable } = await lookAt(of, view);
+    const { unreadable } = await scan(of, view);
     const key = unreadable.find((one) => nameOfKey(one) === name);
     if (key === undefined)
       throw refused(`'${name.slice(0, 300)}' is no object that cannot be read; 'kontiki secrets status' lists them`);
@@ -162,10 +162,10 @@ interface Seen {
   unreadable: string[];
 }
 
-async function lookAt({ keyring, opener, clock }: KeeperOptions, view: StoreView): Promise<Seen> {
+async function scan({ keyring, opener, clock }: KeeperOptions, view: StoreView): Promise<Seen> {
   const settings = keyring.settings(view);
   const active = settings?.isOff === true ? undefined : keysIn(view, SEALING_KEY)[0]?.id;
-  const slices = new Slices(clock, LOOK_OBJECTS);
+  const slices = new Slices(clock, SCAN_OBJECTS);
   const seen: Seen = { resources: [], unreadable: [] };
   for (const [resource, isWanted] of Object.entries(settings?.resources ?? {})) {
     const prefix = prefixOf(resource);
@@ -186,7 +186,7 @@ async function lookAt({ keyring, opener, clock }: KeeperOptions, view: StoreView
 async function reportOf(of: KeeperOptions, view: StoreView): Promise<SealingReport> {
   const settings = of.keyring.settings(view);
   if (settings === undefined) return { state: 'waiting for upgrade', oldKeys: [], resources: [], unreadable: [] };
-  const { resources, unreadable } = await lookAt(of, view);
+  const { resources, unreadable } = await scan(of, view);
   const summaryOf = ({ id, record: { madeMs } }: ReturnType<typeof keysIn>[number]) => ({ id, madeMs });
   const [key] = keysIn(view, SEALING_KEY).map(summaryOf);
   const oldKeys = keysIn(view, OLD_KEYS).map(summaryOf);

@@ -66,7 +66,7 @@ export function createTokenJudge(core: RegistryCore, keys: TokenKeys): TokenJudg
       const { person } = owner;
       const isOver = core.clock.wallMs() >= person.expiresMs || isSpent(core.reader.local(), person);
       if (isOver) verified.delete(token);
-      return isOver ? refused('the session is over') : judgedPerson(person, asked, keys);
+      return isOver ? refused('the session is over') : authenticatePerson(person, asked, keys);
     }
     const { claims } = owner;
     const nowMs = core.clock.wallMs();
@@ -91,7 +91,7 @@ export function createTokenJudge(core: RegistryCore, keys: TokenKeys): TokenJudg
 }
 
 /** A dashboard user, whose token is valid for the API only. */
-function judgedPerson(person: Person, asked: readonly string[], keys: TokenKeys): Judgement {
+function authenticatePerson(person: Person, asked: readonly string[], keys: TokenKeys): Judgement {
   if (person.via !== undefined && keys.isWithdrawn?.(person.via) === true)
     return refused('the kubeconfig with which the session began was withdrawn');
   const audiences = API_AUDIENCES.filter((one) => asked.length === 0 || asked.includes(one));
