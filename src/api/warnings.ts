@@ -7,6 +7,7 @@ import { isDns1123Label } from './names.ts';
 import type { KubeObject } from './object.ts';
 import type { Container } from './objects/container.ts';
 import type { PodSpec, PodTemplateSpec } from './objects/pod.ts';
+import type { Service } from './objects/service.ts';
 import { parseQuantity } from './quantity.ts';
 import type { Ingress } from './objects/networking.ts';
 import type { CronJob, Job } from './objects/jobs.ts';
@@ -49,6 +50,13 @@ const LOOKERS: Record<string, Looker> = {
   'v1 PodTemplate': (object: { template?: PodTemplateSpec }, warn) =>
     aboutPodSpec('template.spec', object.template?.spec, warn),
   'v1 ReplicationController': workload,
+  'v1 Service': ({ spec }: Service, warn) => {
+    const at = spec?.ports?.findIndex(({ protocol }) => protocol === 'SCTP') ?? -1;
+    if (at >= 0 && spec?.clusterIP !== 'None')
+      warn(
+        `spec.ports[${at}].protocol: SCTP is forwarded by nftables only, not by the userspace proxy of a node without root`,
+      );
+  },
   'apps/v1 Deployment': workload,
   'apps/v1 ReplicaSet': workload,
   'apps/v1 DaemonSet': (object: Templated, warn) =>

@@ -11,6 +11,12 @@ const rows: [string, string, Json, string[]][] = [
   ['v1', 'Pod', { spec: pod({}) }, []],
   [
     'v1',
+    'Service',
+    { spec: { ports: [{ port: 80, protocol: 'SCTP' }] } },
+    ['spec.ports[0].protocol: SCTP is forwarded by nftables only, not by the userspace proxy of a node without root'],
+  ],
+  [
+    'v1',
     'Pod',
     { metadata: { name: 'a.b' }, spec: pod({}) },
     [

@@ -250,7 +250,7 @@ export const serviceEffects: Effects = {
   },
   ServicePort: {
     name: works(),
-    protocol: works('TCP and UDP; SCTP only in Services without an address'),
+    protocol: works('SCTP needs nftables; the userspace proxy lacks it'),
     ...all('port targetPort nodePort', works()),
     appProtocol: works('passed on to the EndpointSlices'),
   },

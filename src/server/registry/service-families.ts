@@ -14,21 +14,6 @@ const invalid = (field: string, value: unknown, why: string): StatusCause => ({
 
 const other = (family: string | undefined): string => (family === 'IPv6' ? 'IPv4' : 'IPv6');
 
-/** The first problem; undefined when there is none. */
-export function refusedOf(service: Service, old: Service | undefined): StatusCause | undefined {
-  const { spec = {} } = service;
-  for (const [i, { protocol = 'TCP' }] of (spec.ports ?? []).entries()) {
-    const isKnown = old?.spec?.ports?.some((port) => port.protocol === protocol) === true;
-    if (protocol === 'SCTP' && spec.clusterIP !== 'None' && !isKnown)
-      return invalid(
-        `spec.ports[${i}].protocol`,
-        protocol,
-        'Services with an address carry TCP and UDP on this cluster',
-      );
-  }
-  return undefined;
-}
-
 /**
  * Sets `ipFamilyPolicy` and `ipFamilies`, and removes a second ClusterIP that the update gives up. A Service does not change
  * only because the cluster has another family now. Source: kubernetes/pkg/registry/core/service/storage, 1.36.

@@ -14,7 +14,7 @@ import { clusterIpKey, fillClusterIps, pick } from './cluster-ips.ts';
 import type { RegistryCore } from './core.ts';
 import { nodePortKey } from './keys.ts';
 import type { NamedObject } from './raw.ts';
-import { refusedOf, settleFamilies } from './service-families.ts';
+import { settleFamilies } from './service-families.ts';
 
 export interface Allocation {
   conditions: Condition[];
@@ -66,7 +66,7 @@ export function serviceIpAt(serviceCidr: string, offset: number): string {
 
 /** Fills in addresses and ports, keeps those of `current`, and returns the keys to create and delete. @throws ApiError 422. */
 export function allocateAddresses(
-  place: { core: Pick<RegistryCore, 'config' | 'random'>; view: StoreView; kind: Kind; isRestored?: boolean },
+  place: { core: Pick<RegistryCore, 'config' | 'random'>; view: StoreView; kind: Kind },
   object: NamedObject,
   current: NamedObject | undefined,
 ): Allocation {
@@ -82,8 +82,7 @@ export function allocateAddresses(
   else {
     if (service.spec?.clusterIP) service.spec.clusterIPs ??= [service.spec.clusterIP];
     const hasSecond = place.core.config.secondServiceCidr !== '';
-    const refused =
-      settleFamilies(service, old, { hasSecond }) ?? refusedOf(service, place.isRestored === true ? service : old);
+    const refused = settleFamilies(service, old, { hasSecond });
     if (refused) throw refuse(refused);
     fillClusterIps(place.core, service, { taken, refuse, before: old === undefined ? [] : clusterIpsOf(old) });
   }

@@ -413,10 +413,8 @@ test('what no Service of this cluster can have is refused with its field', async
     /spec\.ipFamilies\[0\]: Invalid value: "IPv6": not configured on this cl/,
   );
   t.regex(await why({ ipFamilyPolicy: 'RequireDualStack' }), /spec\.ipFamilyPolicy: .*not configured for dual-stack/);
-  const sctp = { ports: [{ port: 80, protocol: 'SCTP' }] };
-  t.regex(await why(sctp), /spec\.ports\[0\]\.protocol: Invalid value: "SCTP": .* TCP and UDP/);
   t.regex(await why({ type: 'NodePort', healthCheckNodePort: 30_001 }), /spec\.healthCheckNodePort/);
-  await f.run(f.admin.create(SERVICES, service('names', { ...sctp, clusterIP: 'None' })));
+  await f.run(f.admin.create(SERVICES, service('signals', { ports: [{ port: 80, protocol: 'SCTP' }] })));
   // Endpoints of one's own.
   const own = { clusterIP: 'None', selector: {}, ipFamilies: ['IPv6'] };
   await f.run(f.admin.create(SERVICES, service('own', own)));
