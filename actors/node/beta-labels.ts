@@ -1,15 +1,25 @@
-/** Keeps the deprecated labels for operating system and architecture equal to the current ones: old manifests select nodes by them. */
+/**
+ * Keeps the alpha and beta metadata of nodes that other programs register. The deprecated labels for operating system and
+ * architecture equal the current ones, since old manifests select nodes by them. The annotation tells a kubelet not to cache Secrets.
+ */
 import type { Node } from '#src/api/objects/node.ts';
 import { NODES } from '#src/api/resources.ts';
+import { CACHE_TTL_ANNOTATION } from '#src/api/well-known.ts';
 import { objectKey } from '#src/client/object-copy.ts';
 import type { ControllerContext } from '#actors/controllers/context.ts';
 import { keyedLoop, type ControlLoop } from '#actors/controllers/control-loop.ts';
 
 const LABELS = ['kubernetes.io/os', 'kubernetes.io/arch'];
 
-function changesOf({ metadata: { labels = {} } }: Node): [string, string | undefined][] {
+/** A merge patch of the metadata; undefined if nothing is missing. */
+function changeOf({ metadata: { labels = {}, annotations = {} } }: Node): object | undefined {
   const stale = LABELS.filter((label) => labels[label] !== undefined && labels[`beta.${label}`] !== labels[label]);
-  return stale.map((label) => [`beta.${label}`, labels[label]]);
+  const hasTtl = annotations[CACHE_TTL_ANNOTATION] !== undefined;
+  if (stale.length === 0 && hasTtl) return undefined;
+  return {
+    labels: Object.fromEntries(stale.map((label) => [`beta.${label}`, labels[label]])),
+    annotations: hasTtl ? {} : { [CACHE_TTL_ANNOTATION]: '0' },
+  };
 }
 
 export function keepBetaLabels(context: ControllerContext): ControlLoop {
@@ -19,18 +29,18 @@ export function keepBetaLabels(context: ControllerContext): ControlLoop {
     keys: () =>
       nodes
         .list()
-        .filter((node) => changesOf(node).length > 0)
+        .filter((node) => changeOf(node) !== undefined)
         .map(objectKey),
     async handle(name, term) {
       const node = nodes.get(undefined, name);
-      const changes = node === undefined ? [] : changesOf(node);
-      if (changes.length === 0) return;
-      const body = { metadata: { labels: Object.fromEntries(changes) } };
+      const metadata = node && changeOf(node);
+      if (metadata === undefined) return;
+      const body = { metadata };
       await context.write(term, { verb: 'patch', resource: NODES, name, patch: { type: 'merge', body } });
     },
   });
   nodes.onChange((type, node) => {
-    if (type !== 'DELETED' && changesOf(node).length > 0) loop.look(objectKey(node));
+    if (type !== 'DELETED' && changeOf(node) !== undefined) loop.look(objectKey(node));
   });
   return loop;
 }

@@ -12,6 +12,8 @@ export const HOSTNAME_LABEL = 'kubernetes.io/hostname';
 export const SERVER_LABEL = 'node-role.kubernetes.io/control-plane';
 /** On the Node of a server: where Pods find its API. */
 export const API_ADDRESS_ANNOTATION = 'kontiki/api-address';
+/** On a Node: the seconds for which its kubelet may use a cached Secret or ConfigMap. */
+export const CACHE_TTL_ANNOTATION = 'node.alpha.kubernetes.io/ttl';
 export const NAMESPACE_NAME_LABEL = 'kubernetes.io/metadata.name';
 /** On Endpoints and EndpointSlices of a Service without an address. */
 export const HEADLESS_LABEL = 'service.kubernetes.io/headless';

@@ -2,7 +2,7 @@
 import { bounded, PROBLEMS_ANNOTATION } from '#src/api/node-problems.ts';
 import type { Node, NodeStatus } from '#src/api/objects/node.ts';
 import { secondRange } from '#src/api/second-family.ts';
-import { HOSTNAME_LABEL, isNodesOwnLabel, SERVER_LABEL } from '#src/api/well-known.ts';
+import { CACHE_TTL_ANNOTATION, HOSTNAME_LABEL, isNodesOwnLabel, SERVER_LABEL } from '#src/api/well-known.ts';
 import { allocatableOf, type KubeletConfig } from './config.ts';
 import type { PluginResources } from './device-plugins/device-plugins.ts';
 import { diskBytesMin } from './eviction/pressure.ts';
@@ -31,6 +31,7 @@ export function nodeOf(config: KubeletConfig, facts: NodeFacts, before: Node | u
   const { [PROBLEMS_ANNOTATION]: _earlier, ...others } = before?.metadata.annotations ?? {};
   const problems = bounded(facts.health.problems);
   const annotations = {
+    [CACHE_TTL_ANNOTATION]: '0',
     ...others,
     ...facts.annotations,
     ...(problems.length > 0 && { [PROBLEMS_ANNOTATION]: JSON.stringify(problems) }),
@@ -51,7 +52,7 @@ export function nodeOf(config: KubeletConfig, facts: NodeFacts, before: Node | u
         ...(config.isAgent ? {} : { [SERVER_LABEL]: '' }),
         ...Object.fromEntries(Object.entries(config.labels).filter(([label]) => maySet(config, label))),
       },
-      ...(Object.keys(annotations).length > 0 || before?.metadata.annotations ? { annotations } : {}),
+      annotations,
     },
     spec: { ...before?.spec, podCIDR: podCidr, podCIDRs },
     status: statusOf(config, { ...facts, health: { ...facts.health, limits } }, before?.status),
