@@ -2,6 +2,8 @@
 import type { Container, EphemeralContainer, LifecycleHandler, Probe } from './objects/container.ts';
 import type { PodSpec } from './objects/pod.ts';
 import type { Volume } from './objects/volume.ts';
+import { podRequests } from './pod-requests.ts';
+import { formatQuantity, parseQuantity } from './quantity.ts';
 
 const DEFAULT_MODE = 0o644;
 
@@ -22,21 +24,32 @@ export function defaultPodSpec(spec: PodSpec, where: 'pod' | 'template'): void {
   if (where === 'pod') {
     spec.enableServiceLinks ??= true;
     if (spec.terminationGracePeriodSeconds < 0) spec.terminationGracePeriodSeconds = 1;
-    defaultPodResources(spec);
   }
   for (const volume of spec.volumes ?? []) defaultVolume(volume);
   for (const container of spec.initContainers ?? []) defaultContainer(container, spec, where);
   for (const container of spec.containers ?? []) defaultContainer(container, spec, where);
   for (const container of spec.ephemeralContainers ?? []) defaultContainer(container, spec, where);
+  if (where === 'pod') defaultPodResources(spec);
   for (const constraint of spec.topologySpreadConstraints ?? []) {
     constraint.nodeAffinityPolicy ??= 'Honor';
     constraint.nodeTaintsPolicy ??= 'Ignore';
   }
 }
 
-function defaultPodResources(spec: PodSpec): void {
+function defaultPodResources(spec: Partial<PodSpec>): void {
   const resources = spec.resources;
   if (resources?.limits === undefined) return;
+  // What the containers request comes first: the Pod's limit would reserve more than they need.
+  const { containers = [], initContainers = [] } = spec;
+  const together = podRequests({ metadata: {}, spec: { containers, initContainers } });
+  // A stored Pod has requests already, and must not gain one: its spec cannot change.
+  const mayGain = resources.requests === undefined;
+  for (const name of ['cpu', 'memory']) {
+    const sample = [...containers, ...initContainers].map((one) => one.resources?.requests?.[name]).find(Boolean);
+    if (sample === undefined || (!mayGain && resources.limits[name] === undefined)) continue;
+    const nano = BigInt(together[name] ?? 0) * (name === 'cpu' ? 1_000_000n : 1_000_000_000n);
+    (resources.requests ??= {})[name] ??= formatQuantity({ ...parseQuantity(sample), nano });
+  }
   for (const [name, limit] of Object.entries(resources.limits)) {
     if (name !== 'cpu' && name !== 'memory' && !name.startsWith('hugepages-')) continue;
     resources.requests ??= {};

@@ -8,7 +8,7 @@ import { brotliCompressSync, constants } from 'node:zlib';
 import type { Json } from '#test/kubernetes/requests/case.ts';
 import { REFUSALS, type Recorded } from '#test/kubernetes/requests/in-process.ts';
 
-const SETS = ['two-fields', 'wrong-values', 'changes', 'wrong-statuses'];
+const SETS = ['two-fields', 'combinations', 'pod-combinations', 'schemas', 'wrong-values', 'changes', 'wrong-statuses'];
 /** These answers depend on controllers, or on the volume of the ServiceAccount token. A server in the test's process has neither. */
 const NEEDS_CLUSTER =
   /^wrong status of v1 ReplicationController|^changes of v1 Pod\b.* spec\.volumes becomes|^changes of \S+ ClusterRole:/;

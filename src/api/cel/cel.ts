@@ -39,6 +39,11 @@ export interface CompileOptions {
   readonly result?: CelType;
   /** Message types that `Name{field: …}` may build, e.g. `JSONPatch` or `Object.spec`. Default: none. */
   readonly isStruct?: (typeName: string) => boolean;
+  /**
+   * Also refuses operands of different types in `==`, `in` and `?:`, as Kubernetes does. It is for new expressions: stored ones may
+   * have them, and must go on working.
+   */
+  readonly isStrict?: boolean;
 }
 
 export interface CelError {
@@ -86,7 +91,12 @@ export function compile(expression: string, options: CompileOptions): Compiled {
     return { ok: false, errors: [errorAt(expression, at, messageOf(error))] };
   }
   const isStruct = options.isStruct ?? (() => false);
-  const checked = checkExpression(expr, { library: LIBRARY, variables: options.variables, isStruct });
+  const checked = checkExpression(expr, {
+    library: LIBRARY,
+    variables: options.variables,
+    isStruct,
+    isStrict: options.isStrict,
+  });
   const problems = [...checked.problems];
   if (problems.length === 0 && options.result !== undefined && !mayYield(checked.type, options.result)) {
     const text = `must evaluate to ${typeText(options.result)}, not ${typeText(checked.type)}`;

@@ -23,6 +23,7 @@ interface Declared {
   readonly library: Library;
   readonly variables: Readonly<Record<string, CelType>>;
   readonly isStruct: (typeName: string) => boolean;
+  readonly isStrict?: boolean | undefined;
 }
 
 export function checkExpression(
@@ -155,6 +156,8 @@ class Checker {
   #conditional(expr: Expr & { op: 'conditional' }, locals: Locals): CelType {
     this.#wantBool(expr.test, locals, '_?_:_');
     const [then, otherwise] = [this.typeOf(expr.then, locals), this.typeOf(expr.otherwise, locals)];
+    if (this.#declared.isStrict && !this.#comparable(then, otherwise))
+      this.#noOverload(expr.at, '_?_:_', ['bool', then, otherwise]);
     return common([then, otherwise]);
   }
 
@@ -217,9 +220,19 @@ class Checker {
   #relation(expr: Expr & { op: 'call' }, [a = 'dyn', b = 'dyn']: readonly CelType[]): CelType {
     if (expr.name === '_in_') {
       const kind = outerKind(b);
-      if (kind !== 'dyn' && kind !== 'list' && kind !== 'map') this.#noOverload(expr.at, '@in', [a, b]);
-    } else if (!comparable(a, b)) this.#noOverload(expr.at, expr.name, [a, b]);
+      const [key, item] = partsOf(b);
+      const isForeign = this.#declared.isStrict && !this.#comparable(a, kind === 'map' ? key : item);
+      if (isForeign || (kind !== 'dyn' && kind !== 'list' && kind !== 'map')) this.#noOverload(expr.at, '@in', [a, b]);
+    } else if (!this.#comparable(a, b)) this.#noOverload(expr.at, expr.name, [a, b]);
     return 'bool';
+  }
+
+  #comparable(a: CelType, b: CelType): boolean {
+    const [x, y] = [outerKind(a), outerKind(b)];
+    if (x === 'dyn' || y === 'dyn' || x === 'null_type' || y === 'null_type') return true;
+    if (x !== y) return !this.#declared.isStrict && NUMBERS.has(x) && NUMBERS.has(y);
+    const areLists = typeof a === 'object' && typeof b === 'object' && 'list' in a && 'list' in b;
+    return !areLists || this.#comparable(a.list, b.list);
   }
 
   #resolve(at: number, name: string, overloads: readonly Overload[], args: readonly CelType[]): CelType {
@@ -270,14 +283,6 @@ function fits(given: CelType, wanted: CelType): boolean {
 }
 
 const NUMBERS: ReadonlySet<string> = new Set(['int', 'uint', 'double']);
-
-function comparable(a: CelType, b: CelType): boolean {
-  const [x, y] = [outerKind(a), outerKind(b)];
-  if (x === 'dyn' || y === 'dyn' || x === 'null_type' || y === 'null_type') return true;
-  if (x !== y) return NUMBERS.has(x) && NUMBERS.has(y);
-  if (typeof a === 'object' && typeof b === 'object' && 'list' in a && 'list' in b) return comparable(a.list, b.list);
-  return true;
-}
 
 /** The type parameter `A` gets the type of the argument in its place. */
 function substitute(result: CelType, params: readonly CelType[], args: readonly CelType[]): CelType {

@@ -3,7 +3,7 @@ import type { CelType, ObjectType } from '#src/api/cel/cel.ts';
 import { additionalOf, isEmbedded, type JsonSchema, keepsUnknown, OBJECT_FIELDS } from './schema.ts';
 
 /** Reserved words of the language, which cannot name a field. */
-const KEYWORDS: ReadonlySet<string> = new Set(
+export const KEYWORDS: ReadonlySet<string> = new Set(
   'true false null in as break const continue else for function if import let loop package namespace return var void while'.split(
     ' ',
   ),
@@ -63,7 +63,7 @@ function objectTypeOf(schema: JsonSchema, isObject: boolean): CelType | undefine
     const values = rest === true ? 'dyn' : celTypeOf(rest);
     return values === undefined ? undefined : { map: ['string', values] };
   }
-  if (keepsUnknown(schema) && schema.properties === undefined && !isObject) return undefined;
+  if (keepsUnknown(schema) && schema.properties === undefined && !isObject) return 'dyn';
   const fields = new Map<string, { type: CelType; property: string }>();
   for (const [property, part] of Object.entries(schema.properties ?? {})) {
     const name = celName(property);

@@ -5,6 +5,7 @@ import { tryRegexp } from '#src/base/re2.ts';
 import { checkValue } from './check-value.ts';
 import { Patterns } from './patterns.ts';
 import { prune } from './prune.ts';
+import { checkRuleCosts } from './rule-costs.ts';
 import { compileRules } from './rules.ts';
 import { isEmbedded, isRecord, type JsonSchema, keepsUnknown } from './schema.ts';
 
@@ -19,19 +20,45 @@ interface Here {
   isRoot: boolean;
   /** Below allOf, anyOf, oneOf or not, where a schema may only validate and not define structure. */
   isValue: boolean;
+  /** One of the two parts of `anyOf: [{type: integer}, {type: string}]`, the long form of int-or-string. */
+  mayHaveType?: boolean;
 }
 
 export function checkSchema(causes: Causes, schema: JsonSchema, path: string): void {
   checkAt({ causes, path, depth: 0, isRoot: true, isValue: false }, schema);
-  if (schema.type !== 'object') {
-    if (schema.type === undefined) causes.required(`${path}.type`, 'must not be empty at the root');
-    else causes.invalid(`${path}.type`, schema.type, 'must be object at the root');
-  }
-  for (const problem of compileRules(schema).problems) {
-    if (problem.path.endsWith('.rule') && String(problem.value).trim() === '')
-      causes.required(`${path}${problem.path}`, 'rule is not specified');
+  if (schema.type === undefined) {
+    if (!keepsUnknown(schema)) causes.required(`${path}.type`, 'must not be empty at the root');
+  } else if (schema.type !== 'object') causes.invalid(`${path}.type`, schema.type, 'must be object at the root');
+  for (const judgement of judgementsOf(schema)) checkDefined(causes, path, { schema, judgement });
+  const { node, problems } = compileRules(schema, { isStrict: true });
+  if (node !== undefined) checkRuleCosts(causes, node, path);
+  for (const problem of problems) {
+    if (String(problem.value).trim() === '') causes.required(`${path}${problem.path}`, 'must not be blank');
     else causes.invalid(`${path}${problem.path}`, problem.value, problem.message);
   }
+}
+
+const judgementsOf = ({ allOf = [], anyOf = [], oneOf = [], not }: JsonSchema): JsonSchema[] => [
+  ...allOf,
+  ...anyOf,
+  ...oneOf,
+  ...(not ? [not] : []),
+];
+
+/** A field that is only judged would be pruned first. As in Kubernetes, this is checked for the judgements of the root alone. */
+function checkDefined(
+  causes: Causes,
+  path: string,
+  { schema, judgement }: { schema: JsonSchema | undefined; judgement: JsonSchema },
+): void {
+  if (schema === undefined) {
+    causes.required(path, 'because allOf, anyOf, oneOf or not names it');
+    return;
+  }
+  for (const inner of judgementsOf(judgement)) checkDefined(causes, path, { schema, judgement: inner });
+  if (judgement.items) checkDefined(causes, `${path}.items`, { schema: schema.items, judgement: judgement.items });
+  for (const [name, part] of Object.entries(judgement.properties ?? {}))
+    checkDefined(causes, `${path}.properties[${name}]`, { schema: schema.properties?.[name], judgement: part });
 }
 
 function checkAt(here: Here, schema: JsonSchema): void {
@@ -43,7 +70,7 @@ function checkAt(here: Here, schema: JsonSchema): void {
   if (here.isValue) checkJudgement(here, schema);
   else checkStructure(here, schema);
   checkLimits(here, schema);
-  const inside = { ...here, depth: here.depth + 1, isRoot: false };
+  const inside = { ...here, depth: here.depth + 1, isRoot: false, mayHaveType: false };
   for (const [name, property] of Object.entries(schema.properties ?? {})) {
     if (here.isRoot && name === 'metadata') checkMetadata(inside, property);
     else checkAt({ ...inside, path: `${path}.properties[${name}]` }, property);
@@ -55,23 +82,51 @@ function checkAt(here: Here, schema: JsonSchema): void {
   }
   const judged = { ...inside, isValue: true };
   for (const word of ['allOf', 'anyOf', 'oneOf'] as const) {
-    (schema[word] ?? []).forEach((part, i) => checkAt({ ...judged, path: `${path}.${word}[${i}]` }, part));
+    const parts = schema[word] ?? [];
+    const mayHaveType = word === 'anyOf' && parts.map(({ type }) => type).join() === 'integer,string';
+    parts.forEach((part, i) => checkAt({ ...judged, mayHaveType, path: `${path}.${word}[${i}]` }, part));
   }
   if (schema.not !== undefined) checkAt({ ...judged, path: `${path}.not` }, schema.not);
 }
 
-function checkMetadata({ causes, path }: Here, schema: JsonSchema): void {
-  if (schema.type !== undefined && schema.type !== 'object') {
-    causes.invalid(`${path}.properties[metadata].type`, schema.type, 'must be object');
-  }
-  for (const name of Object.keys(schema.properties ?? {})) {
-    if (name === 'name' || name === 'generateName') continue;
+function checkMetadata(here: Here, schema: JsonSchema): void {
+  const { causes } = here;
+  const path = `${here.path}.properties[metadata]`;
+  const { type: _type, default: whole, properties = {}, ...others } = schema;
+  const { name, generateName, ...otherFields } = properties;
+  if (Object.values({ ...others, ...otherFields }).some((value) => value !== undefined))
     causes.forbidden(
-      `${path}.properties[metadata]`,
+      path,
       'must not specify anything other than name and generateName, but metadata is implicitly specified',
     );
-    return;
+  if (whole !== undefined) causes.forbidden(`${path}.default`, 'must not be set in top-level metadata');
+  for (const [key, part] of Object.entries({ name, generateName })) {
+    if (part === undefined) continue;
+    if (part.default !== undefined)
+      causes.forbidden(`${path}.properties[${key}].default`, 'must not be set in top-level metadata');
+    checkAt({ ...here, path: `${path}.properties[${key}]` }, part);
   }
+}
+
+/** The root, or an embedded resource. */
+function checkObject({ causes, path, isRoot }: Here, { properties, additionalProperties }: JsonSchema): void {
+  for (const [name, type] of Object.entries({ apiVersion: 'string', kind: 'string', metadata: 'object' })) {
+    const part = properties?.[name];
+    if (part !== undefined && part.type !== type)
+      causes.invalid(`${path}.properties[${name}].type`, part.type ?? '', `must be ${type}`);
+  }
+  if (additionalProperties !== undefined)
+    causes.forbidden(
+      `${path}.additionalProperties`,
+      `must not be used ${isRoot ? 'at the root' : 'in an embedded resource'}`,
+    );
+}
+
+/** An extension that only one type can have. */
+function needsType({ causes, path }: Here, { type }: JsonSchema, wanted: string, extension: string): void {
+  const why = `must be ${wanted} if ${extension} is specified`;
+  if (type === undefined) causes.required(`${path}.type`, why);
+  else if (type !== wanted) causes.invalid(`${path}.type`, type, why);
 }
 
 function checkStructure(here: Here, schema: JsonSchema): void {
@@ -85,9 +140,13 @@ function checkStructure(here: Here, schema: JsonSchema): void {
   if (schema['x-kubernetes-preserve-unknown-fields'] === false) {
     causes.invalid(`${path}.x-kubernetes-preserve-unknown-fields`, false, 'must be true or undefined');
   }
-  if (isEmbedded(schema) && schema.type !== 'object') {
-    causes.invalid(`${path}.type`, schema.type ?? '', 'must be object if x-kubernetes-embedded-resource is true');
-  }
+  if (schema.type === 'null') causes.forbidden(`${path}.type`, 'type cannot be set to null, use nullable instead');
+  for (const word of ['x-kubernetes-preserve-unknown-fields', 'x-kubernetes-embedded-resource'] as const)
+    if (intOrString && schema[word] === true)
+      causes.invalid(`${path}.${word}`, true, 'must be false if x-kubernetes-int-or-string is true');
+  if (here.isRoot || isEmbedded(schema)) checkObject(here, schema);
+  if (isEmbedded(schema)) needsType(here, schema, 'object', 'x-kubernetes-embedded-resource');
+  if (schema['x-kubernetes-map-type'] !== undefined) needsType(here, schema, 'object', 'x-kubernetes-map-type');
   if (isEmbedded(schema) && schema.properties === undefined && !keepsUnknown(schema)) {
     causes.required(
       `${path}.properties`,
@@ -104,14 +163,15 @@ function checkStructure(here: Here, schema: JsonSchema): void {
   checkDefault(here, schema);
 }
 
-function checkLists({ causes, path }: Here, schema: JsonSchema): void {
+function checkLists(here: Here, schema: JsonSchema): void {
+  const { causes, path } = here;
   const listType = schema['x-kubernetes-list-type'];
   const keys = schema['x-kubernetes-list-map-keys'] ?? [];
   causes.oneOf(`${path}.x-kubernetes-list-type`, listType, ['atomic', 'map', 'set']);
   causes.oneOf(`${path}.x-kubernetes-map-type`, schema['x-kubernetes-map-type'], ['atomic', 'granular']);
-  if (listType !== undefined && schema.type !== 'array') {
-    causes.invalid(`${path}.type`, schema.type ?? '', 'must be array if x-kubernetes-list-type is specified');
-  }
+  if (listType !== undefined) needsType(here, schema, 'array', 'x-kubernetes-list-type');
+  if ((listType === 'map' || listType === 'set') && schema.items?.nullable === true)
+    causes.forbidden(`${path}.items.nullable`, `cannot be nullable when x-kubernetes-list-type is ${listType}`);
   if (listType !== 'map') {
     const [at, why] = [`${path}.x-kubernetes-list-type`, 'must be map if x-kubernetes-list-map-keys is non-empty'];
     if (keys.length > 0 && listType === undefined) causes.required(at, why);
@@ -121,6 +181,8 @@ function checkLists({ causes, path }: Here, schema: JsonSchema): void {
   if (keys.length === 0) {
     causes.required(`${path}.x-kubernetes-list-map-keys`, 'must not be empty if x-kubernetes-list-type is map');
   }
+  if (new Set(keys).size < keys.length)
+    causes.invalid(`${path}.x-kubernetes-list-map-keys`, keys, 'must not contain duplicate entries');
   const { items } = schema;
   if (items !== undefined && items.type !== 'object') {
     causes.invalid(
@@ -132,6 +194,9 @@ function checkLists({ causes, path }: Here, schema: JsonSchema): void {
   for (const key of keys) {
     const property = items?.properties?.[key];
     const at = `${path}.items.properties[${key}]`;
+    if (property?.nullable === true) causes.forbidden(`${at}.nullable`, 'a key of a list cannot be nullable');
+    if (property?.type === 'object' || property?.type === 'array')
+      causes.invalid(`${at}.type`, property.type, 'a key of a list must have a scalar type');
     if (property === undefined) {
       causes.invalid(`${path}.x-kubernetes-list-map-keys`, key, 'entries must all be names of item properties');
     } else if (property.default === undefined && !(items?.required ?? []).includes(key)) {
@@ -161,7 +226,9 @@ function checkDefault({ causes, path }: Here, schema: JsonSchema): void {
 }
 
 /** Keywords that define structure are not allowed there. */
-function checkJudgement({ causes, path }: Here, schema: JsonSchema): void {
+function checkJudgement({ causes, path, mayHaveType }: Here, schema: JsonSchema): void {
+  if (schema.properties?.['metadata'] !== undefined)
+    causes.forbidden(`${path}.properties[metadata]`, 'must not be specified in a nested context');
   const words = [
     'additionalProperties',
     'default',
@@ -178,9 +245,7 @@ function checkJudgement({ causes, path }: Here, schema: JsonSchema): void {
     'x-kubernetes-validations',
   ] as const;
   for (const word of words) {
-    if (schema[word] === undefined) continue;
-    // `anyOf: [{type: integer}, {type: string}]` is the long form of int-or-string.
-    if (word === 'type' && ['integer', 'string'].includes(schema.type ?? '')) continue;
+    if (schema[word] === undefined || schema[word] === false || (word === 'type' && mayHaveType === true)) continue;
     causes.forbidden(`${path}.${word}`, 'must be undefined to be structural');
   }
 }
@@ -196,7 +261,7 @@ function checkLimits({ causes, path }: Here, schema: JsonSchema): void {
     causes.invalid(`${path}.pattern`, schema.pattern, 'must be a valid regular expression');
   }
   const raw = schema as Record<string, unknown>;
-  for (const word of ['$ref', 'definitions', 'dependencies', 'patternProperties', 'additionalItems', 'id']) {
+  for (const word of ['$ref', 'definitions', 'dependencies', 'patternProperties', 'additionalItems', 'id', '$schema']) {
     if (raw[word] !== undefined) causes.forbidden(`${path}.${word}`, `${word} is not supported`);
   }
 }

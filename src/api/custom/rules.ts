@@ -9,6 +9,7 @@ import {
   type Program,
   RUNTIME_COST_BUDGET,
 } from '#src/api/cel/cel.ts';
+import { literalProblem } from '#src/api/cel/literals.ts';
 import { deepEqual } from '#src/api/object.ts';
 import type { Causes } from '#src/api/validation/causes.ts';
 import { celTypeOf } from './cel-types.ts';
@@ -39,20 +40,31 @@ export interface RuleProblem {
   message: string;
 }
 
-/** The rules of a schema; undefined where there are none. A rule that does not compile is reported once and left out. */
-export function compileRules(schema: JsonSchema): { node: Node | undefined; problems: RuleProblem[] } {
+interface Compilation {
+  problems: RuleProblem[];
+  isStrict: boolean;
+}
+
+/**
+ * The rules of a schema; undefined where there are none. A rule that does not compile is reported once and left out. `isStrict` is
+ * for a definition that is being written: it adds checks that the rules of earlier releases need not pass.
+ */
+export function compileRules(
+  schema: JsonSchema,
+  { isStrict = false } = {},
+): { node: Node | undefined; problems: RuleProblem[] } {
   const problems: RuleProblem[] = [];
-  const node = compileNode(schema, { path: '', isRoot: true }, problems);
+  const node = compileNode(schema, { path: '', isRoot: true }, { problems, isStrict });
   return { node, problems };
 }
 
 function compileNode(
   schema: JsonSchema,
   at: { path: string; isRoot: boolean },
-  problems: RuleProblem[],
+  compilation: Compilation,
 ): Node | undefined {
   const below = (part: JsonSchema | undefined, path: string): Node | undefined =>
-    part === undefined ? undefined : compileNode(part, { path, isRoot: false }, problems);
+    part === undefined ? undefined : compileNode(part, { path, isRoot: false }, compilation);
   const properties = new Map<string, Node>();
   for (const [name, property] of Object.entries(schema.properties ?? {})) {
     const node = below(property, `${at.path}.properties[${name}]`);
@@ -63,7 +75,7 @@ function compileNode(
   const items = below(schema.items, `${at.path}.items`);
   const type = celTypeOf(schema, at.isRoot) ?? 'dyn';
   const rules = (schema['x-kubernetes-validations'] ?? []).flatMap((rule, i) => {
-    const compiled = compileRule(rule, type, `${at.path}.x-kubernetes-validations[${i}]`, problems);
+    const compiled = compileRule(rule, type, `${at.path}.x-kubernetes-validations[${i}]`, compilation);
     return compiled === undefined ? [] : [compiled];
   });
   if (rules.length === 0 && properties.size === 0 && rest === undefined && items === undefined) return undefined;
@@ -74,26 +86,36 @@ function compileRule(
   rule: ValidationRule,
   self: CelType,
   path: string,
-  problems: RuleProblem[],
+  { problems, isStrict }: Compilation,
 ): CompiledRule | undefined {
   const oldSelf: CelType = rule.optionalOldSelf === true ? { optional: self } : self;
   const variables = { self, oldSelf };
-  const compiled = compile(rule.rule, { variables, result: 'bool' });
+  const compiled = compile(rule.rule, { variables, result: 'bool', isStrict });
   if (!compiled.ok) {
     const message = `compilation failed: ${compiled.errors.map((error) => error.text).join('\n')}`;
     problems.push({ path: `${path}.rule`, value: rule.rule, message });
     return undefined;
   }
+  const isTransition = compiled.program.uses.has('oldSelf');
+  const mistake = isStrict ? literalProblem(rule.rule) : undefined;
+  if (mistake !== undefined)
+    problems.push({ path: `${path}.rule`, value: rule.rule, message: `compilation failed: ${mistake}` });
+  if (rule.optionalOldSelf !== undefined && !isTransition)
+    problems.push({
+      path: `${path}.optionalOldSelf`,
+      value: String(rule.optionalOldSelf),
+      message: 'may not be set if the rule does not use oldSelf',
+    });
   let message: Program | undefined;
   if ((rule.messageExpression ?? '') !== '') {
-    const text = compile(rule.messageExpression ?? '', { variables, result: 'string' });
+    const text = compile(rule.messageExpression ?? '', { variables, result: 'string', isStrict });
     if (text.ok) message = text.program;
     else {
       const why = `messageExpression compilation failed: ${text.errors.map((error) => error.text).join('\n')}`;
       problems.push({ path: `${path}.messageExpression`, value: rule.messageExpression ?? '', message: why });
     }
   }
-  return { rule, program: compiled.program, message, isTransition: compiled.program.uses.has('oldSelf') };
+  return { rule, program: compiled.program, message, isTransition };
 }
 
 interface Budget {

@@ -32,6 +32,41 @@ function isCidr(text: string): boolean {
   return IPV4.test(address) ? Number(length) <= 32 : isIpv6(address) && Number(length) <= 128;
 }
 
+const isUuid = (text: string, version: RegExp): boolean => UUID.test(text) && version.test(text.replaceAll('-', ''));
+
+/** The sum of the digits, each weighed by its position from the left; X is ten. */
+const checksumOf = (digits: string, weigh: (digit: number, at: number) => number): number =>
+  Array.from(digits).reduce((sum, digit, at) => sum + weigh(digit === 'X' ? 10 : Number(digit), at), 0);
+
+function isIsbn10(text: string): boolean {
+  const digits = text.replaceAll(/[\s-]/g, '');
+  return /^\d{9}[\dX]$/.test(digits) && checksumOf(digits, (digit, at) => digit * (at + 1)) % 11 === 0;
+}
+
+function isIsbn13(text: string): boolean {
+  const digits = text.replaceAll(/[\s-]/g, '');
+  return /^\d{13}$/.test(digits) && checksumOf(digits, (digit, at) => (at % 2 === 0 ? digit : 3 * digit)) % 10 === 0;
+}
+
+/** The Luhn check: every second digit from the right counts as the digit sum of its double. */
+function isCardNumber(text: string): boolean {
+  const digits = text.replaceAll(/\D/g, '');
+  const weigh = (digit: number, at: number): number =>
+    (digits.length - at) % 2 === 1 ? digit : 2 * digit - (digit > 4 ? 9 : 0);
+  return /^\d{13,16}$/.test(digits) && checksumOf(digits, weigh) % 10 === 0;
+}
+
+function isRgbColor(text: string): boolean {
+  const parts = /^rgb\((.*)\)$/s.exec(text)?.[1]?.split(',') ?? [];
+  return parts.length === 3 && parts.every((part) => /^(?:0|[1-9]\d*)$/.test(part.trim()) && Number(part) <= 255);
+}
+
+/** 6, 8 or 20 bytes, as `02:00:5e…`, `02-00-5e…` or `0200.5e…`. */
+function isHardwareAddress(text: string): boolean {
+  if (![12, 16, 40].includes(text.replaceAll(/[:.-]/g, '').length)) return false;
+  return /^(?:\w\w([:-])(?:\w\w\1)+\w\w|(?:\w{4}\.)+\w{4})$/.test(text) && /^[0-9a-f:.-]+$/i.test(text);
+}
+
 const FORMATS: Record<string, (text: string) => boolean> = {
   date: isDate,
   'date-time': isDateTime,
@@ -39,15 +74,22 @@ const FORMATS: Record<string, (text: string) => boolean> = {
   duration: (text) => isDuration(text) || WORDY_DURATION.test(text),
   byte: (text) => BASE64.test(text),
   uuid: (text) => UUID.test(text),
-  uuid3: (text) => UUID.test(text),
-  uuid4: (text) => UUID.test(text),
-  uuid5: (text) => UUID.test(text),
+  uuid3: (text) => isUuid(text, /^.{12}3/),
+  uuid4: (text) => isUuid(text, /^.{12}4.{3}[89ab]/i),
+  uuid5: (text) => isUuid(text, /^.{12}5.{3}[89ab]/i),
+  bsonobjectid: (text) => /^[0-9a-f]{24}$/i.test(text),
+  isbn: (text) => isIsbn10(text) || isIsbn13(text),
+  isbn10: isIsbn10,
+  isbn13: isIsbn13,
+  creditcard: isCardNumber,
+  ssn: (text) => /^\d{3}[- ]\d\d[- ]\d{4}$/.test(text),
+  rgbcolor: isRgbColor,
   ipv4: (text) => IPV4.test(text.replaceAll(/(?<![\d])0+(?=\d)/g, '')),
   ipv6: isIpv6,
   cidr: isCidr,
   hostname: (text) => HOSTNAME.test(text),
   email: (text) => /^(?:[^@\s<>]+@[^@\s<>]+|[^<>]*<[^@\s<>]+@[^@\s<>]+>)$/.test(text),
-  mac: (text) => /^(?:[0-9a-fA-F]{2}[:-]){5}[0-9a-fA-F]{2}$/.test(text),
+  mac: isHardwareAddress,
   uri: (text) => URL.canParse(text) || /^\/[^\s]*$/.test(text),
   hexcolor: (text) => /^#?(?:[0-9a-fA-F]{3}|[0-9a-fA-F]{6})$/.test(text),
 };

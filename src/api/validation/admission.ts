@@ -2,6 +2,7 @@
  * Static rules for the kinds of admissionregistration.k8s.io. Source: Kubernetes 1.36
  * pkg/apis/admissionregistration/validation.
  */
+import { KEYWORDS } from '../custom/cel-types.ts';
 import { isDns1123Subdomain, isQualifiedName } from '../names.ts';
 import type {
   MatchCondition,
@@ -96,7 +97,7 @@ function validateRule(causes: Causes, field: string, rule: RuleWithOperations): 
   for (const [index, resource] of resources.entries()) {
     if (resource === '') causes.required(`${field}.resources[${index}]`);
     else if (resource !== '*/*' && resources.includes('*/*')) {
-      causes.invalid(`${field}.resources[${index}]`, resource, "if '*/*' is present, must not specify other resources");
+      causes.invalid(`${field}.resources`, resource, "if '*/*' is present, must not specify other resources");
     } else if (resource !== '*' && !resource.includes('/') && resources.includes('*')) {
       causes.invalid(
         `${field}.resources`,
@@ -104,6 +105,10 @@ function validateRule(causes: Causes, field: string, rule: RuleWithOperations): 
         "if '*' is present, must not specify other resources without subresources",
       );
     }
+    const [name, subresource] = resource.split('/');
+    const covering = resources.slice(0, index).find((one) => one === `${name}/*` || one === `*/${subresource}`);
+    if (subresource !== undefined && covering !== undefined)
+      causes.invalid(`${field}.resources[${index}]`, resource, `is already covered by '${covering}'`);
   }
   causes.oneOf(`${field}.scope`, rule.scope, ['*', 'Cluster', 'Namespaced']);
 }
@@ -192,7 +197,7 @@ function validatePolicy(causes: Causes, spec: PolicySpec): void {
   for (const [index, { name, expression }] of (spec.variables ?? []).entries()) {
     const field = `spec.variables[${index}]`;
     if (!name?.trim()) causes.required(`${field}.name`, 'name is not specified');
-    else if (!/^[_a-zA-Z][_a-zA-Z0-9]*$/.test(name)) {
+    else if (!/^[_a-zA-Z][_a-zA-Z0-9]*$/.test(name) || KEYWORDS.has(name)) {
       causes.invalid(`${field}.name`, name, 'name is not a valid CEL identifier');
     }
     if (!expression?.trim()) causes.required(`${field}.expression`, 'expression is not specified');

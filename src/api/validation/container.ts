@@ -13,7 +13,7 @@ import type {
 import { compareQuantity, isQuantity, parseQuantity } from '../quantity.ts';
 import type { Causes } from './causes.ts';
 import { ENV_FIELDS, validateFieldRef, validateResourceFieldRef } from './downward.ts';
-import { CONTAINER_RESOURCE, hasFraction, PROTOCOLS } from './vocabulary.ts';
+import { CONTAINER_RESOURCE, hasFraction, isExtendedResource, PROTOCOLS } from './vocabulary.ts';
 
 export interface ContainerPlace {
   group: 'containers' | 'initContainers' | 'ephemeralContainers';
@@ -29,7 +29,7 @@ export function validateContainer(
 ): void {
   if (!container.name) causes.required(`${field}.name`);
   else causes.invalidEach(`${field}.name`, container.name, isDns1123Label(container.name));
-  validateImage(causes, `${field}.image`, container.image);
+  if (!container.image) causes.required(`${field}.image`);
   causes.oneOf(`${field}.imagePullPolicy`, container.imagePullPolicy, ['Always', 'IfNotPresent', 'Never']);
   causes.oneOf(`${field}.terminationMessagePolicy`, container.terminationMessagePolicy, [
     'FallbackToLogsOnError',
@@ -50,6 +50,10 @@ export function validateContainer(
       causes.invalid(`${path}.subPath`, mount.subPath, 'must be a relative path');
     if (mount.subPath?.split('/').includes('..') === true)
       causes.invalid(`${path}.subPath`, mount.subPath, "must not contain '..'");
+    if (container.volumeDevices?.some(({ name }) => name === mount.name))
+      causes.invalid(`${path}.name`, mount.name, 'must not already exist in volumeDevices');
+    if (container.volumeDevices?.some(({ devicePath }) => devicePath === mount.mountPath))
+      causes.invalid(`${path}.mountPath`, mount.mountPath, 'must not already exist as a path in volumeDevices');
     validateRecursion(causes, `${path}.recursiveReadOnly`, mount);
   }
   validateDevices(causes, field, container, volumes);
@@ -101,11 +105,6 @@ function validateRecursion(
   if (readOnly !== true) causes.forbidden(field, 'may only be specified when readOnly is true');
   if (mountPropagation !== 'None')
     causes.forbidden(field, 'may only be specified when mountPropagation is None or not specified');
-}
-
-function validateImage(causes: Causes, field: string, image: string | undefined): void {
-  if (image === undefined || image === '') causes.required(field);
-  else if (image.trim() !== image) causes.invalid(field, image, 'must not have leading or trailing whitespace');
 }
 
 function validatePorts(causes: Causes, field: string, ports: readonly ContainerPort[]): void {
@@ -176,7 +175,8 @@ function validateAmounts(causes: Causes, field: string, amounts: Record<string, 
     if (!isQuantity(amount)) continue;
     const quantity = parseQuantity(amount);
     if (quantity.nano < 0n) causes.invalid(`${field}[${name}]`, amount, 'must be greater than or equal to 0');
-    if (name.includes('/') && hasFraction(amount)) causes.invalid(`${field}[${name}]`, amount, 'must be an integer');
+    if (isExtendedResource(name) && hasFraction(amount))
+      causes.invalid(`${field}[${name}]`, amount, 'must be an integer');
   }
 }
 

@@ -70,7 +70,7 @@ export function validateSecret(causes: Causes, secret: Secret): void {
   const type = secret.type ?? '';
   for (const key of REQUIRED_KEYS.get(type) ?? []) {
     const value = secret.data?.[key];
-    if (value === undefined) causes.required(`data[${key}]`);
+    if (value === undefined || (value === '' && key === 'ssh-privatekey')) causes.required(`data[${key}]`);
     else if (key.startsWith('.dockerc')) validateJsonObject(causes, `data[${key}]`, value);
   }
   if (

@@ -91,11 +91,11 @@ export function utf8Length(text: string): number {
 const DEFINITIONS_GROUP = 'apiextensions.k8s.io';
 
 function validateFinalizers(causes: Causes, finalizers: readonly string[] | undefined, qualified: boolean): void {
-  for (const finalizer of finalizers ?? []) {
+  for (const [index, finalizer] of (finalizers ?? []).entries()) {
     causes.invalidEach('metadata.finalizers', finalizer, isQualifiedName(finalizer));
     if (qualified && !finalizer.includes('/') && !STANDARD_FINALIZERS.includes(finalizer)) {
       const text = 'name is neither a standard finalizer name nor is it fully qualified';
-      causes.invalid('metadata.finalizers', finalizer, text);
+      causes.invalid(`metadata.finalizers[${index}]`, finalizer, text);
     }
   }
   if (finalizers?.includes('orphan') === true && finalizers.includes('foregroundDeletion')) {
@@ -107,12 +107,12 @@ function validateOwnerReferences(causes: Causes, references: readonly OwnerRefer
   let controller: string | undefined;
   for (const [index, reference] of (references ?? []).entries()) {
     const field = `metadata.ownerReferences[${index}]`;
-    if (!reference.apiVersion)
+    if (!/^(?:[^/]*\/)?[^/]+$/.test(reference.apiVersion ?? ''))
       causes.invalid(`${field}.apiVersion`, reference.apiVersion ?? '', 'version must not be empty');
     if (!reference.kind) causes.invalid(`${field}.kind`, reference.kind ?? '', 'must not be empty');
     if (!reference.name) causes.invalid(`${field}.name`, reference.name ?? '', 'must not be empty');
     if (!reference.uid) causes.invalid(`${field}.uid`, reference.uid ?? '', 'must not be empty');
-    if (reference.kind === 'Event')
+    if (reference.kind === 'Event' && reference.apiVersion === 'v1')
       causes.invalid(field, reference, `${reference.apiVersion}, Kind=Event is disallowed from being an owner`);
     if (reference.controller !== true) continue;
     if (controller !== undefined) {

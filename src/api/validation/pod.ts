@@ -24,6 +24,15 @@ const UPDATABLE =
   '`spec.activeDeadlineSeconds`,`spec.tolerations` (only additions to existing tolerations),' +
   '`spec.terminationGracePeriodSeconds` (allow it to be set to 1 if it was previously negative)';
 
+/** A template may have a blank image, which a webhook or another controller replaces. */
+export function validatePod(causes: Causes, { spec }: Pod): void {
+  validatePodSpec(causes, 'spec', spec);
+  for (const group of ['containers', 'initContainers', 'ephemeralContainers'] as const)
+    for (const [index, { image = '' }] of (spec?.[group] ?? []).entries())
+      if (image.trim() !== image)
+        causes.invalid(`spec.${group}[${index}].image`, image, 'must not have leading or trailing whitespace');
+}
+
 /** `claims` are names of volumes that the Pod gets without an entry in its spec. */
 export function validatePodSpec(
   causes: Causes,
@@ -66,7 +75,7 @@ function validatePodScalars(causes: Causes, field: string, pod: Partial<PodSpec>
   causes.oneOf(`${field}.dnsPolicy`, pod.dnsPolicy, ['ClusterFirst', 'ClusterFirstWithHostNet', 'Default', 'None']);
   if (pod.dnsPolicy === 'None' && !pod.dnsConfig?.nameservers?.length) {
     causes.required(
-      `${field}.dnsConfig.nameservers`,
+      `${field}.dnsConfig${pod.dnsConfig === undefined ? '' : '.nameservers'}`,
       'must provide at least one DNS nameserver when `dnsPolicy` is None',
     );
   }
@@ -123,8 +132,7 @@ export function validateToleration(causes: Causes, field: string, toleration: To
       'operator must be Exists when `key` is empty, which means "match all values and all keys"',
     );
   }
-  // Kubernetes 1.36 refuses Gt and Lt unless a feature gate is on. Stored templates may have them, and their Pods must still be
-  // created.
+  // Stored templates may have Gt and Lt, and their Pods must still be created. fields/pods.ts refuses new ones.
   causes.oneOf(`${field}.operator`, operator, ['Equal', 'Exists', 'Gt', 'Lt']);
   if (operator === 'Equal') causes.invalidEach(`${field}.operator`, value, isLabelValue(value));
   if (operator === 'Exists' && value !== '') {

@@ -69,13 +69,16 @@ const SCOPES = [
   'VolumeAttributesClass',
 ];
 
+export const isQuotaResource = (name: string): boolean =>
+  QUOTA_RESOURCES.has(name) || /^(?:requests\.)?hugepages-/.test(name);
+
 export function validateQuota(causes: Causes, quota: ResourceQuota): void {
   const { hard = {}, scopes = [], scopeSelector } = quota.spec ?? {};
   for (const [name, value] of Object.entries(hard)) {
     const field = `spec.hard[${name}]`;
     causes.invalidEach(field, name, isQualifiedName(name));
-    const isPlain = !name.includes('/') && !/^(?:requests\.)?hugepages-/.test(name);
-    if (isPlain && !QUOTA_RESOURCES.has(name)) causes.invalid(field, name, 'must be a standard resource for quotas');
+    if (!name.includes('/') && !isQuotaResource(name))
+      causes.invalid(field, name, 'must be a standard resource for quotas');
     if (!isQuantity(value)) continue;
     const { nano } = parseQuantity(value);
     if (nano < 0n) causes.invalid(field, value, 'must be greater than or equal to 0');

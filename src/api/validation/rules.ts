@@ -13,7 +13,7 @@ import * as core from './core.ts';
 import * as devices from './devices.ts';
 import * as flowcontrol from './flowcontrol.ts';
 import * as networking from './networking.ts';
-import { validatePodSpec, validatePodUpdate } from './pod.ts';
+import { validatePod, validatePodUpdate } from './pod.ts';
 import * as policy from './policy.ts';
 import * as services from './service.ts';
 import * as storage from './storage.ts';
@@ -39,7 +39,7 @@ const FLOW = 'flowcontrol.apiserver.k8s.io/v1';
 
 export const KIND_RULES: Record<string, KindRules> = {
   'v1 Pod': {
-    always: (causes: Causes, pod: Pod) => validatePodSpec(causes, 'spec', pod.spec),
+    always: validatePod,
     create: (causes: Causes, { spec }: Pod) => {
       if ((spec?.ephemeralContainers ?? []).length > 0)
         causes.forbidden('spec.ephemeralContainers', 'cannot be set on create');

@@ -130,6 +130,9 @@ function validateServicePorts(causes: Causes, ports: readonly ServicePort[], typ
 
 /** A ClusterIP cannot change while the type of the Service needs one. */
 export function validateServiceUpdate(causes: Causes, updated: Service, current: Service): void {
+  const areBalancers = [updated, current].every(({ spec }) => spec?.type === 'LoadBalancer');
+  if (areBalancers && updated.spec?.loadBalancerClass !== current.spec?.loadBalancerClass)
+    causes.invalid('spec.loadBalancerClass', updated.spec?.loadBalancerClass, 'may not change once set');
   if (updated.spec?.type === 'ExternalName' || current.spec?.type === 'ExternalName') return;
   const before = current.spec?.clusterIP ?? '';
   const after = updated.spec?.clusterIP ?? '';
@@ -188,13 +191,8 @@ export function validateEndpointSlice(causes: Causes, slice: EndpointSlice): voi
     const addresses = endpoint.addresses ?? [];
     if (addresses.length === 0) causes.required(field, 'must contain at least 1 address');
     else if (addresses.length > ADDRESSES_MAX) causes.tooMany(field, addresses.length, ADDRESSES_MAX);
-    for (const [at, address] of addresses.entries()) {
-      if (slice.addressType === 'IPv4' && !isIpv4(address))
-        causes.invalid(`${field}[${at}]`, address, 'must be an IPv4 address');
-      if (slice.addressType === 'IPv6' && !isIpv6(address))
-        causes.invalid(`${field}[${at}]`, address, 'must be an IPv6 address');
-      if (slice.addressType === 'FQDN') causes.invalidEach(`${field}[${at}]`, address, isDns1123Subdomain(address));
-    }
+    for (const [at, address] of addresses.entries())
+      causes.invalidEach(`${field}[${at}]`, address, addressProblems(slice.addressType, address));
     const { hostname, nodeName } = endpoint;
     if (hostname !== undefined) causes.invalidEach(`endpoints[${index}].hostname`, hostname, isDns1123Label(hostname));
     if (nodeName !== undefined)
@@ -212,4 +210,14 @@ export function validateEndpointSlice(causes: Causes, slice: EndpointSlice): voi
     else causes.oneOf(`ports[${index}].protocol`, port.protocol, PROTOCOLS);
     if (port.port !== undefined) causes.invalidEach(`ports[${index}].port`, port.port, isPortNumber(port.port));
   }
+}
+
+function addressProblems(type: string, address: string): string[] {
+  if (type === 'FQDN') {
+    const name = address.replace(/\.$/, '');
+    return name.includes('.') ? isDns1123Subdomain(name) : ['must be a domain with at least two labels'];
+  }
+  if (type !== 'IPv4' && type !== 'IPv6') return [];
+  if ((type === 'IPv4' ? isIpv4 : isIpv6)(address)) return [];
+  return isIp(address).length > 0 ? isIp(address) : [`must be an ${type} address`];
 }

@@ -94,7 +94,8 @@ function notAllowed(): ApiError {
 async function handleCollection(call: Call): Promise<void> {
   const { exchange, kind, route, verbs } = call;
   // The path for all namespaces only reads.
-  if (kind.namespaced && route.namespace === undefined && exchange.request.method !== 'GET') throw notAllowed();
+  if (kind.namespaced && route.namespace === undefined && exchange.request.method !== 'GET')
+    throw kind.custom === undefined ? notAllowed() : notFoundPath();
   switch (exchange.request.method) {
     case 'GET':
       if (booleanOf(exchange.query, 'watch') === true || route.legacyWatch) return await answerWatch(call, undefined);

@@ -137,6 +137,12 @@ function checkPreconditions(asked: Asked, isPut: boolean, wanted: NamedObject, c
     throw badRequest(text);
   }
   if ((meta.uid ?? '') !== '' && meta.uid !== current.metadata.uid) {
+    // Controllers that adopt an object with a patch recognize another one of the same name by this 422.
+    if (!isPut && asked.subresource !== 'scale' && isFromOutside(asked)) {
+      const causes = new Causes();
+      causes.immutable('metadata.uid', meta.uid);
+      throw invalid(kind, name, causes.list);
+    }
     const why = `Precondition failed: UID in precondition: ${meta.uid ?? ''}, UID in object meta: ${current.metadata.uid ?? ''}`;
     throw conflict(kind, name, why);
   }

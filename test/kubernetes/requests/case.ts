@@ -46,3 +46,15 @@ export const merge = step('PATCH', 'merge');
 export const strategic = step('PATCH', 'strategic');
 export const jsonPatch = step('PATCH', 'json');
 export const apply = step('PATCH', 'apply');
+
+/** A dry run of a create for each value; only the verdicts are compared. The first value is a plain one. */
+export const tries = <T>(name: string, path: string, make: (odd: T) => unknown, values: T[]): Case => ({
+  name: `rules of ${name}:`,
+  variations: true,
+  steps: values.map((odd) =>
+    post(`${path}${path.includes('?') ? '&' : '?'}dryRun=All`, make(odd), {
+      name: JSON.stringify(odd),
+      only: ['kind'],
+    }),
+  ),
+});

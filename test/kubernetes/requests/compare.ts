@@ -8,7 +8,7 @@ import { parseArgs } from 'node:util';
 import type { Answer, Case, Step } from './case.ts';
 import { share } from './fields.ts';
 import { makeNamespace, playCase, writes, type Played } from './play.ts';
-import { print, resultsOf, summaryOf, type Result } from './results.ts';
+import { print, printAccepted, resultsOf, summaryOf, type Result } from './results.ts';
 import { connect, send, type Server } from './server.ts';
 
 const CASES = join(import.meta.dirname, 'cases');
@@ -70,6 +70,7 @@ for (const name of namespaces)
 for (const { agent } of servers) agent.destroy();
 
 const summary = summaryOf(results);
+if (options.show.includes('accepted')) printAccepted(results);
 print(summary, { show: options.show.split(','), withBodies: options.all });
 if (options.json !== undefined) writeFileSync(options.json, JSON.stringify(summary));
 process.exitCode = summary.different > 0 ? 1 : 0;

@@ -14,11 +14,30 @@ export interface Result {
 }
 
 const ACCEPTED = (
-  JSON.parse(readFileSync(new URL('accepted.json', import.meta.url), 'utf8')) as { difference: string; case?: string }[]
-).map((rule) => ({ difference: new RegExp(rule.difference, 's'), case: new RegExp(rule.case ?? '') }));
+  JSON.parse(readFileSync(new URL('accepted.json', import.meta.url), 'utf8')) as {
+    difference: string;
+    case?: string;
+    reason: string;
+  }[]
+).map((rule) => ({ ...rule, difference: new RegExp(rule.difference, 's'), case: new RegExp(rule.case ?? '') }));
 
-export const isAccepted = (name: string, difference: Difference): boolean =>
-  ACCEPTED.some((rule) => rule.case.test(name) && rule.difference.test(describe(difference)));
+const entryFor = (name: string, difference: Difference) =>
+  ACCEPTED.find((rule) => rule.case.test(name) && rule.difference.test(describe(difference)));
+
+export const isAccepted = (name: string, difference: Difference): boolean => entryFor(name, difference) !== undefined;
+
+/** Prints what each entry of accepted.json excuses, so that its reason can be checked. */
+export function printAccepted(results: readonly Result[]): void {
+  const all = results.flatMap(({ case: name, found }) =>
+    found.filter((one) => one.class !== 'wording').map((one) => ({ name, one, entry: entryFor(name, one) })),
+  );
+  for (const entry of ACCEPTED) {
+    const own = all.filter((found) => found.entry === entry);
+    console.log(`=== ${own.length} differences: ${entry.reason}`);
+    for (const [text, [first, ...more]] of Map.groupBy(own, ({ one }) => describe(one)))
+      console.log(`${text}\n    case: ${first?.name}${more.length > 0 ? ` and ${more.length} more` : ''}`);
+  }
+}
 
 export function resultsOf(example: Case & { steps: Step[] }, { real, ours }: { real: Played; ours: Played }): Result[] {
   const steps: Step[] = example.steps;

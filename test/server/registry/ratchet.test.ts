@@ -13,7 +13,7 @@ import { rulesOf } from '#src/api/validation/rules.ts';
 import { restoring } from '#src/backups/restore-executor.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { share, wrongValues } from '#test/kubernetes/requests/fields.ts';
-import { KINDS } from '#test/kubernetes/requests/objects.ts';
+import { definition, KINDS, version } from '#test/kubernetes/requests/objects.ts';
 import { apiFixture, type ApiFixture } from '#test/support/api-fixture.ts';
 import { controlPlane } from '#test/support/control-plane.ts';
 import { serverFixture } from '#test/support/server-fixture.ts';
@@ -144,4 +144,42 @@ test('a stored value that cannot be decoded today stays in a patch and an apply 
   const applied = await f.run(f.admin.patch(LEASES, 'old', apply, { ...place, fieldManager: 'm' }));
   t.like(applied, { spec: { renewTime: 'noon', holderIdentity: 'a', leaseTransitions: 1 } });
   t.is((await refusal(f, f.admin.patch(LEASES, 'old', merge({ spec: { renewTime: 'dusk' } }), place))).code, 422);
+});
+
+test('a stored definition keeps its rules, and can grow, although they are too expensive or too loosely typed today', async (t) => {
+  const f = await apiFixture();
+  const DEFINITIONS = kindOf('apiextensions.k8s.io/v1', 'CustomResourceDefinition')!;
+  const ruled = (rule: string) => ({ 'x-kubernetes-validations': [{ rule }] });
+  const crew = { type: 'array', items: { type: 'string' }, ...ruled('self.all(a, self.exists_one(b, a == b))') };
+  const masts = { type: 'integer', ...ruled('self != 0.0') };
+  const versionsWith = (more: object) => [version({ type: 'object', properties: { crew, masts, ...more } })];
+  const boats = { ...definition(versionsWith({}), { group: 'example.com' }), metadata: { name: 'boats.example.com' } };
+  t.regex((await refusal(f, f.admin.create(DEFINITIONS, boats))).message, /estimated rule cost.*overload for '_!=_'/s);
+  await f.run(restorer(f).create(DEFINITIONS, boats));
+  const grow = (more: object) =>
+    f.admin.patch(DEFINITIONS, 'boats.example.com', merge({ spec: { versions: versionsWith(more) } }));
+  await f.run(grow({ name: { type: 'string' } }));
+  t.regex((await refusal(f, grow({ guests: crew }))).message, /guests\S+ Forbidden: estimated rule cost/);
+  const boat = object('example.com/v1', 'Boat', 'a', { spec: { masts: 0 } });
+  const BOATS = { group: 'example.com', version: 'v1', resource: 'boats' };
+  t.regex((await refusal(f, f.admin.create(BOATS, boat))).message, /failed rule: self != 0.0/);
+});
+
+test('a Pod requests as a whole what its containers do, and a stored one keeps the request that it has', async (t) => {
+  const f = await apiFixture();
+  const own = { resources: { requests: { cpu: '250m', memory: '64Mi' } } };
+  const made = await f.run(f.admin.create(PODS, pod('new', { resources: { limits: { cpu: '2' } } }, own)));
+  t.deepEqual((made as Pod).spec?.resources?.requests, own.resources.requests);
+  await f.run(
+    restorer(f).create(PODS, pod('old', { resources: { limits: { cpu: '2' }, requests: { cpu: '2' } } }, own)),
+  );
+  const changed = await f.run(f.admin.patch(PODS, 'old', merge({ metadata: { labels: { a: 'b' } } }), place));
+  t.deepEqual((changed as Pod).spec?.resources?.requests, { cpu: '2' });
+});
+
+test('a stop signal must be one, unless it was stored before', async (t) => {
+  const f = await apiFixture();
+  const odd = pod('odd', {}, { lifecycle: { stopSignal: 'STOP NOW' } });
+  t.regex((await refusal(f, f.admin.create(PODS, odd))).message, /lifecycle.stopSignal: Unsupported value/);
+  await f.run(restoreChangeAndDelete(f, kindOf('v1', 'Pod')!, odd));
 });

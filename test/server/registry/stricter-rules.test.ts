@@ -93,7 +93,10 @@ for (const [kindName, refusal, fields] of [
   [
     'CustomResourceDefinition',
     /must be a boolean or a schema/,
-    definition('example.com', { type: 'object', additionalProperties: 'text' }),
+    definition('example.com', {
+      type: 'object',
+      properties: { spec: { type: 'object', additionalProperties: 'text' } },
+    }),
   ],
   ['IngressClass', /path of a URL/, { spec: { controller: 'example.com/a b' } }],
   ['Job', /labels\[job-name\]/, { spec: { template: { metadata: { labels: { 'job-name': 'other' } }, spec: never } } }],

@@ -207,6 +207,8 @@ const optionals: Definitions = {
   },
   'optional<A>.or(optional<A>): optional<A>': ([a, b]) => (value(a) === undefined ? (b as Optional) : (a as Optional)),
   'optional<A>.orValue(A): A': ([a, b]) => value(a) ?? (value(a) === null ? null : (b as CelValue)),
+  'list<A>.first(): optional<A>': ([a]) => new Optional((a as readonly CelValue[]).at(0)),
+  'list<A>.last(): optional<A>': ([a]) => new Optional((a as readonly CelValue[]).at(-1)),
   'optional::unwrap(list<optional<A>>): list<A>': ([a]) => unwrap(a as readonly CelValue[]),
   'list<optional<A>>.unwrapOpt(): list<A>': ([a]) => unwrap(a as readonly CelValue[]),
 };

@@ -180,6 +180,7 @@ const QUANTITIES: Definitions = {
   },
   'kubernetes.Quantity.asApproximateFloat(): double': ([value]) => Number(quantity(value).nano) / 1e9,
   'kubernetes.Quantity.sign(): int': ([value]) => BigInt(Math.sign(Number(quantity(value).nano))),
+  'sign(kubernetes.Quantity): int': ([value]) => BigInt(Math.sign(Number(quantity(value).nano))),
   'kubernetes.Quantity.compareTo(kubernetes.Quantity): int': ([a, b]) =>
     BigInt(compareQuantity(quantity(a), quantity(b))),
   'kubernetes.Quantity.isGreaterThan(kubernetes.Quantity): bool': ([a, b]) =>

@@ -1,6 +1,7 @@
 /** The words in which the tables of this folder are written. */
+import { ipv6Number } from '#src/base/ip-numbers.ts';
 import type { FieldFacts } from '../../facts/facts.ts';
-import { isDns1123Label, isDns1123Subdomain, isIp, isLabelValue, isQualifiedName } from '../../names.ts';
+import { isDns1123Label, isDns1123Subdomain, isIp, isIpv6, isLabelValue, isQualifiedName } from '../../names.ts';
 import { isQuantity, parseQuantity } from '../../quantity.ts';
 import type { Causes } from '../causes.ts';
 import { CONTAINER_RESOURCE } from '../vocabulary.ts';
@@ -40,7 +41,10 @@ export const label = text(isDns1123Label);
 export const subdomain = text(isDns1123Subdomain);
 export const qualified = text(isQualifiedName);
 export const labelValue = text(isLabelValue);
-export const ip = text(isIp);
+/** Programs disagree on whether `::ffff:192.0.2.1` is an address of IPv4 (KEP-4858). */
+export const ip = text((value) =>
+  isIpv6(value) && ipv6Number(value) >> 32n === 0xffffn ? ['must not be an IPv4-mapped IPv6 address'] : isIp(value),
+);
 
 export const must =
   <T>(holds: (value: T) => boolean, detail: string): Check =>

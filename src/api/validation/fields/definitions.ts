@@ -4,7 +4,7 @@ import { compile } from '../../cel/cel.ts';
 import type { Definition, DefinitionVersion } from '../../custom/definition.ts';
 import { fillDefaults } from '../../custom/prune.ts';
 import { checkRules, compileRules } from '../../custom/rules.ts';
-import { isRecord, type JsonSchema, memberOf } from '../../custom/schema.ts';
+import { isRecord, type JsonSchema, memberOf, type ValidationRule } from '../../custom/schema.ts';
 import { decodeObject } from '../../decode.ts';
 import { Causes } from '../causes.ts';
 import { must, oneOf, type RuleTable } from './checks.ts';
@@ -18,9 +18,10 @@ export const DEFINITION_RULES: RuleTable = {
   'apiextensions.v1.JSONSchemaProps': { fields: { additionalProperties: [schemaOrBoolean] } },
   'apiextensions.v1.ValidationRule': {
     fields: {
-      message: [must((text: string) => !/[\r\n]/.test(text.trim()), 'must not contain line breaks')],
+      message: [must((text: string) => /^[^\r\n]+$/.test(text.trim()), 'must be one line that is not blank')],
       reason: [oneOf(...REASONS)],
     },
+    whole: [messageOfLongRule],
   },
 };
 
@@ -41,6 +42,12 @@ function schemaRoot(causes: Causes, field: string, { schema, subresources }: Def
   for (const name of ['apiVersion', 'kind'])
     if (isRecord(whole) && !whole[name]) causes.required(`${path}.default.${name}`);
   checkParts(causes, { path, isCorrelated: true }, root);
+}
+
+/** Without a message, the rule itself is shown. */
+function messageOfLongRule(causes: Causes, field: string, { rule = '', message }: Partial<ValidationRule>): void {
+  if (!message && /[\r\n]/.test(rule.trim()))
+    causes.required(`${field}.message`, 'must be specified if the rule has line breaks');
 }
 
 const APPROVAL = 'api-approved.kubernetes.io';
@@ -83,6 +90,13 @@ function checkParts(
     causes.invalid(
       `${path}.items.x-kubernetes-map-type`,
       mapType,
+      'must be atomic as item of a list with x-kubernetes-list-type=set',
+    );
+  const itemsType = items['x-kubernetes-list-type'] ?? 'atomic';
+  if (listType === 'set' && items.type === 'array' && itemsType !== 'atomic')
+    causes.invalid(
+      `${path}.items.x-kubernetes-list-type`,
+      itemsType,
       'must be atomic as item of a list with x-kubernetes-list-type=set',
     );
   checkParts(causes, { path: `${path}.items`, isCorrelated: isCorrelated && listType === 'map' }, items);

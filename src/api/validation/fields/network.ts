@@ -1,6 +1,8 @@
 /** Rules of the fields of Services, endpoints, Ingresses and the ranges of nodes. */
-import { isCidr } from '../../cidr.ts';
-import type { ServiceSpec } from '../../objects/service.ts';
+import { formatIpv6, ipv6Number } from '#src/base/ip-numbers.ts';
+import { isCidr, parseCidr } from '../../cidr.ts';
+import { isIpv6 } from '../../names.ts';
+import type { EndpointSlice, ServiceSpec } from '../../objects/service.ts';
 import type { Causes } from '../causes.ts';
 import {
   each,
@@ -13,6 +15,7 @@ import {
   oneOf,
   qualified,
   subdomain,
+  text,
   unique,
   uniqueBy,
   urlPath,
@@ -22,6 +25,15 @@ import {
 
 const cidr = must(isCidr, 'must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)');
 
+/** Programs disagree on what `192.0.2.1/24` and `::ffff:192.0.2.0/120` mean (KEP-4858). */
+const network = text((value) => {
+  const range = parseCidr(value.trim());
+  if (range === undefined) return [];
+  if (range.address >> 32n === 0xffffn) return ['must not have an IPv4-mapped IPv6 address'];
+  const size = 1n << BigInt((range.family === 4 ? 32 : 128) - range.prefix);
+  return range.address % size === 0n ? [] : ['must not have bits set beyond the prefix length'];
+});
+
 /** Of addresses or ranges, alone or in `ip`. */
 export const onePerFamily = must((items: (string | { ip?: string })[]) => {
   const families = items.map((item) => (typeof item === 'string' ? item : (item.ip ?? '')).includes(':'));
@@ -29,17 +41,26 @@ export const onePerFamily = must((items: (string | { ip?: string })[]) => {
 }, 'may specify no more than one for each IP family');
 
 const clusterIp: Check = (causes, field, value: string, facts) => {
-  if (value !== 'None') ip(causes, field, value as never, facts);
+  if (value !== 'None' || !field.endsWith('[0]')) ip(causes, field, value as never, facts);
 };
 
 export const NETWORK_RULES: RuleTable = {
   'core.v1.ServiceSpec': {
-    fields: { loadBalancerClass: [qualified], clusterIPs: [each(clusterIp)], ipFamilies: [unique()] },
-    whole: [noAddresses, emptyFirstAddress],
+    fields: {
+      loadBalancerClass: [qualified],
+      clusterIPs: [each(clusterIp)],
+      ipFamilies: [unique()],
+      externalIPs: [each(ip)],
+      loadBalancerSourceRanges: [each(network)],
+    },
+    whole: [noAddresses, firstAddress],
   },
+  'core.v1.EndpointAddress': { fields: { ip: [ip] } },
+  'discovery.v1.EndpointSlice': { whole: [canonicalAddresses] },
+  'networking.v1.IPBlock': { fields: { cidr: [network], except: [each(network)] } },
   'core.v1.ServicePort': { fields: { appProtocol: [qualified] } },
   'core.v1.EndpointPort': { fields: { name: [label], protocol: [known], appProtocol: [qualified] } },
-  'core.v1.NodeSpec': { fields: { podCIDRs: [each(cidr), onePerFamily] } },
+  'core.v1.NodeSpec': { fields: { podCIDRs: [each(cidr), each(network), onePerFamily] } },
   'discovery.v1.EndpointPort': { fields: { appProtocol: [qualified] } },
   'discovery.v1.EndpointHints': { fields: { 'forZones forNodes': [uniqueBy('name')] } },
   'discovery.v1.ForZone': { fields: { name: [labelValue] } },
@@ -63,7 +84,19 @@ function noAddresses(causes: Causes, field: string, spec: ServiceSpec): void {
     if (spec[name] !== undefined) causes.forbidden(`${field}.${name}`, 'may not be set for ExternalName services');
 }
 
-function emptyFirstAddress(causes: Causes, field: string, { clusterIP, clusterIPs }: ServiceSpec): void {
-  if (!clusterIP && clusterIPs?.[0] === '')
+function firstAddress(causes: Causes, field: string, { clusterIP, clusterIPs = [] }: ServiceSpec): void {
+  if (!clusterIP && clusterIPs[0] === '')
     causes.invalid(`${field}.clusterIPs`, clusterIPs, 'must be empty when `clusterIP` is not specified');
+  else if (clusterIPs.length > 1 && clusterIPs.includes('None'))
+    causes.invalid(`${field}.clusterIPs`, clusterIPs, "'None' must be the first and only value");
+}
+
+function canonicalAddresses(causes: Causes, _root: string, { addressType, endpoints = [] }: EndpointSlice): void {
+  if (addressType !== 'IPv6') return;
+  for (const [index, { addresses = [] }] of endpoints.entries())
+    for (const [at, address] of addresses.entries()) {
+      const canonical = isIpv6(address) ? formatIpv6(ipv6Number(address)) : address;
+      if (canonical !== address)
+        causes.invalid(`endpoints[${index}].addresses[${at}]`, address, `must be in canonical form ("${canonical}")`);
+    }
 }

@@ -1,13 +1,11 @@
 /** Rules of the fields of Pods and their containers. Those of users and profiles are in security.ts, those of volumes in storage.ts. */
-import { isConfigMapKey, isDns1123Subdomain, isLabelValue } from '../../names.ts';
-import type { Container, Probe, ResourceRequirements, VolumeMount } from '../../objects/container.ts';
-import type { NodeSelectorTerm, TopologySpreadConstraint } from '../../objects/placement.ts';
+import { isConfigMapKey, isDns1123Subdomain, isEnvVarName, isLabelValue } from '../../names.ts';
+import type { Container, Probe, VolumeMount } from '../../objects/container.ts';
+import type { NodeSelectorTerm, PodAffinityTerm, TopologySpreadConstraint } from '../../objects/placement.ts';
 import type { Pod, PodSpec, PodTemplateSpec } from '../../objects/pod.ts';
-import { isQuantity, parseQuantity } from '../../quantity.ts';
 import type { Causes } from '../causes.ts';
-import { validateResources } from '../container.ts';
 import { validateNodeSelector, validateToleration } from '../pod.ts';
-import { isExtendedResource, isLocalPath } from '../vocabulary.ts';
+import { isLocalPath } from '../vocabulary.ts';
 import {
   atLeast,
   atMostBytes,
@@ -16,6 +14,7 @@ import {
   each,
   EVEN_EMPTY,
   exactlyOne,
+  ip,
   keys,
   known,
   label,
@@ -49,9 +48,18 @@ export const POD_RULES: RuleTable = {
       resourceClaims: [uniqueBy('name')],
       topologySpreadConstraints: [spreadOnce],
     },
-    whole: [hostNames, hostPorts, ownResources, references, sleeps],
+    whole: [hostNames, hostPorts, references, sleeps, restartsForResize, hooksOfInit],
   },
-  'core.v1.Pod': { whole: [gatesBeforeNode] },
+  'core.v1.Pod': { whole: [gatesBeforeNode, ownClaims, imagesOfVolumes] },
+  'core.v1.HostAlias': { fields: { ip: [ip] } },
+  'core.v1.PodDNSConfig': {
+    fields: {
+      nameservers: [each(ip)],
+      searches: [
+        must((names: string[]) => names.join(' ').length <= 2048, 'must not have more than 2048 characters together'),
+      ],
+    },
+  },
   'core.v1.PodTemplateSpec': { whole: [noEphemeralContainers] },
   'core.v1.PodOS': { fields: { name: [REQUIRED, oneOf('linux', 'windows')] } },
   'core.v1.PodResourceClaim': {
@@ -62,11 +70,11 @@ export const POD_RULES: RuleTable = {
     fields: {
       restartPolicy: [oneOf('Always', 'Never', 'OnFailure')],
       resizePolicy: [unique('resourceName')],
-      resources: [notOvercommitted],
       readinessProbe: [noGraceOfItsOwn],
     },
     whole: [restartRules],
   },
+  'core.v1.Lifecycle': { fields: { stopSignal: [known] } },
   'core.v1.ContainerResizePolicy': {
     fields: {
       resourceName: [REQUIRED, oneOf('cpu', 'memory')],
@@ -76,10 +84,15 @@ export const POD_RULES: RuleTable = {
   'core.v1.ContainerRestartRule': {
     fields: { action: [EVEN_EMPTY, oneOf('Restart', 'RestartAllContainers')], exitCodes: [REQUIRED] },
   },
-  'core.v1.ContainerRestartRuleOnExitCodes': { fields: { operator: [EVEN_EMPTY, oneOf('In', 'NotIn')] } },
+  'core.v1.ContainerRestartRuleOnExitCodes': {
+    fields: { operator: [EVEN_EMPTY, oneOf('In', 'NotIn')], values: [atMostBytes(255)] },
+  },
   'core.v1.ResourceRequirements': { fields: { claims: [unique('name', 'request')] } },
   'core.v1.ResourceClaim': { fields: { name: [REQUIRED], request: [label] } },
-  'core.v1.EnvFromSource': { whole: [exactlyOne('configMapRef', 'secretRef')] },
+  'core.v1.EnvFromSource': {
+    fields: { prefix: [text(isEnvVarName)] },
+    whole: [exactlyOne('configMapRef', 'secretRef')],
+  },
   'core.v1.ConfigMapEnvSource': ENV_SOURCE,
   'core.v1.SecretEnvSource': ENV_SOURCE,
   'core.v1.ConfigMapKeySelector': KEY_SELECTOR,
@@ -100,12 +113,12 @@ export const POD_RULES: RuleTable = {
       ],
     },
   },
-  'core.v1.Toleration': { whole: [validateToleration] },
+  'core.v1.Toleration': { fields: { operator: [oneOf('Equal', 'Exists')] }, whole: [validateToleration] },
   'core.v1.NodeSelector': { whole: [validateNodeSelector, requiredValues] },
   'core.v1.NodeSelectorTerm': { whole: [nodeNames] },
   'core.v1.PodAffinityTerm': {
     fields: { namespaces: [each(label)], 'matchLabelKeys mismatchLabelKeys': [each(qualified)] },
-    whole: [keysNeedSelector],
+    whole: [keysNeedSelector, keysOnce],
   },
   'core.v1.TopologySpreadConstraint': {
     fields: {
@@ -113,7 +126,7 @@ export const POD_RULES: RuleTable = {
       minDomains: [atLeast(1)],
       'nodeAffinityPolicy nodeTaintsPolicy': [known],
     },
-    whole: [keysNeedSelector, domainsAreRequired],
+    whole: [keysNeedSelector, keysOnce, domainsAreRequired],
   },
 };
 
@@ -133,43 +146,59 @@ function hostNames(causes: Causes, field: string, spec: PodSpec): void {
 
 function hostPorts(causes: Causes, field: string, spec: PodSpec): void {
   const taken = new Set<string>();
-  for (const [index, { ports = [] }] of (spec.containers ?? []).entries())
-    for (const [at, { hostPort = 0, containerPort, protocol, hostIP = '' }] of ports.entries()) {
-      if (hostPort === 0) continue;
-      const path = `${field}.containers[${index}].ports[${at}].hostPort`;
-      const place = `${protocol}/${hostIP}/${hostPort}`;
-      if (taken.has(place)) causes.duplicate(path, place);
-      taken.add(place);
-      if (spec.hostNetwork === true && hostPort !== containerPort)
-        causes.invalid(path, hostPort, 'must match `containerPort` when `hostNetwork` is true');
+  for (const group of ['containers', 'initContainers'] as const)
+    for (const [index, { ports = [] }] of (spec[group] ?? []).entries()) {
+      // Init containers run one after another.
+      if (group === 'initContainers') taken.clear();
+      for (const [at, { hostPort = 0, containerPort, protocol, hostIP = '' }] of ports.entries()) {
+        if (hostPort === 0) continue;
+        const path = `${field}.${group}[${index}].ports[${at}].hostPort`;
+        const place = `${protocol}/${hostIP}/${hostPort}`;
+        if (taken.has(place)) causes.duplicate(path, place);
+        taken.add(place);
+        if (group === 'containers' && spec.hostNetwork === true && hostPort !== containerPort)
+          causes.invalid(path, hostPort, 'must match `containerPort` when `hostNetwork` is true');
+      }
     }
-}
-
-function ownResources(causes: Causes, field: string, { resources }: PodSpec): void {
-  if (resources?.claims !== undefined)
-    causes.forbidden(`${field}.resources.claims`, 'claims may not be set for Resources at pod-level');
-  validateResources(causes, `${field}.resources`, resources ?? {});
-  for (const sort of ['limits', 'requests'] as const)
-    for (const name of Object.keys(resources?.[sort] ?? {}))
-      if (name.includes('/') || name.endsWith('storage'))
-        causes.notSupported(`${field}.resources.${sort}[${name}]`, name, ['cpu', 'hugepages-', 'memory']);
-}
-
-/** Devices and huge pages cannot be shared, so a request for them equals its limit. */
-function notOvercommitted(causes: Causes, field: string, { requests = {}, limits = {} }: ResourceRequirements): void {
-  for (const [name, request] of Object.entries(requests)) {
-    if (!isExtendedResource(name) && !name.startsWith('hugepages-')) continue;
-    const limit = limits[name];
-    if (limit === undefined)
-      causes.required(`${field}.limits`, `must be set for ${name}, which cannot be overcommitted`);
-    else if (isQuantity(limit) && isQuantity(request) && parseQuantity(limit).nano !== parseQuantity(request).nano)
-      causes.invalid(`${field}.requests`, request, `must be equal to ${name} limit of ${limit}`);
-  }
 }
 
 function gatesBeforeNode(causes: Causes, _root: string, { spec }: Pod): void {
   if (spec?.nodeName && spec.schedulingGates?.length)
     causes.forbidden('spec.nodeName', 'cannot be set until all schedulingGates have been cleared');
+}
+
+/** The claim of an ephemeral volume is named after its Pod, and is deleted with it. */
+function ownClaims(causes: Causes, _root: string, { metadata, spec }: Pod): void {
+  const volumes = spec?.volumes ?? [];
+  for (const [index, { persistentVolumeClaim: claim }] of volumes.entries())
+    if (claim && volumes.some(({ name, ephemeral }) => ephemeral && claim.claimName === `${metadata.name}-${name}`))
+      causes.invalid(
+        `spec.volumes[${index}].persistentVolumeClaim.claimName`,
+        claim.claimName,
+        'must not be the claim of an ephemeral volume',
+      );
+}
+
+/** A template may leave it to a webhook. */
+function imagesOfVolumes(causes: Causes, _root: string, { spec }: Pod): void {
+  for (const [index, { image }] of (spec?.volumes ?? []).entries())
+    if (image !== undefined && !image.reference) causes.required(`spec.volumes[${index}].image.reference`);
+}
+
+function hooksOfInit(causes: Causes, field: string, { initContainers = [] }: PodSpec): void {
+  for (const [index, { lifecycle, restartPolicy }] of initContainers.entries())
+    if (lifecycle !== undefined && restartPolicy !== 'Always')
+      causes.forbidden(
+        `${field}.initContainers[${index}].lifecycle`,
+        'may not be set for init containers without restartPolicy=Always',
+      );
+}
+
+function restartsForResize(causes: Causes, field: string, spec: PodSpec): void {
+  if (spec.restartPolicy !== 'Never') return;
+  for (const [path, { resizePolicy = [] }] of containersIn(field, spec))
+    if (resizePolicy.some(({ restartPolicy }) => restartPolicy !== 'NotRequired'))
+      causes.invalid(`${path}.resizePolicy`, resizePolicy, "must be 'NotRequired' when `restartPolicy` is 'Never'");
 }
 
 function noEphemeralContainers(causes: Causes, field: string, { spec }: PodTemplateSpec): void {
@@ -242,9 +271,9 @@ function requiredValues(
 ): void {
   for (const [index, { matchExpressions = [] }] of nodeSelectorTerms.entries())
     for (const [at, { values: given = [] }] of matchExpressions.entries())
-      for (const value of given)
+      for (const [position, value] of given.entries())
         causes.invalidEach(
-          `${field}.nodeSelectorTerms[${index}].matchExpressions[${at}].values`,
+          `${field}.nodeSelectorTerms[${index}].matchExpressions[${at}].values[${position}]`,
           value,
           isLabelValue(value),
         );
@@ -260,6 +289,20 @@ function keysNeedSelector(causes: Causes, field: string, term: Record<string, un
   for (const list of ['matchLabelKeys', 'mismatchLabelKeys'])
     if (term[list] !== undefined && term['labelSelector'] === undefined)
       causes.forbidden(`${field}.${list}`, 'must not be specified when labelSelector is not set');
+}
+
+/** A new Pod has its keys in the selector once already (match-label-keys.ts). */
+function keysOnce(causes: Causes, field: string, term: Partial<PodAffinityTerm>): void {
+  const { labelSelector: { matchLabels = {}, matchExpressions = [] } = {}, matchLabelKeys = [] } = term;
+  for (const [index, key] of matchLabelKeys.entries()) {
+    const at = `${field}.matchLabelKeys[${index}]`;
+    if (term.mismatchLabelKeys?.includes(key))
+      causes.invalid(at, key, 'exists in both matchLabelKeys and mismatchLabelKeys');
+    const uses = [...Object.keys(matchLabels), ...matchExpressions.map((one) => one.key)].filter(
+      (used) => used === key,
+    );
+    if (uses.length > 1) causes.invalid(at, key, 'exists in both matchLabelKeys and labelSelector');
+  }
 }
 
 /** Of two equal constraints Kubernetes names the earlier one. */

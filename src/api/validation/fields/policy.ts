@@ -1,8 +1,10 @@
 /** Rules of the fields of limits, flow control, admission policies, access reviews, namespaces and Events. */
 import { isDns1035Label, isDns1123Label, isQualifiedName } from '../../names.ts';
+import type { LimitRangeItem } from '../../objects/policy.ts';
 import type { LabelSelector } from '../../objects/reference.ts';
 import type { Causes } from '../causes.ts';
 import { validateRequirements } from '../metadata.ts';
+import { isQuotaResource } from '../policy.ts';
 import { CONTAINER_RESOURCE, isSelectorOperator } from '../vocabulary.ts';
 import {
   atLeast,
@@ -32,11 +34,6 @@ const finalizer = text((name) =>
     ? isQualifiedName(name)
     : ['name is neither a standard finalizer name nor is it fully qualified'],
 );
-const limited = text((name) =>
-  name === 'storage' || name.includes('/') || CONTAINER_RESOURCE.test(name)
-    ? isQualifiedName(name)
-    : ['must be a standard resource type or fully qualified'],
-);
 const limitType = text((type) =>
   ['Pod', 'Container', 'PersistentVolumeClaim'].includes(type) || type.includes('/')
     ? []
@@ -52,9 +49,7 @@ const requirements: Check = (causes, field, all: NonNullable<LabelSelector['matc
 
 export const POLICY_RULES: RuleTable = {
   'core.v1.NamespaceSpec': { fields: { finalizers: [each(finalizer)] } },
-  'core.v1.LimitRangeItem': {
-    fields: { type: [limitType], 'max min default defaultRequest maxLimitRequestRatio': [keys(limited)] },
-  },
+  'core.v1.LimitRangeItem': { fields: { type: [limitType] }, whole: [limitedResources] },
   'node.v1.Overhead': { fields: { podFixed: [keys(containerResource)] } },
   'node.v1.Scheduling': { fields: { tolerations: [unique('key', 'operator', 'value', 'effect')] } },
   'flowcontrol.v1.PriorityLevelConfigurationReference': { fields: { name: [subdomain] } },
@@ -81,7 +76,10 @@ export const POLICY_RULES: RuleTable = {
     },
   },
   'admissionregistration.v1.Validation': {
-    fields: { reason: [oneOf('Forbidden', 'Invalid', 'RequestEntityTooLarge', 'Unauthorized')] },
+    fields: {
+      message: [must((message: string) => !/[\r\n]/.test(message.trim()), 'must not contain line breaks')],
+      reason: [oneOf('Forbidden', 'Invalid', 'RequestEntityTooLarge', 'Unauthorized')],
+    },
   },
   'authorization.v1.LabelSelectorAttributes': {
     fields: { requirements: [requirements] },
@@ -134,4 +132,19 @@ function regardsItsNamespace(
   const isOfCluster = ['default', 'kube-system'].includes(event['metadata']?.namespace ?? '');
   if (!event['regarding']?.namespace && !isOfCluster)
     causes.invalid('regarding.namespace', '', 'does not match event.namespace');
+}
+
+function limitedResources(causes: Causes, field: string, item: LimitRangeItem): void {
+  const isOfPods = item.type === 'Pod' || item.type === 'Container';
+  const isStandard = (name: string): boolean =>
+    isOfPods ? CONTAINER_RESOURCE.test(name) : name === 'storage' || isQuotaResource(name);
+  for (const sort of ['max', 'min', 'default', 'defaultRequest', 'maxLimitRequestRatio'] as const)
+    for (const name of Object.keys(item[sort] ?? {})) {
+      const isKnown = name.includes('/') || isStandard(name);
+      causes.invalidEach(
+        `${field}.${sort}[${name}]`,
+        name,
+        isKnown ? isQualifiedName(name) : ['must be a standard resource type or fully qualified'],
+      );
+    }
 }

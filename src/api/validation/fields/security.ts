@@ -3,18 +3,18 @@ import type { Container, SeccompProfile, SecurityContext } from '../../objects/c
 import type { PodSpec } from '../../objects/pod.ts';
 import type { Causes } from '../causes.ts';
 import { isLocalPath } from '../vocabulary.ts';
-import { between, each, known, oneOf, REQUIRED, type RuleTable, type TypeRules } from './checks.ts';
+import { between, each, known, must, oneOf, REQUIRED, subdomain, type RuleTable, type TypeRules } from './checks.ts';
 import { containersIn } from './pods.ts';
 
 const id = between(0, 2 ** 31 - 1);
 const PROFILE: TypeRules = { fields: { type: [REQUIRED, known] }, whole: [localProfile] };
 const OF_LINUX =
-  'appArmorProfile seLinuxOptions seccompProfile fsGroup fsGroupChangePolicy sysctls runAsUser runAsGroup supplementalGroups capabilities readOnlyRootFilesystem privileged allowPrivilegeEscalation procMount'.split(
+  'appArmorProfile seLinuxOptions seccompProfile fsGroup fsGroupChangePolicy sysctls runAsUser runAsGroup supplementalGroups supplementalGroupsPolicy seLinuxChangePolicy capabilities readOnlyRootFilesystem privileged allowPrivilegeEscalation procMount'.split(
     ' ',
   );
 
 export const SECURITY_RULES: RuleTable = {
-  'core.v1.PodSpec': { whole: [operatingSystem, userNamespace, sharedSysctls] },
+  'core.v1.PodSpec': { whole: [operatingSystem, userNamespace, sharedSysctls, hostProcesses] },
   'core.v1.Container': { whole: [propagation] },
   'core.v1.PodSecurityContext': {
     fields: {
@@ -25,6 +25,12 @@ export const SECURITY_RULES: RuleTable = {
     },
   },
   'core.v1.SecurityContext': { fields: { 'runAsUser runAsGroup': [id], procMount: [known] }, whole: [escalation] },
+  'core.v1.WindowsSecurityContextOptions': {
+    fields: {
+      gmsaCredentialSpecName: [subdomain],
+      runAsUserName: [must((name: string) => /^(?:[^\\]*\\)?[^\\]+$/.test(name), 'must be USER or DOMAIN\\USER')],
+    },
+  },
   'core.v1.SeccompProfile': PROFILE,
   'core.v1.AppArmorProfile': PROFILE,
 };
@@ -38,6 +44,8 @@ function localProfile(causes: Causes, field: string, { type, localhostProfile: n
     causes.required(path, 'must be set when type is Localhost');
   else if (field.endsWith('seccompProfile') && !isLocalPath(name))
     causes.invalid(path, name, "must be a relative path without '..'");
+  else if (field.endsWith('appArmorProfile') && name.trim() !== name)
+    causes.invalid(path, name, 'must not be padded with whitespace');
 }
 
 function escalation(causes: Causes, field: string, context: SecurityContext): void {
@@ -60,11 +68,28 @@ function propagation(causes: Causes, field: string, { volumeMounts = [], securit
 function operatingSystem(causes: Causes, field: string, spec: PodSpec): void {
   const system = spec.os?.name;
   if (system !== 'linux' && system !== 'windows') return;
+  for (const name of ['hostUsers', 'shareProcessNamespace', 'hostPID', 'hostIPC'] as const)
+    if (system === 'windows' && spec[name] !== undefined)
+      causes.forbidden(`${field}.${name}`, 'cannot be set for a windows pod');
   const foreign = system === 'linux' ? ['windowsOptions'] : OF_LINUX;
   for (const [path, { securityContext = {} }] of [[field, spec] as const, ...containersIn(field, spec)])
     for (const name of foreign)
       if ((securityContext as Record<string, unknown>)[name] !== undefined)
         causes.forbidden(`${path}.securityContext.${name}`, `cannot be set for a ${system} pod`);
+}
+
+/** A Windows Pod runs either in containers or as processes of its machine. */
+function hostProcesses(causes: Causes, field: string, spec: PodSpec): void {
+  const ofPod = spec.securityContext?.windowsOptions?.hostProcess;
+  const all = containersIn(field, spec).map(([path, { securityContext }]) => {
+    const own = securityContext?.windowsOptions?.hostProcess;
+    if (own !== undefined && ofPod !== undefined && own !== ofPod)
+      causes.invalid(`${path}.securityContext.windowsOptions.hostProcess`, own, "must be the same as the Pod's");
+    return own ?? ofPod ?? false;
+  });
+  if (!all.includes(true)) return;
+  if (all.includes(false)) causes.invalidTogether(field, 'either all containers are host processes, or none');
+  if (spec.hostNetwork !== true) causes.invalid(`${field}.hostNetwork`, false, 'must be true for host processes');
 }
 
 function userNamespace(causes: Causes, field: string, spec: PodSpec): void {

@@ -27,7 +27,7 @@ import {
 const NODE_ID_MAX = 256;
 const subdomainOrEmpty = text((name) => (name === '' ? [] : isDns1123Subdomain(name)));
 const iqn = must(
-  (name: string) => /^(?:iqn|eui|naa)\./.test(name),
+  (name: string) => /^(?:iqn\.\d{4}-\d\d\.[a-z\d.-]+:[^,;*&$|\s]+|eui\.[a-z\d]{16}|naa\.[a-z\d]{32})$/i.test(name),
   'must be valid format starting with iqn, eui, or naa',
 );
 const ISCSI: TypeRules = {
@@ -39,7 +39,7 @@ const NOT_INLINE = ['capacity', 'claimRef', 'nodeAffinity', 'storageClassName'] 
 export const STORAGE_RULES: RuleTable = {
   'core.v1.EmptyDirVolumeSource': { fields: { sizeLimit: [sizeLimit] } },
   'core.v1.HostPathVolumeSource': { fields: { type: [known] } },
-  'core.v1.ImageVolumeSource': { fields: { reference: [REQUIRED], pullPolicy: [known] } },
+  'core.v1.ImageVolumeSource': { fields: { pullPolicy: [known] } },
   'core.v1.NFSVolumeSource': {
     fields: {
       server: [REQUIRED],

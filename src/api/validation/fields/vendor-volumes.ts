@@ -1,7 +1,7 @@
 /** Rules of the volume sources of vendors. Kontiki mounts none of them, but stores them as Kubernetes does. */
 import type { Causes } from '../causes.ts';
 import { isLocalPath } from '../vocabulary.ts';
-import { between, known, label, must, REQUIRED, type RuleTable, type TypeRules } from './checks.ts';
+import { between, keys, known, label, must, REQUIRED, type RuleTable, type TypeRules } from './checks.ts';
 
 type Source = Record<string, unknown>;
 
@@ -15,7 +15,16 @@ const TWICE: Record<string, TypeRules> = {
   AzureFile: needs('secretName shareName'),
   CephFS: needs('monitors'),
   Cinder: needs('volumeID'),
-  Flex: needs('driver'),
+  Flex: needs('driver', {
+    options: [
+      keys(
+        must(
+          (key: string) => !/^(?:[^/]*\.)?(?:kubernetes|k8s)\.io(?:\/|$)/i.test(key),
+          'kubernetes.io and k8s.io are reserved',
+        ),
+      ),
+    ],
+  }),
   Glusterfs: needs('endpoints path'),
   RBD: needs('monitors image'),
   ScaleIO: needs('gateway system volumeName'),

@@ -5,12 +5,14 @@
  */
 import { findType, typeOf, type FieldFacts } from '../../facts/facts.ts';
 import type { Causes } from '../causes.ts';
+import { ANNOTATION_RULES } from './annotations.ts';
 import { EVEN_EMPTY, REQUIRED, type Check, type RuleTable, type StructCheck } from './checks.ts';
 import { DEFINITION_RULES } from './definitions.ts';
 import { DEVICE_RULES } from './devices.ts';
 import { NETWORK_RULES } from './network.ts';
 import { POD_RULES } from './pods.ts';
 import { POLICY_RULES } from './policy.ts';
+import { RESOURCE_RULES } from './resources.ts';
 import { SECURITY_RULES } from './security.ts';
 import { STATUS_RULES } from './status.ts';
 import { STORAGE_RULES } from './storage.ts';
@@ -19,7 +21,7 @@ import { WORKLOAD_RULES } from './workloads.ts';
 
 export const RULE_TABLES: readonly RuleTable[] = [
   ...[POD_RULES, SECURITY_RULES, WORKLOAD_RULES, STORAGE_RULES, VENDOR_VOLUME_RULES, NETWORK_RULES],
-  ...[POLICY_RULES, DEVICE_RULES, DEFINITION_RULES, STATUS_RULES],
+  ...[RESOURCE_RULES, ANNOTATION_RULES, POLICY_RULES, DEVICE_RULES, DEFINITION_RULES, STATUS_RULES],
 ];
 
 interface Member {

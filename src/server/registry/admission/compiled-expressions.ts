@@ -101,17 +101,25 @@ const REQUEST = structOf(
   ),
 );
 
-/** An expression may name only the variables that its policy declares, `params` only with a paramKind, and the fields of a request. */
+/**
+ * An expression may name only the variables that its policy declares before it, `params` only with a paramKind, and the fields of a
+ * request. A message cannot ask the authorizer.
+ */
 function strictJudge(object: object): (found: Found) => string | undefined {
   const { variables: declared = [], paramKind } = (object as { spec?: ValidatingAdmissionPolicySpec }).spec ?? {};
-  const variables: Record<string, CelType> = {
-    ...{ object: 'dyn', oldObject: 'dyn', namespaceObject: 'dyn', authorizer: 'dyn', request: REQUEST },
-    ...(paramKind === undefined ? {} : { params: 'dyn' }),
-    variables: structOf(
-      'kubernetes.variables',
-      declared.map(({ name }) => name),
-    ),
+  return ([field, expression = '']) => {
+    const visible = declared.slice(0, Number(/^spec\.variables\[(\d+)/.exec(field)?.[1] ?? declared.length));
+    const variables: Record<string, CelType> = {
+      ...{ object: 'dyn', oldObject: 'dyn', namespaceObject: 'dyn', request: REQUEST },
+      ...(field.endsWith('.messageExpression') ? {} : { authorizer: 'dyn' }),
+      ...(paramKind === undefined ? {} : { params: 'dyn' }),
+      variables: structOf(
+        'kubernetes.variables',
+        visible.map(({ name }) => name),
+      ),
+    };
+    return (
+      errorsOf(compile(expression, { variables, isStruct: () => true, isStrict: true })) ?? literalProblem(expression)
+    );
   };
-  return ([, expression = '']) =>
-    errorsOf(compile(expression, { variables, isStruct: () => true })) ?? literalProblem(expression);
 }

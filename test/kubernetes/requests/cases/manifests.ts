@@ -50,6 +50,14 @@ const cases: Case[] = [
       ],
       (memory) => container({ resources: { limits: { memory } } }),
     ),
+    'limits of the whole Pod': pod('a', {
+      resources: { limits: { cpu: 4 } },
+      containers: ['web', 'log'].map((name) => ({
+        name,
+        image: 'nginx',
+        resources: { requests: { cpu: '750m', memory: '512Mi' } },
+      })),
+    }),
     'a variable twice': container({
       env: [
         { name: 'A', value: '1' },

@@ -1,17 +1,7 @@
 /** Rules that one wrong field cannot show: those that relate two fields, and those of parts that objects.ts does not have. */
-import { merge, post, type Case, type Fields } from '../case.ts';
+import { merge, post, tries, type Case, type Fields } from '../case.ts';
 import { DEFINITIONS, definition, inside, pod, version, workload } from '../objects.ts';
 
-const tries = <T>(name: string, path: string, make: (odd: T) => unknown, values: T[]): Case => ({
-  name: `rules of ${name}:`,
-  variations: true,
-  steps: values.map((odd) =>
-    post(`${path}${path.includes('?') ? '&' : '?'}dryRun=All`, make(odd), {
-      name: JSON.stringify(odd),
-      only: ['kind'],
-    }),
-  ),
-});
 const container = (more: Fields, spec?: Fields) =>
   pod('a', { containers: [{ name: 'web', image: 'nginx', ...more }], ...spec });
 const thing = (spec: Fields) => ({ metadata: { name: 'a' }, spec });

@@ -1,0 +1,143 @@
+/**
+ * The cost of an expression in its worst case, from the largest values that its variables can have. The units are those of
+ * Kubernetes. A size that is not known counts as 0, where Kubernetes takes it as unlimited, so this estimate is never the higher one.
+ * Source: the limits at which kube-apiserver 1.34 refuses a rule (test/kubernetes/requests/cases/schemas.ts).
+ */
+import { childrenOf, type ComprehensionKind, type Expr } from './ast.ts';
+import { parse } from './parser.ts';
+
+/** The largest value that an expression can have. */
+export interface Extent {
+  readonly kind: 'text' | 'list' | 'map' | 'object' | 'scalar' | 'unknown';
+  /** Bytes of a text, or items of a list or map. */
+  readonly size: number;
+  /** The extent of a field, or without a name that of each item or value. */
+  readonly part?: (name?: string) => Extent | undefined;
+}
+
+interface Estimate {
+  readonly cost: number;
+  readonly extent: Extent;
+}
+
+type Variables = ReadonlyMap<string, Extent>;
+
+const SCALAR: Extent = { kind: 'scalar', size: 1 };
+export const UNKNOWN: Extent = { kind: 'unknown', size: 0 };
+const [LIST_COST, MAP_COST] = [10, 30];
+
+/** The cost of a comprehension itself: once, and for each item beside its step. */
+const LOOPS: Record<ComprehensionKind, readonly [once: number, each: number]> = {
+  all: [1, 3],
+  exists: [1, 4],
+  existsOne: [2, 2],
+  map: [11, 12],
+  filter: [11, 13],
+  transformList: [11, 12],
+  transformMap: [31, 2],
+  transformMapEntry: [31, 2],
+};
+
+/** Reading a text costs a unit for ten bytes. */
+const scan = (size: number): number => Math.ceil(size / 10);
+
+type CallCost = (first: Extent, second: Extent) => number;
+
+const compare: CallCost = (a, b) => (a.kind === 'text' && b.kind === 'text' ? scan(Math.min(a.size, b.size)) : 1);
+const eachItem: CallCost = ({ kind, size, part }) => {
+  const item = part?.() ?? UNKNOWN;
+  return kind === 'text' ? scan(size) : size * (1 + (item.kind === 'text' ? scan(item.size) : 0));
+};
+
+/** By the names of functions; any other costs 1. The receiver of a method is its first argument. */
+const CALLS: ReadonlyMap<string, CallCost> = new Map(
+  Object.entries<CallCost>({
+    '_==_ _!=_': (a, b) => scan(Math.min(a.size, b.size)),
+    '_<_ _<=_ _>_ _>=_': compare,
+    '_+_': (a, b) => (a.kind === 'text' && b.kind === 'text' ? scan(a.size + b.size) : 1),
+    _in_: (_item, { kind, size }) => (kind === 'list' ? size : 1),
+    'startsWith endsWith': (_text, affix) => scan(affix.size),
+    contains: (text, part) => scan(text.size) * scan(part.size),
+    'matches find findAll': (text, pattern) => scan(text.size + 1) * Math.ceil(pattern.size / 4),
+    'lowerAscii upperAscii trim substring url ip isIP isSemver semver isCIDR cidr isQuantity quantity': ({ size }) =>
+      scan(size),
+    'replace split': ({ size }) => scan(2 * size),
+    'isSorted sum min max indexOf lastIndexOf': eachItem,
+    'sets.contains sets.intersects': (a, b) => 1 + a.size * b.size,
+    'sets.equivalent': (a, b) => 1 + 2 * a.size * b.size,
+  }).flatMap(([names, cost]) => names.split(' ').map((name) => [name, cost] as const)),
+);
+
+const KEEPS_SIZE: ReadonlySet<string> = new Set(['lowerAscii', 'upperAscii', 'trim', 'substring']);
+const GIVES_SCALAR = /^(?:_(?:==|!=|<=?|>=?|in)_|!_|size|matches|contains|startsWith|endsWith|int|double)$/;
+
+/** The expression must compile. */
+export function estimateCost(expression: string, variables: Readonly<Record<string, Extent>>): number {
+  return estimate(parse(expression), new Map(Object.entries(variables))).cost;
+}
+
+const sumOf = (parts: readonly Estimate[]): number => parts.reduce((sum, { cost }) => sum + cost, 0);
+
+function estimate(expr: Expr, variables: Variables): Estimate {
+  if (expr.op === 'const') {
+    const { value } = expr;
+    return { cost: 0, extent: typeof value === 'string' ? { kind: 'text', size: Array.from(value).length } : SCALAR };
+  }
+  if (expr.op === 'ident') return { cost: 1, extent: variables.get(expr.name) ?? UNKNOWN };
+  if (expr.op === 'call') return ofCall(expr, variables);
+  if (expr.op === 'comprehension') return ofLoop(expr, variables);
+  if (expr.op === 'bind' || expr.op === 'optMap') {
+    const value = estimate(expr.op === 'bind' ? expr.value : expr.operand, variables);
+    const body = estimate(expr.body, new Map(variables).set(expr.name, UNKNOWN));
+    return { cost: value.cost + body.cost, extent: UNKNOWN };
+  }
+  const parts = childrenOf(expr).map((child) => estimate(child, variables));
+  const [cost, first] = [sumOf(parts), parts[0]?.extent ?? UNKNOWN];
+  switch (expr.op) {
+    case 'select':
+      if (first.kind === 'unknown') return { cost, extent: UNKNOWN };
+      return { cost: cost + 1, extent: (expr.optional ? undefined : first.part?.(expr.field)) ?? UNKNOWN };
+    case 'index':
+      return { cost: cost + 1, extent: (expr.optional ? undefined : first.part?.()) ?? UNKNOWN };
+    case 'conditional':
+      return { cost: cost - Math.min(...parts.slice(1).map((branch) => branch.cost)), extent: UNKNOWN };
+    case 'list':
+      return { cost: cost + LIST_COST, extent: { kind: 'list', size: expr.items.length } };
+    case 'map':
+      return { cost: cost + MAP_COST, extent: { kind: 'map', size: expr.entries.length } };
+    case 'struct':
+      return { cost, extent: UNKNOWN };
+    case 'has':
+    case 'and':
+    case 'or':
+      return { cost, extent: SCALAR };
+  }
+}
+
+function ofCall(expr: Expr & { op: 'call' }, variables: Variables): Estimate {
+  const { target } = expr;
+  const space = target?.op === 'ident' && !variables.has(target.name) ? target.name : undefined;
+  const name = space === undefined ? expr.name : `${space}.${expr.name}`;
+  const parts = (space === undefined ? childrenOf(expr) : expr.args).map((child) => estimate(child, variables));
+  const [first = UNKNOWN, second = UNKNOWN] = parts.map(({ extent }) => extent);
+  // Kubernetes does not count the text of `matches` in the form of a function.
+  const own = name === 'matches' && target === undefined ? undefined : CALLS.get(name)?.(first, second);
+  const cost = sumOf(parts) + (own ?? 1);
+  if (KEEPS_SIZE.has(name)) return { cost, extent: first };
+  if (name === 'split' && parts.length === 2) return { cost, extent: { kind: 'list', size: first.size } };
+  if (name === '_+_' && first.kind !== 'scalar' && first.kind === second.kind)
+    return { cost, extent: { kind: first.kind, size: first.size + second.size } };
+  return { cost, extent: GIVES_SCALAR.test(name) ? SCALAR : UNKNOWN };
+}
+
+function ofLoop(expr: Expr & { op: 'comprehension' }, variables: Variables): Estimate {
+  const range = estimate(expr.range, variables);
+  const { kind, size, part } = range.extent;
+  const inner = new Map(variables);
+  for (const name of expr.names) inner.set(name, UNKNOWN);
+  if (kind === 'list' && expr.names.length === 1) inner.set(expr.names[0], part?.() ?? UNKNOWN);
+  const step = sumOf([expr.step, expr.filter ?? []].flat().map((child) => estimate(child, inner)));
+  const [once, each] = LOOPS[expr.kind];
+  const givesList = expr.kind === 'map' || expr.kind === 'filter';
+  return { cost: range.cost + once + size * (each + step), extent: givesList ? { kind: 'list', size } : UNKNOWN };
+}

@@ -1,0 +1,111 @@
+/**
+ * Refuses a schema whose rules could cost too much (KEP-2876). Its author learns that at once, and not the user whose large object
+ * is refused later. A value without a limit in the schema is as large as a request allows.
+ */
+import { estimateCost, UNKNOWN, type Extent } from '#src/api/cel/estimate.ts';
+import type { Causes } from '#src/api/validation/causes.ts';
+import { celName } from './cel-types.ts';
+import type { RuleTree } from './rules.ts';
+import { isRecord, type JsonSchema } from './schema.ts';
+
+const REQUEST_BYTES = 3 * 1024 * 1024;
+const RULE_COST_MAX = 10_000_000;
+const SCHEMA_COST_MAX = 100_000_000;
+/** Rules that are named when their sum is too high. */
+const NAMED_MAX = 4;
+const ADVICE = 'simplify it, or add maxItems, maxProperties and maxLength to the schema';
+
+interface Cost {
+  field: string;
+  what: 'rule' | 'messageExpression';
+  units: number;
+}
+
+export function checkRuleCosts(causes: Causes, root: RuleTree, path: string): void {
+  const costs = [...costsOf(root, path, 1)];
+  // The messages have no figures, so that a stored rule has the same cause after a change elsewhere (ratchet.ts).
+  for (const { field, what, units } of costs)
+    if (units > RULE_COST_MAX) causes.forbidden(field, `estimated ${what} cost exceeds budget; ${ADVICE}`);
+  if (costs.reduce((sum, { units }) => sum + units, 0) <= SCHEMA_COST_MAX) return;
+  const large = costs.filter(({ units }) => units >= SCHEMA_COST_MAX / 100).toSorted((a, b) => b.units - a.units);
+  for (const { field } of large.slice(0, NAMED_MAX))
+    causes.forbidden(field, `is among the most expensive rules of a schema that exceeds its budget; ${ADVICE}`);
+  causes.forbidden(`${path}.x-kubernetes-validations`, 'estimated cost of all rules of the schema exceeds budget');
+}
+
+/** `count`: how many values an object can have at this place; undefined below a list or map without a limit. */
+function* costsOf(node: RuleTree, path: string, count: number | undefined): Generator<Cost> {
+  const { schema } = node;
+  for (const { rule, message } of node.rules) {
+    const self = extentOf(schema);
+    const variables = { self, oldSelf: rule.optionalOldSelf === true ? UNKNOWN : self };
+    const at = `${path}.x-kubernetes-validations[${schema['x-kubernetes-validations']?.indexOf(rule)}]`;
+    const times = count ?? Math.floor(REQUEST_BYTES / (leastBytesOf(schema) + 1));
+    yield { field: `${at}.rule`, what: 'rule', units: times * estimateCost(rule.rule, variables) };
+    if (message !== undefined)
+      yield {
+        field: `${at}.messageExpression`,
+        what: 'messageExpression',
+        units: estimateCost(message.expression, variables),
+      };
+  }
+  const below = (limit: number | undefined) =>
+    count === undefined || limit === undefined ? undefined : count * Number(limit);
+  for (const [name, part] of node.properties) yield* costsOf(part, `${path}.properties[${name}]`, count);
+  if (node.rest) yield* costsOf(node.rest, `${path}.additionalProperties`, below(schema.maxProperties));
+  if (node.items) yield* costsOf(node.items, `${path}.items`, below(schema.maxItems));
+}
+
+/** The shortest JSON of strings that expressions see as a time or a duration. */
+const TIME_BYTES: ReadonlyMap<string | undefined, number> = new Map([
+  ['duration', 3],
+  ['date', 12],
+  ['date-time', 21],
+]);
+
+/** Comparing a number or a time of an object costs nothing. */
+const FIXED: Extent = { kind: 'scalar', size: 0 };
+
+function extentOf(schema: JsonSchema): Extent {
+  const { type, items, additionalProperties: rest } = schema;
+  /** How many fit between two brackets. */
+  const fitting = (bytes: number): number => Math.floor((REQUEST_BYTES - 2) / bytes);
+  if (type === undefined || schema['x-kubernetes-int-or-string'] === true) return UNKNOWN;
+  if (type === 'string') {
+    if (TIME_BYTES.has(schema.format)) return FIXED;
+    // A character has up to four bytes.
+    if (schema.maxLength !== undefined)
+      return { kind: 'text', size: Number(schema.maxLength) * (schema.format === 'byte' ? 1 : 4) };
+    const longest = schema.enum?.reduce((most: number, value) => Math.max(most, String(value).length), 0);
+    return { kind: 'text', size: longest ?? fitting(1) };
+  }
+  if (type === 'array' && items !== undefined)
+    return {
+      kind: 'list',
+      size: Number(schema.maxItems ?? fitting(leastBytesOf(items) + 1)),
+      part: () => extentOf(items),
+    };
+  if (type !== 'object') return FIXED;
+  if (isRecord(rest))
+    return {
+      kind: 'map',
+      size: Number(schema.maxProperties ?? fitting(leastBytesOf(rest) + 6)),
+      part: () => extentOf(rest),
+    };
+  const part = (name?: string): Extent | undefined => {
+    const found = Object.entries(schema.properties ?? {}).find(([key]) => key === name || celName(key) === name);
+    return name === undefined || found === undefined ? undefined : extentOf(found[1]);
+  };
+  return { kind: 'object', size: 0, part };
+}
+
+/** The length of the shortest JSON that the schema allows. */
+function leastBytesOf(schema: JsonSchema): number {
+  const { type, properties = {}, required = [] } = schema;
+  if (type === 'string') return TIME_BYTES.get(schema.format) ?? 2;
+  if (type === 'boolean') return 'true'.length;
+  if (type !== 'object') return type === 'array' ? 2 : 1;
+  return Object.entries(properties)
+    .filter(([name, part]) => required.includes(name) && part.default === undefined)
+    .reduce((sum, [name, part]) => sum + `"${name}":,`.length + leastBytesOf(part), 2);
+}
