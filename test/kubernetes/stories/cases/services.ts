@@ -25,6 +25,19 @@ const byHand = (ip: string) =>
   object('Endpoints', 'web', { subsets: [{ addresses: [{ ip }], ports: [{ port: 80 }] }] });
 
 export const services: Stories = {
+  'endpoints-of-sctp-and-a-held-service': {
+    async play(s) {
+      const ports = ['SCTP', 'TCP'].map((protocol) => ({ name: protocol.toLowerCase(), port: 3868, protocol }));
+      await s.create(withMeta(service('web', { ports }), { finalizers: [HOLD] }), member('one'), member('two'));
+      await s.look('both protocols');
+      await s.delete(WEB);
+      await s.patch(WEB, { spec: { ports: ports.slice(0, 1) } });
+      s.setPods('Pod/one', 'unready');
+      await s.look('changed while it is held');
+      await s.patch(WEB, { metadata: { finalizers: null } });
+      await s.look('released');
+    },
+  },
   'endpoints-states-of-pods': {
     async play(s) {
       await s.create(service('web'));

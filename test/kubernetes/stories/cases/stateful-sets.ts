@@ -40,6 +40,19 @@ export const statefulSets: Stories = {
       await s.look('scaled down', 'order');
     },
   },
+  'statefulset-stuck-rollout-is-scaled': {
+    async play(s) {
+      await s.create(statefulSet('db', { replicas: 3, updateStrategy: { type: 'RollingUpdate' } }));
+      await s.settle();
+      await s.setImage(DB, 'unready');
+      await s.look('stuck');
+      await s.scale(DB, 4);
+      await s.delete('Pod/db-1');
+      await s.look('a healthy member is lost');
+      await s.scale(DB, 2);
+      await s.look('the broken member is scaled away');
+    },
+  },
   'statefulset-partition': {
     async play(s) {
       await s.create(statefulSet('db', { replicas: 4, updateStrategy: { rollingUpdate: { partition: 2 } } }));

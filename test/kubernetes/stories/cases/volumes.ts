@@ -10,6 +10,19 @@ const local = (name: string, node: string, size?: string) =>
 const isIn = (phase: string) => (one: Seen) => one.status?.phase === phase;
 
 export const volumes: Stories = {
+  'volume-lost-beside-a-free-one': {
+    async play(s) {
+      await s.create(volume('~one'), claim('data'));
+      await s.until(DATA, isIn('Bound'));
+      await s.create(volume('~spare'));
+      await s.delete('PersistentVolume/~one');
+      await s.settle();
+      await s.patch('PersistentVolume/~one', { metadata: { finalizers: null } });
+      await s.until(DATA, isIn('Lost'));
+      await s.create(pod('user', mounts('data')), claim('other'));
+      await s.look('the spare volume goes to a new claim');
+    },
+  },
   'volume-best-fit': {
     async play(s) {
       await s.create(
