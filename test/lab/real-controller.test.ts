@@ -145,7 +145,11 @@ if (isLong) {
       ],
     });
     const [verdict] = await verdictsOf(t, place, path);
-    t.deepEqual([verdict?.played.length, verdict?.findings.length], [4, 1]);
+    t.is(verdict?.played.length, 4);
+    t.deepEqual(
+      verdict?.findings.map(({ fault }) => fault?.what),
+      ['create secrets shop', 'create configmaps shop'],
+    );
   });
 
   test.serial('a Pod that starts after a pause is no finding', async (t) => {
