@@ -80,8 +80,9 @@ export function createStorage(cache: Cache, wholeCopies?: Storage['wholeCopies']
     choose: (undecided, node) =>
       undecided
         .filter(({ metadata }) => metadata.annotations?.[SELECTED_NODE] === undefined)
-        .map(({ metadata: { namespace = '', name = '', uid = '' } }): Write => {
-          const body = { metadata: { uid, annotations: { [SELECTED_NODE]: node } } };
+        .map(({ metadata: { namespace = '', name = '', resourceVersion } }): Write => {
+          // An old copy may not show an earlier choice, for which a volume is already being made.
+          const body = { metadata: { resourceVersion, annotations: { [SELECTED_NODE]: node } } };
           return { verb: 'patch', resource: VOLUME_CLAIMS, namespace, name, patch: { type: 'merge', body } };
         }),
     onChange(handler) {
