@@ -223,6 +223,8 @@ class Host<I extends Intent> implements ActorHost {
     memory.cancel('due', 'recheck');
     if (plan === undefined) {
       memory.arm('recheck', RECHECK_MS);
+      // A list reports its changes before the copy has its revision, so no change follows that would wake the actor.
+      void memory.expectations.listed()?.then(() => this.changed(key));
       return;
     }
     this.#follow(key, actor, plan, event);

@@ -18,6 +18,8 @@ export interface Expectations {
   effectOf(write: Write, object: KubeObject): void;
   /** Forgets what has been seen. */
   caughtUp(): boolean;
+  /** Resolves when a copy that is waited for has been listed again; undefined: none is being listed. */
+  listed(): Promise<void> | undefined;
 }
 
 export function createExpectations(informerFor: InformerFor): Expectations {
@@ -40,6 +42,11 @@ export function createExpectations(informerFor: InformerFor): Expectations {
       const informer = informerFor(resource);
       if (informer !== undefined) gone.set(object.uid, { informer, namespace: object.namespace, name: object.name });
     },
+    listed: () =>
+      revisions
+        .values()
+        .find(({ informer }) => !informer.isSynced())
+        ?.informer.synced(),
     caughtUp() {
       if (revisions.size === 0 && gone.size === 0) return true;
       for (const [key, { informer, revision }] of revisions) {
