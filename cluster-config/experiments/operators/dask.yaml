@@ -11,11 +11,7 @@
 name: dask
 question: Does a DaskCluster get the same scheduler and workers under faults?
 controller: { run: [kopf, run, --standalone, --all-namespaces, -m, dask_kubernetes.operator.controller] }
-setup:
-  - dask-crds/daskautoscaler.yaml
-  - dask-crds/daskcluster.yaml
-  - dask-crds/daskjob.yaml
-  - dask-crds/daskworkergroup.yaml
+setup: dask-crds
 story:
   - apply:
       apiVersion: kubernetes.dask.org/v1

@@ -13,6 +13,8 @@ MISTAKE = os.environ.get('MISTAKE')
 DATABASES = '/apis/example.com/v1/namespaces/default/databases'
 SECRETS = '/api/v1/namespaces/default/secrets'
 CONFIG_MAPS = '/api/v1/namespaces/default/configmaps'
+HANDLED = 'kopf.zalando.org/last-handled-configuration'
+TOUCHED = 'kopf.zalando.org/touch-dummy'
 MERGE = 'application/merge-patch+json'
 # A write that failed may have been applied all the same, so only another look tells what is left to do.
 ERRORS = kopf.ErrorsMode.PERMANENT if MISTAKE == 'gives-up' else kopf.ErrorsMode.TEMPORARY
@@ -96,5 +98,7 @@ else:
     # When the answer to the patch that adds the finalizer is lost, kopf 1.45 calls no handler until the object changes again.
     @kopf.timer('example.com', 'databases', idle=3, interval=3)
     async def wake(annotations, patch, **_):
-        if 'kopf.zalando.org/last-handled-configuration' not in annotations:
-            patch.metadata.annotations['kopf.zalando.org/touch-dummy'] = str(time.time())  # kopf removes it again.
+        if HANDLED not in annotations:
+            patch.metadata.annotations[TOUCHED] = str(time.time())
+        elif TOUCHED in annotations:
+            patch.metadata.annotations[TOUCHED] = None

@@ -59,6 +59,8 @@ const FOUND: [string, string, RegExp][] = [
     'garbage-definition-is-deleted',
     /^missed-state DELETED gadgets/,
   ],
+  ['a claim keeps the node that was chosen for it', 'volume-provisioner-gives-up-on-node', /^missed-state MODIFIED persistentvolumeclaims/],
+  ['a Job goes on at once after a new list', 'job-backoff-limit', /^missed-state MODIFIED jobs/],
   ['Endpoints get the trigger time of their slices', 'node-reports-not-ready', /^crash update endpointslices/],
 ];
 

@@ -14,7 +14,7 @@ import { propagateWorkloads } from '#src/federation/workloads/workloads.ts';
 import { examine, type Verdict } from '#src/lab/controllers/controllers.ts';
 import { excusesOf } from '#src/lab/controllers/excuses.ts';
 import { FAULT_KINDS } from '#src/lab/controllers/experiment.ts';
-import type { Story } from '#src/lab/controllers/run.ts';
+import type { Excuse, Story } from '#src/lab/controllers/run.ts';
 import type { Gate } from '#src/lab/controllers/stage.ts';
 import { ADMIN, BareCluster } from '#src/lab/sim/controllers/bare-cluster.ts';
 import { type Ground, simulatedTarget } from '#src/lab/sim/controllers/controllers.ts';
@@ -52,6 +52,8 @@ class World {
   readonly shared = new CommittedLog();
   readonly clusters: Record<Site, BareCluster>;
   readonly other: Site;
+  /** The story has deleted the workload. */
+  isDeleted = false;
   readonly #authorities: ReadonlyMap<string, Authority>;
   readonly #answers = new Map<string, Parameters<Federation['onAsk']>[1]>();
 
@@ -130,6 +132,11 @@ export async function tryFederation(tested: Site, choose: Choice): Promise<Verdi
     const clientOf = (user: string) => other.registry.clientFor({ ...ADMIN, user });
     world.lead(world.other, { ...ground.portsOf('other leader'), clientOf, lead: () => other.log.term });
   };
+  const usual = excusesOf([TAKEN]);
+  const excuse: Excuse = (difference, fault) =>
+    world.isDeleted && /^ResourceBinding\b.* status\./.test(`${difference.object} ${difference.field}`)
+      ? 'a binding keeps the status that it had when its object stopped being propagated'
+      : usual(difference, fault);
   return await examine({
     target: simulatedTarget({
       ...{ subject: (process) => world.lead(tested, process), withTurns, surround },
@@ -141,7 +148,7 @@ export async function tryFederation(tested: Site, choose: Choice): Promise<Verdi
       faults: [...FAULT_KINDS],
       expect: [],
     },
-    ...{ story: storyOf(() => world), excuse: excusesOf([TAKEN]), choose },
+    ...{ story: storyOf(() => world), excuse, choose },
     ...{ seed: 1, references: 2, runsMax: 10_000, quietMs: 2000, patienceMs: 20_000 },
   });
 }
@@ -204,6 +211,7 @@ function storyOf(worldOf: () => World): Story {
       );
       await step('leave berlin', apply(POLICY, policy(divided(HOME))));
       await step('move to berlin', apply(POLICY, policy(divided('berlin'))));
+      worldOf().isDeleted = true;
       await step('delete', () => amsterdam.send('DELETE', WEB));
     },
   };
