@@ -114,6 +114,7 @@ function controllerOf(context: ControllerContext, health: NodeHealth, graceMs: (
         node,
         pods: pods.byIndex(NODE, name),
         silentMs,
+        isUnheard: health.isUnheard(name),
         graceMs: graceMs(name),
         taintedMs: (taint) => health.taintedMs(node, taint),
         podEvictionMs: config.podEvictionMs,
@@ -259,6 +260,7 @@ interface NodeHealth {
   /** Records that the node's Lease or heartbeat has changed. */
   heardFrom(name: string): void;
   silentMs(name: string): number;
+  isUnheard(name: string): boolean;
   /** The time since this leader saw the taint on the node. */
   taintedMs(node: Node, taint: Taint): number;
   turnOf(node: Node): Turn;
@@ -314,6 +316,7 @@ function createNodeHealth(setup: {
       turns.delete(name);
     },
     heardFrom: (name) => silence.heardFrom(name),
+    isUnheard: (name) => silence.isUnheard(name),
     silentMs,
     taintedMs({ metadata, spec }, taint) {
       const nowMs = clock.monotonicMs();

@@ -67,6 +67,8 @@ export interface NodeInput {
   pods: readonly Pod[];
   /** Monotonic time since this leader saw the Lease or the status change, or was elected. */
   silentMs: number;
+  /** The node has sent nothing since this leader was elected. */
+  isUnheard?: boolean;
   graceMs: number;
   /** Monotonic time since this leader saw the taint. */
   taintedMs: (taint: Taint) => number;
@@ -98,8 +100,10 @@ export function planNode(input: NodeInput, { nowMs, failure }: Now): NodePlan {
   const eviction = suspended ? { due: [], nextMs: undefined } : evictions(input, pods, nowMs);
   const intent = ((): NodeIntent | undefined => {
     if (!sameTaints(taints, node.spec?.taints ?? [])) return { kind: 'writeTaints', taints };
+    // An earlier leader has given the node up, and may have stopped before it had marked all Pods.
+    const isGivenUp = isComing && input.isUnheard === true && isExecuted(node);
     // While no node responds, the Pods are assumed to keep serving.
-    const marked = ready !== 'True' && stale && !suspended ? pods.filter(isMarkedReady) : [];
+    const marked = isGivenUp || (ready !== 'True' && stale && !suspended) ? pods.filter(isMarkedReady) : [];
     const steps = [
       { kind: 'markPodsNotReady', pods: marked },
       { kind: 'evictPods', pods: eviction.due },

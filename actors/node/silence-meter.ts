@@ -27,11 +27,15 @@ export interface SilenceMeter {
   forget(name: string): void;
   /** Monotonic. It stays below the node's grace time until the rounds have confirmed the silence. */
   silentMs(name: string): number;
+  /** Returns true if the node has sent nothing since this leader began. */
+  isUnheard(name: string): boolean;
 }
 
 interface Contact {
   readonly atMs: number;
   rounds: number;
+  /** Absent: `atMs` is when this leader first looked at the node. */
+  isHeartbeat?: true;
 }
 
 export function createSilenceMeter(setup: {
@@ -91,8 +95,9 @@ export function createSilenceMeter(setup: {
     stop: () => loop.stop(),
     heardFrom(name) {
       heard.delete(name);
-      contactOf(name);
+      contactOf(name).isHeartbeat = true;
     },
+    isUnheard: (name) => heard.get(name)?.isHeartbeat !== true,
     forget: (name) => void heard.delete(name),
     silentMs(name) {
       const { atMs, rounds } = contactOf(name);

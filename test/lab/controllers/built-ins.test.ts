@@ -61,6 +61,7 @@ const FOUND: [string, string, RegExp][] = [
   ],
   ['a claim keeps the node that was chosen for it', 'volume-provisioner-gives-up-on-node', /^missed-state MODIFIED persistentvolumeclaims/],
   ['a Job goes on at once after a new list', 'job-backoff-limit', /^missed-state MODIFIED jobs/],
+  ['all Pods of a silent node are marked at once', 'node-falls-silent', /^crash update pods\/status \S+web-\S+ by node$/],
   ['Endpoints get the trigger time of their slices', 'node-reports-not-ready', /^crash update endpointslices/],
 ];
 
