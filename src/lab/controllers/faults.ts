@@ -79,7 +79,10 @@ function missedStates({ events }: Trace, names: Names): PlannedFault[] {
   return events.flatMap((event, at) => {
     const ofStep = byStep.get(event.step)!;
     const isBrief = event.type === 'DELETED' || ofStep.findLast((other) => isSame(event, other)) !== event;
-    const isOverwritten = ofStep[0] === event && isSame(event, byStep.get(event.step + 1)?.[0]);
+    const next = byStep.get(event.step + 1)?.[0];
+    // The next step could not create the object again while it waits for a finalizer of the controller.
+    const needsController = event.type !== 'DELETED' && next?.type === 'ADDED';
+    const isOverwritten = ofStep[0] === event && isSame(event, next) && !needsController;
     const forms = [...(isBrief ? [false] : []), ...(isOverwritten ? [true] : [])];
     return forms.map((throughNextStep) => ({ kind: 'missed-state' as const, ...places[at]!, throughNextStep }));
   });

@@ -31,8 +31,13 @@ export function faultText(fault: PlannedFault): string {
 }
 
 export function differenceText({ object, field, expected, found }: Difference): string {
+  // Long values that begin alike are shown from shortly before their first difference.
+  let same = 0;
+  while (same < found.length && found[same] === expected[same]) same += 1;
+  const from = same < VALUE_CHARACTERS_MAX ? 0 : same - VALUE_CHARACTERS_MAX / 4;
+  const to = from + VALUE_CHARACTERS_MAX;
   const short = (text: string): string =>
-    (text.length > VALUE_CHARACTERS_MAX ? `${text.slice(0, VALUE_CHARACTERS_MAX)}…` : text).replaceAll('\n', '\\n');
+    `${from > 0 ? '…' : ''}${text.slice(from, to)}${text.length > to ? '…' : ''}`.replaceAll('\n', '\\n');
   if (expected === '' && !object.includes('/')) return `${object} ${field}: ${found}`;
   if (Object.hasOwn(COUNTED, field)) return `${object}: ${found} ${COUNTED[field]}, without faults ${expected}`;
   return `${object} ${field}: ${short(found)}, without faults ${short(expected)}`;

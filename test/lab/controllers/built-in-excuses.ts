@@ -32,9 +32,10 @@ const ACCEPTED: readonly Accepted[] = [
   {
     // This story has one change in a step, so it shows a time that is lost.
     story: /^(?!node-reports-not-ready$)/,
-    faults: [...IN_MID_STEP, 'missed-state'],
+    faults: [...IN_MID_STEP, 'missed-state', 'lost-answer'],
     what: /^Endpoint(s|Slice)\/\S+ metadata\.annotations\.\S+\/last-change-trigger-time: /,
-    reason: 'a change of readiness has a time and a deletion has none, and a delay alters which of them the last write contains',
+    reason:
+      'a change of readiness has a time and a deletion has none, and a delay alters which of them the last write contains',
   },
   {
     story: /^preemption-nomination-is-lost$/,

@@ -1,6 +1,6 @@
 /**
  * Our own controllers, the restore and the federation's placement under the laboratory's faults. `npm test` plays a few places.
- * `test:long` plays a sample of each story from the day's seed. KONTIKI_PLACES is its size; `all` takes about an hour.
+ * `test:long` plays a sample of each story from the day's seed. KONTIKI_PLACES is its size; `all` takes over an hour.
  */
 import test, { type ExecutionContext } from 'ava';
 import type { Verdict } from '#src/lab/controllers/controllers.ts';
@@ -59,9 +59,17 @@ const FOUND: [string, string, RegExp][] = [
     'garbage-definition-is-deleted',
     /^missed-state DELETED gadgets/,
   ],
-  ['a claim keeps the node that was chosen for it', 'volume-provisioner-gives-up-on-node', /^missed-state MODIFIED persistentvolumeclaims/],
+  [
+    'a claim keeps the node that was chosen for it',
+    'volume-provisioner-gives-up-on-node',
+    /^missed-state MODIFIED persistentvolumeclaims/,
+  ],
   ['a Job goes on at once after a new list', 'job-backoff-limit', /^missed-state MODIFIED jobs/],
-  ['all Pods of a silent node are marked at once', 'node-falls-silent', /^crash update pods\/status \S+web-\S+ by node$/],
+  [
+    'all Pods of a silent node are marked at once',
+    'node-falls-silent',
+    /^crash update pods\/status \S+web-\S+ by node$/,
+  ],
   ['Endpoints get the trigger time of their slices', 'node-reports-not-ready', /^crash update endpointslices/],
 ];
 

@@ -121,3 +121,14 @@ test.serial('the example operator ends in the simulator as its experiment expect
   const { code, text } = await lab('run', SIMULATED, '--findings', join(folder, 'simulated'), ...WHICH);
   t.is(code, 0, text);
 });
+
+test.serial('a story that creates an object again need not wait for its finalizer', async (t) => {
+  const beside = (name: string): string => join(SIMULATED, '..', name);
+  const apply = { apply: beside('database.yaml') };
+  const experiment = {
+    ...{ controller: { module: beside('simulated.ts') }, setup: beside('crd.yaml'), nodes: 0, patience: '10s' },
+    ...{ story: [apply, { delete: 'Database/shop' }, apply], faults: 'missed-state' },
+  };
+  const { code, text } = await lab('run', fileWith(JSON.stringify(experiment)), '--findings', join(folder, 'again'));
+  t.is(code, 0, text);
+});

@@ -197,3 +197,11 @@ for (const [safeguard, kind, change] of UNGUARDED)
     t.deepEqual([played.length, findings], [1, []]);
     t.regex(differencesOf(await play(changed)).join(), /Pod\/web-\S+: \d created, without faults 3/);
   });
+
+test('long values are shown where they differ, on one line', (t) => {
+  const [expected = '', found = ''] = ['old', 'new'].map((end) => `${'x'.repeat(200)}${end}\n`);
+  t.regex(
+    differenceText({ object: 'ConfigMap/a', field: 'data.text', expected, found }),
+    /^ConfigMap\/a data\.text: …x+new\\n, without faults …x+old\\n$/,
+  );
+});
