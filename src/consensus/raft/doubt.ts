@@ -36,6 +36,8 @@ export interface Doubt {
   readonly asked: Set<NodeId>;
   /** Members whose logs end before that entry, with the ends that they have reported in this round. */
   readonly lacking: Map<NodeId, EntryId>;
+  /** The last member that has asked for a vote. If the lost write was the first one, this log names nobody else to ask. */
+  candidate?: NodeId;
 }
 
 export function newDoubt({ index, term }: EntryId, inquiry: number, untilTick: number): Doubt {
@@ -74,13 +76,14 @@ export function endsBefore(
 /**
  * The doubt ends when the log has come to the end of the lost write, or has an entry of a newer term: it then equals that of a leader up to
  * there, which had everything of it that was committed. This member need not know of the commit: members that wait for that may wait
- * for each other. A member that is the only voter has nobody to ask.
+ * for each other. A member that is the only voter has nobody to ask. An empty log names no voters, and there are some.
  */
 export function isInDoubt(core: Doubter): boolean {
   const { doubt, log } = core;
   if (doubt === undefined) return false;
   const end = { lastLogIndex: log.lastIndex, lastLogTerm: log.lastTerm };
-  const isAlone = votersOf(core).every((id) => id === core.id);
+  const voters = votersOf(core);
+  const isAlone = voters.length === 1 && voters[0] === core.id;
   if (!isAlone && endsBefore(doubt, end)) return true;
   core.doubt = undefined;
   return false;
@@ -104,7 +107,8 @@ function beginRound(core: Doubter, doubt: Doubt): void {
   doubt.inquiry += 1;
   doubt.lacking.clear();
   doubt.asked.clear();
-  ask(core, doubt, votersOf(core));
+  const voters = votersOf(core);
+  ask(core, doubt, voters.length === 0 && doubt.candidate !== undefined ? [doubt.candidate] : voters);
 }
 
 function ask(core: Doubter, doubt: Doubt, voters: readonly NodeId[]): void {

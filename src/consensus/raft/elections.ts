@@ -86,6 +86,7 @@ export function mayCampaign(core: Core): boolean {
 }
 
 export function onVote(core: Core, from: NodeId, message: Message & { type: 'vote' }): void {
+  if (core.doubt !== undefined) core.doubt.candidate = from;
   const fits = core.safeguards.isUpToDate(core.log, message);
   if (!fits) {
     core.mark('raft: vote refused to a shorter log');

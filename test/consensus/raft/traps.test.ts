@@ -1308,6 +1308,22 @@ test('A3.18: what a leader has sent settles a doubt, also when its commit was ne
   t.true(stands(refilled([entry(3, 2)])), 'whoever led term 2 had all of term 1 that was committed');
 });
 
+test('A3.18: a new member that has lost its first write stays in doubt, and asks the candidate for the voters', (t) => {
+  const one = core({ voters: [], doubt: { index: 4, term: 1 } });
+  const grants = (term: number): unknown =>
+    only(one.deliver('n2', vote({ term, lastLogIndex: 3, lastLogTerm: 1 })), 'voteReply')[0]?.granted;
+  t.false(grants(2));
+  const questions = only(one.timeOut(), 'vote');
+  const told = { granted: false, lastLogIndex: 3, lastLogTerm: 1, voters: ['n1', 'n2', 'n3'] };
+  for (const { to, inquiry = 0 } of questions)
+    questions.push(...only(one.deliver(to, { type: 'voteReply', term: 2, preVote: true, inquiry, ...told }), 'vote'));
+  t.deepEqual(
+    questions.map(({ to }) => to),
+    ['n2', 'n3', 'n2', 'n3'],
+  );
+  t.true(grants(3));
+});
+
 test('every mutation of the core has a trap that notices it', (t) => {
   t.deepEqual(
     RAFT_MUTATIONS.filter((mutation) => !trapped.has(mutation)),
