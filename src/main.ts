@@ -31,7 +31,8 @@ async function loadProgram(command = ''): Promise<Program> {
   // No node needs these commands, so .ci/join.ts leaves them out, and they run from the sources.
   const isApart = ['sim', 'lab'].includes(command);
   // These would throw errors that the joined part does not recognize: each copy of the program has classes of its own.
-  const given = ['ingress', 'telemetry', 'agent', 'api-worker'].includes(command) ? process.env[OF_NODE] : undefined;
+  const companions = ['ingress', 'telemetry', 'agent', 'api-worker', 'controller-process'];
+  const given = companions.includes(command) ? process.env[OF_NODE] : undefined;
   const folder = isApart ? undefined : (given ?? joinedFolder());
   if (folder === undefined) return await import('./cli/cli.ts');
   const { join } = await import('node:path');

@@ -77,7 +77,7 @@ export interface ControllerConfig {
   /** Address ranges for Services of type LoadBalancer; none: another load balancer serves them. */
   balancerAddresses: readonly string[];
   /** Returns true if this node is in contact with the given one; if absent, all nodes count as reachable. */
-  isHeard?: (node: string) => boolean;
+  isHeard?: (node: string) => boolean | Promise<boolean>;
 }
 
 export const DEFAULT_CONFIG: ControllerConfig = {

@@ -146,6 +146,8 @@ export interface ControllersSetup {
 export interface Controllers {
   /** Lists and watches, on every voter, from the start. Idempotent. */
   warm(): void;
+  /** Resolves when the copies have everything that the store has now. */
+  caughtUp(): Promise<unknown>;
   /**
    * Leader duties of this term begin, not before the copies have all that the store has now. Call when the term's no-op is
    * applied: then that is all that earlier leaders wrote.
@@ -245,6 +247,7 @@ export function createControllers(setup: ControllersSetup): Controllers {
 
   return {
     warm: () => informers.start(),
+    caughtUp: () => informers.caughtUp(),
     start(term) {
       stop();
       informers.start();

@@ -35,14 +35,19 @@ export function collectPods(context: ControllerContext): ControlLoop {
     }
     missingSinceMs.set(name, clock.monotonicMs());
     if (leading === undefined) return;
-    // A node that still answers recreates its Node object. If it does not answer, it was deleted because it is gone for
-    // good.
-    const delayMs = config.isHeard?.(name) === false ? 0 : ORPHAN_QUARANTINE_MS;
-    timers.set(
-      name,
-      clock.after(delayMs, () => void forsake(name)),
-    );
+    const timer = clock.after(ORPHAN_QUARANTINE_MS, () => void forsake(name));
+    timers.set(name, timer);
+    void forsakeIfUnheard(name, timer);
   });
+
+  /** A node that still answers recreates its Node object. One that does not was deleted because it is gone for good. */
+  async function forsakeIfUnheard(name: string, timer: Timer): Promise<void> {
+    // Without an answer the node gets the whole quarantine.
+    const isHeard = await Promise.resolve(config.isHeard?.(name) ?? true).catch(() => true);
+    if (isHeard || timers.get(name) !== timer) return;
+    timer.cancel();
+    await forsake(name);
+  }
 
   async function forsake(name: string): Promise<void> {
     timers.delete(name);

@@ -71,6 +71,8 @@ export interface SchedulerSetup {
 export interface Scheduler {
   /** Lists and watches, on every voter. Idempotent. */
   warm(): void;
+  /** Resolves when the copies have everything that the store has now. */
+  caughtUp(): Promise<unknown>;
   /** Placing begins, not before the copies have all that the store has now. Call when the term's no-op is applied. */
   start(term: number): void;
   stop(): void;
@@ -188,6 +190,7 @@ export function createScheduler(setup: SchedulerSetup): Scheduler {
   };
   return {
     warm: () => watch.start(),
+    caughtUp: () => watch.caughtUp(),
     start(newTerm) {
       stop();
       watch.start();

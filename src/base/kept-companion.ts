@@ -71,6 +71,8 @@ export function keepCompanion(options: {
       command,
       {
         message(message) {
+          // Late messages of a stopped process must not count as those of the next one.
+          if (before !== stops) return;
           if ((message as { type?: unknown } | undefined)?.type === 'problem') reported.take(message as ProblemMessage);
           else options.message(message);
         },

@@ -35,6 +35,8 @@ export interface Metrics {
   histogram(name: string, help: string, labels: readonly string[], buckets: readonly number[]): Metric;
   /** Calls `collect` each time before the text is made, to set gauges for values that are counted elsewhere. */
   onCollect(collect: () => void): void;
+  /** Sets the gauges of `onCollect` now. */
+  collect(): void;
   text(): string;
   /**
    * The same without text, for who asks often: each series keeps its place, and new ones come at the end. `from`: the places whose
@@ -42,8 +44,8 @@ export interface Metrics {
    */
   figures(from: number): Figures;
   /**
-   * What was counted since the last call, for the metrics of another process. Gauges that `onCollect` sets are left out: they say the same
-   * everywhere.
+   * What was counted since the last call, for the metrics of another process. Gauges that `onCollect` sets are included only after
+   * `collect`.
    */
   counted(): Counted[];
   /** Adds what another process has counted. */
@@ -101,20 +103,24 @@ export function createMetrics(options: { seriesMax?: number } = {}): Metrics {
     families.set(family.name, made);
     return metricOf(made, seriesMax);
   };
+  const collectAll = (): void => {
+    for (const collect of collectors) collect();
+  };
   return {
+    collect: collectAll,
     counter: (name, help, labelNames = []) => register({ name, help, type: 'counter', labelNames, bounds: [] }),
     gauge: (name, help, labelNames = []) => register({ name, help, type: 'gauge', labelNames, bounds: [] }),
     histogram: (name, help, labelNames, bounds) => register({ name, help, type: 'histogram', labelNames, bounds }),
     onCollect: (collect) => void collectors.push(collect),
     text() {
-      for (const collect of collectors) collect();
+      collectAll();
       return [...families.values()]
         .toSorted((a, b) => (a.name < b.name ? -1 : 1))
         .map((family) => textOf(family))
         .join('');
     },
     figures(from) {
-      for (const collect of collectors) collect();
+      collectAll();
       return figuresOf(order, from);
     },
     counted: () => order.flatMap((one) => changeOf(one, reported) ?? []),

@@ -269,6 +269,11 @@ const COMMANDS: Record<string, Command> = {
     forms: [{ names: '', flags: {} }],
     run: async () => (await import('./commands/api-worker.ts')).apiWorkerCommand(),
   },
+  'controller-process': {
+    summary: 'internal, started by the leader: controllers and scheduler',
+    forms: [{ names: '', flags: {} }],
+    run: async () => (await import('./commands/controller-process.ts')).controllerProcessCommand(),
+  },
   ingress: {
     summary: 'internal, started by nodes: the Ingress proxy',
     forms: [{ names: '', flags: {} }],

@@ -439,6 +439,11 @@ $ kontiki agent --data /var/lib/kontiki --name w --host 192.0.2.4 --join-server 
 $ kontiki api-worker
 kontiki api-worker: servers start this command themselves; set api.workers instead`,
   },
+  'controller-process': {
+    text: `
+$ kontiki controller-process
+kontiki controller-process: the leader starts this command itself; set controllers.process instead`,
+  },
   ingress: {
     text: `
 $ kontiki ingress

@@ -19,8 +19,14 @@ const GROWTH = 1 / 4;
 /** A write that takes longer, such as one that waits for a webhook, no longer holds up the others. */
 export const HOLD_MS_MAX = 1000;
 
-/** Returns a function that paces a client. All clients that it returns share one limit, first come, first served. */
-export function createWritePacer(clock: Clock): (client: Client) => Client {
+/**
+ * Returns a function that paces a client. All clients that it returns share one limit, first come, first served.
+ * `serverBusyMs`: the time that the server's thread has worked so far; by default that is this thread.
+ */
+export function createWritePacer(
+  clock: Clock,
+  serverBusyMs = (): number => clock.busyMs?.() ?? 0,
+): (client: Client) => Client {
   /** Bounded by the workers of the callers, which wait for their writes. */
   const waiting: { count: number; start: () => void }[] = [];
   let underWay = 0;
@@ -32,9 +38,9 @@ export function createWritePacer(clock: Clock): (client: Client) => Client {
   /** Returns the function to call when these writes, which begin now, are answered. */
   function measure(count: number): () => void {
     const beganMs = clock.monotonicMs();
-    const busyBeforeMs = clock.busyMs?.() ?? 0;
+    const busyBeforeMs = serverBusyMs();
     return () => {
-      const busyMs = (clock.busyMs?.() ?? 0) - busyBeforeMs;
+      const busyMs = serverBusyMs() - busyBeforeMs;
       const hasWaited = busyMs > BUSY_MS_WANTED && busyMs > (clock.monotonicMs() - beganMs) / 2;
       limit += hasWaited ? -count * (1 - BUSY_MS_WANTED / busyMs) : count * GROWTH;
       limit = Math.min(Math.max(limit, WRITES_UNDER_WAY_MIN), WRITES_UNDER_WAY_MAX);

@@ -78,8 +78,8 @@ function clusterRoutesOf(
     registry,
     wire,
     membership: replica.members,
-    controller: duties.viewActor,
-    placement: duties.explainPlacement,
+    controller: (of) => duties.views.viewActor(of),
+    placement: (pod) => duties.views.explainPlacement(pod),
     agentOf: (node) => agentOf(records, node),
     kubelet: () => kubelet.listActors(),
     copies: (volume) => volumes.copiesOf(volume),
@@ -106,9 +106,10 @@ function clusterRoutesOf(
     scheduling: createSchedulingView({
       membership: replica.members,
       wire,
-      policies: () => duties.schedulingPolicies(),
+      policies: () => duties.views.schedulingPolicies(),
     }),
-    actors: () => [...duties.listActors(), ...kubelet.listActors()].map((actor) => ({ node: config.name, ...actor })),
+    actors: async () =>
+      [...(await duties.views.listActors()), ...kubelet.listActors()].map((actor) => ({ node: config.name, ...actor })),
     why: why.answer,
     name: config.name,
     clusterId: own.identity.clusterId,
@@ -191,16 +192,16 @@ interface Scheduling {
 function createSchedulingView(options: {
   membership: Membership;
   wire: Peers;
-  policies: () => PolicyReport[];
+  policies: () => Promise<PolicyReport[]>;
 }): () => Promise<Scheduling> {
   const { membership, wire, policies } = options;
-  const own = (): Scheduling => ({ by: membership.status().self, policies: policies() });
-  wire.onRequest(METHOD, async () => await Promise.resolve(own()));
+  const own = async (): Promise<Scheduling> => ({ by: membership.status().self, policies: await policies() });
+  wire.onRequest(METHOD, own);
   return async () => {
     const { leader, self } = membership.status();
     if (leader === undefined) return { by: null, policies: [] };
     return leader === self
-      ? own()
+      ? await own()
       : ((await wire.request(leader, METHOD, null, { timeoutMs: TIMEOUT_MS })) as Scheduling);
   };
 }

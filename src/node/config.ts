@@ -77,6 +77,8 @@ export interface NodeConfig {
   labels: Record<string, string>;
   logLevel: 'debug' | 'info' | 'warn' | 'error';
   dns: DnsSettings;
+  /** Whether the controllers of a leader get a process of their own; absent: in a large cluster. */
+  controllers?: { process: ProcessMode };
   /** The files of the active and the shadow scheduling policy, and the settings of the built-in rules. */
   scheduler?: PolicyFiles & SchedulerSettings;
   /** The settings of the audit log; absent: nothing is recorded. */
@@ -90,6 +92,8 @@ export interface NodeConfig {
   /** The life of this node's certificates; absent: 30 days. */
   certificates?: { lifeMinutes: number };
 }
+
+export type ProcessMode = 'auto' | 'always' | 'never';
 
 export interface AuditSettings extends Omit<AuditLogSettings, 'directory'> {
   policy: AuditPolicy;
@@ -162,6 +166,7 @@ export function parseNodeConfig(input: unknown): NodeConfig {
     'authentication',
     'authorization',
     'podSecurity',
+    'controllers',
     'scheduler',
     'telemetry',
     'certificates',
@@ -223,6 +228,7 @@ export function parseNodeConfig(input: unknown): NodeConfig {
   if (role === 'agent') config.role = role;
   if (given['reserved'] !== undefined) config.reserved = reservedOf(given['reserved']);
   if (given['maxPods'] !== undefined) config.maxPods = maxPodsOf(given['maxPods']);
+  if (given['controllers'] !== undefined) config.controllers = parseControllers(given['controllers']);
   if (given['scheduler'] !== undefined) config.scheduler = schedulerOf(given['scheduler']);
   if (given['images'] !== undefined) config.images = imageVerificationOf(given['images'], fail);
   if (given['ingress'] !== undefined) config.ingress = ingressOf(given['ingress'], fail);
@@ -361,6 +367,13 @@ function dnsOf(input: unknown): DnsSettings {
   }
   const { upstream } = given;
   return { ...(upstream === undefined ? {} : { upstream: serversOf(upstream, 'dns.upstream') }), stubDomains };
+}
+
+/** Faults: CONFIG_INVALID. */
+export function parseControllers(input: unknown): NonNullable<NodeConfig['controllers']> {
+  const given = record(input, 'controllers');
+  known(given, 'controllers', ['process']);
+  return { process: oneOf(given['process'] ?? 'auto', 'controllers.process', ['auto', 'always', 'never']) };
 }
 
 function schedulerOf(input: unknown): NonNullable<NodeConfig['scheduler']> {

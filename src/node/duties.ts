@@ -1,12 +1,9 @@
 /** The duties of the leader, done only while it leads: first objects, controllers, scheduler. A former leader writes nothing. */
-import { type ActorView, type Controllers, createControllers } from '#actors/controllers/controllers.ts';
-import { createScheduler, type PolicyReport } from '#actors/scheduler/scheduler.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import { NODES } from '#src/api/resources.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
-import { createWritePacer } from '#src/client/paced-writes.ts';
-import type { Placement } from '#src/node/health/why/why.ts';
 import { createApiEndpointsKeeper } from './api-endpoints.ts';
+import type { ControllerManager, ControllerViews } from './controller-manager.ts';
 import { createFirstObjects, type DutiesOptions } from './leader-objects.ts';
 
 /** The delay of the leader's duties: only the writes that have waited for this leader are urgent. */
@@ -20,52 +17,12 @@ const DUTIES_END_MS = 20;
 export interface LeaderDuties {
   start(): void;
   stop(): void;
-  /** The actors of the controllers; none on followers. */
-  listActors(): ActorView[];
-  /** The report of the controller of an object. Only the leader has controllers. */
-  viewActor: Controllers['viewActor'];
-  explainPlacement: (pod: { namespace: string; name: string }) => Placement | undefined;
-  /** The policies of the settings that place Pods here, or run as a shadow. */
-  schedulingPolicies: () => PolicyReport[];
+  views: ControllerViews;
 }
 
-export function createLeaderDuties(options: DutiesOptions): LeaderDuties {
-  const { clientOf, cache, clock, random, own, times } = options;
+export function createLeaderDuties(options: DutiesOptions, controllers: ControllerManager): LeaderDuties {
+  const { clientOf, cache, clock } = options;
   const log = options.log.scope('duties');
-  const paced = createWritePacer(clock);
-  const controllers = createControllers({
-    client: paced(clientOf('system:kube-controller-manager')),
-    cache,
-    clock,
-    random,
-    log: options.log,
-    metrics: options.metrics,
-    checkApiService: options.checkApiService,
-    signRequest: options.signRequest,
-    readApi: options.readApi,
-    askApi: options.askApi,
-    callDriver: options.callDriver,
-    wholeCopies: options.wholeCopies,
-    config: {
-      nodeMonitorGraceMs: times.nodeGraceMs,
-      podEvictionMs: times.podEvictionMs,
-      rootCa: own.keys.trust.serving,
-      balancerAddresses: options.balancerAddresses,
-      isHeard: options.isHeard,
-    },
-  });
-  const scheduler = createScheduler({
-    client: paced(clientOf('system:kube-scheduler')),
-    cache,
-    clock,
-    random,
-    log: options.log,
-    policies: options.policies,
-    files: options.scheduler,
-    settings: options.scheduler,
-    wholeCopies: options.wholeCopies,
-    metrics: options.metrics,
-  });
   const admin = clientOf('system:apiserver', 'system:masters');
   let unsubscribe: (() => void) | undefined;
   let office: Timer | undefined;
@@ -79,7 +36,7 @@ export function createLeaderDuties(options: DutiesOptions): LeaderDuties {
 
   const firstObjects = createFirstObjects(options, admin, () => leading);
   options.onRenewal(({ trust }) => {
-    controllers.configure({ rootCa: trust.serving });
+    controllers.setRootCa(trust.serving);
     if (leading !== undefined) firstObjects.publishTrust(leading);
   });
   let isAtWork = false;
@@ -87,7 +44,6 @@ export function createLeaderDuties(options: DutiesOptions): LeaderDuties {
     if (!isAtWork) return;
     isAtWork = false;
     controllers.stop();
-    scheduler.stop();
     options.quotas.stop();
     endpoints.stop();
   }
@@ -96,7 +52,6 @@ export function createLeaderDuties(options: DutiesOptions): LeaderDuties {
     start() {
       nodes.start();
       controllers.warm();
-      scheduler.warm();
       unsubscribe = options.membership.onLeadership((term) => {
         firstObjects.stop();
         office?.cancel();
@@ -112,7 +67,6 @@ export function createLeaderDuties(options: DutiesOptions): LeaderDuties {
           isAtWork = true;
           endpoints.start();
           controllers.start(term);
-          scheduler.start(term);
           options.quotas.start(term);
         });
       });
@@ -125,12 +79,8 @@ export function createLeaderDuties(options: DutiesOptions): LeaderDuties {
       endpoints.stop();
       nodes.stop();
       controllers.close();
-      scheduler.close();
       options.quotas.stop();
     },
-    listActors: () => controllers.listActors(),
-    viewActor: (of) => controllers.viewActor(of),
-    explainPlacement: (pod) => scheduler.explain(pod),
-    schedulingPolicies: () => scheduler.policies(),
+    views: controllers.views,
   };
 }

@@ -1,15 +1,10 @@
 /** The objects that every cluster has: the leader gives them to a new cluster, and those that an older one lacks. */
-import type { ControllersSetup } from '#actors/controllers/controllers.ts';
-import type { PolicyFiles, SchedulerSettings } from '#actors/scheduler/scheduler.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
-import type { Metrics } from '#src/base/metrics.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import type { Random } from '#src/base/ports/random.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
-import type { Policies } from '#src/base/ports/policies.ts';
 import type { Proposer } from '#src/base/store/command.ts';
 import type { Cache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
@@ -28,20 +23,11 @@ import type { QuotaKeeper } from '#src/server/registry/quota-keeper.ts';
 import { finishBootstrap, type NodeIdentity } from './bootstrap.ts';
 import type { NodeCertificates } from './certificates.ts';
 import type { ClientAddress } from './client-address.ts';
-import type { NodeTimes } from './config.ts';
 
 export interface DutiesOptions {
-  checkApiService: (service: KubeObject) => Promise<string | undefined>;
-  signRequest: NonNullable<ControllersSetup['signRequest']>;
-  readApi: (group: string, version: string, path: string) => Promise<unknown>;
-  askApi: NonNullable<ControllersSetup['askApi']>;
-  callDriver: NonNullable<ControllersSetup['callDriver']>;
-  /** The nodes with a whole copy of a replicated volume; undefined if it is none. */
-  wholeCopies?: ControllersSetup['wholeCopies'];
   clientOf: (user: string, ...groups: string[]) => Client;
   cache: Cache;
   clock: Clock;
-  random: Random;
   log: Log;
   membership: Membership;
   proposer: Proposer;
@@ -50,19 +36,12 @@ export interface DutiesOptions {
   /** Calls back when the certificates and trust roots in `own` have changed. */
   onRenewal: NodeCertificates['onRenewal'];
   own: NodeIdentity;
-  times: NodeTimes;
-  balancerAddresses: readonly string[];
   clientAddress: ClientAddress | undefined;
   manifests: Manifests;
-  /** Returns true if this node hears the given one at the moment. */
-  isHeard: (node: string) => boolean;
   apiHost: string;
   apiPort: number;
   /** The port of the Service at which Pods find all API servers. */
   servicePort: number;
-  metrics?: Metrics | undefined;
-  policies?: Policies | undefined;
-  scheduler?: (PolicyFiles & SchedulerSettings) | undefined;
 }
 
 const RETRY_MS = 200;

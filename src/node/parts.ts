@@ -11,7 +11,6 @@ import { createKubeletServer, type KubeletServer } from '#src/server/apiserver/k
 import { ZONE_LABEL } from '#src/api/well-known.ts';
 import type { Records } from '#src/cluster/records.ts';
 import { memberNameOf } from '#src/cluster/identity.ts';
-import { createRequestSigner } from '#src/cluster/request-signer.ts';
 import { createOwnKeyRotation } from '#src/cluster/own-key-rotation.ts';
 import { createRotator, type Rotator } from '#src/cluster/rotator.ts';
 import { createLeaderWatch, type LeaderWatch } from '#src/cluster/slow-leader.ts';
@@ -21,7 +20,6 @@ import type { Dns } from '#src/network/dns/dns.ts';
 import type { Ingress } from '#src/network/ingress/ingress.ts';
 import type { Kubelet } from '#src/kubelet/kubelet.ts';
 import type { Proxy } from '#src/network/proxy.ts';
-import type { ApiService } from '#src/server/registry/api-services.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
 import type { Telemetry } from '#src/telemetry/telemetry.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
@@ -29,7 +27,6 @@ import type { NodeIdentity } from './bootstrap.ts';
 import type { NodeCertificates } from './certificates.ts';
 import { clockAheadMs, type ClockWatch, createClockWatch } from './clock-watch.ts';
 import { createDiskRoom, type DiskRoom } from './disk-space.ts';
-import { isHeard } from './peer-liveness.ts';
 import { exportNodeMetrics, exportProgramMetrics } from './metrics.ts';
 import { clientAddressOf, movingAddresses } from './moving-addresses.ts';
 import { SEALED_PLACES } from './own-key.ts';
@@ -40,6 +37,8 @@ import { askStatus } from './overview.ts';
 import { apiAddressOf } from './config.ts';
 import { servicePortOf } from './network-address.ts';
 import { createLeaderDuties, type LeaderDuties } from './duties.ts';
+import { controllersOf } from './leader-controllers.ts';
+import type { DutiesOptions } from './leader-objects.ts';
 import type { Allied, FederationPart } from './federation.ts';
 import { leaderlessAt, memberStateOf, unreadyReason } from './status.ts';
 import { createRegistration, type Registration } from './registration.ts';
@@ -51,7 +50,7 @@ import type { BackupSchedule } from '#src/backups/schedule.ts';
 import { ingressOf, ownMetricApisOf, telemetryOf } from './companions.ts';
 import { createAgentDoor, type AgentDoor } from './agents.ts';
 import { createApiWorkers, type ApiWorkers } from './api-workers/workers.ts';
-import { agentOf, groundOf, type Beginning, type Ground } from './shared-parts.ts';
+import { groundOf, type Beginning, type Ground } from './shared-parts.ts';
 import { dnsOf, healthOf, kubeletOf, podNetworkOf, proxyOf } from './pod-parts.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { PODS } from '#src/api/resources.ts';
@@ -98,9 +97,6 @@ export interface Parts {
   backups: BackupSchedule;
 }
 
-/** A little longer than the node itself waits for its driver. */
-const DRIVER_CALL_MS = 125_000;
-
 export function createParts(beginning: Allied<Beginning>): Parts {
   const { options, own, wire, replica } = beginning;
   const { ports, config } = options;
@@ -114,7 +110,7 @@ export function createParts(beginning: Allied<Beginning>): Parts {
   const telemetry = telemetryOf(ground, { kubelet, ingress });
   const metricApis = telemetry && ownMetricApisOf(ground, telemetry);
   const volumes = serverVolumesOf(ground);
-  const duties = dutiesOf(ground, { metricApis, volumes });
+  const duties = dutiesOf(ground, metricApis);
   ground.federation.open(ground);
   const { crypto, log } = ports;
   const rotator = createRotator({
@@ -238,53 +234,24 @@ export function createParts(beginning: Allied<Beginning>): Parts {
   };
 }
 
-function dutiesOf(
-  ground: Allied<Ground>,
-  { metricApis, volumes }: { metricApis: OwnMetricApis | undefined; volumes: ServerVolumes },
-): LeaderDuties {
-  const { options, own, wire, replica, records, registry, clientOf, cache, metrics, peers, certificates } = ground;
+function dutiesOf(ground: Allied<Ground>, metricApis: OwnMetricApis | undefined): LeaderDuties {
+  const { options, own, replica, registry, clientOf, cache, certificates } = ground;
   const { ports, config } = options;
-  return createLeaderDuties({
-    metrics,
-    clientOf,
-    cache,
-    clock: ports.clock,
-    random: ports.random,
-    log: ports.log,
+  const { clock, log, disk } = ports;
+  const duties: DutiesOptions = {
+    ...{ clientOf, cache, clock, log, disk, own },
     membership: replica.members,
     proposer: replica.writes,
     quotas: registry.quotas,
-    checkApiService: async (service) => await registry.aggregation.check(service as ApiService),
-    signRequest: createRequestSigner({ crypto: ports.crypto, keys: own.keys, records }),
-    async readApi(group, version, path) {
-      const service = registry.aggregation.find(group, version);
-      if (service === undefined) return await metricApis?.readPath(`/apis/${group}/${version}${path}`);
-      const bytes = await registry.aggregation.fetch(service, `/apis/${group}/${version}${path}`);
-      return JSON.parse(new TextDecoder().decode(bytes)) as unknown;
-    },
-    async askApi({ group, version, path, ...call }) {
-      const service = registry.aggregation.find(group, version);
-      if (service === undefined) return undefined;
-      return await registry.aggregation.ask(service, { ...call, url: `/apis/${group}/${version}${path}` });
-    },
-    callDriver: async ({ node, ...call }) =>
-      (await peers.request(node, 'kubelet.csi', call, { timeoutMs: DRIVER_CALL_MS })) as object,
-    wholeCopies: (volume) => volumes.wholeCopies(volume),
-    disk: ports.disk,
     onRenewal: (apply) => certificates.onRenewal(apply),
-    own,
-    times: config.times,
-    policies: ports.policies,
-    scheduler: config.scheduler,
-    balancerAddresses: config.network.loadBalancer,
     clientAddress: clientAddressOf(config, own.identity),
     manifests: { read: options.manifests, version: options.manifestsVersion ?? '' },
-    isHeard: isHeard(replica.members, wire, (node) => agentOf(records, node)),
     // This address always belongs to the node itself, and is in its certificate.
     apiHost: config.api.host === '0.0.0.0' ? '127.0.0.1' : config.api.host,
     apiPort: config.api.port,
     servicePort: servicePortOf(config.api),
-  });
+  };
+  return createLeaderDuties(duties, controllersOf(ground, metricApis));
 }
 
 function apiServerOf(

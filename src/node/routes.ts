@@ -46,7 +46,7 @@ interface RouteOptions {
   status: () => unknown;
   overview: () => Promise<unknown>;
   examination: Examiner;
-  actors: () => unknown[];
+  actors: () => Promise<unknown[]>;
   scheduling: () => Promise<unknown>;
   why: (call: Call) => Promise<unknown>;
   removeContainers: () => Promise<void>;
@@ -106,7 +106,7 @@ export function clusterRoutes(options: RouteOptions): Route[] {
     clusterRoute('GET examination', 'administrator', ({ query }) =>
       query.has('own') ? examination.own() : examination.all(),
     ),
-    clusterRoute('GET actors', 'administrator', () => ({ actors: options.actors() })),
+    clusterRoute('GET actors', 'administrator', async () => ({ actors: await options.actors() })),
     // For clients of the peer links.
     clusterRoute('POST client-certificate', 'administrator', ({ request, identity }) =>
       issueClientFor({ crypto, keys, records, nowMs: clock.wallMs() }, identity.user, request.client?.fingerprint),

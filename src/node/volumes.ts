@@ -69,8 +69,6 @@ export interface ServerVolumes {
   mark(): string | undefined;
   /** Snapshots of replicated volumes, and new volumes with given content. Undefined: this machine cannot carry volumes. */
   readonly content: VolumeContent | undefined;
-  /** The nodes with a whole copy; undefined if it is no replicated volume. */
-  wholeCopies(volume: PersistentVolume): readonly string[] | undefined;
   view(): Promise<VolumesView>;
   /**
    * `asked`: `claim`, and the name of a node in one of `add`, `remove` (with `force`), `use` and `discard`. With an empty name `add` lets the
@@ -309,11 +307,6 @@ export function serverVolumesOf(ground: Ground): ServerVolumes {
       carrier?.stop();
       events.stop();
       for (const copy of copies) copy.stop();
-    },
-    wholeCopies({ spec }) {
-      if (spec?.csi?.driver !== REPLICATED) return undefined;
-      const record = records.localRecord(spec.csi.volumeHandle);
-      return record?.copies.filter(({ state }) => state === 'whole').map(({ node }) => node) ?? [];
     },
     copiesOf({ spec }) {
       const record = spec?.csi?.driver === REPLICATED ? records.localRecord(spec.csi.volumeHandle) : undefined;

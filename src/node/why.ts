@@ -53,8 +53,8 @@ export function createWhy(options: {
   wire: Peers;
   membership: Membership;
   /** The controller's report on an object, if this node leads. */
-  controller: (of: Question) => ActorSaid | undefined;
-  placement: (pod: Question) => Placement | undefined;
+  controller: (of: Question) => Promise<ActorSaid | undefined>;
+  placement: (pod: Question) => Promise<Placement | undefined>;
   /** The name of an agent on the links, by that of its node; absent: there are none. */
   agentOf?: (node: string) => string | undefined;
   /** The kubelet's reports on this node's Pods. */
@@ -67,11 +67,11 @@ export function createWhy(options: {
 }): Why {
   const { registry, wire, membership } = options;
 
-  function answer(question: Question): Said {
+  async function answer(question: Question): Promise<Said> {
     const { kind, uid } = question;
     if (kind === KUBELET) return { actor: options.kubelet().find((actor) => actor.uid === uid) };
-    if (kind === 'Pod') return { placement: options.placement(question) };
-    const actor = options.controller(question);
+    if (kind === 'Pod') return { placement: await options.placement(question) };
+    const actor = await options.controller(question);
     const silentMs = kind === 'Node' ? silenceOf(question.name) : undefined;
     return { actor: silentMs === undefined ? actor : { ...(actor ?? NOTHING_SAID), silentMs } };
   }
@@ -85,16 +85,16 @@ export function createWhy(options: {
 
   async function ask(member: string | undefined, question: Question): Promise<Said> {
     if (member === undefined) return {};
-    if (member === membership.status().self) return answer(question);
     try {
+      if (member === membership.status().self) return await answer(question);
       return (await wire.request(member, WHY_METHOD, question, { timeoutMs: TIMEOUT_MS })) as Said;
     } catch {
-      // The node is down, or runs an older release, so only the stored objects are used.
+      // The node or its controller process does not answer, or runs an older release, so only the stored objects are used.
       return {};
     }
   }
 
-  wire.onRequest(WHY_METHOD, (_from, payload) => Promise.resolve(answer(payload as Question)));
+  wire.onRequest(WHY_METHOD, (_from, payload) => answer(payload as Question));
 
   async function why(query: URLSearchParams, identity: Identity): Promise<unknown> {
     const [type, name] = [query.get('type') ?? '', query.get('name') ?? ''];

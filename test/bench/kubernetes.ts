@@ -39,6 +39,8 @@ interface Load {
   pods: number;
   createsMs: number;
   rows: string[];
+  /** Kontiki's setting `controllers.process`. */
+  controllerProcess: string;
 }
 
 interface Plane {
@@ -53,18 +55,19 @@ interface Plane {
 /** The cells of one column, by the titles of their rows. */
 type Figures = Map<string, string | number>;
 
-const PLANES: Record<string, (directory: string) => Promise<Plane>> = {
+const PLANES: Record<string, (directory: string, load: Load) => Promise<Plane>> = {
   async Kubernetes(directory) {
     const plane = await startControlPlane(findPrograms(), directory, PORT, { isBenchmark: true });
     return { ...plane, port: PORT, pids: plane.pids ?? [] };
   },
-  async Kontiki(directory) {
+  async Kontiki(directory, { controllerProcess }) {
     // As `npm start` does: servers that run from the sources load modules in the middle of their work.
     execFileSync(process.execPath, [fileURLToPath(new URL('../../.ci/join.ts', import.meta.url))]);
     // A local cluster has shorter times than nodes on separate machines.
     const { leaseRenewMs, nodeGraceMs, podEvictionMs } = KUBERNETES_TIMES;
     const settings = join(directory, 'settings.yaml');
-    writeFileSync(settings, JSON.stringify({ times: { leaseRenewMs, nodeGraceMs, podEvictionMs } }));
+    const times = { leaseRenewMs, nodeGraceMs, podEvictionMs };
+    writeFileSync(settings, JSON.stringify({ times, controllers: { process: controllerProcess } }));
     const cluster = await startKontiki(join(directory, 'data'), PORT + 100, undefined, 3, ['--config', settings]);
     const { layout, shape } = cluster;
     const term = async (): Promise<number> => (await clusterStatus(layout, shape)).term ?? NaN;
@@ -98,7 +101,7 @@ export async function kubernetesBench({ only, ...size }: Omit<Load, 'rows'> & { 
     const directory = mkdtempSync(join(tmpdir(), 'kontiki-bench-'));
     let plane: Plane | undefined;
     try {
-      plane = await start(directory);
+      plane = await start(directory, load);
       columns.push(await Promise.race([interrupted, measure(plane, load)]));
     } finally {
       await plane?.stop();

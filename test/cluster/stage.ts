@@ -24,10 +24,12 @@ export class Stage {
   credentials: Credentials | undefined;
 
   constructor(
-    options: Pick<SimClusterOptions, 'seed' | 'nodes' | 'late' | 'agents' | 'replica'> & { zones?: string[] },
+    options: Pick<SimClusterOptions, 'seed' | 'nodes' | 'late' | 'agents' | 'replica' | 'companionsOf'> & {
+      zones?: string[];
+    },
   ) {
-    const { seed, nodes, late = 0, agents = 0, zones = [], replica } = options;
-    this.cluster = createSimCluster({ seed, nodes, late, agents, settle: settled, ...(replica && { replica }) });
+    const { zones = [], ...cluster } = options;
+    this.cluster = createSimCluster({ late: 0, agents: 0, ...cluster, settle: settled });
     for (const [i, { config }] of this.cluster.nodes.entries()) {
       config.times = { ...config.times, voterReplaceMs: REPLACE_AFTER_MS };
       const zone = zones[i];

@@ -12,8 +12,8 @@ test('the limit of requests is one for each user', async (t) => {
     registry: f.registry,
     wire: { onRequest: () => undefined } as unknown as Peers,
     membership: { status: () => ({ self: 'n1', leader: 'n1' }) } as unknown as Membership,
-    controller: () => undefined,
-    placement: () => undefined,
+    controller: () => Promise.resolve(undefined),
+    placement: () => Promise.resolve(undefined),
     kubelet: () => [],
     elsewhere: () => Promise.resolve(undefined),
   });

@@ -6,7 +6,7 @@ import { existsSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { ASIDE } from '#src/base/ports/whole-file.ts';
-import { parseTelemetry, parseTimes, type NodeTimes } from '#src/node/config.ts';
+import { parseControllers, parseTelemetry, parseTimes, type NodeTimes } from '#src/node/config.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import {
   isThere,
@@ -74,10 +74,12 @@ function mappingIn(path: string): Record<string, unknown> {
 function defaultsIn(path: string): LocalDefaults {
   const [local, own] = [mappingIn(LOCAL), mappingIn(path)];
   try {
-    const { nodes, port, runtime, times, telemetry, ...others } = { ...local, ...own };
+    const { nodes, port, runtime, times, telemetry, controllers, ...others } = { ...local, ...own };
     const [unknown] = Object.keys(others);
     if (unknown !== undefined)
-      throw new UsageError(`'${unknown}' is not a setting; the settings are nodes, port, runtime, times, telemetry`);
+      throw new UsageError(
+        `'${unknown}' is not a setting; the settings are nodes, port, runtime, times, telemetry, controllers`,
+      );
     const isPart = typeof times === 'object' && !Array.isArray(times);
     const given: Flags = {
       values: { nodes: String(nodes), port: String(port), runtime: String(runtime) },
@@ -90,6 +92,7 @@ function defaultsIn(path: string): LocalDefaults {
       common: {
         times: parseTimes(isPart ? { ...(local['times'] as object), ...times } : times),
         ...(telemetry === undefined ? {} : { telemetry: parseTelemetry(telemetry) }),
+        ...(controllers === undefined ? {} : { controllers: parseControllers(controllers) }),
       },
     };
   } catch (error) {

@@ -9,7 +9,7 @@ import { Fault } from '#src/base/fault.ts';
 import { kubeconfigText } from '#src/cluster/kubeconfig.ts';
 import { isWritten } from '#src/host/cluster-files.ts';
 import { writeOutput } from '#src/host/output-file.ts';
-import type { NodeTimes } from '#src/node/config.ts';
+import type { NodeConfig, NodeTimes } from '#src/node/config.ts';
 import type { TelemetrySettings } from '#src/telemetry/settings.ts';
 import type { Layout, Shape, ShapeNode } from './layout.ts';
 import { logTail, runningPid, spawnServer, waitFor } from './processes.ts';
@@ -23,6 +23,7 @@ export interface CommonSettings {
   times: NodeTimes;
   /** Absent: as each node has it by default. */
   telemetry?: TelemetrySettings | false;
+  controllers?: NodeConfig['controllers'];
 }
 
 async function writeSettings(

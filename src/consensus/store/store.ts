@@ -55,6 +55,8 @@ export interface Store extends StoreView {
   readonly leases: Iterable<[LeaseId, Readonly<Lease>]> & { readonly size: number };
   /** Called while a checkpoint is applied: the state is exactly that of its index. */
   onCheckpoint(handle: (checkpoint: Checkpoint) => void): void;
+  /** Reports the keys of counters that may have changed, which watches do not. Returns the function that ends it. */
+  watchCounters(handle: (key: Key) => void): () => void;
   /** For tests: change a byte of a stored value, as a broken memory would; `sealed`: before its checksum was taken. */
   corrupt(key: Key, options?: { sealed: boolean }): void;
   /** The index of the newest entry that was applied. */
@@ -124,6 +126,7 @@ class MemoryStore implements Store {
   readonly #mark: (mark: StoreMark) => void;
   readonly commands: CommandRange;
   #noteCheckpoint: (checkpoint: Checkpoint) => void = () => undefined;
+  readonly #counterWatches = new Set<(key: Key) => void>();
   #writtenBytes = 0;
 
   constructor({ mutations, commands = COMMAND_VERSIONS, mark = () => undefined }: StoreOptions) {
@@ -147,6 +150,17 @@ class MemoryStore implements Store {
 
   onCheckpoint(handle: (checkpoint: Checkpoint) => void): void {
     this.#noteCheckpoint = handle;
+  }
+
+  watchCounters(handle: (key: Key) => void): () => void {
+    this.#counterWatches.add(handle);
+    return () => void this.#counterWatches.delete(handle);
+  }
+
+  #reportCounters({ transactions }: BatchItem): void {
+    for (const { operations } of transactions)
+      for (const operation of operations)
+        if (operation.type === 'addBounded') for (const handle of this.#counterWatches) handle(operation.key);
   }
 
   corrupt(key: Key, { sealed } = { sealed: false }): void {
@@ -219,6 +233,7 @@ class MemoryStore implements Store {
         for (const item of command.items) {
           const outcome = this.#applyItem(item, entry);
           applied.push({ session: item.session, sequence: item.sequence, outcome });
+          if (this.#counterWatches.size > 0) this.#reportCounters(item);
         }
         break;
       case 'openSession':

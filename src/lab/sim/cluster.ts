@@ -9,12 +9,13 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { Policies } from '#src/base/ports/policies.ts';
 import { parseNodeConfig } from '#src/node/config.ts';
 import { createNode } from '#src/node/node.ts';
+import type { Companions } from '#src/base/ports/companions.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import type { ReplicaMutation, ReplicaSettings } from '#src/consensus/replica/replica.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { AdminClient } from './api-client.ts';
-import { createWorld, type World } from './clock.ts';
+import { createWorld, type NodeClock, type World } from './clock.ts';
 import { createSimCrypto } from './crypto.ts';
 import { createSimDatagrams } from './datagrams.ts';
 import { createSimDataplane } from './dataplane.ts';
@@ -73,6 +74,8 @@ export interface SimClusterOptions {
   replica?: Partial<ReplicaSettings>;
   /** Runs scheduling policies of users. */
   policies?: Policies | undefined;
+  /** The companion processes of a node, from its other ports; default: it can start none. */
+  companionsOf?: (name: string, ports: Ports & { clock: NodeClock }) => Companions;
   /** Called when a policy fails. That is no mistake of the cluster, which continues with the built-in rules. */
   onPolicyFault?: (why: string) => void;
   /** How far the nodes' clocks differ. Default: not at all. */
@@ -273,6 +276,7 @@ class Cluster extends Stage<Promise<boolean>> implements SimCluster {
       prober: createSimProber(engine, clock),
       ...(this.#options.policies === undefined ? {} : { policies: this.#options.policies }),
     };
+    const companions = this.#options.companionsOf?.(name, { ...ports, clock });
     const process: Incarnation = {
       clock,
       disk,
@@ -281,7 +285,7 @@ class Cluster extends Stage<Promise<boolean>> implements SimCluster {
       datagrams,
       stage: 'starting',
       node: (config.role === 'agent' ? agentAsNode : createNode)({
-        ports,
+        ports: companions === undefined ? ports : { ...ports, companions },
         config,
         host: {
           cpuMillis: 8000,

@@ -5,16 +5,19 @@
 import { createLoop } from '#src/base/loop.ts';
 import { assert, Fault, isFault, messageOf } from '#src/base/fault.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
-import type { StoreEvent, Transaction } from '#src/base/store/command.ts';
+import type { Key, Operation, StoreEvent, Transaction } from '#src/base/store/command.ts';
 import type { Freshness, Reader, StoreView, StoreWatch } from '#src/base/store/view.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
 import { createStore, SnapshotReader, type Store } from '#src/consensus/store/store.ts';
+import { QUOTA_COUNTERS } from '#src/server/registry/keys.ts';
 
 export type ToFed =
   | { type: 'snapshot'; bytes: Uint8Array }
   | { type: 'snapshotEnd' }
   /** The events up to `revision`, as the command of a log entry. */
   | { type: 'events'; command: Uint8Array; revision: number }
+  /** The present values of quota counters that have changed. Counters have no history, so they may be ahead of the events. */
+  | { type: 'counters'; values: [Key, number][] }
   /** History up to this revision is given up. */
   | { type: 'compact'; revision: number }
   | { type: 'confirmed'; id: number; revision: number }
@@ -43,11 +46,13 @@ const LOOK_MS = 1000;
 const CONFIRM_MS = 10_000;
 /** Names no proposer: the outcomes are those of the server. */
 const SESSION = 'feed';
-const FLOORS_SESSION = 'feed-floors';
+const COUNTERS_SESSION = 'feed-counters';
 const EVERY_KEY = { from: '', to: '\uffff' };
 
 export interface Feed {
   take(message: FromFed): void;
+  /** Sends changed counters now. Otherwise they go with the next events, or with the next confirmed read. */
+  sendCounters(): void;
   stop(): void;
 }
 
@@ -60,13 +65,26 @@ export function createFeed(options: {
   send: (message: ToFed) => void;
   failed: (why: string) => void;
 }): Feed {
-  const { store, reader, clock, send } = options;
+  const { store, reader, clock } = options;
   let isOver = false;
+  /** The channel may belong to the next process by then. */
+  const send = (message: ToFed): void => (isOver ? undefined : options.send(message));
   let underWay = 0;
   let goOn: (() => void) | undefined;
   let watch: StoreWatch | undefined;
   let sequence = 0;
   let compacted = 0;
+  let hasSnapshot = false;
+  const changedCounters = new Set<Key>();
+  const unwatchCounters = store.watchCounters((key) => {
+    if (key.startsWith(QUOTA_COUNTERS)) changedCounters.add(key);
+  });
+
+  function sendCounters(): void {
+    if (!hasSnapshot || changedCounters.size === 0) return;
+    send({ type: 'counters', values: [...changedCounters].map((key) => [key, store.counter(key)]) });
+    changedCounters.clear();
+  }
 
   async function give(message: ToFed): Promise<void> {
     send(message);
@@ -86,6 +104,7 @@ export function createFeed(options: {
       if (isOver) break;
     }
     send({ type: 'snapshotEnd' });
+    hasSnapshot = true;
     return revision;
   }
 
@@ -95,6 +114,7 @@ export function createFeed(options: {
       sequence += 1;
       const items = [{ session: SESSION, sequence, transactions: lot.map(transactionOf) }];
       const command = encodeCommand({ version: 1, type: 'batch', items });
+      sendCounters();
       await give({ type: 'events', command, revision: lot.at(-1)!.revision });
     }
   }
@@ -118,6 +138,7 @@ export function createFeed(options: {
   async function confirm(id: number): Promise<void> {
     try {
       const { revision } = await reader.confirm({ type: 'linearizable' }, { deadlineMs: CONFIRM_MS });
+      sendCounters();
       send({ type: 'confirmed', id, revision });
     } catch (error) {
       const { code, retry } = isFault(error) ? error : { code: 'REPLICA_NOT_READY', retry: 'later' as const };
@@ -137,6 +158,7 @@ export function createFeed(options: {
   function stop(): void {
     isOver = true;
     loop.stop();
+    unwatchCounters();
     watch?.cancel();
     goOn?.();
   }
@@ -156,6 +178,7 @@ export function createFeed(options: {
       goOn = undefined;
       next?.();
     },
+    sendCounters,
     stop,
   };
 }
@@ -181,7 +204,7 @@ export class FedReader implements Reader {
   readonly #store = createStore();
   #snapshot: SnapshotReader | undefined = new SnapshotReader();
   #taken = 0;
-  #floors = 0;
+  #counterChanges = 0;
   #contact: { atMs: number; ageMs: number } | undefined;
   outage: string | undefined;
   /** Reads that are in no question yet. */
@@ -211,7 +234,7 @@ export class FedReader implements Reader {
       case 'snapshotEnd':
         this.#store.install(this.#snapshot!);
         this.#snapshot = undefined;
-        for (const session of [SESSION, FLOORS_SESSION])
+        for (const session of [SESSION, COUNTERS_SESSION])
           this.#apply(encodeCommand({ version: 1, type: 'openSession', session }));
         this.#ready.resolve();
         return;
@@ -225,6 +248,8 @@ export class FedReader implements Reader {
         );
         this.#took();
         return this.#applied();
+      case 'counters':
+        return this.#setCounters(message.values);
       case 'compact':
         return this.#compact(Math.min(message.revision, this.#store.revision));
       case 'confirmed':
@@ -322,12 +347,21 @@ export class FedReader implements Reader {
   /** As the leader does it: first the floors are noted of the kinds in which nothing is lost. */
   #compact(revision: number): void {
     const floors = this.#store.floorsThrough(revision);
-    if (floors !== undefined) {
-      this.#floors += 1;
-      const items = [{ session: FLOORS_SESSION, sequence: this.#floors, transactions: [floors] }];
-      this.#apply(encodeCommand({ version: 1, type: 'batch', items }));
-    }
+    if (floors !== undefined) this.#changeCounters([floors]);
     this.#apply(encodeCommand({ version: 1, type: 'compact', revision }));
+  }
+
+  #setCounters(values: readonly [Key, number][]): void {
+    const changes = values.map(([key, value]): Operation => {
+      return { type: 'addBounded', key, delta: value - this.#store.counter(key), max: Number.MAX_SAFE_INTEGER };
+    });
+    this.#changeCounters(changes.map((change) => ({ conditions: [], operations: [change] })));
+  }
+
+  #changeCounters(transactions: Transaction[]): void {
+    this.#counterChanges += 1;
+    const items = [{ session: COUNTERS_SESSION, sequence: this.#counterChanges, transactions }];
+    this.#apply(encodeCommand({ version: 1, type: 'batch', items }));
   }
 
   #apply(data: Uint8Array): void {

@@ -3,43 +3,32 @@
  * state. Every other request is forwarded to the server unchanged.
  * Owns: which requests are answered here. Read next: feed.ts (the copy), workers.ts (the side of the server).
  */
-import type { Identity, Keys } from '#src/cluster/identity.ts';
-import { allKeys, keysAt } from '#src/cluster/own-key.ts';
-import { createRecords } from '#src/cluster/records.ts';
-import { unhex } from '#src/cluster/join.ts';
+import type { Keys } from '#src/cluster/identity.ts';
 import { createLoop } from '#src/base/loop.ts';
-import type { Log, LogFields, LogLevel } from '#src/base/ports/log.ts';
 import type { Connection, HttpClientIdentity, HttpRequest, HttpServer, Passage } from '#src/base/ports/http.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
-import type { Proposer } from '#src/base/store/command.ts';
-import { Fault } from '#src/base/fault.ts';
 import { createMetrics, type Counted } from '#src/base/metrics.ts';
 import { createApiServer, type VersionInfo } from '#src/server/apiserver/apiserver.ts';
 import { parseTarget } from '#src/server/apiserver/request-path.ts';
-import { createSealing } from '#src/server/registry/encryption/encryption.ts';
 import type { ServedKinds } from '#src/server/registry/served-kinds.ts';
 import { createAccessGuard } from '../access-guard.ts';
 import type { NodeConfig } from '../config.ts';
-import { registryOf } from '../shared-parts.ts';
+import { type CompanionKeys, companionRegistryOf, type RegistrySettings, withoutPeer } from '../companion-registry.ts';
 import { FedReader, type FromFed, type ToFed } from './feed.ts';
-import { logOf } from '#src/base/log.ts';
-import { createProblemSender, type ProblemMessage } from '#src/base/problem-relay.ts';
+import { createLogSender, type LogMessage } from '#src/base/log-relay.ts';
+import type { ProblemMessage } from '#src/base/problem-relay.ts';
 import { isSpent } from '#src/server/registry/tokens/spent-tokens.ts';
 
-/** The keys that serve the API and read the state. */
-export type WorkerKeys = Omit<Keys, 'peer' | 'sealedTrust'>;
-
-export interface WorkerSettings {
-  config: Pick<NodeConfig, 'access' | 'network' | 'podSecurity' | 'times' | 'audit' | 'logLevel'>;
-  identity: Pick<Identity, 'clusterId' | 'ranges'>;
+export interface WorkerSettings extends RegistrySettings {
+  config: RegistrySettings['config'] & Pick<NodeConfig, 'audit'>;
   version: VersionInfo;
   serverAddress: string;
 }
 
 export type ToWorker =
   | ToFed
-  | { type: 'begin'; settings: WorkerSettings; keys: WorkerKeys }
-  | { type: 'keys'; keys: WorkerKeys }
+  | { type: 'begin'; settings: WorkerSettings; keys: CompanionKeys }
+  | { type: 'keys'; keys: CompanionKeys }
   /** The connection comes with the message. */
   | { type: 'serve' }
   /** Its state no longer matches the server's, so the next process gets a full copy. */
@@ -51,7 +40,7 @@ export type FromWorker =
   | { type: 'begun' }
   /** It takes connections from now on. */
   | { type: 'ready' }
-  | { type: 'log'; level: LogLevel; subsystem: string; message: string; fields: LogFields | undefined }
+  | LogMessage
   | ProblemMessage
   | { type: 'audit'; line: Uint8Array }
   /** Comes every second, also with nothing, as a sign of life. */
@@ -87,7 +76,7 @@ export function createApiWorker(options: {
       } else if (message.type === 'end') options.failed(new Error('its state had to be reloaded'));
       else if (message.type === 'begin') {
         send({ type: 'begun' });
-        keys = { ...message.keys, peer: { certificatePem: '', privateKeyPem: '' } };
+        keys = withoutPeer(message.keys);
         const given = { ...options, ...message.settings, keys, reader };
         reader.ready
           .then(async () => {
@@ -113,16 +102,10 @@ async function serve(
     WorkerSettings & { keys: Keys; reader: FedReader },
 ): Promise<Serving> {
   const { config, identity, keys, reader, passage, send } = given;
-  const ports = { ...given.ports, log: forwardingLog(send, config.logLevel) };
-  const { clock, random, crypto, log } = ports;
-  const records = createRecords({ proposer: NO_WRITES, reader });
-  const sealing = createSealing({
-    ...{ clock, random, crypto, log, reader, proposer: NO_WRITES, isNew: false },
-    clusterKeys: (view) => allKeys(keysAt(keys, view)).map(unhex),
-    // What the leader's part asks for, which never runs here.
-    ...{ commandVersion: () => 0, appliedIndex: () => 0, forgetHistory: () => undefined },
-  });
-  const registry = registryOf({ ports, config, identity, keys, records, sealing });
+  const log = createLogSender(send, { least: config.logLevel, subsystem: 'apiserver' });
+  const ports = { ...given.ports, log };
+  const { clock, random } = ports;
+  const { registry, records, isConfidential } = companionRegistryOf({ ports, config, identity, keys, reader });
   const access = createAccessGuard({
     ...{ clock, log },
     http: {
@@ -152,7 +135,7 @@ async function serve(
     outage: () => reader.outage,
     ...(config.audit && {
       audit: {
-        ...{ policy: config.audit.policy, random, isConfidential: sealing.isWanted },
+        ...{ policy: config.audit.policy, random, isConfidential },
         sink: {
           write(line) {
             send({ type: 'audit', line });
@@ -193,23 +176,4 @@ function isAnsweredHere({ method, url }: HttpRequest, kinds: ServedKinds): boole
   } catch {
     return false; // The server says what is wrong.
   }
-}
-
-const NO_WRITES: Proposer = {
-  propose: () => Promise.reject(new Fault('API_WORKER', 'this process writes nothing', 'elsewhere')),
-};
-
-const RANKS: Record<LogLevel, number> = { debug: 0, info: 1, warn: 2, error: 3 };
-
-/** The lines stand in the server's log. */
-function forwardingLog(send: (message: FromWorker) => void, least: LogLevel): Log {
-  const problems = createProblemSender(send);
-  const scope = (subsystem: string): Log =>
-    logOf({
-      ...{ scope, problems },
-      write(level, message, fields) {
-        if (RANKS[level] >= RANKS[least]) send({ type: 'log', level, subsystem, message, fields });
-      },
-    });
-  return scope('apiserver');
 }

@@ -9,13 +9,15 @@ import { createLoop } from '#src/base/loop.ts';
 import type { HttpHelpers } from '#src/base/ports/http.ts';
 import type { Counted } from '#src/base/metrics.ts';
 import { messageOf } from '#src/base/fault.ts';
+import { writeRelayed } from '#src/base/log-relay.ts';
+import { type CompanionKeys, companionKeysOf, registrySettingsOf } from '../companion-registry.ts';
 import type { NodeConfig } from '../config.ts';
 import type { Ground } from '../shared-parts.ts';
 import type { HostFacts } from '../options.ts';
 import { leaderlessAt } from '../status.ts';
 import { versionInfo } from '../version.ts';
 import { createFeed, type Feed } from './feed.ts';
-import type { FromWorker, ToWorker, WorkerKeys } from './worker.ts';
+import type { FromWorker, ToWorker } from './worker.ts';
 import type { ProblemMessage } from '#src/base/problem-relay.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { AuditLog } from '#src/server/apiserver/audit/log-file.ts';
@@ -83,10 +85,7 @@ export function createApiWorkers(ground: Ground, { auditLog }: { auditLog: Audit
   if (companions === undefined || count === 0)
     return { helpers: undefined, start: () => undefined, stop: () => undefined };
 
-  const keysNow = (): WorkerKeys => {
-    const { peer: _peer, sealedTrust: _sealed, ...keys } = own.keys;
-    return keys;
-  };
+  const keysNow = (): CompanionKeys => companionKeysOf(own.keys);
   const workers = Array.from({ length: count }, hire);
   let turn = 0;
   let sentKeys = '';
@@ -151,7 +150,7 @@ export function createApiWorkers(ground: Ground, { auditLog }: { auditLog: Audit
         log.info('an API worker accepts connections', { of: count });
         return;
       case 'log':
-        log.scope(message.subsystem)[message.level](message.message, message.fields);
+        writeRelayed(log, message);
         return;
       case 'audit':
         auditLog?.write(message.line);
@@ -216,16 +215,11 @@ function keepGauge({ gauges }: Worker, one: Counted): void {
 }
 
 function settingsOf({ options, own, addresses }: Ground): Extract<ToWorker, { type: 'begin' }>['settings'] {
-  const { access, network, podSecurity, times, audit, logLevel } = options.config;
-  const { clusterId, ranges } = own.identity;
+  const { audit } = options.config;
+  const { config, identity } = registrySettingsOf(options.config, own.identity);
   return {
-    config: {
-      ...{ network, times, logLevel },
-      ...(access === undefined ? {} : { access }),
-      ...(podSecurity === undefined ? {} : { podSecurity }),
-      ...(audit === undefined ? {} : { audit }),
-    },
-    identity: { clusterId, ranges },
+    config: { ...config, ...(audit === undefined ? {} : { audit }) },
+    identity,
     version: versionInfo(options.host.commit),
     serverAddress: addresses.server,
   };

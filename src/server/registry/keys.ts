@@ -47,9 +47,11 @@ export function keyAfter(key: Key): Key {
   return `${key}\u0000`;
 }
 
+export const QUOTA_COUNTERS = '/kontiki/quota/';
+
 /** The counter for the usage of a resource, in the quota with this uid. */
 export function quotaCounterKey(namespace: string, uid: string, resource: string): Key {
-  return `/kontiki/quota/${namespace}/${uid}/${resource}`;
+  return `${QUOTA_COUNTERS}${namespace}/${uid}/${resource}`;
 }
 
 /** Stands in the place of a resource name: this counter holds the requests for a recount. */

@@ -117,7 +117,7 @@ export const recordsIn = (view: StoreView): VolumeRecord[] =>
     .range({ from: VOLUMES, to: `${VOLUMES}~`, limit: 0 })
     .items.flatMap(({ key }) => recordIn(view, key.slice(VOLUMES.length)) ?? []);
 
-function recordIn(view: StoreView, id: string): VolumeRecord | undefined {
+export function recordIn(view: StoreView, id: string): VolumeRecord | undefined {
   const record = getRecord<VolumeRecord>(view, VOLUMES + id);
   return record && { ...record, revision: view.get(VOLUMES + id)!.modRevision };
 }

@@ -1,0 +1,35 @@
+/** Carries the log of a companion process to the log of its node. */
+import { logOf } from './log.ts';
+import type { Log, LogFields, LogLevel } from './ports/log.ts';
+import { createProblemSender, type ProblemMessage } from './problem-relay.ts';
+
+export interface LogMessage {
+  type: 'log';
+  level: LogLevel;
+  subsystem: string;
+  message: string;
+  fields: LogFields | undefined;
+}
+
+const RANKS: Record<LogLevel, number> = { debug: 0, info: 1, warn: 2, error: 3 };
+
+/** The companion's side. Lines below the level `least` are not sent. */
+export function createLogSender(
+  send: (message: LogMessage | ProblemMessage) => void,
+  { least, subsystem: first }: { least: LogLevel; subsystem: string },
+): Log {
+  const problems = createProblemSender(send);
+  const scope = (subsystem: string): Log =>
+    logOf({
+      ...{ scope, problems },
+      write(level, message, fields) {
+        if (RANKS[level] >= RANKS[least]) send({ type: 'log', level, subsystem, message, fields });
+      },
+    });
+  return scope(first);
+}
+
+/** The node's side. */
+export function writeRelayed(log: Log, { subsystem, level, message, fields }: LogMessage): void {
+  log.scope(subsystem)[level](message, fields);
+}

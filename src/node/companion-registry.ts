@@ -1,0 +1,70 @@
+/** The registry of a process beside a server, over its copy of the server's store (api-workers/feed.ts). */
+import { Fault } from '#src/base/fault.ts';
+import type { Ports } from '#src/base/ports/ports.ts';
+import type { Proposer } from '#src/base/store/command.ts';
+import type { Reader } from '#src/base/store/view.ts';
+import type { Identity, Keys } from '#src/cluster/identity.ts';
+import { unhex } from '#src/cluster/join.ts';
+import { allKeys, keysAt } from '#src/cluster/own-key.ts';
+import { createRecords, type Records } from '#src/cluster/records.ts';
+import { createSealing, type Sealing } from '#src/server/registry/encryption/encryption.ts';
+import type { Registry } from '#src/server/registry/registry.ts';
+import type { NodeConfig } from './config.ts';
+import { registryOf } from './shared-parts.ts';
+
+/** The keys that serve the API and read the state. */
+export type CompanionKeys = Omit<Keys, 'peer' | 'sealedTrust'>;
+
+export interface RegistrySettings {
+  config: Pick<NodeConfig, 'access' | 'network' | 'podSecurity' | 'times' | 'logLevel'>;
+  identity: Pick<Identity, 'clusterId' | 'ranges'>;
+}
+
+export function companionKeysOf({ peer: _peer, sealedTrust: _sealed, ...keys }: Keys): CompanionKeys {
+  return keys;
+}
+
+/** A companion has no peer links, and so no certificate for them. */
+export const withoutPeer = (keys: CompanionKeys): Keys => ({
+  ...keys,
+  peer: { certificatePem: '', privateKeyPem: '' },
+});
+
+export function registrySettingsOf(config: NodeConfig, { clusterId, ranges }: Identity): RegistrySettings {
+  const { access, network, podSecurity, times, logLevel } = config;
+  return {
+    config: {
+      ...{ network, times, logLevel },
+      ...(access === undefined ? {} : { access }),
+      ...(podSecurity === undefined ? {} : { podSecurity }),
+    },
+    identity: { clusterId, ranges },
+  };
+}
+
+const NO_WRITES: Proposer = {
+  propose: () => Promise.reject(new Fault('API_WORKER', 'this process writes nothing', 'elsewhere')),
+};
+
+export function companionRegistryOf(
+  options: RegistrySettings & {
+    ports: Pick<Ports, 'clock' | 'random' | 'log' | 'crypto' | 'http' | 'webKeys'>;
+    keys: Keys;
+    reader: Reader;
+    /** It gets values in clear, which the server encrypts. Absent: this process only reads. */
+    proposer?: Proposer;
+  },
+): { registry: Registry; records: Records; isConfidential: Sealing['isWanted'] } {
+  const { ports, config, identity, keys, reader, proposer = NO_WRITES } = options;
+  const { clock, random, crypto, log } = ports;
+  const records = createRecords({ proposer: NO_WRITES, reader });
+  const opened = createSealing({
+    ...{ clock, random, crypto, log, reader, proposer: NO_WRITES, isNew: false },
+    clusterKeys: (view) => allKeys(keysAt(keys, view)).map(unhex),
+    // Only the leader's key management uses these, and it never runs here.
+    ...{ commandVersion: () => 0, appliedIndex: () => 0, forgetHistory: () => undefined },
+  });
+  const sealing = { reader: opened.reader, proposer };
+  const registry = registryOf({ ports, config, identity, keys, records, sealing });
+  return { registry, records, isConfidential: opened.isWanted };
+}

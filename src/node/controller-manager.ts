@@ -1,0 +1,130 @@
+/**
+ * The controllers and the scheduler as one unit, with one limit for their writes. It runs in the leader's thread or in a
+ * process of its own (controller-process/placement.ts), and reaches the cluster only through what its setup gives it.
+ */
+import type { ControllerContext } from '#actors/controllers/context.ts';
+import {
+  type ActorView,
+  type ControllerConfig,
+  type ControllersSetup,
+  createControllers,
+} from '#actors/controllers/controllers.ts';
+import { createScheduler, type PolicyReport, type SchedulerSetup } from '#actors/scheduler/scheduler.ts';
+import type { PersistentVolume } from '#src/api/objects/storage.ts';
+import { REPLICATED } from '#src/api/volume-binding.ts';
+import type { Reader, StoreView } from '#src/base/store/view.ts';
+import type { Cache } from '#src/client/cache.ts';
+import type { Client } from '#src/client/client.ts';
+import { createWritePacer } from '#src/client/paced-writes.ts';
+import { recordIn } from '#src/volumes/records/records.ts';
+import type { NodeConfig } from './config.ts';
+import type { Placement } from './health/why/why.ts';
+import type { NodeTimes } from './times.ts';
+
+/** What controllers need from the server besides the store: its keys, its links and other API servers. */
+export interface ServerServices {
+  checkApiService: NonNullable<ControllerContext['checkApiService']>;
+  signRequest: NonNullable<ControllerContext['signRequest']>;
+  readApi: NonNullable<ControllerContext['readApi']>;
+  askApi: NonNullable<ControllerContext['askApi']>;
+  callDriver: NonNullable<ControllerContext['callDriver']>;
+  isHeard: NonNullable<ControllerConfig['isHeard']>;
+}
+
+export interface ControllerManagerSetup
+  extends Pick<ControllersSetup, 'clock' | 'random' | 'log' | 'metrics'>, Pick<SchedulerSetup, 'policies'> {
+  clientOf: (user: string) => Client;
+  cache: Cache;
+  /** For the records of replicated volumes, which are no API objects. */
+  reader: Pick<Reader, 'local'>;
+  services: ServerServices;
+  /** The time that the server's thread has worked so far, where that is another thread than this one. */
+  serverBusyMs?: () => number;
+  times: Pick<NodeTimes, 'nodeGraceMs' | 'podEvictionMs'>;
+  scheduler?: NodeConfig['scheduler'];
+  balancerAddresses: readonly string[];
+  /** PEM of the API's serving CA. */
+  rootCa: string;
+}
+
+/** What only the running controllers know. Followers have no actors. */
+export interface ControllerViews {
+  listActors(): Promise<ActorView[]>;
+  viewActor(of: { kind: string; namespace: string; name: string }): Promise<ActorView | undefined>;
+  explainPlacement(pod: { namespace: string; name: string }): Promise<Placement | undefined>;
+  /** The policies of the settings that place Pods, or run as a shadow. */
+  schedulingPolicies(): Promise<PolicyReport[]>;
+}
+
+export interface ControllerManager {
+  /** Begins to list and watch. */
+  warm(): void;
+  /** Resolves when the copies have everything that the store has now. */
+  caughtUp(): Promise<void>;
+  /** The store must have every write of the controllers that ran before. */
+  start(term: number): void;
+  /** The copies stay warm. */
+  stop(): void;
+  close(): void;
+  setRootCa(pem: string): void;
+  views: ControllerViews;
+}
+
+export function createControllerManager(setup: ControllerManagerSetup): ControllerManager {
+  const { clientOf, cache, clock, random, log, metrics, times, rootCa, balancerAddresses } = setup;
+  const { isHeard, ...services } = setup.services;
+  const wholeCopies = (volume: PersistentVolume) => wholeCopiesOf(volume, setup.reader.local());
+  const common = { cache, clock, random, log, metrics, wholeCopies };
+  const paced = createWritePacer(clock, setup.serverBusyMs);
+  const controllers = createControllers({
+    ...{ ...common, ...services },
+    client: paced(clientOf('system:kube-controller-manager')),
+    config: {
+      ...{ rootCa, balancerAddresses, isHeard },
+      nodeMonitorGraceMs: times.nodeGraceMs,
+      podEvictionMs: times.podEvictionMs,
+    },
+  });
+  const scheduler = createScheduler({
+    ...common,
+    client: paced(clientOf('system:kube-scheduler')),
+    policies: setup.policies,
+    files: setup.scheduler,
+    settings: setup.scheduler,
+  });
+  return {
+    warm() {
+      controllers.warm();
+      scheduler.warm();
+    },
+    async caughtUp() {
+      await Promise.all([controllers.caughtUp(), scheduler.caughtUp()]);
+    },
+    start(term) {
+      controllers.start(term);
+      scheduler.start(term);
+    },
+    stop() {
+      controllers.stop();
+      scheduler.stop();
+    },
+    close() {
+      controllers.close();
+      scheduler.close();
+    },
+    setRootCa: (pem) => controllers.configure({ rootCa: pem }),
+    views: {
+      listActors: () => Promise.resolve(controllers.listActors()),
+      viewActor: (of) => Promise.resolve(controllers.viewActor(of)),
+      explainPlacement: (pod) => Promise.resolve(scheduler.explain(pod)),
+      schedulingPolicies: () => Promise.resolve(scheduler.policies()),
+    },
+  };
+}
+
+/** The nodes with a whole copy of a replicated volume; undefined for a volume of another kind. */
+function wholeCopiesOf({ spec }: PersistentVolume, view: StoreView): readonly string[] | undefined {
+  if (spec?.csi?.driver !== REPLICATED) return undefined;
+  const copies = recordIn(view, spec.csi.volumeHandle)?.copies ?? [];
+  return copies.filter(({ state }) => state === 'whole').map(({ node }) => node);
+}

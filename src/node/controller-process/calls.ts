@@ -1,0 +1,99 @@
+/** Calls of functions in another process, in both directions over one ordered channel. Errors keep their class and code. */
+import { ApiError, isApiError } from '#src/api/api-error.ts';
+import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import type { Clock, Timer } from '#src/base/ports/clock.ts';
+
+type SentError = { message: string } & (
+  | ({ is: 'ApiError' } & Pick<ApiError, 'status' | 'reason' | 'details'>)
+  | ({ is: 'Fault' } & Pick<Fault, 'code' | 'retry'>)
+  | { is: 'Error' }
+);
+
+export type CallMessage =
+  | { type: 'call'; id: number; method: string; args: unknown[] }
+  | { type: 'result'; id: number; value: unknown }
+  | { type: 'failure'; id: number; error: SentError };
+
+type Methods<T> = Record<keyof T, (...args: never[]) => unknown>;
+
+export interface Calls<Theirs extends Methods<Theirs>> {
+  /** Returns a function that calls this method of the other side. */
+  method<Name extends keyof Theirs & string>(
+    name: Name,
+  ): (...args: Parameters<Theirs[Name]>) => Promise<Awaited<ReturnType<Theirs[Name]>>>;
+  take(message: CallMessage): void;
+  /** The other side is gone: open and later calls fail with this fault, and no more results are sent. */
+  end(fault: Fault): void;
+}
+
+export function createCalls<Theirs extends Methods<Theirs>, Ours extends Methods<Ours>>(options: {
+  clock: Clock;
+  send: (message: CallMessage) => void;
+  /** What the other side may call. */
+  methods: () => Ours;
+  /** Absent: the other side's methods have deadlines of their own. */
+  timeout?: { ms: number; fault: () => Fault };
+}): Calls<Theirs> {
+  const { clock, send, timeout } = options;
+  const open = new Map<number, PromiseWithResolvers<unknown> & { timer: Timer | undefined }>();
+  let lastId = 0;
+  let ended: Fault | undefined;
+
+  function close(id: number): PromiseWithResolvers<unknown> | undefined {
+    const call = open.get(id);
+    open.delete(id);
+    call?.timer?.cancel();
+    return call;
+  }
+
+  async function call(method: string, args: unknown[]): Promise<unknown> {
+    if (ended !== undefined) throw ended;
+    const id = (lastId += 1);
+    send({ type: 'call', id, method, args });
+    const result = Promise.withResolvers<unknown>();
+    open.set(id, { ...result, timer: timeout && clock.after(timeout.ms, () => close(id)?.reject(timeout.fault())) });
+    return await result.promise;
+  }
+
+  async function answer({ id, method, args }: Extract<CallMessage, { type: 'call' }>): Promise<void> {
+    try {
+      const value = await options.methods()[method as keyof Ours](...(args as never[]));
+      if (ended === undefined) send({ type: 'result', id, value });
+    } catch (error) {
+      if (ended === undefined) send({ type: 'failure', id, error: sentFormOf(error) });
+    }
+  }
+
+  return {
+    method:
+      (name) =>
+      (...args) =>
+        call(name, args) as never,
+    take(message) {
+      if (ended !== undefined) return;
+      if (message.type === 'call') void answer(message);
+      else if (message.type === 'result') close(message.id)?.resolve(message.value);
+      else close(message.id)?.reject(errorOf(message.error));
+    },
+    end(fault) {
+      ended = fault;
+      for (const id of [...open.keys()]) close(id)?.reject(fault);
+    },
+  };
+}
+
+export const isCallMessage = (message: { type: string }): message is CallMessage =>
+  message.type === 'call' || message.type === 'result' || message.type === 'failure';
+
+function sentFormOf(error: unknown): SentError {
+  const message = messageOf(error);
+  if (isApiError(error))
+    return { is: 'ApiError', message, status: error.status, reason: error.reason, details: error.details };
+  return isFault(error) ? { is: 'Fault', message, code: error.code, retry: error.retry } : { is: 'Error', message };
+}
+
+function errorOf(sent: SentError): Error {
+  if (sent.is === 'ApiError')
+    return new ApiError(sent.status, sent.reason, sent.message, sent.details && { details: sent.details });
+  return sent.is === 'Fault' ? new Fault(sent.code, sent.message, sent.retry) : new Error(sent.message);
+}

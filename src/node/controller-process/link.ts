@@ -1,0 +1,227 @@
+/**
+ * The server's side of the controller process: starts it, feeds it the state, proposes its writes, and gives it up when it
+ * ends or hangs. Everything that the process does to the cluster passes here, so a process that was given up changes nothing.
+ */
+import { Fault } from '#src/base/fault.ts';
+import { keepCompanion } from '#src/base/kept-companion.ts';
+import { writeRelayed } from '#src/base/log-relay.ts';
+import { createLoop } from '#src/base/loop.ts';
+import type { Counted, Metrics } from '#src/base/metrics.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Companions } from '#src/base/ports/companions.ts';
+import type { Log } from '#src/base/ports/log.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+import type { ProblemMessage } from '#src/base/problem-relay.ts';
+import type { Proposer } from '#src/base/store/command.ts';
+import type { Reader } from '#src/base/store/view.ts';
+import { decodeItem } from '#src/consensus/store/codec.ts';
+import type { Store } from '#src/consensus/store/store.ts';
+import { createFeed, type Feed } from '../api-workers/feed.ts';
+import type { CompanionKeys } from '../companion-registry.ts';
+import type { ControllerViews, ServerServices } from '../controller-manager.ts';
+import { type Calls, createCalls, isCallMessage } from './calls.ts';
+import {
+  type FromProcess,
+  type ProcessSettings,
+  type Proposed,
+  REPORT_MS,
+  type ServerMethods,
+  type ToProcess,
+} from './messages.ts';
+
+const COMMAND = 'controller-process';
+/**
+ * The pause after a failure, in which the controllers run in the server's thread. Each move restarts the timers of node health,
+ * so it is longer than a node's grace time and the default toleration together.
+ */
+export const RETRY_MS = 10 * 60_000;
+const RETRY_MS_MAX = 60 * 60_000;
+/** A process that misses this many reports in a row hangs. */
+export const MISSED_REPORTS_MAX = 20;
+const VIEW_TIMEOUT_MS = 10_000;
+/** It has nothing to save. */
+const END_MS = 1000;
+
+const FAILED: ExpiringProblemKind = {
+  part: 'controller-process',
+  effect: "Controllers run in the leader's thread, so rollouts delay other requests.",
+  remedy: 'Check the free memory of this server. To stop the attempts, set controllers.process: never.',
+  afterMs: 0,
+  expiresMs: RETRY_MS,
+};
+
+export interface LinkOptions {
+  companions: Companions;
+  clock: Clock;
+  log: Log;
+  metrics: Metrics;
+  store: Store;
+  reader: Reader;
+  /** Takes values in clear. */
+  proposer: Proposer;
+  services: ServerServices;
+  settings: ProcessSettings;
+  keys: () => CompanionKeys;
+}
+
+export interface ProcessLink {
+  /** Does nothing while the process runs, or waits for its next start after a failure. */
+  start(): void;
+  stop(): void;
+  /** 'ready': it can take over. 'none': there is no process, or it still loads the state. */
+  readonly state: 'none' | 'ready' | 'working';
+  /** Starts the controllers in a process that is ready. */
+  work(term: number, revision: number): void;
+  /** Resolves when all proposals of the process so far have an outcome, or have passed their deadline. */
+  settled(): Promise<void>;
+  /** Of a process that works. */
+  views(): ControllerViews | undefined;
+}
+
+/** What belongs to one process. */
+interface Session {
+  state: ProcessLink['state'];
+  calls: Calls<ControllerViews>;
+  feed: Feed | undefined;
+  missedReports: number;
+  /** The keys that it has, as JSON. */
+  keys: string;
+  gauges: Map<string, Counted>;
+}
+
+/** `changed`: the state has changed without a call from outside. */
+export function createProcessLink(options: LinkOptions, changed: () => void): ProcessLink {
+  const { companions, clock, metrics, store, reader, settings } = options;
+  const log = options.log.scope('duties');
+  const proposals = new Set<Promise<unknown>>();
+  let session: Session | undefined;
+  const send = (message: ToProcess): void => kept.send(message);
+  const kept = keepCompanion({
+    ...{ companions, clock, log, command: COMMAND, what: 'the controller process', problem: FAILED },
+    needs: { hasBytes: true, isBusy: true, isSecondary: true, endMsMax: END_MS },
+    ...{ retryMs: RETRY_MS, retryMsMax: RETRY_MS_MAX },
+    first: () => [open()],
+    message: (message) => take(message as Exclude<FromProcess, ProblemMessage>),
+    ended(why) {
+      log.problems.failed(FAILED, why);
+      close();
+      changed();
+    },
+  });
+  const checks = createLoop({ clock, pauseMs: REPORT_MS, look: check });
+  const methods: ServerMethods = { ...options.services, propose };
+
+  function open(): ToProcess {
+    const keys = options.keys();
+    const fault = (): Fault =>
+      new Fault('CONTROLLER_PROCESS', `the controller process did not answer in ${VIEW_TIMEOUT_MS / 1000} s`, 'later');
+    const timeout = { ms: VIEW_TIMEOUT_MS, fault };
+    const calls = createCalls<ControllerViews, ServerMethods>({ clock, send, methods: () => methods, timeout });
+    session = {
+      state: 'none',
+      calls,
+      feed: undefined,
+      missedReports: 0,
+      keys: JSON.stringify(keys),
+      gauges: new Map(),
+    };
+    checks.start();
+    return { type: 'begin', settings, keys };
+  }
+
+  function close(): void {
+    checks.stop();
+    session?.feed?.stop();
+    session?.calls.end(new Fault('CONTROLLER_PROCESS', 'the controller process has ended; try again', 'later'));
+    session = undefined;
+  }
+
+  function giveUp(why: string): void {
+    kept.stop();
+    close();
+    log.warn('the controller process is given up', { why, inMs: RETRY_MS }, FAILED);
+    kept.start(RETRY_MS);
+    changed();
+  }
+
+  function check(): void {
+    if (session === undefined) return;
+    session.missedReports += 1;
+    if (session.missedReports > MISSED_REPORTS_MAX)
+      return giveUp(`it has not answered for ${(MISSED_REPORTS_MAX * REPORT_MS) / 1000} s`);
+    const keys = options.keys();
+    const text = JSON.stringify(keys);
+    if (text !== session.keys) send({ type: 'keys', keys });
+    session.keys = text;
+  }
+
+  async function propose(item: Uint8Array, deadlineMs: number): Promise<Proposed> {
+    const proposal = options.proposer.propose(decodeItem(item).transactions, { deadlineMs });
+    proposals.add(proposal);
+    try {
+      const results = await proposal;
+      // A write that a quota has refused is planned again, from the counters.
+      session?.feed?.sendCounters();
+      return { results, revision: store.revision, busyMs: clock.busyMs?.() ?? 0 };
+    } finally {
+      proposals.delete(proposal);
+    }
+  }
+
+  function take(message: Exclude<FromProcess, ProblemMessage>): void {
+    if (session === undefined) return;
+    session.missedReports = 0;
+    if (isCallMessage(message)) session.calls.take(message);
+    else if (message.type === 'log') writeRelayed(log, message);
+    else if (message.type === 'counted') addCounted(session, message.counted);
+    else if (message.type === 'begun')
+      session.feed = createFeed({ store, reader, clock, send, outage: () => undefined, failed: giveUp });
+    else if (message.type === 'ready') {
+      session.state = 'ready';
+      changed();
+    } else session.feed?.take(message);
+  }
+
+  function addCounted({ gauges }: Session, counted: readonly Counted[]): void {
+    metrics.add(counted.filter(({ type }) => type !== 'gauge'));
+    for (const one of counted.filter(({ type }) => type === 'gauge')) {
+      const key = `${one.name} ${JSON.stringify(one.labels)}`;
+      gauges.set(key, { ...one, value: (gauges.get(key)?.value ?? 0) + one.value });
+    }
+  }
+
+  // The stopped controllers of this thread set the same gauges, so these must be collected after theirs.
+  metrics.onCollect(() => {
+    if (session?.state !== 'working') return;
+    for (const { name, help, labelNames, labels, value } of session.gauges.values())
+      metrics.gauge(name, help, labelNames).set(labels, value);
+  });
+
+  return {
+    start: () => kept.start(),
+    stop() {
+      kept.stop();
+      close();
+    },
+    get state() {
+      return session?.state ?? 'none';
+    },
+    work(term, revision) {
+      session!.state = 'working';
+      send({ type: 'work', term, revision });
+    },
+    async settled() {
+      await Promise.allSettled(proposals);
+    },
+    views() {
+      if (session?.state !== 'working') return undefined;
+      const { calls } = session;
+      return {
+        listActors: calls.method('listActors'),
+        viewActor: calls.method('viewActor'),
+        explainPlacement: calls.method('explainPlacement'),
+        schedulingPolicies: calls.method('schedulingPolicies'),
+      };
+    },
+  };
+}

@@ -1,0 +1,50 @@
+/** What a leader and its controller process say to each other. */
+import type { LogMessage } from '#src/base/log-relay.ts';
+import type { Counted } from '#src/base/metrics.ts';
+import type { ProblemMessage } from '#src/base/problem-relay.ts';
+import type { TransactionResult } from '#src/base/store/command.ts';
+import type { FromFed, ToFed } from '../api-workers/feed.ts';
+import type { CompanionKeys, RegistrySettings } from '../companion-registry.ts';
+import type { NodeConfig } from '../config.ts';
+import type { ServerServices } from '../controller-manager.ts';
+import type { CallMessage } from './calls.ts';
+
+/** The interval of the process's reports, and of the server's checks for them. */
+export const REPORT_MS = 1000;
+
+export interface ProcessSettings extends RegistrySettings {
+  scheduler: NodeConfig['scheduler'];
+}
+
+export type ToProcess =
+  | ToFed
+  | CallMessage
+  | { type: 'begin'; settings: ProcessSettings; keys: CompanionKeys }
+  | { type: 'keys'; keys: CompanionKeys }
+  /** The controllers start once the copy has this revision, which includes all writes of those that ran before. */
+  | { type: 'work'; term: number; revision: number };
+
+export type FromProcess =
+  | FromFed
+  | CallMessage
+  | LogMessage
+  | ProblemMessage
+  /** It waits for the state. */
+  | { type: 'begun' }
+  /** Its copies are complete, so it can take over at once. */
+  | { type: 'ready' }
+  /** Sent also when nothing was counted, as a sign of life. */
+  | { type: 'counted'; counted: Counted[] };
+
+export interface Proposed {
+  results: TransactionResult[];
+  /** The server's revision after the proposal was applied. */
+  revision: number;
+  /** The time that the server's thread has worked since its start. */
+  busyMs: number;
+}
+
+export interface ServerMethods extends ServerServices {
+  /** `item`: the transactions as an encoded batch item, which is cheaper to send than their objects. */
+  propose(item: Uint8Array, deadlineMs: number): Promise<Proposed>;
+}

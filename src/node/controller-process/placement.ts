@@ -1,0 +1,143 @@
+/**
+ * Decides where the leader's controllers run, and moves them. They always begin in the server's thread, so a failover waits
+ * for no process. In a large cluster they then move to a process of their own, and back if that fails or the cluster shrinks.
+ *
+ * They never run in two places. A move stops them, waits for their writes, and commits an empty transaction behind those whose
+ * outcome is unknown. The next controllers start from a state that includes it, as they do after an election.
+ * Read next: write-gate.ts (stops those of the thread), link.ts (stops those of the process), process.ts.
+ */
+import { createLoop } from '#src/base/loop.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
+import type { Proposer } from '#src/base/store/command.ts';
+import type { ProcessMode } from '../config.ts';
+import type { ControllerManager, ControllerViews } from '../controller-manager.ts';
+import type { HostFacts } from '../options.ts';
+import type { ProcessLink } from './link.ts';
+import type { WriteGate } from './write-gate.ts';
+
+/** A cluster with this many Pods or nodes is large. */
+export const LARGE = { pods: 500, nodes: 100 };
+/** The process ends when the cluster has been below half of that for this long. */
+export const SMALL_FOR_MS = 10 * 60_000;
+const CORES_MIN = 2;
+/** The kernel keeps a part of 4 GB for itself. */
+const MEMORY_BYTES_MIN = 3.5e9;
+const LOOK_MS = 1000;
+/** Writes that take longer wait for a webhook. The move is then tried again later. */
+export const DRAIN_MS = 2000;
+export const DRAIN_RETRY_MS = 30_000;
+const BARRIER_DEADLINE_MS = 10_000;
+
+/** A process needs a core of its own, and memory for a second copy of the state. */
+export function modeOf(setting: ProcessMode, host: Pick<HostFacts, 'cpuMillis' | 'memoryBytes'>): ProcessMode {
+  const isSmallMachine = host.cpuMillis < CORES_MIN * 1000 || host.memoryBytes < MEMORY_BYTES_MIN;
+  return setting === 'auto' && isSmallMachine ? 'never' : setting;
+}
+
+export interface PlacementOptions {
+  clock: Clock;
+  log: Log;
+  mode: Exclude<ProcessMode, 'never'>;
+  size: () => typeof LARGE;
+  /** The controllers of this thread, whose writes pass `gate`. */
+  thread: ControllerManager;
+  gate: WriteGate;
+  linkOf: (changed: () => void) => ProcessLink;
+  proposer: Proposer;
+  revision: () => number;
+}
+
+/** One leadership. */
+interface Office {
+  readonly term: number;
+  place: 'thread' | 'process' | 'nowhere';
+  /** When the cluster was last large enough for the process. */
+  largeAtMs: number;
+  nextMoveMs: number;
+}
+
+export function placeControllers(options: PlacementOptions): ControllerManager {
+  const { clock, thread, gate } = options;
+  const log = options.log.scope('duties');
+  const link = options.linkOf(() => loop.soon());
+  let office: Office | undefined;
+
+  function isProcessWanted(own: Office): boolean {
+    if (options.mode === 'always') return true;
+    const nowMs = clock.monotonicMs();
+    const { pods, nodes } = options.size();
+    const share = Math.max(pods / LARGE.pods, nodes / LARGE.nodes);
+    const wasWanted = nowMs - own.largeAtMs < SMALL_FOR_MS;
+    if (share >= (wasWanted ? 1 / 2 : 1)) own.largeAtMs = nowMs;
+    return nowMs - own.largeAtMs < SMALL_FOR_MS;
+  }
+
+  async function look(own: Office): Promise<void> {
+    if (isProcessWanted(own)) link.start();
+    else link.stop();
+    if (own.place === 'process' && link.state !== 'working') own.place = 'nowhere';
+    if (own.place === 'thread' && link.state === 'ready' && clock.monotonicMs() >= own.nextMoveMs) {
+      if (await gate.closeWhenDrained(DRAIN_MS, () => thread.stop())) own.place = 'nowhere';
+      else own.nextMoveMs = clock.monotonicMs() + DRAIN_RETRY_MS;
+    }
+    if (own.place === 'nowhere' && office === own) await resume(own);
+  }
+
+  async function resume(own: Office): Promise<void> {
+    const { term } = own;
+    await link.settled();
+    const barrier = { conditions: [{ type: 'entryTerm', term } as const], operations: [] };
+    const [result] = await options.proposer.propose([barrier], { deadlineMs: BARRIER_DEADLINE_MS });
+    if (office !== own || result?.ok !== true) return;
+    if (link.state === 'ready') {
+      own.place = 'process';
+      log.info('the controllers move to a process of their own', { term, ...options.size() });
+      link.work(term, options.revision());
+    } else {
+      own.place = 'thread';
+      log.info("the controllers move to the server's thread", { term, ...options.size() });
+      thread.start(gate.open(term));
+    }
+  }
+
+  const loop = createLoop({
+    ...{ clock, log, pauseMs: LOOK_MS, look: () => office && look(office) },
+    problem: {
+      part: 'controllers',
+      effect: 'No controller runs, and no Pod is scheduled.',
+      needsLeader: true,
+    } as const,
+  });
+  const views = (): ControllerViews => link.views() ?? thread.views;
+
+  function leave(): void {
+    office = undefined;
+    loop.stop();
+    link.stop();
+  }
+
+  return {
+    ...thread,
+    start(term) {
+      leave();
+      office = { term, place: 'thread', largeAtMs: -Infinity, nextMoveMs: 0 };
+      thread.start(gate.open(term));
+      loop.start();
+    },
+    stop() {
+      leave();
+      thread.stop();
+    },
+    close() {
+      leave();
+      thread.close();
+    },
+    views: {
+      listActors: () => views().listActors(),
+      viewActor: (of) => views().viewActor(of),
+      explainPlacement: (pod) => views().explainPlacement(pod),
+      schedulingPolicies: () => views().schedulingPolicies(),
+    },
+  };
+}

@@ -1,0 +1,135 @@
+/**
+ * The process in which the leader's controllers and scheduler run when the cluster is large. Like a follower, it reads from its
+ * own copy of the store and plans, admits and validates its writes itself. The server only proposes the finished transactions.
+ * Read next: link.ts (the server's side), placement.ts (when it is used).
+ */
+import { Fault } from '#src/base/fault.ts';
+import { createLogSender } from '#src/base/log-relay.ts';
+import { createLoop } from '#src/base/loop.ts';
+import { createMetrics, type Metrics } from '#src/base/metrics.ts';
+import type { Ports } from '#src/base/ports/ports.ts';
+import type { Proposer } from '#src/base/store/command.ts';
+import { createCache } from '#src/client/cache.ts';
+import type { Keys } from '#src/cluster/identity.ts';
+import { encodeItem } from '#src/consensus/store/codec.ts';
+import { FedReader } from '../api-workers/feed.ts';
+import { companionRegistryOf, withoutPeer } from '../companion-registry.ts';
+import { type ControllerManager, type ControllerViews, createControllerManager } from '../controller-manager.ts';
+import { type Calls, createCalls, isCallMessage } from './calls.ts';
+import { type FromProcess, type ProcessSettings, REPORT_MS, type ServerMethods, type ToProcess } from './messages.ts';
+
+/** A copy that stays behind the server for this long is given up, and the process with it. */
+const CATCH_UP_MS = 60_000;
+
+interface ProcessOptions {
+  ports: Pick<Ports, 'clock' | 'random' | 'crypto' | 'http' | 'webKeys' | 'policies'>;
+  send: (message: FromProcess) => void;
+  /** The process must end. */
+  failed: (error: unknown) => void;
+}
+
+export interface ControllerProcess {
+  take(message: ToProcess): void;
+  stop(): void;
+}
+
+export function createControllerProcess(options: ProcessOptions): ControllerProcess {
+  const { ports, send, failed } = options;
+  const { clock } = ports;
+  const reader = new FedReader(clock, send);
+  const metrics = createMetrics();
+  let keys: Keys | undefined;
+  let manager: ControllerManager | undefined;
+  // The server asks only a process that has reported `ready`.
+  const server = createCalls<ServerMethods, ControllerViews>({ clock, send, methods: () => manager!.views });
+  const reports = createLoop({
+    ...{ clock, pauseMs: REPORT_MS },
+    look() {
+      metrics.collect();
+      send({ type: 'counted', counted: metrics.counted() });
+    },
+  });
+
+  async function begin(settings: ProcessSettings, own: Keys): Promise<void> {
+    send({ type: 'begun' });
+    reports.start();
+    await reader.ready;
+    manager = managerOf({ ...options, settings, keys: own, reader, server, metrics });
+    manager.warm();
+    await manager.caughtUp();
+    send({ type: 'ready' });
+  }
+
+  async function work(term: number, revision: number): Promise<void> {
+    await reader.confirm({ type: 'atLeast', revision }, { deadlineMs: CATCH_UP_MS });
+    manager!.start(term);
+  }
+
+  return {
+    take(message) {
+      if (isCallMessage(message)) server.take(message);
+      else if (message.type === 'begin') begin(message.settings, (keys = withoutPeer(message.keys))).catch(failed);
+      else if (message.type === 'work') work(message.term, message.revision).catch(failed);
+      else if (message.type === 'keys') {
+        Object.assign(keys!, message.keys);
+        manager?.setRootCa(message.keys.trust.serving);
+      } else reader.take(message);
+    },
+    stop() {
+      reports.stop();
+      manager?.close();
+      server.end(new Fault('CONTROLLER_PROCESS', 'the server has ended this process', 'elsewhere'));
+    },
+  };
+}
+
+function managerOf(
+  given: ProcessOptions & {
+    settings: ProcessSettings;
+    keys: Keys;
+    reader: FedReader;
+    server: Calls<ServerMethods>;
+    metrics: Metrics;
+  },
+): ControllerManager {
+  const { settings, keys, reader, server, metrics } = given;
+  const { config } = settings;
+  const log = createLogSender(given.send, { least: config.logLevel, subsystem: 'controllers' });
+  const ports = { ...given.ports, log };
+  const { clock, random, policies } = ports;
+  const propose = server.method('propose');
+  let serverBusyMs = 0;
+  const proposer: Proposer = {
+    async propose(transactions, { deadlineMs }) {
+      const { results, revision, busyMs } = await propose(
+        encodeItem({ session: '', sequence: 0, transactions }),
+        deadlineMs,
+      );
+      serverBusyMs = busyMs;
+      // A writer must see its own write. An error here would hide that the write has happened, so the process ends instead.
+      await reader.confirm({ type: 'atLeast', revision }, { deadlineMs: CATCH_UP_MS }).catch(given.failed);
+      return results;
+    },
+  };
+  const { registry } = companionRegistryOf({ ...settings, ports, keys, reader, proposer });
+  const clientOf = (user: string, ...groups: string[]) =>
+    registry.clientFor({ user, groups: [...groups, 'system:authenticated'] });
+  return createControllerManager({
+    ...{ clientOf, clock, random, log, metrics, policies },
+    cache: createCache({ client: clientOf('system:apiserver', 'system:masters'), clock, random, log }),
+    services: {
+      checkApiService: server.method('checkApiService'),
+      signRequest: server.method('signRequest'),
+      readApi: server.method('readApi'),
+      askApi: server.method('askApi'),
+      callDriver: server.method('callDriver'),
+      isHeard: server.method('isHeard'),
+    },
+    reader,
+    serverBusyMs: () => serverBusyMs,
+    times: config.times,
+    scheduler: settings.scheduler,
+    balancerAddresses: config.network.loadBalancer,
+    rootCa: keys.trust.serving,
+  });
+}

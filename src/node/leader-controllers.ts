@@ -1,0 +1,78 @@
+/** Builds the controllers and the scheduler of a server, with what they need from its other parts. */
+import { NODES, PODS, type ResourceRef } from '#src/api/resources.ts';
+import { createRequestSigner } from '#src/cluster/request-signer.ts';
+import type { ApiService } from '#src/server/registry/api-services.ts';
+import { companionKeysOf, registrySettingsOf } from './companion-registry.ts';
+import {
+  type ControllerManager,
+  type ControllerManagerSetup,
+  createControllerManager,
+  type ServerServices,
+} from './controller-manager.ts';
+import { createProcessLink, type LinkOptions } from './controller-process/link.ts';
+import { modeOf, placeControllers } from './controller-process/placement.ts';
+import { createWriteGate } from './controller-process/write-gate.ts';
+import type { OwnMetricApis } from './own-metric-apis.ts';
+import { isHeard } from './peer-liveness.ts';
+import { agentOf, type Ground } from './shared-parts.ts';
+
+/** A little longer than the node itself waits for its driver. */
+const DRIVER_CALL_MS = 125_000;
+
+export function controllersOf(ground: Ground, metricApis: OwnMetricApis | undefined): ControllerManager {
+  const { options, own, replica, registry, clientOf, cache, metrics } = ground;
+  const { ports, config } = options;
+  const { clock, random, log, policies, companions } = ports;
+  const { scheduler, times } = config;
+  const services = servicesOf(ground, metricApis);
+  const setup: ControllerManagerSetup = {
+    ...{ clientOf, cache, clock, random, log, metrics, policies, services, scheduler, times },
+    reader: replica.reads,
+    balancerAddresses: config.network.loadBalancer,
+    rootCa: own.keys.trust.serving,
+  };
+  const mode = modeOf(config.controllers?.process ?? 'auto', options.host);
+  if (companions === undefined || mode === 'never') return createControllerManager(setup);
+
+  const gate = createWriteGate(clock);
+  const countOf = (resource: ResourceRef): number => registry.countOf(registry.kinds.find(resource)!);
+  const link: LinkOptions = {
+    ...{ companions, clock, log, metrics, services },
+    store: replica.store,
+    reader: replica.reads,
+    proposer: ground.sealing.proposer,
+    settings: { ...registrySettingsOf(config, own.identity), scheduler },
+    keys: () => companionKeysOf(own.keys),
+  };
+  return placeControllers({
+    ...{ clock, log, mode, gate },
+    thread: createControllerManager({ ...setup, clientOf: (user) => gate.guard(clientOf(user)) }),
+    linkOf: (changed) => createProcessLink(link, changed),
+    size: () => ({ pods: countOf(PODS), nodes: countOf(NODES) }),
+    proposer: replica.writes,
+    revision: () => replica.store.revision,
+  });
+}
+
+function servicesOf(ground: Ground, metricApis: OwnMetricApis | undefined): ServerServices {
+  const { options, own, wire, replica, records, peers } = ground;
+  const { aggregation } = ground.registry;
+  return {
+    checkApiService: async (service) => await aggregation.check(service as ApiService),
+    signRequest: createRequestSigner({ crypto: options.ports.crypto, keys: own.keys, records }),
+    async readApi(group, version, path) {
+      const service = aggregation.find(group, version);
+      if (service === undefined) return await metricApis?.readPath(`/apis/${group}/${version}${path}`);
+      const bytes = await aggregation.fetch(service, `/apis/${group}/${version}${path}`);
+      return JSON.parse(new TextDecoder().decode(bytes)) as unknown;
+    },
+    async askApi({ group, version, path, ...call }) {
+      const service = aggregation.find(group, version);
+      if (service === undefined) return undefined;
+      return await aggregation.ask(service, { ...call, url: `/apis/${group}/${version}${path}` });
+    },
+    callDriver: async ({ node, ...call }) =>
+      (await peers.request(node, 'kubelet.csi', call, { timeoutMs: DRIVER_CALL_MS })) as object,
+    isHeard: isHeard(replica.members, wire, (node) => agentOf(records, node)),
+  };
+}

@@ -1,0 +1,57 @@
+/** The real controller process in virtual time: it has its own clock, and messages reach it as copies, in order and later. */
+import type { Companions } from '#src/base/ports/companions.ts';
+import type { NodeClock, World } from '#src/lab/sim/clock.ts';
+import type { SimClusterOptions } from '#src/lab/sim/cluster.ts';
+import type { ToProcess } from '#src/node/controller-process/messages.ts';
+import { createControllerProcess } from '#src/node/controller-process/process.ts';
+
+const MESSAGE_MS = 0.2;
+
+export interface SimulatedProcess {
+  node: string;
+  clock: NodeClock;
+  /** The server has asked it to end. A process that hangs does not notice. */
+  isEnded: boolean;
+  kill(): void;
+}
+
+export function simulatedProcesses(world: () => World): {
+  started: SimulatedProcess[];
+  companionsOf: NonNullable<SimClusterOptions['companionsOf']>;
+} {
+  const started: SimulatedProcess[] = [];
+  const companionsOf: NonNullable<SimClusterOptions['companionsOf']> = (node, ports): Companions => ({
+    logFile: (name) => name,
+    folder: (name) => name,
+    start(command, on) {
+      if (command !== 'controller-process') throw new Error(`'${command}' is not simulated`);
+      const clock = world().clock();
+      const deliver = (to: NodeClock, fire: () => void): void => void world().after(MESSAGE_MS, () => to.run(fire));
+      const end = (why: string): void => {
+        clock.revoke();
+        if (!process.isEnded) deliver(ports.clock, () => on.ended(why));
+      };
+      const process: SimulatedProcess = { node, clock, isEnded: false, kill: () => end('it ended with SIGKILL') };
+      const controllers = createControllerProcess({
+        ports: { ...ports, clock },
+        send(message) {
+          const copy = structuredClone(message);
+          if (!clock.revoked) deliver(ports.clock, () => on.message(copy));
+        },
+        failed: (error) => end(String(error)),
+      });
+      started.push(process);
+      return {
+        send(message) {
+          const copy = structuredClone(message) as ToProcess;
+          deliver(clock, () => controllers.take(copy));
+        },
+        end() {
+          process.isEnded = true;
+          if (!clock.paused) clock.revoke();
+        },
+      };
+    },
+  });
+  return { started, companionsOf };
+}
