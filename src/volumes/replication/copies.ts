@@ -18,6 +18,7 @@ export function newPeer(core: Core, node: string, nowMs: number): Peer {
   const bit = ~used & (used + 1);
   const peer: Peer = {
     ...{ node, bit, session: 0, link: 'none', isWhole: false, retryMs: 0, beatMs: 0, leaseMs: 0 },
+    confirmedMs: -Infinity,
     silentSinceMs: nowMs,
   };
   core.peers.set(node, peer);
@@ -90,10 +91,24 @@ export function returned(core: Core, peer: Peer, welcome: Welcome, nowMs: number
 
 /** The region is copied again, if another copy has it. */
 export function repair(core: Core, peer: Peer, region: number): void {
-  const hasIt = (other: Peer): boolean => other !== peer && other.isWhole && other.todo?.has(region) === false;
-  if (core.state !== 'serving' || peer.todo === undefined || ![...core.peers.values()].some(hasIt)) return;
+  if (core.state !== 'serving' || peer.todo === undefined || !hasOtherCopy(core, peer, region)) return;
   peer.todo.add(region);
   core.isDue = true;
+}
+
+function hasOtherCopy(core: Core, peer: Peer, region: number): boolean {
+  return [...core.peers.values()].some((other) => other !== peer && other.isWhole && other.todo?.has(region) === false);
+}
+
+/**
+ * Gives up the repairs whose sources are no longer in sync. The damaged region is then the best that exists: waiting would
+ * fail reads of its intact blocks, and keep every other copy from being filled.
+ */
+export function dropHopelessRepairs(core: Core): void {
+  for (const peer of core.peers.values()) {
+    if (!peer.isWhole || core.isGone(peer)) continue;
+    for (const region of peer.todo ?? []) if (!hasOtherCopy(core, peer, region)) peer.todo!.delete(region);
+  }
 }
 
 export interface Refusal {
@@ -172,6 +187,9 @@ function stuckCopies(core: Core, nowMs: number): number {
 
 // ── the record ────────────────────────────────────────────────────────────────────────────────
 
+/** The copy has answered a heartbeat that was sent recently. The time of arrival proves nothing: an answer may have waited. */
+export const isConfirmed = ({ confirmedMs }: Peer, nowMs: number): boolean => nowMs - confirmedMs < SILENT_MS;
+
 /** Its files are new, but the volume is not. Until it serves, a writer knows only what the copies have reported. */
 export function mayLackAll(core: Core, { welcome }: Peer): boolean {
   if (core.state === 'serving' || welcome === undefined || !core.safe.isEmpty(welcome.even)) return false;
@@ -182,11 +200,15 @@ export function mayLackAll(core: Core, { welcome }: Peer): boolean {
  * The copies as the record should list them: without those that are gone, and with those that are in sync again. Undefined if
  * unchanged.
  */
-export function desiredCopies(core: Core): { copies: WriterRecord['copies']; joined: Peer[] } | undefined {
+export function desiredCopies(
+  core: Core,
+  nowMs: number,
+): { copies: WriterRecord['copies']; joined: Peer[] } | undefined {
   const peers = [...core.peers.values()];
-  // The last in-sync copy is never marked as behind.
+  // The last in-sync copy is never marked as behind. After a pause of this process, the others may be gone unnoticed.
   const isSafe = peers.some(
-    (peer) => peer.isWhole && peer.link === 'here' && !core.isGone(peer) && !mayLackAll(core, peer),
+    (peer) =>
+      peer.isWhole && peer.link === 'here' && isConfirmed(peer, nowMs) && !core.isGone(peer) && !mayLackAll(core, peer),
   );
   const even = Math.max(...peers.map(({ isWhole, link, welcome }) => (isWhole && link === 'here' ? welcome!.even : 0)));
   const since = core.state === 'greeting' ? even : core.syncedMark;

@@ -61,6 +61,8 @@ export interface Peer {
   /** Since when it has left a request unanswered. */
   silentSinceMs?: number | undefined;
   beatMs: number;
+  /** When the newest heartbeat that it has answered was sent. */
+  confirmedMs: number;
   /** Until then it guarantees that no other writer has started. */
   leaseMs: number;
   welcome?: Extract<FromCopy, { type: 'welcome' }>;

@@ -7,7 +7,18 @@
  * Read next: core.ts (its state, and which file does what).
  */
 import { assert } from '#src/base/fault.ts';
-import { greet, leave, meet, refusedByDisk, repair, returned, tickCopies, desiredCopies } from './copies.ts';
+import {
+  greet,
+  leave,
+  meet,
+  refusedByDisk,
+  repair,
+  returned,
+  tickCopies,
+  desiredCopies,
+  dropHopelessRepairs,
+  isConfirmed,
+} from './copies.ts';
 import { type FromCopy, LEASE_MARGIN_MS, LEASE_MS, REGION_BYTES, regionsOf, SILENT_MS, TICK_MS } from './messages.ts';
 import { Takeover } from './takeover.ts';
 import {
@@ -149,6 +160,7 @@ export class Writer<R extends WriterRecord = WriterRecord> {
     core.record = record;
     const { gone, left, added } = meet(core, nowMs);
     if (core.state === 'serving') {
+      dropHopelessRepairs(core);
       for (const peer of gone) forget(core, peer, nowMs);
       for (const peer of left) leave(core, peer, nowMs);
       // There may be a link already.
@@ -185,6 +197,9 @@ export class Writer<R extends WriterRecord = WriterRecord> {
       else refusedByDisk(core, { peer, operation, error }, nowMs);
     } else if (message.type === 'damaged') repair(core, peer, message.region);
     else {
+      // A change of the record may have waited for this.
+      core.isDue ||= !isConfirmed(peer, nowMs);
+      peer.confirmedMs = message.sentMs;
       peer.leaseMs = message.sentMs + LEASE_MS - LEASE_MARGIN_MS;
       answerLeased(core, nowMs);
     }
@@ -244,7 +259,7 @@ export class Writer<R extends WriterRecord = WriterRecord> {
   /** Requests a change of the record that lists which copies are in sync. */
   #requestRecordChange(nowMs: number): void {
     const core = this.#core;
-    const wished = core.state === 'ended' ? undefined : desiredCopies(core);
+    const wished = core.state === 'ended' ? undefined : desiredCopies(core, nowMs);
     if (wished === undefined) return;
     const { revision, ...record } = core.record;
     const text = JSON.stringify(wished.copies);
