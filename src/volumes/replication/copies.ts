@@ -190,6 +190,16 @@ function stuckCopies(core: Core, nowMs: number): number {
 /** The copy has answered a heartbeat that was sent recently. The time of arrival proves nothing: an answer may have waited. */
 export const isConfirmed = ({ confirmedMs }: Peer, nowMs: number): boolean => nowMs - confirmedMs < SILENT_MS;
 
+/** While a copy waits to be marked as behind, those that stay in sync are asked at once. */
+export function askForConfirmation(core: Core, nowMs: number): void {
+  const whole = [...core.peers.values()].filter(({ isWhole }) => isWhole);
+  if (!whole.some((peer) => core.isGone(peer))) return;
+  for (const peer of whole) {
+    const isAsked = peer.beatMs > peer.confirmedMs && nowMs - peer.beatMs < HEARTBEAT_MS;
+    if (peer.link === 'here' && !core.isGone(peer) && !isConfirmed(peer, nowMs) && !isAsked) beat(core, peer, nowMs);
+  }
+}
+
 /** Its files are new, but the volume is not. Until it serves, a writer knows only what the copies have reported. */
 export function mayLackAll(core: Core, { welcome }: Peer): boolean {
   if (core.state === 'serving' || welcome === undefined || !core.safe.isEmpty(welcome.even)) return false;

@@ -8,6 +8,7 @@
  */
 import { assert } from '#src/base/fault.ts';
 import {
+  askForConfirmation,
   greet,
   leave,
   meet,
@@ -259,7 +260,9 @@ export class Writer<R extends WriterRecord = WriterRecord> {
   /** Requests a change of the record that lists which copies are in sync. */
   #requestRecordChange(nowMs: number): void {
     const core = this.#core;
-    const wished = core.state === 'ended' ? undefined : desiredCopies(core, nowMs);
+    if (core.state === 'ended') return;
+    askForConfirmation(core, nowMs);
+    const wished = desiredCopies(core, nowMs);
     if (wished === undefined) return;
     const { revision, ...record } = core.record;
     const text = JSON.stringify(wished.copies);
