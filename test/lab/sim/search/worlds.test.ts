@@ -4,10 +4,11 @@ import test from 'ava';
 import { usedSeconds } from '#src/cli/sim/search.ts';
 import { simCommand } from '#src/cli/sim/sim.ts';
 import { WORLDS, type Code } from '#src/cli/sim/worlds.ts';
+import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import { coreWorld } from '#src/lab/sim/search/core/world.ts';
 import { Coverage } from '#src/lab/sim/search/coverage.ts';
 import { visitAll } from '#src/lab/sim/search/exhaustive.ts';
-import { replay } from '#src/lab/sim/search/finding.ts';
+import { replay, storyOf } from '#src/lab/sim/search/finding.ts';
 import { search } from '#src/lab/sim/search/search.ts';
 import type { Finding } from '#src/lab/sim/search/world.ts';
 import { isLong } from '../seeds.ts';
@@ -39,6 +40,21 @@ test.serial('all states of a small group are sound, and one of them is not with 
   t.is(found?.broken.rule, 'Durability');
   t.is((await replay(planted, { setup, steps: found!.steps })).broken?.rule, 'Durability', 'it replays on plain cores');
 });
+
+const STALE_READS: Record<string, RaftRules['reads']> = {
+  'in later terms': ({ currentTerm }) => (currentTerm >= 3 ? 'trust' : 'confirm'),
+  'when many wait': (_, { count }) => (count >= 5 ? 'trust' : 'confirm'),
+  'after a wait': (_, { ticks }) => (ticks >= 2 ? 'trust' : 'wait'),
+};
+for (const [when, reads] of Object.entries(STALE_READS)) {
+  test.serial(`a leader that trusts itself ${when} is found, also in a setup without reads`, async (t) => {
+    const setup = { ...coreWorld().small!.setups.at(-1)!, voters: 5, entriesMax: 4 };
+    const world = { ...coreWorld({ rules: { reads } }), drawSetup: () => setup };
+    const { finding } = await search([world], { seed: 1, seconds: Infinity, usedSeconds, setups: 1 });
+    t.is(finding?.broken.rule, 'Linearizable reads');
+    t.regex((await storyOf(world, finding as never)).lines.join('\n'), /gets reads → answers a read at entry \d/);
+  });
+}
 
 // Each file was written by `kontiki sim --search --mutation NAME --json FILE`.
 const cases = new URL('cases/', import.meta.url);

@@ -174,7 +174,8 @@ export class Member {
       case 'propose':
         return void raft.propose([encoder.encode(String.fromCharCode(97 + (this.#life % 26)))]);
       case 'read':
-        return void raft.readIndex((this.#reads += 1));
+        for (let left = input.count ?? 1; left > 0; left -= 1) raft.readIndex((this.#reads += 1));
+        return;
       case 'transfer':
         return void raft.transferLeadership(input.to);
       case 'change':

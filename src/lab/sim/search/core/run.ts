@@ -6,8 +6,9 @@ import type { Broken, Run, Situation } from '../world.ts';
 import { isPossible, kindsOf, type Kind } from './actions.ts';
 import { heal } from './healing.ts';
 import { History } from './history.ts';
+import { isReplaced, readLate } from './late-reads.ts';
 import type { Offer } from './letters.ts';
-import { Member, type Blueprint, type Input, type View } from './member.ts';
+import { Member, type Blueprint, type Effect, type Input, type View } from './member.ts';
 import type { CoreSetup, CoreStep } from './setup.ts';
 import { situationOf } from './sketch.ts';
 import { walk } from './walk.ts';
@@ -23,8 +24,9 @@ export class CoreRun implements Run<CoreStep> {
   readonly #members: Member[];
   /** The tick of the common clock; undefined if there is none. */
   #now: number | undefined;
-  #isHealed = false;
-  #last: { input: Input; before: View } | undefined;
+  /** A final check was taken. */
+  #isOver = false;
+  #last: { input: Input; before: View; effect: Effect } | undefined;
   #situation: Situation | undefined;
 
   constructor(setup: CoreSetup, blueprints: readonly Blueprint[]) {
@@ -41,15 +43,21 @@ export class CoreRun implements Run<CoreStep> {
   }
 
   take(step: CoreStep): boolean {
-    if (this.#isHealed) return false;
+    if (this.#isOver && step.do !== 'read-late') return false;
     if (step.do === 'heal') {
-      this.#isHealed = true;
+      this.#isOver = true;
       const stuck = heal(this, step);
       this.broken ??= stuck;
       return true;
     }
     const view = this.views.find(({ id }) => id === step.on);
     if (view === undefined) return false;
+    if (step.do === 'read-late') {
+      if (!isReplaced(view, this.history)) return false;
+      this.#isOver = true;
+      readLate(this, step.on);
+      return true;
+    }
     if (step.do === 'deliver') {
       const letter = this.mail.take(step);
       if (letter !== undefined) this.give(step.on, { do: 'receive', letter });
@@ -77,7 +85,7 @@ export class CoreRun implements Run<CoreStep> {
     this.views[at] = effect.view;
     for (const letter of effect.sent) this.mail.post(letter);
     this.broken = this.history.judge(input, before, effect, this.views) ?? this.#leaseOfAnother(before, effect.view);
-    this.#last = { input, before };
+    this.#last = { input, before, effect };
     this.#situation = undefined;
   }
 
@@ -94,7 +102,7 @@ export class CoreRun implements Run<CoreStep> {
   }
 
   situation(): Situation | undefined {
-    return this.#isHealed ? undefined : (this.#situation ??= situationOf(this));
+    return this.#isOver ? undefined : (this.#situation ??= situationOf(this));
   }
 
   tell(step: CoreStep): string {
@@ -106,11 +114,7 @@ export class CoreRun implements Run<CoreStep> {
         ...this.views.map((view) => `        ${stateOf(view)}`),
       ].join('\n');
     }
-    const { input, before } = this.#last!;
-    return inWords(
-      input,
-      before,
-      this.views.find(({ id }) => id === before.id)!,
-    );
+    const { input, before, effect } = this.#last!;
+    return inWords(step.do === 'read-late' ? step : input, before, effect);
   }
 }

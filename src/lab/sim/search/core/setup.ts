@@ -49,7 +49,8 @@ export interface CoreSetup {
 
 /** What happens to one member. */
 export type Action = { on: NodeId } & (
-  | { do: 'time-out' | 'tick' | 'lose-leader' | 'step-down' | 'propose' | 'read' | 'snapshot' }
+  | { do: 'time-out' | 'tick' | 'lose-leader' | 'step-down' | 'propose' | 'snapshot' }
+  | { do: 'read'; count?: number }
   | { do: 'sync' | 'sync-all' | 'install' | 'crash' | 'tear-write' | 'lose-write' }
   | { do: 'damage'; entries: number }
   | { do: 'transfer' | 'lose-link'; to: NodeId }
@@ -65,7 +66,13 @@ export interface Healing {
   down?: NodeId[];
 }
 
-export type CoreStep = Action | Delivery | Healing;
+/** A leader that was replaced gets reads, and no messages. It may follow a healing; no other kind of step follows it. */
+export interface LateReads {
+  do: 'read-late';
+  on: NodeId;
+}
+
+export type CoreStep = Action | Delivery | Healing | LateReads;
 
 export const idsOf = ({ voters, learners, joiners }: CoreSetup): NodeId[] =>
   Array.from({ length: voters + learners + joiners }, (_, i) => `n${i + 1}`);

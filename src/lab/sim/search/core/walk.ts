@@ -6,8 +6,9 @@ import { Weather } from '../mail.ts';
 import { isPossible, KINDS, type Kind } from './actions.ts';
 import type { Group } from './group.ts';
 import { allowsHub } from './healing.ts';
+import { isReplaced } from './late-reads.ts';
 import type { View } from './member.ts';
-import type { Action, CoreStep } from './setup.ts';
+import type { Action, CoreStep, Healing } from './setup.ts';
 
 const HEAL_CHANCE = 0.08;
 /** Each member is a different hub, so this healing is tried more often. */
@@ -44,11 +45,17 @@ export function* walk(group: Group, prng: Prng): Generator<CoreStep, void, void>
       else yield* act(group, kinds, weather.awake, prng);
     }
   }
-  if (allowsHub(group.setup) && prng.chance(HUB_CHANCE)) yield { do: 'heal', hub: pick(ids, prng) };
-  else if (!prng.chance(HEAL_CHANCE)) return;
-  else if (prng.chance(0.5))
-    yield { do: 'heal', down: [...new Set([pick(ids, prng), pick(ids, prng)])].slice(prng.below(2)) };
-  else yield { do: 'heal' };
+  yield* healing(group, ids, prng);
+  for (const view of group.views) if (isReplaced(view, group.history)) yield { do: 'read-late', on: view.id };
+}
+
+function healing({ setup, views }: Group, ids: readonly NodeId[], prng: Prng): Healing[] {
+  if (allowsHub(setup) && prng.chance(HUB_CHANCE)) return [{ do: 'heal', hub: pick(ids, prng) }];
+  if (!prng.chance(HEAL_CHANCE)) return [];
+  if (prng.chance(0.5)) return [{ do: 'heal' }];
+  // A leader that stays down is replaced, and does not know it.
+  const first = views.find(({ role }) => role === 'leader')?.id ?? pick(ids, prng);
+  return [{ do: 'heal', down: [...new Set([pick(ids, prng), first])].slice(prng.chance(0.5) ? -1 : 0) }];
 }
 
 function diskStep({ views }: Group, working: readonly NodeId[], prng: Prng): Action | undefined {

@@ -2,8 +2,8 @@
 import type { ConfigurationChange, Entry, Message } from '#src/consensus/raft/types.ts';
 import { nameOf } from './disk.ts';
 import type { Offer } from './letters.ts';
-import type { Input, View } from './member.ts';
-import type { Action } from './setup.ts';
+import type { Effect, Input, View } from './member.ts';
+import type { Action, LateReads } from './setup.ts';
 
 const ROLES = { follower: 'follows', preCandidate: 'asks for pre-votes', candidate: 'stands', leader: 'leads' };
 
@@ -27,8 +27,9 @@ const ACTIONS: Readonly<Record<Action['do'], string>> = {
   damage: 'starts with damage at the end of its log',
 };
 
-export function inWords(input: Input, before: View, after: View): string {
+export function inWords(input: Input | LateReads, before: View, { view: after, confirmed }: Effect): string {
   const changes = factsOf(after).filter((fact, at) => fact !== factsOf(before)[at]);
+  for (const index of new Set(confirmed.map((read) => read.index))) changes.push(`answers a read at entry ${index}`);
   return `${after.id} ${eventOf(input)}${changes.length === 0 ? '' : ` → ${changes.join(', ')}`}`;
 }
 
@@ -43,7 +44,8 @@ function factsOf({ role, term, log, commit, doubt, impaired }: View): string[] {
   return [`${ROLES[role]} in term ${term}`, `log ${log.join(' ')}`, `commit ${commit}`, whole];
 }
 
-function eventOf(input: Input): string {
+function eventOf(input: Input | LateReads): string {
+  if (input.do === 'read-late') return 'is cut off, still takes itself for the leader, and gets reads';
   if (input.do === 'receive') return `gets from ${input.letter.from} ${messageOf(input.letter.message)}`;
   const object = 'to' in input ? ` ${input.to}` : 'change' in input ? ` ${changeOf(input.change)}` : '';
   return ACTIONS[input.do] + object;

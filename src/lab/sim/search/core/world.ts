@@ -1,8 +1,8 @@
 /**
  * The world `core`: the real Raft cores of 3 to 7 members, without replica, log files and store. Each message, timer and finished write is
  * a step of its own, so the search can bring about any order of them.
- * Read next: setup.ts (conditions and steps), member.ts (a core and its disk), history.ts and healing.ts (the checks), walk.ts and
- * sketch.ts (the guidance), branching.ts (all states).
+ * Read next: setup.ts (conditions and steps), member.ts (a core and its disk), history.ts, healing.ts and late-reads.ts (the checks),
+ * walk.ts and sketch.ts (the guidance), branching.ts (all states).
  */
 import { COMPLETES_MARKS, RAFT_MARKS } from '#src/consensus/raft/marks.ts';
 import type { World } from '../world.ts';
