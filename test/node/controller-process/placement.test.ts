@@ -183,14 +183,15 @@ test('a process that dies with writes under way leaves no Pod to be created twic
   const cluster = await new Cluster(1, 'always').up();
   const { stage } = cluster;
   await cluster.untilIn('process');
+  await stage.pass(2000);
   const creates = cluster.countCreates();
   cluster.slowDisks(250);
   await cluster.createSet('web', 100);
-  await stage.until('begun', () => cluster.pods >= 15);
-  await stage.pass(20);
+  const { members } = cluster.leader.node.inspect()!;
+  await stage.until('a write under way', () => members.status().lastIndex > members.status().commitIndex);
+  t.true(creates() < 100, 'the rollout is not over');
   cluster.processes[0]!.kill();
   await cluster.untilIn('thread');
-  t.true(creates() < 100, 'the rollout is not over');
   await stage.pass(3000);
   cluster.slowDisks(0);
   await stage.pass(5000);
