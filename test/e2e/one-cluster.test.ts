@@ -7,6 +7,7 @@ import { canMakeNetns, createLab, isRoot, kubectlPath, type Lab } from '#test/su
 import { needs } from '#test/support/needs.ts';
 import { addresses } from './addresses.ts';
 import { clusterSettings } from './cluster-settings.ts';
+import { controllerProcess } from './controller-process.ts';
 import { customResources } from './custom-resources.ts';
 import { logs } from './logs.ts';
 import { metrics } from './metrics.ts';
@@ -28,6 +29,7 @@ const STORIES: Record<string, (t: ExecutionContext, lab: Lab) => Promise<void>> 
   'what containers wrote is found from any node, also when their Pods are gone': logs,
   'metrics of all nodes have history, and a Prometheus of a team scrapes them': metrics,
   'kubectl and watches go on when the process that serves the API dies': workers,
+  'controllers work in a process of their own, and go on in the server when it dies': controllerProcess,
   'exec, cp, attach, run, debug, port-forward and proxy with each kubectl, through another node': streams,
 };
 
