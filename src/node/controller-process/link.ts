@@ -10,7 +10,7 @@ import type { Counted, Metrics } from '#src/base/metrics.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Companions } from '#src/base/ports/companions.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+import type { ProblemKind } from '#src/base/ports/problems.ts';
 import type { ProblemMessage } from '#src/base/problem-relay.ts';
 import type { Proposer } from '#src/base/store/command.ts';
 import type { Reader } from '#src/base/store/view.ts';
@@ -42,12 +42,11 @@ const VIEW_TIMEOUT_MS = 10_000;
 /** It has nothing to save. */
 const END_MS = 1000;
 
-const FAILED: ExpiringProblemKind = {
+const FAILED: ProblemKind = {
   part: 'controller-process',
   effect: "Controllers run in the leader's thread, so rollouts delay other requests.",
   remedy: 'Check the free memory of this server. To stop the attempts, set controllers.process: never.',
   afterMs: 0,
-  expiresMs: RETRY_MS,
 };
 
 export interface LinkOptions {
@@ -65,7 +64,7 @@ export interface LinkOptions {
 }
 
 export interface ProcessLink {
-  /** Does nothing while the process runs, or waits for its next start after a failure. */
+  /** To be called regularly while the process is wanted. After a failure it reports the problem, and waits for the next start. */
   start(): void;
   stop(): void;
   /** 'ready': it can take over. 'none': there is no process, or it still loads the state. */
@@ -95,6 +94,8 @@ export function createProcessLink(options: LinkOptions, changed: () => void): Pr
   const log = options.log.scope('duties');
   const proposals = new Set<Promise<unknown>>();
   let session: Session | undefined;
+  /** Why the last process ended. It is a problem until the next one works. */
+  let failure: string | undefined;
   const send = (message: ToProcess): void => kept.send(message);
   const kept = keepCompanion({
     ...{ companions, clock, log, command: COMMAND, what: 'the controller process', problem: FAILED },
@@ -103,7 +104,7 @@ export function createProcessLink(options: LinkOptions, changed: () => void): Pr
     first: () => [open()],
     message: (message) => take(message as Exclude<FromProcess, ProblemMessage>),
     ended(why) {
-      log.problems.failed(FAILED, why);
+      failure = why;
       close();
       changed();
     },
@@ -139,7 +140,8 @@ export function createProcessLink(options: LinkOptions, changed: () => void): Pr
   function giveUp(why: string): void {
     kept.stop();
     close();
-    log.warn('the controller process is given up', { why, inMs: RETRY_MS }, FAILED);
+    failure = why;
+    log.warn('the controller process is given up', { why, inMs: RETRY_MS });
     kept.start(RETRY_MS);
     changed();
   }
@@ -198,8 +200,12 @@ export function createProcessLink(options: LinkOptions, changed: () => void): Pr
   });
 
   return {
-    start: () => kept.start(),
+    start() {
+      kept.start();
+      if (failure !== undefined) log.problems.failed(FAILED, failure);
+    },
     stop() {
+      failure = undefined;
       kept.stop();
       close();
     },
@@ -208,6 +214,8 @@ export function createProcessLink(options: LinkOptions, changed: () => void): Pr
     },
     work(term, revision) {
       session!.state = 'working';
+      failure = undefined;
+      log.problems.ended(FAILED);
       send({ type: 'work', term, revision });
     },
     async settled() {
