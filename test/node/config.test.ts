@@ -84,7 +84,11 @@ const refusals: [title: string, settings: object, message: RegExp][] = [
     { ...base, scheduler: { policy: 'policy.yaml' } },
     /'scheduler\.policy' is "policy\.yaml"; it must be the path of a TypeScript or JavaScript module/,
   ],
-  ['a switch for the controller process', { ...base, controllers: { process: true } }, /'controllers\.process' is true; .*auto, always, never/],
+  [
+    'a switch for the controller process',
+    { ...base, controllers: { process: true } },
+    /'controllers\.process' is true; .*auto, always, never/,
+  ],
   [
     'a part of the nodes above all of them',
     { ...base, scheduler: { percentageOfNodesToScore: 150 } },

@@ -146,6 +146,8 @@ export class Core {
   pendingSnapshot: { request: number; about: Uint8Array; nodes: string[]; hasBegun: boolean } | undefined;
   /** Regions that are copied to those that lack them. */
   readonly filling = new Set<number>();
+  /** Regions that no in-sync copy could read, with the time of the next attempt to copy them. */
+  readonly unreadable = new Map<number, number>();
 
   closing: 'asked' | 'bye' | undefined;
   out: WriterOutput<WriterRecord> = { messages: [], answers: [], freed: [] };

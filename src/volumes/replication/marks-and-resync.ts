@@ -104,6 +104,8 @@ export function fill(core: Core, nowMs: number): void {
     for (const region of todo) {
       if (core.filling.size >= most) return;
       if (core.filling.has(region) || sources.every((source) => source.todo!.has(region))) continue;
+      if (nowMs < (core.unreadable.get(region) ?? 0)) continue;
+      core.unreadable.delete(region);
       core.filling.add(region);
       const at = region * REGION_BYTES;
       begin(core, { type: 'fill', at, length: Math.min(REGION_BYTES, core.record.bytes - at) }, nowMs);

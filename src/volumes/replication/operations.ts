@@ -7,6 +7,8 @@ import { type DiskError, REGION_BYTES, regionsOf } from './messages.ts';
 
 /** While Pods write, copies mark this many regions in advance. After a crash the next writer compares them too. */
 const HOT_REGIONS = 256;
+/** The damage may last, and the other regions must be copied meanwhile. */
+const UNREADABLE_RETRY_MS = 5000;
 
 export function ask(core: Core, wanted: Wanted & { request: number }, nowMs: number): void {
   if (core.state === 'ended' || core.closing !== undefined) {
@@ -267,7 +269,10 @@ function fail(core: Core, operation: Operation, error: DiskError, nowMs: number)
     for (let region = first; isWhole && region <= last; region += 1) todo?.delete(region);
   answer(core, operation, error);
   core.operations.delete(operation.id);
-  if (operation.type === 'fill') core.filling.delete(operation.at / REGION_BYTES);
+  if (operation.type === 'fill') {
+    core.filling.delete(first);
+    core.unreadable.set(first, nowMs + UNREADABLE_RETRY_MS);
+  }
   if (core.held.length > 0) release(core, nowMs);
 }
 

@@ -208,6 +208,28 @@ test('damage on all copies is told, and does not keep others from their regions'
   t.is(volume.ask('write', REGION_BYTES, [1])!.error, undefined);
 });
 
+test('a region that the last in-sync copy cannot read is retried slowly, and the other regions are filled meanwhile', (t) => {
+  const volume = new Volume('a', 'b');
+  volume.open('a');
+  volume.down.add('b');
+  volume.ask('write', 0, [1]);
+  volume.pass(2 * SILENT_MS);
+  for (let region = 1; region < REGIONS; region += 1) volume.ask('write', region * REGION_BYTES, [1]);
+  const disk = volume.disks.get('a')!;
+  let attempts = 0;
+  // The limit ends a writer that retries at once.
+  disk.refuse = (work) => (work.type === 'read' && work.at === 0 && (attempts += 1) < 100 ? 'damaged' : undefined);
+  volume.down.delete('b');
+  volume.writer.linked('b', volume.nowMs);
+  volume.pass(10_000);
+  t.deepEqual([volume.states(), volume.writer.missing['b']], ['a whole, b behind', 1]);
+  t.true(attempts <= 3, `${attempts} attempts`);
+
+  disk.refuse = () => undefined;
+  volume.pass(10_000);
+  t.is(volume.states(), 'a whole, b whole');
+});
+
 test('a copy with a full disk is left out; the last one tells that it is full', (t) => {
   const volume = new Volume('a', 'b');
   volume.open('a');
