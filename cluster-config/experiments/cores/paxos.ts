@@ -21,6 +21,8 @@ type Message = { ballot: number } & (
 
 const SILENCE_MS = 250;
 const HEARTBEAT_MS = 50;
+/** A leader gives up when no majority has answered for this long. */
+const QUORUM_MS = 1000;
 const PLACES_MAX = 100;
 
 class Paxos implements Core {
@@ -39,6 +41,8 @@ class Paxos implements Core {
   inherited = 0;
   promises = new Map<string, { from: number; accepted: Accepted[] }>();
   peers = new Map<string, { have: number; sent: number; round: number; isAsked: boolean }>();
+  /** When each other member last answered this leader. */
+  answeredMs = new Map<string, number>();
   /** Members that have answered, and hear no leader either. */
   here = new Set<string>();
   heardMs = -Infinity;
@@ -96,7 +100,9 @@ class Paxos implements Core {
   // ── who leads ───────────────────────────────────────────────────────────────────────────────
 
   tick(): void {
-    if (this.role === 'leads') return this.sendAll();
+    // A leader that is heard and hears nobody would keep the others from choosing another one.
+    const answering = [...this.answeredMs.values()].filter((ms) => this.start.now() - ms < QUORUM_MS);
+    if (this.role === 'leads' && this.isMajority(answering.length + 1)) return this.sendAll();
     // Who reaches no majority would only take the ballot from those that do.
     this.role = 'asks';
     this.leader = undefined;
@@ -171,6 +177,7 @@ class Paxos implements Core {
     this.reads = [];
     this.onDisk = this.decided;
     this.peers = new Map(this.others.map((id) => [id, { have: 0, sent: this.decided, round: 0, isAsked: false }]));
+    this.answeredMs = new Map(this.others.map((id) => [id, this.start.now()]));
     this.write(this.decided, this.log.slice(this.decided), []);
     this.sendAll();
   }
@@ -215,11 +222,13 @@ class Paxos implements Core {
 
   onAccepted(from: string, { have, round }: Message & { type: 'accepted' }): void {
     const peer = this.peers.get(from)!;
+    this.answeredMs.set(from, this.start.now());
     peer.round = Math.max(peer.round, round);
     peer.have = Math.max(peer.have, have);
-    peer.sent = peer.have;
+    // A member that has restarted counts from the first place again. What it has accepted stays accepted.
+    peer.sent = have;
     peer.isAsked = false;
-    if (peer.have < this.log.length || peer.round < this.round) this.sendTo(from);
+    if (have < this.log.length || peer.round < this.round) this.sendTo(from);
     this.decide();
   }
 

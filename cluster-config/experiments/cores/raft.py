@@ -11,6 +11,8 @@ import sys
 
 ELECTION_MS = 250
 HEARTBEAT_MS = 50
+# A leader gives up when no majority has answered for this long.
+QUORUM_MS = 1000
 ENTRIES_MAX = 100
 
 
@@ -32,6 +34,7 @@ class Raft:
         self.writing, self.done = [], 0
         self.votes, self.round, self.reads, self.works = set(), 0, [], []
         self.next, self.match, self.heard, self.asked = {}, {}, {}, set()
+        self.answered = {}
         self.wait_for_leader()
 
     @property
@@ -64,7 +67,9 @@ class Raft:
     # Elections (Raft 5.2, 5.4.1)
 
     def tick(self):
-        if self.role == "leader":
+        # A leader that is heard and hears nobody would keep the others from electing another one (Ongaro's thesis, 6.2).
+        answering = sum(self.now - then < QUORUM_MS for then in self.answered.values())
+        if self.role == "leader" and self.is_majority(answering + 1):
             return self.send_all()
         self.role, self.leader, self.votes = "candidate", None, set()
         self.term, self.voted_for = self.term + 1, self.id
@@ -82,6 +87,7 @@ class Raft:
         self.match = {one: 0 for one in self.others}
         self.heard = {one: 0 for one in self.others}
         self.asked = set()
+        self.answered = {one: self.now for one in self.others}
         self.log.append({"term": self.term, "command": None})
         self.write(self.last)
         self.send_all()
@@ -163,6 +169,7 @@ class Raft:
         self.works.append({"sendNow": [{"to": to, "message": message}]})
 
     def on_appended(self, sender, reply):
+        self.answered[sender] = self.now
         self.heard[sender] = max(self.heard[sender], reply["round"])
         if reply["ok"]:
             self.match[sender] = max(self.match[sender], reply["index"])

@@ -16,6 +16,8 @@ type Message = { term: number } & (
 
 const ELECTION_MS = 250;
 const HEARTBEAT_MS = 50;
+/** A leader gives up when no majority has answered for this long. */
+const QUORUM_MS = 1000;
 const ENTRIES_MAX = 100;
 
 class Raft implements Core {
@@ -33,6 +35,8 @@ class Raft implements Core {
   votes = new Set<string>();
   /** As leader, for each other member: the next entry to send, the last one that it surely has, and the last round that it has answered. */
   peers = new Map<string, { next: number; match: number; round: number; isAsked: boolean }>();
+  /** When each other member last answered. */
+  answeredMs = new Map<string, number>();
   /** Each round of messages has a number. Whoever answers it still followed this leader when the round began. */
   round = 0;
   reads: { id: number; round: number; index: number }[] = [];
@@ -96,7 +100,9 @@ class Raft implements Core {
   // ── elections (§5.2, §5.4.1) ────────────────────────────────────────────────────────────────
 
   tick(): void {
-    if (this.role === 'leader') return this.sendAll();
+    // A leader that is heard and hears nobody would keep the others from electing another one (Ongaro's thesis, §6.2).
+    const answering = [...this.answeredMs.values()].filter((ms) => this.start.now() - ms < QUORUM_MS);
+    if (this.role === 'leader' && this.isMajority(answering.length + 1)) return this.sendAll();
     this.role = 'candidate';
     this.leader = undefined;
     this.term += 1;
@@ -118,6 +124,7 @@ class Raft implements Core {
     this.persisted = this.lastIndex;
     this.reads = [];
     this.peers = new Map(this.others.map((id) => [id, { next: this.log.length, match: 0, round: 0, isAsked: false }]));
+    this.answeredMs = new Map(this.others.map((id) => [id, this.start.now()]));
     // Only with an entry of its own term a leader learns what is committed (§8).
     this.log.push({ term: this.term });
     this.write(this.lastIndex, []);
@@ -196,6 +203,7 @@ class Raft implements Core {
 
   onAppended(from: string, { ok, index, round }: Message & { type: 'appended' }): void {
     const peer = this.peers.get(from)!;
+    this.answeredMs.set(from, this.start.now());
     peer.round = Math.max(peer.round, round);
     if (ok) peer.match = Math.max(peer.match, index);
     peer.next = ok ? Math.max(peer.next, index + 1) : Math.max(peer.match + 1, Math.min(index, peer.next - 1));
