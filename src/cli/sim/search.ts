@@ -2,17 +2,18 @@
  * `kontiki sim --search` and `--replay`: chooses the worlds, prints what the search has covered, and shrinks, tells and saves a finding.
  * Read next: worlds.ts, src/lab/sim/search/search.ts.
  */
-import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
-import { messageOf } from '#src/base/fault.ts';
+import { isFault, messageOf } from '#src/base/fault.ts';
 import { shrunk, storyOf } from '#src/lab/sim/search/finding.ts';
-import { search, searchAll, type Outcome, type Searched } from '#src/lab/sim/search/search.ts';
-import type { Case, Finding, World } from '#src/lab/sim/search/world.ts';
+import { search, searchAll, type Outcome, type Searched, type SearchOptions } from '#src/lab/sim/search/search.ts';
+import type { Finding, World } from '#src/lab/sim/search/world.ts';
 import { outputFlags } from '../output-flags.ts';
 import { KONTIKI } from '../self.ts';
 import { choiceFlag, type Flags, integerFlag, shellWord, textFlag, UsageError } from '../usage.ts';
-import { coreChoice } from './cores.ts';
+import { coreChoice, OWN } from './cores.ts';
+import { savedCase } from './saved-case.ts';
+import { beat, watched } from './watchdog.ts';
 import { WORLDS, worldsFor, type Code } from './worlds.ts';
 
 export const SEARCH_FLAGS = {
@@ -28,14 +29,18 @@ export const SEARCH_FLAGS = {
     meaning: 'processor time for --search; with --mutants for each mistake (default: 60)',
   },
   exhaustive: { type: 'boolean', meaning: 'with --search: visit all states within small bounds' },
-  rules: { type: 'string', value: 'FILE', meaning: 'with --search: a module with rules of your own' },
+  rules: { type: 'string', value: 'FILE', meaning: 'with --search or --replay: a module with rules of your own' },
   older: { type: 'string', value: 'DIR', meaning: 'with --search: a checkout of the release that older members run' },
   replay: { type: 'string', value: 'FILE', meaning: 'play and tell the case that --search wrote' },
 } as const;
 
 const OF_RANDOM_RUNS = ['tier', 'seeds', 'profile', 'nodes', 'writes', 'story', 'shrink', 'faults'];
-/** Processor time for shrinking a finding. */
-const SHRINK_SECONDS = 60;
+/** The flags that replace a part of a saved case. */
+const REPLACEABLE = ['rules', 'core', 'older'] as const;
+/** Shrinking a finding gets as much processor time as the search, within these bounds. */
+const [SHRINK_SECONDS_MIN, SHRINK_SECONDS_MAX] = [10, 60];
+/** The exit code that a shell reports after Ctrl-C. */
+const INTERRUPTED = 130;
 /** Processor time between two lines of progress. */
 const PROGRESS_SECONDS = 60;
 
@@ -43,6 +48,8 @@ type Write = (value: unknown) => Promise<void>;
 
 /** Processor time, so that a busy machine searches as much as an idle one. */
 export function usedSeconds(): number {
+  // Every loop of the search looks at the time.
+  beat();
   const { user, system } = process.cpuUsage();
   return (user + system) / 1e6;
 }
@@ -52,13 +59,20 @@ export const isSearch = ({ values }: Flags): boolean =>
 
 /** Exit code 1 when a guarantee is broken; with `--mutants`, when a mistake is not found. */
 export async function searchCommand(flags: Flags): Promise<number> {
-  const { values } = flags;
   refuseMixtures(flags);
-  if (typeof values['replay'] === 'string') return replayFile(values['replay']);
+  const code = codeOf(flags);
+  const path = flags.values['replay'];
+  return typeof path === 'string' ? replayFile(path, code) : watched(modulesOf(code), () => searchWorlds(flags, code));
+}
+
+const modulesOf = ({ rules, core }: Code): string[] =>
+  [rules, core].filter((path): path is string => typeof path === 'string' && path !== OWN);
+
+async function searchWorlds(flags: Flags, code: Code): Promise<number> {
+  const { values } = flags;
   const seed = integerFlag(flags, 'seed', 1, { min: 0, max: 2 ** 31 });
   const minutes = integerFlag(flags, 'minutes', 1, { min: 1, max: 24 * 60 });
   const seconds = integerFlag(flags, 'seconds', 60 * minutes, { min: 1, max: 24 * 3600 });
-  const code = codeOf(flags);
   const names = worldsOf(flags, code);
   const [out] = await outputFlags(flags, ['json']);
   const write: Write = async (value) => out?.write(`${JSON.stringify(value)}\n`);
@@ -70,9 +84,9 @@ export async function searchCommand(flags: Flags): Promise<number> {
     throw new UsageError(
       `--exhaustive needs a world with small bounds, and ${names.join(', ')} has none; leave it out`,
     );
-  const { searched, finding }: Outcome = isExhaustive
+  const { searched, finding, isInterrupted }: Outcome & { isInterrupted?: boolean } = isExhaustive
     ? searchAll(worlds, { seconds, usedSeconds })
-    : await search(worlds, {
+    : await searchUntilInterrupt(worlds, {
         seed,
         seconds,
         usedSeconds,
@@ -82,7 +96,7 @@ export async function searchCommand(flags: Flags): Promise<number> {
   const missed = isExhaustive ? [] : marksMissed(searched);
   if (finding !== undefined) {
     const world = worlds.find(({ name }) => name === finding.world)!;
-    await write({ code, ...(await tell(world, finding, print)) });
+    await write({ code, ...(await tell(world, finding, { seconds, print })) });
     print(
       out === undefined
         ? 'to save the case, add --json FILE'
@@ -92,16 +106,35 @@ export async function searchCommand(flags: Flags): Promise<number> {
   }
   for (const mark of missed) print(`  never reached: ${mark}`);
   const isCut = searched.some(({ bounds }) => bounds?.isComplete === false);
-  print(isCut ? '✘ not all states were visited; give more --seconds' : '✔ no guarantee was broken');
+  if (isInterrupted === true) print('interrupted; no guarantee was broken so far');
+  else print(isCut ? '✘ not all states were visited; give more --seconds' : '✔ no guarantee was broken');
   await write({ seed, worlds: searched.map(figuresOf), marksMissed: missed });
+  if (isInterrupted === true) return INTERRUPTED;
   return isCut || (values['coverage'] === true && missed.length > 0) ? 1 : 0;
+}
+
+/** The first Ctrl-C ends the search as if its time were over. The second one ends the process. */
+async function searchUntilInterrupt(
+  worlds: readonly World[],
+  options: SearchOptions,
+): Promise<Outcome & { isInterrupted: boolean }> {
+  const stop = new AbortController();
+  const interrupt = (): void => stop.abort();
+  process.once('SIGINT', interrupt);
+  try {
+    return { ...(await search(worlds, { ...options, signal: stop.signal })), isInterrupted: stop.signal.aborted };
+  } finally {
+    process.off('SIGINT', interrupt);
+  }
 }
 
 function refuseMixtures({ values }: Flags): void {
   const given = (names: readonly string[]): string | undefined => names.find((name) => values[name] !== undefined);
-  const beside = given(Object.keys(values).filter((name) => name !== 'replay'));
+  const beside = given(Object.keys(values).filter((name) => !['replay', ...REPLACEABLE].includes(name)));
   if (values['replay'] !== undefined && beside !== undefined)
-    throw new UsageError(`--replay plays the case as it was saved; leave out --${beside}`);
+    throw new UsageError(
+      `--replay plays the saved steps, and takes only --${REPLACEABLE.join(', --')}; leave out --${beside}`,
+    );
   if (values['replay'] === undefined && values['search'] !== true)
     throw new UsageError(`--${given(Object.keys(SEARCH_FLAGS))} belongs to --search; add it`);
   const random = given(OF_RANDOM_RUNS);
@@ -146,8 +179,14 @@ function worldsOf(flags: Flags, code: Code): string[] {
   );
 }
 
-const loaded = (names: readonly string[], code: Code): Promise<World[]> =>
-  Promise.all(names.map((name) => WORLDS[name]!.load(code)));
+/** A module that cannot be loaded is bad input. Exit code 1 would look like a finding. */
+async function loaded(names: readonly string[], code: Code): Promise<World[]> {
+  try {
+    return await Promise.all(names.map((name) => WORLDS[name]!.load(code)));
+  } catch (error) {
+    throw isFault(error, 'LAB_RULES') ? new UsageError(messageOf(error)) : error;
+  }
+}
 
 function progress(print: ((line: string) => void) | undefined): (searched: readonly Searched[]) => Promise<void> {
   let nextSeconds = usedSeconds() + PROGRESS_SECONDS;
@@ -184,34 +223,39 @@ function marksMissed(searched: readonly Searched[]): string[] {
 }
 
 /** Shrinks and prints a finding. Returns what is to be saved. */
-async function tell(world: World, found: Finding, print: (line: string) => void): Promise<Finding> {
+async function tell(
+  world: World,
+  found: Finding,
+  { seconds, print }: { seconds: number; print: (line: string) => void },
+): Promise<Finding> {
   print(`found after ${found.steps.length} steps: ${found.broken.message.split('\n')[0]}`);
-  const endSeconds = usedSeconds() + SHRINK_SECONDS;
+  const endSeconds = usedSeconds() + Math.min(SHRINK_SECONDS_MAX, Math.max(SHRINK_SECONDS_MIN, seconds));
   const smaller = await shrunk(world, found, () => usedSeconds() > endSeconds);
   if (smaller === undefined) print('✘ the same steps do not break it again: the code under test is not deterministic');
   else print((await storyOf(world, smaller)).lines.join('\n'));
   return smaller ?? found;
 }
 
-async function replayFile(path: string): Promise<number> {
-  let read: Partial<Case & { code: Code }> | null;
-  try {
-    read = JSON.parse(await readFile(path, 'utf8')) as typeof read;
-  } catch (error) {
-    throw new UsageError(`--replay ${path} cannot be read: ${messageOf(error)}`);
+/** `given` replaces parts of the case's code, so that a fix can be tried on it. */
+async function replayFile(path: string, given: Code): Promise<number> {
+  const saved = await savedCase(path);
+  const code = { ...saved.code };
+  for (const part of REPLACEABLE) {
+    if (given[part] === undefined) continue;
+    if (!WORLDS[saved.world]!.takes.includes(part))
+      throw new UsageError(`${path} is a case of the world '${saved.world}', which takes no --${part}; leave it out`);
+    Object.assign(code, { [part]: given[part] });
   }
-  const { world: name = '', setup, steps, code = {} } = read ?? {};
-  const wanted = `it needs 'setup', 'steps', and a 'world' of ${Object.keys(WORLDS).join(', ')} that takes its 'code'`;
-  if (typeof code !== 'object' || code === null || !worldsFor(code).includes(name) || !setup || !Array.isArray(steps))
-    throw new UsageError(`--replay ${path} is no case of --search: ${wanted}`);
-  const world = await WORLDS[name]!.load(code);
-  const { lines, broken } = await storyOf(world, { world: name, setup, steps }).catch((error: unknown) => {
-    throw new UsageError(
-      `--replay ${path} has a setup or step that the world '${name}' cannot play: ${messageOf(error)}`,
-    );
+  return watched(modulesOf(code), async () => {
+    const [world] = await loaded([saved.world], code);
+    const { lines, broken } = await storyOf(world!, saved).catch((error: unknown) => {
+      throw new UsageError(
+        `--replay ${path} has a setup or step that the world '${saved.world}' cannot play: ${messageOf(error)}`,
+      );
+    });
+    console.log(lines.join('\n'));
+    return broken === undefined ? 0 : 1;
   });
-  console.log(lines.join('\n'));
-  return broken === undefined ? 0 : 1;
 }
 
 /** Plants each mistake in turn, and searches the worlds in which it can be planted. */

@@ -67,7 +67,7 @@ export const FLAGS = {
     type: 'string',
     value: 'CORE',
     meaning:
-      'your own protocol instead of Raft: a module such as ./my-core.ts, or a program such as "python3 my_raft.py"; with --tier consensus or --search',
+      'your own protocol instead of Raft: a module such as ./my-core.ts, or a program such as "python3 my_raft.py"; with --tier consensus, --search or --replay',
   },
   story: { type: 'boolean', meaning: 'print a timeline of the run; --tier federation only' },
   coverage: { type: 'boolean', meaning: 'count rare situations; exit code 1 if one never occurred' },

@@ -6,6 +6,8 @@ import { RAFT_MUTATIONS } from '#src/consensus/raft/raft.ts';
 import { REPLICA_MUTATIONS } from '#src/consensus/replica/replica.ts';
 import { rulesFrom } from '#src/host/rules-module.ts';
 import type { CoreChoice } from '#src/lab/experiment.ts';
+import type { CaseRules } from '#src/lab/sim/search/case-fields.ts';
+import { CORE_CASES, FEDERATION_CASES, REPLICAS_CASES, VOLUME_CASES } from '#src/lab/sim/search/cases.ts';
 import type { CoreCode } from '#src/lab/sim/search/core/blueprints.ts';
 import { coreWorld } from '#src/lab/sim/search/core/world.ts';
 import { FEDERATION_MUTATIONS } from '#src/lab/sim/search/federation/mistakes.ts';
@@ -34,6 +36,7 @@ interface Known {
   mutations: readonly string[];
   /** What else of `Code` the world can use. */
   takes: readonly (keyof Code)[];
+  cases: CaseRules;
   load(code: Code): Promise<World>;
 }
 
@@ -44,6 +47,7 @@ export const WORLDS: Readonly<Record<string, Known>> = {
   core: {
     mutations: RAFT_MUTATIONS,
     takes: ['rules', 'older'],
+    cases: CORE_CASES,
     load: async (code) =>
       coreWorld({
         mutations: planted(RAFT_MUTATIONS, code),
@@ -54,6 +58,7 @@ export const WORLDS: Readonly<Record<string, Known>> = {
   replicas: {
     mutations: REPLICA_MUTATIONS,
     takes: ['rules', 'core'],
+    cases: REPLICAS_CASES,
     async load(code) {
       const rules = await rulesFrom(code.rules);
       const core = await coreFrom(code.core, { rules });
@@ -63,11 +68,13 @@ export const WORLDS: Readonly<Record<string, Known>> = {
   volume: {
     mutations: VOLUME_MUTATIONS,
     takes: [],
+    cases: VOLUME_CASES,
     load: (code) => Promise.resolve(volumeWorld(planted(VOLUME_MUTATIONS, code)[0])),
   },
   federation: {
     mutations: FEDERATION_MUTATIONS,
     takes: [],
+    cases: FEDERATION_CASES,
     load: (code) =>
       Promise.resolve(federationWorld({ createHost: createSimHost, mutation: planted(FEDERATION_MUTATIONS, code)[0] })),
   },

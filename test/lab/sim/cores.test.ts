@@ -1,15 +1,24 @@
 /** Protocols of one's own: the examples keep their promises under random faults, and what a core does wrong is told in its own words. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import test from 'ava';
 import paxos from '../../../cluster-config/experiments/cores/paxos.ts';
 import raft from '../../../cluster-config/experiments/cores/raft.ts';
 import { coreFrom } from '#src/cli/sim/cores.ts';
 import { createSimHost } from '#src/cli/sim/event-loop.ts';
+import { savedCase } from '#src/cli/sim/saved-case.ts';
+import { usedSeconds } from '#src/cli/sim/search.ts';
+import { WORLDS } from '#src/cli/sim/worlds.ts';
+import type { CoreChoice } from '#src/lab/experiment.ts';
 import { drawCase, runConsensus, type ConsensusCase, type ConsensusResult } from '#src/lab/sim/consensus/run.ts';
 import type { Core, CoreMaker, Start } from '#src/lab/sim/cores/core.ts';
 import type { Profile } from '#src/lab/sim/faults.ts';
+import type { Prng } from '#src/lab/sim/random.ts';
+import { replay } from '#src/lab/sim/search/finding.ts';
+import type { ReplicasSetup } from '#src/lab/sim/search/replica-setup.ts';
+import { replicasWorld } from '#src/lab/sim/search/replicas.ts';
+import { search } from '#src/lab/sim/search/search.ts';
 import { isLong } from './seeds.ts';
 
 async function play(core: CoreMaker | undefined, played: ConsensusCase): Promise<ConsensusResult> {
@@ -54,6 +63,51 @@ test.serial('Raft in Python does, too', async (t) => {
   const { violations, details, counts } = await play(core, { ...rest, knobs: { ...knobs, voters: 3, clients } });
   t.deepEqual(violations, [], details);
   t.true(counts.committed > 1);
+});
+
+// The check heals a quorum that the seed draws, and some seeds must leave the leader out.
+const FOLDER = 'cluster-config/experiments/cores';
+for (const [name, core, seeds] of [
+  ['raft.ts', resolve(FOLDER, 'raft.ts'), 6],
+  ['paxos.ts', resolve(FOLDER, 'paxos.ts'), 6],
+  ['raft.py', { run: ['python3', `${FOLDER}/raft.py`] }, 1],
+] as [string, CoreChoice, number][])
+  test.serial(`in ${name} the others replace a leader that is heard and hears nobody`, async (t) => {
+    const saved = (await savedCase('test/lab/sim/search/paused-leader.json')).setup as ReplicasSetup;
+    const world = await WORLDS['replicas']!.load({ core });
+    for (let seed = saved.seed; seed < saved.seed + seeds; seed += 1) {
+      const run = await world.begin({ ...saved, seed }, () => undefined);
+      const [, leader] = /(n\d) leads/.exec(run.tell({ do: 'pass', ms: 0 }))!;
+      await run.take({ do: 'fault', kind: 'one-way', nodes: [leader], lastsMs: 500, amount: 1 });
+      await run.take({ do: 'heal' });
+      run.close?.();
+      t.is(run.broken, undefined, `seed ${seed}`);
+    }
+  });
+
+test.serial('in Multi-Paxos a member that restarts under the same leader catches up', async (t) => {
+  const { setup } = await savedCase('test/lab/sim/search/paused-leader.json');
+  const world = await WORLDS['replicas']!.load({ core: resolve(FOLDER, 'paxos.ts') });
+  for (const id of ['n1', 'n2']) {
+    const kill = { do: 'fault', kind: 'kill', nodes: [id], lastsMs: 50, amount: 0 };
+    const steps = [{ do: 'pass', ms: 300 }, kill, { do: 'pass', ms: 100 }, { do: 'heal' }];
+    t.is((await replay(world, { setup, steps })).broken, undefined, id);
+  }
+});
+
+test.serial('the search finds a member that forgets its vote only when it restarts', async (t) => {
+  const make = (start: Start): Core =>
+    raft({ ...start, recovered: start.recovered.map((write) => ({ ...(write as object), votedFor: undefined })) });
+  const world = replicasWorld({ createHost: createSimHost, core: { make } });
+  const drawSetup = (prng: Prng): ReplicasSetup => {
+    for (let tries = 0; tries < 100; tries += 1) {
+      const setup = world.drawSetup(prng);
+      if (setup.atElections === true && setup.knobs.voters === 3) return setup;
+    }
+    throw new Error('no setup has faults at elections');
+  };
+  const { finding } = await search([{ ...world, drawSetup }], { seed: 1, seconds: Infinity, usedSeconds, setups: 20 });
+  t.regex(finding?.broken.message ?? '', /decided different commands in place/);
 });
 
 /** Seeds that have shown it, the quickest first. */
@@ -113,6 +167,20 @@ for (const [name, wrong, message] of WRONG)
     t.is(violations[0]?.kind, 'rule');
     t.regex(violations[0]?.message ?? '', message);
   });
+
+test.serial('messages that multiply end the run', async (t) => {
+  const make = ({ self, members }: Start): Core => {
+    const greetings = members.filter((to) => to !== self).map((to) => ({ to, message: 0 }));
+    const works = [{ sendNow: greetings }];
+    let left = 200_000;
+    const receive = (to: string): void => {
+      if ((left -= 1) > 0) works.push({ sendNow: [{ to, message: 0 }, ...(left % 500 === 0 ? greetings : [])] });
+    };
+    return idle({ receive, next: () => works.shift() });
+  };
+  const { violations } = await play({ make, isTrusted: true }, drawCase({ seed: 3, profile: 'calm', nodes: 3 }));
+  t.regex(violations[0]?.message ?? '', /do not come to rest: \d+ events in \d+ ms/);
+});
 
 test.serial('what a program does wrong is told with its last words', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'kt-cores-'));

@@ -29,6 +29,8 @@ export class GroupFaults {
   readonly #faults: Faults<FaultRecord>;
   readonly #rot: Rot;
   #trickles = true;
+  /** The nodes whose faults have ended while those of the others stay. */
+  healed: readonly NodeId[] | undefined;
 
   /** With `script` these faults happen at their times, and none are drawn. */
   constructor(group: SimGroup, script?: readonly FaultRecord[]) {
@@ -70,6 +72,7 @@ export class GroupFaults {
   /** Ends all faults of these nodes and of the links between them, or only of the links to `hub`. Other faults stay. */
   healCore(core: readonly NodeId[], hub?: NodeId): void {
     this.stop();
+    this.healed = core;
     const { network } = this.#group;
     network.quality = calmQuality;
     network.filter = undefined;
@@ -94,6 +97,7 @@ export class GroupFaults {
 
   heal(): void {
     this.stop();
+    this.healed = undefined;
     const { nodes, network } = this.#group;
     network.healAll();
     network.quality = calmQuality;

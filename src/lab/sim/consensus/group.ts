@@ -38,6 +38,9 @@ const linesShown = 12;
 const stepsToCut = 2048;
 const suspectsMax = 3;
 const snapshotsToCut = 4;
+/** Without new faults a group needs some thousand events to come to rest, and its clients cause a few in each ms. */
+const calmStepsMax = 200_000;
+const calmStepsPerMs = 20;
 export const addressOf = (id: NodeId): string => `${id}:1`;
 
 export interface GroupOptions {
@@ -84,6 +87,7 @@ export class SimGroup extends HostedStage implements GroupState {
   readonly #records = new Map<NodeId, unknown[]>();
   readonly #suspects = new Set<NodeId>();
   #cuts = 0;
+  #boundSince: { steps: number; ms: number } | undefined;
 
   protected override readonly keepsTimers = true;
 
@@ -321,6 +325,23 @@ export class SimGroup extends HostedStage implements GroupState {
     this.steps += 1;
     this.checks.afterEvent();
     this.#tryPowerCuts();
+    this.#checkBound();
+  }
+
+  /** Bounds the number of events from now on. Where messages multiply, a wait of some virtual seconds would take hours. */
+  boundEvents(isBounded: boolean): void {
+    this.#boundSince = isBounded ? { steps: this.steps, ms: this.world.nowMs() } : undefined;
+  }
+
+  #checkBound(): void {
+    const since = this.#boundSince;
+    if (since === undefined) return;
+    const [steps, ms] = [this.steps - since.steps, this.world.nowMs() - since.ms];
+    // What the faults have left under way may be as much as all that came before.
+    if (steps <= calmStepsMax + since.steps + calmStepsPerMs * ms) return;
+    this.#boundSince = undefined;
+    const message = `the members do not come to rest: ${steps} events in ${ms.toFixed(0)} ms without a new fault are more than the simulator allows; look for messages that answer each other for ever`;
+    this.report({ kind: 'liveness', message });
   }
 
   get #cutsPower(): boolean {
@@ -367,10 +388,19 @@ function missingOf({ impaired, lostTo, doubt }: Raft): string {
   return lost === undefined ? '' : ` ${of} ${lost.index}/${lost.term}`;
 }
 
+/** A core of one's own says in its own words where it stands. */
+const describeShown = (shown: object): string =>
+  Object.entries(shown)
+    .map(([name, value]) => `${name} ${value}`)
+    .join(', ') || 'shows nothing';
+
 function describeNode({ id, process, raft, retired, fatals }: GroupNode): string {
-  const where = raft
-    ? `${raft.role} term ${raft.currentTerm} leader ${raft.leader} applied ${raft.appliedIndex} commit ${raft.commitIndex} log ${raft.log.firstIndex}..${raft.log.lastIndex} persisted ${raft.log.persistedIndex} voters ${raft.configuration.voters.join()}/${raft.configuration.votersOutgoing.join()} learners ${raft.configuration.learners.join()}${missingOf(raft)}`
-    : 'never ran';
+  const where =
+    raft === undefined
+      ? 'never ran'
+      : 'shown' in raft
+        ? describeShown(raft.shown as object)
+        : `${raft.role} term ${raft.currentTerm} leader ${raft.leader} applied ${raft.appliedIndex} commit ${raft.commitIndex} log ${raft.log.firstIndex}..${raft.log.lastIndex} persisted ${raft.log.persistedIndex} voters ${raft.configuration.voters.join()}/${raft.configuration.votersOutgoing.join()} learners ${raft.configuration.learners.join()}${missingOf(raft)}`;
   const state = process ? (process.replica ? 'running' : 'starting') : retired ? 'retired' : 'down';
   const lines = (process?.log.lines ?? [])
     .slice(-linesShown)

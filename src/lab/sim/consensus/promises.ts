@@ -52,6 +52,8 @@ class WrittenLog {
  * appends, and a leader without a disk does not stay one. All calls of a core are intercepted here.
  */
 export class Promises {
+  /** The first read that got an old answer, in words. */
+  staleRead: string | undefined;
   readonly #group: GroupState;
   readonly #committed: () => number;
   /** Leaders whose disk hangs, with the time of its last progress. */
@@ -90,14 +92,15 @@ export class Promises {
 
   /** Checks that a confirmed read has an index at least as new as any index that was known to be committed when the read began. */
   #watchReads(raft: Raft): void {
-    const asked = new Map<number, number>();
+    const asked = new Map<number, { least: number; atMs: number }>();
+    const { world } = this.#group;
     /** The requests that this process has sent. Other answers belong to an earlier process. */
     const sent = new Set<number>();
     let strange = 0;
     let answers = 0;
     const readIndex = raft.readIndex.bind(raft);
     raft.readIndex = (id) => {
-      if (asked.size < readsMax) asked.set(id, this.#committed());
+      if (asked.size < readsMax) asked.set(id, { least: this.#committed(), atMs: world.nowMs() });
       return readIndex(id);
     };
     const receive = raft.receive.bind(raft);
@@ -113,12 +116,15 @@ export class Promises {
         this.#report(`${raft.id} took an answer to a read of a process before it for one of its own`);
       strange = answers = 0;
       for (const { id, index } of reads) {
-        const least = asked.get(id);
+        const { least = 0, atMs = 0 } = asked.get(id) ?? {};
         asked.delete(id);
-        if (least !== undefined && index < least)
-          this.#report(
-            `${raft.id} may answer a read at entry ${index}, although entry ${least} was committed when it was asked`,
-          );
+        if (index >= least) continue;
+        this.staleRead ??=
+          `${raft.id} got a read at ${atMs.toFixed(1)} ms, when entry ${least} was committed, ` +
+          `and at ${world.nowMs().toFixed(1)} ms lets it see only the entries up to ${index}`;
+        this.#report(
+          `${raft.id} may answer a read at entry ${index}, although entry ${least} was committed when it was asked`,
+        );
       }
     });
   }

@@ -175,7 +175,9 @@ async function describeRun(group: SimGroup, faults: GroupFaults, workload: Group
 /** The beginning of a story: a leader is elected, and clients and faults start. */
 export async function form(group: SimGroup, faults: GroupFaults, workload: GroupWorkload): Promise<void> {
   for (const id of [...group.nodes.keys()]) group.start(id);
+  group.boundEvents(true);
   await group.demand('no leader was elected', formMs, () => group.leader() !== undefined);
+  group.boundEvents(false);
   workload.start();
   faults.start();
 }
@@ -183,6 +185,7 @@ export async function form(group: SimGroup, faults: GroupFaults, workload: Group
 /** The end of a story: the faults end, first in a core of the group, and the clients' histories are checked. */
 export async function recover(group: SimGroup, faults: GroupFaults, workload: GroupWorkload): Promise<void> {
   faults.stop();
+  group.boundEvents(true);
 
   // Faults outside of the core stay.
   const core = drawCore(group);
@@ -190,7 +193,7 @@ export async function recover(group: SimGroup, faults: GroupFaults, workload: Gr
     faults.healCore(core, drawHub(group, core));
     // Writes also when no client is left.
     workload.probe();
-    const what = `the core ${core.join()} does not commit, although nothing is broken in it`;
+    const what = `${core.join()} commit nothing, although they are a quorum and have no fault`;
     await group.demand(what, coreMs, coreWorks(group, core));
   }
 

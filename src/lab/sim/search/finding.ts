@@ -6,8 +6,10 @@ export interface Replayed<Step> {
   /** The steps that were possible, up to the one that broke a guarantee. */
   steps: Step[];
   broken: Broken | undefined;
-  /** One line for each of them, if a story was asked for. */
+  /** One line for each step up to there, if a story was asked for. */
   story: string[];
+  /** The number of steps that were not possible. */
+  skipped: number;
 }
 
 export async function replay<Setup, Step>(
@@ -18,15 +20,17 @@ export async function replay<Setup, Step>(
   const run = await world.begin(setup, () => undefined);
   const taken: Step[] = [];
   const story: string[] = [];
+  let skipped = 0;
   try {
     for (const step of steps) {
       if (run.broken !== undefined) break;
       const taking = run.take(step);
-      if (!(taking instanceof Promise ? await taking : taking)) continue;
-      taken.push(step);
-      if (tells) story.push(run.tell(step));
+      const isPossible = taking instanceof Promise ? await taking : taking;
+      if (isPossible) taken.push(step);
+      else skipped += 1;
+      if (tells) story.push(isPossible ? run.tell(step) : `not possible here: ${JSON.stringify(step)}`);
     }
-    return { steps: taken, broken: run.broken, story };
+    return { steps: taken, broken: run.broken, story, skipped };
   } finally {
     run.close?.();
   }
@@ -40,11 +44,13 @@ export function shrunk<Setup, Step>(
 ): Promise<Finding<Setup, Step> | undefined> {
   type Found = Finding<Setup, Step>;
   const simplerCount = world.simpler?.(found.setup).length ?? 0;
+  const signatureOf = (broken: Broken): string => world.signatureOf?.(broken) ?? broken.rule;
   return smallest<Found, Step>(found, {
     async fails(smaller) {
       if (smaller !== found && isOver()) return undefined;
       const { steps, broken } = await replay(world, smaller);
-      return broken?.rule === found.broken.rule ? { ...smaller, steps, broken } : undefined;
+      const isSame = broken !== undefined && signatureOf(broken) === signatureOf(found.broken);
+      return isSame ? { ...smaller, steps, broken } : undefined;
     },
     faultsOf: ({ steps }) => steps,
     withFaults: (of, steps) => ({ ...of, steps }),
@@ -60,11 +66,16 @@ export async function storyOf<Setup, Step>(
   world: World<Setup, Step>,
   played: Case<Setup, Step>,
 ): Promise<{ lines: string[]; broken: Broken | undefined }> {
-  const { story, broken } = await replay(world, played, { tells: true });
+  const { story, broken, skipped } = await replay(world, played, { tells: true });
+  const passed =
+    skipped === 0
+      ? '✔ no guarantee is broken'
+      : `? no guarantee is broken, but ${skipped} of ${story.length} steps were not possible: this is not the saved run`;
   const lines = [
     `${world.name}: ${world.describe(played.setup)}`,
+    ...(world.legend === undefined ? [] : [world.legend]),
     ...story.map((line, at) => `${String(at + 1).padStart(4)}. ${line}`),
-    broken === undefined ? '✔ no guarantee is broken' : `✘ ${broken.rule}: ${broken.message}`,
+    broken === undefined ? passed : `✘ ${broken.rule}: ${broken.message}`,
   ];
   return { lines, broken };
 }

@@ -10,6 +10,8 @@ export interface ReplicasSetup {
   completes: boolean;
   /** Only one walk is taken, for this virtual time. Undefined: many short walks, guided by the situations. */
   walkMs?: number;
+  /** The faults of that walk come when a leader has just been elected. */
+  atElections?: boolean;
 }
 
 /** The faults of a disk that rots. The weights of the other broken parts are above those of the common faults. */
@@ -25,6 +27,26 @@ const pick = <T>(values: readonly T[], prng: Prng): T => values[prng.below(value
 /** A guided setup costs as much as several of the others. */
 export const drawSetup = (prng: Prng): ReplicasSetup =>
   pick([broad, broad, narrow, narrow, narrow, narrow, lagging, lagging, changing, guided], prng)(prng.uint32(), prng);
+
+/** The world `core` cannot search the elections of a core of one's own, and its members never change. */
+export const drawSetupForCore = (prng: Prng): ReplicasSetup =>
+  pick([broad, narrow, narrow, lagging, electing, electing, electing, guided], prng)(prng.uint32(), prng);
+
+/** Members restart and links fail, when the votes are given and the new leader has not yet been heard. */
+function electing(seed: number, prng: Prng): ReplicasSetup {
+  const knobs = drawKnobs({ seed, profile: 'flaky', nodes: pick([3, 3, 3, 5], prng) });
+  return {
+    seed,
+    knobs: {
+      ...knobs,
+      weights: {},
+      clients: { ...NO_CLIENTS, registers: 3, thinkMs: 150 },
+    },
+    completes: false,
+    walkMs: 30_000,
+    atElections: true,
+  };
+}
 
 /** The conditions of a random run. They find what needs rare settings or long histories. */
 function broad(seed: number, prng: Prng): ReplicasSetup {

@@ -44,6 +44,13 @@ export function briefTraitsOf({ nodes, isForeign }: SimGroup): number {
   return all & BRIEF;
 }
 
+/** One bit for each member that leads. */
+export function leadersOf({ nodes }: SimGroup): number {
+  let bits = 0;
+  for (const { process } of nodes.values()) bits = 2 * bits + (process?.replica?.raft.role === 'leader' ? 1 : 0);
+  return bits;
+}
+
 export function traitsOf({ nodes, isForeign }: SimGroup): number[] {
   const all: number[] = [];
   // A core of one's own shows only its role.

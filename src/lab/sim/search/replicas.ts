@@ -17,8 +17,8 @@ import type { CoreMaker } from '../cores/core.ts';
 import type { FaultRecord, SimHost } from '../engine.ts';
 import type { Prng } from '../random.ts';
 import { knownMarks } from '../state-checks.ts';
-import { drawSetup, type ReplicasSetup } from './replica-setup.ts';
-import { briefTraitsOf, inWords, situationOf, traitsOf } from './replica-traits.ts';
+import { drawSetup, drawSetupForCore, type ReplicasSetup } from './replica-setup.ts';
+import { briefTraitsOf, inWords, leadersOf, situationOf, traitsOf } from './replica-traits.ts';
 import type { Broken, Run, Situation, World } from './world.ts';
 
 export type ReplicasStep =
@@ -26,6 +26,8 @@ export type ReplicasStep =
   | { do: 'pass'; changes?: number; ms: number }
   /** Time passes until a brief trait appears, at most `ms`. */
   | { do: 'await'; ms: number }
+  /** Time passes until a member begins to lead, at most `ms`. */
+  | { do: 'await-leader'; ms: number }
   | ({ do: 'fault' } & Omit<FaultRecord, 'atMs'>)
   /** The faults that have begun end before their time. */
   | { do: 'mend' }
@@ -48,6 +50,9 @@ const LONG_EVENTS = 60_000;
 /** The chance that a fault of a long walk follows the one before within a round trip or a write. */
 const BURST_CHANCE = 0.3;
 const AWAIT_CHANCE = 0.6;
+const ELECTION_WAIT_MS = 1000;
+/** The beginning of a message says what is broken. Details follow, which differ in a smaller run. */
+const SIGNATURE_CHARS = 60;
 
 export function replicasWorld(code: ReplicasCode): World<ReplicasSetup, ReplicasStep> {
   return {
@@ -55,10 +60,11 @@ export function replicasWorld(code: ReplicasCode): World<ReplicasSetup, Replicas
     marks: code.core === undefined ? [...knownMarks, ...COMPLETES_MARKS] : [],
     stepsPerSetup: 800,
     effortFor: ({ walkMs }) => (walkMs === undefined ? 1 : Number.EPSILON),
-    drawSetup,
+    drawSetup: code.core === undefined ? drawSetup : drawSetupForCore,
     describe: ({ knobs: { voters, replica }, completes }) =>
       `${voters} voters, elections after ${replica.electionMs} ms, a snapshot every ${replica.snapshotEntries} entries` +
       `${replica.reads === 'lease' ? ', leases' : ''}${completes ? ', missing' : ''}`,
+    signatureOf: ({ rule, message }) => `${rule} ${shapeOf(message).slice(0, SIGNATURE_CHARS)}`,
     simpler: (setup) => [
       ...(setup.completes ? [{ ...setup, completes: false }] : []),
       ...simplerKnobs
@@ -76,6 +82,25 @@ function stepOf({ kind, nodes, lastsMs, amount }: FaultRecord, prng: Prng): Repl
   return { do: 'fault', kind, nodes, lastsMs, amount: isAtEnd ? -1 - prng.below(2 ** (6 + prng.below(6))) : amount };
 }
 
+/** The members that have missed an election come back, its winner goes away, and its voters restart before they have heard of it. */
+function* afterElection(group: SimGroup, prng: Prng): Generator<ReplicasStep, void, void> {
+  const leader = group.leader()?.id;
+  const running = [...group.running()].map(({ id }) => id);
+  if (prng.chance(0.8)) yield { do: 'mend' };
+  for (const id of running) {
+    if (!prng.chance(id === leader ? 0.85 : 0.5)) continue;
+    const kind = id === leader && prng.chance(0.5) ? 'isolate' : prng.chance(0.5) ? 'kill' : 'power';
+    yield {
+      do: 'fault',
+      kind,
+      nodes: [id],
+      lastsMs: prng.below(id === leader ? 2 * ELECTION_WAIT_MS : 200),
+      amount: 0,
+    };
+  }
+  yield { do: 'await-leader', ms: ELECTION_WAIT_MS };
+}
+
 class ReplicasRun implements Run<ReplicasStep> {
   readonly #host: SimHost & { close(): void };
   readonly #group: SimGroup;
@@ -83,9 +108,14 @@ class ReplicasRun implements Run<ReplicasStep> {
   readonly #workload: GroupWorkload;
   readonly #mark: (name: string) => void;
   readonly #walkMs: number | undefined;
+  readonly #isAtElections: boolean;
   #isHealed = false;
 
-  constructor({ seed, knobs, completes, walkMs }: ReplicasSetup, code: ReplicasCode, mark: (name: string) => void) {
+  constructor(
+    { seed, knobs, completes, walkMs, atElections }: ReplicasSetup,
+    code: ReplicasCode,
+    mark: (name: string) => void,
+  ) {
     const rules = completes ? { completes: () => true, ...code.rules } : code.rules;
     this.#host = code.createHost();
     this.#group = groupOf({ seed, knobs, mutations: [...(code.mutations ?? [])] }, this.#host, {
@@ -96,6 +126,7 @@ class ReplicasRun implements Run<ReplicasStep> {
     this.#workload = createGroupWorkload(this.#group);
     this.#mark = mark;
     this.#walkMs = walkMs;
+    this.#isAtElections = atElections === true;
   }
 
   async formed(): Promise<this> {
@@ -105,7 +136,7 @@ class ReplicasRun implements Run<ReplicasStep> {
 
   get broken(): Broken | undefined {
     const [first] = this.#group.violations;
-    return first && { rule: `${first.kind} (${shapeOf(first.message).slice(0, 60)})`, message: first.message };
+    return first && { rule: first.kind, message: first.message };
   }
 
   walk(prng: Prng): Iterable<ReplicasStep> {
@@ -117,6 +148,10 @@ class ReplicasRun implements Run<ReplicasStep> {
     const faults = new FaultDraw(group, prng);
     const endMs = group.world.nowMs() + walkMs;
     while (group.world.nowMs() < endMs && group.steps < LONG_EVENTS) {
+      if (this.#isAtElections) {
+        yield* afterElection(group, prng);
+        continue;
+      }
       if (prng.chance(BURST_CHANCE)) yield { do: 'pass', ms: prng.below(4) ** 2 };
       else yield { do: prng.chance(AWAIT_CHANCE) ? 'await' : 'pass', ms: faults.waitMs() };
       const fault = faults.draw(0);
@@ -146,7 +181,8 @@ class ReplicasRun implements Run<ReplicasStep> {
       await this.#asEvent(() => this.#faults.happen({ ...fault, atMs: group.world.nowMs() }));
     } else if (step.do === 'mend') await this.#asEvent(() => this.#faults.endPresent());
     else if (step.do === 'pass') await this.#pass(step);
-    else if (step.do === 'await') await this.#awaitBriefTrait(step.ms);
+    else if (step.do === 'await') await this.#awaitBit(briefTraitsOf, step.ms);
+    else if (step.do === 'await-leader') await this.#awaitBit(leadersOf, step.ms);
     else {
       this.#isHealed = true;
       await group.play(() => recover(group, this.#faults, this.#workload));
@@ -179,11 +215,11 @@ class ReplicasRun implements Run<ReplicasStep> {
     }, ms);
   }
 
-  async #awaitBriefTrait(ms: number): Promise<void> {
+  async #awaitBit(bitsOf: (group: SimGroup) => number, ms: number): Promise<void> {
     const group = this.#group;
-    let last = briefTraitsOf(group);
+    let last = bitsOf(group);
     await group.until(() => {
-      const now = briefTraitsOf(group);
+      const now = bitsOf(group);
       const hasAppeared = (now & ~last) !== 0;
       last = now;
       return hasAppeared || group.violations.length > 0 || group.steps > LONG_EVENTS;
@@ -202,12 +238,22 @@ class ReplicasRun implements Run<ReplicasStep> {
   }
 
   tell(step: ReplicasStep): string {
+    const { staleRead } = this.#group.promises;
+    return this.#inWords(step) + (staleRead === undefined ? '' : `\n      ${staleRead}`);
+  }
+
+  #inWords(step: ReplicasStep): string {
     const { world } = this.#group;
     const at = `${world.nowMs().toFixed(1)} ms:`;
     if (step.do === 'fault')
       return `${at} ${step.kind} ${step.nodes.join(', ')} for ${step.lastsMs} ms (${FAULTS[step.kind]})`;
     if (step.do === 'mend') return `${at} the faults that have begun end`;
-    if (step.do === 'heal') return `${at} all faults have ended\n${this.#group.describe()}`;
+    const { healed } = this.#faults;
+    const ended =
+      healed === undefined
+        ? 'all faults have ended'
+        : `the faults of ${healed.join(', ')} have ended, and those of the others stay`;
+    if (step.do === 'heal') return `${at} ${ended}\n${this.#group.describe()}`;
     return `${at} ${inWords(this.#group)}`;
   }
 

@@ -17,6 +17,8 @@ export interface SearchOptions {
   usedSeconds: () => number;
   /** The number of setups for each world. A search that ends by it, and not by time, is the same on every machine. */
   setups?: number;
+  /** Ends the search before its time. */
+  signal?: AbortSignal;
   /** Awaited after each setup, so that the caller can print and take signals. */
   between?: (searched: readonly Searched[]) => Promise<void>;
 }
@@ -38,9 +40,9 @@ export interface Outcome {
 
 /** Gives each world an equal share of the time, until the first finding. The setups of a world follow from the seed and its name. */
 export async function search(worlds: readonly World[], options: SearchOptions): Promise<Outcome> {
-  const { seed, seconds, usedSeconds, setups = Infinity, between } = options;
+  const { seed, seconds, usedSeconds, setups = Infinity, signal, between } = options;
   const endSeconds = usedSeconds() + seconds;
-  const isOver = (): boolean => usedSeconds() >= endSeconds;
+  const isOver = (): boolean => usedSeconds() >= endSeconds || signal?.aborted === true;
   const searched: Searched[] = worlds.map((world) => ({ world, coverage: new Coverage(world.marks), seconds: 0 }));
   while (!isOver()) {
     const [next] = searched.filter(({ coverage }) => coverage.setups < setups).sort((a, b) => a.seconds - b.seconds);

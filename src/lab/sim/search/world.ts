@@ -21,6 +21,10 @@ export interface World<Setup = unknown, Step = unknown> {
   begin(setup: Setup, mark: (name: string) => void): Run<Step> | Promise<Run<Step>>;
   /** The setup in words, for the head of a story. */
   describe(setup: Setup): string;
+  /** Explains the short forms in a story. */
+  readonly legend?: string;
+  /** What a shrunk finding must have in common with the first one, if a rule has several ways to break. Default: the rule. */
+  signatureOf?(broken: Broken): string;
   /** Setups that are simpler than this one, to shrink a finding. */
   simpler?(setup: Setup): Setup[];
   /** Setups whose states can all be visited, from the smallest on. */
@@ -32,7 +36,7 @@ export interface World<Setup = unknown, Step = unknown> {
 
 /** A guarantee that does not hold. */
 export interface Broken {
-  /** The name of the guarantee. A shrunk finding breaks the same one. */
+  /** The name of the guarantee, as it is shown. */
   rule: string;
   message: string;
 }

@@ -5,6 +5,11 @@ import type { Offer } from './letters.ts';
 import type { Effect, Input, View } from './member.ts';
 import type { Action, LateReads } from './setup.ts';
 
+export const LEGEND = [
+  '  An entry is shown by its term: 2 is empty, 2a has a command, 2{123+4} makes n1, n2, n3 voters and n4 a learner,',
+  '  and 2{124&123} changes the voters from n1, n2, n3 to n1, n2, n4. 5/2 is the entry at index 5, of term 2.',
+].join('\n');
+
 const ROLES = { follower: 'follows', preCandidate: 'asks for pre-votes', candidate: 'stands', leader: 'leads' };
 
 const ACTIONS: Readonly<Record<Action['do'], string>> = {
@@ -33,15 +38,20 @@ export function inWords(input: Input | LateReads, before: View, { view: after, c
   return `${after.id} ${eventOf(input)}${changes.length === 0 ? '' : ` → ${changes.join(', ')}`}`;
 }
 
-export const stateOf = (view: View): string => `${view.id} ${factsOf(view).join(', ')}`;
+const NO_LOSS = 'no longer misses entries';
+
+export const stateOf = (view: View): string =>
+  `${view.id} ${factsOf(view)
+    .filter((fact) => fact !== NO_LOSS)
+    .join(', ')}`;
 
 function factsOf({ role, term, log, commit, doubt, impaired }: View): string[] {
-  const whole = impaired
+  const loss = impaired
     ? 'knows that it lost entries'
     : doubt
       ? `in doubt up to ${doubt.index}/${doubt.term}`
-      : 'whole';
-  return [`${ROLES[role]} in term ${term}`, `log ${log.join(' ')}`, `commit ${commit}`, whole];
+      : NO_LOSS;
+  return [`${ROLES[role]} in term ${term}`, `log ${log.join(' ')}`, `commit ${commit}`, loss];
 }
 
 function eventOf(input: Input | LateReads): string {

@@ -11,6 +11,7 @@ import { firstState } from './branching.ts';
 import type { Blueprint } from './member.ts';
 import { CoreRun } from './run.ts';
 import { describe, drawSetup, simpler, type CoreSetup, type CoreStep, type Feature } from './setup.ts';
+import { LEGEND } from './words.ts';
 
 const small = (voters: number, termMax: number, entriesMax: number, ...features: Feature[]): CoreSetup => ({
   ...{ voters, learners: 0, joiners: 0, older: [] },
@@ -36,6 +37,7 @@ export function coreWorld(code: CoreCode = {}): World<CoreSetup, CoreStep> {
     effortFor: ({ effort = 1 }) => effort,
     drawSetup,
     describe,
+    legend: LEGEND,
     simpler,
     begin(setup, mark) {
       if (built?.setup !== setup || built.mark !== mark)

@@ -32,7 +32,7 @@ import {
   type Subject,
 } from './subjects.ts';
 
-const NAMES = ['amsterdam', 'berlin', 'cairo'];
+export const NAMES = ['amsterdam', 'berlin', 'cairo'];
 const namespace = 'default';
 /** Long enough for a round, also for one that follows a failure. */
 const WORK_MS = 1_300;

@@ -1,0 +1,31 @@
+/** Reads the case that `kontiki sim --search` has saved. */
+import { readFile } from 'node:fs/promises';
+import { messageOf } from '#src/base/fault.ts';
+import { checkCase, fields, listOf, maybe, oneOf, text, type Rule } from '#src/lab/sim/search/case-fields.ts';
+import type { Case } from '#src/lab/sim/search/world.ts';
+import { UsageError } from '../usage.ts';
+import { WORLDS, type Code } from './worlds.ts';
+
+const core: Rule = (value, place) =>
+  (typeof value === 'object' ? fields({ run: listOf(text, 1) }) : text)(value, place);
+
+/** Faults: UsageError that names the wrong field. */
+export async function savedCase(path: string): Promise<Case & { code: Code }> {
+  let read: Partial<Case & { code: Code }> | null;
+  try {
+    read = JSON.parse(await readFile(path, 'utf8')) as typeof read;
+  } catch (error) {
+    throw new UsageError(`--replay ${path} cannot be read: ${messageOf(error)}`);
+  }
+  const { world, setup, steps, code = {} } = read ?? {};
+  try {
+    oneOf(Object.keys(WORLDS))(world, 'world');
+    const { cases, mutations, takes } = WORLDS[world!]!;
+    const parts = takes.map((part) => [part, maybe(part === 'core' ? core : text)] as const);
+    fields({ mutation: maybe(oneOf(mutations)), ...Object.fromEntries(parts) })(code, 'code');
+    checkCase(cases, { setup, steps });
+  } catch (error) {
+    throw new UsageError(`--replay ${path} is no case of --search: ${messageOf(error)}`);
+  }
+  return { world: world!, setup, steps: steps!, code };
+}

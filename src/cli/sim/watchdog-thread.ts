@@ -1,0 +1,27 @@
+/** The thread of watchdog.ts. */
+import { closeSync, writeSync } from 'node:fs';
+import { Session } from 'node:inspector';
+import { workerData } from 'node:worker_threads';
+import type { Watched } from './watchdog.ts';
+
+const LOOK_MS = 250;
+const STDERR = 2;
+
+const { beats, seconds, message } = workerData as Watched;
+let last = { beats: Atomics.load(beats, 0), usage: process.cpuUsage() };
+
+const timer = setInterval(() => {
+  const now = Atomics.load(beats, 0);
+  if (now !== last.beats) last = { beats: now, usage: process.cpuUsage() };
+  const { user, system } = process.cpuUsage(last.usage);
+  if (user + system < seconds * 1e6) return;
+  clearInterval(timer);
+  writeSync(STDERR, `${message}\n`);
+  // Node would add that it waits for a debugger.
+  closeSync(STDERR);
+  // Here `process.exit` would end only this thread. The inspector can interrupt the main one.
+  const session = new Session();
+  session.connectToMainThread();
+  session.post('Runtime.evaluate', { expression: 'process.exit(1)' });
+  session.disconnect();
+}, LOOK_MS);

@@ -1,0 +1,40 @@
+/**
+ * Ends the process when a module of one's own does not return. Such a loop lets no timer and no signal handler run, so a second thread
+ * (watchdog-thread.ts) has to notice it.
+ */
+import { Worker } from 'node:worker_threads';
+
+/** The processor time after which a silent main thread counts as hung. One step of a search takes milliseconds. */
+const HUNG_SECONDS = 10;
+const BEAT_MS = 500;
+
+export interface Watched {
+  /** Counts the signs of life. */
+  beats: Int32Array;
+  seconds: number;
+  message: string;
+}
+
+const beats = new Int32Array(new SharedArrayBuffer(4));
+
+/** A sign of life, for work that does not return to the event loop for a long time. */
+export const beat = (): void => void Atomics.add(beats, 0, 1);
+
+/** `modules`: the paths of the user's code that `work` calls. */
+export async function watched<T>(
+  modules: readonly string[],
+  work: () => Promise<T>,
+  seconds = HUNG_SECONDS,
+): Promise<T> {
+  if (modules.length === 0) return work();
+  const message = `✘ a call has not returned after ${seconds} s of processor time; look for an endless loop in ${modules.join(' or ')}`;
+  const workerData: Watched = { beats, seconds, message };
+  const worker = new Worker(new URL('./watchdog-thread.ts', import.meta.url), { workerData, execArgv: [] });
+  const timer = setInterval(beat, BEAT_MS);
+  try {
+    return await work();
+  } finally {
+    clearInterval(timer);
+    await worker.terminate();
+  }
+}

@@ -1,0 +1,85 @@
+/** Checks a saved case before it is played. A world ignores a step that it does not know, so a damaged case would seem to pass. */
+import { isCount, isFlag, requireFields, wrongField, type Check } from '#src/base/shape.ts';
+
+/** Checks a value at a place such as `steps[2].on`. @throws Error that names the place, the value and what is right. */
+export type Rule = (value: unknown, place: string) => void;
+export type Rules = Readonly<Record<string, Rule>>;
+
+/** The rules for the cases of one world. Those of a step may depend on the setup, which is checked first. */
+export interface CaseRules {
+  setup: Rule;
+  step(setup: never): Rule;
+}
+
+export function checkCase(rules: CaseRules, { setup, steps }: { setup?: unknown; steps?: unknown }): void {
+  rules.setup(setup, 'setup');
+  listOf(rules.step(setup as never))(steps, 'steps');
+}
+
+export const rule =
+  (check: Check, want: string): Rule =>
+  (value, place) => {
+    if (!check(value)) throw wrongField(place, value, want);
+  };
+
+export const flag = rule(isFlag, 'true or false');
+export const text = rule((value) => typeof value === 'string', 'a text');
+export const number = rule(Number.isFinite, 'a number');
+export const amount = rule((value) => Number.isFinite(value) && (value as number) >= 0, 'a number, 0 or more');
+export const positive = rule((value) => Number.isFinite(value) && (value as number) > 0, 'a number above 0');
+export const count = rule(isCount, 'a whole number, 0 or more');
+
+export const between = (min: number, max: number): Rule =>
+  rule(
+    (value) => isCount(value) && (value as number) >= min && (value as number) <= max,
+    `a whole number from ${min} to ${max}`,
+  );
+
+export const oneOf = (values: readonly string[]): Rule =>
+  rule((value) => values.includes(value as string), `one of ${values.join(', ')}`);
+
+export const maybe =
+  (inner: Rule): Rule =>
+  (value, place) =>
+    value === undefined ? undefined : inner(value, place);
+
+export const listOf =
+  (item: Rule, lengthMin = 0): Rule =>
+  (value, place) => {
+    if (!Array.isArray(value) || value.length < lengthMin)
+      throw wrongField(place, value, lengthMin > 0 ? `a list of at least ${lengthMin}` : 'a list');
+    for (const [at, one] of value.entries()) item(one, `${place}[${at}]`);
+  };
+
+const mapping = rule((value) => typeof value === 'object' && value !== null && !Array.isArray(value), 'a mapping');
+
+export const mapOf =
+  (item: Rule): Rule =>
+  (value, place) => {
+    mapping(value, place);
+    for (const [name, one] of Object.entries(value as object)) item(one, `${place}.${name}`);
+  };
+
+/** A mapping with these fields and no others. */
+export function fields(rules: Rules): Rule {
+  const known = Object.fromEntries(Object.keys(rules).map((name) => [name, [() => true, ''] as const]));
+  return (value, place) => {
+    mapping(value, place);
+    requireFields(place, value, known);
+    for (const [name, one] of Object.entries(rules)) one((value as Record<string, unknown>)[name], `${place}.${name}`);
+  };
+}
+
+/** A mapping whose field `tag` says which other fields it has. */
+export const tagged =
+  (tag: string, kinds: Readonly<Record<string, Rules>>): Rule =>
+  (value, place) => {
+    mapping(value, place);
+    const kind = (value as Record<string, string>)[tag]!;
+    oneOf(Object.keys(kinds))(kind, `${place}.${tag}`);
+    fields({ [tag]: text, ...kinds[kind] })(value, place);
+  };
+
+/** The same value under each of these names. */
+export const each = <Name extends string, T>(names: readonly Name[], value: T): Record<Name, T> =>
+  Object.fromEntries(names.map((name) => [name, value])) as Record<Name, T>;
