@@ -11,11 +11,13 @@ import {
   findRecord,
   sectorBytes,
   segmentSeed,
+  type FoundRecord,
   type LogRecord,
   type SegmentHeader,
   type SnapshotRecord,
 } from './format.ts';
 import { segmentIdOf, segmentName, snapshotIdOf } from './names.ts';
+import { NewestVote } from './newest-vote.ts';
 import { isUnreadable, readBatch, readSlot, replayRecord, type Replayed } from './recovery.ts';
 import { measureSnapshotFile, verifySnapshotFile } from './snapshot-file.ts';
 import type { Place } from './safeguards.ts';
@@ -42,8 +44,7 @@ export interface Salvage {
 interface Seen {
   /** The log up to the damage. */
   log: Replayed;
-  /** The hard state of the newest batch. */
-  hardState: { epoch: number; value: HardState } | undefined;
+  vote: NewestVote;
   /** All snapshot records, the newest last. */
   snapshots: SnapshotRecord[];
   highestIndex: number;
@@ -65,7 +66,7 @@ export async function salvageLog(
   const ids = contiguousIds(names);
   const seen: Seen = {
     log: { entries: [], snapshot: undefined, hardState: { currentTerm: 0, votedFor: undefined, commitIndex: 0 } },
-    hardState: undefined,
+    vote: new NewestVote(),
     snapshots: [],
     highestIndex: 0,
     configuration: undefined,
@@ -79,11 +80,10 @@ export async function salvageLog(
     const ends = ids.includes(id + 1) ? await endOf(place, id) : undefined;
     sound = (await readSegment(place, seen, { id, ends, replay: sound })) && sound;
   }
-  const isVoteUncertain =
-    seen.hardState === undefined ||
-    (!sound && seen.hardState.epoch <= seen.soundEpoch) ||
-    slot.epoch > newestEpoch(seen);
-  const hardState = seen.hardState?.value ?? seen.log.hardState;
+  const newest = seen.vote.hardState;
+  // Damage behind the newest hard state may also be in a batch whose sync was not noted.
+  const isVoteUncertain = !seen.vote.isCertain(slot.epoch) || (!sound && (newest?.epoch ?? 0) <= seen.soundEpoch);
+  const hardState = newest?.value ?? seen.log.hardState;
   const whole = options.distrustSnapshots ? undefined : await wholeSnapshot(place, names, seen);
   const snapshot = whole ?? (options.lastCopy ? await anySnapshot(place, names, seen) : undefined);
   const first = (snapshot?.meta.index ?? 0) + 1;
@@ -109,10 +109,6 @@ export async function salvageLog(
     ),
     configuration: seen.configuration?.value,
   };
-}
-
-function newestEpoch({ hardState, soundEpoch }: Seen): number {
-  return Math.max(hardState?.epoch ?? 0, soundEpoch);
 }
 
 /** The ids from the newest back without a gap, oldest first; a name before a gap is that of a released file. */
@@ -167,7 +163,7 @@ async function readSegment(
         const decoded = decodeRecord(record);
         if (decoded === undefined) continue;
         replayRecord(seen.log, decoded);
-        note(seen, decoded, batch.epoch);
+        note(seen, decoded, record);
       }
       seen.soundEpoch = batch.epoch;
       chain = batch.chain;
@@ -182,7 +178,7 @@ async function readSegment(
     // Records of a batch follow each other without sector borders.
     for (let record = findRecord(bytes, offset, seed); record !== undefined;) {
       const decoded = decodeRecord(record);
-      if (decoded !== undefined) note(seen, decoded, record.epoch);
+      if (decoded !== undefined) note(seen, decoded, record);
       sound = false;
       if (record.last) break;
       record = findRecord(bytes, record.end, seed);
@@ -191,10 +187,10 @@ async function readSegment(
   return sound;
 }
 
-function note(seen: Seen, record: LogRecord, epoch: number): void {
-  if (record.type === 'hardState') {
-    if (epoch >= (seen.hardState?.epoch ?? 0)) seen.hardState = { epoch, value: record.hardState };
-  } else if (record.type === 'logEnd') {
+function note(seen: Seen, record: LogRecord, found: FoundRecord): void {
+  const { epoch } = found;
+  seen.vote.add(found, record.type === 'hardState' ? record.hardState : undefined);
+  if (record.type === 'logEnd') {
     seen.highestIndex = Math.max(seen.highestIndex, record.index);
   } else if (record.type === 'entry') {
     const { entry } = record;
@@ -203,7 +199,7 @@ function note(seen: Seen, record: LogRecord, epoch: number): void {
       const value = JSON.parse(new TextDecoder().decode(entry.data)) as Configuration;
       seen.configuration = { epoch, value };
     }
-  } else {
+  } else if (record.type === 'snapshot') {
     seen.snapshots.push(record.snapshot);
     if (epoch >= (seen.configuration?.epoch ?? 0))
       seen.configuration = { epoch, value: record.snapshot.meta.configuration };

@@ -171,6 +171,38 @@ test('where the newest vote may be lost, nothing is repaired: it could vote twic
   });
 });
 
+for (const places of [1, 2])
+  test(`with damage in ${places} of the last batches, a repaired log has the newest vote`, async (t) => {
+    const outcomes = { opened: 0, refused: 0 };
+    for (let seed = 1; seed <= 150; seed += 1) {
+      const lab = createLab(seed);
+      const { prng } = lab;
+      await written(lab, { last: 2 });
+      const { wal } = await lab.open();
+      let vote = { currentTerm: 1, votedFor: 'n2' };
+      for (let index = 3, left = 3 + prng.below(8); left > 0; left -= 1) {
+        const [count, votes] = [1 + prng.below(4), prng.chance(0.5)];
+        if (votes) vote = { currentTerm: vote.currentTerm + 1, votedFor: 'n3' };
+        const batch = entries(index, index + count - 1, { bytes: prng.chance(0.5) ? 20 : 700 });
+        await lab.run(wal.append({ entries: batch, ...(votes && { hardState: { ...vote, commitIndex: 1 } }) }));
+        index += count;
+      }
+      await lab.run(wal.close());
+      const newest = `wal/${(await lab.run(lab.disk.list('wal'))).findLast((name) => name.startsWith('segment-'))}`;
+      const sectors = (await usedSectors(lab, newest)).slice(-8);
+      for (let place = 0; place < places; place += 1)
+        lab.disk.flipBit(newest, sectors[prng.below(sectors.length)]! * 512 + prng.below(64), prng.below(8));
+      lab.crash('process');
+      const opened = await lab.open(REPAIR).catch((error: unknown) => {
+        t.regex((error as Fault).message, /cannot know how it voted/);
+      });
+      if (opened) t.like(opened.recovered.hardState, vote, `seed ${seed}`);
+      outcomes[opened ? 'opened' : 'refused'] += 1;
+    }
+    t.true(outcomes.opened > 30 && outcomes.refused > 10, JSON.stringify(outcomes));
+    t.log(outcomes);
+  });
+
 test('any flipped bit in a middle segment leaves a prefix and the right bound, or is harmless', async (t) => {
   let repaired = 0;
   for (let seed = 1; seed <= 40; seed += 1) {
