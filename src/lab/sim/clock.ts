@@ -54,6 +54,8 @@ export interface NodeClock extends Clock {
   freeze(): void;
   /** After this number of reads of the clock the process stalls for `ms`, in the middle of a turn. */
   stallAfter(looks: number, ms: number): void;
+  /** For checkers: the monotonic time without a stall of the present turn. Asking costs nothing, and causes no stall. */
+  turnMs(): number;
   /**
    * Gives the process other work before each of its turns, for as long as `draw` says. Events that become due meanwhile run after
    * it, in order. Undefined ends this.
@@ -199,6 +201,8 @@ class VirtualClock implements NodeClock {
   readonly neverStops = true;
   /** The number of reads of the clock until the process stalls. */
   #stall: { looks: number; ms: number } | undefined;
+  /** The length of the stall in the present turn. */
+  #stalledMs = 0;
   /** Draws the duration of other work. */
   #load: (() => number) | undefined;
   /** Set during such work: events that became due meanwhile. */
@@ -242,8 +246,16 @@ class VirtualClock implements NodeClock {
       this.#workEndsMs = this.#nowMs + costMs;
       this.#busyMs += costMs;
     }
+    return this.#readMs();
+  }
+
+  #readMs(): number {
     if (this.#frozen !== undefined) return this.#baseMs;
     return this.#baseMs + (this.#nowMs - this.#sinceMs) * this.#rate;
+  }
+
+  turnMs(): number {
+    return this.#readMs() - this.#stalledMs;
   }
 
   busyMs(): number {
@@ -322,12 +334,14 @@ class VirtualClock implements NodeClock {
     this.#stall = undefined;
     if (this.#frozen !== undefined || this.#held !== undefined) return;
     this.#rebase();
-    this.#baseMs += ms * this.#rate;
+    this.#stalledMs = ms * this.#rate;
+    this.#baseMs += this.#stalledMs;
     this.freeze();
     this.pause();
     this.#world.at(
       ms,
       () => {
+        this.#stalledMs = 0;
         if (this.#revoked) return;
         this.thaw();
         this.resume();

@@ -190,8 +190,10 @@ export class Promises {
       const { currentTerm, hearsLeader, impaired, doubt, votedFor, log } = raft;
       const fits = message.type === 'vote' && log.isUpToDate(message.lastLogIndex, message.lastLogTerm);
       receive(from, message);
+      // A lease began before its heartbeat arrived, so a stall while the heartbeat is handled does not extend it.
+      // The ordinary read is one of those at which saved cases stall.
       if ((message.type === 'append' || message.type === 'heartbeat') && message.term === raft.currentTerm)
-        heardMs = clock.monotonicMs();
+        heardMs = Math.min(clock.monotonicMs(), clock.turnMs());
       if (message.type !== 'vote' || message.preVote) return;
       const { term, transfer } = message;
       const isWhole = !impaired && doubt === undefined;

@@ -59,7 +59,7 @@ export function brokenRules(raft: Raft, before: Before | undefined, toldTerm: nu
   return found;
 }
 
-/** A leader wakes this often while it is in contact, and may not have counted the ticks since. */
+/** A busy leader wakes this often, and may not have counted the ticks since. For a resting one the clock is used. */
 const UNCOUNTED_TICKS_MAX = 6;
 
 /** Checks that votes are refused while a leader is live, and that leadership is handed only to a member with every entry. */
@@ -80,6 +80,10 @@ export class VoteRules {
   readonly #tickMs: number;
   /** For each node the time, by its own clock, at which a leader's message last reached it. */
   readonly #ledMs = new Map<NodeId, number>();
+  /** By leader and member: when the member's last reply of that leader's term arrived, by the leader's clock. */
+  readonly #repliedMs = new Map<string, number>();
+  /** By leader and member: the last entry that the member has acknowledged, until it reports that it has lost entries. */
+  readonly #acknowledged = new Map<string, { term: number; index: number }>();
   /** False when an experiment changes this rule. */
   readonly #heedsLeaders: boolean;
 
@@ -108,6 +112,8 @@ export class VoteRules {
       (raftMessage.type === 'append' || raftMessage.type === 'heartbeat') &&
       raftMessage.term >= (raft?.currentTerm ?? 0);
     if (isOfLeader && clock !== undefined) this.#ledMs.set(to, clock.monotonicMs());
+    if (clock !== undefined && raftMessage.term === raft?.currentTerm)
+      this.#noteReply(`${to} ${from}`, raftMessage, clock);
     if (raftMessage.type !== 'vote') return;
     const key = keyOf(to, from, raftMessage);
     if (this.#heard.size > heardMax) this.#heard.clear();
@@ -123,11 +129,24 @@ export class VoteRules {
     this.#heard.set(key, !stoodStill && this.#surelyHears(raft, clock.monotonicMs()) && this.#heard.get(key) !== false);
   }
 
+  #noteReply(pair: string, message: Message, clock: NodeClock): void {
+    if (message.type !== 'appendReply' && message.type !== 'heartbeatReply') return;
+    this.#repliedMs.set(pair, clock.turnMs());
+    if (message.type === 'heartbeatReply') return;
+    const { term, index, rejected, impaired } = message;
+    const known = this.#acknowledged.get(pair);
+    if (impaired === true) this.#acknowledged.delete(pair);
+    else if (!rejected && (known?.term !== term || known.index < index)) this.#acknowledged.set(pair, { term, index });
+  }
+
   /** A replica counts the ticks that have passed when a message comes, after this check. So a follower's silence is taken from the clock. */
   #surelyHears(raft: Raft, nowMs: number): boolean {
     // A leader without answers from a quorum gives up after it has counted the ticks, and may then vote.
+    const ticksSince = (id: NodeId): number =>
+      (nowMs - (this.#repliedMs.get(`${raft.id} ${id}`) ?? -Infinity)) / this.#tickMs;
     const heard = (id: NodeId): boolean =>
-      id === raft.id || raft.contactTicks(id) + UNCOUNTED_TICKS_MAX <= 2 * raft.electionTicks;
+      id === raft.id ||
+      Math.max(raft.contactTicks(id) + UNCOUNTED_TICKS_MAX, ticksSince(id) + 1) <= 2 * raft.electionTicks;
     if (raft.role === 'leader') return hasQuorum(raft.configuration, heard);
     const silentTicks = (nowMs - (this.#ledMs.get(raft.id) ?? -Infinity)) / this.#tickMs;
     return raft.hearsLeader && Math.max(silentTicks, raft.silentTicks) + 1 < raft.electionTicks;
@@ -176,6 +195,9 @@ export class VoteRules {
     // On a slow network the sender may be in a newer term by now, with another log than at the transfer.
     if (leader.currentTerm !== raftMessage.term) return undefined;
     const { lastIndex } = leader.log;
+    // A damaged member does not campaign, and the leader cannot know of the damage before that member reports it.
+    const acknowledged = this.#acknowledged.get(`${from} ${to}`);
+    if (heir.impaired && acknowledged?.term === raftMessage.term && acknowledged.index >= lastIndex) return undefined;
     if (
       heir.log.lastIndex < lastIndex ||
       (heir.log.termAt(lastIndex) ?? raftMessage.term) !== leader.log.termAt(lastIndex)
