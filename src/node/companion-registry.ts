@@ -10,7 +10,7 @@ import { createRecords, type Records } from '#src/cluster/records.ts';
 import { createSealing, type Sealing } from '#src/server/registry/encryption/encryption.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import type { NodeConfig } from './config.ts';
-import { registryOf } from './shared-parts.ts';
+import { type RegistryLinks, registryOf } from './shared-parts.ts';
 
 /** The keys that serve the API and read the state. */
 export type CompanionKeys = Omit<Keys, 'peer' | 'sealedTrust'>;
@@ -51,11 +51,11 @@ export function companionRegistryOf(
     ports: Pick<Ports, 'clock' | 'random' | 'log' | 'crypto' | 'http' | 'webKeys'>;
     keys: Keys;
     reader: Reader;
-    /** It gets values in clear, which the server encrypts. Absent: this process only reads. */
-    proposer?: Proposer;
+    /** Its proposer gets values in clear, which the server encrypts. Absent: this process only reads stored objects. */
+    server?: { proposer: Proposer; links: RegistryLinks };
   },
 ): { registry: Registry; records: Records; isConfidential: Sealing['isWanted'] } {
-  const { ports, config, identity, keys, reader, proposer = NO_WRITES } = options;
+  const { ports, config, identity, keys, reader, server } = options;
   const { clock, random, crypto, log } = ports;
   const records = createRecords({ proposer: NO_WRITES, reader });
   const opened = createSealing({
@@ -64,7 +64,7 @@ export function companionRegistryOf(
     // Only the leader's key management uses these, and it never runs here.
     ...{ commandVersion: () => 0, appliedIndex: () => 0, forgetHistory: () => undefined },
   });
-  const sealing = { reader: opened.reader, proposer };
-  const registry = registryOf({ ports, config, identity, keys, records, sealing });
+  const sealing = { reader: opened.reader, proposer: server?.proposer ?? NO_WRITES };
+  const registry = registryOf({ ports, config, identity, keys, records, sealing, links: server?.links });
   return { registry, records, isConfidential: opened.isWanted };
 }

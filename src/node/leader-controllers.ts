@@ -37,7 +37,8 @@ export function controllersOf(ground: Ground, metricApis: OwnMetricApis | undefi
   const gate = createWriteGate(clock);
   const countOf = (resource: ResourceRef): number => registry.countOf(registry.kinds.find(resource)!);
   const link: LinkOptions = {
-    ...{ companions, clock, log, metrics, services },
+    ...{ companions, clock, log, metrics },
+    services: { ...services, ...ground.registryLinks },
     store: replica.store,
     reader: replica.reads,
     proposer: ground.sealing.proposer,

@@ -60,10 +60,14 @@ export interface Beginning extends PreparedNetwork {
   onFatal: (fault: Fault) => void;
 }
 
+/** What a registry needs from its server besides the store, to answer for other nodes and other API servers. */
+export type RegistryLinks = Required<Pick<RegistryPorts, 'measureNode' | 'frontProxy'>>;
+
 /** The things that all parts share. */
 export interface Ground extends Beginning {
   records: Records;
   registry: Registry;
+  registryLinks: RegistryLinks;
   /** Encryption of stored Secrets. */
   sealing: Sealing;
   clientOf: (user: string, ...groups: string[]) => Client;
@@ -111,17 +115,27 @@ export function groundOf<B extends Beginning>(beginning: B): B & Ground {
     wire.renew({ ...peer, authorityPem: trust.peer });
     access.renew({ ...serving, clientAuthorityPem: trust.client });
   });
-  const registry = registryOf({
-    ...{ ports, config, identity, keys, records, sealing },
+  const registryLinks: RegistryLinks = {
     measureNode: createNodeMeasure({ peers, clock, log: log.scope('node') }),
     frontProxy: () => certificates.frontProxy(),
-  });
+  };
+  const registry = registryOf({ ports, config, identity, keys, records, sealing, links: registryLinks });
   const clientOf = (user: string, ...groups: string[]): Client =>
     registry.clientFor({ user, groups: [...groups, 'system:authenticated'] });
   // The limits of nodes would protect nothing inside a server, which holds the whole state.
   const nodeClient = clientOf(`system:node:${config.name}`, 'system:nodes', 'system:masters');
   const cache = createCache({ client: clientOf('system:apiserver', 'system:masters'), clock, random, log });
-  const made = { records, registry, sealing, clientOf, nodeClient, cache, metrics: createMetrics(), peers };
+  const made = {
+    records,
+    registry,
+    registryLinks,
+    sealing,
+    clientOf,
+    nodeClient,
+    cache,
+    metrics: createMetrics(),
+    peers,
+  };
   return { ...beginning, ...made, certificates, access };
 }
 
@@ -133,7 +147,7 @@ export function registryOf({
   keys,
   records,
   sealing,
-  ...more
+  links,
 }: {
   ports: Pick<Ports, 'clock' | 'random' | 'log' | 'crypto' | 'http' | 'webKeys'>;
   config: Pick<NodeConfig, 'access' | 'network' | 'podSecurity' | 'times'>;
@@ -141,10 +155,12 @@ export function registryOf({
   keys: Keys;
   records: Pick<Records, 'sealedTrust' | 'access'>;
   sealing: Pick<Sealing, 'proposer' | 'reader'>;
-} & Pick<RegistryPorts, 'measureNode' | 'frontProxy'>): Registry {
+  /** Undefined only in a process that passes the requests which need them on to its server. */
+  links: RegistryLinks | undefined;
+}): Registry {
   const { clock, random, log, crypto, http, webKeys } = ports;
   return createRegistry({
-    ...{ ...more, clock, random, log, http, webKeys },
+    ...{ ...links, clock, random, log, http, webKeys },
     proposer: sealing.proposer,
     reader: sealing.reader,
     tokens: createAccountKeys({ crypto, keys, records }),

@@ -119,7 +119,8 @@ const flagsOf = ({ nodes, port, runtime }: LocalDefaults): FlagTable => ({
   config: {
     type: 'string',
     value: 'FILE',
-    meaning: 'for the first start: nodes, port, runtime, times and telemetry, in place of cluster-config/local.yaml',
+    meaning:
+      'for the first start: nodes, port, runtime, times, telemetry and controllers, in place of cluster-config/local.yaml',
   },
   fresh: { type: 'boolean', meaning: 'delete the existing cluster and create a new one' },
   detach: { type: 'boolean', meaning: "return when the cluster is ready; 'kontiki down' stops the cluster" },

@@ -18,7 +18,7 @@ import { decodeItem } from '#src/consensus/store/codec.ts';
 import type { Store } from '#src/consensus/store/store.ts';
 import { createFeed, type Feed } from '../api-workers/feed.ts';
 import type { CompanionKeys } from '../companion-registry.ts';
-import type { ControllerViews, ServerServices } from '../controller-manager.ts';
+import type { ControllerViews } from '../controller-manager.ts';
 import { type Calls, createCalls, isCallMessage } from './calls.ts';
 import {
   type FromProcess,
@@ -39,13 +39,14 @@ const RETRY_MS_MAX = 60 * 60_000;
 /** A process that misses this many reports in a row hangs. */
 export const MISSED_REPORTS_MAX = 20;
 const VIEW_TIMEOUT_MS = 10_000;
-/** It has nothing to save. */
-const END_MS = 1000;
+/** It has nothing to save, and one that hangs must not outlive the server. */
+const END_MS = 0;
 
 const FAILED: ProblemKind = {
   part: 'controller-process',
   effect: "Controllers run in the leader's thread, so rollouts delay other requests.",
-  remedy: 'Check the free memory of this server. To stop the attempts, set controllers.process: never.',
+  remedy:
+    'It is tried again after 10 to 60 minutes. Check the free memory of this server, or set controllers.process: never.',
   afterMs: 0,
 };
 
@@ -58,7 +59,7 @@ export interface LinkOptions {
   reader: Reader;
   /** Takes values in clear. */
   proposer: Proposer;
-  services: ServerServices;
+  services: Omit<ServerMethods, 'propose'>;
   settings: ProcessSettings;
   keys: () => CompanionKeys;
 }
@@ -141,7 +142,7 @@ export function createProcessLink(options: LinkOptions, changed: () => void): Pr
     kept.stop();
     close();
     failure = why;
-    log.warn('the controller process is given up', { why, inMs: RETRY_MS });
+    log.warn('the controller process is ended, and started again later', { why, inMs: RETRY_MS });
     kept.start(RETRY_MS);
     changed();
   }

@@ -7,6 +7,7 @@ import type { FromFed, ToFed } from '../api-workers/feed.ts';
 import type { CompanionKeys, RegistrySettings } from '../companion-registry.ts';
 import type { NodeConfig } from '../config.ts';
 import type { ServerServices } from '../controller-manager.ts';
+import type { RegistryLinks } from '../shared-parts.ts';
 import type { CallMessage } from './calls.ts';
 
 /** The interval of the process's reports, and of the server's checks for them. */
@@ -44,7 +45,7 @@ export interface Proposed {
   busyMs: number;
 }
 
-export interface ServerMethods extends ServerServices {
+export interface ServerMethods extends ServerServices, RegistryLinks {
   /** `item`: the transactions as an encoded batch item, which is cheaper to send than their objects. */
   propose(item: Uint8Array, deadlineMs: number): Promise<Proposed>;
 }

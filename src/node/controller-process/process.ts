@@ -111,7 +111,8 @@ function managerOf(
       return results;
     },
   };
-  const { registry } = companionRegistryOf({ ...settings, ports, keys, reader, proposer });
+  const links = { measureNode: server.method('measureNode'), frontProxy: server.method('frontProxy') };
+  const { registry } = companionRegistryOf({ ...settings, ports, keys, reader, server: { proposer, links } });
   const clientOf = (user: string, ...groups: string[]) =>
     registry.clientFor({ user, groups: [...groups, 'system:authenticated'] });
   return createControllerManager({

@@ -160,6 +160,24 @@ test('in the process Pods are scheduled, Secrets are filled, and why and metrics
   t.deepEqual([cluster.moves, cluster.problems, stage.cluster.violations], [['process'], [], []]);
 });
 
+test('an autoscaler in the process gets the measurements of nodes', async (t) => {
+  const cluster = await new Cluster(1, 'always').up();
+  const { stage } = cluster;
+  await cluster.untilIn('process');
+  await cluster.createSet('web', 1, true);
+  const path = '/apis/autoscaling/v2/namespaces/default/horizontalpodautoscalers';
+  const memory = { name: 'memory', target: { type: 'AverageValue', averageValue: '1Ki' } };
+  await cluster.call('POST', path, {
+    metadata: { name: 'web' },
+    spec: {
+      ...{ maxReplicas: 3, scaleTargetRef: { apiVersion: 'apps/v1', kind: 'ReplicaSet', name: 'web' } },
+      metrics: [{ type: 'Resource', resource: memory }],
+    },
+  });
+  await stage.pass(60_000);
+  t.is(cluster.pods, 3);
+});
+
 test('the process sees the counters of quotas, also where others change them', async (t) => {
   const cluster = await new Cluster(1, 'always').up();
   const { stage } = cluster;
