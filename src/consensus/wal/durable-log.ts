@@ -1,5 +1,6 @@
 /** The log on the disk. A batch is written behind the last one, or as the first of a new segment. */
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
+import type { ProblemKind } from '#src/base/ports/problems.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { HardState, Entry, SnapshotMeta } from '#src/consensus/raft/types.ts';
 import { assert, messageOf } from '#src/base/fault.ts';
@@ -180,6 +181,15 @@ export class LogPlan {
 
 /** Long enough that a busy log writes no notes, short against the life of a machine. */
 const noteDelayMs = 50;
+/** A note that fails this often in a row is retried at the longer interval. */
+const quickNotesMax = 4;
+const slowNoteDelayMs = 1000;
+
+const NOT_NOTED: ProblemKind = {
+  part: 'log-end',
+  effect: "Damage to this node's newest write would be taken for a torn write, and the write dropped.",
+  remedy: 'Check the disk and the kernel log.',
+};
 
 interface LogEnd {
   epoch: number;
@@ -201,6 +211,7 @@ export class EndNotes {
   readonly #host: EndNotesHost;
   #writing: Promise<void> | undefined;
   #timer: Timer | undefined;
+  #failures = 0;
 
   constructor(options: { clock: Clock | undefined; log: Log; host: EndNotesHost }) {
     this.#clock = options.clock;
@@ -215,7 +226,7 @@ export class EndNotes {
       return;
     }
     const { epoch } = this.#host.end();
-    this.#timer ??= this.#clock.after(noteDelayMs, () => {
+    this.#timer ??= this.#clock.after(this.#failures < quickNotesMax ? noteDelayMs : slowNoteDelayMs, () => {
       this.#timer = undefined;
       if (!this.#host.isIdle()) return;
       if (this.#host.end().epoch === epoch) this.#writing ??= this.#write();
@@ -225,19 +236,26 @@ export class EndNotes {
 
   /** Write the last note, unless the end of the log is not known. */
   async close({ isKnown }: { isKnown: boolean }): Promise<void> {
-    this.#timer?.cancel();
     await this.#writing;
     if (isKnown) await this.#write();
+    this.#timer?.cancel();
   }
 
+  /** Another note follows if this one fails, or if a batch was written meanwhile: the next append may be long in coming. */
   async #write(): Promise<void> {
+    const end = this.#host.end();
     try {
-      await this.#host.write(this.#host.end());
+      await this.#host.write(end);
+      if (this.#failures > 0) this.#log.problems.ended(NOT_NOTED);
+      this.#failures = 0;
     } catch (error) {
       // The note only helps a later start to distinguish damage from a torn tail; the log itself is whole.
-      this.#log.warn('could not note the end of the log', { reason: messageOf(error) });
-    } finally {
-      this.#writing = undefined;
+      if (this.#failures === 0) this.#log.warn('could not note the end of the log', { reason: messageOf(error) });
+      this.#log.problems.failed(NOT_NOTED, messageOf(error));
+      this.#failures += 1;
     }
+    this.#writing = undefined;
+    const isOutdated = this.#failures > 0 || this.#host.end().epoch !== end.epoch;
+    if (isOutdated && this.#clock !== undefined && this.#host.isIdle()) this.whenIdle();
   }
 }

@@ -16,7 +16,7 @@ import { encodeBatch, findRecord, segmentSeed } from '#src/consensus/wal/format.
 import { createSimLog } from '#src/lab/sim/log.ts';
 import { mendSnapshotFile, verifySnapshotFile, writeSnapshotFile } from '#src/consensus/wal/snapshot-file.ts';
 import { openWal } from '#src/consensus/wal/wal.ts';
-import { createLab, entries, metaAt, readAll, walOptions } from '#test/support/wal-lab.ts';
+import { createLab, type Lab, entries, metaAt, readAll, walOptions } from '#test/support/wal-lab.ts';
 import { runEvents, runFor } from '#test/support/virtual.ts';
 import { isLong } from '../../lab/sim/seeds.ts';
 
@@ -292,6 +292,31 @@ test('a batch that a start found is noted, though nothing is appended after it: 
   lab.crash('process');
   await t.throwsAsync(lab.open(), { code: 'WAL_CORRUPT', message: /index 3: batch 4 up to index 3 was on the disk/ });
 });
+
+for (const [how, disturb] of Object.entries({
+  'the sync of its note fails': async (lab: Lab, append: () => Promise<void>) => {
+    await append();
+    lab.disk.faults.failSyncs = 6;
+  },
+  'the note before it is still being written': async (lab: Lab, append: () => Promise<void>) => {
+    lab.disk.faults.syncDelayMs = 500;
+    await runFor(lab.world, 60);
+    lab.disk.faults.syncDelayMs = 0;
+    await append();
+  },
+}))
+  test(`the last batch is noted in the end, also when ${how}`, async (t) => {
+    const lab = createLab();
+    const { wal } = await lab.open();
+    const append = (index: number) => lab.run(wal.append({ entries: entries(index, index, { bytes: 400 }) }));
+    for (const index of [1, 2]) await append(index);
+    await disturb(lab, () => append(3));
+    await runFor(lab.world, 5000);
+    lab.crash();
+    lab.disk.flipBit('wal/segment-0000000000000001', 4 * 512 + 100);
+    lab.crash('process');
+    await t.throwsAsync(lab.open(), { code: 'WAL_CORRUPT', message: /batch 4 up to index 3 was on the disk/ });
+  });
 
 test('any flipped bit that matters is found: in headers, records and older segments', async (t) => {
   for (let seed = 1; seed <= 60; seed += 1) {
