@@ -300,7 +300,7 @@ for (const [how, disturb] of Object.entries({
   },
   'the note before it is still being written': async (lab: Lab, append: () => Promise<void>) => {
     lab.disk.faults.syncDelayMs = 500;
-    await runFor(lab.world, 60);
+    await runFor(lab.world, 120);
     lab.disk.faults.syncDelayMs = 0;
     await append();
   },
