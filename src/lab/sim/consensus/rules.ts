@@ -194,6 +194,8 @@ export class VoteRules {
     if (to === this.#liar) return undefined;
     // On a slow network the sender may be in a newer term by now, with another log than at the transfer.
     if (leader.currentTerm !== raftMessage.term) return undefined;
+    // The transfer was given up before its message left, as after a pause. Entries since then are those of a leader that stays.
+    if (leader.role === 'leader' && leader.transferee === undefined) return undefined;
     const { lastIndex } = leader.log;
     // A damaged member does not campaign, and the leader cannot know of the damage before that member reports it.
     const acknowledged = this.#acknowledged.get(`${from} ${to}`);
