@@ -31,7 +31,7 @@ export function controllersOf(ground: Ground, metricApis: OwnMetricApis | undefi
     balancerAddresses: config.network.loadBalancer,
     rootCa: own.keys.trust.serving,
   };
-  const mode = modeOf(config.controllers?.process ?? 'auto', options.host);
+  const mode = modeOf(config.controllers?.process ?? 'auto', { ...options.host, nodes: config.hostShare.count });
   if (companions === undefined || mode === 'never') return createControllerManager(setup);
 
   const gate = createWriteGate(clock);

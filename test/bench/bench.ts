@@ -8,7 +8,7 @@
  *     release; at most 10 minutes, --keep writes the figures of a release to summary.json (summary.ts)
  *   npm run bench -- kubernetes [--quick] [--nodes 200 --pods 3000] [--only kubernetes,kontiki,run,replace,creates]      rollouts
  *     and creates beside a real control plane, which micromamba fetches if it is not on PATH; 5 minutes, quick 1 (kubernetes.ts);
- *     --controller-process never keeps Kontiki's controllers in the leader's thread
+ *     [--servers 3] [--controller-process auto|always|never] are for Kontiki
  *   npm run bench -- consensus [--quick] [--only writes,reads,api,failover,handover,memory,in-process,blocks] [--clients 1,10]
  *     [--bytes 256] [--rounds 3] [--trials 8] [--etcd-tls]      20 minutes, quick 3; needs etcd (consensus.ts)
  *   npm run bench -- api [--quick] [--only work,verbs,lists,watchers,large,deletes,workers]      6 minutes, quick 2 (api.ts)
@@ -92,6 +92,7 @@ const { values, positionals } = parseArgs({
     'join-seconds': { type: 'string' },
     nodes: { type: 'string' },
     pods: { type: 'string' },
+    servers: { type: 'string', default: '3' },
     'controller-process': { type: 'string', default: 'auto' },
     clients: { type: 'string', default: '1,10,100,1000' },
   },
@@ -107,6 +108,7 @@ if (positionals[0] === 'kubernetes') {
     nodes: Number(nodes),
     pods: Number(pods),
     controllerProcess: values['controller-process'],
+    servers: Number(values.servers),
     createsMs: quick ? 1000 : 4000,
     only: only.split(',').filter((part) => part !== ''),
   });

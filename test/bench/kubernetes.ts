@@ -41,6 +41,8 @@ interface Load {
   rows: string[];
   /** Kontiki's setting `controllers.process`. */
   controllerProcess: string;
+  /** Of Kontiki. One server has the machine to itself, as on separate machines, but replicates nothing. */
+  servers: number;
 }
 
 interface Plane {
@@ -60,7 +62,7 @@ const PLANES: Record<string, (directory: string, load: Load) => Promise<Plane>> 
     const plane = await startControlPlane(findPrograms(), directory, PORT, { isBenchmark: true });
     return { ...plane, port: PORT, pids: plane.pids ?? [] };
   },
-  async Kontiki(directory, { controllerProcess }) {
+  async Kontiki(directory, { controllerProcess, servers }) {
     // As `npm start` does: servers that run from the sources load modules in the middle of their work.
     execFileSync(process.execPath, [fileURLToPath(new URL('../../.ci/join.ts', import.meta.url))]);
     // A local cluster has shorter times than nodes on separate machines.
@@ -68,7 +70,7 @@ const PLANES: Record<string, (directory: string, load: Load) => Promise<Plane>> 
     const settings = join(directory, 'settings.yaml');
     const times = { leaseRenewMs, nodeGraceMs, podEvictionMs };
     writeFileSync(settings, JSON.stringify({ times, controllers: { process: controllerProcess } }));
-    const cluster = await startKontiki(join(directory, 'data'), PORT + 100, undefined, 3, ['--config', settings]);
+    const cluster = await startKontiki(join(directory, 'data'), PORT + 100, undefined, servers, ['--config', settings]);
     const { layout, shape } = cluster;
     const term = async (): Promise<number> => (await clusterStatus(layout, shape)).term ?? NaN;
     return { kubeconfig: layout.kubeconfig, port: shape.sharedPort, pids: cluster.pids(), term, stop: cluster.close };

@@ -20,7 +20,6 @@ import type { WriteGate } from './write-gate.ts';
 export const LARGE = { pods: 500, nodes: 100 };
 /** The process ends when the cluster has been below half of that for this long. */
 export const SMALL_FOR_MS = 10 * 60_000;
-const CORES_MIN = 2;
 /** The kernel keeps a part of 4 GB for itself. */
 const MEMORY_BYTES_MIN = 3.5e9;
 const LOOK_MS = 1000;
@@ -29,10 +28,16 @@ export const DRAIN_MS = 2000;
 export const DRAIN_RETRY_MS = 30_000;
 const BARRIER_DEADLINE_MS = 10_000;
 
-/** A process needs a core of its own, and memory for a second copy of the state. */
-export function modeOf(setting: ProcessMode, host: Pick<HostFacts, 'cpuMillis' | 'memoryBytes'>): ProcessMode {
-  const isSmallMachine = host.cpuMillis < CORES_MIN * 1000 || host.memoryBytes < MEMORY_BYTES_MIN;
-  return setting === 'auto' && isSmallMachine ? 'never' : setting;
+/**
+ * The process needs a core that the `nodes` of this machine leave, and memory for a second copy of the state. Without such a
+ * core its extra work only makes rollouts longer.
+ */
+export function modeOf(
+  setting: ProcessMode,
+  machine: Pick<HostFacts, 'cpuMillis' | 'memoryBytes'> & { nodes: number },
+): ProcessMode {
+  const hasRoom = machine.cpuMillis >= (machine.nodes + 1) * 1000 && machine.memoryBytes >= MEMORY_BYTES_MIN;
+  return setting === 'auto' && !hasRoom ? 'never' : setting;
 }
 
 export interface PlacementOptions {

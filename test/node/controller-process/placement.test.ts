@@ -92,12 +92,14 @@ class Cluster {
   }
 }
 
-test('only machines with a second core and enough memory start the process by themselves', (t) => {
+test('only machines with a spare core and enough memory start the process by themselves', (t) => {
   const GIB = 2 ** 30;
-  t.is(modeOf('auto', { cpuMillis: 2000, memoryBytes: 3.8 * GIB }), 'auto');
-  t.is(modeOf('auto', { cpuMillis: 1000, memoryBytes: 8 * GIB }), 'never');
-  t.is(modeOf('auto', { cpuMillis: 4000, memoryBytes: 2 * GIB }), 'never');
-  t.is(modeOf('always', { cpuMillis: 1000, memoryBytes: GIB }), 'always');
+  t.is(modeOf('auto', { cpuMillis: 2000, memoryBytes: 3.8 * GIB, nodes: 1 }), 'auto');
+  t.is(modeOf('auto', { cpuMillis: 4000, memoryBytes: 8 * GIB, nodes: 3 }), 'auto');
+  t.is(modeOf('auto', { cpuMillis: 1000, memoryBytes: 8 * GIB, nodes: 1 }), 'never');
+  t.is(modeOf('auto', { cpuMillis: 3000, memoryBytes: 8 * GIB, nodes: 3 }), 'never');
+  t.is(modeOf('auto', { cpuMillis: 4000, memoryBytes: 2 * GIB, nodes: 1 }), 'never');
+  t.is(modeOf('always', { cpuMillis: 1000, memoryBytes: GIB, nodes: 1 }), 'always');
 });
 
 test('a small cluster has no process; it starts in the middle of a rollout, and ends when the cluster has shrunk', async (t) => {
