@@ -27,7 +27,7 @@ export async function controllerProcess(t: ExecutionContext, lab: Lab): Promise<
     t.is(code, 0, `kubectl ${args.join(' ')}: ${stderr}\n${server.output()}`);
     return stdout;
   };
-  const logged = (line: string): Promise<void> =>
+  const logged = (line: string): Promise<boolean> =>
     eventually(`the log has '${line}'`, 120_000, () => Promise.resolve(server.output().includes(line)));
   const get = async <T>(path: string): Promise<T> => JSON.parse(await kubectl('get', '--raw', path)) as T;
   try {
