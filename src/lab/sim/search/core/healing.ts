@@ -16,11 +16,13 @@ const DELIVERIES_MAX = 2000;
 /** With a `hub` only the links to that member work, which the rule `completes` promises to survive. */
 export function heal(group: Group, wanted: Healing): Broken | undefined {
   const hub = wanted.hub !== undefined && mayBeHub(group, wanted.hub) ? wanted.hub : undefined;
-  const down = wanted.down !== undefined && mayStayDown(group, wanted.down) ? wanted.down : [];
+  let down = wanted.down !== undefined && mayStayDown(group, wanted.down) ? wanted.down : [];
   const running = (): View[] => group.views.filter(({ id }) => !down.includes(id));
   const passes = ({ from, to }: Letter): boolean =>
     hub === undefined ? !down.includes(from) && !down.includes(to) : from === hub || to === hub;
   for (let round = 0; round < ROUNDS_MAX && group.broken === undefined; round += 1) {
+    // A message in flight may have brought a configuration that has no majority without these members.
+    if (round === ROUNDS_MAX / 2 && down.length > 0 && !mayStayDown(group, down)) down = [];
     if (!settle(group, passes) && !repeatsProbes(group) && !repeatsBatches(group))
       return { rule: 'Liveness', message: `the members still talk after ${DELIVERIES_MAX} messages` };
     // Another leader would reach only the hub.
