@@ -73,7 +73,8 @@ const fixed = new URL('fixed/', import.meta.url);
 for (const file of readdirSync(fixed)) {
   test.serial(`the case ${file} breaks no guarantee`, async (t) => {
     const saved = JSON.parse(readFileSync(new URL(file, fixed), 'utf8')) as Finding;
-    t.is((await replay(await WORLDS[saved.world]!.load({}), saved)).broken, undefined);
+    // A case whose steps are no longer possible would pass without showing anything.
+    t.like(await replay(await WORLDS[saved.world]!.load({}), saved), { broken: undefined, skipped: 0 });
   });
 }
 
