@@ -20,13 +20,22 @@ const COMMON_WEIGHT_MAX = 4;
 /** Faults by which a member falls behind, or a leader is replaced. */
 const ABSENCES: readonly FaultKind[] = ['kill', 'power', 'pause', 'isolate', 'one-way', 'split'];
 const CHANGES: readonly FaultKind[] = ['join', 'promote', 'remove', 'set-address', 'set-voters', 'transfer'];
+const OF_DISKS: readonly FaultKind[] = [
+  'hung-disk',
+  'slow-disk',
+  'broken-sync',
+  'failed-write',
+  'full-disk',
+  'little-space',
+];
 const NO_CLIENTS = { registers: 0, lists: 0, bank: 0, watchers: 0, locks: 0, padBytes: 0 };
 
 const pick = <T>(values: readonly T[], prng: Prng): T => values[prng.below(values.length)]!;
 
 /** A guided setup costs as much as several of the others. */
-export const drawSetup = (prng: Prng): ReplicasSetup =>
-  pick([broad, broad, narrow, narrow, narrow, narrow, lagging, lagging, changing, guided], prng)(prng.uint32(), prng);
+const THEMES = [broad, broad, narrow, narrow, narrow, narrow, lagging, lagging, changing, failingDisks, guided];
+
+export const drawSetup = (prng: Prng): ReplicasSetup => pick(THEMES, prng)(prng.uint32(), prng);
 
 /** The world `core` cannot search the elections of a core of one's own, and its members never change. */
 export const drawSetupForCore = (prng: Prng): ReplicasSetup =>
@@ -110,6 +119,24 @@ function changing(seed: number, prng: Prng): ReplicasSetup {
       ...{ faultEveryMs: 1000, faultLastsMs: 1500 },
     },
     completes: prng.chance(0.3),
+    walkMs: 30_000,
+  };
+}
+
+/** Disks hang, fail or fill up, for longer than the timeouts that react to it. */
+function failingDisks(seed: number, prng: Prng): ReplicasSetup {
+  const knobs = drawKnobs({ seed, profile: 'hostile', nodes: pick([3, 3, 5], prng) });
+  const faults = Array.from({ length: 3 }, () => [pick(OF_DISKS, prng), 2] as const);
+  return {
+    seed,
+    knobs: {
+      ...knobs,
+      ...(prng.chance(0.5) && earlySnapshots(knobs, prng)),
+      weights: { ...absences(1, prng), ...Object.fromEntries(faults) },
+      clients: { ...NO_CLIENTS, registers: 2, thinkMs: 150 },
+      ...{ faultEveryMs: 3000, faultLastsMs: 3000 },
+    },
+    completes: prng.chance(0.2),
     walkMs: 30_000,
   };
 }

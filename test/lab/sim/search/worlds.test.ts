@@ -5,6 +5,8 @@ import { usedSeconds } from '#src/cli/sim/search.ts';
 import { simCommand } from '#src/cli/sim/sim.ts';
 import { WORLDS, type Code } from '#src/cli/sim/worlds.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
+import { createPrng } from '#src/lab/sim/random.ts';
+import type { CoreRun } from '#src/lab/sim/search/core/run.ts';
 import { coreWorld } from '#src/lab/sim/search/core/world.ts';
 import { Coverage } from '#src/lab/sim/search/coverage.ts';
 import { visitAll } from '#src/lab/sim/search/exhaustive.ts';
@@ -55,6 +57,31 @@ for (const [when, reads] of Object.entries(STALE_READS)) {
     t.regex((await storyOf(world, finding as never)).lines.join('\n'), /gets reads → answers a read at entry \d/);
   });
 }
+
+test.serial('a learner that alone has the newest log is found among 3 voters and a learner', async (t) => {
+  const setup = { ...coreWorld().small!.setups.at(-1)!, learners: 1, termMax: 4, entriesMax: 4 };
+  setup.features = [...setup.features, 'changes'];
+  const world = { ...coreWorld({ mutations: ['learner-ahead-of-voters'] }), drawSetup: () => setup };
+  const { finding } = await search([world], { seed: 1, seconds: Infinity, usedSeconds, setups: 3 });
+  t.is(finding?.broken.rule, 'Liveness');
+  t.is((await replay(coreWorld(), finding as never)).broken, undefined);
+});
+
+test('liveness is checked with the leader down, and with the leader up while a follower is down', async (t) => {
+  const setup = coreWorld().small!.setups.at(-1)!;
+  const prng = createPrng(1, 'walks');
+  const seen = new Set<string>();
+  for (let walks = 0; walks < 3000; walks += 1) {
+    const run = (await coreWorld().begin(setup, () => undefined)) as CoreRun;
+    for (const step of run.walk(prng)) {
+      const leader = run.views.find(({ role }) => role === 'leader');
+      if (step.do === 'heal' && step.down !== undefined && leader !== undefined)
+        seen.add(step.down.includes(leader.id) ? 'down' : 'up');
+      run.take(step);
+    }
+  }
+  t.deepEqual([...seen].toSorted(), ['down', 'up']);
+});
 
 // Each file was written by `kontiki sim --search --mutation NAME --json FILE`.
 const cases = new URL('cases/', import.meta.url);

@@ -5,7 +5,7 @@ import type { Configuration, NodeId } from '#src/consensus/raft/types.ts';
 import type { Broken } from '../world.ts';
 import { nameAt } from './disk.ts';
 import { brokenMemberRule } from './member-rules.ts';
-import type { Effect, Input, View } from './member.ts';
+import { isRestart, type Effect, type Input, type View } from './member.ts';
 import type { CoreSetup } from './setup.ts';
 
 const broken = (rule: string, message: string): Broken => ({ rule, message });
@@ -59,7 +59,7 @@ export class History {
 
   #note(input: Input, { id: on, reads }: View): void {
     if (input.do === 'read') this.reads = [...this.reads, { on, id: reads, least: this.committed.length }];
-    if (input.do !== 'crash' && input.do !== 'tear-write' && input.do !== 'lose-write' && input.do !== 'damage') return;
+    if (!isRestart(input)) return;
     this.crashes += 1;
     this.hasLostWrite ||= input.do === 'lose-write';
     this.reads = this.reads.filter((read) => read.on !== on);

@@ -4,7 +4,7 @@
  */
 import type { Broken } from '../world.ts';
 import { nameAt } from './disk.ts';
-import type { Effect, Input, View } from './member.ts';
+import { isRestart, type Effect, type Input, type View } from './member.ts';
 
 /** `isOlder`: the member runs the last release, whose lost writes the manual excuses (docs/repair.md). */
 export function brokenMemberRule(input: Input, before: View, effect: Effect, isOlder: boolean): Broken | undefined {
@@ -14,6 +14,7 @@ export function brokenMemberRule(input: Input, before: View, effect: Effect, isO
     durableVote(view) ??
     durableAnswers(effect) ??
     truePersistedIndex(before, view) ??
+    risingCommit(input, before, view) ??
     justifiedCut(input, before, view) ??
     (isOlder ? undefined : allVotersHeard(input, before, view))
   );
@@ -53,6 +54,12 @@ function truePersistedIndex(before: View, { id, log, disk, persisted }: View): B
   if (name === stored) return undefined;
   const message = `${id} takes entry ${persisted} (${name}) for durable, and its disk has ${stored ?? 'nothing'} there`;
   return { rule: 'Durability', message };
+}
+
+/** A process whose commit index fell would serve an older state than it has served. Only a restart may lower it. */
+function risingCommit(input: Input, before: View, { id, commit }: View): Broken | undefined {
+  if (commit >= before.commit || isRestart(input)) return undefined;
+  return { rule: 'State Machine Safety', message: `${id} lowers its commit index from ${before.commit} to ${commit}` };
 }
 
 /** The two conditions under which the entries of a voter may replace those of a candidate (docs/developers/raft-traps.md). */

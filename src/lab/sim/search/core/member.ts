@@ -64,6 +64,10 @@ function answersOf({ answeredRounds = 0, lacking }: Partial<Doubt>): number {
 
 const answeredOf = ({ lacking }: Partial<Doubt>): NodeId[] => [...(lacking?.keys() ?? [])];
 
+/** Returns true if this input ends the member's process and starts a new one. */
+export const isRestart = (input: Input): boolean =>
+  input.do === 'crash' || input.do === 'tear-write' || input.do === 'lose-write' || input.do === 'damage';
+
 export class Member {
   view: View;
   readonly #blueprint: Blueprint;

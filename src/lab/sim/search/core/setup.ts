@@ -116,6 +116,15 @@ const THEMES: readonly Theme[] = [
     isPure: true,
   },
   {
+    chances: { changes: 1, 'no pre-vote': 0.8 },
+    voters: [3],
+    learners: [1, 1, 2],
+    terms: [4],
+    entries: [4, 5],
+    isPure: true,
+    effort: 0.5,
+  },
+  {
     chances: { missing: 1, 'small messages': 1, proposals: 1, 'no pre-vote': 0.5 },
     voters: [3],
     terms: [4],

@@ -1,4 +1,5 @@
 /** Sketches the state of the world `core` for the guided search, and says how near to harm it is. No verdict rests on this. */
+import { isVoter } from '#src/consensus/raft/configuration.ts';
 import type { Situation } from '../world.ts';
 import { nameAt } from './disk.ts';
 import type { Group } from './group.ts';
@@ -23,7 +24,7 @@ function shapeOf(log: readonly string[]): string {
 const isActive = ({ role }: View): boolean => role === 'leader' || role === 'candidate';
 const isHurt = ({ impaired, doubt, lost }: View): boolean => impaired || doubt !== undefined || lost.length > 0;
 
-/** One sketch for all would have too many situations to try any twice, so setups with a lost write or with `missing` have their own. */
+/** One sketch for all would have too many situations to try any twice, so some kinds of setups have their own. */
 export function situationOf(group: Group): Situation {
   const { views, history, setup } = group;
   const { name, worth = 1 } = sketchFor(setup)(group);
@@ -33,8 +34,10 @@ export function situationOf(group: Group): Situation {
   return { name: `${name} ${termsLeft} ${worth}`, worth: worth * (isDecided ? 0.1 : 5 ** termsLeft) };
 }
 
-function sketchFor({ features, voters }: CoreSetup): (group: Group) => Situation {
+function sketchFor({ features, voters, learners }: CoreSetup): (group: Group) => Situation {
   if (features.includes('a lost write')) return ofLogs;
+  if (voters === 3 && learners > 0 && features.every((one) => one === 'changes' || one === 'no pre-vote'))
+    return ofConfigurations;
   return features.includes('missing') && !features.includes('changes') && voters === 3 ? ofForks : ofElections;
 }
 
@@ -49,6 +52,26 @@ function ofForks({ views }: Group): Situation {
     }
   const parts = views.map(({ role, log, commit }) => `${role[0]}${Math.min(2, commit)} ${shapeOf(log)}`);
   return { name: parts.sort().join('|'), worth: worth * (views.some(({ role }) => role === 'candidate') ? 4 : 1) };
+}
+
+/** Returns true if one log has a configuration where another log has a different entry. */
+export function hasContestedConfiguration(views: readonly View[]): boolean {
+  return views.some(({ log }) =>
+    log.some((name, at) => name.includes('{') && views.some((other) => (other.log[at] ?? name) !== name)),
+  );
+}
+
+/** The logs of all members, learners included: a configuration that is not committed can give any of them a vote. */
+function ofConfigurations({ views, history }: Group): Situation {
+  const parts = views.map(
+    ({ id, role, log, configuration }) => `${role[0]}${isVoter(configuration, id) ? 'v' : ''} ${shapeOf(log)}`,
+  );
+  const isPending = views.some(({ log, commit }) => log.slice(Math.max(1, commit)).some((name) => name.includes('{')));
+  // While all entries of the newest term are on few members, it matters which of them fail.
+  const term = `${history.leaders.length - 1}`;
+  const isFresh = 2 * views.filter(({ log }) => log.at(-1)!.startsWith(term)).length <= views.length;
+  const worth = hasContestedConfiguration(views) ? (isFresh ? 1024 : 32) : isPending ? 16 : 1;
+  return { name: parts.sort().join('|'), worth };
 }
 
 /** Who stands, leads or is hurt, with which log, and what is committed. */

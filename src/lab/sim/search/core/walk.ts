@@ -9,6 +9,7 @@ import { allowsHub } from './healing.ts';
 import { isReplaced } from './late-reads.ts';
 import type { View } from './member.ts';
 import type { Action, CoreStep, Healing } from './setup.ts';
+import { hasContestedConfiguration } from './sketch.ts';
 
 const HEAL_CHANCE = 0.08;
 /** Each member is a different hub, so this healing is tried more often. */
@@ -29,7 +30,9 @@ export function* walk(group: Group, prng: Prng): Generator<CoreStep, void, void>
   const actChance = pick([0.03, 0.1, 0.25], prng);
   // Most walks leave out some kinds of actions, so that the others have time to take effect.
   const kinds = group.kinds.filter((kind) => KINDS[kind].weight > 0 && prng.chance(0.65));
-  for (let spells = 1 + prng.below(4); spells > 0; spells -= 1) {
+  // Liveness is checked at the end of a walk. A contested configuration lasts only a few messages, so some walks end where they begin.
+  const isBrief = hasContestedConfiguration(group.views) && prng.chance(0.3);
+  for (let spells = isBrief ? 0 : 1 + prng.below(4); spells > 0; spells -= 1) {
     const weather = new Weather(ids, prng, HOLDABLE);
     // A leader may commit before its own disk has the entry.
     const busyDisks = group.views
@@ -45,17 +48,19 @@ export function* walk(group: Group, prng: Prng): Generator<CoreStep, void, void>
       else yield* act(group, kinds, weather.awake, prng);
     }
   }
-  yield* healing(group, ids, prng);
+  yield* healing(group, isBrief ? 1 : HEAL_CHANCE, prng);
   for (const view of group.views) if (isReplaced(view, group.history)) yield { do: 'read-late', on: view.id };
 }
 
-function healing({ setup, views }: Group, ids: readonly NodeId[], prng: Prng): Healing[] {
+function healing({ setup, views }: Group, chance: number, prng: Prng): Healing[] {
+  const ids = views.map(({ id }) => id);
   if (allowsHub(setup) && prng.chance(HUB_CHANCE)) return [{ do: 'heal', hub: pick(ids, prng) }];
-  if (!prng.chance(HEAL_CHANCE)) return [];
-  if (prng.chance(0.5)) return [{ do: 'heal' }];
-  // A leader that stays down is replaced, and does not know it.
-  const first = views.find(({ role }) => role === 'leader')?.id ?? pick(ids, prng);
-  return [{ do: 'heal', down: [...new Set([pick(ids, prng), first])].slice(prng.chance(0.5) ? -1 : 0) }];
+  if (!prng.chance(chance)) return [];
+  if (prng.chance(0.35)) return [{ do: 'heal' }];
+  // A leader that stays down is replaced, and does not know it. One that stays up has to commit with fewer followers.
+  const leaders = views.filter(({ role }) => role === 'leader').map(({ id }) => id);
+  const first = pick(leaders.length > 0 && prng.chance(0.5) ? leaders : ids, prng);
+  return [{ do: 'heal', down: [...new Set(prng.chance(0.5) ? [first] : [first, pick(ids, prng)])] }];
 }
 
 function diskStep({ views }: Group, working: readonly NodeId[], prng: Prng): Action | undefined {
