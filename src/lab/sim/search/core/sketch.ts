@@ -69,7 +69,7 @@ function ofConfigurations({ views, history }: Group): Situation {
   const isPending = views.some(({ log, commit }) => log.slice(Math.max(1, commit)).some((name) => name.includes('{')));
   // While all entries of the newest term are on few members, it matters which of them fail.
   const term = `${history.leaders.length - 1}`;
-  const isFresh = 2 * views.filter(({ log }) => log.at(-1)!.startsWith(term)).length <= views.length;
+  const isFresh = 2 * views.filter(({ log }) => log.at(-1)?.startsWith(term)).length <= views.length;
   const worth = hasContestedConfiguration(views) ? (isFresh ? 1024 : 32) : isPending ? 16 : 1;
   return { name: parts.sort().join('|'), worth };
 }
