@@ -25,6 +25,7 @@ import type { AuditLog } from '#src/server/apiserver/audit/log-file.ts';
 const WORKER_HANGS: ExpiringProblemKind = {
   part: 'api-worker',
   effect: 'Requests that the worker had taken fail.',
+  afterMs: 0,
   expiresMs: 300_000,
 };
 

@@ -14,7 +14,7 @@ import type { ToWorker } from '#src/node/api-workers/worker.ts';
 import type { Ground } from '#src/node/shared-parts.ts';
 import { createMetrics } from '#src/base/metrics.ts';
 import type { Companions } from '#src/base/ports/companions.ts';
-import { memoryLog } from '#test/support/memory-log.ts';
+import { createSimLog } from '#src/lab/sim/log.ts';
 
 const ALL = { from: '', to: '\uffff', limit: 0 };
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
@@ -216,11 +216,12 @@ test('connections go to workers that live; one that hangs is replaced, and the s
       };
     },
   };
+  const log = createSimLog(clock);
   const ground = {
     options: {
       config: { api: { workers: 1 }, hostShare: { index: 0, count: 1 } },
       host: {},
-      ports: { clock, companions, log: memoryLog() },
+      ports: { clock, companions, log },
     },
     own: { identity: {}, keys: { clusterKey: 'one' } },
     replica: { store: server.store, reads: { ageMs: () => 0 }, members: { status: () => ({ leader: 'a' }) } },
@@ -254,6 +255,7 @@ test('connections go to workers that live; one that hangs is replaced, and the s
   t.is(processes[0]!.told.at(-1)?.[0], 'keys', 'it learns of new keys');
   await looks(31);
   t.true(processes[0]!.isEnded);
+  t.like(log.problems.list(), [{ part: 'api-worker' }], 'one hang is a problem');
   t.is(processes.length, 2);
   t.false(isTaken());
   say('ready');
