@@ -318,6 +318,18 @@ for (const [how, disturb] of Object.entries({
     await t.throwsAsync(lab.open(), { code: 'WAL_CORRUPT', message: /batch 4 up to index 3 was on the disk/ });
   });
 
+test('a note of the end that keeps failing is a problem of the node, until one is written', async (t) => {
+  const lab = createLab();
+  const { wal } = await lab.open();
+  await lab.run(wal.append({ entries: entries(1, 1) }));
+  lab.disk.faults.failSyncs = 1000;
+  await runFor(lab.world, 10_000);
+  t.like(lab.log.problems.list(), [{ part: 'log-end' }]);
+  lab.disk.faults.failSyncs = 0;
+  await runFor(lab.world, 2000);
+  t.deepEqual(lab.log.problems.list(), []);
+});
+
 test('any flipped bit that matters is found: in headers, records and older segments', async (t) => {
   for (let seed = 1; seed <= 60; seed += 1) {
     const lab = createLab(seed);
