@@ -159,7 +159,9 @@ onLinux('process: a container that is removed before anybody could know of its p
     t.true(performance.now() < deadlineMs, 'it does not begin');
     await sleep(10);
   }
-  rmSync(directory, { recursive: true });
+  // In one step: the shim may create a file while the directory is being emptied.
+  renameSync(directory, `${directory}-removed`);
+  t.teardown(() => rmSync(`${directory}-removed`, { recursive: true }));
   const reader = openSync(`/proc/self/fd/${pipe}`, constants.O_RDONLY | constants.O_NONBLOCK);
   await over;
   for (const file of [pipe, reader]) closeSync(file);
