@@ -193,7 +193,7 @@ export async function recover(group: SimGroup, faults: GroupFaults, workload: Gr
     faults.healCore(core, drawHub(group, core));
     // Writes also when no client is left.
     workload.probe();
-    const what = `${core.join()} commit nothing, although they are a quorum and have no fault`;
+    const what = `${core.join()} have not all learned of a new commit, although they are a quorum and have no fault`;
     await group.demand(what, coreMs, coreWorks(group, core));
   }
 

@@ -38,7 +38,7 @@ export const CORE_CASES: CaseRules = {
   },
   step(setup: CoreSetup) {
     const on = oneOf(idsOf(setup));
-    // A shrunk case may still name a member that it has left out, except as the one that acts.
+    // A step may name a member that the setup lacks, except as the one that acts. Such a change is not possible when it is played.
     const change = tagged('type', {
       ...each(['addLearner', 'setAddress'], { id: member, address: text }),
       ...each(['promote', 'demote', 'remove'], { id: member }),
@@ -52,7 +52,7 @@ export const CORE_CASES: CaseRules = {
       damage: { on, entries: positive },
       change: { on, change },
       deliver: { on, from: on, type: oneOf(MESSAGES), id: count },
-      heal: { hub: maybe(member), down: maybe(listOf(member)) },
+      heal: { hub: maybe(member), down: maybe(listOf(member)), dropsMail: maybe(flag) },
     });
   },
 };

@@ -7,6 +7,7 @@ import { WORLDS, type Code } from '#src/cli/sim/worlds.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 import type { CoreRun } from '#src/lab/sim/search/core/run.ts';
+import type { CoreSetup, CoreStep } from '#src/lab/sim/search/core/setup.ts';
 import { coreWorld } from '#src/lab/sim/search/core/world.ts';
 import { Coverage } from '#src/lab/sim/search/coverage.ts';
 import { visitAll } from '#src/lab/sim/search/exhaustive.ts';
@@ -81,6 +82,34 @@ test('liveness is checked with the leader down, and with the leader up while a f
     }
   }
   t.deepEqual([...seen].toSorted(), ['down', 'up']);
+});
+
+const caseOf = (name: string): Finding<CoreSetup, CoreStep> =>
+  JSON.parse(readFileSync(new URL(`cases/${name}.json`, import.meta.url), 'utf8')) as never;
+
+test('a member that the setup lacks cannot be added, and a story says who really stays down', async (t) => {
+  const { setup, steps } = caseOf('learner-ahead-of-voters');
+  const at = steps.findIndex((step) => step.do === 'change');
+  const adding = (id: string): CoreStep[] => [
+    ...steps.slice(0, at),
+    { do: 'change', on: 'n3', change: { type: 'addLearner', id, address: id } },
+  ];
+  const world = coreWorld({ mutations: ['learner-ahead-of-voters'] });
+  t.is((await replay(world, { setup: { ...setup, joiners: 1 }, steps: adding('n6') })).skipped, 0);
+  t.is((await replay(world, { setup, steps: adding('n6') })).skipped, 1);
+  const told = async (down: string[]): Promise<string> =>
+    (await storyOf(world, { world: 'core', setup, steps: [{ do: 'heal', down }] })).lines.join('\n');
+  t.regex(await told(['n1']), /n1 stays down\n +n1 .* \(down\)/);
+  t.notRegex(await told(['n1', 'n2']), /down/, 'the others are no quorum');
+});
+
+test.serial('a leader that never repeats a lost message is found', async (t) => {
+  const setup = { ...coreWorld().small!.setups.at(-1)!, entriesMax: 4 };
+  setup.features = [...setup.features, 'proposals'];
+  const world = { ...coreWorld({ mutations: ['no-probe-after-loss'] }), drawSetup: () => setup };
+  const { finding } = await search([world], { seed: 1, seconds: Infinity, usedSeconds, setups: 1 });
+  t.like(finding?.steps.at(-1), { do: 'heal', dropsMail: true });
+  t.is((await replay(coreWorld(), finding as never)).broken, undefined);
 });
 
 // Each file was written by `kontiki sim --search --mutation NAME --json FILE`.

@@ -13,10 +13,22 @@ import { voterSetsOf } from './disk.ts';
 const ROUNDS_MAX = 400;
 const DELIVERIES_MAX = 2000;
 
+/** The conditions that held at the end of a healing, and what it found. */
+export interface Healed {
+  hub: NodeId | undefined;
+  down: readonly NodeId[];
+  broken: Broken | undefined;
+}
+
 /** With a `hub` only the links to that member work, which the rule `completes` promises to survive. */
-export function heal(group: Group, wanted: Healing): Broken | undefined {
+export function heal(group: Group, wanted: Healing): Healed {
   const hub = wanted.hub !== undefined && mayBeHub(group, wanted.hub) ? wanted.hub : undefined;
   let down = wanted.down !== undefined && mayStayDown(group, wanted.down) ? wanted.down : [];
+  const ended = (message?: string): Healed => ({
+    ...{ hub, down },
+    broken: message === undefined ? undefined : { rule: 'Liveness', message },
+  });
+  if (wanted.dropsMail === true) group.mail.pending.length = 0;
   const running = (): View[] => group.views.filter(({ id }) => !down.includes(id));
   const passes = ({ from, to }: Letter): boolean =>
     hub === undefined ? !down.includes(from) && !down.includes(to) : from === hub || to === hub;
@@ -24,13 +36,13 @@ export function heal(group: Group, wanted: Healing): Broken | undefined {
     // A message in flight may have brought a configuration that has no majority without these members.
     if (round === ROUNDS_MAX / 2 && down.length > 0 && !mayStayDown(group, down)) down = [];
     if (!settle(group, passes) && !repeatsProbes(group) && !repeatsBatches(group))
-      return { rule: 'Liveness', message: `the members still talk after ${DELIVERIES_MAX} messages` };
+      return ended(`the members still talk after ${DELIVERIES_MAX} messages`);
     // Another leader would reach only the hub.
     for (const { id, role } of running())
       if (role === 'leader' && hub !== undefined && id !== hub) group.give(id, { do: 'step-down', on: id });
     const views = running();
     const leaders = views.filter(({ role }) => role === 'leader');
-    if (leaders.some((leader) => isLevel(leader, views))) return undefined;
+    if (leaders.some((leader) => isLevel(leader, views))) return ended();
     if (group.passTick()) for (const { id } of views) group.give(id, { do: 'tick', on: id });
     // Each campaigns twice, as random timeouts let it sooner or later: at first a candidate may only learn that its term is behind.
     else if (leaders.length === 0) elect(group, hub ?? views[(round >> 1) % views.length]!.id);
@@ -42,12 +54,9 @@ export function heal(group: Group, wanted: Healing): Broken | undefined {
   }
   const { views } = group;
   // A member that knows of lost entries votes only for a log that surely has them. There may be none (docs/repair.md).
-  if (views.some(({ impaired }) => impaired) && !views.some(({ role }) => role === 'leader')) return undefined;
-  if (waitsOutDoubt(views)) return undefined;
-  return {
-    rule: 'Liveness',
-    message: `after ${ROUNDS_MAX} rounds no leader has brought all members to its commit index`,
-  };
+  if (views.some(({ impaired }) => impaired) && !views.some(({ role }) => role === 'leader')) return ended();
+  if (waitsOutDoubt(views)) return ended();
+  return ended(`after ${ROUNDS_MAX} rounds no leader has brought all members to its commit index`);
 }
 
 /**

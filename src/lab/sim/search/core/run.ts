@@ -1,10 +1,10 @@
 /** One run of the world `core`: members, the messages between them, and the checks after each step. */
-import type { Message, NodeId } from '#src/consensus/raft/types.ts';
+import type { ConfigurationChange, Message, NodeId } from '#src/consensus/raft/types.ts';
 import type { Prng } from '../../random.ts';
 import { Mail } from '../mail.ts';
 import type { Broken, Run, Situation } from '../world.ts';
 import { isPossible, kindsOf, type Kind } from './actions.ts';
-import { heal } from './healing.ts';
+import { heal, type Healed } from './healing.ts';
 import { History } from './history.ts';
 import { isReplaced, readLate } from './late-reads.ts';
 import type { Offer } from './letters.ts';
@@ -12,7 +12,9 @@ import { Member, type Blueprint, type Effect, type Input, type View } from './me
 import type { CoreSetup, CoreStep } from './setup.ts';
 import { situationOf } from './sketch.ts';
 import { walk } from './walk.ts';
-import { inWords, stateOf } from './words.ts';
+import { healingInWords, inWords } from './words.ts';
+
+const namedBy = (change: ConfigurationChange): readonly NodeId[] => ('voters' in change ? change.voters : [change.id]);
 
 export class CoreRun implements Run<CoreStep> {
   broken: Broken | undefined;
@@ -27,6 +29,7 @@ export class CoreRun implements Run<CoreStep> {
   /** A final check was taken. */
   #isOver = false;
   #last: { input: Input; before: View; effect: Effect } | undefined;
+  #healed: Healed | undefined;
   #situation: Situation | undefined;
 
   constructor(setup: CoreSetup, blueprints: readonly Blueprint[]) {
@@ -46,8 +49,8 @@ export class CoreRun implements Run<CoreStep> {
     if (this.#isOver && step.do !== 'read-late') return false;
     if (step.do === 'heal') {
       this.#isOver = true;
-      const stuck = heal(this, step);
-      this.broken ??= stuck;
+      this.#healed = heal(this, step);
+      this.broken ??= this.#healed.broken;
       return true;
     }
     const view = this.views.find(({ id }) => id === step.on);
@@ -64,6 +67,9 @@ export class CoreRun implements Run<CoreStep> {
       return letter !== undefined;
     }
     if (!this.kinds.includes(step.do) || !isPossible(step.do, view, this.setup, this.history)) return false;
+    // Shrinking removes members. One that does not exist would be a voter that never answers.
+    if (step.do === 'change' && !namedBy(step.change).every((one) => this.views.some(({ id }) => id === one)))
+      return false;
     if (this.#now !== undefined && (step.do === 'time-out' || step.do === 'tick'))
       this.#now = Math.max(this.#now, this.#members[this.views.indexOf(view)]!.dueTick);
     this.give(step.on, step);
@@ -106,14 +112,7 @@ export class CoreRun implements Run<CoreStep> {
   }
 
   tell(step: CoreStep): string {
-    if (step.do === 'heal') {
-      const links = step.hub === undefined ? 'all links work' : `only the links to ${step.hub} work`;
-      const down = step.down === undefined ? '' : `; ${step.down.join(' and ')} may stay down`;
-      return [
-        `nothing fails any more, and ${links}${down}`,
-        ...this.views.map((view) => `        ${stateOf(view)}`),
-      ].join('\n');
-    }
+    if (step.do === 'heal') return healingInWords(step, this.#healed!, this.views);
     const { input, before, effect } = this.#last!;
     return inWords(step.do === 'read-late' ? step : input, before, effect);
   }

@@ -64,6 +64,8 @@ export interface Healing {
   hub?: NodeId;
   /** These members stay down, if the others are a quorum. */
   down?: NodeId[];
+  /** The messages in flight are lost, and only a retry replaces them. */
+  dropsMail?: boolean;
 }
 
 /** A leader that was replaced gets reads, and no messages. It may follow a healing; no other kind of step follows it. */

@@ -56,11 +56,12 @@ function healing({ setup, views }: Group, chance: number, prng: Prng): Healing[]
   const ids = views.map(({ id }) => id);
   if (allowsHub(setup) && prng.chance(HUB_CHANCE)) return [{ do: 'heal', hub: pick(ids, prng) }];
   if (!prng.chance(chance)) return [];
-  if (prng.chance(0.35)) return [{ do: 'heal' }];
+  const step: Healing = { do: 'heal', ...(prng.chance(0.3) && { dropsMail: true }) };
+  if (prng.chance(0.35)) return [step];
   // A leader that stays down is replaced, and does not know it. One that stays up has to commit with fewer followers.
   const leaders = views.filter(({ role }) => role === 'leader').map(({ id }) => id);
   const first = pick(leaders.length > 0 && prng.chance(0.5) ? leaders : ids, prng);
-  return [{ do: 'heal', down: [...new Set(prng.chance(0.5) ? [first] : [first, pick(ids, prng)])] }];
+  return [{ ...step, down: [...new Set(prng.chance(0.5) ? [first] : [first, pick(ids, prng)])] }];
 }
 
 function diskStep({ views }: Group, working: readonly NodeId[], prng: Prng): Action | undefined {

@@ -1,9 +1,10 @@
 /** Describes the steps of the world `core` in words. Entries appear by their names (disk.ts). */
 import type { ConfigurationChange, Entry, Message } from '#src/consensus/raft/types.ts';
 import { nameOf } from './disk.ts';
+import type { Healed } from './healing.ts';
 import type { Offer } from './letters.ts';
 import type { Effect, Input, View } from './member.ts';
-import type { Action, LateReads } from './setup.ts';
+import type { Action, Healing, LateReads } from './setup.ts';
 
 export const LEGEND = [
   '  An entry is shown by its term: 2 is empty, 2a has a command, 2{123+4} makes n1, n2, n3 voters and n4 a learner,',
@@ -40,7 +41,18 @@ export function inWords(input: Input | LateReads, before: View, { view: after, c
 
 const NO_LOSS = 'no longer misses entries';
 
-export const stateOf = (view: View): string =>
+/** Says which conditions held, which may be milder than those that the step asked for, and the state of each member. */
+export function healingInWords({ dropsMail }: Healing, { hub, down }: Healed, views: readonly View[]): string {
+  const conditions = [
+    ...(dropsMail === true ? ['the messages in flight are lost'] : []),
+    `nothing fails any more, and ${hub === undefined ? 'all links work' : `only the links to ${hub} work`}`,
+    ...(down.length === 0 ? [] : [`${down.join(' and ')} ${down.length === 1 ? 'stays' : 'stay'} down`]),
+  ];
+  const states = views.map((view) => `        ${stateOf(view)}${down.includes(view.id) ? ' (down)' : ''}`);
+  return [conditions.join('; '), ...states].join('\n');
+}
+
+const stateOf = (view: View): string =>
   `${view.id} ${factsOf(view)
     .filter((fact) => fact !== NO_LOSS)
     .join(', ')}`;
