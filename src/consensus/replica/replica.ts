@@ -53,6 +53,8 @@ export interface Replica {
   readonly raft: Raft;
   /** The disk and the memory of the past; for the search, the snapshot that is being installed. */
   readonly state: Pick<State, 'purge' | 'forgetHistory' | 'snapshotReceiver'>;
+  /** False before `start`, and from the moment that it fails or halts for its end. */
+  readonly isRunning: boolean;
   /** The revisions of this state at moments of the past, the oldest first: one a second in which something was written. */
   moments(): readonly Moment[];
   /** Begin to tick, vote and answer. */

@@ -232,8 +232,9 @@ export class Promises {
       const { raft } = process.replica;
       const { persistedIndex, lastIndex } = raft.log;
       const before = this.#stuck.get(id);
-      const hangs =
-        raft.role === 'leader' && persistedIndex < lastIndex && process.disk.faults.syncDelayMs === Infinity;
+      // A replica that has stopped sends and serves nothing. It only waits for its log to close, and `Stops` bounds that wait.
+      const leads = raft.role === 'leader' && process.replica.isRunning;
+      const hangs = leads && persistedIndex < lastIndex && process.disk.faults.syncDelayMs === Infinity;
       const tick = process.clock.monotonicMs();
       if (!hangs || before?.raft !== raft || before.term !== raft.currentTerm || before.persisted !== persistedIndex) {
         if (hangs)
