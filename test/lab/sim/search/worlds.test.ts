@@ -139,7 +139,7 @@ if (isLong) {
   for (const flags of [
     ['--seed', seed, '--minutes', '5'],
     ['--exhaustive', '--minutes', '10'],
-    ['--mutants', '--seconds', '300'],
+    ['--mutants', '--seconds', '600'],
   ])
     test.serial(`kontiki sim --search ${flags.join(' ')}`, async (t) =>
       t.is(await simCommand(['--search', ...flags]), 0),
