@@ -122,7 +122,9 @@ export class Replication {
     if (generation !== progress.generation && message.impaired !== true) return;
     // Skip whole terms that the two logs cannot share (Raft §5.3, last paragraphs).
     const agree = this.#log.lastIndexOfTermAtMost(message.hintIndex, message.hintTerm);
-    if (message.impaired === true && forget(progress, agree))
+    // That search ends at the last entry of the snapshot. If the member has an older entry in its place, only the snapshot helps.
+    const kept = (this.#log.termAt(agree) ?? 0) > message.hintTerm ? agree - 1 : agree;
+    if (message.impaired === true && forget(progress, kept))
       this.#mark('raft: leader forgot what a damaged member had');
     if (reject(progress, message.index, agree)) {
       this.#mark('raft: append refused, and probed further back');
