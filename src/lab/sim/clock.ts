@@ -52,6 +52,7 @@ export interface NodeClock extends Clock {
   setDrift(driftPpm: number): void;
   /** Monotonic time stops, and with it the timers; the network and the disk keep running. */
   freeze(): void;
+  readonly isFrozen: boolean;
   /** After this number of reads of the clock the process stalls for `ms`, in the middle of a turn. */
   stallAfter(looks: number, ms: number): void;
   /** For checkers: the monotonic time without a stall of the present turn. Asking costs nothing, and causes no stall. */
@@ -303,6 +304,10 @@ class VirtualClock implements NodeClock {
   setDrift(driftPpm: number): void {
     this.#rebase();
     this.#rate = 1 + driftPpm / 1e6;
+  }
+
+  get isFrozen(): boolean {
+    return this.#frozen !== undefined;
   }
 
   freeze(): void {

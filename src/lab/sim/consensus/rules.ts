@@ -176,7 +176,9 @@ export class VoteRules {
     const candidate = raftMessage.type === 'vote' && !raftMessage.preVote ? this.#raftOf(from) : undefined;
     if (raftMessage.type === 'vote' && candidate?.role === 'candidate' && candidate.currentTerm === raftMessage.term) {
       const { persistedIndex } = candidate.log;
-      if (persistedIndex < raftMessage.lastLogIndex)
+      // While the request waited for the disk, `missing` may have replaced its last entry. `persistedIndex` is about the new log.
+      const { lastLogIndex, lastLogTerm } = raftMessage;
+      if (persistedIndex < lastLogIndex && candidate.log.matches(lastLogIndex, lastLogTerm))
         return `${from} asks for votes in term ${raftMessage.term} with entries up to ${raftMessage.lastLogIndex}, and its disk has ${persistedIndex}`;
     }
     if (

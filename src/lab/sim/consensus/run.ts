@@ -305,6 +305,8 @@ function coreWorks(group: SimGroup, core: readonly NodeId[]): () => boolean {
       alarmsOf(group, leader.id).some((alarm) => alarm.startsWith('STATE_DIVERGED'));
     if (isCorrupt && !hasQuorum(raft.configuration, (id) => reached.includes(id) && !lacksSnapshot(id))) return true;
     if (raft.commitIndex < wanted) return false;
+    // A leader outside of the core whose clock stands still commits, but repeats no lost message.
+    if (!core.includes(leader.id) && leader.process.clock.isFrozen) return true;
     return reached.every((id) => (group.nodes.get(id)?.process?.replica?.raft.commitIndex ?? 0) >= wanted);
   };
 }
