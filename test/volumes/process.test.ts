@@ -230,7 +230,7 @@ real('a block that is damaged on the disk comes from another copy, or is an erro
         // As ext4 does when such an error hits its journal. The writer goes on, and the volume is given up nevertheless.
         await promisify(execFile)('mount', ['-o', 'remount,ro', node!.path('staging', id)]);
         await until('the unmount', () => node!.world.left().length === 0);
-        t.regex(node!.said, /its file system refuses writes/);
+        await until('the reason', () => node!.said.includes('its file system refuses writes'));
       } else {
         t.is(readFileSync(path, 'utf8'), text);
         await until('a repaired copy', () => readFileSync(data!).indexOf(text) === at);
