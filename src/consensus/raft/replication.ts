@@ -122,7 +122,7 @@ export class Replication {
     if (generation !== progress.generation && message.impaired !== true) return;
     // Skip whole terms that the two logs cannot share (Raft §5.3, last paragraphs).
     const agree = this.#log.lastIndexOfTermAtMost(message.hintIndex, message.hintTerm);
-    // That search ends at the last entry of the snapshot. If the member has an older entry in its place, only the snapshot helps.
+    // Terms are skipped only down to the snapshot's last entry. A member with an older entry at that index needs the snapshot.
     const kept = (this.#log.termAt(agree) ?? 0) > message.hintTerm ? agree - 1 : agree;
     if (message.impaired === true && forget(progress, kept))
       this.#mark('raft: leader forgot what a damaged member had');
