@@ -1,4 +1,5 @@
 /** The processes of three nodes, on which the tests of a file follow each other: to start one costs more than most tests. */
+import { readFileSync } from 'node:fs';
 import test, { type ExecutionContext } from 'ava';
 import { missingHere } from '#src/volumes/process/device.ts';
 import { needs } from '../support/needs.ts';
@@ -7,6 +8,11 @@ import { VolumeWorld, type VolumeNode } from './process-world.ts';
 export const real = needs(missingHere() ?? 'root, FUSE and loop devices', missingHere() === undefined, {
   serial: true,
 });
+
+/** Some containers have root without this capability (CAP_SYS_RESOURCE, linux/capability.h). */
+export const MAY_GROW =
+  process.platform === 'linux' &&
+  (BigInt(`0x${/CapEff:\s*(\w+)/.exec(readFileSync('/proc/self/status', 'utf8'))![1]}`) & (1n << 24n)) !== 0n;
 
 let shared: Promise<VolumeWorld> | undefined;
 const end = async (): Promise<void> => {

@@ -31,7 +31,7 @@ import type { VolumeRecord } from '#src/volumes/record.ts';
 import test from 'ava';
 import { Links, type LinkEvents } from '#src/volumes/process/links.ts';
 import { HISTORY_STORIES } from './histories.ts';
-import { inWorld, real } from './one-world.ts';
+import { inWorld, MAY_GROW, real } from './one-world.ts';
 import { certificatesOf, until, VolumeWorld, type VolumeNode } from './process-world.ts';
 import { FRAME, frame } from '#src/volumes/shared/protocol.ts';
 import { inFolders, MANY, sh, SHARED_STORIES } from './shared-mounts.ts';
@@ -40,11 +40,6 @@ const MB = 2 ** 20;
 /** The stand-in for the nodes lives in this process, and answers meanwhile. */
 const sync = async (path: string): Promise<void> =>
   void (await promisify(execFile)('sync', [path], { timeout: 20_000 }));
-
-/** Some containers have root without this capability (CAP_SYS_RESOURCE, linux/capability.h). */
-const MAY_GROW =
-  process.platform === 'linux' &&
-  (BigInt(`0x${/CapEff:\s*(\w+)/.exec(readFileSync('/proc/self/status', 'utf8'))![1]}`) & (1n << 24n)) !== 0n;
 
 const create = async (node: VolumeNode, name: string, copies: number, bytes = 64 * MB): Promise<void> => {
   const request = { name, capacityRange: { requiredBytes: bytes }, parameters: { copies: String(copies) } };

@@ -11,7 +11,7 @@ import { mountFuse, unmount } from '#src/volumes/process/device.ts';
 import { openFuse } from '#src/volumes/process/fuse.ts';
 import { SharedMount } from '#src/volumes/shared/mount.ts';
 import { answerTo, ATTRIBUTES, ENTRY, ERRNO, FRAME, frame, OP, requestIn } from '#src/volumes/shared/protocol.ts';
-import { inWorld } from './one-world.ts';
+import { inWorld, MAY_GROW } from './one-world.ts';
 import { until, type VolumeNode } from './process-world.ts';
 
 export const MANY = { mount: { fsType: 'ext4' }, accessMode: { mode: 5 } };
@@ -138,6 +138,22 @@ export const SHARED_STORIES: Record<string, (t: ExecutionContext) => Promise<voi
       await nodes[0]!.withdraw('files');
       t.is(await sh(two, 'cat room; echo more >> room; cat room'), 'enough\nenough\nmore');
       t.is(await sh(await nodes[0]!.publish('files', MANY), 'cat room'), 'enough\nmore');
+    }),
+
+  'a shared volume that cannot grow at the first attempt grows at a later one': (t) =>
+    inFolders(t, ['late', 'n1', 'n2'], async ([home], [, folder = '']) => {
+      const { world } = home!;
+      const hasGrown = '[ $(df --output=size -m . | tail -n 1) -gt 45 ]';
+      // The file system cannot be unmounted while a program is in it.
+      const inside = spawn('sleep', ['60'], { cwd: home!.path('volumes', 'homes', 'late') });
+      try {
+        const small = world.records.get('late')!;
+        world.answer({ change: { id: 'late', revision: small.revision, to: { ...small, bytes: 2 ** 26 } } });
+        if (!MAY_GROW) await until('the failure', () => home!.said.includes('late is still mounted here'));
+      } finally {
+        inside.kill('SIGKILL');
+      }
+      t.is(await sh(folder, `until ${hasGrown}; do sleep 0.2; done; echo grown`), 'grown');
     }),
 
   'programs wait as long as a home mounts its files anew, and hear no error': async (t) => {

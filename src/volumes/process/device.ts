@@ -4,8 +4,8 @@
  */
 import { execFile, spawn } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
-import { mkdir, rmdir, stat, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { mkdir, readFile, rmdir, stat, writeFile } from 'node:fs/promises';
+import { basename, join } from 'node:path';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import { FORMATS } from './formats.ts';
 import { FILE_NAME } from './fuse.ts';
@@ -16,6 +16,8 @@ const COMMAND_MS = 60_000;
 const FILE_SYSTEM_MS = 6 * 3_600_000;
 const [RELEASE_MS, RELEASE_POLL_MS] = [3000, 50];
 const OUTPUT_BYTES_MAX = 1024 * 1024;
+/** The unit of sizes in /sys/block. */
+const SECTOR_BYTES = 512;
 /** Where the kernel lists FUSE connections. */
 const CONNECTIONS = '/sys/fs/fuse/connections';
 
@@ -169,10 +171,18 @@ export async function mountDevice(device: string, type: string, path: string, fl
 }
 
 /** Grows the device to the size of its file, and the file system on it. */
-export async function grow(folder: string, device: string, mounted?: { path: string; type: string }): Promise<void> {
+export async function grow(
+  folder: string,
+  device: string,
+  bytes: number,
+  mounted?: { path: string; type: string },
+): Promise<void> {
   // The loop device takes the file size that the kernel last cached.
   await stat(join(folder, FILE_NAME));
   await command('losetup', ['-c', device]);
+  // resize2fs would find nothing to do, and report success.
+  const has = SECTOR_BYTES * Number(await readFile(`/sys/block/${basename(device)}/size`, 'utf8'));
+  if (has < bytes) throw new Fault('VOLUME_SMALL', `${device} still has ${has} bytes, not ${bytes}`, 'later');
   if (mounted?.type === 'ext4')
     await command('resize2fs', [device], [0], FILE_SYSTEM_MS).catch((error: unknown) => {
       const [said, hint] = [

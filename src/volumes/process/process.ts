@@ -29,6 +29,7 @@ import type { LocalCopy } from './local-copy.ts';
 import { OwnCopies } from './own-copies.ts';
 import { SnapshotRepair } from './snapshot-repair.ts';
 import type { ServedVolume } from './served-volume.ts';
+import { Growth } from '#src/volumes/shared/growth.ts';
 import { Shares } from '#src/volumes/shared/shares.ts';
 import { handOver, type Inherited } from './handover.ts';
 import { CLOSE_MS, SERVE_MS, Writers } from './writers.ts';
@@ -82,6 +83,7 @@ export class VolumesProcess {
   /** Callers that wait for the next records. */
   #learning = Promise.withResolvers<void>();
   readonly #shares: Shares;
+  readonly #growth: Growth;
   #reporting: NodeJS.Timeout | undefined;
   #reported = '';
   #hasStarted = false;
@@ -109,7 +111,10 @@ export class VolumesProcess {
         return node();
       },
       newest: async (id) => (await this.ask({ record: id })) ?? (await this.record(id)),
-      stage: (volume) => this.#writers.stage(volume),
+      stage: async (volume) => {
+        await this.#writers.stage(volume);
+        this.#growth.check(volume.id);
+      },
       unstage: (id, path) => this.#writers.unstage(id, path),
       unbind: (id, path) => this.#writers.unbind(id, path),
       seal: (id, path) => this.#writers.seal(id, path),
@@ -120,6 +125,12 @@ export class VolumesProcess {
       send: (name, id, data) => this.#links.ask(name, id, data),
       warn: (message) => this.#warn(message),
       log,
+    });
+    this.#growth = new Growth({
+      ...{ clock, log, problems: this.#problems },
+      missingSize: (id) => (this.#records.get(id)?.shared === true ? this.#writers.missingSize(id) : undefined),
+      growMounted: (id, bytes) => this.expand(id, bytes),
+      mountAnew: (id) => this.#shares.mountAnew(id),
     });
     this.#control = new Control((message) => void this.#heard(message).catch((error) => log(messageOf(error))));
     this.#copies = new OwnCopies(this.#folder, {
@@ -224,6 +235,7 @@ export class VolumesProcess {
   /** Unmounts everything but keeps the list of mounts, so that the next process mounts them again. */
   async stop(): Promise<void> {
     this.#snapshotRepair.stop();
+    this.#growth.stop();
     await this.#endCsi();
     const ended = this.#endVolumes().catch((error: unknown) => this.#log(messageOf(error)));
     await within(ended, STOP_MS);
@@ -278,6 +290,7 @@ export class VolumesProcess {
       }
       this.#writers.stopTimers();
       this.#snapshotRepair.stop();
+      this.#growth.stop();
       this.#links.close();
       this.#control.close();
       this.#pieces.close();
@@ -384,10 +397,9 @@ export class VolumesProcess {
         if (performance.now() > until) throw new Fault('VOLUME_SMALL', `the volume ${id} has not grown yet`, 'later');
         await Promise.race([this.#learning.promise, new Promise((resolve) => setTimeout(resolve, 1000))]);
       }
-      const [staged, served] = [this.#writers.mounts.of(id), this.#writers.served.get(id)];
-      if (staged !== undefined && served?.device !== undefined)
-        await device.grow(this.#writers.fileFolder(id), served.device, staged.type === '' ? undefined : staged);
-      return this.#records.get(id)!.bytes;
+      const wanted = this.#records.get(id)!.bytes;
+      await this.#writers.grow(id, wanted);
+      return wanted;
     });
   }
 
@@ -489,12 +501,7 @@ export class VolumesProcess {
       this.#snapshotRepair.wake();
     if (isOfEarlierCluster(record, this.#cluster)) this.#writers.served.get(id)?.volume.abandon();
     else this.#writers.served.get(id)?.volume.learn(record);
-    // The kubelet of this node may have no Pod that uses it.
-    if (record.shared === true && this.#writers.served.has(id) && record.bytes > (known?.bytes ?? record.bytes))
-      void this.expand(id, record.bytes)
-        // A mounted ext4 does not grow on every machine (device.ts).
-        .catch(() => this.#shares.mountAnew(id))
-        .catch((error: unknown) => this.#log(`${id} has not grown: ${messageOf(error)}`));
+    this.#growth.check(id);
     this.#learning.resolve();
     this.#learning = Promise.withResolvers();
   }

@@ -39,6 +39,8 @@ interface Served {
   volume: ServedVolume;
   /** Undefined while it is made. */
   device?: string;
+  /** The size to which the device and its file system were grown. Unknown after a handover. */
+  grownBytes?: number;
 }
 
 const emptyFault = ({ id, copies }: VolumeRecord): Fault => {
@@ -180,6 +182,21 @@ export class Writers {
     });
   }
 
+  /** The record's size, if the volume is mounted here and is not known to have it. */
+  missingSize(id: string): number | undefined {
+    const [served, bytes = 0] = [this.served.get(id), this.#host.records.get(id)?.bytes];
+    const isMountedHere = served?.device !== undefined && !served.volume.hasEnded && this.mounts.of(id) !== undefined;
+    return isMountedHere && (served.grownBytes ?? 0) < bytes ? bytes : undefined;
+  }
+
+  /** Grows a volume that is mounted here. The caller has the volume's turn. */
+  async grow(id: string, bytes: number): Promise<void> {
+    const [staged, served] = [this.mounts.of(id), this.served.get(id)];
+    if (staged === undefined || served?.device === undefined) return;
+    await device.grow(this.fileFolder(id), served.device, bytes, staged.type === '' ? undefined : staged);
+    served.grownBytes = bytes;
+  }
+
   async #trim(): Promise<void> {
     // Trimming would only move the data into a snapshot.
     const hasSnapshot = (id: string): boolean => (this.#host.records.get(id)?.snapshots.length ?? 0) > 0;
@@ -278,6 +295,7 @@ export class Writers {
       await this.#host.change(id, (now) => (now.formatted === true ? undefined : { ...now, formatted: true }));
       if (type !== '') await device.mountDevice(loop, type, path, flags);
       served.device = loop;
+      served.grownBytes = record.bytes;
       this.served.set(id, served);
     } catch (error) {
       const { state } = volume;

@@ -13,6 +13,11 @@ const KINDS = {
     effect: 'A container that starts now could write to the disk of the machine instead of its volume.',
     remedy: 'Delete the Pod.',
   },
+  growth: {
+    part,
+    effect: 'Pods have less space than their claim says.',
+    afterMs: 30_000,
+  },
   snapshots: {
     part,
     effect: 'The copy on this node lacks a snapshot, which is lost with the other copies.',

@@ -1,0 +1,75 @@
+/**
+ * Grows the file system of a shared volume at its home, whose kubelet may have no Pod that would ask for that. It compares
+ * sizes and does not react to single changes, so a change that came during a mount or an upgrade is not missed.
+ * Read next: src/volumes/process/process.ts (the caller), src/volumes/process/device.ts.
+ */
+import { messageOf } from '#src/base/fault.ts';
+import type { Clock, Timer } from '#src/base/ports/clock.ts';
+import type { ProcessProblems } from '#src/volumes/records/process-problems.ts';
+
+/** Each attempt may make programs wait for a remount, so the pause doubles. */
+const [RETRY_MS, RETRY_MS_MAX] = [2000, 600_000];
+
+export interface GrowthHost {
+  clock: Clock;
+  problems: ProcessProblems;
+  /** The size that the file system should have and does not; undefined if it has it, or if the home is not here. */
+  missingSize(id: string): number | undefined;
+  growMounted(id: string, bytes: number): Promise<unknown>;
+  /** The file system grows while it is unmounted. */
+  mountAnew(id: string): Promise<void>;
+  log(message: string): void;
+}
+
+export class Growth {
+  readonly #host: GrowthHost;
+  /** Volumes with an attempt that is running, or waiting for its timer. */
+  readonly #attempts = new Map<string, Timer | undefined>();
+  #isStopped = false;
+
+  constructor(host: GrowthHost) {
+    this.#host = host;
+  }
+
+  /** Called when the record changes, and when the home starts. */
+  check(id: string): void {
+    const waiting = this.#attempts.get(id);
+    const isOver = waiting !== undefined && this.#host.missingSize(id) === undefined;
+    if (isOver) waiting.cancel();
+    if (isOver || !this.#attempts.has(id)) void this.#attempt(id, RETRY_MS);
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    for (const timer of this.#attempts.values()) timer?.cancel();
+  }
+
+  async #attempt(id: string, retryMs: number): Promise<void> {
+    const host = this.#host;
+    this.#attempts.set(id, undefined);
+    try {
+      for (let bytes; !this.#isStopped && (bytes = host.missingSize(id)) !== undefined;) await this.#grow(id, bytes);
+      host.problems.ended('growth', id);
+      this.#attempts.delete(id);
+    } catch (error) {
+      if (this.#isStopped) return;
+      const cause = `${id} has not grown: ${messageOf(error)}`;
+      host.log(cause);
+      host.problems.failed('growth', id, cause);
+      const retry = (): void => void this.#attempt(id, Math.min(2 * retryMs, RETRY_MS_MAX));
+      this.#attempts.set(id, host.clock.after(retryMs, retry));
+    }
+  }
+
+  async #grow(id: string, bytes: number): Promise<void> {
+    let reason = 'its file system has the old size';
+    try {
+      await this.#host.growMounted(id, bytes);
+    } catch (error) {
+      // A mounted ext4 does not grow on every machine.
+      reason = messageOf(error);
+      if (!this.#isStopped) await this.#host.mountAnew(id);
+    }
+    if (this.#host.missingSize(id) === bytes) throw new Error(reason);
+  }
+}

@@ -1,0 +1,61 @@
+/** A shared volume's file system follows its record, and a failure is reported until it ends. */
+import test from 'ava';
+import { ProcessProblems } from '#src/volumes/records/process-problems.ts';
+import { Growth } from '#src/volumes/shared/growth.ts';
+import { byHand } from '#test/support/hand-clock.ts';
+
+function home() {
+  const { clock, move } = byHand();
+  const problems = new ProcessProblems();
+  const volume = { wanted: 2, has: 1, isHere: true, isBusy: true, remounts: 0 };
+  const growth = new Growth({
+    ...{ clock, problems, log: () => undefined },
+    missingSize: () => (volume.isHere && volume.has < volume.wanted ? volume.wanted : undefined),
+    growMounted: () => Promise.reject(new Error('Permission denied')),
+    mountAnew() {
+      volume.remounts += 1;
+      if (!volume.isBusy) volume.has = volume.wanted;
+      return Promise.resolve();
+    },
+  });
+  const pass = async (seconds: number): Promise<void> => {
+    for (let left = seconds; left > 0; left -= 1) {
+      await new Promise((resolve) => setImmediate(resolve));
+      move(1000);
+    }
+  };
+  return { growth, problems, volume, pass };
+}
+
+test('a remount that grows nothing is a problem, and is repeated with longer pauses until it works', async (t) => {
+  const { growth, problems, volume, pass } = home();
+  growth.check('pvc-1');
+  await pass(5);
+  growth.check('pvc-1');
+  await pass(55);
+  t.is(volume.remounts, 5, 'after 0, 2, 6, 14 and 30 seconds');
+  t.deepEqual(problems.report, { growth: { 'pvc-1': 'pvc-1 has not grown: Permission denied' } });
+  volume.isBusy = false;
+  await pass(60);
+  t.deepEqual([volume.has, volume.remounts, problems.report], [2, 6, { growth: {} }]);
+});
+
+test('a size that is asked for during an attempt is reached too', async (t) => {
+  const { growth, volume, pass } = home();
+  volume.isBusy = false;
+  growth.check('pvc-1');
+  while (volume.has < 2) await Promise.resolve();
+  volume.wanted = 3;
+  growth.check('pvc-1');
+  await pass(1);
+  t.is(volume.has, 3);
+});
+
+test('the problem ends as soon as the home is elsewhere', async (t) => {
+  const { growth, problems, volume, pass } = home();
+  growth.check('pvc-1');
+  await pass(40);
+  volume.isHere = false;
+  growth.check('pvc-1');
+  t.deepEqual(problems.report, { growth: {} });
+});
