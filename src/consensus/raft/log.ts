@@ -154,7 +154,10 @@ export class RaftLog {
     return lastTerm > this.lastTerm || (lastTerm === this.lastTerm && lastIndex >= this.lastIndex);
   }
 
-  /** The last index at or below `index` whose term is at most `term`: where two logs may still agree. */
+  /**
+   * The last index at or below `index` whose term is at most `term`: where two logs may still agree. It goes no lower than the
+   * snapshot's last entry, whatever term that has.
+   */
   lastIndexOfTermAtMost(index: number, term: number): number {
     let at = Math.min(index, this.lastIndex);
     while (at > this.#offset && (this.termAt(at) ?? 0) > term) at -= 1;
