@@ -285,7 +285,7 @@ async function startOthers(
   get: (path: string) => Promise<string>,
 ): Promise<Others> {
   const made = COLLECTORS.flatMap(({ series = [] }) => series);
-  const match = `{__name__=~".+",__name__!~"(${made.join('|')}).*"}`;
+  const match = `{__name__=~".+"${made.map((prefix) => `,__name__!~"${prefix}.*"`).join('')}}`;
   const page = `/prometheus/federate?${new URLSearchParams({ 'match[]': match }).toString()}`;
   let text = '';
   const server = createServer((_request, response) => {
