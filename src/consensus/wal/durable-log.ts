@@ -26,6 +26,8 @@ export class DurableLog {
   #hardState: HardState;
   #snapshot: SnapshotRecord | undefined;
   #epoch: number;
+  /** The newest batch may be the only one that names the snapshot. */
+  #endsWithSnapshot: boolean;
   #chain: number;
   /** Where the next batch goes, as an offset in the newest segment. */
   #end: number;
@@ -50,12 +52,17 @@ export class DurableLog {
     this.#hardState = found.hardState;
     this.#snapshot = found.snapshot;
     this.#epoch = found.epoch;
+    this.#endsWithSnapshot = found.snapshot !== undefined;
     this.#chain = found.chain;
     this.#end = found.end;
   }
 
   get snapshot(): SnapshotRecord | undefined {
     return this.#snapshot;
+  }
+
+  get endsWithSnapshot(): boolean {
+    return this.#endsWithSnapshot;
   }
 
   get end(): LogEnd {
@@ -89,6 +96,7 @@ export class DurableLog {
     }
     this.#epoch = epoch;
     this.#hardState = hardState;
+    this.#endsWithSnapshot = snapshot !== this.#snapshot;
     this.#snapshot = snapshot;
     for (const record of records) {
       if (record.type === 'entry') this.#terms.append(record.entry);

@@ -15,7 +15,7 @@ import type { WalMark } from './marks.ts';
 import { safeguardsWith } from './mutations.ts';
 import type { OpenPlace, Place } from './safeguards.ts';
 import type { Wal } from './interface.ts';
-import { isSnapshot } from './names.ts';
+import { isSnapshot, snapshotIdOf } from './names.ts';
 import { finishRepair, readRepairNote, repairLog } from './repair.ts';
 import { corrupt, recoverLog } from './recovery.ts';
 import { Segments, type Found } from './segments.ts';
@@ -128,7 +128,7 @@ async function openSound(place: OpenPlace, options: WalOptions): Promise<{ wal: 
   await disk.syncDirectory(directory.includes('/') ? directory.slice(0, directory.lastIndexOf('/')) : '');
   const names = await disk.list(directory);
   const found = await recoverLog(place, names);
-  await checkSnapshots(place, found, names);
+  const replaced = await checkSnapshots(place, found, names);
   const held = found.segments.reduce((sum, { bytes }) => sum + bytes, found.snapshot?.bytes ?? 0);
   const space = options.segmentBytes === undefined ? held + (await disk.freeBytes()) : Infinity;
   const isSmallDisk = space < segmentBytesDefault * segmentsOfSpace;
@@ -148,6 +148,10 @@ async function openSound(place: OpenPlace, options: WalOptions): Promise<{ wal: 
   const { hardState, entries, snapshot } = found;
   // This is noted before anything is written over the batch that was cut off.
   const doubt = await place.safeguards.noteDoubt(place, found);
+  if (replaced.length > 0) {
+    await writer.removeSnapshots(replaced);
+    writer.maintain();
+  }
   return {
     wal: writer,
     recovered: { hardState, entries, snapshot: snapshot?.meta, ...(doubt === undefined ? {} : { doubt }) },
@@ -161,15 +165,21 @@ function segmentBytesFor(space: number): number {
   return bytes;
 }
 
-/** The file that the log names must be there; others are left from a save that did not finish. */
-async function checkSnapshots(place: Place, found: Found, names: string[]): Promise<void> {
+/**
+ * The file that the log names must be there; others are left from a save that did not finish. Newer ones are removed here.
+ * Returns the older ones, which the writer removes.
+ */
+async function checkSnapshots(place: Place, found: Found, names: string[]): Promise<string[]> {
   const wanted = found.snapshot;
   if (wanted !== undefined && !names.includes(wanted.file)) {
     throw corrupt(place, { segment: wanted.file, offset: 0, index: wanted.meta.index, why: 'the file is missing' });
   }
+  const replaced: string[] = [];
   for (const name of names) {
     if (!isSnapshot(name) || name === wanted?.file) continue;
     place.mark?.('wal: snapshot file left by a save that did not finish');
-    await place.disk.remove(`${place.directory}/${name}`);
+    if ((snapshotIdOf(name)?.index ?? Infinity) < (wanted?.meta.index ?? 0)) replaced.push(name);
+    else await place.disk.remove(`${place.directory}/${name}`);
   }
+  return replaced;
 }

@@ -151,13 +151,34 @@ export class LogWriter implements Wal {
       const facts = await this.#files.write(file, isKept ? this.#taken(chunks) : chunks, offer);
       const record = (): Promise<void> => this.#recordSnapshot({ meta, file, ...facts });
       await this.#place.safeguards.replaceSnapshot(record, async () => {
-        if (previous !== undefined) await this.#files.remove(previous);
+        await this.removeSnapshots(previous === undefined ? [] : [previous]);
         this.#checkOpen();
         await this.#inBackground(() => this.#segments.release(meta.index));
       });
     } finally {
       this.#segments.keptBytes = 0;
       this.#savingSnapshot = false;
+    }
+  }
+
+  /** Removes the files of snapshots that the log's snapshot has replaced. */
+  async removeSnapshots(files: readonly string[]): Promise<void> {
+    await this.#writeAfterSnapshot();
+    for (const file of files) await this.#files.remove(file);
+  }
+
+  /**
+   * Called before anything that the snapshot replaces is deleted. A disk may lose its last write; if that were the snapshot's
+   * record, the log would need what is deleted.
+   */
+  async #writeAfterSnapshot(): Promise<void> {
+    if (!this.#durable.endsWithSnapshot) return;
+    this.#checkOpen();
+    try {
+      await this.#enqueue({ hardState: undefined, entries: [], snapshot: undefined, bytes: 0 });
+    } catch (error) {
+      // Only the deletion makes space.
+      if (!isFault(error, 'DISK_FULL')) throw error;
     }
   }
 
@@ -182,9 +203,11 @@ export class LogWriter implements Wal {
     this.#segments.keptBytes = 0;
   }
 
-  compact(index: number): Promise<void> {
+  async compact(index: number): Promise<void> {
     this.#checkOpen();
-    return this.#inBackground(() => this.#segments.release(Math.min(index, this.#durable.snapshot?.meta.index ?? 0)));
+    const covered = Math.min(index, this.#durable.snapshot?.meta.index ?? 0);
+    await this.#writeAfterSnapshot();
+    await this.#inBackground(() => this.#segments.release(covered));
   }
 
   async renewFiles(): Promise<boolean> {
