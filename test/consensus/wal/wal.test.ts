@@ -293,6 +293,40 @@ test('a batch that a start found is noted, though nothing is appended after it: 
   await t.throwsAsync(lab.open(), { code: 'WAL_CORRUPT', message: /index 3: batch 4 up to index 3 was on the disk/ });
 });
 
+for (const restarts of [false, true])
+  test(`the last write may be lost at any moment of a snapshot${restarts ? ', also after a restart' : ''}`, async (t) => {
+    const segment = 'wal/segment-0000000000000001';
+    for (let events = 0, isSaved = false; !isSaved; events += 1) {
+      const lab = createLab();
+      const { wal } = await lab.open();
+      await lab.run(wal.append({ entries: entries(1, 9), hardState: hard(9) }));
+      await lab.run(wal.saveSnapshot(metaAt(3), [bytesOf('older')]));
+      await lab.run(wal.append({ hardState: hard(9) }));
+      const saving = { isDone: false };
+      wal.saveSnapshot(metaAt(6), [bytesOf('newer')]).then(
+        () => (saving.isDone = true),
+        () => undefined, // killed
+      );
+      await runEvents(lab.world, events);
+      isSaved = saving.isDone;
+      lab.crash('process');
+      if (restarts) {
+        await lab.open();
+        lab.crash('process');
+      }
+      // A write that is noted counts as damaged, not as lost.
+      await lab.run(lab.disk.remove('wal/synced'));
+      const bytes = await lab.run((await lab.run(lab.disk.open(segment))).read(0, 8192));
+      lab.disk.flipBit(
+        segment,
+        bytes.findLastIndex((byte) => byte !== 0),
+      );
+      lab.crash('process');
+      const { snapshot, entries: kept } = (await lab.open()).recovered;
+      t.deepEqual(kept, entries((snapshot?.index ?? 0) + 1, 9), `killed after ${events} events`);
+    }
+  });
+
 for (const [how, disturb] of Object.entries({
   'the sync of its note fails': async (lab: Lab, append: () => Promise<void>) => {
     await append();
