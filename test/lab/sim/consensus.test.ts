@@ -47,9 +47,9 @@ if (isLong)
  * them with what the failing test shows; a difference between two machines at one commit is a bug.
  */
 const SEEN_ELSEWHERE: [number, Profile, string][] = [
-  [11, 'calm', '2c28a859'],
+  [11, 'calm', '33c66bad'],
   [12, 'flaky', 'c7e969ed'],
-  [13, 'hostile', '479dbccf'],
+  [13, 'hostile', '70d666d7'],
   [14, 'hostile', '499dd118'],
 ];
 test('seeds show one correct store, and the same events on every machine', async (t) => {
