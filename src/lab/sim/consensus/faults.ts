@@ -8,13 +8,14 @@ import type { NodeId } from '#src/consensus/raft/types.ts';
 import { FaultDraw } from './fault-draw.ts';
 import type { GroupProcess } from './group-state.ts';
 import { addressOf, type SimGroup } from './group.ts';
+import { lastWrite } from './last-write.ts';
 import { MachineFaults, takesNothing } from './machine-faults.ts';
 import { NetworkFaults } from './network-faults.ts';
 import { calmQuality } from './network.ts';
 import { Rot } from './rot.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { Faults, type FaultRecord } from '../engine.ts';
-import { sectorBytes, type Inode } from '../inode.ts';
+import { sectorBytes } from '../inode.ts';
 
 const trickleMs = 200;
 
@@ -127,6 +128,7 @@ export class GroupFaults {
     const { kind, nodes, lastsMs, amount } = record;
     const [victim = ''] = nodes;
     this.#group.trace.text(`fault ${kind} ${nodes.join()} ${lastsMs} ${amount}`);
+    this.#rot.see(record);
     const end = this.#endProcesses(record) ?? this.#links.begin(record) ?? this.#machines.begin(kind, victim, amount);
     if (end === undefined) this.#members.change(kind, nodes, amount);
     return end ?? ((): void => undefined);
@@ -292,9 +294,6 @@ class MemberFaults {
   }
 }
 
-const recordHeadBytes = 24;
-const [isHardState, isEntry, isLogEnd] = [1, 2, 2];
-
 /**
  * All processes are killed at once, and one disk has lost the end of the last write that it had acknowledged. All other members of
  * the quorum still have each committed entry, so no acknowledged write is lost, as long as the voters return and no second disk does
@@ -333,56 +332,11 @@ class LostWrites {
   }
 
   #lose(victim: NodeId): boolean {
-    const names = this.#group.nodes.get(victim)?.medium?.names;
-    const newest = names?.list('raft').findLast((name) => name.startsWith('segment-'));
-    const file = newest === undefined ? undefined : names?.file(`raft/${newest}`);
-    if (file === undefined) return false;
-    const batch = lastBatch(file);
-    const notes = names?.file('raft/synced');
-    if (batch === undefined || batch.from === sectorBytes || notedEpoch(notes) >= batch.epoch) return false;
-    file.flipBit(batch.to, 3);
+    const write = lastWrite(this.#group.nodes.get(victim)?.medium);
+    if (write === undefined || !write.hasEntries || write.from === sectorBytes || write.isNoted) return false;
+    write.file.flipBit(write.to, 3);
     return true;
   }
-}
-
-/** The last batch of the log if it has entries; `to` is its last byte that is not zero. */
-function lastBatch(file: Inode): { from: number; to: number; epoch: number } | undefined {
-  const bytes = file.read(0, file.size);
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-  const numberAt = (at: number): number => view.getUint32(at, true) + view.getUint32(at + 4, true) * 2 ** 32;
-  let last: { from: number; to: number; epoch: number } | undefined;
-  let epoch = 0;
-  for (let at = sectorBytes; at + sectorBytes <= bytes.length;) {
-    // Reads the batches from the front, because the length of each follows from its records.
-    let record = at;
-    const first = { type: bytes[at + 4], kind: bytes[at + recordHeadBytes + 16], term: numberAt(at + recordHeadBytes) };
-    const its = numberAt(at + 8);
-    if (its <= epoch || first.type === 0) break;
-    epoch = its;
-    for (;;) {
-      const end = record + recordHeadBytes + view.getUint32(record, true);
-      if (end > bytes.length || numberAt(record + 8) !== its) return undefined;
-      const isLast = bytes[record + 5] === 1;
-      record = isLast ? end : Math.ceil(end / 8) * 8;
-      if (isLast) break;
-    }
-    const hasEntries =
-      first.type === isEntry || (first.type === isHardState && first.kind === isLogEnd && first.term > 0);
-    const to = bytes.subarray(0, record).findLastIndex((byte) => byte !== 0);
-    last = hasEntries && to > at + 3 * recordHeadBytes ? { from: at, to, epoch: its } : undefined;
-    at = Math.ceil(record / sectorBytes) * sectorBytes;
-  }
-  return last;
-}
-
-function notedEpoch(notes: Inode | undefined): number {
-  if (notes === undefined) return 0;
-  const bytes = notes.read(0, 2 * sectorBytes);
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-  return Math.max(
-    0,
-    ...[0, sectorBytes].filter((at) => at + 16 <= bytes.length).map((at) => view.getUint32(at + 8, true)),
-  );
 }
 
 /** A recorded case with the names that faults have today. */

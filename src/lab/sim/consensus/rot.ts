@@ -1,8 +1,11 @@
 /** Disks and memory that do not keep what they were given. */
 import type { NodeId } from '#src/consensus/raft/types.ts';
+import type { FaultKind } from '#src/lab/faults.ts';
+import type { FaultRecord } from '../engine.ts';
 import { type Inode, sectorBytes } from '../inode.ts';
 import { textOf } from './clients.ts';
 import type { SimGroup } from './group.ts';
+import { lastWrite } from './last-write.ts';
 import { both, type NetworkFaults } from './network-faults.ts';
 
 /** Damage on a disk at rest. */
@@ -10,6 +13,8 @@ type Damage = 'bit-flip' | 'misdirected';
 
 /** Longer than the log takes to record a sync, even if every turn is 50 ms late. */
 const quietMs = 400;
+/** While one of these lasts, the log cannot record a sync in that time. */
+const DELAYING: readonly FaultKind[] = ['pause', 'freeze', 'slow-disk', 'late-power', 'hung-disk'];
 const rotReachBytes = 8 * 1024;
 const memoryKey = 'rot/memory';
 const memoryDelayMs = 50;
@@ -20,6 +25,7 @@ export class Rot {
   readonly #group: SimGroup;
   readonly #ways: NetworkFaults;
   readonly #isRunning: () => boolean;
+  readonly #delayedUntilMs = new Map<NodeId, number>();
   #writes = 0;
 
   /** `isRunning` says whether new faults may still begin. */
@@ -27,6 +33,13 @@ export class Rot {
     this.#group = group;
     this.#ways = ways;
     this.#isRunning = isRunning;
+  }
+
+  /** Called for each fault that begins. */
+  see({ kind, nodes: [victim = ''], lastsMs }: FaultRecord): void {
+    if (!DELAYING.includes(kind)) return;
+    const untilMs = this.#group.world.nowMs() + lastsMs;
+    this.#delayedUntilMs.set(victim, Math.max(untilMs, this.#delayedUntilMs.get(victim) ?? 0));
   }
 
   /**
@@ -39,6 +52,7 @@ export class Rot {
     const heal = this.#ways.cut(both([victim], others));
     const node = group.nodes.get(victim);
     const life = node?.process === undefined ? undefined : node.incarnations;
+    const sinceMs = group.world.nowMs();
     group.world.after(quietMs, () => {
       heal();
       // No new fault may begin while all others are being ended.
@@ -47,7 +61,8 @@ export class Rot {
       // damage, which only its notes show, and those must not be lost, too.
       if (life === undefined || node?.process?.replica === undefined || node.incarnations !== life) return;
       group.crash(victim, (amount >> 5) % 2 === 0 ? 'power' : 'process');
-      this.#damage(victim, amount, damage);
+      const wasDelayed = (this.#delayedUntilMs.get(victim) ?? 0) > sinceMs;
+      if (!wasDelayed || lastWrite(node.medium)?.isNoted === true) this.#damage(victim, amount, damage);
     });
     return () => void group.world.after(quietMs, () => group.start(victim));
   }

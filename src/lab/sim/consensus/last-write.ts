@@ -1,0 +1,62 @@
+/** Finds the last batch of a log on a simulated disk, for faults that damage it or have to spare it. */
+import type { DiskMedium } from '../disk.ts';
+import { sectorBytes, type Inode } from '../inode.ts';
+
+const recordHeadBytes = 24;
+const [isHardState, isEntry, isLogEnd] = [1, 2, 2];
+
+interface Batch {
+  from: number;
+  /** Its last byte that is not zero. */
+  to: number;
+  epoch: number;
+  hasEntries: boolean;
+}
+
+/** Undefined if there is none, or if it is torn. `isNoted`: the log has noted that it was synced. */
+export function lastWrite(medium: DiskMedium | undefined): (Batch & { file: Inode; isNoted: boolean }) | undefined {
+  const names = medium?.names;
+  const newest = names?.list('raft').findLast((name) => name.startsWith('segment-'));
+  const file = newest === undefined ? undefined : names?.file(`raft/${newest}`);
+  const batch = file && lastBatch(file);
+  return batch && { ...batch, file, isNoted: notedEpoch(names?.file('raft/synced')) >= batch.epoch };
+}
+
+function lastBatch(file: Inode): Batch | undefined {
+  const bytes = file.read(0, file.size);
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+  const numberAt = (at: number): number => view.getUint32(at, true) + view.getUint32(at + 4, true) * 2 ** 32;
+  let last: Batch | undefined;
+  let epoch = 0;
+  for (let at = sectorBytes; at + sectorBytes <= bytes.length;) {
+    // Reads the batches from the front, because the length of each follows from its records.
+    let record = at;
+    const first = { type: bytes[at + 4], kind: bytes[at + recordHeadBytes + 16], term: numberAt(at + recordHeadBytes) };
+    const its = numberAt(at + 8);
+    if (its <= epoch || first.type === 0) break;
+    epoch = its;
+    for (;;) {
+      const end = record + recordHeadBytes + view.getUint32(record, true);
+      if (end > bytes.length || numberAt(record + 8) !== its) return undefined;
+      const isLast = bytes[record + 5] === 1;
+      record = isLast ? end : Math.ceil(end / 8) * 8;
+      if (isLast) break;
+    }
+    const hasEntries =
+      first.type === isEntry || (first.type === isHardState && first.kind === isLogEnd && first.term > 0);
+    const to = bytes.subarray(0, record).findLastIndex((byte) => byte !== 0);
+    last = { from: at, to, epoch: its, hasEntries: hasEntries && to > at + 3 * recordHeadBytes };
+    at = Math.ceil(record / sectorBytes) * sectorBytes;
+  }
+  return last;
+}
+
+function notedEpoch(notes: Inode | undefined): number {
+  if (notes === undefined) return 0;
+  const bytes = notes.read(0, 2 * sectorBytes);
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+  return Math.max(
+    0,
+    ...[0, sectorBytes].filter((at) => at + 16 <= bytes.length).map((at) => view.getUint32(at + 8, true)),
+  );
+}
