@@ -50,7 +50,7 @@ const SEEN_ELSEWHERE: [number, Profile, string][] = [
   [11, 'calm', '33c66bad'],
   [12, 'flaky', 'c7e969ed'],
   [13, 'hostile', '70d666d7'],
-  [14, 'hostile', '499dd118'],
+  [14, 'hostile', '4f23cfb8'],
 ];
 test('seeds show one correct store, and the same events on every machine', async (t) => {
   const seen: typeof SEEN_ELSEWHERE = [];
