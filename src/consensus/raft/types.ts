@@ -114,7 +114,8 @@ export type Message =
       /** While nothing happens the next heartbeat comes after this many ticks, unless something does. */
       restTicks?: number;
     }
-  | { type: 'heartbeatReply'; term: number; context: number }
+  /** `stalled`: the member's disk hangs. The replica sets and reads it. */
+  | { type: 'heartbeatReply'; term: number; context: number; stalled?: boolean }
   | { type: 'timeoutNow'; term: number }
   | { type: 'readIndex'; term: number; id: number }
   | { type: 'readIndexReply'; term: number; id: number; index: number };

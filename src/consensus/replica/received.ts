@@ -108,7 +108,7 @@ const RAFT: Readonly<Record<Message['type'], Shape>> = {
     context: isCount,
     restTicks: optional(isCount),
   },
-  heartbeatReply: { term: isCount, context: isCount },
+  heartbeatReply: { term: isCount, context: isCount, stalled: optional(isFlag) },
   timeoutNow: { term: isCount },
   readIndex: { term: isCount, id: isCount },
   readIndexReply: { term: isCount, id: isCount, index: isCount },

@@ -17,6 +17,7 @@ import { type Damage, LogRepair } from './log-repair.ts';
 import { LoadMeter } from './load-meter.ts';
 import { LogTail } from './log-tail.ts';
 import { Outgoing, RAFT_CHANNEL } from './outgoing.ts';
+import { StalledMembers } from './stalled-members.ts';
 import { Ticker } from './ticker.ts';
 import { ReadRoute } from './read-route.ts';
 import { LogWrites } from './log-writes.ts';
@@ -61,6 +62,7 @@ export class Consensus {
   readonly #readRoute: ReadRoute;
   readonly #readRounds: ReadRounds;
   readonly #pace: ElectionPace;
+  readonly #stalledMembers: StalledMembers;
   #isRoundDue = false;
   #isStopped = false;
   #isLeaderLinkLost = false;
@@ -83,7 +85,11 @@ export class Consensus {
     this.logTail = new LogTail(parts);
     this.logRepair = new LogRepair(parts, damage);
     this.#logWrites = new LogWrites(parts);
-    const deliver = (to: NodeId, message: Message): void => peers.send(to, RAFT_CHANNEL, message);
+    this.#stalledMembers = new StalledMembers(raft);
+    const deliver = (to: NodeId, message: Message): void => {
+      const isStalled = message.type === 'heartbeatReply' && this.#logWrites.underWay && this.#diskHangs;
+      peers.send(to, RAFT_CHANNEL, isStalled ? { ...message, stalled: true } : message);
+    };
     this.#readRoute = new ReadRoute({ clock, self: parts.self, configuration: () => raft.configuration, deliver });
     this.#outgoing = new Outgoing({ clock, deliver, heartbeats: (all) => this.#readRoute.send(all) });
     this.#readRounds = new ReadRounds(clock);
@@ -286,8 +292,16 @@ export class Consensus {
     this.#advanceTime();
     this.ticker.catchUp();
     this.#guard(() => this.#raft.receive(from, received));
-    if (received.type === 'heartbeatReply') this.#readRoute.answered(from, received);
+    if (received.type === 'heartbeatReply') this.#answered(from, received);
     this.#roundLater();
+  }
+
+  #answered(from: NodeId, reply: Message & { type: 'heartbeatReply' }): void {
+    this.#readRoute.answered(from, reply);
+    if (!this.#stalledMembers.isLeaderInTheWay(from, reply.stalled === true)) return;
+    const why = `it reaches a majority only with ${from}, whose disk takes no writes`;
+    this.#parts.log.error('this replica gives up leadership', { term: this.#raft.currentTerm, why });
+    this.#guard(() => this.#raft.stepDown());
   }
 
   /** Returns true if the core may write entries of this message. They would not fit to a snapshot that is being installed. */
