@@ -9,6 +9,7 @@ import type { NodeId } from '#src/consensus/raft/types.ts';
 export class StalledMembers {
   readonly #raft: Raft;
   readonly #stalled = new Set<NodeId>();
+  #term = 0;
 
   constructor(raft: Raft) {
     this.#raft = raft;
@@ -17,6 +18,9 @@ export class StalledMembers {
   /** Takes a member's answer to a heartbeat. Returns true if this leader cannot commit, and the other members might. */
   isLeaderInTheWay(from: NodeId, isStalled: boolean): boolean {
     const raft = this.#raft;
+    // A disk may have recovered since this member last led.
+    if (this.#term !== raft.currentTerm) this.#stalled.clear();
+    this.#term = raft.currentTerm;
     if (!isStalled) this.#stalled.delete(from);
     if (!isStalled || raft.role !== 'leader' || !raft.progress.has(from)) return false;
     this.#stalled.add(from);
