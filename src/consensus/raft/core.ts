@@ -264,6 +264,11 @@ export class Core {
     return this.tick - (this.progress.get(id)?.contactTick ?? this.tick);
   }
 
+  /** Returns true if the member answered so recently that this leader still counts on it, `ticksAhead` from now. */
+  hears(id: NodeId, ticksAhead = 0): boolean {
+    return !this.progress.has(id) || this.contactTicks(id) + ticksAhead <= 2 * this.electionTicks;
+  }
+
   /** This leader has something to say: heartbeats are as close as ever again. */
   endRest(): void {
     this.restTicks = 0;

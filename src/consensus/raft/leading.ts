@@ -30,8 +30,7 @@ export function becomeLeader(core: Core): void {
 
 /** Returns true if a quorum responded so recently that this member still leads at `tick`. */
 export function hearsQuorum(core: Core, tick: number): boolean {
-  const limit = 2 * core.electionTicks;
-  return core.quorum((id) => id === core.id || tick - (core.progress.get(id)?.contactTick ?? tick) <= limit);
+  return core.quorum((id) => id === core.id || core.hears(id, tick - core.tick));
 }
 
 /** `isQuorumSure`: it was looked at already. */
@@ -78,8 +77,7 @@ function isIdle(core: Core): boolean {
   const { lastIndex } = core.log;
   if (core.heartbeatIndex !== lastIndex || core.commitIndex !== lastIndex) return false;
   if (core.transferee !== undefined || core.reads.areWaiting) return false;
-  for (const [id, { matchIndex }] of core.progress)
-    if (matchIndex !== lastIndex && core.contactTicks(id) <= 2 * core.electionTicks) return false;
+  for (const [id, { matchIndex }] of core.progress) if (matchIndex !== lastIndex && core.hears(id)) return false;
   return true;
 }
 

@@ -101,6 +101,10 @@ export class RaftView {
     return this.core.contactTicks(id);
   }
 
+  hears(id: NodeId): boolean {
+    return this.core.hears(id);
+  }
+
   get electionTicks(): number {
     return this.core.electionTicks;
   }

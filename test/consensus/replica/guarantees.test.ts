@@ -92,6 +92,44 @@ test('A3.19: a follower whose disk hangs does not stand; it comes back when the 
   t.true(await cluster.converged());
 });
 
+const FIVE = ['n1', 'n2', 'n3', 'n4', 'n5'];
+
+function cutLinks(cluster: Cluster, from: Member, others: Member[]): void {
+  for (const { id } of others) {
+    cluster.network.cut.add(`${from.id}>${id}`).add(`${id}>${from.id}`);
+    cluster.network.disconnect(from.id, id);
+  }
+}
+
+/** Hangs the member's disk under a write, and waits until the member has noticed. */
+async function hangDisk(cluster: Cluster, member: Member): Promise<void> {
+  member.disk.faults.syncDelayMs = 1_000_000;
+  await cluster.settle((await cluster.leader()).replica.writes.propose([put('hangs')], WAIT));
+  await cluster.run(1000);
+}
+
+test('A3.19: a leader that reaches a majority only with a hung disk makes way for a healthy majority', async (t) => {
+  const cluster = await new Cluster({ voters: FIVE, settings: { diskHangMs: 500 } }).up();
+  const leader = await cluster.leader();
+  const [hung, between, ...far] = await cluster.followers();
+  await hangDisk(cluster, hung!);
+  t.is(await cluster.leader(), leader, 'four healthy members are enough');
+  cutLinks(cluster, leader, far);
+  await cluster.until(() => leader.replica.members.status().role !== 'leader');
+  await t.notThrowsAsync(cluster.settle(between!.replica.writes.propose([put('a')], { deadlineMs: 20_000 })));
+});
+
+test('A3.19: a leader stays if the other members have no majority without the hung disk', async (t) => {
+  const cluster = await new Cluster({ settings: { diskHangMs: 500 } }).up();
+  const leader = await cluster.leader();
+  const { term } = leader.replica.members.status();
+  const [hung, dead] = await cluster.followers();
+  await hangDisk(cluster, hung!);
+  cluster.crash(dead!.id);
+  await cluster.run(5000);
+  t.like(leader.replica.members.status(), { role: 'leader', term });
+});
+
 /** A deposed leader that does not know it yet is asked; what it answers after another has written. */
 async function readAtOldLeader(mutations: ReplicaMutation[]): Promise<number | string> {
   const cluster = await new Cluster({ mutations }).up();

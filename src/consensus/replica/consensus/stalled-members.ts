@@ -24,9 +24,8 @@ export class StalledMembers {
     if (!isStalled) this.#stalled.delete(from);
     if (!isStalled || raft.role !== 'leader' || !raft.progress.has(from)) return false;
     this.#stalled.add(from);
-    const isHeard = (id: NodeId): boolean => raft.contactTicks(id) <= 2 * raft.electionTicks;
-    const helps = (id: NodeId): boolean => id === raft.id || (isHeard(id) && !this.#stalled.has(id));
-    const mayHelpOthers = (id: NodeId): boolean => id !== raft.id && !(isHeard(id) && this.#stalled.has(id));
+    const helps = (id: NodeId): boolean => id === raft.id || (raft.hears(id) && !this.#stalled.has(id));
+    const mayHelpOthers = (id: NodeId): boolean => id !== raft.id && !(raft.hears(id) && this.#stalled.has(id));
     return !hasQuorum(raft.configuration, helps) && hasQuorum(raft.configuration, mayHelpOthers);
   }
 }

@@ -94,7 +94,7 @@ export class State {
     const { raft } = this.#parts;
     const waiting = [...this.snapshots.awaitedBy].filter((id) => {
       const { matchIndex = Infinity } = raft.progress.get(id) ?? {};
-      return matchIndex < raft.log.firstIndex - 1 && raft.contactTicks(id) <= 2 * raft.electionTicks;
+      return matchIndex < raft.log.firstIndex - 1 && raft.hears(id);
     });
     if (waiting.length === 0) return undefined;
     return `DISK_FULL: there is no room here to save the snapshot without which ${waiting.join(', ')} cannot follow; free some, and it resumes automatically`;
