@@ -66,6 +66,13 @@ const STEPS: [string, Step][] = [
   ['scale', merge(`${DEPLOYMENTS}/judged/scale?dryRun=All`, { spec: { replicas: 1 } })],
 ];
 
+/** Kubernetes first tries a write on the object in its watch cache. A stale one there would cost an additional review. */
+async function awaitWatchCache(play: (step: Step) => Promise<Answer>): Promise<void> {
+  const { status, body } = await play({ request: `GET ${MAPS}/judged` });
+  const until = status === 200 ? `"items":.*"resourceVersion":"${body.metadata.resourceVersion}"` : '"items":\\[\\]';
+  await play({ request: `GET ${MAPS}?resourceVersion=0&fieldSelector=metadata.name=judged`, until });
+}
+
 /** For each step the answer, and as a second answer the reviews that the webhooks got. */
 export async function playWebhooks(to: Server, namespace: string): Promise<Map<string, Answer>> {
   const { authorityPem, certificatePem, privateKeyPem } = await servedAs();
@@ -110,6 +117,7 @@ export async function playWebhooks(to: Server, namespace: string): Promise<Map<s
       await play(post(`${MAPS}?dryRun=All`, asking(`${hook} denies`), { until: 'denied the request' }));
     }
     for (const [name, step] of STEPS) {
+      await awaitWatchCache(play);
       reviews = [];
       const answer = await play(step);
       // Lists and scales have other cases; here only their reviews count.
