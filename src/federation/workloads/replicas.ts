@@ -47,21 +47,21 @@ export function isDivided({ policy }: ObjectRecord): boolean {
 
 /**
  * How many of its replicas a cluster keeps. After a scale-up the placement lags for a while, and running replicas that are
- * not placed yet must not be removed meanwhile.
+ * not placed yet must not be removed meanwhile. Only the numbers tell whether it lags: a placement may have been planned for an
+ * edit that was changed back, which leaves the generation as it was.
  */
 export function keptReplicas(record: ObjectRecord, placement: Placed, cluster: ClusterName, has: number): number {
   const share = placement.shares[cluster]?.replicas ?? 0;
   const wanted = replicasOf(record.object);
-  const isBehind = placement.generation < record.generation || record.edits !== undefined;
   // The copies of a Job have completions of their own, which would change, too.
-  if (!isBehind || wanted === undefined || record.object.kind === 'Job' || placement.reason !== 'Success') return share;
+  if (wanted === undefined || record.object.kind === 'Job' || placement.reason !== 'Success') return share;
   const placed = isDivided(record)
     ? Object.values(placement.shares).reduce((sum, { replicas }) => sum + replicas, 0)
     : share;
   return Math.max(share, Math.min(has, share + wanted - placed));
 }
 
-type Placed = Pick<PlacementRecord, 'generation' | 'shares' | 'reason'>;
+type Placed = Pick<PlacementRecord, 'shares' | 'reason'>;
 
 /** The resource requests of one replica, with `cpu` in millicores. */
 export function requestOf(object: KubeObject): Amounts {

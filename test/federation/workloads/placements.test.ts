@@ -109,10 +109,14 @@ test('replicas that people have added where they are answer there until others d
   t.deepEqual(plan(moving, { a: 2, b: 5 }).shares, { a: { replicas: 2 }, b: { replicas: 4 } });
 });
 
-test('only a placement that is older than the object leaves more in a cluster than its share', (t) => {
+test('a cluster keeps more than its share only while replicas are not placed yet, whatever the generations say', (t) => {
   const placement = { generation: 5, shares: { a: { replicas: 2 }, b: { replicas: 2 } }, reason: 'Success' } as const;
-  const record = deployment(5);
-  t.is(keptReplicas(record, placement, 'a', 3), 2);
-  t.is(keptReplicas({ ...record, generation: 6 }, placement, 'a', 4), 3);
-  t.is(keptReplicas({ ...record, edits: [{}] }, placement, 'a', 4), 3);
+  t.is(keptReplicas({ ...deployment(4), generation: 6 }, placement, 'a', 3), 2);
+  t.is(keptReplicas({ ...deployment(5), generation: 6 }, placement, 'a', 4), 3);
+  t.is(
+    keptReplicas({ ...deployment(5), generation: 5 }, placement, 'a', 4),
+    3,
+    'planned for an edit that was changed back',
+  );
+  t.is(keptReplicas(deployment(5), { ...placement, reason: 'Unschedulable' }, 'a', 4), 2);
 });
