@@ -218,7 +218,8 @@ export class Core {
     const storedCommit = this.repairTo > this.appliedIndex ? 0 : (hardState?.commitIndex ?? 0);
     this.commitIndex = Math.min(this.log.lastIndex, Math.max(this.appliedIndex, storedCommit));
     this.resetElection();
-    // Nobody else can lead or vote, so there is no leader to wait for, and none that counts on this member.
+    // Another member can be elected only with a change of voters that is not in this log. It commits nothing without this member, and
+    // until then uses no lease. So there is no leader to wait for.
     if (this.#isAlone) {
       this.promisedTick = 0;
       this.electionTimeout = 1;

@@ -184,7 +184,11 @@ export class Promises {
     const startedMs = clock.monotonicMs();
     const { tickMs = 1 } = this.#group.knobs.replica;
     const promisedMs = (electionTimeoutTicks - ticksTolerated) * tickMs;
-    let heardMs = startedMs;
+    // No lease rests on a member that starts as the only voter: another leader could commit only by changing that.
+    const isAlone = raft.log
+      .configurationsSince(raft.commitIndex)
+      .every(({ voters, votersOutgoing }) => [...voters, ...votersOutgoing].join() === raft.id);
+    let heardMs = isAlone ? -Infinity : startedMs;
     const receive = raft.receive.bind(raft);
     raft.receive = (from: NodeId, message: Message) => {
       const { currentTerm, hearsLeader, impaired, doubt, votedFor, log } = raft;
