@@ -79,8 +79,6 @@ export interface NodeClock extends Clock {
   /** Run what became due in the meantime, in order. */
   resume(): void;
   readonly paused: boolean;
-  /** The node's own time at the end of its last pause. Messages that came during the pause are taken at this moment. */
-  readonly resumedMs: number;
   /** The node has crashed: nothing it asked forever runs. */
   revoke(): void;
   /** Something from outside reaches the node: now, after its pause, or never once it has crashed. */
@@ -197,7 +195,6 @@ class VirtualClock implements NodeClock {
   #revoked = false;
   /** Set during a pause: events that became due meanwhile. */
   #held: (() => void)[] | undefined;
-  resumedMs = -Infinity;
   /** Except with `freeze`, which is not used in runs with leases. */
   readonly neverStops = true;
   /** The number of reads of the clock until the process stalls. */
@@ -361,7 +358,6 @@ class VirtualClock implements NodeClock {
 
   resume(): void {
     const held = this.#held ?? [];
-    if (this.#held !== undefined) this.resumedMs = this.monotonicMs();
     this.#held = undefined;
     for (const fire of held) this.soon(fire);
   }

@@ -144,6 +144,7 @@ export class GroupChecks {
   /** Checks that a restarted process finds on its disk everything that the node has promised. */
   recovered(node: GroupNode, raft: Raft): void {
     this.done += 1;
+    this.#voteRules.watch(raft);
     const { log } = raft;
     const { id } = node;
     const reportedIndex = this.#reported.get(id) ?? 0;

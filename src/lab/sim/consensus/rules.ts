@@ -2,10 +2,9 @@
  * Checks rules of Raft that a single node can break long before the group shows any harm: who may vote, who may change members,
  * who may receive leadership. Each message says what the node did wrong.
  */
-import { hasQuorum, isJoint, isVoter } from '#src/consensus/raft/configuration.ts';
+import { isJoint, isVoter } from '#src/consensus/raft/configuration.ts';
 import type { Raft } from '#src/consensus/raft/raft.ts';
 import type { Message, NodeId } from '#src/consensus/raft/types.ts';
-import { DEFAULT_SETTINGS } from '#src/consensus/replica/settings.ts';
 import type { NodeClock } from '../clock.ts';
 import type { Knobs } from './knobs.ts';
 import type { Delivery } from './network.ts';
@@ -59,9 +58,6 @@ export function brokenRules(raft: Raft, before: Before | undefined, toldTerm: nu
   return found;
 }
 
-/** A busy leader wakes this often, and may not have counted the ticks since. For a resting one the clock is used. */
-const UNCOUNTED_TICKS_MAX = 6;
-
 /** Checks that votes are refused while a leader is live, and that leadership is handed only to a member with every entry. */
 export class VoteRules {
   readonly #raftOf: (id: NodeId) => Raft | undefined;
@@ -77,11 +73,6 @@ export class VoteRules {
 
   /** The node whose disk may lose acknowledged data. A leader knows only what that disk has acknowledged. */
   readonly #liar: NodeId | undefined;
-  readonly #tickMs: number;
-  /** For each node the time, by its own clock, at which a leader's message last reached it. */
-  readonly #ledMs = new Map<NodeId, number>();
-  /** By leader and member: when the member's last reply of that leader's term arrived, by the leader's clock. */
-  readonly #repliedMs = new Map<string, number>();
   /** By leader and member: the last entry that the member has acknowledged, until it reports that it has lost entries. */
   readonly #acknowledged = new Map<string, { term: number; index: number }>();
   /** False when an experiment changes this rule. */
@@ -90,14 +81,13 @@ export class VoteRules {
   constructor(
     raftOf: (id: NodeId) => Raft | undefined,
     clockOf: (id: NodeId) => NodeClock | undefined,
-    { liar, replica }: Pick<Knobs, 'liar' | 'replica'>,
+    { liar }: Pick<Knobs, 'liar'>,
     heedsLeaders = true,
   ) {
     this.#heedsLeaders = heedsLeaders;
     this.#raftOf = raftOf;
     this.#clockOf = clockOf;
     this.#liar = liar;
-    this.#tickMs = replica.tickMs ?? DEFAULT_SETTINGS.tickMs;
   }
 
   /** Called when a message reaches a node. */
@@ -106,50 +96,37 @@ export class VoteRules {
     if (channel !== 'raft') return;
     if (!('preVote' in raftMessage && raftMessage.preVote))
       this.#toldTerms.set(to, Math.max(this.toldTerm(to), raftMessage.term));
-    const clock = this.#clockOf(to);
     const raft = this.#raftOf(to);
-    const isOfLeader =
-      (raftMessage.type === 'append' || raftMessage.type === 'heartbeat') &&
-      raftMessage.term >= (raft?.currentTerm ?? 0);
-    if (isOfLeader && clock !== undefined) this.#ledMs.set(to, clock.monotonicMs());
-    if (clock !== undefined && raftMessage.term === raft?.currentTerm)
-      this.#noteReply(`${to} ${from}`, raftMessage, clock);
+    if (raftMessage.term === raft?.currentTerm) this.#noteReply(`${to} ${from}`, raftMessage);
     if (raftMessage.type !== 'vote') return;
     const key = keyOf(to, from, raftMessage);
-    if (this.#heard.size > heardMax) this.#heard.clear();
     if (this.#lacked.size > heardMax) this.#lacked.clear();
     if (raft === undefined) return;
     const { index, term } = raft.lostTo;
     const { lastLogTerm, lastLogIndex } = raftMessage;
     const lacks = lastLogTerm < term || (lastLogTerm === term && lastLogIndex < index);
     this.#lacked.set(key, raft.impaired && lacks);
-    if (raftMessage.transfer) return;
-    // After a pause or under load the message may be handled before the timer that counts the elapsed time.
-    const stoodStill = clock === undefined || clock.loaded || clock.resumedMs === clock.monotonicMs();
-    this.#heard.set(key, !stoodStill && this.#surelyHears(raft, clock.monotonicMs()) && this.#heard.get(key) !== false);
   }
 
-  #noteReply(pair: string, message: Message, clock: NodeClock): void {
-    if (message.type !== 'appendReply' && message.type !== 'heartbeatReply') return;
-    this.#repliedMs.set(pair, clock.turnMs());
-    if (message.type === 'heartbeatReply') return;
+  /** Intercepts this core's messages. Only there is it known whether it hears a leader: the replica counts the elapsed ticks first. */
+  watch(raft: Raft): void {
+    const receive = raft.receive.bind(raft);
+    raft.receive = (from: NodeId, message: Message) => {
+      if (message.type === 'vote') {
+        const key = keyOf(raft.id, from, message);
+        if (this.#heard.size > heardMax) this.#heard.clear();
+        this.#heard.set(key, raft.hearsLeader && !message.transfer && this.#heard.get(key) !== false);
+      }
+      receive(from, message);
+    };
+  }
+
+  #noteReply(pair: string, message: Message): void {
+    if (message.type !== 'appendReply') return;
     const { term, index, rejected, impaired } = message;
     const known = this.#acknowledged.get(pair);
     if (impaired === true) this.#acknowledged.delete(pair);
     else if (!rejected && (known?.term !== term || known.index < index)) this.#acknowledged.set(pair, { term, index });
-  }
-
-  /** A replica counts the ticks that have passed when a message comes, after this check. So a follower's silence is taken from the clock. */
-  #surelyHears(raft: Raft, nowMs: number): boolean {
-    // A leader without answers from a quorum gives up after it has counted the ticks, and may then vote.
-    const ticksSince = (id: NodeId): number =>
-      (nowMs - (this.#repliedMs.get(`${raft.id} ${id}`) ?? -Infinity)) / this.#tickMs;
-    const heard = (id: NodeId): boolean =>
-      id === raft.id ||
-      Math.max(raft.contactTicks(id) + UNCOUNTED_TICKS_MAX, ticksSince(id) + 1) <= 2 * raft.electionTicks;
-    if (raft.role === 'leader') return hasQuorum(raft.configuration, heard);
-    const silentTicks = (nowMs - (this.#ledMs.get(raft.id) ?? -Infinity)) / this.#tickMs;
-    return raft.hearsLeader && Math.max(silentTicks, raft.silentTicks) + 1 < raft.electionTicks;
   }
 
   toldTerm(id: NodeId): number {
@@ -159,15 +136,10 @@ export class VoteRules {
   /** Called when a message leaves a node. Returns the broken rule. */
   leaving({ from, to, message }: Delivery): string | undefined {
     const raftMessage = message as Message;
-    // A paused process counts the elapsed time when the message comes, and may then find that it has no leader. After a
-    // pre-vote its state still shows that; after a vote it no longer does.
-    const stillHears =
-      !(raftMessage.type === 'voteReply' && raftMessage.preVote) || this.#raftOf(from)?.hearsLeader === true;
     if (
       this.#heedsLeaders &&
       raftMessage.type === 'voteReply' &&
       raftMessage.granted &&
-      stillHears &&
       this.#heard.get(keyOf(from, to, raftMessage)) === true
     )
       return `${from} gave ${to} its ${raftMessage.preVote ? 'pre-' : ''}vote for term ${raftMessage.term} while it heard a leader`;
