@@ -34,8 +34,9 @@ export function makeMistake(mistake: SiteMistake, { sites, shop }: { sites: Site
     case 'lost-placement':
       return rewrite<PlacementRecord>(sites, PLACEMENTS + sharedKeyOf('web'), () => 'removed');
     case 'one-too-few':
+      // Clusters keep replicas that a successful placement lacks, so the planner also claims that there is no room.
       return rewrite<PlacementRecord>(sites, PLACEMENTS + sharedKeyOf('web'), (placement) =>
-        sumOf(placement) < shop.wanted.web ? placement : withOneLess(placement),
+        sumOf(placement) < shop.wanted.web ? placement : { ...withOneLess(placement), reason: 'Unschedulable' },
       );
     case 'dropped-edits':
       return rewrite<ObjectRecord>(sites, OBJECTS + sharedKeyOf('web'), ({ edits, ...record }) =>
