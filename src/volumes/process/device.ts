@@ -205,10 +205,17 @@ export async function trim(path: string): Promise<void> {
  * mounted still have the file system. They lose it, or no other node could use the volume until they exit.
  */
 export async function detach(folder: string): Promise<void> {
-  for (const { device } of devicesBelow(folder)) await command('losetup', ['-d', device]);
+  for (const { device } of devicesBelow(folder)) await detachLoop(device);
   await unmountUnused(folder).catch(async (error: unknown) => {
     if (!isBusy(error)) throw error;
     await cleanUp(folder);
+  });
+}
+
+/** A device that was busy at an earlier attempt detaches itself when its last user closes it, which may be just now. */
+async function detachLoop(device: string): Promise<void> {
+  await command('losetup', ['-d', device]).catch((error: unknown) => {
+    if (!messageOf(error).includes('No such device or address')) throw error;
   });
 }
 
@@ -255,7 +262,7 @@ export async function cleanUp(folder: string): Promise<string[]> {
       await command('umount', ['-l', path]);
       removed.push(path);
     }
-    await command('losetup', ['-d', device]);
+    await detachLoop(device);
   }
   for (const { path } of files.toReversed()) {
     await command('umount', ['-l', path]);
