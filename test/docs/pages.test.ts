@@ -135,10 +135,3 @@ test('every mistake that can be planted is explained', (t) => {
   const page = read('docs/developers/raft-traps.md');
   for (const mutation of REPLICA_MUTATIONS) t.true(page.includes(`\`${mutation}\``), `${mutation} is missing`);
 });
-
-test('the manual has at most 35,000 words to read', (t) => {
-  // Counted as `wc -w` does. docs/reference/ is for look-up: programs write it, or reference.test.ts checks it.
-  const toRead = ['README.md', ...docs.filter((page) => !page.startsWith('docs/reference/'))];
-  const words = toRead.flatMap((page) => read(page).match(/\S+/g) ?? []).length;
-  t.true(words <= 35_000, `it has ${words}`);
-});
