@@ -22,7 +22,7 @@ export interface BackupRecord {
   error?: string;
   /** Why older backups were not removed after a good one. */
   trouble?: string;
-  /** The next time of the schedule. */
+  /** The next time of the schedule, for display. What is due is derived from `triedAt`. */
   next?: string;
   /** The node that has written the last good one. */
   node?: string;

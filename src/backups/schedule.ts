@@ -25,6 +25,7 @@ import { nextNamespace, REHEARSAL_METHOD, type Rehearsal } from './rehearsals.ts
 import { WRITE_METHOD, type WriteRequest } from './writer.ts';
 import type { ExpiringProblemKind, ProblemKind } from '#src/base/ports/problems.ts';
 import { observe } from '#src/base/problems.ts';
+import { isDueAgain, isInFuture } from '#src/base/stored-time.ts';
 
 const NOT_PRUNED: ProblemKind = {
   part: 'backups',
@@ -45,6 +46,13 @@ const NOT_SCHEDULED: ExpiringProblemKind = {
   afterMs: 30_000,
   expiresMs: 60_000,
   needsLeader: true,
+};
+
+const DATED_AHEAD: ProblemKind = {
+  part: 'backups',
+  effect: 'Its age is unknown.',
+  remedy: "Correct the clocks of the nodes, then run 'kontiki backup now'.",
+  afterMs: 0,
 };
 
 const LOOK_MS = 15_000;
@@ -160,7 +168,7 @@ export function createBackupSchedule(options: {
           known.error === undefined &&
           known.missing !== undefined &&
           known.settings === text &&
-          !isPast(known.next, clock.wallMs());
+          !isScheduled(settings, known, clock.wallMs());
         const kept = await write(settings, {
           wasApart: isSame && disk === 'other',
           ...(isUnfinished && { unfinishedMs: Date.parse(known.goodAt ?? '') }),
@@ -232,7 +240,21 @@ export function createBackupSchedule(options: {
     }
   }
 
-  function reportProblems({ error, trouble }: BackupRecord): void {
+  /** New settings are tried at once, so that mistakes show while the user is still watching. */
+  function isDue(text: string, known: BackupRecord): boolean {
+    const { triedAt, settings, error, missing } = known;
+    if (triedAt === undefined || settings !== text) return true;
+    if ((error ?? missing) !== undefined && isDueAgain(Date.parse(triedAt), RETRY_MS, clock.wallMs())) return true;
+    try {
+      return isScheduled(checkBackupSettings(parse(text) ?? {}), known, clock.wallMs());
+    } catch {
+      return false; // The record has the error of the settings.
+    }
+  }
+
+  function reportProblems({ error, trouble, goodAt }: BackupRecord): void {
+    const isAhead = goodAt !== undefined && isInFuture(Date.parse(goodAt), clock.wallMs());
+    observe(log.problems, DATED_AHEAD, isAhead ? `the last backup is dated ${goodAt}, in the future` : undefined);
     observe(log.problems, NOT_WRITTEN, error);
     observe(log.problems, NOT_PRUNED, trouble);
   }
@@ -249,7 +271,7 @@ export function createBackupSchedule(options: {
         return;
       }
       const { asked, ...last } = known;
-      if (asked !== undefined || isDue(set.text, known, clock.wallMs())) {
+      if (asked !== undefined || isDue(set.text, known)) {
         const taken = await takeOne(set.text, last, { now, isAsked: asked !== undefined });
         if (term !== now) return;
         const uncovered = await uncoveredBy(set.text);
@@ -314,7 +336,12 @@ function volumeFields({ count, usedBytes, sentBytes, failed }: SavedVolumes): Pa
   };
 }
 
-const isPast = (time: string | undefined, nowMs: number): boolean => time !== undefined && Date.parse(time) <= nowMs;
+/** Whether a time of the schedule has come since the last attempt. The record's `next` is only shown, never waited for. */
+function isScheduled({ schedule, timeZone }: BackupSettings, { triedAt = '' }: BackupRecord, nowMs: number): boolean {
+  const triedMs = Date.parse(triedAt);
+  if (Number.isNaN(triedMs) || isInFuture(triedMs, nowMs)) return true;
+  return (nextCronTime(parseCron(schedule), triedMs, timeZone) ?? Infinity) <= nowMs;
+}
 
 const timeOf = (atMs: number): string => new Date(atMs).toISOString().replace(/\.\d+/, '');
 
@@ -326,10 +353,4 @@ const rehearsalOf = (record: BackupRecord | undefined): BackupRecord => {
 const isRehearsalDue = ({ goodAt, error, missing, rehearsedAt }: BackupRecord, nowMs: number): boolean =>
   goodAt !== undefined &&
   (error ?? missing) === undefined &&
-  (rehearsedAt === undefined || nowMs - Date.parse(rehearsedAt) >= REHEARSED_MS);
-
-/** New settings are tried at once, so that mistakes show while the user is still watching. */
-export function isDue(text: string, { triedAt, settings, error, missing, next }: BackupRecord, nowMs: number): boolean {
-  if (triedAt === undefined || settings !== text || isPast(next, nowMs)) return true;
-  return (error ?? missing) !== undefined && nowMs - Date.parse(triedAt) >= RETRY_MS;
-}
+  (rehearsedAt === undefined || isDueAgain(Date.parse(rehearsedAt), REHEARSED_MS, nowMs));

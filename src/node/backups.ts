@@ -5,6 +5,7 @@
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { PERSISTENT_VOLUMES, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import { pause } from '#src/base/loop.ts';
+import { isInFuture } from '#src/base/stored-time.ts';
 import { parseYaml } from '#src/server/apiserver/body.ts';
 import { allKeys, keysAt } from '#src/cluster/own-key.ts';
 import { ASK_METHOD } from '#src/volumes/records/messages.ts';
@@ -95,7 +96,8 @@ export function backupsOf(ground: Ground, volumes: ServerVolumes): Backups {
     reportLast(atMs) {
       const gauge = metrics.gauge(...BACKUP_GAUGE);
       // One that was made by hand may be newer.
-      gauge.set({}, Math.max(gauge.value({}), atMs / 1000));
+      const knownMs = gauge.value({}) * 1000;
+      gauge.set({}, (isInFuture(knownMs, clock.wallMs()) ? atMs : Math.max(knownMs, atMs)) / 1000);
     },
   });
   const routes = [

@@ -1,11 +1,13 @@
 /** Scheduled backups in a simulated cluster: who writes them, when, and what stays. */
 import test from 'ava';
 import { openBackup } from '#src/backups/backup.ts';
+import { describeBackups } from '#src/cli/local/backups.ts';
 import { ApiClient } from '#src/lab/sim/api-client.ts';
 import { Stage } from '#test/cluster/stage.ts';
 import { settle } from '#test/support/virtual.ts';
 
 const MAPS = '/api/v1/namespaces/kube-system/configmaps';
+const DAY_MS = 86_400_000;
 
 function settingsOf(text: string): object {
   return { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'backups' }, data: { 'backups.yaml': text } };
@@ -159,4 +161,27 @@ test('backups that follow each other within a second have names of their own', a
       await stage.pass(50);
   }
   t.is((await operator.files('n1', '/backups')).length, 4);
+});
+
+test('backups and rehearsals go on after the clock was 20 days ahead for 20 s', async (t) => {
+  const stage = new Stage({ seed: 46, nodes: 1 });
+  await stage.cluster.up();
+  const operator = new Operator(stage);
+  const { clock } = stage.cluster.node('n1').process!;
+  await operator.send('POST', MAPS, settingsOf("schedule: '0 3 * * *'\ndirectory: /backups\n"));
+  await stage.pass(20_000);
+  clock.jumpWall(20 * DAY_MS);
+  await stage.pass(20_000);
+  const ahead = await operator.record();
+  clock.jumpWall(-20 * DAY_MS);
+  t.regex(
+    describeBackups({ goodAt: ahead['goodAt']! }, clock.wallMs())[0]!,
+    /^BACKUP of unknown age: .* in the future/,
+  );
+
+  await stage.pass(20_000);
+  const after = await operator.record();
+  for (const field of ['goodAt', 'rehearsedAt'])
+    t.true(Math.abs(clock.wallMs() - Date.parse(after[field]!)) <= 21_000, `${field} is ${after[field]}`);
+  t.true(Date.parse(after['next']!) <= clock.wallMs() + DAY_MS);
 });

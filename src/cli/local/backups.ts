@@ -10,6 +10,7 @@ import {
   whichCounts,
 } from '#src/client/cluster-settings.ts';
 import { type BackupRecord, STATUS_NAME } from '#src/backups/record.ts';
+import { isInFuture } from '#src/base/stored-time.ts';
 import { asTyped } from '../self.ts';
 import { askNode, readCredentials } from './admin.ts';
 import type { Layout, Shape } from './layout.ts';
@@ -54,7 +55,9 @@ export function describeBackups(backups: Backups | undefined, nowMs: number): st
   return [
     goodAt === undefined
       ? `backup: none has succeeded yet${then}`
-      : `backup: the last good one is ${age(goodAt)} old, ${place} (${bytes} bytes)${then}`,
+      : isInFuture(Date.parse(goodAt), nowMs)
+        ? `BACKUP of unknown age: the last good one is dated ${goodAt}, in the future, ${place}; check the clocks`
+        : `backup: the last good one is ${age(goodAt)} old, ${place} (${bytes} bytes)${then}`,
     // Nothing else reports it before a backup is needed.
     ...(goodAt === undefined
       ? []

@@ -242,7 +242,8 @@ export const OWN_RULES: GivenGroup[] = [
       }),
       {
         record: BACKUP,
-        expr: `max(max_over_time(kontiki_backup_timestamp_seconds[10m]) or max_over_time(${BACKUP}[1d]))`,
+        // A time in the future would stay the maximum, and silence the alert until it has passed.
+        expr: `max((max_over_time(kontiki_backup_timestamp_seconds[10m]) or max_over_time(${BACKUP}[1d])) <= time() + 60)`,
       },
       alert('BackupIsOld', 'warning', {
         // A schedule may be rarer than that.
