@@ -1,0 +1,98 @@
+/** Runs trials (trial.ts), and says whether the search finds a mistake and which code its worlds execute. */
+import { spawnSync } from 'node:child_process';
+import { createHash } from 'node:crypto';
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { Mistake } from './mistakes.ts';
+import { filesIn, ROOT, worldsOf } from './scope.ts';
+import type { Job, Ranges, TrialResult } from './trial.ts';
+
+export const CACHE = join(ROOT, '.cache/mutate');
+const FOLDERS = ['src/consensus', 'src/volumes'];
+/** A mistake that leaks memory ends its own process, and not the machine. */
+const NODE_FLAGS = ['--max-old-space-size=2048', '--disable-warning=ExperimentalWarning'];
+/** The watchdog ends a trial that computes without end. This limit, in seconds of the wall clock for each of the job's, ends one that waits. */
+const WALL_SECONDS_FACTOR = 100;
+const OUTPUT_BYTES_MAX = 64 * 2 ** 20;
+
+export interface Effort {
+  seed: number;
+  seconds: number;
+}
+
+export interface Verdict {
+  outcome: 'found' | 'survived' | 'not executed';
+  seconds: number;
+  /** What was broken. */
+  how?: string;
+}
+
+export const sourceOf = (file: string): string => readFileSync(join(ROOT, file), 'utf8');
+export const casePathOf = (name: string): string => join(CACHE, `${name.split('#').at(-1)}.case.json`);
+
+/** Throws when the finding does not need the mistake: the product or a world is at fault then, and no score means anything. */
+export function judge(mistake: Mistake, worlds: readonly string[], effort: Effort): Verdict {
+  const job = { ...effort, worlds, casePath: casePathOf(mistake.id) };
+  const result = run({ ...job, mistake });
+  if ('crash' in result) return { outcome: 'found', seconds: 0, how: `crash: ${result.crash}` };
+  const { seconds, broken } = result;
+  if (broken === undefined) return { outcome: 'survived', seconds };
+  runClean({ ...job, replays: true });
+  return { outcome: 'found', seconds, how: `${broken.rule}: ${broken.message.split('\n')[0]}` };
+}
+
+/** The code that each world executes. A world is measured when it is first asked for, and again after the sources have changed. */
+export class Execution {
+  readonly #effort: Effort;
+  readonly #byWorld = new Map<string, Record<string, Ranges>>();
+
+  constructor(effort: Effort) {
+    this.#effort = effort;
+  }
+
+  worldsAt(file: string, offset: number): string[] {
+    return worldsOf(file).filter(
+      (world) => this.#of(world)[file]?.findLast(([start, end]) => start <= offset && offset < end)?.[2] === true,
+    );
+  }
+
+  #of(world: string): Record<string, Ranges> {
+    const known = this.#byWorld.get(world);
+    if (known !== undefined) return known;
+    const covers = filesIn(FOLDERS).filter((file) => worldsOf(file).includes(world));
+    const hash = createHash('sha256').update(JSON.stringify(this.#effort));
+    for (const file of [...covers, ...filesIn(['src/lab/sim'])]) hash.update(sourceOf(file));
+    const path = join(CACHE, `${world}-${hash.digest('hex').slice(0, 12)}.executed.json`);
+    if (!existsSync(path)) {
+      console.error(`measuring what the world ${world} executes in ${this.#effort.seconds} s`);
+      const { executed } = runClean({ ...this.#effort, worlds: [world], covers, casePath: casePathOf(world) });
+      writeFileSync(path, JSON.stringify(executed));
+    }
+    this.#byWorld.set(world, JSON.parse(readFileSync(path, 'utf8')) as Record<string, Ranges>);
+    return this.#of(world);
+  }
+}
+
+function runClean(job: Job): TrialResult {
+  const result = run(job);
+  if ('crash' in result) throw new Error(`the search crashes without a mistake: ${result.crash}`);
+  if (result.broken === undefined) return result;
+  throw new Error(
+    `a guarantee breaks without a mistake: ${result.broken.message}\nsee kontiki sim --replay ${job.casePath}`,
+  );
+}
+
+function run(job: Job): TrialResult | { crash: string } {
+  mkdirSync(CACHE, { recursive: true });
+  const { status, signal, stdout, stderr, error } = spawnSync(
+    process.execPath,
+    [...NODE_FLAGS, join(import.meta.dirname, 'trial.ts'), JSON.stringify(job)],
+    { encoding: 'utf8', maxBuffer: OUTPUT_BYTES_MAX, timeout: 1000 * WALL_SECONDS_FACTOR * job.seconds },
+  );
+  if (error !== undefined) throw error;
+  // V8 aborts when its heap is full. Any other signal came from outside, and says nothing about the mistake.
+  if (signal !== null && signal !== 'SIGABRT') throw new Error(`a trial was ended by ${signal}`);
+  if (status === 0) return JSON.parse(stdout.trimEnd().split('\n').at(-1)!) as TrialResult;
+  if (/^SyntaxError/m.test(stderr)) throw new Error(`a trial does not compile:\n${stderr}`);
+  return { crash: /^(?:\w*(?:Error|Fault|ERROR)\b|FATAL|✘).*/m.exec(stderr)?.[0] ?? `exit code ${status}` };
+}

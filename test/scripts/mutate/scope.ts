@@ -1,0 +1,42 @@
+/** The files in which mistakes are made, and the worlds of the search that have to find them. Paths are relative to the checkout. */
+import { readdirSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+
+export const ROOT = fileURLToPath(new URL('../../../', import.meta.url));
+
+/** The first matching prefix counts. */
+const WORLDS_BY_PREFIX: Readonly<Record<string, readonly string[]>> = {
+  'src/consensus/raft/': ['core', 'replicas'],
+  'src/consensus/': ['replicas'],
+  'src/volumes/': ['volume'],
+};
+
+/** Files that no world is meant to run, with the reason. They are left out of the sample, and every report lists them. */
+export const OUTSIDE: Readonly<Record<string, string>> = {
+  'src/volumes/process/fuse.ts': 'driver: FUSE',
+  'src/volumes/process/device.ts': 'driver: loop devices and mounts',
+  'src/volumes/process/formats.ts': 'driver: mkfs',
+  'src/volumes/process/mount-points.ts': 'driver: mounts',
+  'src/volumes/shared/kernel.ts': 'driver: FUSE',
+  'src/volumes/shared/libc.ts': 'driver: calls of libc',
+};
+
+/** These files hold the planted bugs of `--mutation`, which a node never runs. */
+const PLANTED = /\/mutations\.ts$/;
+
+export function worldsOf(file: string): readonly string[] {
+  const prefix = Object.keys(WORLDS_BY_PREFIX).find((one) => file.startsWith(one));
+  if (prefix === undefined) throw new Error(`no world searches ${file}; name a path in src/consensus or src/volumes`);
+  return WORLDS_BY_PREFIX[prefix]!;
+}
+
+/** The source files in these folders or files, those that are outside included. */
+export function filesIn(paths: readonly string[]): string[] {
+  const files = paths.flatMap((path) =>
+    statSync(join(ROOT, path)).isDirectory()
+      ? readdirSync(join(ROOT, path), { recursive: true, encoding: 'utf8' }).map((name) => join(path, name))
+      : [join(path)],
+  );
+  return [...new Set(files)].filter((file) => file.endsWith('.ts') && !PLANTED.test(file)).sort();
+}

@@ -1,0 +1,98 @@
+/**
+ * The process of one trial: `node trial.ts JOB`. It loads the simulator, with the mistake made in memory, and searches or replays.
+ * Its last line of output is the result. The mistake may crash or hang this process, so mutate.ts never runs it itself.
+ */
+import { readFileSync, writeFileSync } from 'node:fs';
+import { Session } from 'node:inspector/promises';
+import { enableCompileCache, registerHooks, stripTypeScriptTypes } from 'node:module';
+import { join } from 'node:path';
+import { setImmediate } from 'node:timers/promises';
+import { pathToFileURL } from 'node:url';
+import type { Broken, Finding } from '#src/lab/sim/search/world.ts';
+import { edited, type Mistake } from './mistakes.ts';
+import { ROOT } from './scope.ts';
+
+export interface Job {
+  worlds: readonly string[];
+  seed: number;
+  seconds: number;
+  mistake?: Mistake;
+  /** Records which code of these files is executed. */
+  covers?: readonly string[];
+  /** The file for the finding. */
+  casePath: string;
+  /** Plays the finding in that file in place of a search. */
+  replays?: boolean;
+}
+
+/** V8's nested ranges, the outer ones first: start, end, and whether the code was executed. */
+export type Ranges = [number, number, boolean][];
+
+export interface TrialResult {
+  seconds: number;
+  broken?: Broken | undefined;
+  executed?: Record<string, Ranges>;
+}
+
+const job = JSON.parse(process.argv[2]!) as Job;
+const urlOf = (file: string): string => pathToFileURL(join(ROOT, file)).href;
+
+enableCompileCache();
+if (job.mistake !== undefined) plant(job.mistake);
+const profiler = job.covers && (await startCoverage());
+const { WORLDS } = await import('#src/cli/sim/worlds.ts');
+const { beat, watched } = await import('#src/cli/sim/watchdog.ts');
+const { search } = await import('#src/lab/sim/search/search.ts');
+const { replay } = await import('#src/lab/sim/search/finding.ts');
+
+const result = await watched([job.mistake?.file ?? 'the sources'], job.replays === true ? replayCase : searchWorlds);
+if (profiler !== undefined) result.executed = await takeCoverage(profiler, job.covers!);
+process.stdout.write(`\n${JSON.stringify(result)}\n`, () => process.exit(0));
+
+function plant(mistake: Mistake): void {
+  const source = edited(stripTypeScriptTypes(readFileSync(join(ROOT, mistake.file), 'utf8')), mistake);
+  const target = urlOf(mistake.file);
+  registerHooks({
+    load: (url, context, next) =>
+      url === target ? { format: 'module', source, shortCircuit: true } : next(url, context),
+  });
+}
+
+function usedSeconds(): number {
+  beat();
+  const { user, system } = process.cpuUsage();
+  return (user + system) / 1e6;
+}
+
+async function searchWorlds(): Promise<TrialResult> {
+  const worlds = await Promise.all(job.worlds.map((name) => WORLDS[name]!.load({})));
+  const beganSeconds = usedSeconds();
+  const { seed, seconds } = job;
+  const { finding } = await search(worlds, { seed, seconds, usedSeconds, between: () => setImmediate() });
+  if (finding !== undefined) writeFileSync(job.casePath, JSON.stringify({ code: {}, ...finding }));
+  return { seconds: usedSeconds() - beganSeconds, broken: finding?.broken };
+}
+
+async function replayCase(): Promise<TrialResult> {
+  const saved = JSON.parse(readFileSync(job.casePath, 'utf8')) as Finding;
+  const { broken } = await replay(await WORLDS[saved.world]!.load({}), saved);
+  return { seconds: usedSeconds(), broken };
+}
+
+async function startCoverage(): Promise<Session> {
+  const session = new Session();
+  session.connect();
+  await session.post('Profiler.enable');
+  await session.post('Profiler.startPreciseCoverage', { callCount: false, detailed: true });
+  return session;
+}
+
+async function takeCoverage(session: Session, files: readonly string[]): Promise<Record<string, Ranges>> {
+  const { result: scripts } = await session.post('Profiler.takePreciseCoverage');
+  const rangesOf = (file: string): Ranges =>
+    (scripts.find(({ url }) => url === urlOf(file))?.functions ?? [])
+      .flatMap(({ ranges }) => ranges)
+      .sort((a, b) => a.startOffset - b.startOffset || b.endOffset - a.endOffset)
+      .map(({ startOffset, endOffset, count }) => [startOffset, endOffset, count > 0]);
+  return Object.fromEntries(files.map((file) => [file, rangesOf(file)]));
+}
