@@ -8,6 +8,7 @@
 import { once } from 'node:events';
 import type { Duplex } from 'node:stream';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import type { Answerer } from '#src/base/ports/volume-network.ts';
 import type { Piece } from '#src/base/ports/volume-process.ts';
 
 const HEAD_BYTES = 12;
@@ -17,11 +18,6 @@ const FRAME_BYTES_MAX = 16 * 1024 * 1024;
 const SILENT_MS = 60_000;
 const ALIVE_MS = 10_000;
 const ALIVE = -3;
-
-export type Answerer = (
-  asked: object,
-  given: AsyncGenerator<Piece, unknown, void>,
-) => AsyncGenerator<Piece, unknown, void>;
 
 /** Faults: those of the other side, and VOLUME_LINK when the connection ends before the answer. */
 export async function* ask(

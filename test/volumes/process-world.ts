@@ -14,7 +14,7 @@ import { createPluginCalls } from '#src/drivers/plugins/calls.ts';
 import { createVolumeProcess } from '#src/drivers/volume-process.ts';
 import type { VolumeState } from '#src/volumes/process/control.ts';
 import { cleanUp, mountPoints } from '#src/volumes/process/device.ts';
-import type { Certificates } from '#src/volumes/process/links.ts';
+import type { Certificates } from '#src/base/ports/volume-network.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import { createProcessClient } from '#src/volumes/records/process-client.ts';
 import { createVolumeContent, type VolumeContent } from '#src/volumes/records/volume-content.ts';

@@ -29,6 +29,8 @@ import { RequestMemory } from '#src/volumes/process/fuse.ts';
 import { RemovedCopies } from '#src/volumes/process/removed-copies.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import test from 'ava';
+import { createClock } from '#src/drivers/clock.ts';
+import { linuxMachine } from '#src/volumes/process/linux.ts';
 import { Links, type LinkEvents } from '#src/volumes/process/links.ts';
 import { HISTORY_STORIES } from './histories.ts';
 import { inWorld, MAY_GROW, real } from './one-world.ts';
@@ -36,6 +38,7 @@ import { certificatesOf, until, VolumeWorld, type VolumeNode } from './process-w
 import { FRAME, frame } from '#src/volumes/shared/protocol.ts';
 import { inFolders, MANY, sh, SHARED_STORIES } from './shared-mounts.ts';
 
+const machine = linuxMachine(createClock());
 const MB = 2 ** 20;
 /** The stand-in for the nodes lives in this process, and answers meanwhile. */
 const sync = async (path: string): Promise<void> =>
@@ -68,10 +71,10 @@ real('an agent opens no volume on another node that it neither carries nor uses'
   const world = await VolumeWorld.start('n1', 'agent1');
   const heard: string[] = [];
   const ignored = (): void => undefined;
-  const thief = new Links({
+  const thief = new Links(machine, {
     ...{
       received: ignored,
-      contentAsked: ignored,
+      answererFor: () => async function* () {},
       lost: ignored,
       left: ignored,
       asked: ignored,
@@ -655,7 +658,7 @@ test('the data of a write stays as it is until it is freed, whatever is freed an
 test('what was read stays as it is until the kernel has it, and the memory of others is left alone', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'kt-reads-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
-  const files = await CopyFiles.open(folder, MB);
+  const files = await CopyFiles.open(machine, folder, MB);
   const content = Buffer.from(Uint8Array.from({ length: MB }, (_, at) => (at >> 9) % 251));
   await new Promise((resolve) => files.write(0, content, resolve));
   const read = async (at: number, length: number): Promise<Uint8Array> =>
@@ -684,9 +687,9 @@ test('what was read stays as it is until the kernel has it, and the memory of ot
 test('a copy that the records name no more is kept for a day, and used again when they name it', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'kt-removed-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
-  const removed = new RemovedCopies(folder);
+  const removed = new RemovedCopies(machine.disk, folder);
   const make = async (id: string, text: string, even = 5): Promise<void> => {
-    const files = await CopyFiles.open(join(folder, 'copies', id), MB);
+    const files = await CopyFiles.open(machine, join(folder, 'copies', id), MB);
     await new Promise((resolve) => files.write(0, Buffer.from(text), resolve));
     await new Promise((resolve) => files.note({ generation: 4, even }, [], resolve));
     await files.close();
@@ -740,7 +743,7 @@ test('processes whose messages have another form are not spoken to, and the log 
     received: (from, volume, message) => void received.push(`${from} ${volume} ${message.type}`),
     ...{
       answered: ignored,
-      contentAsked: ignored,
+      answererFor: () => async function* () {},
       lost: ignored,
       left: ignored,
       asked: ignored,
@@ -749,7 +752,7 @@ test('processes whose messages have another form are not spoken to, and the log 
     ...{ opened: ignored, log: (line: string) => void said.push(line) },
   };
   const told = ' runs another release: copies there wait until both nodes have the same';
-  const [home, writer] = [new Links(events), new Links(events)];
+  const [home, writer] = [new Links(machine, events), new Links(machine, events)];
   t.teardown(() => [home, writer].forEach((links) => links.close()));
   const port = await home.listen(one!, 0);
   // The first release with replicated volumes names no protocol, and means another thing by the same bytes.

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
 import type { Piece } from '#src/base/ports/volume-process.ts';
+import { volumeDisk } from '#src/drivers/volume-disk.ts';
 import { ReceivedSnapshots } from '#src/volumes/process/received-snapshots.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 
@@ -18,7 +19,7 @@ const recordWith = (revision: number, ...ids: string[]): VolumeRecord =>
 async function open(t: ExecutionContext) {
   const folder = mkdtempSync(join(tmpdir(), 'kt-received-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
-  const snapshots = await ReceivedSnapshots.open(folder, (message) => t.fail(message));
+  const snapshots = await ReceivedSnapshots.open(volumeDisk, folder, (message) => t.fail(message));
   /** The name of a snapshot is its content. */
   const receive = (name: string, mark: number, after?: () => void): Promise<void> =>
     snapshots.receive({ name, mark, bytes: 4 * MB, revision: 5 }, async function* (older = '....') {
@@ -59,17 +60,24 @@ test('a transfer that breaks off, or loses its base, leaves nothing; damage is a
   );
   await t.throwsAsync(receive('abxy', 2, () => snapshots.learn(recordWith(6, 'abxy'))));
   await receive('wxyz', 3);
-  t.deepEqual([readdirSync(join(folder, 'snapshots')), await ReceivedSnapshots.namesIn(folder)], [['3'], ['wxyz']]);
+  t.deepEqual(
+    [readdirSync(join(folder, 'snapshots')), await ReceivedSnapshots.namesIn(volumeDisk, folder)],
+    [['3'], ['wxyz']],
+  );
   writeFileSync(join(folder, 'snapshots/3/1'), 'other', { flag: 'r+' });
   await t.throwsAsync(applied('....', snapshots.read('wxyz')), { code: 'VOLUME_DAMAGED' });
   writeFileSync(join(folder, 'snapshots/3/head'), '?');
-  t.deepEqual((await ReceivedSnapshots.open(folder, () => undefined)).names, [], 'the copy opens all the same');
+  t.deepEqual(
+    (await ReceivedSnapshots.open(volumeDisk, folder, () => undefined)).names,
+    [],
+    'the copy opens all the same',
+  );
 });
 
 test('the files of the first release that fetches snapshots open whole', async (t) => {
   const { folder } = await open(t);
   const fixture = fileURLToPath(new URL('../fixtures/received-snapshots-1.tgz', import.meta.url));
   execFileSync('tar', ['-xzf', fixture, '-C', folder]);
-  const snapshots = await ReceivedSnapshots.open(folder, (message) => t.fail(message));
+  const snapshots = await ReceivedSnapshots.open(volumeDisk, folder, (message) => t.fail(message));
   for (const name of ['ab.c', 'a.dx']) t.is(await applied('....', snapshots.read(name)), name);
 });

@@ -17,6 +17,7 @@ export async function volumesCommand(args: string[]): Promise<number> {
   // This process starts it for the files of a shared volume.
   if (args[0] === '--home') return await (await import('#src/volumes/shared/home-process.ts')).serveHome(args.slice(1));
   const { VolumesProcess } = await import('#src/volumes/process/process.ts');
+  const { linuxMachine } = await import('#src/volumes/process/linux.ts');
   const { serveCsi } = await import('#src/volumes/process/csi.ts');
   const { answerFor } = await import('#src/volumes/process/content.ts');
   const { inherit } = await import('#src/volumes/process/handover.ts');
@@ -37,7 +38,7 @@ export async function volumesCommand(args: string[]): Promise<number> {
     program: programId(),
     log,
     serveCsi: () => serveCsi(volumes, resolve(directory, 'kubelet')),
-    clock: createClock(),
+    machine: linuxMachine(createClock()),
     answerFor: (agent) => answerFor(volumes, agent),
     gone: () => finished.resolve('gone'),
   });

@@ -4,7 +4,7 @@
  * processes of other nodes.
  */
 import type { Piece } from '#src/base/ports/volume-process.ts';
-import { ask, type Answerer } from '#src/drivers/volume-content-stream.ts';
+import type { Answerer } from '#src/base/ports/volume-network.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import { cloneName, hostsVolume, type VolumeRecord, type VolumeSnapshot } from '#src/volumes/record.ts';
 import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
@@ -65,7 +65,7 @@ async function* forward(
 ): AsyncGenerator<Piece, unknown, void> {
   if (asked.isPassedOn === true)
     throw new Fault('VOLUME_CUT', `${process.node} was asked in place of ${node}`, 'later');
-  return yield* ask(await process.dial(node), { ...asked, isPassedOn: true });
+  return yield* process.askContent(node, { ...asked, isPassedOn: true });
 }
 
 /** Takes a snapshot, or returns the existing one of this name. */
@@ -109,7 +109,7 @@ async function takeLocally(process: VolumesProcess, served: ServedVolume, name: 
         `the volume ${id} has ${SNAPSHOTS_MAX} snapshots, which is the limit: delete some`,
         'never',
       );
-    const snapshot = { id: name, at: new Date().toISOString(), bytes: now.bytes };
+    const snapshot = { id: name, at: new Date(process.clock.wallMs()).toISOString(), bytes: now.bytes };
     return { ...now, snapshots: [...now.snapshots, snapshot] };
   });
   const known = findIn(record, name);
@@ -120,7 +120,7 @@ async function takeLocally(process: VolumesProcess, served: ServedVolume, name: 
     await process.syncFiles(id);
     // Flushes first, so that little is left to flush while writes wait for the snapshot.
     await served.flush();
-    const at = new Date().toISOString();
+    const at = new Date(process.clock.wallMs()).toISOString();
     const about: SnapshotAbout = { name, revision: record.revision ?? 0 };
     const { nodes, mark } = await served.snapshot(Buffer.from(JSON.stringify(about)));
     if (nodes.length === 0) throw new Fault('VOLUME_CUT', `no copy of ${id} could keep the snapshot`, 'later');

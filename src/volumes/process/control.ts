@@ -3,13 +3,12 @@
  * node, so the node connects, and the newest connection wins. A node first sends `hello`, then `records`: all volumes that
  * concern it. They must come from a linearizable read, since copies of volumes that are missing there are deleted.
  */
-import { createServer, type Server, type Socket } from 'node:net';
-import { chmod, rm } from 'node:fs/promises';
 import { Fault, messageOf } from '#src/base/fault.ts';
+import type { Certificates, Connection } from '#src/base/ports/volume-network.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import type { AgentRight, CopyState } from '#src/volumes/records/messages.ts';
 import type { ProblemReport } from '#src/volumes/records/process-problems.ts';
-import type { Certificates } from './links.ts';
+import type { Machine } from './machine.ts';
 
 const LINE_CHARS_MAX = 16 * 1024 * 1024;
 /** The timeout for the node's response. */
@@ -58,14 +57,18 @@ export type Question =
 
 export type VolumeState = CopyState;
 
+const lineOf = (message: object): Buffer[] => [Buffer.from(`${JSON.stringify(message)}\n`)];
+
 export class Control {
   readonly #take: (message: FromNode) => void;
-  #server: Server | undefined;
-  #socket: Socket | undefined;
+  readonly #machine: Pick<Machine, 'clock' | 'network'>;
+  #stopListening: (() => void) | undefined;
+  #socket: Connection | undefined;
   readonly #waiting = new Map<number, { resolve: (value: unknown) => void; reject: (error: Error) => void }>();
   #nextRequest = 1;
 
-  constructor(take: (message: FromNode) => void) {
+  constructor(machine: Pick<Machine, 'clock' | 'network'>, take: (message: FromNode) => void) {
+    this.#machine = machine;
     this.#take = take;
   }
 
@@ -74,11 +77,7 @@ export class Control {
   }
 
   async listen(path: string): Promise<void> {
-    await rm(path, { force: true });
-    const server = createServer((socket) => this.#accept(socket));
-    await new Promise<void>((resolve, reject) => server.once('error', reject).listen(path, resolve));
-    await chmod(path, 0o600);
-    this.#server = server;
+    this.#stopListening = await this.#machine.network.listenLocally(path, (socket) => this.#accept(socket));
   }
 
   sendToNode(
@@ -88,7 +87,7 @@ export class Control {
       | { log: string }
       | { problems: ProblemReport },
   ): void {
-    this.#socket?.write(`${JSON.stringify(message)}\n`);
+    this.#socket?.write(lineOf(message));
   }
 
   /** Faults: VOLUME_NODE_AWAY, VOLUME_REFUSED. */
@@ -98,42 +97,40 @@ export class Control {
       throw new Fault('VOLUME_NODE_AWAY', 'the node is not connected to its volume process', 'later');
     const ask = this.#nextRequest++;
     const late = Promise.withResolvers<never>();
-    const timer = setTimeout(
-      () => late.reject(new Fault('VOLUME_NODE_AWAY', `the node did not answer within ${ANSWER_MS / 1000} s`, 'later')),
-      ANSWER_MS,
+    const timer = this.#machine.clock.after(ANSWER_MS, () =>
+      late.reject(new Fault('VOLUME_NODE_AWAY', `the node did not answer within ${ANSWER_MS / 1000} s`, 'later')),
     );
     const answered = new Promise<unknown>((resolve, reject) => this.#waiting.set(ask, { resolve, reject }));
-    socket.write(`${JSON.stringify({ ask, ...question })}\n`);
+    socket.write(lineOf({ ask, ...question }));
     try {
       return await Promise.race([answered, late.promise]);
     } finally {
-      clearTimeout(timer);
+      timer.cancel();
       this.#waiting.delete(ask);
     }
   }
 
   close(): void {
-    this.#server?.close();
-    this.#socket?.destroy();
+    this.#stopListening?.();
+    this.#socket?.close();
   }
 
-  #accept(socket: Socket): void {
-    this.#socket?.destroy();
+  #accept(socket: Connection): void {
+    this.#socket?.close();
     this.#failPending();
     this.#socket = socket;
     let text = '';
-    socket.setEncoding('utf8');
-    socket.on('error', () => undefined);
-    socket.on('close', () => {
+    const decoder = new TextDecoder();
+    socket.onClose(() => {
       if (this.#socket !== socket) return;
       this.#socket = undefined;
       this.#failPending();
     });
-    socket.on('data', (chunk: string) => {
-      text += chunk;
+    socket.onData((chunk) => {
+      text += decoder.decode(chunk, { stream: true });
       const lines = text.split('\n');
       text = lines.pop()!;
-      if (text.length > LINE_CHARS_MAX) socket.destroy();
+      if (text.length > LINE_CHARS_MAX) socket.close();
       for (const line of lines) this.#line(line, socket);
     });
   }
@@ -144,7 +141,7 @@ export class Control {
       reject(new Fault('VOLUME_NODE_AWAY', 'the node went away before it answered', 'later'));
   }
 
-  #line(line: string, socket: Socket): void {
+  #line(line: string, socket: Connection): void {
     if (line === '') return;
     try {
       const message = JSON.parse(line) as FromNode;
@@ -153,7 +150,7 @@ export class Control {
       else if (error === undefined) this.#waiting.get(answer)?.resolve(value);
       else this.#waiting.get(answer)?.reject(new Fault('VOLUME_REFUSED', error, 'later'));
     } catch (error) {
-      socket.write(`${JSON.stringify({ log: `a message of the node is not understood: ${messageOf(error)}` })}\n`);
+      socket.write(lineOf({ log: `a message of the node is not understood: ${messageOf(error)}` }));
     }
   }
 }

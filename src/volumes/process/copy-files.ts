@@ -5,28 +5,13 @@
  * `marks` starts with two slots for the header, written alternately, so that a power cut leaves one intact. The mark of each
  * region follows as a little-endian 64-bit float.
  */
-import {
-  close,
-  constants,
-  existsSync,
-  fdatasync,
-  fdatasyncSync,
-  fstat,
-  open,
-  read,
-  readSync,
-  write,
-  writeSync,
-} from 'node:fs';
-import { mkdir, open as openFolder, readFile, rename, stat, truncate, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { promisify } from 'node:util';
 import { crc32 } from 'node:zlib';
 import { Fault } from '#src/base/fault.ts';
-import { loadFfi, type ForeignFunction } from '#src/drivers/system/ffi.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { OpenFile, SystemError, VolumeDisk } from '#src/base/ports/volume-disk.ts';
 import { type DiskError, REGION_BYTES, regionsOf } from '#src/volumes/replication/messages.ts';
-
-const [openFile, closeFile] = [promisify(open), promisify(close)];
+import type { Storage } from './machine.ts';
 
 /** A new region is preallocated with zeros, so that later syncs need not wait for the host file system's metadata. */
 const ZEROS = Buffer.alloc(REGION_BYTES);
@@ -83,17 +68,19 @@ export function reuse({ buffer }: Uint8Array): void {
 
 type Finished = (result: { data?: Uint8Array; error?: DiskError }) => void;
 
-const errorOf = (error: NodeJS.ErrnoException): DiskError =>
+const errorOf = (error: SystemError): DiskError =>
   ['ENOSPC', 'EDQUOT'].includes(error.code ?? '') ? 'full' : 'failed';
 
 export class CopyFiles<Head extends object = object> {
   readonly folder: string;
   readonly stored: { head: Head; marks: Float64Array } | undefined;
-  readonly #data: number;
-  readonly #marks: number;
+  readonly disk: VolumeDisk;
+  readonly #clock: Clock;
+  readonly #data: OpenFile;
+  readonly #marks: OpenFile;
   #sequence: number;
   /** A second descriptor for the data, whose writes are durable when the call returns. */
-  readonly #durable: number;
+  readonly #durable: OpenFile;
   /** Regions that are being zero-filled, with the writes that wait for them. */
   readonly #preparing = new Map<number, (() => void)[]>();
   /** How many more calls run in other threads. */
@@ -104,10 +91,12 @@ export class CopyFiles<Head extends object = object> {
   #unsyncedBytes = 0;
 
   private constructor(
-    folder: string,
-    files: Record<'data' | 'durable' | 'marks', number>,
+    { disk, clock, folder }: Storage & { folder: string },
+    files: Record<'data' | 'durable' | 'marks', OpenFile>,
     stored: Stored<Head> | undefined,
   ) {
+    this.disk = disk;
+    this.#clock = clock;
     this.folder = folder;
     this.#data = files.data;
     this.#durable = files.durable;
@@ -117,55 +106,51 @@ export class CopyFiles<Head extends object = object> {
   }
 
   /** Creates the files if they are missing. Faults: VOLUME_DAMAGED. */
-  static async open<Head extends object>(folder: string, bytes: number): Promise<CopyFiles<Head>> {
-    await mkdir(folder, { recursive: true, mode: 0o700 });
+  static async open<Head extends object>(
+    { disk, clock }: Storage,
+    folder: string,
+    bytes: number,
+  ): Promise<CopyFiles<Head>> {
+    await disk.makeFolder(folder);
     const [data, marks] = [join(folder, 'data'), join(folder, 'marks')];
-    const content = await contentOf(folder);
+    const content = await contentOf(disk, folder);
     if (content === undefined) {
       // `marks` is created last, and shows that the copy is complete.
-      await writeFile(data, '', { mode: 0o600 });
-      await truncate(data, bytes);
-      await writeFile(`${marks}.new`, Buffer.alloc(MARKS_AT + (bytes / REGION_BYTES) * MARK_BYTES), {
-        mode: 0o600,
+      await disk.writeFile(data, '');
+      await disk.truncate(data, bytes);
+      await disk.writeFile(`${marks}.new`, Buffer.alloc(MARKS_AT + (bytes / REGION_BYTES) * MARK_BYTES), {
         flush: true,
       });
-      await rename(`${marks}.new`, marks);
+      await disk.rename(`${marks}.new`, marks);
       // The directory entries must survive a power cut too, or the copy would be mistaken for a new one.
-      for (const path of [folder, dirname(folder), dirname(dirname(folder))]) {
-        const directory = await openFolder(path);
-        try {
-          await directory.sync();
-        } finally {
-          await directory.close();
-        }
-      }
-    } else if ((await stat(data)).size < bytes) await truncate(data, bytes);
+      for (const path of [folder, dirname(folder), dirname(dirname(folder))]) await disk.syncFolder(path);
+    } else if ((await disk.stat(data)).bytes < bytes) await disk.truncate(data, bytes);
     const stored = content === undefined ? undefined : storedIn<Head>(content, folder);
     const files = {
-      data: await openFile(data, 'r+'),
-      durable: await openFile(data, constants.O_RDWR | constants.O_DSYNC),
-      marks: await openFile(marks, 'r+'),
+      data: await disk.open(data, 'existing'),
+      durable: await disk.open(data, 'durable'),
+      marks: await disk.open(marks, 'existing'),
     };
-    return new CopyFiles(folder, files, stored);
+    return new CopyFiles({ disk, clock, folder }, files, stored);
   }
 
   /** Undefined if there are no files, or new ones. Faults: VOLUME_DAMAGED. */
-  static async headIn<Head extends object>(folder: string): Promise<Head | undefined> {
-    const content = await contentOf(folder);
+  static async headIn<Head extends object>(disk: VolumeDisk, folder: string): Promise<Head | undefined> {
+    const content = await contentOf(disk, folder);
     return content && storedIn<Head>(content, folder)?.head;
   }
 
   read(at: number, length: number, finished: Finished): void {
     const data = memoryFor(length);
     if (this.#isShort(length, SHORT_READ_BYTES)) {
-      const count = this.#timed(() => readSync(this.#data, data, 0, length, at));
+      const count = this.#timed(() => this.#data.readSync(data, at));
       // The missing part is read again below, which also reports the error.
       if (count === length) {
         finished({ data });
         return;
       }
     }
-    read(this.#data, data, 0, length, at, (error, count) => {
+    this.#data.read(data, at, (error, count) => {
       if (error !== null) finished({ error: 'failed' });
       // Past the end of a file that is about to grow.
       else finished({ data: count < length ? data.fill(0, count) : data });
@@ -183,7 +168,7 @@ export class CopyFiles<Head extends object = object> {
     }
     this.#unsyncedBytes += data.length;
     // A copy that is being filled must not take more space than its source.
-    if (data.length === REGION_BYTES && ZEROS.equals(data) && punchHole(this.#data, at, data.length)) {
+    if (data.length === REGION_BYTES && ZEROS.equals(data) && this.#data.punchHole(at, data.length)) {
       finished({});
       return;
     }
@@ -192,7 +177,7 @@ export class CopyFiles<Head extends object = object> {
 
   /** Frees the space of complete blocks. */
   zero(at: number, length: number, finished: Finished): void {
-    if (punchHole(this.#data, at, length)) {
+    if (this.#data.punchHole(at, length)) {
       finished({});
       return;
     }
@@ -203,9 +188,9 @@ export class CopyFiles<Head extends object = object> {
     });
   }
 
-  #writeShort(file: number, data: Uint8Array, at: number, finished: Finished): void {
+  #writeShort(file: OpenFile, data: Uint8Array, at: number, finished: Finished): void {
     const isShort = this.#isShort(data.length, SHORT_WRITE_BYTES);
-    if (isShort && this.#timed(() => writeSync(file, data, 0, data.length, at)) === data.length) finished({});
+    if (isShort && this.#timed(() => file.writeSync(data, at)) === data.length) finished({});
     else writeAll(file, data, at, finished);
   }
 
@@ -215,13 +200,13 @@ export class CopyFiles<Head extends object = object> {
   }
 
   #timed(call: () => number): number | undefined {
-    const start = performance.now();
+    const start = this.#clock.monotonicMs();
     try {
       return call();
     } catch {
       return undefined;
     } finally {
-      const isSlow = performance.now() - start > SLOW_MS;
+      const isSlow = this.#clock.monotonicMs() - start > SLOW_MS;
       if (isSlow && this.#wasSlow) this.#slow = SLOW_CALLS;
       this.#wasSlow = isSlow;
     }
@@ -238,7 +223,7 @@ export class CopyFiles<Head extends object = object> {
     const [region] = this.#preparing.keys();
     if (region === undefined) return;
     // If that fails, the next write reports the error.
-    write(this.#durable, ZEROS, 0, REGION_BYTES, region * REGION_BYTES, () => {
+    this.#durable.write(ZEROS, region * REGION_BYTES, () => {
       const waiting = this.#preparing.get(region)!;
       this.#preparing.delete(region);
       for (const go of waiting) go();
@@ -253,20 +238,21 @@ export class CopyFiles<Head extends object = object> {
     this.#syncFile(this.#data, bytes, finished);
   }
 
-  #syncFile(file: number, bytes: number, finished: Finished): void {
-    const start = performance.now();
-    const ended = (error: NodeJS.ErrnoException | null): void => {
-      if (bytes <= SHORT_SYNC_BYTES && this.#syncsMs.push(performance.now() - start) > SYNCS) this.#syncsMs.shift();
+  #syncFile(file: OpenFile, bytes: number, finished: Finished): void {
+    const start = this.#clock.monotonicMs();
+    const ended = (error: SystemError | null): void => {
+      if (bytes <= SHORT_SYNC_BYTES && this.#syncsMs.push(this.#clock.monotonicMs() - start) > SYNCS)
+        this.#syncsMs.shift();
       finished(error === null ? {} : { error: errorOf(error) });
     };
     if (bytes > SHORT_SYNC_BYTES || Math.min(...this.#syncsMs) > SHORT_SYNC_MS) {
-      fdatasync(file, ended);
+      file.sync(ended);
       return;
     }
     try {
-      fdatasyncSync(file);
+      file.syncSync();
     } catch (error) {
-      ended(error as NodeJS.ErrnoException);
+      ended(error as SystemError);
       return;
     }
     ended(null);
@@ -296,37 +282,20 @@ export class CopyFiles<Head extends object = object> {
 
   async grow(bytes: number): Promise<void> {
     const path = join(this.folder, 'data');
-    if ((await stat(path)).size < bytes) await truncate(path, bytes);
+    if ((await this.disk.stat(path)).bytes < bytes) await this.disk.truncate(path, bytes);
   }
 
   /** The size of the data, and its disk usage. `isGone`: the open file was deleted or replaced. */
   async measure(): Promise<{ bytes: number; usedBytes: number; isGone: boolean }> {
-    const { size, blocks, dev, ino } = await promisify(fstat)(this.#data);
-    const named = await stat(join(this.folder, 'data')).catch(() => undefined);
-    return { bytes: size, usedBytes: blocks * 512, isGone: named?.dev !== dev || named.ino !== ino };
+    const { bytes, usedBytes, identity } = await this.#data.stat();
+    const named = await this.disk.stat(join(this.folder, 'data')).catch(() => undefined);
+    return { bytes, usedBytes, isGone: named?.identity !== identity };
   }
 
   async close(): Promise<void> {
-    await closeFile(this.#data);
-    await closeFile(this.#durable);
-    await closeFile(this.#marks);
-  }
-}
-
-/** fallocate(2): KEEP_SIZE and PUNCH_HOLE. */
-const KEEP_AND_PUNCH = 3;
-let fallocate: ForeignFunction | false | undefined;
-
-/** False where the system cannot. */
-function punchHole(file: number, at: number, length: number): boolean {
-  if (fallocate === false) return false;
-  try {
-    const about = { fallocate: { arguments: ['int32', 'int32', 'int64', 'int64'], return: 'int32' } };
-    fallocate ??= loadFfi().dlopen(null, about).functions['fallocate']!;
-    return Number(fallocate(file, KEEP_AND_PUNCH, BigInt(at), BigInt(length))) === 0;
-  } catch {
-    fallocate = false;
-    return false;
+    await this.#data.close();
+    await this.#durable.close();
+    await this.#marks.close();
   }
 }
 
@@ -350,8 +319,8 @@ function runsOf(marks: readonly (readonly [region: number, mark: number])[]): [a
   return runs;
 }
 
-function writeAll(file: number, data: Uint8Array, at: number, finished: Finished): void {
-  write(file, data, 0, data.length, at, (error, count) => {
+function writeAll(file: OpenFile, data: Uint8Array, at: number, finished: Finished): void {
+  file.write(data, at, (error, count) => {
     if (error !== null) finished({ error: errorOf(error) });
     // The next attempt reports why the write was short.
     else if (count < data.length) writeAll(file, data.subarray(count), at + count, finished);
@@ -360,9 +329,9 @@ function writeAll(file: number, data: Uint8Array, at: number, finished: Finished
 }
 
 /** Reads `marks`. Without the data file, the marks would vouch for zeros. */
-async function contentOf(folder: string): Promise<Buffer | undefined> {
-  if (!existsSync(join(folder, 'data'))) return undefined;
-  return await readFile(join(folder, 'marks')).catch((error: NodeJS.ErrnoException) => {
+async function contentOf(disk: VolumeDisk, folder: string): Promise<Buffer | undefined> {
+  if (!disk.exists(join(folder, 'data'))) return undefined;
+  return await disk.readFile(join(folder, 'marks')).catch((error: SystemError) => {
     if (error.code !== 'ENOENT') throw error;
     return undefined;
   });

@@ -1,6 +1,6 @@
 /** The JSON file `label` beside a copy's data: which volume and which history the bytes belong to (../records/lineage.ts). */
-import { open, readFile, rename, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
 import type { Lineage, VolumeRecord } from '#src/volumes/record.ts';
 import type { CopyFacts } from '#src/volumes/records/lineage.ts';
 import type { CopyHead } from '#src/volumes/replication/copy.ts';
@@ -20,9 +20,9 @@ export function labelOf({ id, cluster, lineage, shared }: VolumeRecord): CopyLab
 }
 
 /** Undefined: the copy is new, or of an earlier release. */
-export async function readLabel(folder: string): Promise<CopyLabel | undefined> {
+export async function readLabel(disk: VolumeDisk, folder: string): Promise<CopyLabel | undefined> {
   try {
-    return JSON.parse(await readFile(join(folder, 'label'), 'utf8')) as CopyLabel;
+    return JSON.parse((await disk.readFile(join(folder, 'label'))).toString()) as CopyLabel;
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
     throw error;
@@ -30,11 +30,10 @@ export async function readLabel(folder: string): Promise<CopyLabel | undefined> 
 }
 
 /** Resolves when it is durable. */
-export async function writeLabel(folder: string, label: CopyLabel): Promise<void> {
-  await writeFile(join(folder, 'label.new'), JSON.stringify(label), { mode: 0o600, flush: true });
-  await rename(join(folder, 'label.new'), join(folder, 'label'));
-  await using directory = await open(folder);
-  await directory.sync();
+export async function writeLabel(disk: VolumeDisk, folder: string, label: CopyLabel): Promise<void> {
+  await disk.writeFile(join(folder, 'label.new'), JSON.stringify(label), { flush: true });
+  await disk.rename(join(folder, 'label.new'), join(folder, 'label'));
+  await disk.syncFolder(folder);
 }
 
 export function factsFrom(
@@ -47,8 +46,8 @@ export function factsFrom(
 }
 
 /** Of a copy that is not open. Faults: VOLUME_DAMAGED, and those of the disk. */
-export async function factsIn(folder: string): Promise<CopyFacts> {
-  const head = await CopyFiles.headIn<CopyHead>(folder);
-  const bytes = head === undefined ? 0 : (await stat(join(folder, 'data'))).size;
-  return factsFrom(await readLabel(folder), { head, bytes, cuts: await snapshotNamesIn(folder) });
+export async function factsIn(disk: VolumeDisk, folder: string): Promise<CopyFacts> {
+  const head = await CopyFiles.headIn<CopyHead>(disk, folder);
+  const bytes = head === undefined ? 0 : (await disk.stat(join(folder, 'data'))).bytes;
+  return factsFrom(await readLabel(disk, folder), { head, bytes, cuts: await snapshotNamesIn(disk, folder) });
 }

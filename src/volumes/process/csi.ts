@@ -1,37 +1,15 @@
-/**
- * The CSI driver `replicated.kontiki` (github.com/container-storage-interface/spec, 1.x). It registers with the kubelet like
- * any other driver.
- */
+/** Serves the CSI driver `replicated.kontiki` (csi-calls.ts) over gRPC. It registers with the kubelet like any other driver. */
 import { chmod, mkdir, rm } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { dirname, join } from 'node:path';
 import { status } from '@grpc/grpc-js';
 import { createAnswers } from '#src/drivers/plugins/answers.ts';
 import type { PluginAnswers } from '#src/base/ports/plugins.ts';
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { Fault, messageOf } from '#src/base/fault.ts';
 import { shortPath } from '#src/drivers/plugins/socket-path.ts';
-import { FILE_SYSTEMS } from './device.ts';
-import { XFS_BYTES_MIN } from './formats.ts';
-import { cloneName, isForBackup, type VolumeRecord, type VolumeSnapshot } from '#src/volumes/record.ts';
-import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
-import { MOUNT_OPTIONS } from '#src/volumes/shared/shares.ts';
-import { copy, drop, lostSnapshot, snapshot } from './content.ts';
+import { csiCalls, DRIVER, VERSION, type CsiRequest } from './csi-calls.ts';
 import type { VolumesProcess } from './process.ts';
 
-export const DRIVER = 'replicated.kontiki';
-/** Names the preferred node for the first copy, which is the Pod's. Volumes can be used on all nodes. */
-export const TOPOLOGY_KEY = `topology.${DRIVER}/node`;
-const VERSION = '1.0.0';
-/** The StorageClass parameter for the number of copies. */
-const COPIES = 'copies';
-const [COPIES_DEFAULT, COPIES_MAX] = [2, 3];
-/** Enough for a file system and its journal. */
-const BYTES_MIN = 16 * REGION_BYTES;
-const BYTES_DEFAULT = 1024 * REGION_BYTES;
-const PUBLISH_READONLY = 'ro';
-
-/** csi.v1.VolumeCapability.AccessMode.Mode: on several nodes at once. */
-const MULTI_NODE = [3, 4, 5];
 const CODES: Record<string, status> = {
   VOLUME_UNKNOWN: status.NOT_FOUND,
   VOLUME_IN_USE: status.FAILED_PRECONDITION,
@@ -48,258 +26,18 @@ const CODES: Record<string, status> = {
   VOLUME_BUSY: status.ABORTED,
 };
 
-interface Capability {
-  block: object | null;
-  mount: { fsType: string; mountFlags: string[] } | null;
-  accessMode: { mode: number } | null;
-}
-
-interface Request {
-  name: string;
-  volumeId: string;
-  nodeId: string;
-  stagingTargetPath: string;
-  targetPath: string;
-  readonly: boolean;
-  parameters: Record<string, string>;
-  capacityRange: { requiredBytes: number; limitBytes: number } | null;
-  volumeCapability: Capability | null;
-  volumeCapabilities: Capability[];
-  accessibilityRequirements: { preferred: { segments: Record<string, string> }[] } | null;
-  volumeContentSource: { snapshot: { snapshotId: string } | null; volume: { volumeId: string } | null } | null;
-  sourceVolumeId: string;
-  snapshotId: string;
-  startingToken: string;
-  maxEntries: number;
-}
-
-const refuse = (message: string): never => {
-  throw new Fault('VOLUME_ARGUMENT', message, 'never');
-};
-
-const isMultiNode = (capability: Capability | null): boolean => MULTI_NODE.includes(capability?.accessMode?.mode ?? 0);
-
-/** '': a block device. */
-function typeOf(capability: Capability | null): string {
-  const isShared = isMultiNode(capability);
-  if (capability?.block) {
-    if (isShared) refuse('a volume for several nodes has files: volumeMode Filesystem, not Block');
-    return '';
-  }
-  const type = capability?.mount?.fsType || 'ext4';
-  if (isShared && type !== 'ext4') refuse(`fsType is '${type}'; a volume for several nodes has ext4`);
-  if (!FILE_SYSTEMS.includes(type)) refuse(`fsType is '${type}'; it must be one of ${FILE_SYSTEMS.join(', ')}`);
-  return type;
-}
-
-/** Existing volumes keep the options that their class once had; only new ones are refused. */
-function checkOptions(capability: Capability): void {
-  const unknown = capability.mount?.mountFlags.find((option) => !MOUNT_OPTIONS.includes(option));
-  if (unknown !== undefined && isMultiNode(capability))
-    refuse(
-      `the mount option '${unknown}' of the class is not one of those for several nodes: ${MOUNT_OPTIONS.join(', ')}`,
-    );
-}
-
-function copiesOf(parameters: Record<string, string>): number {
-  for (const name of Object.keys(parameters))
-    if (name !== COPIES) refuse(`the parameter '${name}' of the class is not known; there is '${COPIES}'`);
-  const copies = Number(parameters[COPIES] ?? COPIES_DEFAULT);
-  if (!Number.isInteger(copies) || copies < 1 || copies > COPIES_MAX)
-    refuse(`the parameter ${COPIES} is '${parameters[COPIES]}'; it must be a number from 1 to ${COPIES_MAX}`);
-  return copies;
-}
-
-/** `least` is the size of the volume's source. */
-function bytesOf(range: Request['capacityRange'], least = 0): number {
-  if (range?.requiredBytes && range.requiredBytes < least)
-    refuse(`a volume of ${range.requiredBytes} bytes cannot begin with the content of one that has ${least}`);
-  const wanted = Math.max(range?.requiredBytes || least || BYTES_DEFAULT, BYTES_MIN);
-  const bytes = Math.ceil(wanted / REGION_BYTES) * REGION_BYTES;
-  const limit = range?.limitBytes ?? 0;
-  if (limit > 0 && bytes > limit)
-    refuse(`a volume of ${wanted} bytes takes ${bytes}, and at most ${limit} are allowed`);
-  return bytes;
-}
-
-/** A separator that no volume name contains. */
-const AT = '@';
-const snapshotId = (volume: string, { id }: VolumeSnapshot): string => volume + AT + id;
-
-/** The volume and the name of a snapshot. */
-const partsOf = (id: string): [volume: string, name: string] => {
-  const at = id.indexOf(AT);
-  return at < 0 ? ['', ''] : [id.slice(0, at), id.slice(at + 1)];
-};
-
-function shown(volume: string, one: VolumeSnapshot): object {
-  const atMs = Date.parse(one.at);
-  return {
-    snapshotId: snapshotId(volume, one),
-    sourceVolumeId: volume,
-    sizeBytes: one.bytes,
-    creationTime: { seconds: Math.floor(atMs / 1000), nanos: (atMs % 1000) * 1_000_000 },
-    readyToUse: (one.nodes?.length ?? 0) > 0,
-  };
-}
-
-const found = async (volumes: VolumesProcess, id: string): Promise<VolumeRecord | undefined> =>
-  await volumes.newest(id).catch((error: unknown) => {
-    if (isFault(error, 'VOLUME_UNKNOWN')) return undefined;
-    throw error;
-  });
-
-/** A new volume's source, and its size. */
-async function sourceOf(
-  volumes: VolumesProcess,
-  { volumeContentSource: source }: Request,
-): Promise<{ from: NonNullable<VolumeRecord['source']>; bytes: number } | undefined> {
-  if (!source) return undefined;
-  const [volume, name] = source.snapshot ? partsOf(source.snapshot.snapshotId) : [source.volume?.volumeId ?? '', ''];
-  const record = await found(volumes, volume);
-  const taken = record?.snapshots.find(({ id }) => id === name);
-  if (record === undefined || (source.snapshot && taken === undefined))
-    throw new Fault('VOLUME_UNKNOWN', `there is no ${source.snapshot?.snapshotId ?? `volume ${volume}`}`, 'never');
-  if (taken?.nodes?.length === 0) throw lostSnapshot(volume, name);
-  return taken === undefined
-    ? { from: { volume }, bytes: record.bytes }
-    : { from: { volume, snapshot: name }, bytes: taken.bytes };
-}
-
-/** Volumes that this process is filling. A repeated call waits for the same work. */
-const filling = new Map<string, Promise<object>>();
-
-async function filled(volumes: VolumesProcess, id: string): Promise<void> {
-  const work = filling.get(id) ?? copy(volumes, id).finally(() => filling.delete(id));
-  filling.set(id, work);
-  await work;
-}
-
-const methods = (volumes: VolumesProcess): Record<string, Record<string, (request: Request) => Promise<object>>> => ({
-  'csi.v1.Identity': {
-    GetPluginInfo: async () => ({ name: DRIVER, vendorVersion: VERSION }),
-    GetPluginCapabilities: async () => ({
-      capabilities: [{ service: { type: 1 } }, { service: { type: 2 } }, { volumeExpansion: { type: 1 } }],
-    }),
-  },
-  'csi.v1.Controller': {
-    ControllerGetCapabilities: async () => ({ capabilities: [1, 2, 5, 6, 7, 9].map((type) => ({ rpc: { type } })) }),
-    async CreateVolume(request) {
-      const { name, capacityRange, parameters, volumeCapabilities, accessibilityRequirements } = request;
-      for (const capability of volumeCapabilities) {
-        typeOf(capability);
-        checkOptions(capability);
-      }
-      const node = accessibilityRequirements?.preferred[0]?.segments[TOPOLOGY_KEY];
-      const copies = copiesOf(parameters);
-      const shared = volumeCapabilities.some(isMultiNode);
-      const source = await sourceOf(volumes, request);
-      const bytes = bytesOf(capacityRange, source?.bytes);
-      if (bytes < XFS_BYTES_MIN && source === undefined && volumeCapabilities.some((one) => typeOf(one) === 'xfs'))
-        refuse(
-          `the claim asks for ${bytes / REGION_BYTES}Mi; XFS needs at least ${XFS_BYTES_MIN / REGION_BYTES}Mi: ask for that, or use ext4`,
-        );
-      const wanted = { id: name, bytes, copies, ...(node && { node }), ...(shared && { shared }) };
-      const made = await volumes.ask({ create: { ...wanted, ...(source && { source: source.from }) } });
-      if (source !== undefined) await filled(volumes, name);
-      const contentSource = request.volumeContentSource;
-      return {
-        volume: { volumeId: name, capacityBytes: made?.bytes ?? bytes, ...(contentSource && { contentSource }) },
-      };
-    },
-    async DeleteVolume({ volumeId }) {
-      const record = await found(volumes, volumeId);
-      if (record === undefined) return {};
-      // It was meant to be a clone, which is no longer needed.
-      if (record.source?.volume !== undefined) await drop(volumes, record.source.volume, cloneName(volumeId));
-      // Users' snapshots stay until they are deleted. A backup's snapshot is needed only for the next backup.
-      const kept = ({ snapshots }: VolumeRecord): VolumeSnapshot[] => snapshots.filter(({ id }) => !isForBackup(id));
-      await volumes.change(volumeId, (now) => ({ ...now, isDeleted: true, snapshots: kept(now) }));
-      return {};
-    },
-    async CreateSnapshot({ sourceVolumeId, name, parameters }) {
-      for (const parameter of Object.keys(parameters))
-        refuse(`the parameter '${parameter}' of the snapshot class is not known; there are none`);
-      return { snapshot: shown(sourceVolumeId, await snapshot(volumes, { volume: sourceVolumeId, name })) };
-    },
-    async DeleteSnapshot({ snapshotId: id }) {
-      await drop(volumes, ...partsOf(id));
-      return {};
-    },
-    /** Snapshots are recorded per volume, so listing those of all volumes is not supported. */
-    async ListSnapshots({ snapshotId: id, sourceVolumeId, startingToken, maxEntries }) {
-      const [volume, name] = id === '' ? [sourceVolumeId, undefined] : partsOf(id);
-      const record = volume === '' ? undefined : await found(volumes, volume);
-      const all = (record?.snapshots ?? []).filter((one) => name === undefined || one.id === name);
-      const from = Number(startingToken || 0);
-      const to = maxEntries > 0 ? Math.min(from + maxEntries, all.length) : all.length;
-      return {
-        entries: all.slice(from, to).map((one) => ({ snapshot: shown(volume, one) })),
-        nextToken: to < all.length ? String(to) : '',
-      };
-    },
-    async ControllerPublishVolume({ volumeId, nodeId }) {
-      const { writer, isLent, shared } = await volumes.record(volumeId);
-      if (shared === true) return {};
-      if (writer !== undefined && writer !== nodeId && isLent !== true)
-        throw new Fault('VOLUME_IN_USE', `the volume ${volumeId} is written by the node ${writer}`, 'later');
-      return {};
-    },
-    async ControllerUnpublishVolume({ volumeId, nodeId }) {
-      // Its copies then refuse that node, if it should still be there.
-      await volumes.release(volumeId, nodeId);
-      return {};
-    },
-    async ControllerExpandVolume({ volumeId, capacityRange }) {
-      const bytes = bytesOf(capacityRange);
-      const grown = await volumes.change(volumeId, (record) =>
-        record.bytes >= bytes ? undefined : { ...record, bytes },
-      );
-      return { capacityBytes: grown.bytes, nodeExpansionRequired: true };
-    },
-  },
-  'csi.v1.Node': {
-    NodeGetInfo: async () => ({
-      nodeId: volumes.node,
-      accessibleTopology: { segments: { [TOPOLOGY_KEY]: volumes.node } },
-    }),
-    NodeGetCapabilities: async () => ({ capabilities: [1, 3].map((type) => ({ rpc: { type } })) }),
-    async NodeStageVolume({ volumeId, stagingTargetPath, volumeCapability }) {
-      const flags = volumeCapability?.mount?.mountFlags ?? [];
-      await volumes.stage({ id: volumeId, path: stagingTargetPath, type: typeOf(volumeCapability), flags });
-      return {};
-    },
-    async NodeUnstageVolume({ volumeId, stagingTargetPath }) {
-      await volumes.unstage(volumeId, stagingTargetPath);
-      return {};
-    },
-    async NodePublishVolume({ volumeId, targetPath, readonly, volumeCapability }) {
-      const isReadOnly = readonly || volumeCapability?.mount?.mountFlags.includes(PUBLISH_READONLY) === true;
-      await volumes.publish(volumeId, targetPath, isReadOnly);
-      return {};
-    },
-    async NodeUnpublishVolume({ volumeId, targetPath }) {
-      await volumes.unpublish(volumeId, targetPath);
-      return {};
-    },
-    async NodeExpandVolume({ volumeId, capacityRange }) {
-      return { capacityBytes: await volumes.expand(volumeId, capacityRange?.requiredBytes ?? 0) };
-    },
-  },
-});
-
 /** `directory` is the kubelet's. Returns a function that stops the server. */
 export async function serveCsi(volumes: VolumesProcess, directory: string): Promise<() => Promise<void>> {
   const endpoint = join(directory, 'plugins', DRIVER, 'csi.sock');
   const registration = join(directory, 'plugins_registry', `${DRIVER}-reg.sock`);
   const answers: PluginAnswers = {};
-  for (const [service, calls] of Object.entries(methods(volumes)))
+  for (const [service, calls] of Object.entries(csiCalls(volumes)))
     answers[service] = Object.fromEntries(
       Object.entries(calls).map(([name, call]) => [
         name,
         async (request: object) => {
           try {
-            return await call(request as Request);
+            return await call(request as CsiRequest);
           } catch (error) {
             const code = CODES[error instanceof Fault ? error.code : ''] ?? status.INTERNAL;
             throw Object.assign(new Error(messageOf(error)), { code });

@@ -195,6 +195,11 @@ export async function grow(
   if (mounted?.type === 'xfs') await command('xfs_growfs', [mounted.path]);
 }
 
+/** Writes what the kernel has cached for a device, or for the file system that is mounted at `path`. */
+export async function syncDevice(of: { device: string } | { path: string }): Promise<void> {
+  await command('sync', 'device' in of ? [of.device] : ['-f', of.path]);
+}
+
 /** Discards the blocks that the file system does not use, so that copies free their space. Small ranges are skipped. */
 export async function trim(path: string): Promise<void> {
   await command('fstrim', ['--minimum', '1M', path]);

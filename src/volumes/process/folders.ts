@@ -1,6 +1,6 @@
 /** Reading, syncing and deleting the folders of copies, so that neither an error nor a crash is mistaken for missing data. */
-import { open, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
 import { isFault } from '#src/base/fault.ts';
 
 /**
@@ -27,21 +27,17 @@ export async function unlessDamaged<T>(work: Promise<T>): Promise<T | undefined>
   }
 }
 
-export const namesIn = async (folder: string): Promise<string[]> => (await unlessMissing(readdir(folder))) ?? [];
-
-export async function syncFolder(path: string): Promise<void> {
-  await using folder = await open(path);
-  await folder.sync();
-}
+export const namesIn = async (disk: VolumeDisk, folder: string): Promise<string[]> =>
+  (await unlessMissing(disk.list(folder))) ?? [];
 
 /**
  * `proof` is the file that marks the folder as complete. It is deleted first, so an interrupted deletion leaves nothing that
  * looks complete.
  */
-export async function deleteFolder(folder: string, proof: string): Promise<void> {
-  await unlessMissing(rm(join(folder, proof), { force: true }).then(() => syncFolder(folder)));
-  await rm(folder, { recursive: true, force: true });
+export async function deleteFolder(disk: VolumeDisk, folder: string, proof: string): Promise<void> {
+  await unlessMissing(disk.remove(join(folder, proof)).then(() => disk.syncFolder(folder)));
+  await disk.remove(folder);
 }
 
 /** The folder of a copy is complete when it has `marks` (copy-files.ts). */
-export const deleteCopy = (folder: string): Promise<void> => deleteFolder(folder, 'marks');
+export const deleteCopy = (disk: VolumeDisk, folder: string): Promise<void> => deleteFolder(disk, folder, 'marks');

@@ -2,8 +2,9 @@
  * Repairs volumes that lack a copy while no Pod uses them. Only a writer can resync copies, so a node with an in-sync copy
  * becomes the writer for that time. It yields to anyone who wants the volume meanwhile.
  */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { messageOf } from '#src/base/fault.ts';
+import { pause } from '#src/base/loop.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import type { ServedVolume } from './served-volume.ts';
 
@@ -18,6 +19,7 @@ const POLL_MS = 250;
 const STALL_MS = 30_000;
 
 export interface IdleRepairOptions {
+  clock: Clock;
   node: () => string;
   records: ReadonlyMap<string, VolumeRecord>;
   /** Another caller is waiting for the volume. */
@@ -45,7 +47,7 @@ export class IdleRepair {
   learn(record: VolumeRecord): void {
     if (this.#isPolling || !lacksCopy(record)) return;
     this.#isPolling = true;
-    setTimeout(() => this.#poll(), CHECK_MS).unref();
+    this.#options.clock.after(CHECK_MS, () => this.#poll());
   }
 
   #poll(): void {
@@ -78,13 +80,13 @@ export class IdleRepair {
   }
 
   async #untilInSync(volume: ServedVolume): Promise<void> {
-    const { records, isWanted } = this.#options;
-    let [missing, changedMs] = ['', performance.now()];
-    while (!isWanted(volume.id) && !volume.hasEnded && performance.now() - changedMs < STALL_MS) {
+    const { clock, records, isWanted } = this.#options;
+    let [missing, changedMs] = ['', clock.monotonicMs()];
+    while (!isWanted(volume.id) && !volume.hasEnded && clock.monotonicMs() - changedMs < STALL_MS) {
       if (records.get(volume.id)?.copies.every(({ state }) => state === 'whole') === true) return;
       const now = JSON.stringify(volume.missing);
-      if (now !== missing) [missing, changedMs] = [now, performance.now()];
-      await sleep(POLL_MS);
+      if (now !== missing) [missing, changedMs] = [now, clock.monotonicMs()];
+      await pause(clock, POLL_MS);
     }
   }
 }

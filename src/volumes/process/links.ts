@@ -2,20 +2,20 @@
  * Links between the volume processes of nodes: TLS with the nodes' certificates on both sides. The side that writes a volume connects to
  * the nodes of its copies, and gets their answers over the same connection. One connection serves all volumes.
  */
-import { connect, createServer, type ConnectionOptions, type Server, type TLSSocket } from 'node:tls';
 import { Fault, messageOf } from '#src/base/fault.ts';
+import type { Clock, Timer } from '#src/base/ports/clock.ts';
+import type {
+  Answerer,
+  Caller,
+  Certificates,
+  Connection,
+  Listening,
+  VolumeNetwork,
+} from '#src/base/ports/volume-network.ts';
+import type { Piece } from '#src/base/ports/volume-process.ts';
 import type { DiskError, FromCopy, ToCopy } from '#src/volumes/replication/messages.ts';
 
 const RETRY_MS = 500;
-const CONNECT_MS = 5000;
-/** A dead machine does not close its connections. The writer notices sooner; this timeout only frees the socket. */
-const SILENT_MS = 30_000;
-
-export interface Certificates {
-  ca: string;
-  cert: string;
-  key: string;
-}
 
 export interface LinkEvents {
   /** For a copy on this node. */
@@ -23,8 +23,8 @@ export interface LinkEvents {
   /** From a copy on another node. */
   answered(node: string, volume: string, message: FromCopy): void;
   opened(node: string): void;
-  /** A content request from another process (src/drivers/volume-content-stream.ts). `agent` is its node, if that is an agent. */
-  contentAsked(agent: string | undefined, socket: TLSSocket): void;
+  /** A content request from another process (content.ts). `agent` is its node, if that is an agent. */
+  answererFor(agent: string | undefined): Answerer;
   /** An incoming link has closed. */
   lost(node: string): void;
   /** An outgoing link has closed. */
@@ -35,66 +35,55 @@ export interface LinkEvents {
   log(message: string): void;
 }
 
-/** The TLS protocol name of a connection that carries one content request instead of messages. */
-const PIECES = 'kontiki-pieces';
 /**
  * The version of the message format. A process with another version is ignored: its copies fall behind until both run the
  * same release, and are then resynced. Version 1, from the first release with replicated volumes, names no protocol.
  */
-const MESSAGES = 'kontiki-volumes-2';
+export const MESSAGES = 'kontiki-volumes-2';
 
 interface Outgoing {
-  socket: TLSSocket;
+  socket: Connection;
   isOpen: boolean;
   send: Sender;
 }
 
-/** Certificates of other organizations belong to clients (src/cluster/pki.ts). */
-const AGENTS = 'kontiki:agents';
-const NODES: ReadonlySet<unknown> = new Set(['kontiki:nodes', AGENTS]);
-
-/**
- * The name of the node with this certificate; undefined if it is not a node's. A node that rejoined is NAME.2 in its
- * certificate.
- */
-function nodeIn(subject: { O?: unknown; CN?: unknown } | undefined): string | undefined {
-  return NODES.has(subject?.O) ? String(subject?.CN).split('.', 1)[0] : undefined;
-}
-
 export class Links {
+  readonly #clock: Clock;
+  readonly #network: VolumeNetwork;
   readonly #events: LinkEvents;
   #certificates: Certificates | undefined;
-  #server: Server | undefined;
-  readonly #incoming = new Set<TLSSocket>();
+  #server: Listening | undefined;
   readonly #outgoing = new Map<string, Outgoing>();
   #addresses: Readonly<Record<string, string>> = {};
   #wanted: ReadonlySet<string> = new Set();
-  #retry: NodeJS.Timeout | undefined;
+  #retry: Timer | undefined;
   #isClosed = false;
   /** Nodes with another message version, which has been logged. */
   readonly #others = new Set<string>();
 
-  constructor(events: LinkEvents) {
+  constructor({ clock, network }: { clock: Clock; network: VolumeNetwork }, events: LinkEvents) {
+    this.#clock = clock;
+    this.#network = network;
     this.#events = events;
   }
 
   /** Returns the port at which other nodes find this one. */
   async listen(certificates: Certificates, port: number): Promise<number> {
     this.#certificates = certificates;
-    if (this.#server === undefined) {
-      const options = { ...certificates, requestCert: true, rejectUnauthorized: true, minVersion: 'TLSv1.3' } as const;
-      const server = createServer({ ...options, ALPNProtocols: [MESSAGES, PIECES] }, (socket) => this.#accept(socket));
-      await new Promise<void>((resolve, reject) => server.once('error', reject).listen(port, resolve));
-      this.#server = server;
-    } else this.#server.setSecureContext(certificates);
+    if (this.#server === undefined)
+      this.#server = await this.#network.listen(certificates, port, {
+        linked: (caller, socket, isCompatible) => this.#accept(caller, socket, isCompatible),
+        answererFor: ({ node, isAgent }) => this.#events.answererFor(isAgent ? node : undefined),
+      });
+    else this.#server.renew(certificates);
     this.#connectAll();
-    return (this.#server.address() as { port: number }).port;
+    return this.#server.port;
   }
 
   /** `HOST:PORT` by node. */
   set addresses(addresses: Readonly<Record<string, string>>) {
     for (const [node, { socket }] of this.#outgoing)
-      if (addresses[node] !== this.#addresses[node] && addresses[node] !== undefined) socket.destroy();
+      if (addresses[node] !== this.#addresses[node] && addresses[node] !== undefined) socket.close();
     this.#addresses = addresses;
     this.#connectAll();
   }
@@ -102,13 +91,13 @@ export class Links {
   /** Nodes to which links are kept open. */
   set wanted(nodes: ReadonlySet<string>) {
     this.#wanted = nodes;
-    for (const [node, { socket }] of this.#outgoing) if (!nodes.has(node)) socket.destroy();
+    for (const [node, { socket }] of this.#outgoing) if (!nodes.has(node)) socket.close();
     this.#connectAll();
   }
 
   /** Other processes are connected: they may write to copies here. */
   get hasGuests(): boolean {
-    return this.#incoming.size > 0;
+    return (this.#server?.connections ?? 0) > 0;
   }
 
   isOpen(node: string): boolean {
@@ -122,32 +111,12 @@ export class Links {
       link.send(encodeToCopy(volume, message), message.type === 'write' && message.mayWait === true);
   }
 
-  /** Opens a connection for one request. Faults: VOLUME_LINK. */
-  async dial(node: string): Promise<TLSSocket> {
+  /** Sends one request about content. Faults: VOLUME_LINK, and those of the other process. */
+  askContent(node: string, asked: object): AsyncGenerator<Piece, unknown, void> {
     const address = this.#addresses[node];
     if (address === undefined || this.#certificates === undefined)
       throw new Fault('VOLUME_LINK', `the address of the volume process of ${node} is not known`, 'later');
-    const socket = connect({
-      ...senderTo(node, address, this.#certificates),
-      ALPNProtocols: [PIECES],
-      timeout: CONNECT_MS,
-    });
-    try {
-      await new Promise<void>((resolve, reject) => {
-        socket.once('secureConnect', resolve).once('error', reject);
-        socket.once('timeout', () => reject(new Error(`${address} does not answer`)));
-      });
-      if (socket.alpnProtocol !== PIECES) throw new Error('it runs an older release');
-    } catch (error) {
-      socket.destroy();
-      throw new Fault(
-        'VOLUME_LINK',
-        `${node} cannot be asked for the content of volumes: ${messageOf(error)}`,
-        'later',
-      );
-    }
-    socket.setTimeout(0);
-    return socket;
+    return this.#network.askContent({ node, address, certificates: this.#certificates }, asked);
   }
 
   /** To the home of a shared volume. */
@@ -158,34 +127,19 @@ export class Links {
 
   close(): void {
     this.#isClosed = true;
-    clearTimeout(this.#retry);
+    this.#retry?.cancel();
     this.#server?.close();
-    for (const socket of this.#incoming) socket.destroy();
-    for (const { socket } of this.#outgoing.values()) socket.destroy();
+    for (const { socket } of this.#outgoing.values()) socket.close();
   }
 
-  #accept(socket: TLSSocket): void {
-    const { subject } = socket.getPeerCertificate();
-    const from = nodeIn(subject);
-    socket.on('error', () => undefined);
-    if (from === undefined) {
-      socket.destroy();
-      return;
-    }
-    this.#incoming.add(socket);
-    socket.on('close', () => this.#incoming.delete(socket));
-    const isAgent = String(subject.O) === AGENTS;
-    if (socket.alpnProtocol === PIECES) {
-      this.#events.contentAsked(isAgent ? from : undefined, socket);
-      return;
-    }
-    if (socket.alpnProtocol !== MESSAGES) {
+  #accept({ node: from, isAgent }: Caller, socket: Connection, isCompatible: boolean): void {
+    if (!isCompatible) {
       this.#notifyOther(from);
-      socket.destroy();
+      socket.close();
       return;
     }
-    socket.on('close', () => this.#events.left(from));
-    const send = createSender(socket);
+    socket.onClose(() => this.#events.left(from));
+    const send = createSender(socket, this.#clock);
     this.#read(socket, from, (frame) => {
       const { volume, message } = decodeToCopy(frame);
       if (isFiles(message)) {
@@ -208,16 +162,14 @@ export class Links {
     });
   }
 
-  #read(socket: TLSSocket, node: string, take: (frame: Buffer) => void): void {
-    socket.setNoDelay(true);
-    socket.setTimeout(SILENT_MS, () => socket.destroy());
+  #read(socket: Connection, node: string, take: (frame: Buffer) => void): void {
     const split = createFrameSplitter(take);
-    socket.on('data', (chunk: Buffer) => {
+    socket.onData((chunk) => {
       try {
         split(chunk);
       } catch (error) {
         this.#events.log(`the link with ${node} ends: ${messageOf(error)}`);
-        socket.destroy();
+        socket.close();
       }
     });
   }
@@ -229,7 +181,7 @@ export class Links {
   }
 
   #connectAll(): void {
-    clearTimeout(this.#retry);
+    this.#retry?.cancel();
     this.#retry = undefined;
     if (this.#isClosed || this.#certificates === undefined) return;
     for (const node of this.#wanted) {
@@ -239,29 +191,24 @@ export class Links {
   }
 
   #connect(node: string, address: string, certificates: Certificates): void {
-    const socket = connect({ ...senderTo(node, address, certificates), ALPNProtocols: [MESSAGES] });
-    const link: Outgoing = { socket, isOpen: false, send: createSender(socket) };
-    this.#outgoing.set(node, link);
-    const late = setTimeout(() => socket.destroy(), CONNECT_MS);
-    socket.on('error', () => undefined);
-    socket.on('secureConnect', () => {
-      clearTimeout(late);
-      if (socket.alpnProtocol !== MESSAGES) {
+    const socket = this.#network.connect({ node, address, certificates }, (isCompatible) => {
+      if (!isCompatible) {
         this.#notifyOther(node);
-        socket.destroy();
+        socket.close();
         return;
       }
       this.#others.delete(node);
       link.isOpen = true;
       this.#events.opened(node);
     });
-    socket.on('close', () => {
-      clearTimeout(late);
+    const link: Outgoing = { socket, isOpen: false, send: createSender(socket, this.#clock) };
+    this.#outgoing.set(node, link);
+    socket.onClose(() => {
       const wasOpen = link.isOpen;
       link.isOpen = false;
       this.#outgoing.delete(node);
       if (wasOpen) this.#events.lost(node);
-      if (!this.#isClosed) this.#retry ??= setTimeout(() => this.#connectAll(), RETRY_MS);
+      if (!this.#isClosed) this.#retry ??= this.#clock.after(RETRY_MS, () => this.#connectAll());
     });
     this.#read(socket, node, (frame) => {
       const { volume, message } = decodeFromCopy(frame);
@@ -269,20 +216,6 @@ export class Links {
       else this.#events.answered(node, volume, message);
     });
   }
-}
-
-function senderTo(node: string, address: string, certificates: Certificates): ConnectionOptions {
-  const at = address.lastIndexOf(':');
-  return {
-    ...certificates,
-    host: address.slice(0, at).replace(/^\[(.*)\]$/, '$1'),
-    port: Number(address.slice(at + 1)),
-    minVersion: 'TLSv1.3',
-    checkServerIdentity: (_, { subject }) =>
-      nodeIn(subject) === node
-        ? undefined
-        : new Fault('VOLUME_PEER', `${address} is node '${String(subject.CN)}', not '${node}'`, 'later'),
-  };
 }
 
 /**
@@ -296,32 +229,41 @@ const WAITING_BYTES_MAX = 64 * 1024;
 
 type Sender = (parts: Uint8Array[], mayWait: boolean) => void;
 
-function createSender(socket: TLSSocket): Sender {
+function createSender(socket: Connection, clock: Clock): Sender {
   const waiting = Buffer.allocUnsafeSlow(WAITING_BYTES_MAX);
   let length = 0;
-  let timer: NodeJS.Timeout | undefined;
-  const flush = (): void => {
+  let dueMs = 0;
+  let hasTimer = false;
+  const takeWaiting = (): Buffer => {
     // The socket may read it later.
-    if (length > 0 && !socket.destroyed) socket.write(Buffer.from(waiting.subarray(0, length)));
+    const bytes = Buffer.from(waiting.subarray(0, length));
     length = 0;
+    return bytes;
+  };
+  // Each message moves `dueMs`, which is cheaper than a new timer.
+  const sendWhenDue = (): void => {
+    const leftMs = dueMs - clock.monotonicMs();
+    hasTimer = length > 0 && leftMs > 0;
+    if (hasTimer) clock.after(leftMs, sendWhenDue);
+    else if (length > 0) socket.write([takeWaiting()]);
   };
   return (parts, mayWait) => {
-    if (socket.destroyed) return;
+    if (socket.isClosed) return;
     const bytes = parts.reduce((sum, part) => sum + part.length, 0);
-    if (length + bytes <= WAITING_BYTES_MAX && (mayWait || length > 0)) {
-      for (const part of parts) {
-        waiting.set(part, length);
-        length += part.length;
-      }
-      if (!mayWait) flush();
-      else if (timer === undefined) timer = setTimeout(flush, WAIT_MS);
-      else timer.refresh();
+    if (length + bytes > WAITING_BYTES_MAX || (!mayWait && length === 0)) {
+      socket.write(length === 0 ? parts : [takeWaiting(), ...parts]);
       return;
     }
-    socket.cork();
-    flush();
-    for (const part of parts) socket.write(part);
-    socket.uncork();
+    for (const part of parts) {
+      waiting.set(part, length);
+      length += part.length;
+    }
+    if (!mayWait) {
+      socket.write([takeWaiting()]);
+      return;
+    }
+    dueMs = clock.monotonicMs() + WAIT_MS;
+    if (!hasTimer) sendWhenDue();
   };
 }
 

@@ -1,15 +1,13 @@
 /** A copy of a volume on this node: performs on its files what replication/copy.ts decides. */
-import { readFileSync, close, open, readSync, writeSync } from 'node:fs';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { OpenFile, VolumeDisk } from '#src/base/ports/volume-disk.ts';
 import { Copy, type CopyHead } from '#src/volumes/replication/copy.ts';
 import { type FromCopy, REGION_BYTES, type ToCopy } from '#src/volumes/replication/messages.ts';
 import { CopyFiles, reuse } from './copy-files.ts';
+import type { Storage } from './machine.ts';
 import { SnapshotFiles } from './snapshot-files.ts';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import { crc32 } from 'node:zlib';
-
-/** Changes when the machine boots, after which unsynced data may be gone. */
-const bootId = (): string => readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim();
 
 type Answer = (message: FromCopy) => void;
 type Result = Parameters<Copy['finished']>[1];
@@ -21,6 +19,7 @@ const CHECK_EVERY = 64;
 export class LocalCopy {
   readonly files: CopyFiles<CopyHead>;
   readonly snapshots: SnapshotFiles;
+  readonly #clock: Clock;
   readonly #copy: Copy;
   /** The newest link to each writer. */
   readonly #writerLinks = new Map<string, Answer>();
@@ -33,28 +32,33 @@ export class LocalCopy {
 
   private constructor(
     files: CopyFiles<CopyHead>,
-    { sums, snapshots }: { sums: BlockSums; snapshots: SnapshotFiles },
+    { sums, snapshots, clock }: { sums: BlockSums; snapshots: SnapshotFiles; clock: Clock },
     bytes: number,
   ) {
     this.files = files;
     this.snapshots = snapshots;
     this.#sums = sums;
+    this.#clock = clock;
     const { stored } = files;
     this.#copy = new Copy({
       ...(stored && { stored }),
       regions: Math.ceil(bytes / REGION_BYTES),
-      life: bootId(),
-      nowMs: performance.now(),
+      life: files.disk.bootId(),
+      nowMs: this.#clock.monotonicMs(),
     });
   }
 
-  static async open(folder: string, bytes: number, log: (message: string) => void): Promise<LocalCopy> {
-    const files = await CopyFiles.open<CopyHead>(folder, bytes);
-    const sums = await BlockSums.open(folder);
+  static async open(
+    storage: Storage,
+    { folder, bytes }: { folder: string; bytes: number },
+    log: (message: string) => void,
+  ): Promise<LocalCopy> {
+    const files = await CopyFiles.open<CopyHead>(storage, folder, bytes);
+    const sums = await BlockSums.open(storage.disk, folder);
     const regions = Math.ceil(bytes / REGION_BYTES);
     const isRight = sums.isRight.bind(sums);
     const snapshots = await SnapshotFiles.open({ files, isRight, regions, log });
-    return new LocalCopy(files, { sums, snapshots }, bytes);
+    return new LocalCopy(files, { sums, snapshots, clock: storage.clock }, bytes);
   }
 
   get head(): CopyHead {
@@ -63,7 +67,7 @@ export class LocalCopy {
 
   receive(from: string, message: ToCopy, answer: Answer): void {
     this.#writerLinks.set(from, answer);
-    this.#copy.receive(from, message, performance.now());
+    this.#copy.receive(from, message, this.#clock.monotonicMs());
     this.#pump();
   }
 
@@ -130,7 +134,7 @@ export class LocalCopy {
         this.#working += 1;
         const finished = (result: Result): void => {
           this.#working -= 1;
-          this.#copy.finished(one.id, result, performance.now());
+          this.#copy.finished(one.id, result, this.#clock.monotonicMs());
           this.#pump();
           if (this.#working === 0) this.#idle?.();
         };
@@ -168,27 +172,21 @@ const ENTRY_BYTES = OWN_SUM_AT + 4;
  * For each region: the mark (f64), a CRC-32 for each block of 4 KiB, and a CRC-32 of all that. Little endian.
  */
 export class BlockSums {
-  readonly #file: number;
+  readonly #file: OpenFile;
   readonly #entry = Buffer.alloc(ENTRY_BYTES);
   /** The region whose checksums are in `#entry`. Caching 64 regions made random reads no faster. */
   #known = -1;
 
-  private constructor(file: number) {
+  private constructor(file: OpenFile) {
     this.#file = file;
   }
 
-  static async open(folder: string): Promise<BlockSums> {
-    return new BlockSums(
-      await promisify(open)(join(folder, 'sums'), 'a+', 0o600).then(async (file) => {
-        // `a+` creates the file, but can only append.
-        await promisify(close)(file);
-        return await promisify(open)(join(folder, 'sums'), 'r+');
-      }),
-    );
+  static async open(disk: VolumeDisk, folder: string): Promise<BlockSums> {
+    return new BlockSums(await disk.open(join(folder, 'sums'), 'any'));
   }
 
   async close(): Promise<void> {
-    await promisify(close)(this.#file);
+    await this.#file.close();
   }
 
   /** Whether there are checksums for the region's content under this mark. */
@@ -197,7 +195,7 @@ export class BlockSums {
     if (mark === 0) return false;
     if (this.#known !== region) {
       this.#known = -1;
-      if (readSync(this.#file, entry, 0, ENTRY_BYTES, region * ENTRY_BYTES) < ENTRY_BYTES) return false;
+      if (this.#file.readSync(entry, region * ENTRY_BYTES) < ENTRY_BYTES) return false;
       // A power cut may have torn it.
       if (entry.readUInt32LE(OWN_SUM_AT) !== crc32(entry.subarray(0, OWN_SUM_AT))) return false;
       this.#known = region;
@@ -234,7 +232,7 @@ export class BlockSums {
     for (let at = 0; at + BLOCK_BYTES <= data.length; at += BLOCK_BYTES)
       entry.writeUInt32LE(crc32(data.subarray(at, at + BLOCK_BYTES)), SUMS_AT + (at / BLOCK_BYTES) * 4);
     entry.writeUInt32LE(crc32(entry.subarray(0, OWN_SUM_AT)), OWN_SUM_AT);
-    writeSync(this.#file, entry, 0, ENTRY_BYTES, region * ENTRY_BYTES);
+    this.#file.writeSync(entry, region * ENTRY_BYTES);
     this.#known = region;
   }
 }

@@ -2,7 +2,8 @@
  * Where CSI calls have mounted volumes on this node. Stored in a file, so that after a crash the next process mounts them at
  * the same paths.
  */
-import { readFile, rename, writeFile } from 'node:fs/promises';
+import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
+import { volumeDisk } from '#src/drivers/volume-disk.ts';
 import { unlessMissing } from './folders.ts';
 
 export interface StagedVolume {
@@ -15,18 +16,20 @@ export interface StagedVolume {
 }
 
 export class Mounts {
+  readonly #disk: VolumeDisk;
   readonly #file: string;
   readonly #staged: Map<string, StagedVolume>;
   #saving: Promise<void> = Promise.resolve();
 
-  private constructor(file: string, staged: StagedVolume[]) {
+  private constructor(disk: VolumeDisk, file: string, staged: StagedVolume[]) {
+    this.#disk = disk;
     this.#file = file;
     this.#staged = new Map(staged.map((volume) => [volume.id, volume]));
   }
 
-  static async open(file: string): Promise<Mounts> {
-    const text = (await unlessMissing(readFile(file, 'utf8'))) ?? '[]';
-    return new Mounts(file, JSON.parse(text) as StagedVolume[]);
+  static async open(file: string, disk = volumeDisk): Promise<Mounts> {
+    const text = (await unlessMissing(disk.readFile(file)))?.toString() ?? '[]';
+    return new Mounts(disk, file, JSON.parse(text) as StagedVolume[]);
   }
 
   get all(): StagedVolume[] {
@@ -48,8 +51,8 @@ export class Mounts {
 
   async #save(): Promise<void> {
     const save = async (): Promise<void> => {
-      await writeFile(`${this.#file}.new`, JSON.stringify(this.all), { mode: 0o600, flush: true });
-      await rename(`${this.#file}.new`, this.#file);
+      await this.#disk.writeFile(`${this.#file}.new`, JSON.stringify(this.all), { flush: true });
+      await this.#disk.rename(`${this.#file}.new`, this.#file);
     };
     this.#saving = this.#saving.then(save, save);
     await this.#saving;

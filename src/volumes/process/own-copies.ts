@@ -4,9 +4,9 @@
  * removed.
  * Read next: ../records/lineage.ts (the comparison), copy-label.ts, set-aside.ts, removed-copies.ts.
  */
-import { existsSync } from 'node:fs';
-import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
+import type { Clock, Timer } from '#src/base/ports/clock.ts';
+import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
 import { isFault, messageOf } from '#src/base/fault.ts';
 import { createSequences } from '#src/base/in-sequence.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
@@ -17,6 +17,7 @@ import type { FromCopy, ToCopy } from '#src/volumes/replication/messages.ts';
 import { factsFrom, factsIn, labelOf, readLabel, writeLabel, type CopyLabel } from './copy-label.ts';
 import { namesIn, unlessDamaged } from './folders.ts';
 import { LocalCopy } from './local-copy.ts';
+import type { Storage } from './machine.ts';
 import { RemovedCopies } from './removed-copies.ts';
 import { SetAsideCopies } from './set-aside.ts';
 
@@ -51,6 +52,8 @@ interface Held {
 }
 
 export class OwnCopies {
+  readonly #disk: VolumeDisk;
+  readonly #clock: Clock;
   readonly #folder: string;
   readonly #on: OwnCopiesEvents;
   readonly #held = new Map<string, Held>();
@@ -70,15 +73,17 @@ export class OwnCopies {
   readonly #unnamedMs = new Map<string, number>();
   #node = '';
   #isClosed = false;
-  #comparing: NodeJS.Timeout | undefined;
-  #checking: NodeJS.Timeout | undefined;
+  #comparing: Timer | undefined;
+  #checking: Timer | undefined;
 
   /** `folder`: `volumes` in the data directory. */
-  constructor(folder: string, on: OwnCopiesEvents) {
+  constructor(storage: Storage, folder: string, on: OwnCopiesEvents) {
+    this.#disk = storage.disk;
+    this.#clock = storage.clock;
     this.#folder = join(folder, 'copies');
     this.#on = on;
-    this.#removed = new RemovedCopies(folder);
-    this.#setAside = new SetAsideCopies(folder);
+    this.#removed = new RemovedCopies(storage.disk, folder);
+    this.#setAside = new SetAsideCopies(storage, folder);
   }
 
   start(): void {
@@ -87,28 +92,29 @@ export class OwnCopies {
   }
 
   #compareLater(): void {
-    this.#comparing = setTimeout(() => {
+    this.#comparing = this.#clock.after(COMPARE_MS, () => {
       void this.#compareAll().then(() => this.#isClosed || this.#compareLater());
-    }, COMPARE_MS).unref();
+    });
   }
 
   async #compareAll(): Promise<void> {
     const failures = new Map<string, string>();
     const attempt = (key: string, work: Promise<unknown>): Promise<unknown> =>
       work.catch((error: unknown) => failures.set(key, messageOf(error)));
-    await attempt('volumes/removed', this.#removed.clean(Date.now()));
+    await attempt('volumes/removed', this.#removed.clean(this.#clock.wallMs()));
     await attempt('volumes/copies', this.#compareEach(attempt));
     this.#on.problems.replace('copies', failures);
     this.#on.changed();
   }
 
   async #compareEach(attempt: (id: string, work: Promise<unknown>) => Promise<unknown>): Promise<void> {
-    const stored = [...(await namesIn(this.#folder)), ...(await this.#setAside.list()).keys()];
+    const stored = [...(await namesIn(this.#disk, this.#folder)), ...(await this.#setAside.list()).keys()];
     for (const id of new Set([...stored, ...this.#compared.keys()])) {
       if (this.#isNamed(this.#on.recordOf(id))) await this.#reconcile(id);
       if (this.#isNamed(this.#on.recordOf(id)) || !this.#on.isKnowing()) this.#unnamedMs.delete(id);
-      else if (!this.#unnamedMs.has(id)) this.#unnamedMs.set(id, performance.now());
-      else if (performance.now() - this.#unnamedMs.get(id)! >= FORGOTTEN_MS) await attempt(id, this.#forget(id));
+      else if (!this.#unnamedMs.has(id)) this.#unnamedMs.set(id, this.#clock.monotonicMs());
+      else if (this.#clock.monotonicMs() - this.#unnamedMs.get(id)! >= FORGOTTEN_MS)
+        await attempt(id, this.#forget(id));
     }
   }
 
@@ -118,19 +124,19 @@ export class OwnCopies {
     const pauseMs = roundMs / Math.max(1, ids.length);
     let isLacking = false;
     const later = (): void => {
-      this.#checking = setTimeout(() => {
+      this.#checking = this.#clock.after(pauseMs, () => {
         if (this.open.get(ids.pop() ?? '')?.check() === true) isLacking = true;
         if (ids.length > 0) later();
         else this.#check(isLacking ? CHECK_SOON_MS : CHECK_MS);
-      }, pauseMs).unref();
+      });
     };
     later();
   }
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    clearTimeout(this.#comparing);
-    clearTimeout(this.#checking);
+    this.#comparing?.cancel();
+    this.#checking?.cancel();
     for (const id of [...this.#held.keys()]) await this.#serialized(id, () => this.#close(id));
   }
 
@@ -201,7 +207,7 @@ export class OwnCopies {
     const label = labelOf(record);
     const isGone = (await held.copy.files.measure()).isGone;
     if (label !== undefined && !isGone && JSON.stringify(label) !== JSON.stringify(held.label)) {
-      await writeLabel(held.copy.files.folder, label);
+      await writeLabel(this.#disk, held.copy.files.folder, label);
       held.label = label;
     }
     if (!isGone) await held.copy.grow(bytes);
@@ -222,7 +228,7 @@ export class OwnCopies {
     const folder = join(this.#folder, id);
     if (known !== undefined) {
       // The open files may be all that is left of the volume.
-      const isPutBack = record.writer === undefined && existsSync(join(folder, 'marks'));
+      const isPutBack = record.writer === undefined && this.#disk.exists(join(folder, 'marks'));
       const isLast = !hasOther && known.copy.head.even > 0 && !isPutBack;
       if (!(await known.copy.files.measure()).isGone || isLast) return known;
       this.#on.log(`the files of ${id} on this node were deleted or replaced`);
@@ -231,12 +237,13 @@ export class OwnCopies {
     this.#unnamed.delete(id);
     if (await this.#removed.takeBack(record, this.#node)) this.#on.log(`the removed copy of ${id} is used again`);
     const isBehind = copies.some(({ node, state }) => node === this.#node && state === 'behind');
-    await factsIn(folder).catch(async (error: unknown) => {
+    await factsIn(this.#disk, folder).catch(async (error: unknown) => {
       if (!isBehind || !(isFault(error, 'VOLUME_DAMAGED') || error instanceof SyntaxError)) throw error;
       await this.#moveAside(id, messageOf(error));
     });
-    const label = await readLabel(folder);
-    const held = { label, copy: await LocalCopy.open(folder, bytes, (message) => this.#on.log(message)) };
+    const label = await readLabel(this.#disk, folder);
+    const storage = { disk: this.#disk, clock: this.#clock };
+    const held = { label, copy: await LocalCopy.open(storage, { folder, bytes }, (message) => this.#on.log(message)) };
     this.#held.set(id, held);
     return held;
   }
@@ -252,10 +259,10 @@ export class OwnCopies {
   async #moveAside(id: string, why: string): Promise<void> {
     await this.#close(id);
     const folder = join(this.#folder, id);
-    if (!existsSync(folder)) return;
+    if (!this.#disk.exists(folder)) return;
     // Damaged files may still have the data.
-    const facts = await factsIn(folder).catch(() => undefined);
-    if (facts?.even === 0) await this.#removed.add(id, Date.now());
+    const facts = await factsIn(this.#disk, folder).catch(() => undefined);
+    if (facts?.even === 0) await this.#removed.add(id, this.#clock.wallMs());
     else this.#on.log(`the copy of ${id} is set aside in ${await this.#setAside.add(id, this.#on.cluster())}: ${why}`);
   }
 
@@ -270,13 +277,13 @@ export class OwnCopies {
       this.#unnamed.delete(id);
       this.#unnamedMs.delete(id);
       if (record === undefined && cluster !== undefined) await this.#setAside.discardAll(id, cluster);
-      if (!existsSync(join(this.#folder, id))) return;
-      const facts = await unlessDamaged(factsIn(join(this.#folder, id)));
+      if (!this.#disk.exists(join(this.#folder, id))) return;
+      const facts = await unlessDamaged(factsIn(this.#disk, join(this.#folder, id)));
       // The cluster finds it by this node's report (../records/audit.ts).
       const isOfOther = cluster !== undefined && (record?.cluster ?? facts?.cluster ?? cluster) !== cluster;
       if (isOfOther && facts?.even !== 0) return;
       if (record === undefined || facts === undefined || isKnown(facts, record, this.#node))
-        await this.#removed.add(id, Date.now());
+        await this.#removed.add(id, this.#clock.wallMs());
       else await this.#moveAside(id, 'it has writes that the cluster does not know');
     });
   }
@@ -292,7 +299,7 @@ export class OwnCopies {
   /** What this node has of each volume. */
   async states(): Promise<Record<string, CopyState>> {
     const states: Record<string, CopyState> = {};
-    for (const id of new Set([...(await readdir(this.#folder).catch(() => [])), ...this.#compared.keys()]))
+    for (const id of new Set([...(await this.#disk.list(this.#folder).catch(() => [])), ...this.#compared.keys()]))
       states[id] = await this.#serialized(id, () => this.#stateOf(id));
     for (const [id, removed] of await this.#removed.usedBytes()) states[id] = { ...states[id], removed };
     for (const [id, setAside] of await this.#setAside.list()) states[id] = { ...states[id], setAside };
@@ -303,7 +310,7 @@ export class OwnCopies {
     const [held, compared] = [this.#held.get(id), this.#compared.get(id)];
     if (held === undefined && compared !== undefined) return compared;
     if (held === undefined) {
-      const copy = this.#unnamed.get(id) ?? (await factsIn(join(this.#folder, id)).catch(() => undefined));
+      const copy = this.#unnamed.get(id) ?? (await factsIn(this.#disk, join(this.#folder, id)).catch(() => undefined));
       if (copy !== undefined) this.#unnamed.set(id, copy);
       return { ...(copy && { copy }) };
     }

@@ -2,26 +2,23 @@
  * The process that serves the bytes of replicated volumes (`kontiki volumes`). It outlives its node.
  * Read next: control.ts (the link to the node), csi.ts (the kubelet's calls), writers.ts (volumes that are written here), own-copies.ts (the
  * copies on this disk), links.ts (to other nodes), content.ts (snapshots, and volumes that are filled), handover.ts (upgrades).
- * Imports: std, the protocol in ../replication, the schema of CSI. It is a separate program, and may use sockets, files and mounts.
+ * Imports: std, the protocol in ../replication, the schema of CSI. It is a separate program. Time, files, sockets and mounts come through machine.ts.
  *
  * In the node's data directory: volumes/control.sock, volumes/pieces.sock, volumes/copies/ID/, volumes/removed/ID/, volumes/set-aside/ID/, volumes/files/ID/disk (the file that the kernel sees),
  * volumes/mounts.json, volumes/left-over/ID/, kubelet/plugins/replicated.kontiki/csi.sock.
  */
-import { chmod, mkdir, rm, statfs } from 'node:fs/promises';
-import { createServer } from 'node:net';
 import { dirname, join } from 'node:path';
-import type { TLSSocket } from 'node:tls';
-import { answer as answerPieces, type Answerer } from '#src/drivers/volume-content-stream.ts';
-import type { Clock } from '#src/base/ports/clock.ts';
+import { pause } from '#src/base/loop.ts';
+import type { Clock, Timer } from '#src/base/ports/clock.ts';
+import type { Answerer } from '#src/base/ports/volume-network.ts';
+import type { Piece } from '#src/base/ports/volume-process.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
-import { shortPath } from '#src/drivers/plugins/socket-path.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import type { AgentRight } from '#src/volumes/records/messages.ts';
 import { isOfEarlierCluster } from '#src/volumes/records/lineage.ts';
 import { ProcessProblems } from '#src/volumes/records/process-problems.ts';
 import { AgentAccess } from './agent-access.ts';
 import { Control, type FromNode, type Question, type VolumeState } from './control.ts';
-import * as device from './device.ts';
 import { IdleRepair } from './idle-repair.ts';
 import { Links } from './links.ts';
 import type { StagedVolume } from './mounts.ts';
@@ -30,8 +27,8 @@ import { OwnCopies } from './own-copies.ts';
 import { SnapshotRepair } from './snapshot-repair.ts';
 import type { ServedVolume } from './served-volume.ts';
 import { Growth } from '#src/volumes/shared/growth.ts';
-import { Shares } from '#src/volumes/shared/shares.ts';
-import { handOver, type Inherited } from './handover.ts';
+import type { Machine, SharedVolumes } from './machine.ts';
+import type { Inherited } from './handover.ts';
 import { CLOSE_MS, SERVE_MS, Writers } from './writers.ts';
 
 const STATE_MS = 100;
@@ -42,7 +39,7 @@ export interface ProcessOptions {
   directory: string;
   /** Which program this is (src/host/machine.ts). */
   program: string;
-  clock: Clock;
+  machine: Machine;
   log: (message: string) => void;
   /** Called once the process knows its node, which registers it as a driver. Returns a function that stops it. */
   serveCsi: () => Promise<() => Promise<void>>;
@@ -59,10 +56,9 @@ export interface ProcessOptions {
 const STOP_MS = 4000;
 const GUESTS_MS = 2000;
 
-const within = async (work: Promise<unknown>, ms: number): Promise<unknown> =>
-  await Promise.race([work, new Promise((resolve) => setTimeout(resolve, ms).unref())]);
-
 export class VolumesProcess {
+  readonly clock: Clock;
+  readonly #machine: Machine;
   readonly #folder: string;
   readonly #control: Control;
   readonly #links: Links;
@@ -82,9 +78,9 @@ export class VolumesProcess {
   #isHandingOver = false;
   /** Callers that wait for the next records. */
   #learning = Promise.withResolvers<void>();
-  readonly #shares: Shares;
+  readonly #shares: SharedVolumes;
   readonly #growth: Growth;
-  #reporting: NodeJS.Timeout | undefined;
+  #reporting: Timer | undefined;
   #reported = '';
   #hasStarted = false;
   readonly #started = Promise.withResolvers<void>();
@@ -95,10 +91,13 @@ export class VolumesProcess {
   #csi: ReturnType<ProcessOptions['serveCsi']> | undefined;
   #inherited: readonly Inherited[] = [];
   readonly #answerFor: ProcessOptions['answerFor'];
-  /** For requests about the content of volumes. */
-  readonly #pieces = createServer((socket) => void answerPieces(socket, this.#answerFor(undefined)));
+  /** Closes the socket for the node's requests about content. */
+  #closePieces: (() => void) | undefined;
 
-  constructor({ directory, program, clock, log, serveCsi, answerFor, gone }: ProcessOptions) {
+  constructor({ directory, program, machine, log, serveCsi, answerFor, gone }: ProcessOptions) {
+    const { clock } = machine;
+    this.clock = clock;
+    this.#machine = machine;
     this.#program = program;
     this.#serveCsi = serveCsi;
     this.#answerFor = answerFor;
@@ -106,7 +105,7 @@ export class VolumesProcess {
     this.#folder = join(directory, 'volumes');
     this.#log = log;
     const node = (): string => this.#node;
-    this.#shares = new Shares(this.#folder, {
+    this.#shares = machine.createShares(this.#folder, {
       get node() {
         return node();
       },
@@ -132,8 +131,11 @@ export class VolumesProcess {
       growMounted: (id, bytes) => this.expand(id, bytes),
       mountAnew: (id) => this.#shares.mountAnew(id),
     });
-    this.#control = new Control((message) => void this.#heard(message).catch((error) => log(messageOf(error))));
-    this.#copies = new OwnCopies(this.#folder, {
+    this.#control = new Control(
+      machine,
+      (message) => void this.#heard(message).catch((error) => log(messageOf(error))),
+    );
+    this.#copies = new OwnCopies(machine, this.#folder, {
       recordOf: (id) => this.#records.get(id),
       newest: (id) => this.ask({ record: id }),
       cluster: () => this.#cluster,
@@ -147,6 +149,7 @@ export class VolumesProcess {
       log: (message) => this.#warn(message),
     });
     this.#idleRepair = new IdleRepair({
+      clock,
       node,
       records: this.#records,
       isWanted: (id) => this.#isHandingOver || this.#calls.get(id)! > 1,
@@ -154,6 +157,7 @@ export class VolumesProcess {
       log,
     });
     this.#snapshotRepair = new SnapshotRepair({
+      clock,
       records: this.#records,
       snapshotsOf: (id) => this.#copies.open.get(id)?.snapshots,
       read: (read) => answerFor(undefined)({ read }, (async function* () {})()),
@@ -166,7 +170,7 @@ export class VolumesProcess {
       recordOf: (id) => this.#records.get(id),
       ask: (agent, id) => this.agentsMay({ node: agent, id }),
     });
-    this.#links = new Links({
+    this.#links = new Links(machine, {
       received: (from, id, message, answer, isAgent) => {
         const deliver = (): void => this.#copies.received(from, id, message, answer);
         // This response tells a writer that it was replaced.
@@ -179,7 +183,7 @@ export class VolumesProcess {
         for (const { volume } of this.#writers.served.values()) volume.linked(node);
         this.#shares.linked(node);
       },
-      contentAsked: (agent, socket) => void answerPieces(socket, answerFor(agent)),
+      answererFor: answerFor,
       lost: (node) => this.#shares.unlinked(node),
       left: (node) => {
         agents.left(node);
@@ -194,7 +198,7 @@ export class VolumesProcess {
       filesAnswered: (node, id, data) => this.#shares.answered(node, id, data),
       log,
     });
-    this.#writers = new Writers(this.#folder, {
+    this.#writers = new Writers(machine, this.#folder, {
       ...{ node, log, records: this.#records, problems: this.#problems },
       ...{ copies: this.#copies, links: this.#links, shares: this.#shares },
       ask: (question) => this.ask(question),
@@ -210,23 +214,21 @@ export class VolumesProcess {
 
   /** `inherited` are volumes that the previous process left mounted. They are not accessed until they are served. */
   async start(inherited?: readonly Inherited[]): Promise<void> {
-    const missing = device.missingHere();
+    const { disk, kernel, network } = this.#machine;
+    const missing = kernel.missingHere();
     if (missing !== undefined) throw new Fault('VOLUME_MACHINE', missing, 'elsewhere');
-    await mkdir(this.#folder, { recursive: true, mode: 0o700 });
+    await disk.makeFolder(this.#folder);
     await this.#writers.open();
     await this.#shares.open();
     if (inherited === undefined) {
       for (const { id, published } of this.#writers.mounts.all)
         for (const { path } of published) await this.#writers.seal(id, path);
       await this.#shares.sealAll();
-      await device.cleanUp(join(this.#folder, 'files'));
+      await kernel.cleanUp(join(this.#folder, 'files'));
     }
     this.#inherited = inherited ?? [];
     const pieces = join(this.#folder, 'pieces.sock');
-    await rm(pieces, { force: true });
-    const address = await shortPath(pieces);
-    await new Promise<void>((resolve, reject) => this.#pieces.once('error', reject).listen(address, resolve));
-    await chmod(pieces, 0o600);
+    this.#closePieces = await network.answerLocally(pieces, () => this.#answerFor(undefined));
     await this.#control.listen(join(this.#folder, 'control.sock'));
     this.#copies.start();
     this.#writers.start();
@@ -238,18 +240,18 @@ export class VolumesProcess {
     this.#growth.stop();
     await this.#endCsi();
     const ended = this.#endVolumes().catch((error: unknown) => this.#log(messageOf(error)));
-    await within(ended, STOP_MS);
+    await Promise.race([ended, pause(this.clock, STOP_MS)]);
     // Writes that are still pending fail now, so that nothing waits forever for copies that are gone.
-    await device.cleanUp(join(this.#folder, 'files'));
-    await within(ended, CLOSE_MS);
+    await this.#machine.kernel.cleanUp(join(this.#folder, 'files'));
+    await Promise.race([ended, pause(this.clock, CLOSE_MS)]);
     // All nodes may stop at once, and others may still be writing their Pods' last data to the copies here.
-    for (const endMs = performance.now() + GUESTS_MS; this.#links.hasGuests && performance.now() < endMs;)
-      await new Promise((resolve) => setTimeout(resolve, 20));
+    for (const endMs = this.clock.monotonicMs() + GUESTS_MS; this.#links.hasGuests && this.clock.monotonicMs() < endMs;)
+      await pause(this.clock, 20);
     this.#writers.stopTimers();
-    clearTimeout(this.#reporting);
+    this.#reporting?.cancel();
     this.#links.close();
     this.#control.close();
-    this.#pieces.close();
+    this.#closePieces?.();
     await this.#copies.close();
   }
 
@@ -293,11 +295,11 @@ export class VolumesProcess {
       this.#growth.stop();
       this.#links.close();
       this.#control.close();
-      this.#pieces.close();
+      this.#closePieces?.();
       await this.#endCsi();
       await this.#copies.close();
     };
-    await handOver(program, dirname(this.#folder), { held: () => held, letGo });
+    await this.#machine.handOver(program, dirname(this.#folder), { held: () => held, letGo });
     this.#gone();
   }
 
@@ -390,12 +392,13 @@ export class VolumesProcess {
 
   async expand(id: string, bytes: number): Promise<number> {
     return await this.#serialized(id, async () => {
-      const until = performance.now() + SERVE_MS;
+      const until = this.clock.monotonicMs() + SERVE_MS;
       // Its home may be elsewhere, where it grows as soon as the record does.
       if (this.#shares.has(id)) await this.ask({ record: id });
       while ((this.#records.get(id)?.bytes ?? 0) < bytes) {
-        if (performance.now() > until) throw new Fault('VOLUME_SMALL', `the volume ${id} has not grown yet`, 'later');
-        await Promise.race([this.#learning.promise, new Promise((resolve) => setTimeout(resolve, 1000))]);
+        if (this.clock.monotonicMs() > until)
+          throw new Fault('VOLUME_SMALL', `the volume ${id} has not grown yet`, 'later');
+        await Promise.race([this.#learning.promise, pause(this.clock, 1000)]);
       }
       const wanted = this.#records.get(id)!.bytes;
       await this.#writers.grow(id, wanted);
@@ -410,8 +413,8 @@ export class VolumesProcess {
     return await this.#copies.of(id);
   }
 
-  async dial(node: string): Promise<TLSSocket> {
-    return await this.#links.dial(node);
+  askContent(node: string, asked: object): AsyncGenerator<Piece, unknown, void> {
+    return this.#links.askContent(node, asked);
   }
 
   /** Flushes the unsynced writes of this node's Pods to the copies. */
@@ -452,7 +455,7 @@ export class VolumesProcess {
   async #heard({ hello, records, cluster, peers, succeed, end, ping }: FromNode): Promise<void> {
     if (ping === true) {
       // The threads that read and write the copies may hang while this one still runs.
-      await statfs(this.#folder);
+      await this.#machine.disk.space(this.#folder);
       this.#control.sendToNode({ problems: this.#problems.report });
     }
     if (succeed !== undefined) await this.#handOver(succeed.program);
@@ -466,7 +469,7 @@ export class VolumesProcess {
       await (this.#csi ??= this.#serveCsi());
       this.#control.sendToNode({
         port: await this.#links.listen(hello.tls, hello.listen),
-        pid: process.pid,
+        pid: this.#machine.pid,
         program: this.#program,
       });
       this.#reported = '';
@@ -508,7 +511,7 @@ export class VolumesProcess {
 
   /** Reports the state for status and metrics, when it changes. */
   #reportState(afterMs = STATE_MS): void {
-    this.#reporting ??= setTimeout(() => {
+    this.#reporting ??= this.clock.after(afterMs, () => {
       this.#reporting = undefined;
       void this.#state().then(
         (state) => {
@@ -520,8 +523,7 @@ export class VolumesProcess {
         },
         (error: unknown) => this.#log(`the state of the copies is not known: ${messageOf(error)}`),
       );
-    }, afterMs);
-    this.#reporting.unref();
+    });
   }
 
   async #state(): Promise<Record<string, VolumeState>> {

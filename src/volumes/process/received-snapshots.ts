@@ -7,15 +7,15 @@
  *
  * A region that is equal in the snapshot before is a hard link to it, so each snapshot can be deleted by itself.
  */
-import { link, mkdir, open, readFile, rename, statfs, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
 import { crc32 } from 'node:zlib';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { Piece } from '#src/base/ports/volume-process.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
-import { deleteFolder, namesIn, syncFolder, unlessDamaged, unlessMissing } from './folders.ts';
-import { differences, writeParts } from './regions.ts';
+import { deleteFolder, namesIn, unlessDamaged, unlessMissing } from './folders.ts';
+import { differences, syncFile, writeParts } from './regions.ts';
 
 /** A snapshot leaves this much of the disk, or a tenth of it if that is less, to the volumes in use. */
 const RESERVE_BYTES = 1024 ** 3;
@@ -35,6 +35,7 @@ interface Head extends SnapshotToReceive {
 }
 
 export class ReceivedSnapshots {
+  readonly #disk: VolumeDisk;
   readonly #folder: string;
   readonly #heads: Map<string, Head>;
   readonly #log: (message: string) => void;
@@ -42,30 +43,36 @@ export class ReceivedSnapshots {
   #changing: Promise<unknown> = Promise.resolve();
   #isClosed = false;
 
-  private constructor(folder: string, heads: Head[], log: (message: string) => void) {
+  private constructor(
+    { disk, folder }: { disk: VolumeDisk; folder: string },
+    heads: Head[],
+    log: (message: string) => void,
+  ) {
+    this.#disk = disk;
     this.#folder = folder;
     this.#heads = new Map(heads.map((head) => [head.name, head]));
     this.#log = log;
   }
 
   /** `copy`: the folder of the copy. Deletes what an interrupted transfer or deletion has left. */
-  static async open(copy: string, log: (message: string) => void): Promise<ReceivedSnapshots> {
+  static async open(disk: VolumeDisk, copy: string, log: (message: string) => void): Promise<ReceivedSnapshots> {
     const folder = join(copy, 'snapshots');
     const heads: Head[] = [];
-    for (const mark of await namesIn(folder)) {
-      const head = await headIn(join(folder, mark));
+    for (const mark of await namesIn(disk, folder)) {
+      const head = await headIn(disk, join(folder, mark));
       if (head !== undefined) heads.push(head);
       // One with a damaged head stays until it is fetched again.
-      else if (!(await namesIn(join(folder, mark))).includes('head')) await deleteFolder(join(folder, mark), 'head');
+      else if (!(await namesIn(disk, join(folder, mark))).includes('head'))
+        await deleteFolder(disk, join(folder, mark), 'head');
     }
-    return new ReceivedSnapshots(folder, heads, log);
+    return new ReceivedSnapshots({ disk, folder }, heads, log);
   }
 
   /** Of a copy that is not open. */
-  static async namesIn(copy: string): Promise<string[]> {
+  static async namesIn(disk: VolumeDisk, copy: string): Promise<string[]> {
     const names: string[] = [];
-    for (const mark of await namesIn(join(copy, 'snapshots'))) {
-      const head = await headIn(join(copy, 'snapshots', mark));
+    for (const mark of await namesIn(disk, join(copy, 'snapshots'))) {
+      const head = await headIn(disk, join(copy, 'snapshots', mark));
       if (head !== undefined) names.push(head.name);
     }
     return names;
@@ -96,8 +103,8 @@ export class ReceivedSnapshots {
     const base = older.toSorted((a, b) => a.mark - b.mark).at(-1);
     let usedBytes = 0;
     await this.#change(async () => {
-      await deleteFolder(folder, 'head');
-      await mkdir(folder, { recursive: true, mode: 0o700 });
+      await deleteFolder(this.#disk, folder, 'head');
+      await this.#disk.makeFolder(folder);
     });
     try {
       const unchanged = new Set(base === undefined ? [] : await this.#regionsOf(base));
@@ -107,18 +114,20 @@ export class ReceivedSnapshots {
         for (const { offset, bytes } of pieces) content.set(bytes, offset % REGION_BYTES);
         if (content.equals(before)) continue;
         unchanged.delete(region);
-        usedBytes += await this.#change(() => writeRegion(folder, region, content));
+        usedBytes += await this.#change(() => writeRegion(this.#disk, folder, region, content));
       }
       for (const region of unchanged)
-        await this.#change(() => link(join(this.#folderOf(base!), String(region)), join(folder, String(region))));
+        await this.#change(() =>
+          this.#disk.link(join(this.#folderOf(base!), String(region)), join(folder, String(region))),
+        );
       await this.#change(async () => {
         // A region that was deleted with it would be mistaken for zeros.
         if (base !== undefined) this.#mustHave(base);
         const head: Head = { ...snapshot, usedBytes };
-        await syncFolder(folder);
-        await writeFile(join(folder, 'head.new'), JSON.stringify(head), { mode: 0o600, flush: true });
-        await rename(join(folder, 'head.new'), join(folder, 'head'));
-        for (const path of [folder, this.#folder, dirname(this.#folder)]) await syncFolder(path);
+        await this.#disk.syncFolder(folder);
+        await this.#disk.writeFile(join(folder, 'head.new'), JSON.stringify(head), { flush: true });
+        await this.#disk.rename(join(folder, 'head.new'), join(folder, 'head'));
+        for (const path of [folder, this.#folder, dirname(this.#folder)]) await this.#disk.syncFolder(path);
         this.#heads.set(head.name, head);
       });
     } catch (error) {
@@ -174,7 +183,7 @@ export class ReceivedSnapshots {
   #delete(snapshot: SnapshotToReceive): void {
     if (this.#isClosed) return;
     const folder = this.#folderOf(snapshot);
-    this.#change(() => deleteFolder(folder, 'head')).catch((error: unknown) =>
+    this.#change(() => deleteFolder(this.#disk, folder, 'head')).catch((error: unknown) =>
       this.#log(`failed to delete ${folder}: ${messageOf(error)}`),
     );
   }
@@ -185,7 +194,7 @@ export class ReceivedSnapshots {
   }
 
   async #regionsOf(head: Head): Promise<number[]> {
-    const names = await namesIn(this.#folderOf(head));
+    const names = await namesIn(this.#disk, this.#folderOf(head));
     this.#mustHave(head);
     if (!names.includes('head')) throw gone(head.name);
     return names.filter((name) => name !== 'head').map(Number);
@@ -193,9 +202,9 @@ export class ReceivedSnapshots {
 
   async #read(head: Head, region: number): Promise<Buffer> {
     const path = join(this.#folderOf(head), String(region));
-    const file = await unlessMissing(readFile(path));
+    const file = await unlessMissing(this.#disk.readFile(path));
     // The entire folder may have been deleted.
-    if (file === undefined && (await headIn(dirname(path))) === undefined) throw gone(head.name);
+    if (file === undefined && (await headIn(this.#disk, dirname(path))) === undefined) throw gone(head.name);
     this.#mustHave(head);
     if (file === undefined) return ZEROS;
     const content = file.subarray(0, REGION_BYTES);
@@ -206,8 +215,8 @@ export class ReceivedSnapshots {
 
 const gone = (name: string): Fault => new Fault('VOLUME_CUT', `there is no snapshot ${name} on this node`, 'elsewhere');
 
-async function headIn(folder: string): Promise<Head | undefined> {
-  const parsed = readFile(join(folder, 'head'), 'utf8').then((text) => JSON.parse(text) as Head);
+async function headIn(disk: VolumeDisk, folder: string): Promise<Head | undefined> {
+  const parsed = disk.readFile(join(folder, 'head')).then((text) => JSON.parse(text.toString()) as Head);
   return await unlessDamaged(unlessMissing(parsed));
 }
 
@@ -224,20 +233,20 @@ async function* byRegion(content: AsyncIterable<Piece>): AsyncGenerator<{ region
 }
 
 /** Returns the bytes that it takes. */
-async function writeRegion(folder: string, region: number, content: Buffer): Promise<number> {
+async function writeRegion(disk: VolumeDisk, folder: string, region: number, content: Buffer): Promise<number> {
   const parts = [...differences(content, undefined, 0)];
   if (parts.length === 0) return 0;
-  const { bavail, blocks, bsize } = await statfs(folder);
-  if (bavail * bsize < Math.min(RESERVE_BYTES, (blocks * bsize) / 10))
-    throw new Fault(
-      'VOLUME_ROOM',
-      `only ${Math.floor((bavail * bsize) / 1024 ** 2)} MiB of the disk are free`,
-      'later',
-    );
+  const { freeBytes, totalBytes } = await disk.space(folder);
+  if (freeBytes < Math.min(RESERVE_BYTES, totalBytes / 10))
+    throw new Fault('VOLUME_ROOM', `only ${Math.floor(freeBytes / 1024 ** 2)} MiB of the disk are free`, 'later');
   const sum = Buffer.alloc(4);
   sum.writeUInt32LE(crc32(content));
-  await using file = await open(join(folder, String(region)), 'wx', 0o600);
-  await writeParts(file, [...parts, { offset: REGION_BYTES, bytes: sum }]);
-  await file.datasync();
+  const file = await disk.open(join(folder, String(region)), 'new');
+  try {
+    await writeParts(file, [...parts, { offset: REGION_BYTES, bytes: sum }]);
+    await syncFile(file);
+  } finally {
+    await file.close();
+  }
   return parts.reduce((bytes, part) => bytes + part.bytes.length, 0);
 }

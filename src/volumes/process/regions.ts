@@ -1,5 +1,5 @@
 /** Regions of 1 MiB in sparse files: read one, find the blocks in which two differ, write such blocks. */
-import type { FileHandle } from 'node:fs/promises';
+import type { OpenFile } from '#src/base/ports/volume-disk.ts';
 import type { Piece } from '#src/base/ports/volume-process.ts';
 import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
 
@@ -7,22 +7,29 @@ import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
 const BLOCK_BYTES = 64 * 1024;
 const ZEROS = Buffer.alloc(BLOCK_BYTES);
 
-export async function readRegion(file: FileHandle, region: number): Promise<Buffer> {
+export async function readRegion(file: OpenFile, region: number): Promise<Buffer> {
   const buffer = Buffer.alloc(REGION_BYTES);
   // What lies past the end of the file was all zeros.
   for (let at = 0; at < REGION_BYTES;) {
-    const { bytesRead } = await file.read(buffer, at, REGION_BYTES - at, region * REGION_BYTES + at);
+    const bytesRead = await counted((done) => file.read(buffer.subarray(at), region * REGION_BYTES + at, done));
     if (bytesRead === 0) break;
     at += bytesRead;
   }
   return buffer;
 }
 
-export async function writeParts(file: FileHandle, parts: Iterable<Piece>): Promise<void> {
+export async function writeParts(file: OpenFile, parts: Iterable<Piece>): Promise<void> {
   for (const { offset, bytes } of parts)
     for (let at = 0; at < bytes.length;)
-      at += (await file.write(bytes, at, bytes.length - at, offset + at)).bytesWritten;
+      at += await counted((done) => file.write(bytes.subarray(at), offset + at, done));
 }
+
+export async function syncFile(file: OpenFile): Promise<void> {
+  await counted((done) => file.sync((error) => done(error, 0)));
+}
+
+const counted = (begin: (done: (error: Error | null, count: number) => void) => void): Promise<number> =>
+  new Promise((resolve, reject) => begin((error, count) => (error === null ? resolve(count) : reject(error))));
 
 /** The blocks that differ from the previous ones, or from zeros; adjacent blocks are merged. */
 export function* differences(content: Buffer, before: Buffer | undefined, offset: number): Generator<Piece> {

@@ -1,7 +1,6 @@
 /** Copies of volumes that were deleted, or have moved to other nodes, in volumes/removed/ID. They are kept for a day, while there is space. */
-import { existsSync } from 'node:fs';
-import { mkdir, rename, stat, statfs, utimes, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
 import { SCRATCH_VOLUME } from '#src/base/ports/volumes.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import type { CopyHead } from '#src/volumes/replication/copy.ts';
@@ -15,11 +14,13 @@ const FREE_FRACTION_MIN = 0.1;
 const OUTDATED = 'outdated';
 
 export class RemovedCopies {
+  readonly #disk: VolumeDisk;
   readonly #copies: string;
   readonly #removed: string;
 
   /** `folder`: `volumes` in the data directory. */
-  constructor(folder: string) {
+  constructor(disk: VolumeDisk, folder: string) {
+    this.#disk = disk;
     this.#copies = join(folder, 'copies');
     this.#removed = join(folder, 'removed');
   }
@@ -28,14 +29,14 @@ export class RemovedCopies {
   async add(id: string, nowMs: number): Promise<void> {
     const [from, to] = [join(this.#copies, id), join(this.#removed, id)];
     // One that was never complete is useless, and must not replace another.
-    if (id.startsWith(SCRATCH_VOLUME) || (await isIncomplete(from))) {
-      await deleteCopy(from);
+    if (id.startsWith(SCRATCH_VOLUME) || (await isIncomplete(this.#disk, from))) {
+      await deleteCopy(this.#disk, from);
       return;
     }
-    await mkdir(this.#removed, { recursive: true, mode: 0o700 });
-    await deleteCopy(to);
-    await rename(from, to);
-    await utimes(to, nowMs / 1000, nowMs / 1000);
+    await this.#disk.makeFolder(this.#removed);
+    await deleteCopy(this.#disk, to);
+    await this.#disk.rename(from, to);
+    await this.#disk.setModified(to, nowMs);
   }
 
   /**
@@ -44,62 +45,68 @@ export class RemovedCopies {
    */
   async takeBack({ id, generation, copies }: VolumeRecord, node: string): Promise<boolean> {
     const [from, to] = [join(this.#removed, id), join(this.#copies, id)];
-    const head = await headOf(from);
-    if (head === undefined || !(await isIncomplete(to))) return false;
+    const head = await headOf(this.#disk, from);
+    if (head === undefined || !(await isIncomplete(this.#disk, to))) return false;
     // A new writer may have started already. It relies on this copy while the record calls it in sync.
     const isWhole = copies.some((copy) => copy.node === node && copy.state === 'whole');
-    if (existsSync(join(from, OUTDATED))) return false;
+    if (this.#disk.exists(join(from, OUTDATED))) return false;
     if (generation > head.generation && !isWhole) {
-      const { mtime } = await stat(from);
-      await writeFile(join(from, OUTDATED), '');
+      const { modifiedMs } = await this.#disk.stat(from);
+      await this.#disk.writeFile(join(from, OUTDATED), '');
       // It still says since when the copy is here.
-      await utimes(from, mtime, mtime);
+      await this.#disk.setModified(from, modifiedMs);
       return false;
     }
-    await deleteCopy(to);
-    await mkdir(this.#copies, { recursive: true, mode: 0o700 });
-    await rename(from, to);
+    await deleteCopy(this.#disk, to);
+    await this.#disk.makeFolder(this.#copies);
+    await this.#disk.rename(from, to);
     return true;
   }
 
   /** The disk space that each takes, which is available to new volumes. */
   async usedBytes(): Promise<[id: string, bytes: number][]> {
-    const ids = await namesIn(this.#removed);
+    const ids = await namesIn(this.#disk, this.#removed);
     return await Promise.all(
       ids.map(async (id): Promise<[string, number]> => {
-        const data = await stat(join(this.#removed, id, 'data')).catch(() => undefined);
-        return [id, (data?.blocks ?? 0) * 512];
+        const data = await this.#disk.stat(join(this.#removed, id, 'data')).catch(() => undefined);
+        return [id, data?.usedBytes ?? 0];
       }),
     );
   }
 
   /** Deletes copies removed a day ago, and the oldest ones while the disk is nearly full. Returns true if there were any. */
-  async clean(nowMs: number, freePart = (): Promise<number> => freeFractionOf(this.#removed)): Promise<boolean> {
-    const ids = await namesIn(this.#removed);
+  async clean(
+    nowMs: number,
+    freePart = (): Promise<number> => freeFractionOf(this.#disk, this.#removed),
+  ): Promise<boolean> {
+    const ids = await namesIn(this.#disk, this.#removed);
     const aside = await Promise.all(
-      ids.map(async (id) => ({ id, atMs: (await unlessMissing(stat(join(this.#removed, id))))?.mtimeMs ?? nowMs })),
+      ids.map(async (id) => ({
+        id,
+        atMs: (await unlessMissing(this.#disk.stat(join(this.#removed, id))))?.modifiedMs ?? nowMs,
+      })),
     );
     let hasDeleted = false;
     for (const { id, atMs } of aside.toSorted((a, b) => a.atMs - b.atMs)) {
       if (nowMs - atMs < KEPT_MS && (await freePart()) >= FREE_FRACTION_MIN) continue;
-      await deleteCopy(join(this.#removed, id));
+      await deleteCopy(this.#disk, join(this.#removed, id));
       hasDeleted = true;
     }
     return hasDeleted;
   }
 }
 
-async function freeFractionOf(folder: string): Promise<number> {
-  const { bavail, blocks } = await statfs(folder);
-  return bavail / blocks;
+async function freeFractionOf(disk: VolumeDisk, folder: string): Promise<number> {
+  const { freeBytes, totalBytes } = await disk.space(folder);
+  return freeBytes / totalBytes;
 }
 
-const headOf = async (folder: string): Promise<CopyHead | undefined> =>
-  await unlessDamaged(CopyFiles.headIn<CopyHead>(folder));
+const headOf = async (disk: VolumeDisk, folder: string): Promise<CopyHead | undefined> =>
+  await unlessDamaged(CopyFiles.headIn<CopyHead>(disk, folder));
 
 /** Whether the files are missing or were never filled. Damaged ones may still have the data. */
-const isIncomplete = async (folder: string): Promise<boolean> =>
-  await CopyFiles.headIn<CopyHead>(folder).then(
+const isIncomplete = async (disk: VolumeDisk, folder: string): Promise<boolean> =>
+  await CopyFiles.headIn<CopyHead>(disk, folder).then(
     (head) => head === undefined || head.even === 0,
     () => false,
   );

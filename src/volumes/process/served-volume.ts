@@ -1,10 +1,13 @@
 /** A volume that this node writes: its file for the kernel, and the writer that keeps all copies equal (replication/writer.ts). */
 import { Fault } from '#src/base/fault.ts';
+import { pause } from '#src/base/loop.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import type { FromCopy, ToCopy } from '#src/volumes/replication/messages.ts';
 import { Writer, type Answer, type SnapshotAnswer } from '#src/volumes/replication/writer.ts';
 import { reuse } from './copy-files.ts';
-import { ERRNO, FuseFile } from './fuse.ts';
+import { ERRNO } from './fuse.ts';
+import type { Kernel, KernelFile } from './machine.ts';
 
 const ERRORS: Record<NonNullable<Answer['error']>, number> = {
   full: ERRNO.ENOSPC,
@@ -14,6 +17,8 @@ const ERRORS: Record<NonNullable<Answer['error']>, number> = {
 };
 
 export interface ServedOptions {
+  clock: Clock;
+  kernel: Pick<Kernel, 'fileOf'>;
   node: string;
   /** Committed, with this node as its writer and a new generation. */
   record: VolumeRecord;
@@ -29,7 +34,8 @@ const RELEASE_MS = 20_000;
 
 export class ServedVolume {
   readonly id: string;
-  readonly file: FuseFile;
+  readonly file: KernelFile;
+  readonly #clock: Clock;
   readonly #writer: Writer<VolumeRecord>;
   readonly #options: ServedOptions;
   #isPumping = false;
@@ -43,12 +49,13 @@ export class ServedVolume {
 
   /** `descriptor`: of FUSE, mounted already. */
   constructor(descriptor: number, options: ServedOptions) {
-    const { node, record } = options;
+    const { node, record, clock, kernel } = options;
+    this.#clock = clock;
     this.id = record.id;
     this.#options = options;
-    this.#writer = new Writer({ node, record, nowMs: performance.now() });
-    const now = (): number => performance.now();
-    this.file = new FuseFile(descriptor, record.bytes, {
+    this.#writer = new Writer({ node, record, nowMs: this.#clock.monotonicMs() });
+    const now = (): number => this.#clock.monotonicMs();
+    this.file = kernel.fileOf(descriptor, record.bytes, {
       write: (request, at, data) => {
         this.#writer.write(request, at, data, now());
         this.#pump();
@@ -92,13 +99,13 @@ export class ServedVolume {
   }
 
   linked(node: string): void {
-    this.#writer.linked(node, performance.now());
+    this.#writer.linked(node, this.#clock.monotonicMs());
     this.#pump();
   }
 
   learn(record: VolumeRecord): void {
     this.file.bytes = record.bytes;
-    this.#writer.learn(record, performance.now());
+    this.#writer.learn(record, this.#clock.monotonicMs());
     this.#pump();
   }
 
@@ -108,31 +115,31 @@ export class ServedVolume {
   }
 
   receive(from: string, message: FromCopy): void {
-    this.#writer.receive(from, message, performance.now());
+    this.#writer.receive(from, message, this.#clock.monotonicMs());
     this.#pump();
   }
 
   tick(): void {
-    this.#writer.tick(performance.now());
+    this.#writer.tick(this.#clock.monotonicMs());
     this.#pump();
   }
 
   /** Answered once the writer is serving. Throws if it stops before that. */
   async read(at: number, length: number): Promise<Uint8Array> {
-    return (await this.#ask((request) => this.#writer.read(request, at, length, performance.now()))).data!;
+    return (await this.#ask((request) => this.#writer.read(request, at, length, this.#clock.monotonicMs()))).data!;
   }
 
   async write(at: number, data: Uint8Array): Promise<void> {
-    await this.#ask((request) => this.#writer.write(request, at, data, performance.now()));
+    await this.#ask((request) => this.#writer.write(request, at, data, this.#clock.monotonicMs()));
   }
 
   async flush(): Promise<void> {
-    await this.#ask((request) => this.#writer.flush(request, performance.now()));
+    await this.#ask((request) => this.#writer.flush(request, this.#clock.monotonicMs()));
   }
 
   /** Returns which copies keep the snapshot. */
   async snapshot(about: Uint8Array): Promise<SnapshotAnswer> {
-    return (await this.#ask((request) => this.#writer.snapshot(request, about, performance.now()))).snapshot!;
+    return (await this.#ask((request) => this.#writer.snapshot(request, about, this.#clock.monotonicMs()))).snapshot!;
   }
 
   async #ask(begin: (request: number) => void): Promise<Answer> {
@@ -147,7 +154,7 @@ export class ServedVolume {
 
   /** Closes cleanly, so that the next writer has nothing to wait for. Later requests fail. */
   closeWriter(): void {
-    this.#writer.close(performance.now());
+    this.#writer.close(this.#clock.monotonicMs());
     this.#pump();
   }
 
@@ -164,14 +171,14 @@ export class ServedVolume {
   }
 
   async #reached(isSo: () => boolean): Promise<void> {
-    const until = performance.now() + RELEASE_MS;
+    const until = this.#clock.monotonicMs() + RELEASE_MS;
     while (!isSo()) {
-      if (performance.now() > until) {
+      if (this.#clock.monotonicMs() > until) {
         this.#isReleasing = false;
         this.file.resume();
         throw new Fault('VOLUME_BUSY', `the volume ${this.id} does not become idle`, 'later');
       }
-      await new Promise((resolve) => setTimeout(resolve, 1));
+      await pause(this.#clock, 1);
     }
   }
 

@@ -6,8 +6,8 @@
  * A snapshot never blocks a write: if the old content cannot be saved because the disk is full, this node drops the snapshots
  * that need it.
  */
-import { mkdir, open, readFile, rename, rm, stat, writeFile, type FileHandle } from 'node:fs/promises';
 import { join } from 'node:path';
+import type { OpenFile, VolumeDisk } from '#src/base/ports/volume-disk.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { Piece } from '#src/base/ports/volume-process.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
@@ -15,9 +15,9 @@ import type { NewSnapshot } from '#src/volumes/replication/copy.ts';
 import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
 import { SnapshotChain, type Snapshot } from '#src/volumes/replication/snapshot-chain.ts';
 import type { CopyFiles } from './copy-files.ts';
-import { deleteFolder, namesIn, syncFolder, unlessMissing } from './folders.ts';
+import { deleteFolder, namesIn, unlessMissing } from './folders.ts';
 import { ReceivedSnapshots } from './received-snapshots.ts';
-import { differences, readRegion, writeParts } from './regions.ts';
+import { differences, readRegion, syncFile, writeParts } from './regions.ts';
 
 const HEAD_BYTES = 4096;
 /** Regions in memory while they are copied. */
@@ -35,7 +35,7 @@ export interface SnapshotAbout {
 
 interface StoredSnapshot extends Snapshot, SnapshotAbout {
   folder: string;
-  data: FileHandle;
+  data: OpenFile;
 }
 
 type Marks = readonly (readonly [region: number, mark: number])[];
@@ -54,6 +54,7 @@ interface SnapshotFilesOptions {
 export class SnapshotFiles {
   /** Those taken before this copy was in sync. Reads and deletions here cover them too. */
   readonly received: ReceivedSnapshots;
+  readonly #disk: VolumeDisk;
   readonly #folder: string;
   readonly #files: CopyFiles;
   readonly #isIntact: SnapshotFilesOptions['isRight'];
@@ -70,6 +71,7 @@ export class SnapshotFiles {
     this.received = received;
     this.#folder = folder;
     this.#files = files;
+    this.#disk = files.disk;
     this.#isIntact = isRight;
     this.#chain = chain;
     this.#log = log;
@@ -79,17 +81,17 @@ export class SnapshotFiles {
     const { files, regions } = options;
     const folder = join(files.folder, 'cuts');
     const stored: StoredSnapshot[] = [];
-    for (const name of await namesIn(folder)) {
+    for (const name of await namesIn(files.disk, folder)) {
       // A snapshot holds only what was overwritten since. Next to new files of the copy, it would return their content as its
       // own.
-      const snapshot = files.stored === undefined ? undefined : await openSnapshot(join(folder, name));
+      const snapshot = files.stored === undefined ? undefined : await openSnapshot(files.disk, join(folder, name));
       if (snapshot !== undefined) stored.push(snapshot);
       // Its creation or removal was interrupted.
-      else await deleteFolder(join(folder, name), 'head');
+      else await deleteFolder(files.disk, join(folder, name), 'head');
     }
     const marks = new Float64Array(Math.max(regions, files.stored?.marks.length ?? 0));
     if (files.stored !== undefined) marks.set(files.stored.marks);
-    const received = await ReceivedSnapshots.open(files.folder, options.log);
+    const received = await ReceivedSnapshots.open(files.disk, files.folder, options.log);
     const opened = new SnapshotFiles(folder, new SnapshotChain(marks, stored), { ...options, received });
     opened.#removeDropped();
     return opened;
@@ -136,7 +138,7 @@ export class SnapshotFiles {
           await this.#keep(region, newest).catch((error: unknown) => failures.set(region!, error));
       };
       await Promise.all(Array.from({ length: SAVED_AT_ONCE }, keepSome));
-      await newest.data.datasync().catch((error: unknown) => regions.forEach((region) => failures.set(region, error)));
+      await syncFile(newest.data).catch((error: unknown) => regions.forEach((region) => failures.set(region, error)));
       for (const [region, error] of failures) await this.#lose(region, messageOf(error));
     }
     return isMade && snapshot !== undefined ? snapshot.about : undefined;
@@ -146,16 +148,16 @@ export class SnapshotFiles {
     if (this.#chain.all.some((snapshot) => snapshot.mark === mark)) return;
     const { name, revision } = JSON.parse(Buffer.from(about).toString()) as SnapshotAbout;
     const folder = join(this.#folder, String(mark));
-    await mkdir(folder, { recursive: true, mode: 0o700 });
+    await this.#disk.makeFolder(folder);
     const marks = this.#chain.marks.slice();
     const head = Buffer.alloc(HEAD_BYTES + marks.byteLength);
     head.write(JSON.stringify({ name, revision, mark }));
     Buffer.from(marks.buffer).copy(head, HEAD_BYTES);
-    await writeFile(join(folder, 'data'), '', { mode: 0o600 });
-    await writeFile(join(folder, 'head.new'), head, { mode: 0o600, flush: true });
-    await rename(join(folder, 'head.new'), join(folder, 'head'));
-    for (const path of [folder, this.#folder, join(this.#folder, '..')]) await syncFolder(path);
-    const data = await open(join(folder, 'data'), 'r+');
+    await this.#disk.writeFile(join(folder, 'data'), '');
+    await this.#disk.writeFile(join(folder, 'head.new'), head, { flush: true });
+    await this.#disk.rename(join(folder, 'head.new'), join(folder, 'head'));
+    for (const path of [folder, this.#folder, join(this.#folder, '..')]) await this.#disk.syncFolder(path);
+    const data = await this.#disk.open(join(folder, 'data'), 'existing');
     this.#chain.add({ name, revision, mark, marks, isDropped: false, folder, data });
     // The one before may only have waited for it.
     this.#removeDropped();
@@ -168,7 +170,9 @@ export class SnapshotFiles {
   async #lose(region: number, why: string): Promise<void> {
     for (const snapshot of this.#chain.lose(region)) {
       this.#log(`the snapshot ${snapshot.name} is dropped on this node: ${why}`);
-      await markDropped(snapshot).catch((error: unknown) => this.#log(`${snapshot.folder}: ${messageOf(error)}`));
+      await markDropped(this.#disk, snapshot).catch((error: unknown) =>
+        this.#log(`${snapshot.folder}: ${messageOf(error)}`),
+      );
     }
     this.#removeDropped();
   }
@@ -227,7 +231,7 @@ export class SnapshotFiles {
   async usedBytes(): Promise<Record<string, number>> {
     const used = this.received.usedBytes;
     for (const { name, folder, isDropped } of this.#chain.all)
-      if (!isDropped) used[name] = (await stat(join(folder, 'data'))).blocks * 512;
+      if (!isDropped) used[name] = (await this.#disk.stat(join(folder, 'data'))).usedBytes;
     return used;
   }
 
@@ -244,7 +248,7 @@ export class SnapshotFiles {
     if (gone.length === 0) return;
     for (const snapshot of gone) snapshot.isDropped = true;
     this.#removeDropped(async () => {
-      for (const snapshot of gone) await markDropped(snapshot);
+      for (const snapshot of gone) await markDropped(this.#disk, snapshot);
     });
   }
 
@@ -259,11 +263,11 @@ export class SnapshotFiles {
               into!.data,
               differences(await readRegion(snapshot.data, region), undefined, region * REGION_BYTES),
             );
-          await into?.data.datasync();
+          if (into !== undefined) await syncFile(into.data);
           this.#chain.delete(snapshot);
-          await rm(join(snapshot.folder, 'dropped'), { force: true });
-          await syncFolder(snapshot.folder);
-          await rm(snapshot.folder, { recursive: true, force: true });
+          await this.#disk.remove(join(snapshot.folder, 'dropped'));
+          await this.#disk.syncFolder(snapshot.folder);
+          await this.#disk.remove(snapshot.folder);
           await snapshot.data.close();
         }
       })
@@ -280,29 +284,29 @@ export class SnapshotFiles {
 const gone = (name: string): Fault => new Fault('VOLUME_CUT', `there is no snapshot ${name} on this node`, 'elsewhere');
 
 /** Of a copy that is not open. */
-export async function snapshotNamesIn(copy: string): Promise<string[]> {
-  const names = await ReceivedSnapshots.namesIn(copy);
-  for (const mark of await namesIn(join(copy, 'cuts'))) {
-    const snapshot = await openSnapshot(join(copy, 'cuts', mark));
+export async function snapshotNamesIn(disk: VolumeDisk, copy: string): Promise<string[]> {
+  const names = await ReceivedSnapshots.namesIn(disk, copy);
+  for (const mark of await namesIn(disk, join(copy, 'cuts'))) {
+    const snapshot = await openSnapshot(disk, join(copy, 'cuts', mark));
     await snapshot?.data.close();
     if (snapshot?.isDropped === false) names.push(snapshot.name);
   }
   return names;
 }
 
-async function openSnapshot(folder: string): Promise<StoredSnapshot | undefined> {
-  const whole = await unlessMissing(readFile(join(folder, 'head')));
-  const content = whole ?? (await unlessMissing(readFile(join(folder, 'dropped'))));
+async function openSnapshot(disk: VolumeDisk, folder: string): Promise<StoredSnapshot | undefined> {
+  const whole = await unlessMissing(disk.readFile(join(folder, 'head')));
+  const content = whole ?? (await unlessMissing(disk.readFile(join(folder, 'dropped'))));
   if (content === undefined) return undefined;
   const text = content.toString('utf8', 0, content.indexOf(0));
   const { name, revision, mark } = JSON.parse(text) as SnapshotAbout & { mark: number };
   const marks = new Float64Array(Uint8Array.from(content.subarray(HEAD_BYTES)).buffer);
-  const data = await open(join(folder, 'data'), 'r+');
+  const data = await disk.open(join(folder, 'data'), 'existing');
   return { name, revision, mark, marks, isDropped: whole === undefined, folder, data };
 }
 
 /** Works on a full disk too. */
-async function markDropped({ folder }: StoredSnapshot): Promise<void> {
-  await rename(join(folder, 'head'), join(folder, 'dropped'));
-  await syncFolder(folder);
+async function markDropped(disk: VolumeDisk, { folder }: StoredSnapshot): Promise<void> {
+  await disk.rename(join(folder, 'head'), join(folder, 'dropped'));
+  await disk.syncFolder(folder);
 }

@@ -4,6 +4,7 @@
  * Read next: received-snapshots.ts (the files).
  */
 import { messageOf } from '#src/base/fault.ts';
+import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Piece } from '#src/base/ports/volume-process.ts';
 import { snapshotsToKeep, type VolumeRecord } from '#src/volumes/record.ts';
 import type { ProcessProblems } from '#src/volumes/records/process-problems.ts';
@@ -13,6 +14,7 @@ import type { SnapshotFiles } from './snapshot-files.ts';
 const [SOON_MS, RETRY_MS] = [500, 10_000];
 
 export interface SnapshotRepairOptions {
+  clock: Clock;
   records: ReadonlyMap<string, VolumeRecord>;
   /** Of the copy on this node; undefined if it has none that is open. */
   snapshotsOf: (id: string) => SnapshotFiles | undefined;
@@ -25,7 +27,7 @@ export class SnapshotRepair {
   readonly #options: SnapshotRepairOptions;
   /** By volume, while it lacks a snapshot: the MiB received since this process started. */
   readonly receivedMiB = new Map<string, number>();
-  #timer: NodeJS.Timeout | undefined;
+  #timer: Timer | undefined;
   /** One snapshot at a time. */
   #state: 'idle' | 'working' | 'working, and due again' | 'stopped' = 'idle';
 
@@ -36,12 +38,12 @@ export class SnapshotRepair {
   /** A record has changed, or a copy was opened. */
   wake(afterMs = SOON_MS): void {
     if (this.#state === 'working') this.#state = 'working, and due again';
-    if (this.#state === 'idle') this.#timer ??= setTimeout(() => void this.#run(), afterMs).unref();
+    if (this.#state === 'idle') this.#timer ??= this.#options.clock.after(afterMs, () => void this.#run());
   }
 
   stop(): void {
     this.#state = 'stopped';
-    clearTimeout(this.#timer);
+    this.#timer?.cancel();
   }
 
   async #run(): Promise<void> {

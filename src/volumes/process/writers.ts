@@ -3,18 +3,16 @@
  * it fails.
  * Read next: served-volume.ts (one of them), device.ts, mount-points.ts.
  */
-import { closeSync } from 'node:fs';
-import { rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
+import { createLoop, pause, type Loop } from '#src/base/loop.ts';
+import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import type { ProcessProblems } from '#src/volumes/records/process-problems.ts';
 import type { Question } from './control.ts';
-import * as device from './device.ts';
 import { isHalfFormatted } from './formats.ts';
-import { openFuse } from './fuse.ts';
 import type { Links } from './links.ts';
-import { bind, isMounted, seal, takesWrites, unbind } from './mount-points.ts';
+import type { Kernel, Machine } from './machine.ts';
 import { Mounts, type StagedVolume } from './mounts.ts';
 import type { OwnCopies } from './own-copies.ts';
 import { ServedVolume } from './served-volume.ts';
@@ -82,30 +80,38 @@ export class Writers {
   mounts!: Mounts;
   readonly #folder: string;
   readonly #host: WritersHost;
-  #ticking: NodeJS.Timeout | undefined;
-  #trimming: NodeJS.Timeout | undefined;
-  #probing: NodeJS.Timeout | undefined;
+  readonly #clock: Clock;
+  readonly #disk: Machine['disk'];
+  readonly #kernel: Kernel;
+  readonly #ticking: Loop;
+  readonly #trimming: Loop;
+  #probing: Timer | undefined;
   #doing = '';
 
   /** `folder`: `volumes` in the data directory. */
-  constructor(folder: string, host: WritersHost) {
+  constructor({ clock, disk, kernel }: Machine, folder: string, host: WritersHost) {
+    this.#clock = clock;
+    this.#disk = disk;
+    this.#kernel = kernel;
     this.#folder = folder;
     this.#host = host;
+    this.#ticking = createLoop({ clock, pauseMs: TICK_MS, look: () => this.#tick() });
+    this.#trimming = createLoop({ clock, pauseMs: TRIM_MS, look: () => this.#trim() });
   }
 
   async open(): Promise<void> {
-    this.mounts = await Mounts.open(join(this.#folder, 'mounts.json'));
+    this.mounts = await Mounts.open(join(this.#folder, 'mounts.json'), this.#disk);
   }
 
   start(): void {
-    this.#trimming = setInterval(() => void this.#trim(), TRIM_MS).unref();
+    this.#trimming.start();
     this.#probeLater();
   }
 
   stopTimers(): void {
-    clearInterval(this.#ticking);
-    clearInterval(this.#trimming);
-    clearTimeout(this.#probing);
+    this.#ticking.stop();
+    this.#trimming.stop();
+    this.#probing?.cancel();
   }
 
   async stage(wanted: Omit<StagedVolume, 'published'>): Promise<void> {
@@ -113,7 +119,7 @@ export class Writers {
       const { id, path } = wanted;
       const before = this.mounts.of(id);
       const served = this.served.get(id);
-      const isStaged = before !== undefined && isMounted(before.path);
+      const isStaged = before !== undefined && this.#kernel.isMounted(before.path);
       if (served?.device !== undefined && !served.volume.hasEnded && (isStaged || wanted.type === '')) return;
       if (served !== undefined) await this.#withdraw(id, true);
       await this.#serve(wanted, before !== undefined);
@@ -143,7 +149,7 @@ export class Writers {
   }
 
   async unbind(id: string, path: string): Promise<void> {
-    const kept = await unbind(path, join(this.#folder, 'left-over', id));
+    const kept = await this.#kernel.unbind(path, join(this.#folder, 'left-over', id));
     this.#host.problems.ended('mountPoints', path);
     this.#reportLeftOver(id, kept);
   }
@@ -154,12 +160,12 @@ export class Writers {
    */
   async seal(id: string, path: string): Promise<void> {
     try {
-      this.#reportLeftOver(id, await seal(path, join(this.#folder, 'left-over', id)));
+      this.#reportLeftOver(id, await this.#kernel.seal(path, join(this.#folder, 'left-over', id)));
       this.#host.problems.ended('mountPoints', path);
     } catch (error) {
       this.#host.log(`failed to block ${path}: ${messageOf(error)}`);
       this.#host.problems.failed('mountPoints', path, messageOf(error));
-      if (isMounted(path)) throw error;
+      if (this.#kernel.isMounted(path)) throw error;
     }
   }
 
@@ -173,7 +179,7 @@ export class Writers {
   async unstage(id: string, path: string): Promise<void> {
     await this.#host.inTurn(id, async () => {
       await this.#withdraw(id, false);
-      await device.unmount(path);
+      await this.#kernel.unmount(path);
       await this.mounts.delete(id);
       // If this fails, the volume is released when it is detached from this node.
       await this.#host
@@ -193,7 +199,7 @@ export class Writers {
   async grow(id: string, bytes: number): Promise<void> {
     const [staged, served] = [this.mounts.of(id), this.served.get(id)];
     if (staged === undefined || served?.device === undefined) return;
-    await device.grow(this.fileFolder(id), served.device, bytes, staged.type === '' ? undefined : staged);
+    await this.#kernel.grow(this.fileFolder(id), served.device, bytes, staged.type === '' ? undefined : staged);
     served.grownBytes = bytes;
   }
 
@@ -202,11 +208,11 @@ export class Writers {
     const hasSnapshot = (id: string): boolean => (this.#host.records.get(id)?.snapshots.length ?? 0) > 0;
     for (const { id, path, type } of this.mounts.all)
       if (type !== '' && this.served.get(id)?.device !== undefined && !hasSnapshot(id))
-        await device.trim(path).catch((error: unknown) => this.#host.log(messageOf(error)));
+        await this.#kernel.trim(path).catch((error: unknown) => this.#host.log(messageOf(error)));
   }
 
   #probeLater(): void {
-    this.#probing = setTimeout(() => void this.#probe().finally(() => this.#probeLater()), PROBE_MS).unref();
+    this.#probing = this.#clock.after(PROBE_MS, () => void this.#probe().finally(() => this.#probeLater()));
   }
 
   /** Unmounts file systems that refuse writes because their disks failed or were full. */
@@ -214,7 +220,7 @@ export class Writers {
     for (const { id, path, type, flags } of this.mounts.all) {
       const served = this.served.get(id);
       if (served?.device === undefined || !served.volume.hasFailed || type === '' || flags.includes('ro')) continue;
-      if (!(await takesWrites(path))) this.#unmountFailed(served.volume, 'its file system refuses writes');
+      if (!(await this.#kernel.takesWrites(path))) this.#unmountFailed(served.volume, 'its file system refuses writes');
     }
   }
 
@@ -238,7 +244,7 @@ export class Writers {
   async syncFiles(id: string): Promise<void> {
     const [staged, served] = [this.mounts.of(id), this.served.get(id)];
     if (staged === undefined || served?.device === undefined) return;
-    await device.command('sync', staged.type === '' ? [served.device] : ['-f', staged.path]);
+    await this.#kernel.syncDevice(staged.type === '' ? { device: served.device } : { path: staged.path });
   }
 
   /** Runs work on a volume that is written here or has no writer; in the latter case this process is the writer meanwhile. */
@@ -268,32 +274,31 @@ export class Writers {
     const { id, path, type, flags } = wanted;
     const record = await this.#claim(id, isUsed, type === LENT);
     const folder = this.fileFolder(id);
-    const descriptor = openFuse();
-    await device.mountFuse(descriptor, folder);
+    const descriptor = this.#kernel.openFuse();
+    await this.#kernel.mountFuse(descriptor, folder);
     const volume = this.#begin(descriptor, record);
     const served: Served = { volume };
     try {
       await volume.file.serve();
       const late = Promise.withResolvers<never>();
-      const timer = setTimeout(
-        () =>
-          late.reject(
-            new Fault('VOLUME_LATE', `the copies of ${id} do not answer: ${this.#whoIsSilent(record)}`, 'later'),
-          ),
-        SERVE_MS,
+      const timer = this.#clock.after(SERVE_MS, () =>
+        late.reject(
+          new Fault('VOLUME_LATE', `the copies of ${id} do not answer: ${this.#whoIsSilent(record)}`, 'later'),
+        ),
       );
-      const first = await Promise.race([volume.read(0, FIRST_BYTES), late.promise]).finally(() => clearTimeout(timer));
+      const first = await Promise.race([volume.read(0, FIRST_BYTES), late.promise]).finally(() => timer.cancel());
       if (type === LENT) return;
-      const loop = await device.attach(folder);
+      const loop = await this.#kernel.attach(folder);
       if (type !== '') {
         const isBlank = first.every((byte) => byte === 0);
         if (isBlank && record.formatted === true) throw emptyFault(record);
-        if (isBlank || (record.formatted !== true && isHalfFormatted(first, type))) await device.format(loop, type);
-        else await device.growUnmounted(loop, type, Buffer.from(first), record.bytes);
+        if (isBlank || (record.formatted !== true && isHalfFormatted(first, type)))
+          await this.#kernel.format(loop, type);
+        else await this.#kernel.growUnmounted(loop, type, Buffer.from(first), record.bytes);
       }
       // From now on a new, empty copy means data loss.
       await this.#host.change(id, (now) => (now.formatted === true ? undefined : { ...now, formatted: true }));
-      if (type !== '') await device.mountDevice(loop, type, path, flags);
+      if (type !== '') await this.#kernel.mountDevice(loop, type, path, flags);
       served.device = loop;
       served.grownBytes = record.bytes;
       this.served.set(id, served);
@@ -337,6 +342,8 @@ export class Writers {
     // Another node may have claimed the volume since this one did.
     const isReplaced = newest.writer !== record.writer || newest.generation !== record.generation;
     const volume = new ServedVolume(descriptor, {
+      clock: this.#clock,
+      kernel: this.#kernel,
       node: this.#host.node(),
       record: isReplaced ? record : newest,
       send: (to, message) => {
@@ -359,16 +366,18 @@ export class Writers {
     for (const { node } of record.copies)
       if (node === this.#host.node() ? this.#host.copies.open.has(id) : this.#host.links.isOpen(node))
         volume.linked(node);
-    this.#ticking ??= setInterval(() => {
-      let doing = '';
-      for (const served of this.served.values()) {
-        served.volume.tick();
-        doing += served.volume.doing;
-      }
-      if (doing !== this.#doing) this.#host.busy();
-      this.#doing = doing;
-    }, TICK_MS);
+    this.#ticking.start();
     return volume;
+  }
+
+  #tick(): void {
+    let doing = '';
+    for (const served of this.served.values()) {
+      served.volume.tick();
+      doing += served.volume.doing;
+    }
+    if (doing !== this.#doing) this.#host.busy();
+    this.#doing = doing;
   }
 
   /** Stops writing a volume here. With `isForced`, even if it is still in use; its users then get errors. */
@@ -382,26 +391,24 @@ export class Writers {
     // An unmount writes nothing while others still have the file system (device.ts).
     else if (!isForced) await this.syncFiles(id);
     if (isForced || isDead) for (const { path } of staged?.published ?? []) await this.seal(id, path);
-    if (staged !== undefined) await device.unmount(staged.path, ...(isForced || isDead ? ['-l'] : []));
-    if (isForced || isDead) await device.cleanUp(folder);
-    else await device.detach(folder);
-    await rmdir(folder).catch(() => undefined);
+    if (staged !== undefined) await this.#kernel.unmount(staged.path, ...(isForced || isDead ? ['-l'] : []));
+    if (isForced || isDead) await this.#kernel.cleanUp(folder);
+    else await this.#kernel.detach(folder);
+    await this.#disk.removeEmptyFolder(folder).catch(() => undefined);
     if (served === undefined) return;
     served.volume.closeWriter();
-    const until = performance.now() + CLOSE_MS;
-    while (!served.volume.hasEnded && performance.now() < until)
-      await new Promise((resolve) => setTimeout(resolve, 10));
+    const until = this.#clock.monotonicMs() + CLOSE_MS;
+    while (!served.volume.hasEnded && this.#clock.monotonicMs() < until) await pause(this.#clock, 10);
     served.volume.file.close();
     this.served.delete(id);
     this.#host.changed();
     this.#host.wantLinks();
     if (this.served.size > 0) return;
-    clearInterval(this.#ticking);
-    this.#ticking = undefined;
+    this.#ticking.stop();
   }
 
   async #bind({ path, type }: StagedVolume, loop: string, target: string, isReadOnly: boolean): Promise<void> {
-    await bind(type === '' ? loop : path, target, { isReadOnly, isFile: type === '' });
+    await this.#kernel.bind(type === '' ? loop : path, target, { isReadOnly, isFile: type === '' });
     this.#host.problems.ended('mountPoints', target);
   }
 
@@ -420,7 +427,7 @@ export class Writers {
             .catch((error: unknown) => {
               this.#host.log(`${id} is not taken over: ${messageOf(error)}`);
               // Pending requests fail. It is mounted again below.
-              closeSync(descriptor);
+              this.#kernel.closeFuse(descriptor);
             }),
         ),
     );

@@ -4,12 +4,14 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
+import { createClock } from '#src/drivers/clock.ts';
+import { volumeDisk } from '#src/drivers/volume-disk.ts';
 import { SetAsideCopies } from '#src/volumes/process/set-aside.ts';
 
 test('a copy whose label cannot be read is not deleted with the volume of its folder', async (t) => {
   const root = await mkdtemp(join(tmpdir(), 'kontiki-set-aside-'));
   t.teardown(() => rm(root, { recursive: true }));
-  const copies = new SetAsideCopies(root);
+  const copies = new SetAsideCopies({ disk: volumeDisk, clock: createClock() }, root);
   // Reading a folder fails, as reading from a bad disk does.
   await mkdir(join(root, 'copies', 'v', 'label'), { recursive: true });
   const kept = await copies.add('v', 'c');

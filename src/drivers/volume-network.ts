@@ -1,0 +1,166 @@
+/** The VolumeNetwork port: TLS with the nodes' certificates on both sides, and Unix sockets. */
+import { chmod, rm } from 'node:fs/promises';
+import { createServer as createLocalServer, type Socket } from 'node:net';
+import { connect, createServer, type ConnectionOptions, type TLSSocket } from 'node:tls';
+import { Fault, messageOf } from '#src/base/fault.ts';
+import type { Connection, Destination, VolumeNetwork } from '#src/base/ports/volume-network.ts';
+import { shortPath } from './plugins/socket-path.ts';
+import { answer, ask } from './volume-content-stream.ts';
+
+const CONNECT_MS = 5000;
+/** A dead machine does not close its connections. The writer notices sooner; this timeout only frees the socket. */
+const SILENT_MS = 30_000;
+
+/** The TLS protocol name of a connection that carries one content request instead of messages. */
+const PIECES = 'kontiki-pieces';
+
+/** Certificates of other organizations belong to clients (src/cluster/pki.ts). */
+const AGENTS = 'kontiki:agents';
+const NODES: ReadonlySet<unknown> = new Set(['kontiki:nodes', AGENTS]);
+
+/** `protocol` is the TLS protocol name of the format of messages. */
+export function createVolumeNetwork(protocol: string): VolumeNetwork {
+  return {
+    async listen(certificates, port, listener) {
+      const sockets = new Set<TLSSocket>();
+      const accept = (socket: TLSSocket): void => {
+        const { subject } = socket.getPeerCertificate();
+        const node = nodeIn(subject);
+        socket.on('error', () => undefined);
+        if (node === undefined) {
+          socket.destroy();
+          return;
+        }
+        sockets.add(socket);
+        socket.on('close', () => sockets.delete(socket));
+        const caller = { node, isAgent: String(subject.O) === AGENTS };
+        if (socket.alpnProtocol === PIECES) void answer(socket, listener.answererFor(caller));
+        else listener.linked(caller, linkOf(socket), socket.alpnProtocol === protocol);
+      };
+      const options = { ...certificates, requestCert: true, rejectUnauthorized: true, minVersion: 'TLSv1.3' } as const;
+      const server = createServer({ ...options, ALPNProtocols: [protocol, PIECES] }, accept);
+      await new Promise<void>((resolve, reject) => server.once('error', reject).listen(port, resolve));
+      return {
+        port: (server.address() as { port: number }).port,
+        get connections() {
+          return sockets.size;
+        },
+        renew: (renewed) => server.setSecureContext(renewed),
+        close() {
+          server.close();
+          for (const socket of sockets) socket.destroy();
+        },
+      };
+    },
+
+    connect(to, opened) {
+      const socket = connect({ ...optionsFor(to), ALPNProtocols: [protocol] });
+      const late = setTimeout(() => socket.destroy(), CONNECT_MS);
+      socket.on('close', () => clearTimeout(late));
+      socket.on('secureConnect', () => {
+        clearTimeout(late);
+        opened(socket.alpnProtocol === protocol);
+      });
+      return linkOf(socket);
+    },
+
+    async *askContent(to, asked) {
+      return yield* ask(await dial(to), asked);
+    },
+
+    listenLocally: (path, accept) => listenAt(path, (socket) => accept(new SocketConnection(socket))),
+    answerLocally: (path, answerer) => listenAt(path, (socket) => void answer(socket, answerer())),
+  };
+}
+
+class SocketConnection implements Connection {
+  readonly #socket: Socket;
+
+  constructor(socket: Socket) {
+    this.#socket = socket;
+    socket.on('error', () => undefined); // `close` follows.
+  }
+
+  get isClosed(): boolean {
+    return this.#socket.destroyed;
+  }
+
+  write(parts: readonly Uint8Array[]): void {
+    const socket = this.#socket;
+    if (socket.destroyed) return;
+    if (parts.length === 1) {
+      socket.write(parts[0]!);
+      return;
+    }
+    socket.cork();
+    for (const part of parts) socket.write(part);
+    socket.uncork();
+  }
+
+  close(): void {
+    this.#socket.destroy();
+  }
+
+  onData(take: (chunk: Buffer) => void): void {
+    this.#socket.on('data', take);
+  }
+
+  onClose(handle: () => void): void {
+    this.#socket.on('close', handle);
+  }
+}
+
+function linkOf(socket: TLSSocket): Connection {
+  socket.setNoDelay(true);
+  socket.setTimeout(SILENT_MS, () => socket.destroy());
+  return new SocketConnection(socket);
+}
+
+async function listenAt(path: string, accept: (socket: Socket) => void): Promise<() => void> {
+  await rm(path, { force: true });
+  const address = await shortPath(path);
+  const server = createLocalServer(accept);
+  await new Promise<void>((resolve, reject) => server.once('error', reject).listen(address, resolve));
+  await chmod(path, 0o600);
+  return () => void server.close();
+}
+
+/** Opens a connection for one request about content. Faults: VOLUME_LINK. */
+async function dial(to: Destination): Promise<TLSSocket> {
+  const socket = connect({ ...optionsFor(to), ALPNProtocols: [PIECES], timeout: CONNECT_MS });
+  try {
+    await new Promise<void>((resolve, reject) => {
+      socket.once('secureConnect', resolve).once('error', reject);
+      socket.once('timeout', () => reject(new Error(`${to.address} does not answer`)));
+    });
+    if (socket.alpnProtocol !== PIECES) throw new Error('it runs an older release');
+  } catch (error) {
+    socket.destroy();
+    const message = `${to.node} cannot be asked for the content of volumes: ${messageOf(error)}`;
+    throw new Fault('VOLUME_LINK', message, 'later');
+  }
+  socket.setTimeout(0);
+  return socket;
+}
+
+function optionsFor({ node, address, certificates }: Destination): ConnectionOptions {
+  const at = address.lastIndexOf(':');
+  return {
+    ...certificates,
+    host: address.slice(0, at).replace(/^\[(.*)\]$/, '$1'),
+    port: Number(address.slice(at + 1)),
+    minVersion: 'TLSv1.3',
+    checkServerIdentity: (_, { subject }) =>
+      nodeIn(subject) === node
+        ? undefined
+        : new Fault('VOLUME_PEER', `${address} is node '${String(subject.CN)}', not '${node}'`, 'later'),
+  };
+}
+
+/**
+ * The name of the node with this certificate; undefined if it is not a node's. A node that rejoined is NAME.2 in its
+ * certificate.
+ */
+function nodeIn(subject: { O?: unknown; CN?: unknown } | undefined): string | undefined {
+  return NODES.has(subject?.O) ? String(subject?.CN).split('.', 1)[0] : undefined;
+}

@@ -1,0 +1,30 @@
+/** The real machine of the volume process. */
+import { closeSync } from 'node:fs';
+import type { Clock } from '#src/base/ports/clock.ts';
+import { volumeDisk } from '#src/drivers/volume-disk.ts';
+import { createVolumeNetwork } from '#src/drivers/volume-network.ts';
+import { Shares } from '#src/volumes/shared/shares.ts';
+import * as device from './device.ts';
+import { FuseFile, openFuse } from './fuse.ts';
+import { handOver } from './handover.ts';
+import { MESSAGES } from './links.ts';
+import type { Machine } from './machine.ts';
+import * as mountPoints from './mount-points.ts';
+
+export function linuxMachine(clock: Clock): Machine {
+  return {
+    clock,
+    disk: volumeDisk,
+    network: createVolumeNetwork(MESSAGES),
+    kernel: {
+      ...device,
+      ...mountPoints,
+      openFuse,
+      closeFuse: closeSync,
+      fileOf: (descriptor, bytes, requests) => new FuseFile(descriptor, bytes, requests),
+    },
+    pid: process.pid,
+    handOver,
+    createShares: (folder, host) => new Shares(folder, host),
+  };
+}

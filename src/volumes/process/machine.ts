@@ -1,0 +1,55 @@
+/**
+ * All that the volume process uses of its machine. The rest of this folder only decides, so the simulator runs it unchanged.
+ * The real machine: linux.ts.
+ */
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
+import type { VolumeNetwork } from '#src/base/ports/volume-network.ts';
+import type { Shares, SharesHost } from '#src/volumes/shared/shares.ts';
+import type * as device from './device.ts';
+import type { FileRequests, FuseFile } from './fuse.ts';
+import type { handOver } from './handover.ts';
+import type * as mountPoints from './mount-points.ts';
+
+export interface Storage {
+  disk: VolumeDisk;
+  clock: Clock;
+}
+
+export interface Machine extends Storage {
+  network: VolumeNetwork;
+  kernel: Kernel;
+  pid: number;
+  handOver: typeof handOver;
+  /** Shared volumes have FUSE mounts and processes of their own. */
+  createShares(folder: string, host: SharesHost): SharedVolumes;
+}
+
+export type SharedVolumes = Pick<Shares, keyof Shares>;
+
+/** The file through which the kernel reads and writes a volume. */
+export type KernelFile = Omit<Pick<FuseFile, keyof FuseFile>, 'ended'>;
+
+type Devices = Pick<
+  typeof device,
+  | 'missingHere'
+  | 'mountFuse'
+  | 'attach'
+  | 'format'
+  | 'growUnmounted'
+  | 'mountDevice'
+  | 'grow'
+  | 'trim'
+  | 'syncDevice'
+  | 'unmount'
+  | 'detach'
+  | 'cleanUp'
+>;
+
+/** FUSE, loop devices and mounts. */
+export interface Kernel extends Devices, Pick<typeof mountPoints, keyof typeof mountPoints> {
+  openFuse(): number;
+  /** For a descriptor that was not given to `fileOf`. */
+  closeFuse(descriptor: number): void;
+  fileOf(descriptor: number, bytes: number, requests: FileRequests): KernelFile;
+}
