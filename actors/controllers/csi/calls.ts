@@ -50,7 +50,8 @@ export function makerOf(
     .filter((one) => abilitiesOf(one, of.driver).includes(of.ability) && isReady(informers, one.metadata.name ?? ''))
     .map(({ metadata }) => metadata.name ?? '')
     .toSorted();
-  if (able.length === 0 || (of.sidecar !== undefined && hasSidecar(informers, of.sidecar))) return undefined;
+  if (able.length === 0 || (of.sidecar !== undefined && isLeftToSidecar(informers, of.driver, of.sidecar)))
+    return undefined;
   const isInPlace = (name: string): boolean => {
     const node = informers.nodes.get(undefined, name);
     return node !== undefined && isAllowed(of.allowed, node);
@@ -60,6 +61,11 @@ export function makerOf(
     informers.nodes.get(undefined, name)?.metadata.labels?.[SERVER_LABEL] !== undefined;
   const server = of.driver === REPLICATED ? able.find((name) => isServer(name)) : undefined;
   return server ?? able.find((name) => name === of.preferred) ?? able.find(isInPlace) ?? able[0];
+}
+
+/** Returns true if a sidecar does this part for the driver. The built-in driver has no sidecars: one that runs is another driver's. */
+export function isLeftToSidecar(informers: Pick<Informers, 'pods'>, driver: string, sidecar: Sidecar): boolean {
+  return driver !== REPLICATED && hasSidecar(informers, sidecar);
 }
 
 /** Returns true if a Pod runs this sidecar, by its image. The driver that it serves is not visible from here. */

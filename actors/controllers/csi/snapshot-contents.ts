@@ -24,7 +24,7 @@ import { exactInteger } from '#src/base/exact-integers.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { ControllerContext } from '../context.ts';
 import { findStored } from '../find-stored.ts';
-import { callDriver, hasSidecar, makerOf, secretOf } from './calls.ts';
+import { callDriver, isLeftToSidecar, makerOf, secretOf } from './calls.ts';
 
 const PREFIX = 'csi.storage.k8s.io/';
 /** A driver that hangs holds up its own snapshots, and not those of others. */
@@ -74,7 +74,7 @@ export function createContentDuty(
     waiting.delete(name);
     if (!isWanted(content)) return;
     // The driver may be long gone.
-    if (isEnding && deletionPolicy === 'Retain' && !hasSidecar(informers, 'csi-snapshotter'))
+    if (isEnding && deletionPolicy === 'Retain' && !isLeftToSidecar(informers, driver, 'csi-snapshotter'))
       return await release(duty, content);
     const node = nodeFor(context, content);
     if (node === undefined) {

@@ -14,7 +14,7 @@ import type { Act } from '../acts.ts';
 import { defineController } from '../define-controller.ts';
 import type { Informers } from '../informers.ts';
 import type { Wake } from '../wakes.ts';
-import { callDriver, followDrivers, hasSidecar, makerOf, secretOf, capabilityOnNode } from './calls.ts';
+import { callDriver, followDrivers, isLeftToSidecar, makerOf, secretOf, capabilityOnNode } from './calls.ts';
 
 /**
  * The annotation of a VolumeAttachment with the driver's id of the node, as csi-attacher writes it. It is needed when the node
@@ -91,7 +91,7 @@ function attacherOf(informers: Informers, { metadata, spec }: VolumeAttachment):
   // Only the controller part of a driver can say that its volumes need no attaching. Where no node reaches that part, it runs
   // with an attacher sidecar, now or later. A driver that attaches volumes and is temporarily unavailable is waited for, too.
   const needsNone = abilities.length > 0 && !abilities.includes('attach');
-  return { is: needsNone && !hasSidecar(informers, 'csi-attacher') ? 'nobody' : 'cluster' };
+  return { is: needsNone && !isLeftToSidecar(informers, driver, 'csi-attacher') ? 'nobody' : 'cluster' };
 }
 
 function volumeOf({ object, context }: Act<VolumeAttachment>): PersistentVolume | undefined {

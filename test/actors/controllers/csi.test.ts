@@ -1,7 +1,7 @@
 /** The controller's part of a CSI driver: done by the leader where no program in the cluster does it. In virtual time. */
 import test from 'ava';
 import { CONTROLLER_ANNOTATION, volumeInUse } from '#src/api/csi-volumes.ts';
-import { SELECTED_NODE } from '#src/api/volume-binding.ts';
+import { REPLICATED, SELECTED_NODE } from '#src/api/volume-binding.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Event } from '#src/api/objects/event.ts';
 import type { PersistentVolume, PersistentVolumeClaim, VolumeAttachment } from '#src/api/objects/storage.ts';
@@ -23,8 +23,8 @@ import { TestDriver } from '#test/support/csi-driver.ts';
 
 const place = { namespace: 'default' };
 
-async function lab(image = 'nginx') {
-  const driver = new TestDriver('disk.example.com');
+async function lab(image = 'nginx', driverName = 'disk.example.com') {
+  const driver = new TestDriver(driverName);
   const asked: string[] = [];
   const requests: object[] = [];
   const plane = await controlPlane(
@@ -184,6 +184,23 @@ test('where csi-provisioner and csi-attacher run, the work is theirs', async (t)
   t.is((await l.claim()).status?.phase, 'Pending');
   t.is((await l.claim()).metadata.annotations?.['volume.kubernetes.io/storage-provisioner'], l.driver.name);
 });
+
+for (const sidecar of ['csi-provisioner', 'csi-attacher', 'csi-resizer'])
+  test(`replicated volumes are created, attached and expanded while another driver's ${sidecar} runs`, async (t) => {
+    const l = await lab(`registry.example.com/sig-storage/${sidecar}:v5`, REPLICATED);
+    const volumes = [{ name: 'v', persistentVolumeClaim: { claimName: 'data' } }];
+    const spec = { nodeName: 'n1', containers: [{ name: 'c', image: 'i' }], volumes };
+    await l.create(PODS, { apiVersion: 'v1', metadata: { name: 'user', ...place }, spec });
+    await l.pass(2_000);
+    t.is((await l.claim()).status?.phase, 'Bound');
+    const body = { spec: { resources: { requests: { storage: '2Gi' } } } };
+    await l.run(l.admin.patch(VOLUME_CLAIMS, 'data', { type: 'merge', body }, place));
+    await l.pass(2_000);
+    t.deepEqual(
+      l.asked.map((call) => call.split(' ')[1]),
+      ['CreateVolume', 'ControllerPublishVolume', 'ControllerExpandVolume'],
+    );
+  });
 
 test('whether such a program runs is known without a look at all Pods', (t) => {
   const images = [
