@@ -20,6 +20,9 @@ export interface RestartRule {
   exitCodes: readonly number[];
 }
 
+/** Why the node stops a container that its Pod still wants: a liveness or startup probe, a postStart hook, or a failed volume. */
+export type KillCause = 'probe' | 'hook' | 'volume';
+
 export interface ContainerContext {
   name: string;
   restartPolicy: RestartPolicy;
@@ -32,6 +35,8 @@ export interface ContainerContext {
   /** The reason why the container waits, in Kubernetes' words (ErrImagePull, CrashLoopBackOff …). */
   reason: string;
   message: string;
+  /** Set from UNHEALTHY until the next attempt. */
+  killCause?: KillCause | undefined;
 }
 
 export type ContainerEvent =
@@ -43,7 +48,7 @@ export type ContainerEvent =
   | { type: 'EXITED'; exitCode: number; atMs: number; why?: { reason: string; message: string } }
   /** The Pod's spec has another image for the container now. */
   | { type: 'CHANGED'; message: string }
-  | { type: 'UNHEALTHY'; message: string }
+  | { type: 'UNHEALTHY'; cause: KillCause; message: string }
   | { type: 'STOP' }
   | { type: 'TIMER.backoff' };
 
@@ -63,6 +68,11 @@ export const BACKOFF_RESET_MS = 600_000;
 export function mayRestart(policy: RestartPolicy, exitCode: number, rules: readonly RestartRule[] = []): boolean {
   if (rules.some(({ operator, exitCodes }) => exitCodes.includes(exitCode) === (operator === 'In'))) return true;
   return policy === 'Always' || (policy === 'OnFailure' && exitCode !== 0);
+}
+
+/** A container that a probe stopped has failed, even if it handles SIGTERM and exits with 0: its work is not done. */
+function mayRestartAfter({ restartPolicy, rules, killCause }: ContainerContext, exitCode: number): boolean {
+  return (killCause === 'probe' && restartPolicy !== 'Never') || mayRestart(restartPolicy, exitCode, rules);
 }
 
 const nextBackoff = (backoffMs: number): number =>
@@ -94,11 +104,14 @@ export const containerMachine = setup({
           }
         : {},
     ),
-    nextAttempt: assign(({ context }) => ({ attempt: context.attempt + 1, backoffMs: nextBackoff(context.backoffMs) })),
+    nextAttempt: assign(({ context }) => ({
+      attempt: context.attempt + 1,
+      backoffMs: nextBackoff(context.backoffMs),
+      ...(context.killCause === undefined ? {} : { killCause: undefined }),
+    })),
   },
   guards: {
-    mayRestart: ({ context, event }) =>
-      event.type === 'EXITED' && mayRestart(context.restartPolicy, event.exitCode, context.rules),
+    mayRestart: ({ context, event }) => event.type === 'EXITED' && mayRestartAfter(context, event.exitCode),
   },
 }).createMachine({
   id: 'container',
@@ -133,7 +146,10 @@ export const containerMachine = setup({
         EXITED: [{ guard: 'mayRestart', target: 'backoff', actions: 'noteExit' }, { target: 'done' }],
         UNHEALTHY: {
           target: 'killing',
-          actions: { type: 'intent', params: ({ event }) => ({ kind: 'stop', why: event.message }) },
+          actions: [
+            assign({ killCause: ({ event }) => event.cause }),
+            { type: 'intent', params: ({ event }) => ({ kind: 'stop', why: event.message }) },
+          ],
         },
         CHANGED: {
           target: 'replacing',

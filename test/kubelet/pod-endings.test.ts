@@ -115,6 +115,21 @@ test("a probe's own grace counts when it is the probe that ends the container", 
   t.is(first(await pod())?.restartCount, 1);
 });
 
+for (const kind of ['livenessProbe', 'startupProbe'] as const)
+  test(`under OnFailure a container that its ${kind} stopped is restarted, also after exit code 0`, async (t) => {
+    let exitCode = 1;
+    const { create, pass, pod } = await bench(t, (h) =>
+      h.programs.set('app', { exitCode: 0, exec: () => ({ exitCode }) }),
+    );
+    const probe = { exec: { command: ['x'] }, initialDelaySeconds: 4, failureThreshold: 1 };
+    await create({ restartPolicy: 'OnFailure', containers: [app({ [kind]: probe })] });
+    await pass(7000);
+    exitCode = 0;
+    await pass(30_000);
+    t.is((await pod()).status?.phase, 'Running');
+    t.like(first(await pod()), { restartCount: 1, lastState: { terminated: { exitCode: 0 } } });
+  });
+
 test('a probe of a port that there is not is told, and ends nobody', async (t) => {
   const { create, pass, pod, told } = await bench(t);
   await create({ containers: [app({ livenessProbe: { httpGet: { port: 'http' }, periodSeconds: 1 } })] });

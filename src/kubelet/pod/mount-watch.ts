@@ -85,7 +85,7 @@ export class MountWatch {
     } else tracked.timer?.cancel();
     // UNHEALTHY follows the restart policy, under which a clean exit would count as success.
     const isAtOnce = isRestarted && !(isAgain && context.restartPolicy === 'Always');
-    this.#pod.send(tracked, { type: isAtOnce ? 'CHANGED' : 'UNHEALTHY', message });
+    this.#pod.send(tracked, isAtOnce ? { type: 'CHANGED', message } : { type: 'UNHEALTHY', cause: 'volume', message });
   }
 
   /** A sentence about the first volume that is not what the container started with. */

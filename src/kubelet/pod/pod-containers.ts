@@ -226,7 +226,7 @@ export class PodContainers {
         this.#pod.reports.event('Warning', 'FailedPostStartHook', `PostStartHook failed: ${failure}`, tracked);
         const why = 'FailedPostStartHook';
         this.#pod.reports.event('Normal', 'Killing', why, tracked);
-        this.#pod.send(tracked, { type: 'UNHEALTHY', message: why });
+        this.#pod.send(tracked, { type: 'UNHEALTHY', cause: 'hook', message: why });
         return;
       }
       this.#pod.progress();
@@ -283,7 +283,7 @@ export class PodContainers {
           tracked.probeGraceSeconds = probe?.terminationGracePeriodSeconds;
           const why = `Container ${tracked.spec.name} failed ${kind} probe, will be restarted`;
           this.#pod.reports.event('Normal', 'Killing', why, tracked);
-          this.#pod.send(tracked, { type: 'UNHEALTHY', message: why });
+          this.#pod.send(tracked, { type: 'UNHEALTHY', cause: 'probe', message: why });
         },
       },
     });
