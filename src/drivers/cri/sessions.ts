@@ -4,7 +4,7 @@ import { request } from 'node:http';
 import type { Socket } from 'node:net';
 import type { ExecSession, OutputStream } from '#src/base/ports/runtime.ts';
 import { createSpdyConnection, type SpdyConnection, type SpdyStream } from '#src/base/spdy/spdy.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import { isOfContainer, killOfContainer } from '../engines/container-processes.ts';
 
 const OPEN_MS = 30_000;
@@ -90,13 +90,19 @@ export async function openSession(
           for (let chunk = await stream.read(); chunk; chunk = await stream.read()) await handle(chunk, name);
         } catch (failure) {
           if (cancelled) return;
-          await exited.catch(() => Promise.reject(failure as Error));
+          // containerd cuts the output of a command that could not start. `exited` has the reason.
+          await exited.catch((reason: unknown) => {
+            if (!isFault(reason, 'RUNTIME_START_FAILED')) throw failure;
+          });
         }
       };
-      await Promise.all([read(stdout, 'stdout'), ...(stderr ? [read(stderr, 'stderr')] : [])]);
-      // The exit message comes after the output, on the same connection.
-      await exited.catch(() => undefined);
-      connection.close('over');
+      try {
+        await Promise.all([read(stdout, 'stdout'), ...(stderr ? [read(stderr, 'stderr')] : [])]);
+        // The exit message comes after the output, on the same connection.
+        await exited.catch(() => undefined);
+      } finally {
+        connection.close('over');
+      }
     },
     cancel,
   };
@@ -127,7 +133,13 @@ function exitCodeOf(text: string): number {
 /** containerd leaves the command of a cut stream running: it is found by its words among the container's processes. */
 export function killCommand(containerId: string, mainPid: number, command: string[]): void {
   if (!isOfContainer(mainPid, containerId)) return;
-  const group = /^\d+:(?:[^:]*memory[^:]*|):(\/.*)$/m.exec(readFileSync(`/proc/${mainPid}/cgroup`, 'utf8'))?.[1];
+  let groups: string;
+  try {
+    groups = readFileSync(`/proc/${mainPid}/cgroup`, 'utf8');
+  } catch {
+    return; // The container has just ended, and its commands with it.
+  }
+  const group = /^\d+:(?:[^:]*memory[^:]*|):(\/.*)$/m.exec(groups)?.[1];
   const found = ['/sys/fs/cgroup/memory', '/sys/fs/cgroup'].flatMap((root) => {
     try {
       return readFileSync(`${root}${group}/cgroup.procs`, 'utf8').split('\n').map(Number);

@@ -4,6 +4,7 @@ import { Fault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import type { ContainerState } from '#src/base/ports/runtime.ts';
 import type { KubeletParts } from '../parts.ts';
+import { runCommand } from './run-command.ts';
 
 interface HookOptions {
   spec: Container;
@@ -21,11 +22,7 @@ export async function runHook(kubelet: KubeletParts, hook: LifecycleHandler, opt
     await pause(kubelet.clock, Math.min(limitMs, wantedMs));
   } else if (hook.exec) {
     const command = hook.exec.command ?? [];
-    const session = await kubelet.runtime.exec(container.id, { command, tty: false, stdin: false });
-    const timer = kubelet.clock.after(limitMs, () => session.cancel());
-    await session.output.pump(() => undefined);
-    const { exitCode } = await session.exited;
-    timer.cancel();
+    const { exitCode } = await runCommand(kubelet, { containerId: container.id, command, timeoutMs: limitMs });
     if (exitCode !== 0)
       throw new Fault('KUBELET_HOOK', `command '${command.join(' ')}' exited with ${exitCode}`, 'never');
   } else if (hook.httpGet) {

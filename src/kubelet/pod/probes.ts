@@ -4,6 +4,7 @@ import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Prober } from '#src/base/ports/prober.ts';
 import type { Runtime } from '#src/base/ports/runtime.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { runCommand } from './run-command.ts';
 
 export type ProbeKind = 'startup' | 'liveness' | 'readiness';
 
@@ -24,7 +25,6 @@ export interface ContainerProbes {
   stop(): void;
 }
 
-const EXEC_OUTPUT_BYTES_MAX = 10 * 1024;
 /** The time for the question whether the engine answers at all. */
 const ENGINE_MS = 2000;
 
@@ -50,25 +50,14 @@ function portOf(container: Container, port: number | string): number {
 }
 
 async function runExec(options: Options, command: string[], timeoutMs: number): Promise<void> {
-  const session = await options.runtime.exec(options.containerId, { command, tty: false, stdin: false });
-  let output = '';
-  let isLate = false;
-  const timer = options.clock.after(timeoutMs, () => {
-    isLate = true;
-    session.cancel();
+  const { exitCode, output, isLate } = await runCommand(options, {
+    containerId: options.containerId,
+    command,
+    timeoutMs,
   });
-  try {
-    const pump = session.output.pump((chunk) => {
-      if (output.length < EXEC_OUTPUT_BYTES_MAX) output += new TextDecoder().decode(chunk);
-    });
-    const { exitCode } = await session.exited;
-    await pump;
-    const asked = `"${command.join(' ')}" timed out after ${timeoutMs / 1000}s`;
-    if (isLate) throw new Fault('KUBELET_PROBE', `command timed out: ${asked}`, 'later');
-    if (exitCode !== 0) throw new Fault('KUBELET_PROBE', output.trim(), 'later');
-  } finally {
-    timer.cancel();
-  }
+  const asked = `"${command.join(' ')}" timed out after ${timeoutMs / 1000}s`;
+  if (isLate) throw new Fault('KUBELET_PROBE', `command timed out: ${asked}`, 'later');
+  if (exitCode !== 0) throw new Fault('KUBELET_PROBE', output.trim(), 'later');
 }
 
 async function once(options: Options, probe: Probe): Promise<void> {

@@ -36,7 +36,8 @@ export interface SimProgram {
   startFails?: string;
   /** Answers HTTP and TCP probes; an Error is a refused connection. */
   probe?: (target: ProbeTarget) => number | Error;
-  exec?: (command: string[]) => { exitCode: number; output?: string };
+  /** An error fails both the output and the exit of the session, as a stream that the engine cuts does. */
+  exec?: (command: string[]) => { exitCode: number; output?: string } | Error;
   output?: string;
   /** Processor and memory use while the container runs. */
   uses?: { cpuMillis: number; memoryBytes: number };

@@ -267,7 +267,8 @@ function sessionCalls(access: Access): Pick<Runtime, 'logs' | 'exec' | 'attach' 
       const container = find(access, id);
       if (container.state.state !== 'running')
         throw new Fault('RUNTIME_NOT_FOUND', `container ${id} is not running`, 'never');
-      return session(programOf(host, container).exec?.(command));
+      const result = programOf(host, container).exec?.(command);
+      return result instanceof Error ? failedSession(result) : session(result);
     },
     attach: () => Promise.reject(new Fault('RUNTIME_UNSUPPORTED', 'the simulated engine has no attach', 'never')),
     dial: () => Promise.reject(new Fault('RUNTIME_UNSUPPORTED', 'the simulated engine has no ports to dial', 'never')),
@@ -283,6 +284,12 @@ function session({ exitCode, output = '' }: { exitCode: number; output?: string 
     cancel: () => undefined,
     exited: Promise.resolve({ exitCode }),
   };
+}
+
+function failedSession(error: Error): ExecSession {
+  const exited = Promise.reject(error);
+  exited.catch(() => undefined); // The caller gets the error where it awaits the end.
+  return { ...session(), output: { pump: () => Promise.reject(error), cancel: () => undefined }, exited };
 }
 
 function outputOf(text: string): OutputStream {

@@ -95,6 +95,17 @@ onContainerd('containerd: a reader slower than the command gets all of its outpu
   t.deepEqual([bytes, await session.exited], [900_000, { exitCode: 0 }]);
 });
 
+onContainerd('containerd: an exec that cannot start ends its output, and its exit names the program', async (t) => {
+  const { runtime } = open(t);
+  const { id } = await run(runtime, shell('sleep 300'));
+  // Whether the engine ends the output or cuts it is a race.
+  for (let round = 0; round < 3; round += 1) {
+    const session = await runtime.exec(id, { command: ['absent'], tty: false, stdin: false });
+    await t.notThrowsAsync(session.output.pump(() => undefined));
+    await t.throwsAsync(session.exited, { code: 'RUNTIME_START_FAILED', message: /"absent".*not found/ });
+  }
+});
+
 onContainerd('containerd: a privileged container is made; not every machine may start one', async (t) => {
   const { runtime } = open(t);
   await runtime.ensureImage('kontiki/demo', 'IfNotPresent');

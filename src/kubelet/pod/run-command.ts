@@ -1,0 +1,38 @@
+/** Runs the command of an exec probe or hook in a container. */
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Runtime } from '#src/base/ports/runtime.ts';
+
+const OUTPUT_CHARACTERS_MAX = 10 * 1024;
+
+export interface CommandResult {
+  exitCode: number;
+  /** The beginning of its standard output and error. */
+  output: string;
+  /** The time ran out, and the command was ended. */
+  isLate: boolean;
+}
+
+/** Rejects if the command cannot start or the engine cuts the session. */
+export async function runCommand(
+  { runtime, clock }: { runtime: Pick<Runtime, 'exec'>; clock: Clock },
+  { containerId, command, timeoutMs }: { containerId: string; command: string[]; timeoutMs: number },
+): Promise<CommandResult> {
+  const session = await runtime.exec(containerId, { command, tty: false, stdin: false });
+  let output = '';
+  let isLate = false;
+  const timer = clock.after(timeoutMs, () => {
+    isLate = true;
+    session.cancel();
+  });
+  // Both can fail, in either order, and a rejection that nobody awaits stops the node.
+  const [exit, pumped] = await Promise.allSettled([
+    session.exited,
+    session.output.pump((chunk) => {
+      if (output.length < OUTPUT_CHARACTERS_MAX) output += new TextDecoder().decode(chunk);
+    }),
+  ]);
+  timer.cancel();
+  if (exit.status === 'rejected') throw exit.reason;
+  if (pumped.status === 'rejected') throw pumped.reason;
+  return { exitCode: exit.value.exitCode, output, isLate };
+}
