@@ -7,6 +7,7 @@ import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Key, StoreEvent, Value } from '#src/base/store/command.ts';
+import { WeakCache } from '#src/base/weak-cache.ts';
 import { type Keyring, prefixesIn } from './keyring.ts';
 import { isSealed, keyIdOf, openValue } from './sealed-value.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
@@ -35,8 +36,7 @@ export class Opener {
   readonly #crypto: Crypto;
   readonly #keyring: Keyring;
   readonly #log: Log;
-  readonly #opened = new Map<Value, Value>();
-  #bytes = 0;
+  readonly #opened = new WeakCache<Value, Value>(OPENED_BYTES_MAX);
   readonly #reported = new Set<string>();
 
   constructor(of: { crypto: Crypto; keyring: Keyring; log: Log }) {
@@ -66,13 +66,7 @@ export class Opener {
     } catch (error) {
       return this.#report(key, value, messageOf(error));
     }
-    this.#opened.set(value, opened);
-    this.#bytes += opened.bytes.length;
-    for (const [oldest, { bytes }] of this.#opened) {
-      if (this.#bytes <= OPENED_BYTES_MAX) break;
-      this.#opened.delete(oldest);
-      this.#bytes -= bytes.length;
-    }
+    this.#opened.set(value, opened, opened.bytes.buffer.byteLength);
     return opened;
   }
 

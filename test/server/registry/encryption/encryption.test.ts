@@ -1,4 +1,6 @@
 /** Encryption at rest, seen from the API and from the store. */
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import test from 'ava';
 import { CONFIG_MAPS, SECRETS } from '#src/api/resources.ts';
 import type { KubeObject } from '#src/api/object.ts';
@@ -37,6 +39,26 @@ test('the store has a Secret encrypted, and every verb works on it; other object
   await run(admin.create(CONFIG_MAPS, map as KubeObject));
   const stored = replica.store.get('/registry/core/configmaps/default/c');
   t.regex(new TextDecoder().decode(stored?.bytes), /^\{"apiVersion":"v1".*"data":\{"a":"b"\}/);
+});
+
+test('reading a Secret keeps no old version of it in memory once the store has dropped it', async (t) => {
+  setFlagsFromString('--expose-gc');
+  const collect = runInNewContext('gc') as () => void;
+  const { run, admin, begin, create, replica } = sealedFixture();
+  await begin();
+  await create();
+  const versions: WeakRef<object>[] = [];
+  for (let round = 0; round < 50; round += 1) {
+    await run(admin.patch(SECRETS, 'db', { type: 'merge', body: { data: { round: btoa(`${round}`) } } }, PLACE));
+    versions.push(new WeakRef(replica.store.get(secretKey('db')) as object));
+  }
+  replica.compact(replica.store.revision);
+  // The target of a WeakRef lives to the end of the turn.
+  await new Promise<void>((resolve) => void setImmediate(resolve));
+  collect();
+  const held = versions.filter((version) => version.deref() !== undefined).length;
+  t.true(held <= 5, `${held} of 50 versions are held`);
+  t.is((await run(admin.get<Secret>(SECRETS, 'db', PLACE))).data['round'], btoa('49'));
 });
 
 test('a Secret that a new cluster gets before its first key waits for it', async (t) => {
