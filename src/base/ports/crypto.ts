@@ -104,3 +104,10 @@ export interface Crypto {
   /** Constant-time comparison. */
   equal(a: Uint8Array, b: Uint8Array): boolean;
 }
+
+/** What the real driver can fail with, as `operation CODE`. test/base/ports/failures.test.ts holds driver and simulator to it. */
+export const CRYPTO_FAILURES = [
+  'describeCertificate CERTIFICATE_INVALID',
+  'signRequest CERTIFICATE_INVALID',
+  'open SEAL_BROKEN',
+] as const;

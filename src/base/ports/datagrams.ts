@@ -51,3 +51,12 @@ export interface Datagrams {
     timeoutMs: number;
   }): Promise<Uint8Array>;
 }
+
+/** What the real driver can fail with, as `operation CODE`. test/base/ports/failures.test.ts holds driver and simulator to it. */
+export const DATAGRAM_FAILURES = [
+  'serve DATAGRAM_ADDRESS_IN_USE',
+  'serve DATAGRAM_PERMISSION',
+  'serve DATAGRAM_ADDRESS',
+  'ask DATAGRAM_TIMEOUT',
+  'ask DATAGRAM_UNREACHABLE',
+] as const;

@@ -208,3 +208,12 @@ export interface Dataplane {
   /** Remove what this cluster made (veths, tables, addresses); on a clean `down`. */
   removeAll(): Promise<void>;
 }
+
+/** What the real drivers can fail with, as `operation CODE`. test/base/ports/failures.test.ts holds drivers and simulator to it. */
+export const DATAPLANE_FAILURES = [
+  'prepareNode DATAPLANE_SYSCTL',
+  'acquire DATAPLANE_LOCK',
+  'acquire DATAPLANE_RELEASED',
+  'attachPod DATAPLANE_NAMESPACE',
+  'applyServices DATAPLANE_COMMAND',
+] as const;

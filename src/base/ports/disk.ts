@@ -47,3 +47,18 @@ export interface Disk {
    */
   lock(lost?: (fault: Fault) => void): Promise<void>;
 }
+
+/** What the real driver can fail with, as `operation CODE`. test/base/ports/failures.test.ts holds driver and simulator to it. */
+export const DISK_FAILURES = [
+  'open DISK_NOT_FOUND',
+  'open DISK_PERMISSION',
+  'open DISK_IO',
+  'read DISK_IO',
+  'write DISK_FULL',
+  'write DISK_IO',
+  'sync DISK_IO',
+  'rename DISK_NOT_FOUND',
+  'remove DISK_IO',
+  'syncDirectory DISK_NOT_FOUND',
+  'lock DISK_LOCKED',
+] as const;

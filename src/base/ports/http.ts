@@ -195,3 +195,17 @@ export interface Http {
   /** Resolves with the head, for which `timeoutMs` counts. Faults: those of `fetch`. */
   open(options: HttpOpenOptions): Promise<HttpAnswer>;
 }
+
+/** What the real driver can fail with, as `operation CODE`. test/base/ports/failures.test.ts holds driver and simulator to it. */
+export const HTTP_FAILURES = [
+  'serve HTTP_ADDRESS_IN_USE',
+  'serve HTTP_ADDRESS_UNAVAILABLE',
+  'serve HTTP_PERMISSION',
+  'fetch HTTP_UNREACHABLE',
+  'fetch HTTP_TIMEOUT',
+  'fetch HTTP_CERTIFICATE',
+  'fetch HTTP_BODY_TOO_LARGE',
+  'body HTTP_BODY_TOO_LARGE',
+  'body HTTP_BODY_TIMEOUT',
+  'body HTTP_ABORTED',
+] as const;

@@ -49,12 +49,12 @@ export interface Peers {
   send(to: NodeName, channel: string, message: unknown): void;
   onMessage(channel: string, handle: (from: NodeName, message: unknown) => void): void;
   /**
-   * Ask and wait. Faults: WIRE_UNREACHABLE (never sent), WIRE_TIMEOUT and WIRE_LOST (outcome unknown),
-   * or the Fault the other side threw, with its code and retry.
+   * Ask and wait. Faults: WIRE_UNREACHABLE, WIRE_OVERLOADED and WIRE_NO_METHOD (never executed), WIRE_TIMEOUT and WIRE_LOST (outcome
+   * unknown), the Fault that the handler threw, with its code and retry, or WIRE_HANDLER if it threw something else.
    */
   request(to: NodeName, method: string, payload: unknown, options: { timeoutMs: number }): Promise<unknown>;
   onRequest(method: string, handle: (from: NodeName, payload: unknown) => Promise<unknown>): void;
-  /** Open a flow-controlled byte stream over the bulk link. Faults: WIRE_UNREACHABLE, WIRE_REFUSED. */
+  /** Open a flow-controlled byte stream over the bulk link. Faults: WIRE_UNREACHABLE, WIRE_REFUSED, WIRE_OVERLOADED, WIRE_LOST. */
   openStream(to: NodeName, method: string, header: unknown): Promise<ByteStream>;
   /** The handler owns the stream; throwing a Fault refuses it and reaches the opener. */
   onStream(method: string, handle: (from: NodeName, header: unknown, stream: ByteStream) => Promise<void>): void;
@@ -64,3 +64,20 @@ export interface Peers {
   /** A hint that a link to this node closed; an unresponsive node is detected by timeouts, not by this. */
   onDisconnect(handle: (name: NodeName, reason: string) => void): void;
 }
+
+/** What the wire can fail with, as `operation CODE`. test/base/ports/failures.test.ts holds driver and simulator to it. */
+export const PEER_FAILURES = [
+  'request WIRE_UNREACHABLE',
+  'request WIRE_TIMEOUT',
+  'request WIRE_LOST',
+  'request WIRE_OVERLOADED',
+  'request WIRE_NO_METHOD',
+  'request WIRE_HANDLER',
+  'openStream WIRE_UNREACHABLE',
+  'openStream WIRE_REFUSED',
+  'openStream WIRE_OVERLOADED',
+  'openStream WIRE_LOST',
+  'read WIRE_LOST',
+  'read WIRE_CANCELLED',
+  'write WIRE_LOST',
+] as const;

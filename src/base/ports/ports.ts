@@ -1,7 +1,7 @@
 /**
  * The ports: every effect a node can have on the world, as interfaces. `drivers/` has the
  * real ones, `sim/` the simulated ones; one contract suite under test/base/ports runs on both.
- * Owns: interfaces only. Imports: std.
+ * Owns: interfaces, and for each the list of its failures (`DISK_FAILURES` and so on). Imports: std.
  * Read next: clock.ts, disk.ts, transport.ts, http.ts, transport.ts, runtime.ts, volumes.ts,
  * dataplane.ts.
  */

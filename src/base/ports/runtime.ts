@@ -421,3 +421,24 @@ export interface ContainerLogs {
   /** Stops keeping the folders up to date. Their content stays, since the containers run on. */
   stop(): void;
 }
+
+/**
+ * What the real drivers can fail with, as `operation CODE`. test/base/ports/failures.test.ts holds drivers and simulator to it.
+ * The ports Volumes and Prober share these codes.
+ */
+export const RUNTIME_FAILURES = [
+  'ping RUNTIME_UNAVAILABLE',
+  'ping RUNTIME_PERMISSION',
+  'runSandbox RUNTIME_REFUSED',
+  'runSandbox RUNTIME_UNSUPPORTED',
+  'inspectContainer RUNTIME_NOT_FOUND',
+  'startContainer RUNTIME_START_FAILED',
+  'dial RUNTIME_DIAL',
+  'ensureImage RUNTIME_IMAGE_PULL',
+  'ensureImage RUNTIME_IMAGE_NEVER_PULL',
+  'ensureImage RUNTIME_IMAGE_PRIVATE',
+  'loadImages RUNTIME_IMAGE_LOAD',
+  'openHostPath RUNTIME_VOLUME',
+  'makeEmptyDir RUNTIME_VOLUME_LOST',
+  'probe RUNTIME_PROBE',
+] as const;

@@ -58,7 +58,7 @@ export interface Guests {
 }
 
 export interface Transport {
-  /** Faults: NETWORK_ADDRESS_IN_USE names the address. */
+  /** Faults: NETWORK_ADDRESS_IN_USE and NETWORK_LISTEN name the address. */
   listen(options: {
     host: string;
     port: number;
@@ -80,3 +80,12 @@ export interface Transport {
     timeoutMs: number;
   }): Promise<Link>;
 }
+
+/** What the real driver can fail with, as `operation CODE`. test/base/ports/failures.test.ts holds driver and simulator to it. */
+export const TRANSPORT_FAILURES = [
+  'listen NETWORK_ADDRESS_IN_USE',
+  'listen NETWORK_LISTEN',
+  'connect NETWORK_UNREACHABLE',
+  'connect NETWORK_TIMEOUT',
+  'connect NETWORK_CERTIFICATE',
+] as const;

@@ -13,7 +13,7 @@ import { estimateBytes, Outbox } from './outbox.ts';
 
 /** Fire-and-forget messages are dropped above this; consensus sends them again. */
 const SEND_BUFFER_BYTES_MAX = 16 * 1024 * 1024;
-const REQUESTS_MAX = 10_000;
+export const REQUESTS_MAX = 10_000;
 
 export interface PeerLink {
   readonly hello: Hello | undefined;

@@ -250,6 +250,8 @@ export interface Place {
   readonly ends: Set<End>;
 }
 
+export type BindError = 'no such address' | 'no permission';
+
 /** The listener's reply to a caller: an answer, or the fault that the caller gets. */
 export type Verdict = { answer: unknown } | { refused: Fault };
 
@@ -302,6 +304,8 @@ export class Fabric {
   readonly #homes = new Map<string, Place>();
   #nextPort = firstEphemeralPort;
   quality: Quality = lanQuality;
+  /** Hosts on which nobody can listen: the machine lacks the address, or the process the privilege. */
+  readonly unbindable = new Map<string, BindError>();
   /** Called for every item that is sent. */
   observe: (sent: { from: string; to: string; bytes: number }) => void = () => undefined;
   /** The largest number of bytes that ever waited on one connection. */

@@ -2,6 +2,7 @@
 import { Fault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { DatagramClient, Datagrams, DatagramServer } from '#src/base/ports/datagrams.ts';
+import type { BindError } from './connection.ts';
 
 const DELAY_MS = 0.1;
 const FIRST_FREE_PORT = 40_000;
@@ -15,11 +16,13 @@ interface Listener {
 /** Listeners by address, shared by the machines that see the same addresses. */
 export interface SimDatagramNet {
   listeners: Map<string, Listener[]>;
+  /** Hosts on which nobody can listen. */
+  unbindable: Map<string, BindError>;
   asked: number;
 }
 
 export function createSimDatagramNet(): SimDatagramNet {
-  return { listeners: new Map(), asked: 0 };
+  return { listeners: new Map(), unbindable: new Map(), asked: 0 };
 }
 
 export interface SimDatagrams extends Datagrams {
@@ -45,6 +48,9 @@ export function createSimDatagrams(
       let port = wanted === 0 ? FIRST_FREE_PORT : wanted;
       while (wanted === 0 && net.listeners.has(`${host}:${port}`)) port += 1;
       const key = `${host}:${port}`;
+      const error = net.unbindable.get(host);
+      const code = error === 'no permission' ? 'DATAGRAM_PERMISSION' : 'DATAGRAM_ADDRESS';
+      if (error !== undefined) return Promise.reject(new Fault(code, `cannot listen on ${key}: ${error}`, 'later'));
       const others = net.listeners.get(key) ?? [];
       if (others.some((other) => !other.shared || !shared))
         return Promise.reject(new Fault('DATAGRAM_ADDRESS_IN_USE', `${key} is in use by another program`, 'later'));

@@ -1,6 +1,13 @@
 /** The data plane of the simulator: remembers its rules. The first node that asks owns it. */
-import { assert } from '#src/base/fault.ts';
-import type { Dataplane, NodeNetwork, PodAttachment, ServicePort, TestResult } from '#src/base/ports/dataplane.ts';
+import { assert, Fault } from '#src/base/fault.ts';
+import type {
+  DATAPLANE_FAILURES,
+  Dataplane,
+  NodeNetwork,
+  PodAttachment,
+  ServicePort,
+  TestResult,
+} from '#src/base/ports/dataplane.ts';
 
 /** Shared by the nodes of one simulated host. */
 export interface SimDataplaneHost {
@@ -12,6 +19,8 @@ export interface SimDataplaneHost {
   announced: readonly string[];
   /** Why no connection of a Pod passes on this host; undefined if they do. */
   failure?: string | undefined;
+  /** While set, this operation fails with this code. */
+  refusal?: (typeof DATAPLANE_FAILURES)[number] | undefined;
 }
 
 export function createSimDataplaneHost(): SimDataplaneHost {
@@ -27,6 +36,12 @@ export function createSimDataplane(host: SimDataplaneHost): SimDataplane {
   const me = {};
   let network: NodeNetwork | undefined;
 
+  function refusalOf(operation: keyof Dataplane): Promise<never> | undefined {
+    const [refused, code = ''] = host.refusal?.split(' ') ?? [];
+    if (refused !== operation) return undefined;
+    return Promise.reject(new Fault(code, `the simulated data plane fails ${operation}`, 'later'));
+  }
+
   function give(): void {
     if (host.owner === me) {
       const next = host.waiting.shift();
@@ -40,10 +55,14 @@ export function createSimDataplane(host: SimDataplaneHost): SimDataplane {
   return {
     capabilities: () => Promise.resolve({ mode: 'sim', limits: [], ipv6: true }),
     prepareNode(next) {
+      const refusal = refusalOf('prepareNode');
+      if (refusal !== undefined) return refusal;
       network = next;
       return Promise.resolve();
     },
     acquire() {
+      const refusal = refusalOf('acquire');
+      if (refusal !== undefined) return refusal;
       assert(network, 'prepareNode comes before acquire');
       if (host.owner === undefined || host.owner === me) {
         host.owner = me;
@@ -55,6 +74,8 @@ export function createSimDataplane(host: SimDataplaneHost): SimDataplane {
     claimAddress: () => Promise.resolve(),
     useCarrier: () => false,
     attachPod(pod) {
+      const refusal = refusalOf('attachPod');
+      if (refusal !== undefined) return refusal;
       host.pods.set(pod.podUid, pod);
       return Promise.resolve();
     },
@@ -63,6 +84,8 @@ export function createSimDataplane(host: SimDataplaneHost): SimDataplane {
       return Promise.resolve();
     },
     applyServices(services) {
+      const refusal = refusalOf('applyServices');
+      if (refusal !== undefined) return refusal;
       assert(host.owner === me, 'only the owner of the data plane applies rules');
       host.services = services;
       return Promise.resolve();

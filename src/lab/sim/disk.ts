@@ -21,6 +21,10 @@ export interface DiskFaults {
   /** The number of following syncs that fail with DISK_IO. Their data is then lost without another error. */
   failSyncs: number;
   failWrites: number;
+  /** The number of following opens that fail with DISK_IO, as when the process has too many open files. */
+  failOpens: number;
+  /** The kernel has remounted the file system read-only: no file can be opened or written (DISK_PERMISSION). */
+  readOnly: boolean;
   /** Added to every sync: the slow or, with Infinity, the hung disk. */
   syncDelayMs: number;
   /** The number of bytes by which files may still grow before the disk is full. */
@@ -79,6 +83,8 @@ class MemoryDisk implements SimDisk {
     full: false,
     failSyncs: 0,
     failWrites: 0,
+    failOpens: 0,
+    readOnly: false,
     syncDelayMs: 0,
     spaceBytes: Number.POSITIVE_INFINITY,
     crashInCalls: 0,
@@ -107,6 +113,8 @@ class MemoryDisk implements SimDisk {
 
   open(path: string, options: { create?: boolean } = {}): Promise<DiskFile> {
     return this.#call(this.#delays.write, () => {
+      if (this.faults.readOnly) throw readOnly('open', path);
+      if (this.#takeFault('failOpens')) throw ioFault('open', path);
       const found = this.#names.file(checked(path));
       if (found !== undefined) return this.#handle(path, found);
       if (options.create !== true || !this.#names.hasDirectory(parentOf(path))) throw notFound('open', path);
@@ -231,6 +239,10 @@ class MemoryDisk implements SimDisk {
   /** A change counts as begun when it is asked for: a crash while it is in flight may keep parts of it. */
   #begin(path: string, inode: Inode, change: Change): Promise<void> {
     if (this.#crashed) return never();
+    if (this.faults.readOnly)
+      return this.#call(this.#delays.write, () => {
+        throw readOnly('write', path);
+      });
     const endsAt = change.kind === 'write' ? change.offset + change.bytes.length : change.size;
     const grows = Math.max(0, endsAt - inode.size);
     const refused =
@@ -283,7 +295,7 @@ class MemoryDisk implements SimDisk {
     if (this.faults.crashInCalls === 0) this.#onCrash();
   }
 
-  #takeFault(kind: 'failSyncs' | 'failWrites'): boolean {
+  #takeFault(kind: 'failSyncs' | 'failWrites' | 'failOpens'): boolean {
     if (this.faults[kind] <= 0) return false;
     this.faults[kind] -= 1;
     return true;
@@ -325,6 +337,10 @@ function notFound(verb: string, path: string): Fault {
 
 function ioFault(verb: string, path: string): Fault {
   return new Fault('DISK_IO', `could not ${verb} ${path}: input/output error; check the disk`, 'never');
+}
+
+function readOnly(verb: string, path: string): Fault {
+  return new Fault('DISK_PERMISSION', `could not ${verb} ${path}: the file system is read-only`, 'never');
 }
 
 function full(verb: string, path: string): Fault {

@@ -18,7 +18,7 @@ import type {
   HttpServeOptions,
   HttpServerIdentity,
 } from '#src/base/ports/http.ts';
-import type { End, Fabric, Listener, Place } from './connection.ts';
+import type { BindError, End, Fabric, Listener, Place } from './connection.ts';
 import { describeCertificate, holdsKey, verifyCertificate } from './crypto.ts';
 import type { SimNetwork } from './transport.ts';
 
@@ -100,19 +100,24 @@ class HttpAt implements SimHttpClient {
         const message = item as Message;
         if (message.type !== 'request') return;
         active.add(end);
-        options.handle(
-          requestOf(message, client, remoteAddress),
-          responseOf(end, place, () => active.delete(end)),
-        );
+        const response = responseOf(end, place, () => active.delete(end));
+        const request = requestOf(message, client, remoteAddress);
+        const announced = Number(request.headers['content-length'] ?? 0);
+        const body: HttpRequest['body'] = (limits) =>
+          announced > message.body.length && message.body.length <= limits.bytesMax
+            ? missingBody(place, response, limits.timeoutMs)
+            : request.body(limits);
+        options.handle({ ...request, body }, response);
       });
       return { answer: identity.certificatePem };
     };
     for (const { host, port, shared } of options.listen) {
-      const listener = this.#fabric.listen(place, { host, port, accept, ...(shared === undefined ? {} : { shared }) });
+      const error = this.#fabric.unbindable.get(host);
+      const wanted = { host, port, accept, ...(shared === undefined ? {} : { shared }) };
+      const listener = error === undefined ? this.#fabric.listen(place, wanted) : undefined;
       if (!listener) {
         for (const one of listeners) one.close();
-        const message = `${host}:${port} is in use by another process; stop it, or choose another port (--port)`;
-        return Promise.reject(new Fault('HTTP_ADDRESS_IN_USE', message, 'never'));
+        return Promise.reject(listenFault(`${host}:${port}`, error));
       }
       listeners.push(listener);
     }
@@ -239,8 +244,8 @@ class HttpAt implements SimHttpClient {
         const { pathname, search, host } = new URL(options.url);
         const headers = {
           host,
-          ...options.headers,
           ...(options.body ? { 'content-length': String(body.length) } : {}),
+          ...options.headers,
         };
         const message: Message = { type: 'request', method: options.method, url: pathname + search, headers, body };
         end.send(message, headBytes + body.length);
@@ -306,6 +311,29 @@ function requestOf(
         ? Promise.resolve(message.body)
         : Promise.reject(new Fault('HTTP_BODY_TOO_LARGE', `the body is larger than ${bytesMax} bytes`, 'never')),
   };
+}
+
+/** The client has sent less than it announced. */
+function missingBody({ clock }: Place, response: HttpResponse, timeoutMs: number): Promise<never> {
+  return new Promise((_, reject) => {
+    clock.after(timeoutMs, () =>
+      reject(new Fault('HTTP_BODY_TIMEOUT', `the body did not arrive within ${timeoutMs} ms`, 'never')),
+    );
+    response.onClose(() =>
+      reject(new Fault('HTTP_ABORTED', 'the client went away before the end of the body', 'never')),
+    );
+  });
+}
+
+function listenFault(where: string, error: BindError | undefined): Fault {
+  if (error !== undefined)
+    return new Fault(
+      error === 'no permission' ? 'HTTP_PERMISSION' : 'HTTP_ADDRESS_UNAVAILABLE',
+      `${where}: ${error}`,
+      'never',
+    );
+  const message = `${where} is in use by another process; stop it, or choose another port (--port)`;
+  return new Fault('HTTP_ADDRESS_IN_USE', message, 'never');
 }
 
 function responseOf(end: End, place: Place, forget: () => void): HttpResponse {

@@ -31,7 +31,7 @@ export interface SimProgram {
   stopSignal?: string;
   /** The termination message. */
   lastWords?: string;
-  pull?: 'fails' | 'absent';
+  pull?: 'fails' | 'absent' | 'private';
   /** The error for a command that does not exist. */
   startFails?: string;
   /** Answers HTTP and TCP probes; an Error is a refused connection. */
@@ -52,6 +52,8 @@ export interface SimRuntimeHost {
   latency: { pull: number; sandbox: number; create: number; start: number; probe: number };
   /** While set, every call is refused with RUNTIME_UNAVAILABLE: the engine is down, containers keep running. */
   down: boolean;
+  /** While set, the engine runs and refuses every call with this code. */
+  refusal?: 'RUNTIME_PERMISSION' | 'RUNTIME_REFUSED' | 'RUNTIME_UNSUPPORTED';
   readonly sandboxes: Map<string, SandboxState & { node: string }>;
   readonly containers: Map<string, SimContainer>;
   readonly volumes: Map<string, Record<string, { content: Uint8Array; mode: number }>>;
@@ -158,6 +160,7 @@ export function callsTo(
 ): { check: () => void; take: (ms: number) => Promise<void> } {
   function check(): void {
     if (host.down) throw new Fault('RUNTIME_UNAVAILABLE', 'the simulated container engine is down', 'later');
+    if (host.refusal !== undefined) throw new Fault(host.refusal, 'the simulated container engine refuses', 'never');
   }
   return {
     check,

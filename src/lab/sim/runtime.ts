@@ -271,7 +271,7 @@ function sessionCalls(access: Access): Pick<Runtime, 'logs' | 'exec' | 'attach' 
       return result instanceof Error ? failedSession(result) : session(result);
     },
     attach: () => Promise.reject(new Fault('RUNTIME_UNSUPPORTED', 'the simulated engine has no attach', 'never')),
-    dial: () => Promise.reject(new Fault('RUNTIME_UNSUPPORTED', 'the simulated engine has no ports to dial', 'never')),
+    dial: () => Promise.reject(new Fault('RUNTIME_DIAL', 'the simulated engine has no ports to dial', 'never')),
   };
 }
 
@@ -313,6 +313,7 @@ function imageCalls({
       if (policy === 'Never' && pull === 'absent')
         throw new Fault('RUNTIME_IMAGE_NEVER_PULL', `the image ${image} is not here`, 'never');
       if (policy !== 'Never') await take(host.latency.pull);
+      if (pull === 'private') throw new Fault('RUNTIME_IMAGE_PRIVATE', `this Pod may not use ${image}`, 'later');
       if (pull === 'fails') throw new Fault('RUNTIME_IMAGE_PULL', `no such image: ${image}`, 'later');
       const { user = '' } = host.programs.get(image) ?? {};
       return { imageId: `sim:${image}`, pulled: policy === 'Always', bytes: 1, user };
@@ -320,7 +321,7 @@ function imageCalls({
     listImages: () =>
       Promise.resolve([...host.programs.keys()].map((name) => ({ id: `sim:${name}`, names: [name], bytes: 1 }))),
     saveImage: () => Promise.reject(new Fault('RUNTIME_UNSUPPORTED', 'simulated images are names', 'never')),
-    loadImages: () => Promise.reject(new Fault('RUNTIME_UNSUPPORTED', 'simulated images are names', 'never')),
+    loadImages: () => Promise.reject(new Fault('RUNTIME_IMAGE_LOAD', 'simulated images are names', 'never')),
     removeUnusedImage: () => Promise.resolve(host.unusedImages.pop()),
   };
 }

@@ -82,6 +82,11 @@ function networkOf(fabric: Fabric, place: Place, troubles: Troubles): Transport 
   const { refused, accepted: doors, garbled } = troubles;
   return {
     listen({ host, port, identity: first, frameBytesMax, accept, guests }) {
+      const error = fabric.unbindable.get(host);
+      if (error !== undefined)
+        return Promise.reject(
+          new Fault('NETWORK_LISTEN', `cannot listen on peer address ${host}:${port}: ${error}`, 'never'),
+        );
       let identity = first;
       const accepted = new Set<End>();
       const isTrusted = ({ certificatePem, privateKeyPem }: Hello, authorityPem: string): boolean =>

@@ -6,7 +6,7 @@
  */
 import type { ByteStream, Peers, PeerState } from '#src/base/ports/peers.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
-import { Fault } from '#src/base/fault.ts';
+import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import { PING_INTERVAL_MS } from '#src/consensus/wire/heartbeat.ts';
 import type { NodeClock, World } from '../clock.ts';
 import type { Prng } from '../random.ts';
@@ -26,6 +26,13 @@ export interface PlainQuality {
   replayChance: number;
   /** The chance that a request is delivered again much later, after many newer ones. */
   lateRequestChance?: number;
+  /**
+   * The chance that a link breaks while a request is under way. Where it is given, the end of any link fails the requests that wait on
+   * it with WIRE_LOST, as the wire does. Without it they run into their timeout, as in the cases that earlier releases have saved.
+   */
+  breakChance?: number;
+  /** The chance that the wire refuses a request or a stream, because too many are under way. */
+  overloadChance?: number;
   /** True: messages may overtake each other; false: they arrive in the order in which they were sent. */
   reorder: boolean;
   /** The duration of each chunk of a snapshot. */
@@ -178,6 +185,11 @@ export class PlainNetwork {
     if (refused) this.place(id).peers?.breakStreams();
   }
 
+  /** Draws one of the newer flaws. A chance that is absent draws nothing. */
+  happens(chance = 0): boolean {
+    return chance > 0 && this.latecomers.chance(chance);
+  }
+
   takesStreams(id: NodeId): boolean {
     return !this.#noStreams.has(id);
   }
@@ -323,6 +335,8 @@ class PlainPeers implements Peers {
   readonly #addresses = new Map<NodeId, string>();
   /** Functions that end the streams of this process when it dies. */
   readonly #open = new Set<() => void>();
+  /** The requests without an answer: the node that was asked, and how to fail each. */
+  readonly #waiting = new Map<(fault: Fault) => void, NodeId>();
 
   constructor(network: PlainNetwork, place: Place, clock: NodeClock) {
     this.#network = network;
@@ -342,6 +356,8 @@ class PlainPeers implements Peers {
   }
 
   disconnected(name: NodeId, reason: string): void {
+    if (this.#network.quality.breakChance !== undefined)
+      for (const [fail, to] of this.#waiting) if (to === name) fail(lost(name, reason));
     for (const handle of this.#disconnects) handle(name, reason);
   }
 
@@ -354,27 +370,36 @@ class PlainPeers implements Peers {
     const [from, there] = [this.#place, network.place(to)];
     if (!this.alive || there.peers === undefined || !network.isOpen(from, there))
       return Promise.reject(unreachable(to));
+    if (network.happens(network.quality.overloadChance)) return Promise.reject(overloaded(to));
+    if (to !== this.self && network.happens(network.quality.breakChance)) network.breakLink(this.self, to);
     return new Promise((resolve, reject) => {
-      const timer = this.clock.after(timeoutMs, () =>
-        reject(new Fault('WIRE_TIMEOUT', `${to} did not answer`, 'later')),
-      );
+      const fail = (fault: Fault): void => settle(() => reject(fault));
+      const timer = this.clock.after(timeoutMs, () => fail(new Fault('WIRE_TIMEOUT', `${to} did not answer`, 'later')));
       const settle = (end: () => void): void => {
         timer.cancel();
+        this.#waiting.delete(fail);
         end();
       };
+      this.#waiting.set(fail, to);
       const ask = (peers: PlainPeers): void => {
         const answered = (end: () => void): void => {
           if (peers.alive)
             network.pass(there, from, network.delayMs(there, from), (asker) => asker === this && settle(end));
         };
         const handler = peers.#requests.get(method);
-        if (handler === undefined) return answered(() => reject(unreachable(to)));
+        if (handler === undefined)
+          return answered(() => reject(new Fault('WIRE_NO_METHOD', `${to} has no method '${method}'`, 'never')));
         handler(this.self, payload).then(
           (value) => {
             answered(() => resolve(value));
             again(handler);
           },
-          (error: Error) => answered(() => reject(error)),
+          (error: unknown) => {
+            const fault = isFault(error)
+              ? error
+              : new Fault('WIRE_HANDLER', `${method} failed: ${messageOf(error)}`, 'never');
+            answered(() => reject(fault));
+          },
         );
       };
       network.pass(from, there, network.delayMs(from, there), ask);
@@ -410,6 +435,11 @@ class PlainPeers implements Peers {
     const { chunkMs } = network.quality;
     if (!this.alive || far === undefined || !network.isOpen(here, there) || !network.takesStreams(to))
       return Promise.reject(unreachable(to));
+    if (network.happens(network.quality.overloadChance)) return Promise.reject(overloaded(to));
+    if (network.happens(network.quality.breakChance)) return Promise.reject(lost(to, 'the connection broke'));
+    // The replica of a process that still reads its disk has registered no handler.
+    if (network.quality.breakChance !== undefined && !far.#streams.has(method))
+      return Promise.reject(new Fault('WIRE_REFUSED', `no such stream method '${method}'`, 'later'));
     const carry = (from: Place, target: Place, receiver: PlainPeers, act: () => void, lost: () => void): void => {
       network.world.after(calmQuality.minMs + chunkMs, () => {
         if (target.peers !== receiver || !network.isOpen(from, target) || !network.isOpen(target, from)) lost();
@@ -480,4 +510,12 @@ class PlainPeers implements Peers {
 
 function unreachable(to: NodeId): Fault {
   return new Fault('WIRE_UNREACHABLE', `there is no link to ${to}`, 'later');
+}
+
+function lost(to: NodeId, reason: string): Fault {
+  return new Fault('WIRE_LOST', `the link to ${to} was lost (${reason}); the outcome is unknown`, 'later');
+}
+
+function overloaded(to: NodeId): Fault {
+  return new Fault('WIRE_OVERLOADED', `too many requests or streams to ${to} are under way`, 'later');
 }

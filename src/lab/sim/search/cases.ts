@@ -73,7 +73,7 @@ const knobs = fields({
   quality: fields({
     ...each(['minMs', 'jitterMs', 'tailChance', 'tailMax', 'chunkMs'], amount),
     ...each(['dropChance', 'duplicateChance', 'replayChance'], amount),
-    lateRequestChance: maybe(amount),
+    ...each(['lateRequestChance', 'breakChance', 'overloadChance'], maybe(amount)),
     reorder: flag,
   } satisfies Record<keyof Knobs['quality'], Rule>),
   clocks: fields({ wallOffsetMs: amount, driftPpm: amount }),
