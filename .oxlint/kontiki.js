@@ -43,7 +43,8 @@ const MAY_IMPORT = {
     'pkg:*',
     'node:*',
   ],
-  'volumes/shared': ['base', 'volumes', 'drivers/system/ffi.ts', 'node:*'],
+  'volumes/shared': ['base', 'volumes'],
+  'volumes/shared/linux': ['base', 'volumes', 'drivers', 'node:*'],
   // The process beside the node, and what it hosts.
   'telemetry/process': ['base', 'api', 'telemetry', 'kubelet', 'drivers/trust.ts', 'pkg:*', 'node:*'],
   dashboard: ['base', 'api', 'client', 'actors', 'network', 'server', 'telemetry'],
@@ -116,7 +117,7 @@ const APART = [
 /** Programs whose work is I/O. */
 const PROGRAMS = [
   'volumes/process',
-  'volumes/shared',
+  'volumes/shared/linux',
   'drivers',
   'host',
   'cli',

@@ -7,8 +7,8 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import type { ExecutionContext } from 'ava';
-import { mountFuse, unmount } from '#src/volumes/process/device.ts';
-import { openFuse } from '#src/volumes/process/fuse.ts';
+import { unmount } from '#src/volumes/process/device.ts';
+import { createSharesMachine } from '#src/volumes/shared/linux/machine.ts';
 import { SharedMount } from '#src/volumes/shared/mount.ts';
 import { answerTo, ATTRIBUTES, ENTRY, ERRNO, FRAME, frame, OP, requestIn } from '#src/volumes/shared/protocol.ts';
 import { inWorld, MAY_GROW } from './one-world.ts';
@@ -36,6 +36,15 @@ export const inFolders = (
     await story(nodes, folders);
     for (const node of nodes) await node.withdraw(id);
   });
+
+/** The test plays the home. */
+async function mountWithoutHome(folder: string): Promise<SharedMount> {
+  const machine = createSharesMachine();
+  const connection = await machine.mountFuse(folder, []);
+  const mount = new SharedMount({ connection, clock: machine.clock, random: machine.random, ended: () => undefined });
+  await mount.serve();
+  return mount;
+}
 
 /** From the first flag on that is for the process of a home. */
 function argumentsOf(pid: string): string {
@@ -158,11 +167,8 @@ export const SHARED_STORIES: Record<string, (t: ExecutionContext) => Promise<voi
 
   'programs wait as long as a home mounts its files anew, and hear no error': async (t) => {
     const folder = mkdtempSync(join(tmpdir(), 'kt-shared-'));
-    const descriptor = openFuse();
-    await mountFuse(descriptor, folder);
     const asked = new Map<number, Buffer>();
-    const mount = new SharedMount(descriptor, () => undefined);
-    await mount.serve();
+    const mount = await mountWithoutHome(folder);
     try {
       const send = (bytes: Buffer): void => void asked.set(bytes[0]!, bytes.subarray(1));
       const welcome = frame(FRAME.WELCOME, { mounted: '1', lost: [] });
@@ -192,10 +198,7 @@ export const SHARED_STORIES: Record<string, (t: ExecutionContext) => Promise<voi
 
   'a mount asks its home to sync what programs have left, after some seconds and at its end': async (t) => {
     const folder = mkdtempSync(join(tmpdir(), 'kt-shared-'));
-    const descriptor = openFuse();
-    await mountFuse(descriptor, folder);
-    const mount = new SharedMount(descriptor, () => undefined);
-    await mount.serve();
+    const mount = await mountWithoutHome(folder);
     const startMs = performance.now();
     const syncs: bigint[] = [];
     const answer = (unique: bigint, errno: number, body?: Buffer): void =>

@@ -1,7 +1,7 @@
 /** Volumes that several nodes use at once: their locks, and the home's answers, without a file system. shared-mounts.ts has real mounts. */
 import test from 'ava';
 import fc from '#test/support/fast-check.ts';
-import { FileError } from '#src/volumes/shared/libc.ts';
+import { FileError } from '#src/base/ports/home-file-system.ts';
 import { GRACE_MS, Home, SESSION_MS } from '#src/volumes/shared/home.ts';
 import { END, LockTable, type Lock } from '#src/volumes/shared/locks.ts';
 import { Cache } from '#src/volumes/shared/cache.ts';

@@ -15,7 +15,8 @@ import { readFlags } from '../usage.ts';
 
 export async function volumesCommand(args: string[]): Promise<number> {
   // This process starts it for the files of a shared volume.
-  if (args[0] === '--home') return await (await import('#src/volumes/shared/home-process.ts')).serveHome(args.slice(1));
+  if (args[0] === '--home')
+    return await (await import('#src/volumes/shared/linux/home-process.ts')).serveHome(args.slice(1));
   const { VolumesProcess } = await import('#src/volumes/process/process.ts');
   const { linuxMachine } = await import('#src/volumes/process/linux.ts');
   const { serveCsi } = await import('#src/volumes/process/csi.ts');

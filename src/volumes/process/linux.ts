@@ -3,6 +3,7 @@ import { closeSync } from 'node:fs';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { volumeDisk } from '#src/drivers/volume-disk.ts';
 import { createVolumeNetwork } from '#src/drivers/volume-network.ts';
+import { createSharesMachine } from '#src/volumes/shared/linux/machine.ts';
 import { Shares } from '#src/volumes/shared/shares.ts';
 import * as device from './device.ts';
 import { FuseFile, openFuse } from './fuse.ts';
@@ -25,6 +26,6 @@ export function linuxMachine(clock: Clock): Machine {
     },
     pid: process.pid,
     handOver,
-    createShares: (folder, host) => new Shares(folder, host),
+    createShares: (folder, host) => new Shares(folder, host, createSharesMachine()),
   };
 }

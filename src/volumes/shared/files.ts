@@ -6,11 +6,8 @@
  * A file's number is its inode number with the generation in the upper bits, as in an ext4 file handle (linux/exportfs.h,
  * FILEID_INO32_GEN).
  */
-import { closeSync, fdatasync, fsync, openSync, statfsSync } from 'node:fs';
-import { promisify } from 'node:util';
-import { command } from '#src/volumes/process/device.ts';
+import { FileError, type HomeFileSystem } from '#src/base/ports/home-file-system.ts';
 import { ATTRIBUTES, ENTRY, ERRNO, nodesIn, O, OP, OPEN_BYTES, ROOT, versionIn, type Request } from './protocol.ts';
-import { FileError, loadLibc } from './libc.ts';
 
 /** How long a kernel may cache a name or attributes. */
 const VALID_SECONDS = 1n;
@@ -67,8 +64,7 @@ function refuseAcls(name: Buffer): void {
 const pathOf = (descriptor: number): Buffer => Buffer.from(`/proc/self/fd/${descriptor}\0`);
 
 export class Files {
-  readonly #libc = loadLibc();
-  readonly #path: string;
+  readonly #libc: HomeFileSystem;
   readonly #root: number;
   readonly #rootNode: bigint;
   readonly #open = new Map<bigint, OpenNode>();
@@ -79,15 +75,12 @@ export class Files {
   readonly #status = Buffer.alloc(256);
   readonly #names = Buffer.allocUnsafeSlow(NAMES_BYTES);
 
-  /** `folder`: where the file system is mounted. */
-  constructor(folder: string) {
-    Error.stackTraceLimit = 0;
-    process.umask(0);
-    this.#path = folder;
-    this.#root = openSync(folder, 'r');
+  constructor(fileSystem: HomeFileSystem) {
+    this.#libc = fileSystem;
+    this.#root = fileSystem.root;
     this.#rootNode = this.#nodeAt(this.#root, Buffer.from('.\0'));
     if ((this.#rootNode & 0xffffffffn) !== EXT4_ROOT || this.#handle.readInt32LE(4) !== HANDLE_TYPE)
-      throw new Error(`${folder} is not the root of an ext4 file system`);
+      throw new Error('the folder of the home is not the root of an ext4 file system');
   }
 
   /** Keeps the file, even if unlinked, until it is released as many times. */
@@ -105,7 +98,7 @@ export class Files {
     const known = this.#open.get(node);
     if (known === undefined || (known.count -= count) > 0) return;
     this.#open.delete(node);
-    closeSync(known.descriptor);
+    this.#libc.close(known.descriptor);
   }
 
   /** The file with this name, which ends with a zero; undefined if there is none. */
@@ -124,8 +117,8 @@ export class Files {
 
   /** The free space for unprivileged programs. */
   get freeBytes(): number {
-    const { bavail, bsize } = statfsSync(`/proc/self/fd/${this.#root}`);
-    return bavail * bsize;
+    const { bavail, bsize } = this.#libc.space();
+    return Number(bavail * bsize);
   }
 
   /** Returns the content of the answer. Throws a FileError. */
@@ -278,7 +271,7 @@ export class Files {
     if (this.#folders.size > FOLDERS_MAX) {
       const [oldest, old] = this.#folders.entries().next().value!;
       this.#folders.delete(oldest);
-      closeSync(old);
+      this.#libc.close(old);
     }
     return descriptor;
   }
@@ -291,7 +284,7 @@ export class Files {
     try {
       return use(descriptor);
     } finally {
-      closeSync(descriptor);
+      this.#libc.close(descriptor);
     }
   }
 
@@ -302,7 +295,7 @@ export class Files {
     try {
       return use(descriptor);
     } finally {
-      closeSync(descriptor);
+      this.#libc.close(descriptor);
     }
   }
 
@@ -403,9 +396,8 @@ export class Files {
       if ((valid & SET.KILL_MARKS) !== 0) this.#clearSetId(at);
     }
     if ((valid & (SET.UID | SET.GID)) !== 0) {
-      const [uid, gid] = [SET.UID, SET.GID].map((flag, index) =>
-        (valid & flag) === 0 ? UNCHANGED : body.readUInt32LE(76 + 4 * index),
-      );
+      const uid = (valid & SET.UID) === 0 ? UNCHANGED : body.readUInt32LE(76);
+      const gid = (valid & SET.GID) === 0 ? UNCHANGED : body.readUInt32LE(80);
       libc.fchownat(at, EMPTY, uid, gid, AT_EMPTY_PATH);
     }
     if ((valid & SET.MODE) !== 0) libc.fchmodat(-1, path, body.readUInt32LE(68) & 0o7777, 0);
@@ -521,20 +513,17 @@ export class Files {
     // It must not be closed meanwhile.
     if (known !== undefined) this.retain(node);
     try {
-      await promisify((body.readUInt32LE(8) & 1) === 0 ? fsync : fdatasync)(descriptor);
-    } catch (error) {
-      throw new FileError(-((error as NodeJS.ErrnoException).errno ?? -ERRNO.EIO));
+      await this.#libc.sync(descriptor, (body.readUInt32LE(8) & 1) !== 0);
     } finally {
-      if (known === undefined) closeSync(descriptor);
+      if (known === undefined) this.#libc.close(descriptor);
       else this.release(node);
     }
     return EMPTY.subarray(1);
   }
 
-  /** Neither Node nor a call from this thread can do it while others are answered. */
   async #syncAll(): Promise<Buffer> {
     try {
-      await command('sync', ['-f', this.#path]);
+      await this.#libc.syncAll();
     } catch {
       // The caller falls back to syncing each file, and so learns which one fails.
       throw new FileError(ERRNO.ENOSYS);
@@ -543,7 +532,7 @@ export class Files {
   }
 
   #freeSpace(): Buffer {
-    const room = statfsSync(`/proc/self/fd/${this.#root}`, { bigint: true });
+    const room = this.#libc.space();
     const answer = Buffer.alloc(80);
     [room.blocks, room.bfree, room.bavail, room.files, room.ffree].forEach((value, index) =>
       answer.writeBigUInt64LE(value, index * 8),

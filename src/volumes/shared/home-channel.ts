@@ -1,26 +1,22 @@
 /** The pipe between the volume process and the process of a home. */
-import type { Socket } from 'node:net';
+import type { Pipe } from './ports.ts';
 
 /** Frame kinds: a machine's link has closed; the volume is unused. */
 export const [CLOSED, IDLE, READY, FINISH, FINISHED] = [100, 101, 102, 103, 104];
 /** Length of the rest (u32), length of the machine's name (u16), the name, the frame. */
-export function writeTo(channel: Socket, client: string, bytes: Uint8Array): void {
-  if (channel.destroyed) return;
+export function writeTo(pipe: Pipe, client: string, bytes: Uint8Array): void {
   const length = Buffer.byteLength(client);
   const head = Buffer.allocUnsafe(6 + length);
   head.writeUInt32LE(2 + length + bytes.length, 0);
   head.writeUInt16LE(length, 4);
   head.write(client, 6);
-  channel.cork();
-  channel.write(head);
-  channel.write(bytes);
-  channel.uncork();
+  pipe.write(head, bytes);
 }
 
-export function readFrom(channel: Socket, take: (client: string, frame: Buffer) => void): void {
+export function readFrom(pipe: Pipe, take: (client: string, frame: Buffer) => void): void {
   let chunks: Buffer[] = [];
   let [have, wanted] = [0, 4];
-  channel.on('data', (chunk: Buffer) => {
+  pipe.read((chunk) => {
     chunks.push(chunk);
     have += chunk.length;
     if (have < wanted) return;

@@ -1,16 +1,14 @@
 /**
  * The FUSE connection of a shared volume on this machine: requests come in, responses and notifications go out (linux/fuse.h,
  * 7.31).
- * Owns: the descriptor. mount.ts decides the responses.
+ * mount.ts decides the responses.
  */
-import { closeSync, writeSync } from 'node:fs';
-import { Socket } from 'node:net';
-import { messageOf } from '#src/base/fault.ts';
-import { pipeClass } from '#src/volumes/process/fuse.ts';
+import type { FuseConnection } from './ports.ts';
 import { answerTo, IN_HEAD, OP, OUT_HEAD, requestIn, type Request } from './protocol.ts';
 
 const WRITE_BYTES_MAX = 1024 * 1024;
 const PAGE_BYTES = 4096;
+export const REQUEST_BYTES_MAX = WRITE_BYTES_MAX + PAGE_BYTES;
 /** Requests that the kernel sends without waiting for answers. */
 const BACKGROUND_MAX = 64;
 /**
@@ -42,38 +40,21 @@ export interface KernelOptions {
 }
 
 export class Kernel {
-  readonly descriptor: number;
+  readonly #connection: FuseConnection;
   readonly #options: KernelOptions;
-  #socket: Socket | undefined;
-  #isEnded = false;
-  #isPaused = false;
   #hasEpochs = true;
 
-  /** `descriptor` is mounted already. */
-  constructor(descriptor: number, options: KernelOptions) {
-    this.descriptor = descriptor;
+  constructor(connection: FuseConnection, options: KernelOptions) {
+    this.#connection = connection;
     this.#options = options;
   }
 
+  get descriptor(): number {
+    return this.#connection.descriptor;
+  }
+
   async serve(): Promise<void> {
-    const Pipe = await pipeClass();
-    const handle = new Pipe(0);
-    const code = handle.open(this.descriptor);
-    if (code !== 0) throw new Error(`the descriptor of a FUSE folder cannot be watched: error ${code}`);
-    const buffer = Buffer.allocUnsafeSlow(WRITE_BYTES_MAX + PAGE_BYTES);
-    const callback = (length: number): boolean => {
-      this.#take(buffer.subarray(0, length));
-      return !this.#isPaused;
-    };
-    const options = { handle, onread: { buffer, callback } };
-    const socket = new Socket(options as unknown as ConstructorParameters<typeof Socket>[0]);
-    this.#socket = socket;
-    socket.on('error', () => undefined);
-    socket.on('close', () => {
-      this.#isEnded = true;
-      this.#options.ended();
-    });
-    socket.resume();
+    await this.#connection.serve({ take: (bytes) => this.#take(bytes), ended: () => this.#options.ended() });
   }
 
   #take(bytes: Buffer): void {
@@ -88,15 +69,11 @@ export class Kernel {
 
   /** While it is true, requests wait in the kernel. */
   set isPaused(isPaused: boolean) {
-    if (this.#socket === undefined || this.#isEnded || isPaused === this.#isPaused) return;
-    this.#isPaused = isPaused;
-    if (isPaused) this.#socket.pause();
-    else this.#socket.resume();
+    this.#connection.setPaused(isPaused);
   }
 
   close(): void {
-    if (this.#socket === undefined) closeSync(this.descriptor);
-    this.#socket?.destroy();
+    this.#connection.close();
   }
 
   answer(unique: bigint, errno: number, body?: Uint8Array): void {
@@ -104,14 +81,7 @@ export class Kernel {
   }
 
   write(answer: Uint8Array): void {
-    if (this.#isEnded) return;
-    try {
-      writeSync(this.descriptor, answer);
-    } catch (error) {
-      // ENOENT: the caller was interrupted, or the kernel does not know this file. ENODEV, EPERM: it was unmounted.
-      if (!['ENOENT', 'ENODEV', 'EPERM'].includes((error as NodeJS.ErrnoException).code ?? ''))
-        process.emitWarning(`a FUSE request was not answered: ${messageOf(error)}`);
-    }
+    this.#connection.write(answer);
   }
 
   /** Invalidates the file's attributes: the kernel asks again, and drops data that has changed. */
@@ -130,11 +100,7 @@ export class Kernel {
     const notice = Buffer.alloc(OUT_HEAD);
     notice.writeUInt32LE(notice.length, 0);
     notice.writeInt32LE(NOTIFY_INC_EPOCH, 4);
-    try {
-      writeSync(this.descriptor, notice);
-    } catch {
-      this.#hasEpochs = false;
-    }
+    this.#hasEpochs = this.#connection.tryWrite(notice);
   }
 }
 

@@ -8,7 +8,8 @@
  * local-answers.ts has the responses that the home has not recalled, and a machine that is alone with a file need not wait
  * for its writes (leases.ts).
  */
-import { randomInt, randomUUID } from 'node:crypto';
+import type { Clock, Timer } from '#src/base/ports/clock.ts';
+import type { Random } from '#src/base/ports/random.ts';
 import { OpenState } from './open-state.ts';
 import { Kernel } from './kernel.ts';
 import { LocalAnswers } from './local-answers.ts';
@@ -39,6 +40,7 @@ import {
   type Request,
   type Welcome,
 } from './protocol.ts';
+import type { FuseConnection } from './ports.ts';
 import { Unsynced } from './unsynced.ts';
 import { changesOf } from './operations.ts';
 import { MAKES_NAMES, giveHandle, shortened, askAgain, writtenAll } from './kernel-answers.ts';
@@ -80,10 +82,21 @@ export interface MountState {
   unsynced: string[];
 }
 
+export interface MountOptions {
+  connection: FuseConnection;
+  clock: Clock;
+  random: Random;
+  /** It was unmounted. */
+  ended: () => void;
+  /** What the previous process has passed on. */
+  before?: MountState | undefined;
+}
+
 export class SharedMount {
+  readonly #clock: Clock;
   readonly #kernel: Kernel;
   #isReleasing = false;
-  #session = randomUUID() as string;
+  readonly #session: string;
   readonly #pending = new Map<bigint, Pending>();
   #pendingBytes = 0;
   #lockWaits = 0;
@@ -101,21 +114,24 @@ export class SharedMount {
   /** Files that were made here lately, and have no capabilities yet. */
   readonly #made = new Set<bigint>();
   /** The home may still have cached responses to a previous process's requests. */
-  #nextOwn = OWN_FROM + 2n ** 14n * BigInt(randomInt(2 ** 47));
+  #nextOwn: bigint;
   /** Sends to the home; undefined while there is no link. */
   #send: ((frame: Buffer) => void) | undefined;
   #delayed: Buffer[] = [];
   #delayedBytes = 0;
-  #delay: NodeJS.Timeout | undefined;
+  #delay: Timer | undefined;
   #isWelcome = false;
   /** False: a home of an earlier release, which syncs only single files, or one that failed to sync all. */
   #syncsAll = true;
   #mounted: string | undefined;
-  #disconnectedSinceMs: number | undefined = performance.now();
+  #disconnectedSinceMs: number | undefined;
 
-  /** `descriptor` is mounted already. `ended`: it was unmounted. */
-  constructor(descriptor: number, ended: () => void, before?: MountState) {
-    this.#kernel = new Kernel(descriptor, { take: (request, bytes) => this.#take(request, bytes), ended });
+  constructor({ connection, clock, random, ended, before }: MountOptions) {
+    this.#clock = clock;
+    this.#session = before?.session ?? random.uuid();
+    this.#nextOwn = OWN_FROM + 2n ** 29n * BigInt(random.below(2 ** 32));
+    this.#disconnectedSinceMs = clock.monotonicMs();
+    this.#kernel = new Kernel(connection, { take: (request, bytes) => this.#take(request, bytes), ended });
     this.#held = new OpenState(before?.hello);
     this.#unsynced = new Unsynced(before?.unsynced.map(BigInt));
     this.#known = new LocalAnswers({
@@ -123,7 +139,6 @@ export class SharedMount {
       bring: (folder, files) => this.#ask(OP.BRING, folder, files),
     });
     if (before === undefined) return;
-    this.#session = before.session;
     this.#mounted = before.mounted;
     this.#others = before.hello.others ?? [];
     for (const text of before.pending) this.#keep(Buffer.from(text, 'base64'));
@@ -235,7 +250,7 @@ export class SharedMount {
     if (mayWait && this.#isTrusting && this.#delayedBytes + bytes.length < DELAYED_BYTES_MAX) {
       this.#delayed.push(bytes);
       this.#delayedBytes += bytes.length;
-      this.#delay ??= setTimeout(() => this.#sendDelayed(), DELAY_MS);
+      this.#delay ??= this.#clock.after(DELAY_MS, () => this.#sendDelayed());
     } else if (this.#delayed.length === 0) this.#send?.(bytes);
     else {
       this.#delayed.push(bytes);
@@ -244,7 +259,7 @@ export class SharedMount {
   }
 
   #sendDelayed(): void {
-    clearTimeout(this.#delay);
+    this.#delay?.cancel();
     this.#delay = undefined;
     const frames = this.#delayed;
     [this.#delayed, this.#delayedBytes] = [[], 0];
@@ -268,12 +283,12 @@ export class SharedMount {
 
   #renewLeases(): void {
     const content = Buffer.alloc(8);
-    content.writeDoubleLE(performance.now(), 0);
+    content.writeDoubleLE(this.#clock.monotonicMs(), 0);
     this.#sendFrame(frame(FRAME.TRUST, content));
   }
 
   get #isTrusting(): boolean {
-    return performance.now() < this.#trustedUntilMs;
+    return this.#clock.monotonicMs() < this.#trustedUntilMs;
   }
 
   /** No more recalls will come, so the cache cannot be trusted. */
@@ -371,7 +386,7 @@ export class SharedMount {
         }
     }
     const isHomeless =
-      this.#disconnectedSinceMs !== undefined && performance.now() - this.#disconnectedSinceMs > HOME_MS;
+      this.#disconnectedSinceMs !== undefined && this.#clock.monotonicMs() - this.#disconnectedSinceMs > HOME_MS;
     if (isHomeless) {
       this.#kernel.answer(unique, ERRNO.EIO);
       return;
@@ -414,7 +429,7 @@ export class SharedMount {
     else if (operation === OP.FSYNC || operation === OP.FSYNCDIR) this.#unsynced.begin(unique, node);
     // Nobody waits for a file to be closed.
     const isAnswered = operation === OP.RELEASE || isEarly(request);
-    const pending = { bytes, operation, node, sinceMs: performance.now(), isAnswered, changes };
+    const pending = { bytes, operation, node, sinceMs: this.#clock.monotonicMs(), isAnswered, changes };
     this.#pending.set(unique, pending);
     this.#pendingBytes += bytes.length;
     if (operation === OP.SETLKW) this.#lockWaits += 1;

@@ -10,19 +10,13 @@
  * Read next: protocol.ts (the messages), home.ts with leases.ts and files.ts, mount.ts with cache.ts;
  * src/volumes/process/process.ts (the caller).
  */
-import { spawn, type ChildProcess } from 'node:child_process';
-import { randomUUID } from 'node:crypto';
-import { writeFile } from 'node:fs/promises';
-import type { Socket } from 'node:net';
-import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { Fault, messageOf } from '#src/base/fault.ts';
-import * as device from '#src/volumes/process/device.ts';
-import { openFuse } from '#src/volumes/process/fuse.ts';
-import { bind } from '#src/volumes/process/mount-points.ts';
-import { Mounts, type StagedVolume } from '#src/volumes/process/mounts.ts';
+import { pause } from '#src/base/loop.ts';
+import type { Clock, Timer } from '#src/base/ports/clock.ts';
+import type { StagedVolume } from '#src/volumes/process/mounts.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import { SharedMount, type MountState } from './mount.ts';
+import type { FuseConnection, HomeProcess, SharesMachine, StoredMounts } from './ports.ts';
 import { FRAME, frame } from './protocol.ts';
 import { CLOSED, IDLE, READY, FINISH, FINISHED, writeTo, readFrom } from './home-channel.ts';
 
@@ -44,6 +38,8 @@ const READ_AHEAD_KB = 1024;
 const RELEASE_MS = 5000;
 /** The whole process has 4 s to end its volumes. */
 const STOP_MS = 1000;
+/** The time between two checks for pending requests. */
+const SETTLE_MS = 5;
 
 /** What a StorageClass may name in `mountOptions`. */
 export const MOUNT_OPTIONS: readonly string[] = ['ro', 'noatime', 'nodiratime', 'noexec', 'nosuid', 'nodev', 'sync'];
@@ -88,8 +84,7 @@ interface Used {
 
 interface RunningHome {
   path: string;
-  child: ChildProcess;
-  channel: Socket;
+  child: HomeProcess;
   mounted: string;
   /** How to answer each machine. */
   clients: Map<string, (frame: Buffer) => void>;
@@ -115,7 +110,9 @@ interface Held {
 export class Shares {
   readonly #folder: string;
   readonly #host: SharesHost;
-  #mounts!: Mounts;
+  readonly #machine: SharesMachine;
+  readonly #clock: Clock;
+  #mounts!: StoredMounts;
   readonly #used = new Map<string, Used>();
   readonly #homes = new Map<string, Promise<RunningHome>>();
   readonly #running = new Set<string>();
@@ -125,16 +122,18 @@ export class Shares {
   readonly #renewed = new Map<string, RunningHome['clients']>();
   /** Volumes whose file system stayed mounted while this process took over from another one. */
   readonly #mountedBefore = new Map<string, string>();
-  #ticking: NodeJS.Timeout | undefined;
+  #ticking: Timer | undefined;
   #isStopped = false;
 
-  constructor(folder: string, host: SharesHost) {
+  constructor(folder: string, host: SharesHost, machine: SharesMachine) {
+    this.#machine = machine;
+    this.#clock = machine.clock;
     this.#folder = folder;
     this.#host = host;
   }
 
   async open(): Promise<void> {
-    this.#mounts = await Mounts.open(join(this.#folder, 'shared.json'));
+    this.#mounts = await this.#machine.openMounts(`${this.#folder}/shared.json`);
   }
 
   has(id: string): boolean {
@@ -152,7 +151,7 @@ export class Shares {
   }
 
   isHomePath(path: string): boolean {
-    return path.startsWith(join(this.#folder, 'homes'));
+    return path.startsWith(`${this.#folder}/homes`);
   }
 
   // ── the calls of CSI ────────────────────────────────────────────────────────────────────────
@@ -161,31 +160,31 @@ export class Shares {
     let used = this.#used.get(id);
     if (used === undefined || used.hasEnded) {
       await this.#seal(id);
-      await device.unmount(path, '-l');
-      const descriptor = openFuse();
+      await this.#machine.unmount(path, { isLazy: true });
       // Each Pod's own mount is read-only, so that this one can be unmounted cleanly.
       const known = flags.filter((flag) => flag !== 'ro' && MOUNT_OPTIONS.includes(flag));
-      await device.mountFuse(descriptor, path, 'default_permissions', ...known);
+      const connection = await this.#machine.mountFuse(path, ['default_permissions', ...known]);
       const published = this.#mounts.of(id)?.published ?? [];
       await this.#mounts.set({ id, path, type: 'shared', flags, published });
-      used = this.#begin(id, descriptor);
+      used = this.#begin(id, connection);
       await used.mount.serve();
     }
-    for (const until = performance.now() + STAGE_MS; !used.mount.hasHome; await sleep(20))
-      if (performance.now() > until)
+    for (const until = this.#clock.monotonicMs() + STAGE_MS; !used.mount.hasHome; await pause(this.#clock, 20))
+      if (this.#clock.monotonicMs() > until)
         throw new Fault(
           'VOLUME_LATE',
           `no node serves the files of ${id} yet; its last home was ${used.home}`,
           'later',
         );
-    await readAhead(path);
+    // More than FUSE's default, since each request is a round trip to the home.
+    await this.#machine.setReadAhead(path, READ_AHEAD_KB);
   }
 
   async publish(id: string, path: string, isReadOnly: boolean): Promise<void> {
     const staged = this.#mounts.of(id);
     if (staged === undefined || !this.#used.has(id))
       throw new Fault('VOLUME_UNSTAGED', `the volume ${id} is not staged on this node`, 'later');
-    await bind(staged.path, path, { isReadOnly, isFile: false });
+    await this.#machine.bind(staged.path, path, isReadOnly);
     const others = staged.published.filter((other) => other.path !== path);
     await this.#mounts.set({ ...staged, published: [...others, { path, isReadOnly }] });
   }
@@ -199,8 +198,8 @@ export class Shares {
 
   async unstage(id: string, path: string): Promise<void> {
     const used = this.#used.get(id);
-    await device.unmount(path, ...(used === undefined ? ['-l'] : []));
-    if (used !== undefined) await settled([used], RELEASE_MS);
+    await this.#machine.unmount(path, { isLazy: used === undefined });
+    if (used !== undefined) await settled(this.#clock, [used], RELEASE_MS);
     used?.mount.close();
     this.#used.delete(id);
     await this.#mounts.delete(id);
@@ -224,7 +223,7 @@ export class Shares {
       if (this.#used.has(id) || !this.has(id)) return;
       try {
         await this.stage({ id, path, flags });
-        for (const { path: target, isReadOnly } of published) await bind(path, target, { isReadOnly, isFile: false });
+        for (const { path: target, isReadOnly } of published) await this.#machine.bind(path, target, isReadOnly);
       } catch (error) {
         this.#host.log(`${id} is not mounted again: ${messageOf(error)}`);
       }
@@ -242,15 +241,15 @@ export class Shares {
   async letGo(held: readonly Held[]): Promise<void> {
     this.#isStopped = true;
     for (const { mount } of this.#used.values()) mount.pause();
-    await settled([...this.#used.values()], RELEASE_MS);
+    await settled(this.#clock, [...this.#used.values()], RELEASE_MS);
     for (const [id, home] of this.#homes) {
       const running = await home.catch(() => undefined);
       if (running === undefined) continue;
       // Other machines say hello to the successor, and ask again for what was not answered.
-      await finish(running);
+      await finish(this.#clock, running);
       running.clients.clear();
       this.#mountedBefore.set(id, running.mounted);
-      await endOf(running);
+      await endOf(this.#clock, running);
       this.#homes.delete(id);
     }
     for (const one of held)
@@ -272,39 +271,51 @@ export class Shares {
   async goOn(inherited: readonly Held[]): Promise<void> {
     for (const { id, files } of inherited) if (files?.mounted !== undefined) this.#mountedBefore.set(id, files.mounted);
     for (const { id, descriptor, device: loop, files } of inherited)
-      if (loop === '') await this.#begin(id, descriptor, files?.mount).mount.serve();
+      if (loop === '') await this.#begin(id, this.#machine.inheritFuse(descriptor), files?.mount).mount.serve();
   }
 
   async stop(): Promise<void> {
     this.#isStopped = true;
-    clearInterval(this.#ticking);
+    this.#ticking?.cancel();
     for (const { id, path, published } of this.#mounts.all) {
       // One stuck mount must not block the others, or the remaining writes.
       const failed = (error: unknown): void => this.#host.warn(`failed to unmount ${id}: ${messageOf(error)}`);
       for (const { path: target } of published) await this.#host.seal(id, target).catch(failed);
-      await device.unmount(path, '-l').catch(failed);
+      await this.#machine.unmount(path, { isLazy: true }).catch(failed);
     }
     // What programs have written here may be on its way to a home here.
-    await settled([...this.#used.values()], STOP_MS);
+    await settled(this.#clock, [...this.#used.values()], STOP_MS);
     for (const { mount } of this.#used.values()) mount.close();
     for (const id of this.#homes.keys()) await this.#endHome(id);
   }
 
   // ── a machine that uses a volume ────────────────────────────────────────────────────────────
 
-  #begin(id: string, descriptor: number, before?: MountState): Used {
+  #begin(id: string, connection: FuseConnection, before?: MountState): Used {
     const used: Used = {
-      ...{ id, home: undefined, homeSinceMs: 0, heardMs: performance.now(), isSeeking: false, hasEnded: false },
-      mount: new SharedMount(descriptor, () => (used.hasEnded = true), before),
+      id,
+      home: undefined,
+      homeSinceMs: 0,
+      heardMs: this.#clock.monotonicMs(),
+      isSeeking: false,
+      hasEnded: false,
+      mount: new SharedMount({
+        connection,
+        clock: this.#clock,
+        random: this.#machine.random,
+        ended: () => (used.hasEnded = true),
+        before,
+      }),
     };
     this.#used.set(id, used);
-    this.#ticking ??= setInterval(() => this.#tick(), TICK_MS);
+    this.#ticking ??= this.#clock.after(TICK_MS, () => this.#tick());
     void this.#findHome(used);
     return used;
   }
 
   #tick(): void {
-    const nowMs = performance.now();
+    this.#ticking = this.#clock.after(TICK_MS, () => this.#tick());
+    const nowMs = this.#clock.monotonicMs();
     for (const used of this.#used.values()) {
       used.mount.tick(nowMs);
       if (!used.mount.hasHome) continue;
@@ -319,7 +330,7 @@ export class Shares {
   }
 
   #lose(used: Used): void {
-    used.mount.disconnect(performance.now());
+    used.mount.disconnect(this.#clock.monotonicMs());
     void this.#findHome(used);
   }
 
@@ -327,7 +338,7 @@ export class Shares {
   answered(node: string, id: string, bytes: Buffer): void {
     const used = this.#used.get(id);
     if (used === undefined || used.home !== node) return;
-    used.heardMs = performance.now();
+    used.heardMs = this.#clock.monotonicMs();
     if (bytes[0] === FRAME.WAIT) used.homeSinceMs = used.heardMs;
     if (bytes[0] === FRAME.ELSEWHERE) this.#lose(used);
     else used.mount.receive(bytes, used.heardMs);
@@ -349,15 +360,16 @@ export class Shares {
   async #findHome(used: Used): Promise<void> {
     if (used.isSeeking) return;
     used.isSeeking = true;
-    const sinceMs = performance.now();
+    const sinceMs = this.#clock.monotonicMs();
     while (!used.mount.hasHome && !used.hasEnded && !this.#isStopped && this.#used.get(used.id) === used) {
       try {
         await this.#check(used, sinceMs);
       } catch (error) {
         // The caller is told that the volume has no home: another node was faster, or the cluster does not answer.
-        if (performance.now() - sinceMs > STAGE_MS) this.#host.log(`${used.id} has no home: ${messageOf(error)}`);
+        if (this.#clock.monotonicMs() - sinceMs > STAGE_MS)
+          this.#host.log(`${used.id} has no home: ${messageOf(error)}`);
       }
-      await sleep(RECONNECT_MS);
+      await pause(this.#clock, RECONNECT_MS);
     }
     used.isSeeking = false;
   }
@@ -369,19 +381,19 @@ export class Shares {
     if (writer !== undefined && writer !== used.home) {
       // Another node was faster, and gets the same timeout as the previous home. Without a link to it, this node would
       // consider it silent forever.
-      [used.home, used.homeSinceMs] = [writer, performance.now()];
+      [used.home, used.homeSinceMs] = [writer, this.#clock.monotonicMs()];
       this.#host.wantLinks();
     }
     const isLinked = writer !== undefined && writer !== node && this.#host.isLinked(writer);
     if (isLinked) this.#greet(used);
     const hasCopy = record.copies.some((copy) => copy.node === node && copy.state === 'whole');
     const patienceMs = (hasCopy ? 0 : NO_COPY_MS) + (writer === undefined ? 0 : isLinked ? SILENT_MS : PATIENCE_MS);
-    const lostMs = performance.now() - Math.max(sinceMs, used.homeSinceMs);
+    const lostMs = this.#clock.monotonicMs() - Math.max(sinceMs, used.homeSinceMs);
     if (writer !== node && lostMs < patienceMs) return;
-    used.homeSinceMs = performance.now();
+    used.homeSinceMs = this.#clock.monotonicMs();
     // The cluster refuses this while other nodes still reach the current home. This node may be replaced before the volume is
     // mounted.
-    await Promise.race([this.#startHome(used.id, record), sleep(SILENT_MS)]);
+    await within(this.#clock, SILENT_MS, this.#startHome(used.id, record));
     if (!this.#running.has(used.id)) return;
     used.home = node;
     this.#greet(used);
@@ -416,7 +428,7 @@ export class Shares {
       return;
     }
     void home.then(
-      ({ clients, channel, finished }) => {
+      ({ clients, child, finished }) => {
         // Machines ask the next home for it.
         if (finished !== undefined) return;
         if (bytes[0] === FRAME.HELLO) clients.set(from, answer);
@@ -425,7 +437,7 @@ export class Shares {
           answer(clients.has(from) ? bytes : frame(FRAME.ELSEWHERE));
           return;
         }
-        writeTo(channel, from, bytes);
+        writeTo(child.pipe, from, bytes);
       },
       () => answer(frame(FRAME.ELSEWHERE)),
     );
@@ -436,8 +448,8 @@ export class Shares {
     for (const waiting of this.#renewed.values()) waiting.delete(from);
     for (const home of this.#homes.values())
       void home.then(
-        ({ clients, channel }) => {
-          if (clients.delete(from)) writeTo(channel, from, Buffer.of(CLOSED));
+        ({ clients, child }) => {
+          if (clients.delete(from)) writeTo(child.pipe, from, Buffer.of(CLOSED));
         },
         () => undefined,
       );
@@ -458,39 +470,32 @@ export class Shares {
   }
 
   async #openHome(id: string, { writer }: VolumeRecord): Promise<RunningHome> {
-    const path = join(this.#folder, 'homes', id);
+    const path = `${this.#folder}/homes/${id}`;
     // The home updates access times.
     const flags =
       this.#mounts.of(id)?.flags.filter((flag) => MOUNT_OPTIONS.includes(flag) && flag.endsWith('atime')) ?? [];
     await this.#host.stage({ id, path, type: 'ext4', flags });
-    const mounted = this.#mountedBefore.get(id) ?? randomUUID();
+    const mounted = this.#mountedBefore.get(id) ?? this.#machine.random.uuid();
     this.#mountedBefore.delete(id);
     // There was an earlier home, so machines may hold locks. One that stopped cleanly is no longer the writer.
     const hadHome = writer !== undefined || this.#used.get(id)?.mount.hadHome === true;
-    const where = [this.#host.node, this.#used.has(id) ? 'used' : ''];
-    const args = ['volumes', '--home', path, mounted, hadHome ? 'again' : 'new', ...where];
-    const child = spawn(process.execPath, [...process.execArgv, process.argv[1]!, ...args], {
-      stdio: ['ignore', 'ignore', 'inherit', 'pipe'],
-      cwd: '/',
-    });
-    const channel = child.stdio[3] as Socket;
-    const running: RunningHome = { path, child, channel, mounted, clients: new Map() };
+    const { node } = this.#host;
+    const child = this.#machine.startHome({ path, mounted, hasGrace: hadHome, node, isUsedHere: this.#used.has(id) });
+    const running: RunningHome = { path, child, mounted, clients: new Map() };
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     const fail = (why: string): void =>
       reject(new Fault('VOLUME_COMMAND', `the files of ${id} are not served: ${why}`, 'later'));
-    const late = setTimeout(() => fail('its process did not start in time'), START_MS);
-    child.on('error', ({ message }) => fail(message));
-    child.on('exit', (code, signal) => {
+    const late = this.#clock.after(START_MS, () => fail('its process did not start in time'));
+    void child.exited.then((reason) => {
       this.#running.delete(id);
-      fail(`its process ended with ${signal ?? code}`);
+      fail(reason);
       if (this.#isStopped || this.#ending.has(id)) return;
       // The file system is still mounted, with all that was written.
       this.#mountedBefore.set(id, mounted);
       this.#homes.delete(id);
       for (const answer of running.clients.values()) answer(frame(FRAME.ELSEWHERE));
     });
-    channel.on('error', () => undefined);
-    readFrom(channel, (client, bytes) => {
+    readFrom(child.pipe, (client, bytes) => {
       if (bytes[0] === READY) resolve();
       else if (bytes[0] === IDLE) void this.#leave(id);
       else if (bytes[0] === FINISHED) running.finished?.();
@@ -499,10 +504,10 @@ export class Shares {
     try {
       await promise;
     } catch (error) {
-      child.kill('SIGKILL');
+      child.kill();
       throw error;
     } finally {
-      clearTimeout(late);
+      late.cancel();
     }
     this.#running.add(id);
     // It took long to start, and others have another home by now.
@@ -524,7 +529,7 @@ export class Shares {
   async mountAnew(id: string): Promise<void> {
     const running = await this.#homes.get(id)?.catch(() => undefined);
     // Programs continue meanwhile, and then wait only for what they have written since.
-    if (running !== undefined) await syncFiles(running.path);
+    if (running !== undefined) await this.#machine.syncFiles(running.path);
     const waiting = new Map(running?.clients);
     this.#renewed.set(id, waiting);
     try {
@@ -542,14 +547,14 @@ export class Shares {
     const end = async (): Promise<void> => {
       const running = await home.catch(() => undefined);
       if (running === undefined) return;
-      if (!isCutOff) await finish(running);
+      if (!isCutOff) await finish(this.#clock, running);
       if (!isAnew) for (const answer of running.clients.values()) answer(frame(FRAME.ELSEWHERE));
-      await endOf(running);
+      await endOf(this.#clock, running);
       if (isAnew) {
         // An unmount writes nothing while a container still has the file system (device.ts).
-        await syncFiles(running.path);
+        await this.#machine.syncFiles(running.path);
         this.#mountedBefore.set(id, running.mounted);
-        await device.unmountUnused(running.path);
+        await this.#machine.unmountUnused(running.path);
       } else await this.#host.unstage(id, running.path);
     };
     const ending = end().catch((error: unknown) => this.#host.log(`${id} is still mounted here: ${messageOf(error)}`));
@@ -560,39 +565,32 @@ export class Shares {
   }
 }
 
-async function syncFiles(folder: string): Promise<void> {
-  await device.command('sync', ['-f', folder]);
-}
-
-/** Raises the read-ahead above FUSE's default, since each request is a round trip to the home. */
-async function readAhead(path: string): Promise<void> {
-  const point = device.mountPoints().find((one) => one.path === path);
-  const setting = `/sys/class/bdi/${point?.device}/read_ahead_kb`;
-  // Some containers may not change it.
-  await writeFile(setting, String(READ_AHEAD_KB)).catch(() => undefined);
+/** Waits for the work, but no longer than `ms`. */
+async function within(clock: Clock, ms: number, work: Promise<unknown>): Promise<void> {
+  const late = Promise.withResolvers<void>();
+  const timer = clock.after(ms, late.resolve);
+  await Promise.race([work, late.promise]).finally(() => timer.cancel());
 }
 
 /** Waits until all requests are answered, or the timeout. */
-async function settled(some: readonly Used[], ms: number): Promise<void> {
-  for (const until = performance.now() + ms; some.some(({ mount }) => mount.isBusy) && performance.now() < until;)
-    await sleep(1);
+async function settled(clock: Clock, some: readonly Used[], ms: number): Promise<void> {
+  const until = clock.monotonicMs() + ms;
+  while (some.some(({ mount }) => mount.isBusy) && clock.monotonicMs() < until) await pause(clock, SETTLE_MS);
 }
 
 /** A request that was executed but not answered would be retried, which would duplicate an append. */
-async function finish(running: RunningHome): Promise<void> {
+async function finish(clock: Clock, running: RunningHome): Promise<void> {
   const { child } = running;
   const { promise, resolve } = Promise.withResolvers<void>();
   running.finished = resolve;
-  if (child.exitCode !== null || child.signalCode !== null) return;
-  child.once('exit', () => resolve());
-  writeTo(running.channel, '', Buffer.of(FINISH));
-  await Promise.race([promise, sleep(RELEASE_MS, undefined, { ref: false })]);
+  if (child.hasExited) return;
+  writeTo(child.pipe, '', Buffer.of(FINISH));
+  await within(clock, RELEASE_MS, Promise.race([promise, child.exited]));
 }
 
-async function endOf({ child }: RunningHome): Promise<void> {
-  if (child.exitCode !== null || child.signalCode !== null) return;
-  const ended = new Promise((resolve) => child.once('exit', resolve));
-  child.kill('SIGKILL');
+async function endOf(clock: Clock, { child }: RunningHome): Promise<void> {
+  if (child.hasExited) return;
+  child.kill();
   // It may wait in the kernel for the bytes of the volume.
-  await Promise.race([ended, sleep(START_MS, undefined, { ref: false })]);
+  await within(clock, START_MS, child.exited);
 }

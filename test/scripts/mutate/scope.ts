@@ -18,8 +18,10 @@ export const OUTSIDE: Readonly<Record<string, string>> = {
   'src/volumes/process/device.ts': 'driver: loop devices and mounts',
   'src/volumes/process/formats.ts': 'driver: mkfs',
   'src/volumes/process/mount-points.ts': 'driver: mounts',
-  'src/volumes/shared/kernel.ts': 'driver: FUSE',
-  'src/volumes/shared/libc.ts': 'driver: calls of libc',
+  'src/volumes/shared/linux/fuse-connection.ts': 'driver: FUSE',
+  'src/volumes/shared/linux/home-process.ts': 'driver: a child process',
+  'src/volumes/shared/linux/libc.ts': 'driver: calls of libc',
+  'src/volumes/shared/linux/machine.ts': 'driver: mounts',
 };
 
 /** These files hold the planted bugs of `--mutation`, which a node never runs. */

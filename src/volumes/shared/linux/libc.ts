@@ -1,11 +1,15 @@
-/** The functions of libc for files that Node does not offer. */
+/** The real HomeFileSystem, with the functions of libc for files that Node does not offer. */
+import { closeSync, fdatasync, fsync, openSync, statfsSync } from 'node:fs';
+import { promisify } from 'node:util';
+import { FileError, type HomeFileSystem } from '#src/base/ports/home-file-system.ts';
 import { loadFfi, type ForeignFunction } from '#src/drivers/system/ffi.ts';
+import { command } from '#src/volumes/process/device.ts';
+import { ERRNO } from '#src/volumes/shared/protocol.ts';
 
 const FUNCTIONS = {
   open_by_handle_at: ['i32', 'buffer', 'i32'],
   name_to_handle_at: ['i32', 'buffer', 'buffer', 'buffer', 'i32'],
   statx: ['i32', 'buffer', 'i32', 'u32', 'buffer'],
-  openat: ['i32', 'buffer', 'i32', 'u32'],
   mkdirat: ['i32', 'buffer', 'u32'],
   mknodat: ['i32', 'buffer', 'u32', 'u64'],
   symlinkat: ['buffer', 'i32', 'buffer'],
@@ -41,18 +45,37 @@ const LONG: ReadonlySet<string> = new Set([
   'copy_file_range',
 ]);
 
-type Libc = Record<keyof typeof FUNCTIONS, (...args: unknown[]) => number>;
+type Libc = Pick<HomeFileSystem, keyof typeof FUNCTIONS>;
 
-export class FileError extends Error {
-  readonly errno: number;
-  constructor(errno: number) {
-    super(`errno ${errno}`);
-    this.errno = errno;
-  }
+/** `folder`: where the file system is mounted. */
+export function openHomeFileSystem(folder: string): HomeFileSystem {
+  const root = openSync(folder, 'r');
+  return {
+    ...loadLibc(),
+    root,
+    close: closeSync,
+    space: () => statfsSync(`/proc/self/fd/${root}`, { bigint: true }),
+    async sync(descriptor, isDataOnly) {
+      try {
+        await promisify(isDataOnly ? fdatasync : fsync)(descriptor);
+      } catch (error) {
+        throw new FileError(-((error as NodeJS.ErrnoException).errno ?? -ERRNO.EIO));
+      }
+    },
+    // Neither Node nor a call from this thread can do it while others are answered.
+    async syncAll() {
+      try {
+        await command('sync', ['-f', folder]);
+      } catch {
+        // The program does not give the number of the error.
+        throw new FileError(ERRNO.EIO);
+      }
+    },
+  };
 }
 
 /** Each function throws a FileError where C returns -1. Throws where this Node cannot call them. */
-export function loadLibc(): Libc {
+function loadLibc(): Libc {
   const ffi = loadFfi();
   const wanted = Object.entries(FUNCTIONS).map(([name, parameters]) => [
     name,
@@ -70,5 +93,5 @@ export function loadLibc(): Libc {
       if (result < 0) throw new FileError(ffi.getInt32(errno, 0));
       return result;
     };
-  return Object.fromEntries(Object.keys(FUNCTIONS).map((name) => [name, checked(functions[name]!)])) as Libc;
+  return Object.fromEntries(Object.keys(FUNCTIONS).map((name) => [name, checked(functions[name]!)])) as unknown as Libc;
 }
