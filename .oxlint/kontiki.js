@@ -24,7 +24,7 @@ const MAY_IMPORT = {
   kubelet: ['base', 'api', 'client', 'actors/pod', 'actors/container', 'pkg:xstate'],
   network: ['base', 'api', 'client', 'pkg:dns-packet'],
   // Programs of their own: sockets are their work, and no simulator plays them.
-  'network/ingress/process': ['base', 'network/ingress', 'drivers/trust.ts', 'node:*'],
+  'network/ingress/process': ['base', 'network/ingress', 'drivers/egress', 'drivers/trust.ts', 'node:*'],
   'federation/relay': ['base', 'federation', 'node:*'],
   // The core of a federation knows no objects; what runs in several clusters does.
   federation: ['base', 'consensus', 'cluster'],
@@ -46,7 +46,7 @@ const MAY_IMPORT = {
   'volumes/shared': ['base', 'volumes'],
   'volumes/shared/linux': ['base', 'volumes', 'drivers', 'node:*'],
   // The process beside the node, and what it hosts.
-  'telemetry/process': ['base', 'api', 'telemetry', 'kubelet', 'drivers/trust.ts', 'pkg:*', 'node:*'],
+  'telemetry/process': ['base', 'api', 'telemetry', 'kubelet', 'drivers/egress', 'drivers/trust.ts', 'pkg:*', 'node:*'],
   dashboard: ['base', 'api', 'client', 'actors', 'network', 'server', 'telemetry'],
   // Charts are rendered in the browser.
   'dashboard/helm': ['base', 'pkg:yaml'],
@@ -262,6 +262,11 @@ const GLOBALS = {
   console: 'the Log port',
 };
 
+function globalsUsedIn(context, program) {
+  const scope = context.sourceCode.getScope(program);
+  return (scope.type === 'global' ? scope : (scope.upper ?? scope)).through;
+}
+
 const portsOnly = {
   create(context) {
     const place = placeOf(context.filename);
@@ -292,9 +297,7 @@ const portsOnly = {
         }
       },
       'Program:exit'(node) {
-        const scope = context.sourceCode.getScope(node);
-        const globalScope = scope.type === 'global' ? scope : (scope.upper ?? scope);
-        for (const reference of globalScope.through) {
+        for (const reference of globalsUsedIn(context, node)) {
           const replacement = GLOBALS[reference.identifier.name];
           if (replacement) {
             context.report({
@@ -308,6 +311,84 @@ const portsOnly = {
   },
 };
 
+/** What opens a connection, by module. `*`: all that it exports. */
+const CONNECTING = {
+  'node:http': ['request', 'get', 'Agent', 'ClientRequest', 'WebSocket'],
+  'node:https': ['request', 'get', 'Agent'],
+  'node:http2': ['connect'],
+  'node:net': ['connect', 'createConnection'],
+  'node:tls': ['connect'],
+  ws: ['WebSocket'],
+  nodemailer: ['*'],
+  undici: ['*'],
+  axios: ['*'],
+};
+
+/** Folders and files that open connections themselves, since none of them leaves the cluster. */
+const STAYS_INSIDE = [
+  // The machine's own engine, sockets and ports.
+  'drivers/docker',
+  'drivers/cri',
+  'drivers/process',
+  'drivers/http/unix-socket-forward.ts',
+  'drivers/volume-process.ts',
+  'cli/local/preflight.ts',
+  // Programs that run in Pods.
+  'cli/check/probe.js',
+  'drivers/engines/demo-server.js',
+  // Pods and Services.
+  'drivers/engines/dial.ts',
+  'drivers/probes',
+  'drivers/dataplane',
+  'drivers/datagrams',
+  'drivers/host-ports',
+  'drivers/relay.ts',
+  'network/ingress/process/passthrough.ts',
+  'network/ingress/process/pods.ts',
+  'network/ingress/process/pods-http2.ts',
+  // Nodes, also those of a federation: they connect in both directions, which a proxy does not allow.
+  'drivers/transport.ts',
+  'drivers/http/web-socket-client.ts',
+  'drivers/volume-network.ts',
+  'volumes/process/links.ts',
+  'federation/relay',
+  'host/examination',
+  'cli/commands/image.ts',
+  'cli/commands/snapshot.ts',
+  'cli/lab/real-controller/api-connection.ts',
+];
+
+const oneWayOut = {
+  create(context) {
+    const path = inside(context.filename);
+    if (path === undefined || ['page', 'drivers/egress', ...STAYS_INSIDE].some((entry) => lies(path, entry))) return {};
+    const report = (node, what) =>
+      context.report({
+        node,
+        message: `${what} would ignore the machine's proxy and authorities: use src/drivers/egress/egress.ts or the Http port. A file that reaches only this machine or the cluster belongs in STAYS_INSIDE (.oxlint/kontiki.js).`,
+      });
+    const whole = (node, source) => source?.value in CONNECTING && report(node, `All of '${source.value}'`);
+    return {
+      ImportDeclaration({ source, specifiers, importKind }) {
+        const names = CONNECTING[source.value];
+        if (names === undefined || importKind === 'type') return;
+        for (const one of specifiers) {
+          if (one.importKind === 'type') continue;
+          if (one.type !== 'ImportSpecifier' || names.includes('*')) whole(one, source);
+          else if (names.includes(one.imported.name)) report(one, `'${one.imported.name}' of '${source.value}'`);
+        }
+      },
+      ImportExpression: (node) => whole(node, node.source),
+      CallExpression: (node) => node.callee.property?.name === 'getBuiltinModule' && whole(node, node.arguments[0]),
+      'Program:exit'(node) {
+        for (const { identifier } of globalsUsedIn(context, node))
+          if (['fetch', 'WebSocket', 'EventSource'].includes(identifier.name))
+            report(identifier, `'${identifier.name}'`);
+      },
+    };
+  },
+};
+
 export default {
   meta: { name: 'kontiki' },
   rules: {
@@ -315,6 +396,7 @@ export default {
     'package-home': packageHome,
     'ports-only': portsOnly,
     'whole-files': wholeFiles,
+    'one-way-out': oneWayOut,
     ...FILE_RULES,
   },
 };

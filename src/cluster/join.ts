@@ -275,7 +275,7 @@ async function ask(
   request: Omit<HttpFetchOptions, 'bodyBytesMax'>,
 ): Promise<HttpFetchResult> {
   try {
-    return await http.fetch({ ...request, bodyBytesMax: ANSWER_BYTES_MAX });
+    return await http.fetch({ ...request, isInCluster: true, bodyBytesMax: ANSWER_BYTES_MAX });
   } catch (error) {
     throw unreachable(server, error);
   }

@@ -77,8 +77,11 @@ export function createCharts(of: { registry: Registry; http: Pick<Http, 'fetch'>
     for (let redirects = 0; redirects <= REDIRECTS_MAX; redirects += 1) {
       if (!isWeb(url)) throw new Error(`${url.href} is not an https:// or http:// URL`);
       const { status, headers, body } = await http.fetch({
-        ...{ method: 'GET', url: url.href, headers: { 'user-agent': 'Kontiki' }, systemAuthorities: true },
-        ...{ timeoutMs: Math.max(1, endMs - clock.monotonicMs()), bodyBytesMax: bytesMax },
+        method: 'GET',
+        url: url.href,
+        systemAuthorities: true,
+        timeoutMs: Math.max(1, endMs - clock.monotonicMs()),
+        bodyBytesMax: bytesMax,
         ...(url.origin !== home.origin && { isOutside: true }),
       });
       if (status === 200) return body;

@@ -160,6 +160,8 @@ export interface HttpFetchOptions {
   privateKeyPem?: string;
   /** The URL is from a stranger: it must not lead to this machine, by its address or by its name. Faults: HTTP_UNREACHABLE. */
   isOutside?: boolean;
+  /** The URL names a node, a Pod or a Service of this cluster: the machine's proxy is not used, whatever the address. */
+  isInCluster?: boolean;
   timeoutMs: number;
   bodyBytesMax: number;
 }

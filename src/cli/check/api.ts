@@ -52,6 +52,7 @@ export async function openApi(layout: Layout, shape: Shape): Promise<Api> {
   async function text(method: string, path: string, body?: unknown): Promise<string> {
     const request = {
       ...credentials,
+      isInCluster: true,
       method,
       headers: { 'content-type': method === 'PATCH' ? 'application/merge-patch+json' : 'application/json' },
       ...(body === undefined ? {} : { body: new TextEncoder().encode(JSON.stringify(body)) }),

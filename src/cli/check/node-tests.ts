@@ -157,6 +157,7 @@ async function askFromOutside(address: string, { host, server, node }: LiveSite)
     method: 'GET',
     url,
     headers: { host },
+    isInCluster: true,
     timeoutMs: OUTSIDE_TIMEOUT_MS,
     bodyBytesMax: OUTSIDE_BYTES_MAX,
   });

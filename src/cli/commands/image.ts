@@ -69,7 +69,7 @@ async function load(args: string[]): Promise<number> {
   const [node] = await bestFirst(layout, readCluster(layout));
   const { authorityPem: ca, certificatePem: cert, privateKeyPem: key } = readCredentials(layout);
   const place = { host: node?.host ?? '127.0.0.1', port: node?.apiPort, path: '/cluster/v1/images' };
-  const sent = request({ ...place, method: 'POST', ca, cert, key, timeout: PUSH_MS });
+  const sent = request({ ...place, method: 'POST', ca, cert, key, agent: false, timeout: PUSH_MS });
   const answered = new Promise<{ status: number; body: string }>((resolve, reject) => {
     sent.once('response', (response) => {
       text(response).then((body) => resolve({ status: response.statusCode ?? 500, body }), reject);

@@ -47,6 +47,7 @@ async function troubleOf(
     const { status, body } = await fetchOnce({
       method: 'GET',
       url: `https://${address}/readyz`,
+      isInCluster: true,
       ...credentials,
       timeoutMs: ANSWER_MS,
       bodyBytesMax: ANSWER_BYTES_MAX,

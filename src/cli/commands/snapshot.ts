@@ -137,6 +137,7 @@ async function saveOnline(layout: Layout, write: Write): Promise<void> {
           ca: authorityPem,
           cert: certificatePem,
           key: privateKeyPem,
+          agent: false,
           timeout: SAVE_TIMEOUT_MS,
         },
         (response) => {

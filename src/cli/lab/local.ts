@@ -316,6 +316,7 @@ function hostOf(layout: Layout, { nodes }: Shape, writes: LocalLoad['writes']): 
         const answer = await http.fetch({
           method,
           url: addressOf(node) + path,
+          isInCluster: true,
           headers: { accept: 'application/json', 'content-type': 'application/json' },
           ...(body === undefined ? {} : { body: new TextEncoder().encode(JSON.stringify(body)) }),
           ...credentials,

@@ -100,6 +100,7 @@ async function request200(
   const asked = {
     method,
     url: addressOf(node) + path,
+    isInCluster: true,
     headers: { accept: 'application/json', 'content-type': 'application/json' },
     ...(body === undefined ? {} : { body: new TextEncoder().encode(JSON.stringify(body)) }),
     ...credentials,
@@ -253,6 +254,7 @@ export async function askAny(
       const asked = {
         method: request.method,
         url: addressOf(node) + request.path,
+        isInCluster: true,
         headers: { accept: 'application/json', 'content-type': 'application/json' },
         body: new TextEncoder().encode(JSON.stringify(request.body)),
         ...credentials,
@@ -288,6 +290,7 @@ export async function openAny(layout: Layout, shape: Shape, path: string, timeou
       return await openOnce({
         method: 'GET',
         url: addressOf(node) + path,
+        isInCluster: true,
         headers,
         ...credentials,
         timeoutMs,

@@ -16,7 +16,7 @@ const PROTOCOL = 'v4.channel.k8s.io';
 async function dial(url: string): Promise<{ connection: SpdyConnection; socket: Socket }> {
   const socket = await new Promise<Socket>((resolve, reject) => {
     const headers = { connection: 'Upgrade', upgrade: 'SPDY/3.1', 'x-stream-protocol-version': PROTOCOL };
-    const sent = request(url, { method: 'POST', headers, timeout: OPEN_MS });
+    const sent = request(url, { method: 'POST', headers, agent: false, timeout: OPEN_MS });
     sent.once('upgrade', (_response, raw, head) => {
       if (head.length > 0) raw.unshift(head);
       resolve(raw as Socket);

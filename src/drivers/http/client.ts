@@ -1,14 +1,13 @@
 /** The asking side of the Http port, over node:https: one request, one answer, whole within limits or in parts. */
 import { EventEmitter } from 'node:events';
-import { type ClientRequest, type IncomingMessage, request as httpRequest } from 'node:http';
-import { Agent, request as httpsRequest } from 'node:https';
-import type { LookupFunction } from 'node:net';
+import type { Agent, ClientRequest, IncomingMessage } from 'node:http';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { createSecureContext, type SecureContext } from 'node:tls';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { HttpAnswer, HttpFetchOptions, HttpFetchResult, HttpOpenOptions } from '#src/base/ports/http.ts';
-import { namedAs, outsideOnly, trustIn } from '../trust.ts';
+import { createAgents, type Route, sendRequest } from '../egress/egress.ts';
+import { namedAs, trustIn } from '../trust.ts';
 import { headersOf } from './headers.ts';
 import { rawStreamOf } from './upgraded-connections.ts';
 
@@ -20,7 +19,7 @@ const kept = new WeakMap<SecureContext, Agent>();
 function keptFor(context: SecureContext): Agent {
   const known = kept.get(context);
   if (known !== undefined) return known;
-  const agent = new Agent({ keepAlive: true, maxFreeSockets: 1 });
+  const agent = createAgents({ keepAlive: true, maxFreeSockets: 1 }).secure;
   kept.set(context, agent);
   return agent;
 }
@@ -32,43 +31,42 @@ function keptFor(context: SecureContext): Agent {
 export function fetchOnce(options: HttpFetchOptions, { isKept = false } = {}): Promise<HttpFetchResult> {
   return new Promise((resolve, reject) => {
     const events = new EventEmitter();
-    const send = options.url.startsWith('https:') ? httpsRequest : httpRequest;
-    const sent = send(
-      options.url,
+    const sent = sendRequest(
+      new URL(options.url),
       {
         method: options.method,
         headers: { ...options.headers, ...(options.body ? { 'content-length': String(options.body.length) } : {}) },
         agent: isKept && options.url.startsWith('https:') ? keptFor(contextOf(options)) : false,
         ...trustOf(options),
-        ...wayOf(options),
       },
-      (response) => {
-        const chunks: Buffer[] = [];
-        let size = 0;
-        response.on('data', (chunk: Buffer) => {
-          size += chunk.length;
-          chunks.push(chunk);
-          if (size > options.bodyBytesMax) {
-            events.emit(
-              'done',
-              new Fault(
-                'HTTP_BODY_TOO_LARGE',
-                `${options.url} answered more than ${options.bodyBytesMax} bytes`,
-                'never',
-              ),
-            );
-          }
-        });
-        response.on('error', (error) => events.emit('done', faultOf(error, options.url)));
-        response.on('end', () =>
-          events.emit('done', undefined, {
-            status: response.statusCode ?? 0,
-            headers: headersOf(response),
-            body: Buffer.concat(chunks),
-          }),
-        );
-      },
+      routeOf(options),
     );
+    sent.once('response', (response) => {
+      const chunks: Buffer[] = [];
+      let size = 0;
+      response.on('data', (chunk: Buffer) => {
+        size += chunk.length;
+        chunks.push(chunk);
+        if (size > options.bodyBytesMax) {
+          events.emit(
+            'done',
+            new Fault(
+              'HTTP_BODY_TOO_LARGE',
+              `${options.url} answered more than ${options.bodyBytesMax} bytes`,
+              'never',
+            ),
+          );
+        }
+      });
+      response.on('error', (error) => events.emit('done', faultOf(error, options.url)));
+      response.on('end', () =>
+        events.emit('done', undefined, {
+          status: response.statusCode ?? 0,
+          headers: headersOf(response),
+          body: Buffer.concat(chunks),
+        }),
+      );
+    });
     const timer = setTimeout(
       () =>
         events.emit(
@@ -101,11 +99,10 @@ export function fetchOnce(options: HttpFetchOptions, { isKept = false } = {}): P
 export function openOnce(options: HttpOpenOptions): Promise<HttpAnswer> {
   return new Promise((resolve, reject) => {
     const { url, method, headers = {}, body, timeoutMs } = options;
-    const send = url.startsWith('https:') ? httpsRequest : httpRequest;
     // Without this header Node would not announce the body of a DELETE.
     const isChunked = body !== undefined && headers['content-length'] === undefined;
     const all = isChunked ? { ...headers, 'transfer-encoding': 'chunked' } : headers;
-    const sent = send(url, { method, headers: all, agent: false, ...trustOf(options), ...wayOf(options) });
+    const sent = sendRequest(new URL(url), { method, headers: all, ...trustOf(options) }, routeOf(options));
     const fail = (fault: Fault): void => {
       clearTimeout(timer);
       sent.destroy();
@@ -191,10 +188,9 @@ function trustOf(options: Identified): object {
   };
 }
 
-/** Judges the addresses at the moment of the connection: a name may lead elsewhere at the next question. Faults: HTTP_UNREACHABLE. */
-function wayOf({ url, isOutside }: Identified): { lookup?: LookupFunction } {
-  if (isOutside !== true) return {};
+function routeOf({ url, isOutside, isInCluster }: Identified): Route {
+  if (isOutside !== true) return { isInCluster };
   const refusal = (): Fault =>
     new Fault('HTTP_UNREACHABLE', `${url} leads to an address of the node itself, which is not asked`, 'never');
-  return outsideOnly(new URL(url).hostname, refusal);
+  return { guard: { refusal } };
 }

@@ -266,7 +266,12 @@ export async function answerFar(
   const { identity, ...own } = credentials;
   if (!PATH.test(url)) return await refuseFar(stream, 'the path of the request is none');
   const answer = await http.open({
-    ...{ ...own, method, url: `${server}${url}`, serverName: 'kubernetes', timeoutMs: ANSWER_TIMEOUT_MS },
+    ...own,
+    method,
+    url: `${server}${url}`,
+    serverName: 'kubernetes',
+    isInCluster: true,
+    timeoutMs: ANSWER_TIMEOUT_MS,
     headers: {
       ...passedOn(headers),
       'impersonate-user': inHeader(identity.user),

@@ -86,6 +86,7 @@ export function createAggregation(core: RegistryCore): Aggregation {
         method: request.method,
         url: `https://${host.includes(':') ? `[${host}]` : host}:${at}${request.url}`,
         serverName: `${name}.${namespace}.svc`,
+        isInCluster: true,
         headers: headersFor(request),
         ...(request.body === undefined ? {} : { body: request.body }),
         timeoutMs: request.timeoutMs ?? AGGREGATED_TIMEOUT_MS,

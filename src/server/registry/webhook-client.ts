@@ -58,6 +58,7 @@ export async function postToWebhook(
     const answering = http.fetch({
       method: 'POST',
       url: asked(url),
+      isInCluster: target.service !== undefined,
       headers: { 'content-type': 'application/json', accept: 'application/json', host: new URL(shown).host },
       body: utf8(JSON.stringify(body)),
       timeoutMs,

@@ -3,10 +3,9 @@
  * so none may lead to the node itself. Sources: Alertmanager 0.34, notify; the documentation of Slack's incoming webhooks and
  * of PagerDuty's Events API v2.
  */
-import { lookup } from 'node:dns/promises';
-import { isIP } from 'node:net';
 import type { Requester } from '../scrape/request.ts';
 import type { ScrapeAccess } from '../scrape/target.ts';
+import { type MailServer, sendMail } from '#src/drivers/egress/mail.ts';
 import { isLocalAddress } from '#src/drivers/trust.ts';
 import type { Labels } from '../series/series.ts';
 import { type Notice, webhookBody } from './forms.ts';
@@ -70,7 +69,7 @@ export function createDelivery(options: { send: Requester['send']; isForbidden?:
       },
       ...{ timeoutMs: TIMEOUT_MS, body: JSON.stringify(body) },
       headers: {
-        ...{ 'content-type': 'application/json', 'user-agent': 'Kontiki' },
+        'content-type': 'application/json',
         ...(authorization !== undefined && { authorization }),
       },
     });
@@ -174,33 +173,26 @@ async function mail(
   texts: Texts,
   isForbidden: (ip: string) => boolean,
 ): Promise<void> {
-  const { createTransport } = await import('nodemailer');
-  const [, name = to.server, port = '587'] = /^\[?(.*?)\]?(?::(\d+))?$/.exec(to.server) ?? [];
-  const { address: host } = to.address === undefined ? await lookup(name) : { address: to.address };
-  if (isForbidden(host)) throw new Error(`${name} is an address of the node itself`);
-  const isSecure = port === '465';
-  const transport = createTransport({
-    ...{ host, port: Number(port), secure: isSecure },
-    ...(isIP(name) === 0 && { tls: { servername: name } }),
-    ...{ requireTLS: to.requiresTls && !isSecure, ignoreTLS: !to.requiresTls && !isSecure },
-    ...(to.user !== undefined && { auth: { user: to.user, pass: to.password ?? '' } }),
-    ...{ connectionTimeout: TIMEOUT_MS, greetingTimeout: TIMEOUT_MS, socketTimeout: TIMEOUT_MS },
-  });
+  const [, host = to.server, port = '587'] = /^\[?(.*?)\]?(?::(\d+))?$/.exec(to.server) ?? [];
+  const refusal = (): Error => new Error(`${host} is an address of the node itself`);
+  const startTls = to.requiresTls ? 'required' : 'never';
+  const server: MailServer = {
+    host,
+    port: Number(port),
+    tls: port === '465' ? 'implicit' : startTls,
+    login: to.user === undefined ? undefined : { user: to.user, pass: to.password ?? '' },
+    route: { address: to.address, guard: { refusal, isForbidden } },
+    timeoutMs: TIMEOUT_MS,
+  };
   const { Subject: subject = '{{ template "title" . }}', ...headers } = to.headers;
-  try {
-    await transport.sendMail({
-      ...{
-        from: texts(to.from),
-        to: texts(to.to),
-        subject: texts(subject)
-          .replaceAll(/[\r\n]+/g, ' ')
-          .slice(0, 200),
-      },
-      headers: Object.fromEntries(Object.entries(headers).map(([key, text]) => [key, texts(text)])),
-      text: texts(to.text ?? '{{ template "text" . }}'),
-      ...(to.html && { html: texts(to.html) }),
-    });
-  } finally {
-    transport.close();
-  }
+  await sendMail(server, {
+    from: texts(to.from),
+    to: texts(to.to),
+    subject: texts(subject)
+      .replaceAll(/[\r\n]+/g, ' ')
+      .slice(0, 200),
+    headers: Object.fromEntries(Object.entries(headers).map(([key, text]) => [key, texts(text)])),
+    text: texts(to.text ?? '{{ template "text" . }}'),
+    ...(to.html && { html: texts(to.html) }),
+  });
 }

@@ -6,7 +6,7 @@ import { messageOf } from '#src/base/fault.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
-import { trustIn } from '#src/drivers/trust.ts';
+import { sendMail } from '#src/drivers/egress/mail.ts';
 import { receiverName, type ReceiverState } from '#src/telemetry/receiver-state.ts';
 import {
   type Alertmanager,
@@ -215,25 +215,22 @@ async function postJson(url: string, receiver: Webhook | Alertmanager, body: str
   if (status < 200 || status > 299) throw new Error(`it answered ${status} ${said}`.trim());
 }
 
-/** Sends a mail. The library for it is loaded only when there is a mail to send. */
 async function sendByMail(
   { mail, from, server, user, password, ca, serverName }: Mail,
   message: { subject: string; text: string },
 ): Promise<void> {
-  const { createTransport } = await import('nodemailer');
   const { hostname, port, protocol } = new URL(server);
   const isSecure = protocol === 'smtps:';
-  const transport = createTransport({
-    host: hostname.replace(/^\[|\]$/g, ''),
-    port: Number(port) || (isSecure ? 465 : 587),
-    secure: isSecure,
-    tls: trustIn({ authorityPem: ca && textOf(ca), serverName }),
-    ...(user !== undefined && { auth: { user, pass: textOf(password) }, requireTLS: !isSecure }),
-    ...{ connectionTimeout: TIMEOUT_MS, greetingTimeout: TIMEOUT_MS, socketTimeout: TIMEOUT_MS },
-  });
-  try {
-    await transport.sendMail({ from, to: mail, ...message });
-  } finally {
-    transport.close();
-  }
+  const startTls = user === undefined ? 'optional' : 'required';
+  await sendMail(
+    {
+      host: hostname.replace(/^\[|\]$/g, ''),
+      port: Number(port) || (isSecure ? 465 : 587),
+      tls: isSecure ? 'implicit' : startTls,
+      trust: { authorityPem: ca && textOf(ca), serverName },
+      login: user === undefined ? undefined : { user, pass: textOf(password) },
+      timeoutMs: TIMEOUT_MS,
+    },
+    { from, to: mail, ...message },
+  );
 }

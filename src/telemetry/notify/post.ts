@@ -1,6 +1,5 @@
 /** Sends a request to an address that an administrator has set. A redirect is an error, since it would lead elsewhere. */
-import { request as requestPlainly } from 'node:http';
-import { request as requestSecurely } from 'node:https';
+import { sendRequest } from '#src/drivers/egress/egress.ts';
 import { trustIn } from '#src/drivers/trust.ts';
 import { type ServerTrust, textOf } from '#src/telemetry/settings-object.ts';
 
@@ -26,28 +25,25 @@ export function post(
 ): Promise<Answer> {
   return new Promise((resolve, reject) => {
     const bytes = Buffer.from(body);
-    const asked = (url.startsWith('https:') ? requestSecurely : requestPlainly)(
-      url,
-      {
-        method: 'POST',
-        signal: AbortSignal.timeout(timeoutMs),
-        ...(url.startsWith('https:') && trustIn({ authorityPem: ca && textOf(ca), serverName })),
-        headers: { 'user-agent': 'Kontiki', 'content-length': String(bytes.length), ...headers },
-      },
-      (answer) => {
-        let said = '';
-        answer.setEncoding('utf8');
-        answer.on('data', (text: string) => {
-          if (said.length < SAID_BYTES_MAX) said = (said + text).slice(0, SAID_BYTES_MAX);
-        });
-        answer.once('error', reject);
-        answer.once('end', () => {
-          const seconds = Number(answer.headers['retry-after']);
-          const wait = Number.isFinite(seconds) && seconds > 0 ? { retryAfterMs: seconds * 1000 } : {};
-          resolve({ status: answer.statusCode ?? 0, said, ...wait });
-        });
-      },
-    );
+    const asked = sendRequest(new URL(url), {
+      method: 'POST',
+      signal: AbortSignal.timeout(timeoutMs),
+      ...(url.startsWith('https:') && trustIn({ authorityPem: ca && textOf(ca), serverName })),
+      headers: { 'content-length': String(bytes.length), ...headers },
+    });
+    asked.once('response', (answer) => {
+      let said = '';
+      answer.setEncoding('utf8');
+      answer.on('data', (text: string) => {
+        if (said.length < SAID_BYTES_MAX) said = (said + text).slice(0, SAID_BYTES_MAX);
+      });
+      answer.once('error', reject);
+      answer.once('end', () => {
+        const seconds = Number(answer.headers['retry-after']);
+        const wait = Number.isFinite(seconds) && seconds > 0 ? { retryAfterMs: seconds * 1000 } : {};
+        resolve({ status: answer.statusCode ?? 0, said, ...wait });
+      });
+    });
     asked.once('error', (error) =>
       reject(
         error.name === 'TimeoutError' || error.name === 'AbortError'

@@ -2,21 +2,12 @@
  * Requests to Pods, and to the servers that monitors name beside them. The names of these servers must not lead to the node itself.
  */
 import { lookup as lookupByHost } from 'node:dns';
-import { Agent, type IncomingMessage, request as requestPlainly } from 'node:http';
-import { Agent as SecureAgent, request as requestSecurely } from 'node:https';
+import type { IncomingMessage } from 'node:http';
 import { isIP, type LookupFunction } from 'node:net';
+import { createAgents, type Route, sendRequest } from '#src/drivers/egress/egress.ts';
+import { environmentProxyFor, isNamed } from '#src/drivers/egress/machine-proxy.ts';
+import { hostOf, portOf } from '#src/drivers/egress/tunnel.ts';
 import { isLocalAddress, namedAs, outsideOnly, trustIn } from '#src/drivers/trust.ts';
-import {
-  connectToProxy,
-  hostOf,
-  isNamed,
-  portOf,
-  proxyHeaders,
-  proxyOfEnvironment,
-  secured,
-  tunnel,
-  type Via,
-} from './proxy.ts';
 import type { ScrapeProxy, TlsAccess } from './target.ts';
 
 const KEPT_MS_MAX = 90_000;
@@ -48,62 +39,51 @@ export function createRequester({
   /** Finds the addresses behind names. */
   lookup?: LookupFunction | undefined;
 } = {}): Requester {
-  const kept = { keepAlive: true, timeout: KEPT_MS_MAX, maxFreeSockets: 1 };
-  const plain = new Agent(kept);
-  const secure = new SecureAgent(kept);
+  const { plain, secure } = createAgents({ keepAlive: true, timeout: KEPT_MS_MAX, maxFreeSockets: 1 });
 
-  function viaOf(proxy: ScrapeProxy | undefined, url: URL): Via | undefined {
-    if (proxy === undefined) return undefined;
-    const found = proxy.url === undefined ? proxyOfEnvironment(url, process.env) : { ...proxy, url: proxy.url };
-    if (found === undefined || isNamed(found.noProxy, { host: hostOf(url), port: portOf(url) })) return undefined;
+  /** The proxy that a monitor's own fields ask for. */
+  function proxyOf(proxy: ScrapeProxy, url: URL): Route['proxy'] {
     const { address, connectHeaders: headers, isVerified } = proxy;
-    // The administrator of the machine may have a proxy on it.
-    const lookup = proxy.url === undefined ? lookupByHost : outside(address, isForbidden, find);
-    const at = new URL(found.url);
-    if (proxy.url !== undefined) refuseForbidden(hostOf(at), isForbidden);
-    return { url: at, lookup: lookup as LookupFunction, headers, isVerified };
+    const to = { host: hostOf(url), port: portOf(url), isPlainHttp: url.protocol !== 'https:' };
+    if (proxy.url === undefined) {
+      // The administrator of the machine may have a proxy on it.
+      const found = environmentProxyFor(to);
+      return found === undefined ? 'none' : { url: found.url, headers, isVerified };
+    }
+    if (isNamed(proxy.noProxy, to)) return 'none';
+    const at = new URL(proxy.url);
+    refuseForbidden(hostOf(at), isForbidden);
+    return { url: at, lookup: outside(address, isForbidden, find), headers, isVerified };
+  }
+
+  function routeOf({ server, proxy: wanted }: Asked, url: URL): Route {
+    if (server !== 'pod') refuseForbidden(hostOf(url), isForbidden);
+    const proxy = wanted && proxyOf(wanted, url);
+    if (server === 'pod') return { isInCluster: true, proxy };
+    const refusal = (): Error => new Error(`${hostOf(url)} has only addresses of the node itself`);
+    return { proxy, address: server.address, lookup: find, guard: { refusal, isForbidden } };
   }
 
   async function send(asked: Asked): Promise<IncomingMessage> {
-    const { timeoutMs, body, serverName, server } = asked;
+    const { timeoutMs, body, serverName } = asked;
     const url = new URL(asked.url);
     const isSecure = url.protocol === 'https:';
     const signal = AbortSignal.timeout(timeoutMs);
     const { isVerified = false, ca, cert, key, minVersion, maxVersion } = asked.tls ?? {};
     // Pods sign their certificates themselves, which does not matter for a request without secrets.
     const tls = {
-      ...{ rejectUnauthorized: isVerified, cert, key, minVersion, maxVersion },
+      rejectUnauthorized: isVerified,
+      cert,
+      key,
+      minVersion,
+      maxVersion,
       ...(isSecure && isVerified && trustIn({ authorityPem: ca })),
       ...(serverName !== undefined && namedAs(serverName)),
     };
     const common = { method: body === undefined ? 'GET' : 'POST', headers: asked.headers, signal };
-    const begin = async (): Promise<ReturnType<typeof requestPlainly>> => {
-      if (server !== 'pod') refuseForbidden(hostOf(url), isForbidden);
-      const via = viaOf(asked.proxy, url);
-      if (via === undefined) {
-        const agent = isSecure ? secure : plain;
-        const lookup = server === 'pod' ? {} : { lookup: outside(server.address, isForbidden, find) };
-        return (isSecure ? requestSecurely : requestPlainly)(url, {
-          ...common,
-          agent,
-          ...lookup,
-          ...(isSecure && tls),
-        });
-      }
-      const headers = { host: url.host, ...asked.headers };
-      if (!isSecure && via.url.protocol !== 'socks5:') {
-        const socket = await connectToProxy(via, signal);
-        const forProxy = { ...headers, ...proxyHeaders({ ...via, headers: {} }) };
-        return requestPlainly({ ...common, path: asked.url, headers: forProxy, createConnection: () => socket });
-      }
-      const address = server === 'pod' ? undefined : server.address;
-      const opened = await tunnel(via, { host: address ?? hostOf(url), port: portOf(url) }, signal);
-      const named = namedAs(serverName ?? hostOf(url));
-      const socket = isSecure ? await secured(opened, { ...tls, ...named, host: hostOf(url) }, signal) : opened;
-      return requestPlainly({ ...common, path: url.pathname + url.search, headers, createConnection: () => socket });
-    };
     try {
-      const sent = await begin();
+      const options = isSecure ? { ...common, ...tls, agent: secure } : { ...common, agent: plain };
+      const sent = sendRequest(url, options, routeOf(asked, url));
       return await new Promise<IncomingMessage>((resolve, reject) => {
         sent.once('response', resolve);
         sent.once('error', reject);

@@ -62,7 +62,7 @@ export function createTokens(options: {
     const answer = await options.send({
       ...{ url: tokenUrl, server: { address }, serverName, tls, proxy, timeoutMs, body: body.toString() },
       headers: {
-        ...{ accept: 'application/json', 'user-agent': 'Kontiki' },
+        accept: 'application/json',
         'content-type': 'application/x-www-form-urlencoded',
         ...(way === 'header' && { authorization: `Basic ${Buffer.from(login.join(':')).toString('base64')}` }),
       },

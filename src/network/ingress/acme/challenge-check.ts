@@ -31,8 +31,12 @@ export async function countAnswering(
   const answers = async (at: string, challenge: AcmeChallenge): Promise<boolean> => {
     try {
       const { status, body } = await http.fetch({
-        ...{ method: 'GET', url: urlOf(at, challenge), headers: { host: challenge.host } },
-        ...{ timeoutMs: TIMEOUT_MS, bodyBytesMax: ANSWER_BYTES_MAX },
+        method: 'GET',
+        url: urlOf(at, challenge),
+        headers: { host: challenge.host },
+        isInCluster: true,
+        timeoutMs: TIMEOUT_MS,
+        bodyBytesMax: ANSWER_BYTES_MAX,
       });
       return status === 200 && new TextDecoder().decode(body).trim() === challenge.text;
     } catch {

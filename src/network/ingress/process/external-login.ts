@@ -1,8 +1,8 @@
 /** External authentication: a program of the user is asked about each request, at the URL in `auth-url`. Read next: gate.ts. */
-import type { Agent, ClientRequest, IncomingMessage } from 'node:http';
-import type { RequestOptions } from 'node:https';
+import type { ClientRequest, IncomingMessage } from 'node:http';
 import { messageOf } from '#src/base/fault.ts';
-import { outsideOnly, trustIn } from '#src/drivers/trust.ts';
+import type { createAgents, OutgoingOptions, Route } from '#src/drivers/egress/egress.ts';
+import { trustIn } from '#src/drivers/trust.ts';
 import type { Field } from '#src/network/ingress/head.ts';
 import type { ExternalAuth } from '#src/network/ingress/route.ts';
 import type { Reply } from './answers.ts';
@@ -33,16 +33,10 @@ export function createExternalLogin({
   const ask = createAsk();
 
   /** Returns how the connection differs from the one that the URL names. */
-  function placeOf(url: URL, external: ExternalAuth, request: Request, asker: Asker): RequestOptions | string {
+  function placeOf(url: URL, external: ExternalAuth, request: Request, asker: Asker): AskOptions | string {
     if (!HERE.test(external.url)) {
-      try {
-        return outsideOnly(
-          url.hostname,
-          () => new Error(`${url.hostname} is a local address of the node, which is not asked`),
-        );
-      } catch (error) {
-        return messageOf(error);
-      }
+      const refusal = (): Error => new Error(`${url.hostname} is a local address of the node, which is not asked`);
+      return { route: { guard: { refusal } } };
     }
     // The request would be asked about without end.
     if (request.target.split('?')[0] === url.pathname) return 'its own path needs a login, too';
@@ -53,17 +47,18 @@ export function createExternalLogin({
       port: url.protocol === 'https:' ? https : http,
       servername: url.hostname,
       rejectUnauthorized: false,
+      route: { isInCluster: true },
     };
   }
 
-  async function askPod(url: URL, pool: string, options: RequestOptions): Promise<Answer | string> {
+  async function askPod(url: URL, pool: string, options: AskOptions): Promise<Answer | string> {
     for (let tries = 1; ; tries += 1) {
       const endpoint = balancer().any(pool)?.endpoint;
       if (endpoint === undefined) return 'it has no ready Pod';
       const { host: hostname, port } = endpoint;
       // As for all Pods that are asked by TLS, the certificate is not checked.
       const place = { hostname, port, servername: url.hostname, rejectUnauthorized: false };
-      const answer = await ask(url, { ...options, ...place });
+      const answer = await ask(url, { ...options, ...place, route: { isInCluster: true } });
       if (!('why' in answer)) return answer;
       if (answer.isUnseen) balancer().missed(endpoint);
       if (!answer.isUnseen || tries === TRIES_MAX) return answer.why;
@@ -136,18 +131,26 @@ interface Silence {
   isUnseen: boolean;
 }
 
-type Ask = (url: URL, options: RequestOptions) => Promise<Answer | Silence>;
+type AskOptions = OutgoingOptions & { route?: Route };
+
+type Ask = (url: URL, options: AskOptions) => Promise<Answer | Silence>;
 
 /** Asks the external URL. Node's HTTP module is loaded at the first call. */
 function createAsk(): Ask {
-  const agents = new Map<string, Agent>();
-  return async (url, given) => {
-    const options = url.protocol === 'https:' ? { ...given, ...trustIn({ serverName: given.servername }) } : given;
-    const http = url.protocol === 'https:' ? await import('node:https') : await import('node:http');
-    const agent = agents.get(url.protocol) ?? new http.Agent({ keepAlive: true, maxSockets: SOCKETS_MAX });
-    agents.set(url.protocol, agent);
+  let agents: ReturnType<typeof createAgents> | undefined;
+  return async (url, { route, ...given }) => {
+    const isSecure = url.protocol === 'https:';
+    const options = isSecure ? { ...given, ...trustIn({ serverName: given.servername }) } : given;
+    const egress = await import('#src/drivers/egress/egress.ts');
+    agents ??= egress.createAgents({ keepAlive: true, maxSockets: SOCKETS_MAX });
+    const agent = isSecure ? agents.secure : agents.plain;
+    let sent: ClientRequest;
+    try {
+      sent = egress.sendRequest(url, { ...options, agent, timeout: ASK_MS_MAX }, route);
+    } catch (error) {
+      return { why: messageOf(error), isUnseen: true };
+    }
     return await new Promise((resolve) => {
-      const sent: ClientRequest = http.request(url, { ...options, agent, timeout: ASK_MS_MAX });
       let isUnseen = true;
       sent.on('socket', (socket) => {
         isUnseen = socket.connecting;

@@ -2,11 +2,10 @@
  * Sends lines to Fluentd and Fluent Bit by the forward protocol, over TCP or TLS. The receiver confirms each batch when its lines are safe.
  */
 import { randomUUID } from 'node:crypto';
-import { connect, type LookupFunction, type Socket } from 'node:net';
+import type { LookupFunction, Socket } from 'node:net';
 import { hostname } from 'node:os';
-import { connect as connectSecurely } from 'node:tls';
-import { trustIn } from '#src/drivers/trust.ts';
 import { messageOf } from '#src/base/fault.ts';
+import { openConnection } from '#src/drivers/egress/egress.ts';
 import { pingOf, wrongPong } from '../forward/handshake.ts';
 import { EventTime, pack, unpack, type Packable, type Unpacked } from '../forward/msgpack.ts';
 import type { Destination } from './outcome.ts';
@@ -83,9 +82,8 @@ async function greet({ socket, next }: Link, key: string): Promise<void> {
 }
 
 async function linkTo({ host, port, isSecure, lookup, ca }: FluentdTarget): Promise<Link> {
-  const socket = isSecure
-    ? connectSecurely({ host, port, lookup, ...trustIn({ authorityPem: ca, serverName: host }) })
-    : connect({ host, port, lookup });
+  const tls = isSecure ? { authorityPem: ca } : undefined;
+  const socket = await openConnection({ host, port }, { tls, lookup, timeoutMs: CONNECT_MS_MAX });
   let rest = Buffer.alloc(0);
   const values: Unpacked[] = [];
   let waiting: PromiseWithResolvers<Unpacked> | undefined;
@@ -111,18 +109,6 @@ async function linkTo({ host, port, isSecure, lookup, ca }: FluentdTarget): Prom
   });
   socket.on('error', end);
   socket.on('close', () => end(new Error('it closed the connection')));
-  const connected = Promise.withResolvers<void>();
-  const late = setTimeout(
-    () => socket.destroy(new Error(`no connection within ${CONNECT_MS_MAX / 1000} s`)),
-    CONNECT_MS_MAX,
-  );
-  socket.once(isSecure ? 'secureConnect' : 'connect', connected.resolve);
-  socket.once('error', connected.reject);
-  try {
-    await connected.promise;
-  } finally {
-    clearTimeout(late);
-  }
   return {
     socket,
     async next(timeoutMs) {

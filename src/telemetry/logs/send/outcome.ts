@@ -1,9 +1,8 @@
 /** The outcome of sending lines, for all protocols, and the request over HTTP. */
-import { request as requestPlainly } from 'node:http';
-import { request as requestSecurely } from 'node:https';
 import type { LookupFunction } from 'node:net';
 import { gzipSync } from 'node:zlib';
 import { messageOf } from '#src/base/fault.ts';
+import { createAgents, sendRequest } from '#src/drivers/egress/egress.ts';
 import { trustIn } from '#src/drivers/trust.ts';
 import type { SentLine } from './sent-line.ts';
 
@@ -52,6 +51,9 @@ export interface Posted {
   retryAfterMs?: number;
 }
 
+/** Batches follow each other closely, so their connections stay open for a while. */
+const agents = createAgents({ keepAlive: true, timeout: 5000 });
+
 /** Sends a POST request. @throws Error when there is no answer. */
 export function post(
   { url, headers, lookup, ca }: Target,
@@ -60,34 +62,39 @@ export function post(
 ): Promise<Posted> {
   return new Promise((resolve, reject) => {
     const body = gzipSync(given.body);
-    const request = (url.startsWith('https:') ? requestSecurely : requestPlainly)(
-      url.replace(/\/$/, '') + path,
+    const request = sendRequest(
+      new URL(url.replace(/\/$/, '') + path),
       {
-        ...{ method: 'POST', lookup, signal: AbortSignal.timeout(ANSWER_MS_MAX) },
+        method: 'POST',
+        agent: url.startsWith('https:') ? agents.secure : agents.plain,
+        signal: AbortSignal.timeout(ANSWER_MS_MAX),
         ...(url.startsWith('https:') && trustIn({ authorityPem: ca })),
         headers: {
-          ...{ 'user-agent': 'Kontiki', 'content-type': given.type, 'content-encoding': 'gzip' },
-          ...{ 'content-length': body.length, ...headers },
+          'content-type': given.type,
+          'content-encoding': 'gzip',
+          'content-length': body.length,
+          ...headers,
         },
       },
-      (answer) => {
-        const parts: Buffer[] = [];
-        let bytes = 0;
-        answer.on('data', (part: Buffer) => {
-          bytes += part.length;
-          if (bytes <= ANSWER_BYTES_MAX) parts.push(part);
-        });
-        answer.once('error', reject);
-        answer.once('end', () => {
-          const seconds = Number(answer.headers['retry-after']);
-          const whole = Buffer.concat(parts);
-          resolve({
-            ...{ status: answer.statusCode ?? 0, body: whole.toString('utf8'), bytes: whole },
-            ...(seconds > 0 ? { retryAfterMs: seconds * 1000 } : {}),
-          });
-        });
-      },
+      { lookup },
     );
+    request.once('response', (answer) => {
+      const parts: Buffer[] = [];
+      let bytes = 0;
+      answer.on('data', (part: Buffer) => {
+        bytes += part.length;
+        if (bytes <= ANSWER_BYTES_MAX) parts.push(part);
+      });
+      answer.once('error', reject);
+      answer.once('end', () => {
+        const seconds = Number(answer.headers['retry-after']);
+        const whole = Buffer.concat(parts);
+        resolve({
+          ...{ status: answer.statusCode ?? 0, body: whole.toString('utf8'), bytes: whole },
+          ...(seconds > 0 ? { retryAfterMs: seconds * 1000 } : {}),
+        });
+      });
+    });
     request.once('error', reject);
     request.end(body);
   });

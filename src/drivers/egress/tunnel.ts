@@ -1,19 +1,19 @@
 /** Connections through a proxy: HTTP (RFC 9110 §9.3.6) and SOCKS 5 (RFC 1928, 1929). */
 import { type IncomingMessage, request } from 'node:http';
-import { BlockList, connect, isIP, isIPv6, type LookupFunction, type Socket } from 'node:net';
+import { connect, isIP, isIPv6, type LookupFunction, type Socket } from 'node:net';
 import { connect as connectSecurely, type ConnectionOptions } from 'node:tls';
-import { trustIn } from '#src/drivers/trust.ts';
+import { trustIn } from '../trust.ts';
 
 /** A proxy that was chosen for one request. */
 export interface Via {
   url: URL;
   /** Finds the address of the proxy. */
-  lookup: LookupFunction;
+  lookup?: LookupFunction | undefined;
   headers: Record<string, string[]>;
   isVerified: boolean;
 }
 
-interface Destination {
+export interface Destination {
   host: string;
   port: number;
 }
@@ -21,36 +21,6 @@ interface Destination {
 export const portOf = ({ protocol, port }: URL): number =>
   Number(port) || ({ 'https:': 443, 'socks5:': 1080 }[protocol] ?? 80);
 export const hostOf = ({ hostname }: URL): string => hostname.replace(/^\[|\]$/g, '');
-
-/** Whether a list such as `10.0.0.0/8, .example.com, web:8080` names the destination. */
-export function isNamed(list: string, { host, port }: Destination): boolean {
-  return list.split(',').some((item) => {
-    const text = item.trim().toLowerCase();
-    if (text === '') return false;
-    if (text === '*') return true;
-    const [, range = '', prefix] = /^(.+)\/(\d+)$/.exec(text) ?? [];
-    if (isIP(range) > 0) {
-      if (isIP(host) === 0 || Number(prefix) > (isIPv6(range) ? 128 : 32)) return false;
-      const block = new BlockList();
-      block.addSubnet(range, Number(prefix), isIPv6(range) ? 'ipv6' : 'ipv4');
-      return block.check(host, isIPv6(host) ? 'ipv6' : 'ipv4');
-    }
-    if (isIP(text) > 0) return text === host;
-    const [, name = '', ownPort] = /^\[?(.*?)\]?(?::(\d+))?$/.exec(text) ?? [];
-    if (ownPort !== undefined && Number(ownPort) !== port) return false;
-    const domain = name.replace(/^\*?\./, '');
-    // A domain with a dot before it does not name the host itself.
-    return host.endsWith(`.${domain}`) || (host === domain && domain === name);
-  });
-}
-
-/** The proxy that the environment names for an address. */
-export function proxyOfEnvironment(url: URL, env: NodeJS.ProcessEnv): { url: string; noProxy: string } | undefined {
-  const valueOf = (name: string): string | undefined => env[name.toLowerCase()] || env[name] || undefined;
-  const proxy = valueOf(url.protocol === 'https:' ? 'HTTPS_PROXY' : 'HTTP_PROXY');
-  if (proxy === undefined) return undefined;
-  return { url: proxy.includes('://') ? proxy : `http://${proxy}`, noProxy: valueOf('NO_PROXY') ?? '' };
-}
 
 function credentialsOf({ username, password }: URL): { user: string; password: string } | undefined {
   return username === '' ? undefined : { user: decodeURIComponent(username), password: decodeURIComponent(password) };
@@ -93,9 +63,11 @@ export function secured(socket: Socket, options: ConnectionOptions, signal: Abor
   return opened(connectSecurely({ ...options, socket }), 'secureConnect', signal);
 }
 
-function opened(socket: Socket, event: 'connect' | 'secureConnect', signal: AbortSignal): Promise<Socket> {
+/** Resolves when the socket is connected. The signal ends the socket, also later. */
+export function opened(socket: Socket, event: 'connect' | 'secureConnect', signal: AbortSignal): Promise<Socket> {
   return new Promise((resolve, reject) => {
     const end = (): void => void socket.destroy(signal.reason as Error);
+    if (signal.aborted) end();
     signal.addEventListener('abort', end, { once: true });
     socket.once('close', () => signal.removeEventListener('abort', end));
     socket.once(event, () => resolve(socket));
@@ -118,7 +90,12 @@ function askHttp(
       headers: { host: path, ...headers },
     });
     const refused = ({ statusCode }: IncomingMessage): void => reject(new Error(`the proxy answered ${statusCode}`));
-    asked.once('connect', (answer) => (answer.statusCode === 200 ? resolve() : refused(answer)));
+    asked.once('connect', (answer, _socket, head) => {
+      if (answer.statusCode !== 200) return refused(answer);
+      // A mail server speaks first, and its greeting may come with the proxy's answer.
+      if (head.length > 0) socket.unshift(head);
+      resolve();
+    });
     asked.once('response', refused);
     asked.once('error', reject);
     asked.end();

@@ -1,0 +1,45 @@
+/** Sends a mail by SMTP, over a connection of egress.ts. */
+import { isIP } from 'node:net';
+import type { SendMailOptions } from 'nodemailer';
+import { trustIn, type Trusted } from '../trust.ts';
+import { openConnection, type Route } from './egress.ts';
+
+export interface MailServer {
+  host: string;
+  port: number;
+  /** 'implicit': TLS from the start. The others are about STARTTLS. */
+  tls: 'implicit' | 'required' | 'optional' | 'never';
+  trust?: Trusted;
+  login?: { user: string; pass: string } | undefined;
+  route?: Route;
+  /** For the connection, and for each answer of the server. */
+  timeoutMs: number;
+}
+
+/** @throws Error if the server does not accept the mail. */
+export async function sendMail(server: MailServer, mail: SendMailOptions): Promise<void> {
+  const { host, port, tls, trust = {}, login, timeoutMs } = server;
+  // The library is loaded only when there is a mail to send.
+  const { createTransport } = await import('nodemailer');
+  const connection = await openConnection({ host, port }, { ...server.route, timeoutMs });
+  const serverName = trust.serverName ?? (isIP(host) === 0 ? host : undefined);
+  const transport = createTransport({
+    connection,
+    host,
+    port,
+    secure: tls === 'implicit',
+    requireTLS: tls === 'required',
+    ignoreTLS: tls === 'never',
+    tls: trustIn({ ...trust, serverName }),
+    ...(login && { auth: login }),
+    connectionTimeout: timeoutMs,
+    greetingTimeout: timeoutMs,
+    socketTimeout: timeoutMs,
+  });
+  try {
+    await transport.sendMail(mail);
+  } finally {
+    transport.close();
+    connection.destroy();
+  }
+}
