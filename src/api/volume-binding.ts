@@ -19,6 +19,8 @@ export const REPLICATED = 'replicated.kontiki';
 export const DIRECTORY_FINALIZER = `${LOCAL_PATH}/directory`;
 /** Marks a volume whose directory has existed: if it is missing later, the data is lost. */
 export const DIRECTORY_USED = `${LOCAL_PATH}/used`;
+/** An annotation of a volume whose data the restore of the cluster has yet to bring back. No Pod gets it until then. */
+export const AWAITS_RESTORE = 'kontiki/awaits-restore';
 /** The path of the directory, in `csi.volumeAttributes`. */
 export const NODE_ATTRIBUTE = 'node';
 /** The handle of a local-path volume: never the uid of a Pod, and never a path. */

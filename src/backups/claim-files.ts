@@ -70,8 +70,9 @@ export async function saveFiles(
 /** Resolves when the node has all files on its disk. */
 export async function restoreFiles(
   store: VolumeStore,
-  { peers, index, directory }: { peers: Peers; index: VolumeIndex; directory: Directory },
+  of: { peers: Peers; index: VolumeIndex; directory: Directory; onRead?: ((bytes: number) => void) | undefined },
 ): Promise<void> {
+  const { peers, index, directory, onRead } = of;
   const stream = await peers.openStream(directory.node, UNPACK, directory.id);
   const zeros = new Uint8Array(CHUNK_BYTES);
   let at = 0;
@@ -80,7 +81,7 @@ export async function restoreFiles(
     for (; at < offset; at += Math.min(CHUNK_BYTES, offset - at)) await stream.write(zeros.subarray(0, offset - at));
   };
   await closing(stream, async () => {
-    for await (const { offset, bytes } of contentOf(store, index)) {
+    for await (const { offset, bytes } of contentOf(store, index, { onRead })) {
       if (offset < at) throw new Fault('BACKUP_BROKEN', `the archive of ${index.volume} is out of order`, 'never');
       await skipTo(offset);
       for (let from = 0; from < bytes.length; from += CHUNK_BYTES)

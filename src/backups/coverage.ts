@@ -17,6 +17,13 @@ export const wantsFiles = ({ metadata }: PersistentVolumeClaim, { spec }: Persis
 export const isCovered = (claim: PersistentVolumeClaim, volume: PersistentVolume): boolean =>
   volume.spec?.csi?.driver === REPLICATED || wantsFiles(claim, volume);
 
+/** False for an ephemeral claim, and one with `kontiki/backup=none`. */
+export const needsBackup = (claim: PersistentVolumeClaim): boolean =>
+  claim.metadata.annotations?.[BACKUP_ANNOTATION] !== 'none' && controllerOf(claim)?.kind !== 'Pod';
+
+export const whyNoContent = (claim: PersistentVolumeClaim, volume: PersistentVolume): string =>
+  isCovered(claim, volume) ? 'the backup has no content of this volume' : whyNotCovered(volume);
+
 export const whyNotCovered = ({ spec }: PersistentVolume): string =>
   spec?.csi?.driver === LOCAL_PATH
     ? `a local-path claim is in backups only with the annotation ${BACKUP_ANNOTATION}=files`
@@ -34,10 +41,10 @@ export function coverageOf(claims: readonly PersistentVolumeClaim[], volumes: re
   const byName = new Map(volumes.map((volume) => [volume.metadata.name, volume]));
   const coverage: Coverage = { directories: [], replicated: [], uncovered: [] };
   for (const one of claims) {
-    const { namespace, name, annotations = {} } = one.metadata;
+    const { namespace, name } = one.metadata;
     const volume = byName.get(one.spec?.volumeName);
     if (volume === undefined || !isBound(one) || namespace === REHEARSAL_NAMESPACE) continue;
-    if (annotations[BACKUP_ANNOTATION] === 'none' || controllerOf(one)?.kind === 'Pod') continue;
+    if (!needsBackup(one)) continue;
     const claim = `${namespace}/${name}`;
     const { volumeHandle: id = '', volumeAttributes = {} } = volume.spec?.csi ?? {};
     if (!isCovered(one, volume)) coverage.uncovered.push(claim);

@@ -27,7 +27,8 @@ import type { Dataplane } from '#src/base/ports/dataplane.ts';
 import type { Client } from '#src/client/client.ts';
 import { SUBNETS } from '#src/network/node-facts.ts';
 import { QUIET_CLASS } from './rehearsal-copy.ts';
-import { type Restores, unreadyIn } from './restores.ts';
+import { unreadyIn } from './readiness.ts';
+import type { Restores } from './restores.ts';
 import { REHEARSAL_NAMESPACE } from './write-and-prune.ts';
 
 export const REHEARSAL_METHOD = 'backups.rehearse';

@@ -15,7 +15,7 @@ import {
   VOLUME_PROTECTION,
 } from '#src/api/volume-binding.ts';
 import { HOSTNAME_LABEL, PROVISIONED_BY_ANNOTATION } from '#src/api/well-known.ts';
-import { isCovered, whyNotCovered } from './coverage.ts';
+import { isCovered, needsBackup, whyNoContent } from './coverage.ts';
 import type { NamespaceBackup } from './namespace-backup.ts';
 import type { Item } from './namespace.ts';
 import { withOwnStorage } from './rehearsal-copy.ts';
@@ -92,6 +92,22 @@ export function planClaim(
   return { type: 'create', item: withoutSource(wanted), fate: { claim, fate: 'empty', why: reason } };
 }
 
+/**
+ * Why data that the user has asked for does not come back with this plan; undefined if it does, or there was none. The data of other
+ * drivers is never in a backup, so their volumes count only when the claim starts empty.
+ */
+export function whyMissing(wanted: Item, plan: ClaimPlan, facts: ClaimFacts): string | undefined {
+  const claim = wanted.object as PersistentVolumeClaim;
+  const then = facts.backup.volumes.get(wanted.volumeName ?? '');
+  if (plan.type === 'fill' || then === undefined || facts.isUndo || facts.isQuiet || !needsBackup(claim))
+    return undefined;
+  const isEmpty = plan.type === 'create' && plan.fate.fate === 'empty';
+  const { driver } = then.spec?.csi ?? {};
+  if (!isEmpty && (facts.keepsVolumes || (driver !== REPLICATED && driver !== LOCAL_PATH))) return undefined;
+  if (driver === LOCAL_PATH && then.metadata.annotations?.[DIRECTORY_USED] === undefined) return undefined;
+  return (plan.type === 'keep' ? plan.why : plan.fate.why) ?? whyNoContent(claim, then);
+}
+
 /** Only its node can see a local-path volume's directory, and the PersistentVolume outlives both. */
 function doubtAbout({ metadata, spec }: PersistentVolume, ready: readonly Node[]): Pick<ClaimFate, 'doubt'> {
   if (spec?.csi?.driver !== LOCAL_PATH) return {};
@@ -149,11 +165,11 @@ function fillOf(
   const claim = wanted.object as PersistentVolumeClaim;
   const { name = '' } = claim.metadata;
   if (then === undefined) return 'it had no volume yet';
-  if (!isCovered(claim, then)) return whyNotCovered(then);
+  if (!isCovered(claim, then)) return whyNoContent(claim, then);
   const { claimRef: _claim, csi, nodeAffinity: _nodes, ...spec } = then.spec ?? {};
   const { driver = '', volumeHandle: from = '', fsType } = csi ?? {};
   const content = facts.contents.get(from);
-  if (content === undefined) return 'the backup has no content of this volume';
+  if (content === undefined) return whyNoContent(claim, then);
   const provisioner = facts.classes.find(({ metadata }) => metadata.name === classOf(claim))?.provisioner ?? driver;
   if (provisioner !== driver) return `in this cluster the class ${classOf(claim)} has the provisioner ${provisioner}`;
   const now = facts.volumes.get(present?.volumeName ?? '');

@@ -31,8 +31,8 @@ const CONFLICTS_MAX = 20;
 export interface VolumeContents {
   /** Undefined: the backup has nothing of this volume. */
   find(id: string): Promise<Content | undefined>;
-  /** Creates the volume `to` with the content of `id`. */
-  fill(id: string, to: FillStep['to']): Promise<void>;
+  /** Creates the volume `to` with the content of `id`. `onRead` gets the size of each piece. */
+  fill(id: string, to: FillStep['to'], onRead?: (bytes: number) => void): Promise<void>;
   /** Deletes a replicated volume that `fill` has created, even if unfinished. */
   drop(id: string): Promise<void>;
   /** The number of copies of each replicated volume of this cluster, by id. */
@@ -113,6 +113,7 @@ class Executor {
     switch (step.type) {
       case 'note':
       case 'keepClaim':
+      case 'missingData':
         return;
       case 'createAround': {
         const { kind, object } = step.stored;

@@ -27,7 +27,7 @@ import {
 } from './namespace.ts';
 import { canPause, isPaused } from './paused.ts';
 import { quietCopyOf } from './rehearsal-copy.ts';
-import { planClaim, type ClaimFacts, type ClaimPlan } from './restore-claims.ts';
+import { planClaim, whyMissing, type ClaimFacts, type ClaimPlan } from './restore-claims.ts';
 import { isWork, type Step, type Target } from './restore-steps.ts';
 import { isParked, isUnusedFill, setAsideOf } from './set-aside.ts';
 
@@ -87,6 +87,7 @@ export function planSteps(facts: RestoreFacts): Step[] {
   const save: Step = { type: 'save', number: facts.nextSave, ...continues, claims: bindingsOf(live ?? []) };
   return [
     ...[...notes, ...snapshotNotes(facts)].map((text): Step => ({ type: 'note', text })),
+    ...missingDataOf(wanted, moves, facts),
     ...facts.missing.map((stored): Step => ({ type: 'createAround', stored })),
     ...volumes.unused,
     ...fills,
@@ -350,6 +351,15 @@ function writesOf(moves: readonly Move[], disowned: ReadonlySet<Stored>, paused:
       owns.push({ type: 'own', item });
   }
   return [...writes, ...owns];
+}
+
+function missingDataOf(wanted: readonly Item[], moves: readonly Move[], facts: RestoreFacts): Step[] {
+  const plans = new Map(moves.flatMap(({ item, claim }) => (item && claim ? [[item.title, claim]] : [])));
+  return wanted.flatMap((item): Step[] => {
+    const plan = plans.get(item.title);
+    const why = plan && whyMissing(item, plan, facts);
+    return why === undefined ? [] : [{ type: 'missingData', claim: nameOf(item), why }];
+  });
 }
 
 function snapshotNotes({ backup, live = [], isQuiet }: RestoreFacts): string[] {

@@ -48,6 +48,7 @@ export type Step =
   /** These change nothing, and only appear in the preview. */
   | { type: 'note'; text: string }
   | { type: 'keepClaim'; claim: string; why: string }
+  | { type: 'missingData'; claim: string; why: string }
   /** A cluster-scoped object that the cluster lacks. */
   | { type: 'createAround'; stored: Stored }
   /** Deletes a volume that an interrupted restore has filled. */
@@ -95,11 +96,13 @@ export interface Preview {
   savesAs?: number;
   /** The claims whose present volumes are kept for `--undo`. */
   setAside?: { claim: string; volume: string }[];
+  /** The claims whose data was asked for and is not restored. Absent if there are none. */
+  missing?: { claim: string; why: string }[];
   /** Of `--forget`. */
   forgets?: { saved: number[]; volumes: { claim: string; volume: string; isDeleted: boolean }[] };
 }
 
-export const isWork = ({ type }: Step): boolean => type !== 'note' && type !== 'keepClaim';
+export const isWork = ({ type }: Step): boolean => type !== 'note' && type !== 'keepClaim' && type !== 'missingData';
 
 export function previewOf(steps: readonly Step[]): Preview {
   const all = <T extends Step['type']>(type: T): Extract<Step, { type: T }>[] =>
@@ -109,6 +112,7 @@ export function previewOf(steps: readonly Step[]): Preview {
   const pauses = all('pause').map(({ target }) => target.title);
   const stopped = new Set([...pauses, ...all('stopPods').flatMap(({ stops }) => stops)]).difference(removed);
   const resumed = all('resume').filter(({ target }) => !stopped.has(target.title));
+  const missing = all('missingData').map(({ claim, why }) => ({ claim, why }));
   const [save] = all('save');
   const [forget] = all('forgetSaved');
   const forgotten = all('forgetVolume').map(({ claim, volume, policy }) => ({
@@ -129,6 +133,7 @@ export function previewOf(steps: readonly Step[]): Preview {
       ...resumed.map(({ target }) => `${target.title}, which an interrupted restore has stopped, starts again`),
     ],
     hasWork: steps.some(isWork),
+    ...(missing.length > 0 && { missing }),
     ...(save && { savesAs: save.number }),
     setAside: all('park')
       .map(({ claim, volume }) => ({ claim, volume }))

@@ -5,20 +5,29 @@
  *   POST backups        writes one at once, in addition to the scheduled ones
  *   POST restores       {namespace, …}: returns a plan with its id; {run: ID}: starts it
  *   POST restores/look  {id}: its progress
+ *   POST restores/cluster  {place}: continues the restore of the whole cluster (cluster-restore.ts); {}: its progress
  */
 import type { Peers } from '#src/base/ports/peers.ts';
-import { DAEMON_SETS, DEPLOYMENTS, PODS, STATEFUL_SETS, type ResourceRef } from '#src/api/resources.ts';
 import { nodeOf, presentMember } from '#src/cluster/member-names.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Client } from '#src/client/client.ts';
 import { readSettings } from '#src/client/cluster-settings.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
-import { headerOf, openBackup, type BackupHeader } from './backup.ts';
+import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
+import type { VolumeView } from '#src/volumes/record.ts';
+import { openBackup, type BackupHeader } from './backup.ts';
 import { backupKeyId } from './backup-key.ts';
-import { takenAt, timeText } from './write-and-prune.ts';
+import { firstWithVolumes, lastBackups, volumeTimeOf, type VolumesHeld } from './choose-backup.ts';
+import { isRestoreRunning, readClusterRestore, RESTORE_REMEDY } from './cluster-restore-record.ts';
+import { runClusterRestore, type ClusterProgress } from './cluster-restore.ts';
+import { isCovered } from './coverage.ts';
+import type { NamespaceBackup } from './namespace-backup.ts';
+import { isClaim } from './namespace.ts';
+import { unreadyIn } from './readiness.ts';
+import { takenAt } from './write-and-prune.ts';
 import { readRecord } from './record.ts';
 import {
   planForget,
@@ -28,14 +37,12 @@ import {
   type Plan,
   type Restore,
   type RestoreOptions,
+  type VolumeContents,
 } from './restore.ts';
 import { checkBackupSettings, type BackupSettings, credentialsOf, NOW_METHOD } from './settings.ts';
 import type { BackupTarget } from './target.ts';
 import type { VolumeWork } from './volume-work.ts';
 import type { WriteRequest } from './writer.ts';
-import { isConditionTrue, type KubeObject } from '#src/api/object.ts';
-import type { Pod } from '#src/api/objects/pod.ts';
-import type { DaemonSet, Deployment, StatefulSet } from '#src/api/objects/workloads.ts';
 
 const METHOD = 'backups.restore';
 const ASK_MS = 300_000;
@@ -46,7 +53,6 @@ const STEPS_MAX = 1000;
 const READY_MS = 300_000;
 const LOOK_MS = 1000;
 const NAME = /^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$/;
-const BACKUP = /^kontiki-(\w+)-(\d{8}T\d{6}Z)\.backup$/;
 
 export interface RestoreRequest {
   namespace: string;
@@ -93,8 +99,15 @@ export interface Restores {
   /** `body`: of the request, as the header describes it. */
   look(body: unknown): Promise<unknown>;
   planOrRun(body: unknown): Promise<unknown>;
+  continueCluster(body: unknown): Promise<ClusterProgress>;
   /** For a rehearsal, which also deletes what it has created. */
   open(request: RestoreRequest, more: Partial<RestoreOptions>): Promise<{ backup: string; restore: Restore }>;
+}
+
+interface Loaded extends VolumesHeld {
+  name: string;
+  backup: NamespaceBackup;
+  contents: VolumeContents;
 }
 
 interface Held {
@@ -112,12 +125,14 @@ export function createRestores(options: {
   parse: (text: string) => unknown;
   targetOf: (request: Pick<WriteRequest, 'settings' | 'credentials'>) => BackupTarget;
   volumes: VolumeWork;
+  replicated: () => Promise<VolumeView[]>;
   /** All keys that this node knows, in hex. */
   keys: () => string[];
   clusterId: string;
 }): Restores {
   const { wire, membership, client, clock, crypto, volumes, clusterId } = options;
   const held = new Map<string, Held>();
+  let clusterRun: ClusterProgress | undefined;
 
   async function ownSettings(): Promise<BackupSettings> {
     const settings = await readSettings(client, 'backups');
@@ -147,33 +162,6 @@ export function createRestores(options: {
     return options.targetOf({ settings, credentials: { accessKeyId, secretAccessKey, region: s3.region } });
   }
 
-  /**
-   * The newest backup of the cluster whose key is given, or else of this cluster if the destination has several. Faults:
-   * BACKUP_ABSENT, BACKUP_KEY, RESTORE_UNCLEAR.
-   */
-  async function chosen(target: BackupTarget, { backup, keys = [] }: RestoreRequest): Promise<string> {
-    if (backup !== undefined) return backup;
-    const names = (await target.list()).filter((name) => BACKUP.test(name)).toSorted();
-    const clusters = Map.groupBy(names, (name) => BACKUP.exec(name)?.[1]);
-    const newest = [...clusters.values()].flatMap((all) => all.at(-1) ?? []);
-    if (newest.length === 0) throw new Fault('BACKUP_ABSENT', `there is no backup in ${target.place}`, 'never');
-    if (newest.length === 1) return newest[0]!;
-    if (keys.length > 0) {
-      const ids = new Set(keys.map(backupKeyId));
-      for (const name of newest) {
-        const { keyId, clusterKey } = (await headerOf(await target.open(name)))?.header ?? {};
-        if (ids.has(keyId ?? (clusterKey === undefined ? '' : backupKeyId(clusterKey)))) return name;
-      }
-      const message = `the key decrypts none of the newest backups of ${newest.length} clusters in ${target.place}`;
-      throw new Fault('BACKUP_KEY', `${message}: name another key, or an older file with --backup`, 'never');
-    }
-    const own = newest.find((name) => takenAt(clusterId, name) !== undefined);
-    if (own !== undefined) return own;
-    const message = `${target.place} has backups of ${newest.length} clusters, and none of this one`;
-    const remedy = `name the key of one with --key, or a file with --backup, such as ${newest[0]}`;
-    throw new Fault('RESTORE_UNCLEAR', `${message}: ${remedy}`, 'never');
-  }
-
   function keyFor({ clusterKey, keyId, clusterId: from }: BackupHeader, given: readonly string[] = []): string {
     const known = [...given, ...options.keys()];
     const found = clusterKey ?? known.find((key) => backupKeyId(key) === keyId);
@@ -189,17 +177,76 @@ export function createRestores(options: {
     request: RestoreRequest,
     more: Partial<RestoreOptions>,
   ): Promise<{ backup: string; restore: Restore }> {
-    const { namespace, to = namespace, keepsNew = false, keepsVolumes = false } = request;
+    const { to = request.namespace, keepsNew = false, keepsVolumes = false } = request;
     const target = await targetFor(request);
-    const name = await chosen(target, request);
-    const file = await openBackup(await target.open(name));
-    const { header } = file;
-    const clusterKey = keyFor(header, request.keys);
-    const backup = await readNamespace(file, { name: namespace, crypto, clusterKey });
-    const time = BACKUP.exec(name)?.[2] ?? timeText(header.takenAtMs);
-    const contents = volumes.contents({ place: target, clusterId: header.clusterId, clusterKey, time });
+    const own = { clusterId, keys: options.keys() };
+    const names =
+      request.backup === undefined
+        ? await lastBackups(target, { keys: request.keys ?? [], own, nowMs: clock.wallMs() })
+        : [request.backup];
+    const load = (name: string): Promise<Loaded> => loadNamespace(target, name, request);
+    const loadOther = (name: string): Promise<Loaded | undefined> =>
+      load(name).catch((error: unknown) => {
+        if (isFault(error, 'RESTORE_NO_NAMESPACE')) return undefined;
+        throw error;
+      });
+    const { chosen, note } = await firstWithVolumes(keepsVolumes ? [] : names, loadOther, await load(names[0]!));
+    const { name, backup, contents } = chosen;
     const given = { client, clock, uuid: options.uuid, backup, to, keepsNew, keepsVolumes, volumes: contents };
-    return { backup: name, restore: await planRestore({ ...given, ...more }) };
+    const restore = await planRestore({ ...given, ...more });
+    if (note !== undefined) restore.plan.notes.push(note);
+    return { backup: name, restore };
+  }
+
+  function contentsOf(target: BackupTarget, name: string, header: BackupHeader, keys?: string[]): VolumeContents {
+    const time = volumeTimeOf(name, header);
+    return volumes.contents({ place: target, clusterId: header.clusterId, clusterKey: keyFor(header, keys), time });
+  }
+
+  async function loadNamespace(target: BackupTarget, name: string, request: RestoreRequest): Promise<Loaded> {
+    const file = await openBackup(await target.open(name));
+    const clusterKey = keyFor(file.header, request.keys);
+    const backup = await readNamespace(file, { name: request.namespace, crypto, clusterKey });
+    const contents = contentsOf(target, name, file.header, request.keys);
+    const has: string[] = [];
+    const lacks: string[] = [];
+    for (const { object } of backup.objects.filter(isClaim)) {
+      const claim = object as PersistentVolumeClaim;
+      const volume = backup.volumes.get(claim.spec?.volumeName ?? '');
+      if (volume === undefined || !isCovered(claim, volume)) continue;
+      const content = await contents.find(volume.spec?.csi?.volumeHandle ?? '');
+      (content === undefined ? lacks : has).push(volume.metadata.name ?? '');
+    }
+    return { name, backup, contents, has, lacks };
+  }
+
+  /** With a place it starts a run, unless one is under way. */
+  async function continueCluster(body: unknown): Promise<ClusterProgress> {
+    const { place } = (body ?? {}) as Pick<RestoreRequest, 'place'>;
+    if (place === undefined) return clusterRun ?? { steps: [], error: 'the node has restarted' };
+    if (typeof place !== 'object' || place === null)
+      throw new Fault('CLUSTER_REQUEST', `place is ${JSON.stringify(place)}; it must have directory or s3`, 'never');
+    const restore = await readClusterRestore(client);
+    const target = await targetFor({ place });
+    if (clusterRun !== undefined && (clusterRun.end ?? clusterRun.error) === undefined) return clusterRun;
+    const progress: ClusterProgress = { steps: [] };
+    clusterRun = progress;
+    runClusterRestore({
+      client,
+      clock,
+      restore,
+      progress,
+      async contents() {
+        const { header } = await openBackup(await target.open(restore.backup));
+        return contentsOf(target, restore.backup, header);
+      },
+      createEmpty: (to) => volumes.createEmpty(to),
+      replicated: options.replicated,
+    }).then(
+      (end) => (progress.end = end),
+      (error: unknown) => (progress.error = messageOf(error)),
+    );
+    return progress;
   }
 
   async function plan(request: RestoreRequest): Promise<Planned> {
@@ -290,6 +337,12 @@ export function createRestores(options: {
 
   async function takeNow(): Promise<object> {
     await ownSettings();
+    if (await isRestoreRunning(client))
+      throw new Fault(
+        'RESTORE_RUNNING',
+        `no backup is written until the restore of the cluster has finished. ${RESTORE_REMEDY}`,
+        'never',
+      );
     const { leader } = membership.status();
     if (leader === undefined)
       throw new Fault('CLUSTER_NO_LEADER', 'there is no leader at the moment; try again', 'later');
@@ -301,6 +354,7 @@ export function createRestores(options: {
     open,
     list: () => ask({ list: true }),
     takeNow,
+    continueCluster,
     look: async (body) => await ask({ look: idIn(body, 'id') }),
     async planOrRun(body) {
       const isPlan = (body as { run?: unknown } | null)?.run === undefined;
@@ -349,29 +403,4 @@ function checked(given: unknown): RestoreRequest {
   if (backup !== undefined && (typeof backup !== 'string' || backup === '' || /(^|\/)\.\.(\/|$)/.test(backup)))
     throw new Fault('CLUSTER_REQUEST', `backup is ${JSON.stringify(backup)}; it must be the name of a file`, 'never');
   return request;
-}
-
-/** The workloads and Pods of a namespace that are not ready, with their numbers. */
-export async function unreadyIn(client: Client, namespace: string): Promise<string[]> {
-  const listed = async <T extends KubeObject>(resource: ResourceRef): Promise<T[]> =>
-    (await client.list<T>(resource, { namespace, isLean: true })).items;
-  const unready: string[] = [];
-  const progress = (title: string, ready = 0, wanted = 1): void =>
-    void (ready < wanted && unready.push(`${title}: ${ready} of ${wanted} Pods are ready`));
-  for (const { metadata, spec, status = {} } of await listed<Deployment>(DEPLOYMENTS)) {
-    // Until its controller has seen a change, the status describes the previous Pods.
-    const isNew = status.observedGeneration === metadata.generation;
-    const ready = isNew ? Math.min(status.availableReplicas ?? 0, status.updatedReplicas ?? 0) : 0;
-    progress(`Deployment ${metadata.name}`, ready, spec?.replicas);
-  }
-  for (const { metadata, spec, status } of await listed<StatefulSet>(STATEFUL_SETS))
-    progress(`StatefulSet ${metadata.name}`, status?.readyReplicas, spec?.replicas);
-  for (const { metadata, status } of await listed<DaemonSet>(DAEMON_SETS))
-    progress(`DaemonSet ${metadata.name}`, status?.numberReady, status?.desiredNumberScheduled ?? 1);
-  for (const { metadata, status } of await listed<Pod>(PODS)) {
-    const isAlone = (metadata.ownerReferences ?? []).length === 0;
-    if (isAlone && status?.phase !== 'Succeeded' && !isConditionTrue(status?.conditions, 'Ready'))
-      unready.push(`Pod ${metadata.name}: ${status?.phase ?? 'Pending'}`);
-  }
-  return unready;
 }

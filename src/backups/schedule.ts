@@ -17,6 +17,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { isRestoreRunning, RESTORE_REMEDY } from './cluster-restore-record.ts';
 import type { Coverage } from './coverage.ts';
 import type { Kept, SavedVolumes } from './write-and-prune.ts';
 import { readRecord, writeRecord, type BackupRecord } from './record.ts';
@@ -46,6 +47,13 @@ const NOT_SCHEDULED: ExpiringProblemKind = {
   afterMs: 30_000,
   expiresMs: 60_000,
   needsLeader: true,
+};
+
+const HELD: ProblemKind = {
+  part: 'restore',
+  effect: 'Volumes may lack their data, and no backup is written or pruned.',
+  remedy: RESTORE_REMEDY,
+  afterMs: 0,
 };
 
 const DATED_AHEAD: ProblemKind = {
@@ -261,6 +269,9 @@ export function createBackupSchedule(options: {
 
   async function look(now: number): Promise<void> {
     try {
+      const isHeld = await isRestoreRunning(rereader);
+      observe(log.problems, HELD, isHeld ? 'the restore of the cluster has not finished' : undefined);
+      if (isHeld) return;
       let known = await amend(now, (same) => same);
       const set = await wanted();
       if (set === undefined) {
@@ -307,6 +318,7 @@ export function createBackupSchedule(options: {
         term = leading;
         record = undefined;
         reportProblems({});
+        log.problems.ended(HELD);
         reportNext(0);
         if (leading !== undefined) loop.start();
       });

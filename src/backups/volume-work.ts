@@ -12,6 +12,7 @@ import type { VolumeContent } from '#src/volumes/records/volume-content.ts';
 import { restoreFiles, saveFiles, type Directory } from './claim-files.ts';
 import type { Coverage } from './coverage.ts';
 import type { VolumeContents } from './restore-executor.ts';
+import type { FillStep } from './restore-steps.ts';
 import { isParkedClaim } from './set-aside.ts';
 import { timeText, REHEARSAL_NAMESPACE, type SavedVolumes, type Saved } from './write-and-prune.ts';
 import type { S3Credentials } from './s3-signature.ts';
@@ -29,6 +30,8 @@ import {
   saveVolume,
   volumeKey,
   type Compression,
+  type IndexHeader,
+  type Piece,
   type VolumeKey,
   type VolumeStore,
 } from './volumes.ts';
@@ -82,6 +85,8 @@ export interface VolumeWork {
     taken: TakenSnapshots;
     times: readonly string[];
   }): Promise<SavedVolumes>;
+  /** Creates a replicated volume without content. */
+  createEmpty(to: FillStep['to']): Promise<void>;
   /** The volumes of a backup. `clusterId` and the key are of the cluster that has made it. */
   contents(of: { place: BackupPlace; clusterId: string; clusterKey: string; time: string }): VolumeContents;
 }
@@ -89,6 +94,16 @@ export interface VolumeWork {
 const isReadable = ({ nodes = [] }: VolumeSnapshot): boolean => nodes.length > 0;
 
 const folderOf = (clusterId: string): string => `kontiki-${clusterId.slice(0, ID_LENGTH)}-volumes`;
+
+/** The index with the content of a volume in the backup of this cluster and time. Faults: BACKUP_BROKEN. */
+export async function findVolume(
+  { place, clusterId, time }: { place: BackupPlace; clusterId: string; time: string },
+  id: string,
+): Promise<{ folder: string; name: string; header: IndexHeader } | undefined> {
+  const folder = `${folderOf(clusterId)}/${id}`;
+  const name = await indexAt(place, folder, time);
+  return name === undefined ? undefined : { folder, name, header: await readHeader({ place, folder }, name) };
+}
 
 export function createVolumeWork(options: {
   wire: Peers;
@@ -269,23 +284,20 @@ export function createVolumeWork(options: {
       const trouble = await removeOld(place, new Set([...times, time])).catch(messageOf);
       return { ...saved, ...(trouble !== undefined && { trouble }) };
     },
-    contents({ place, clusterId: from, clusterKey, time }) {
-      const headerOf = async (id: string) => {
-        const folder = `${folderOf(from)}/${id}`;
-        const name = await indexAt(place, folder, time);
-        return name === undefined ? undefined : { folder, name, header: await readHeader({ place, folder }, name) };
-      };
+    createEmpty: async ({ node: _directory, ...to }) => await able().fill(to, ReadableStream.from<Piece>([])),
+    contents({ clusterKey, ...stored }) {
+      const { place } = stored;
       return {
-        find: async (id) => (await headerOf(id))?.header,
-        async fill(id, { node, ...to }) {
-          const found = await headerOf(id);
+        find: async (id) => (await findVolume(stored, id))?.header,
+        async fill(id, { node, ...to }, onRead) {
+          const found = await findVolume(stored, id);
           if (found === undefined) throw new Fault('BACKUP_ABSENT', `the backup has no volume ${id}`, 'never');
           const { folder, name, header } = found;
           const key = volumeKey(clusterKey, header.keyId, id, crypto);
           const store: VolumeStore = { place, folder, key, crypto, compression };
           const index = await readIndex(store, name);
-          if (node === undefined) await able().fill(to, contentOf(store, index));
-          else await restoreFiles(store, { peers, index, directory: { id: to.id, node } });
+          if (node === undefined) await able().fill(to, contentOf(store, index, { onRead }));
+          else await restoreFiles(store, { peers, index, directory: { id: to.id, node }, onRead });
         },
         drop: options.remove,
         copies: async () => new Map((await options.list()).map(({ id, wanted }) => [id, wanted])),

@@ -129,7 +129,7 @@ export async function saveVolume(
   let index = merged(about, store.key.keyId, base, packer.written());
   const sparse = sparsePacks(index);
   if (sparse.length > 0) {
-    for await (const { offset, bytes } of contentOf(store, index, new Set(sparse)))
+    for await (const { offset, bytes } of contentOf(store, index, { only: new Set(sparse) }))
       await packer.add(offset, bytes, true);
     await packer.flush();
     index = merged(about, store.key.keyId, index, packer.written());
@@ -331,7 +331,7 @@ function sparsePacks({ packs, extents, cut }: VolumeIndex): number[] {
 export async function* contentOf(
   store: VolumeStore,
   { packs, extents }: Pick<VolumeIndex, 'packs' | 'extents'>,
-  only?: ReadonlySet<number>,
+  { only, onRead }: { only?: ReadonlySet<number>; onRead?: ((bytes: number) => void) | undefined } = {},
 ): AsyncGenerator<Piece, void, void> {
   const byPack = sorted(extents, 2);
   let held: { pack: number; content: Uint8Array } | undefined;
@@ -340,6 +340,7 @@ export async function* contentOf(
     if (only?.has(pack) === false) continue;
     if (held?.pack !== pack) held = { pack, content: await readSealed(store, `${packs[pack]![0]}.pack`) };
     const bytes = held.content.subarray(from * PAGE_BYTES, (from + length) * PAGE_BYTES);
+    onRead?.(bytes.length);
     yield { offset: at * PAGE_BYTES, bytes };
   }
 }

@@ -173,8 +173,11 @@ const COMMANDS: Record<string, Command> = {
     run: async (args) => (await import('./commands/backup.ts')).backupCommand(args),
   },
   restore: {
-    summary: 'restore one namespace and its volumes from a backup, in place or under another name',
-    forms: async () => [{ names: 'NAMESPACE', flags: (await import('./commands/restore.ts')).FLAGS }],
+    summary: 'restore one namespace, or after the loss of all machines the whole cluster, with its volumes',
+    forms: async () => [
+      { names: 'NAMESPACE', flags: (await import('./commands/restore.ts')).FLAGS },
+      { names: '--cluster', flags: (await import('./commands/restore-cluster.ts')).CLUSTER_FLAGS },
+    ],
     run: async (args) => (await import('./commands/restore.ts')).restoreCommand(args),
   },
   recover: {

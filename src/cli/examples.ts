@@ -283,7 +283,7 @@ backup: the last good one is 1s old, /mnt/backups/kontiki-650a23bb-20261222T1015
   },
   restore: {
     about:
-      'See [restore a namespace](../operations.md#restore-a-namespace). Without a terminal it changes nothing unless you give `--yes`. The exit code is 0 when everything is restored and all Pods are ready.',
+      'See [restore a namespace](../operations.md#restore-a-namespace), and for `--cluster` [all machines are lost](../repair.md#all-machines-are-lost). Without a terminal it changes nothing unless you give `--yes`. The exit code is 0 when everything is restored and all Pods are ready.',
     text: `
 $ kontiki restore shop
 shop, as it was at 2026-12-22T03:00:05Z (kontiki-650a23bb-20261222T030005Z.backup); replaces the current contents
@@ -302,7 +302,11 @@ saved first, as state 1: the objects, and the current volumes of data-db-0
 apply these changes to the namespace shop? [y/N] y
   …
 shop is restored, and its Pods are ready, after 14.2 s
-'kontiki restore shop --undo' reverts this; 'kontiki restore shop --forget' deletes the saved state`,
+'kontiki restore shop --undo' reverts this; 'kontiki restore shop --forget' deletes the saved state
+$ kontiki restore --cluster --from /mnt/backups --key cluster.key --host 192.0.2.1 --data DIR
+…
+the cluster is restored: its objects and 2 volumes; all Pods are ready
+…`,
   },
   recover: {
     about:

@@ -85,6 +85,7 @@ export function backupsOf(ground: Ground, volumes: ServerVolumes): Backups {
   const restores = createRestores({
     ...{ wire, client, clock, parse, targetOf, clusterId, membership: replica.members },
     ...{ crypto: ports.crypto, uuid: () => ports.random.uuid(), volumes: work, keys: () => allKeys(own.keys) },
+    replicated: async () => (await volumes.view()).volumes,
   });
   wire.onRequest(REHEARSAL_METHOD, async (_from, namespace) =>
     rehearse(String(namespace), { client, clock, restores, dataplane: ports.dataplane }),
@@ -112,6 +113,11 @@ export function backupsOf(ground: Ground, volumes: ServerVolumes): Backups {
       'POST restores',
       'administrator',
       async ({ request }) => await restores.planOrRun(await jsonOf(request)),
+    ),
+    clusterRoute(
+      'POST restores/cluster',
+      'administrator',
+      async ({ request }) => await restores.continueCluster(await jsonOf(request)),
     ),
   ];
   return { schedule, routes };

@@ -359,3 +359,20 @@ test('a rehearsal writes nothing of the original, and its Pods have no way to it
     Array.from({ length: 3 }, () => ['Bound', false]),
   );
 });
+
+test('a plan names the claims whose data does not come back, unless the user has asked to keep them', async (t) => {
+  const world = await worldWith(
+    claimText('data', 'replicated'),
+    claimText('unsaved', 'replicated'),
+    claimText('cache', 'replicated', '', 'annotations: { kontiki/backup: none }'),
+  );
+  for (const claim of ['unsaved', 'cache']) world.content.delete(await world.volumeOf(claim));
+  const saved = await world.backUp();
+  const planOf = async (more: Partial<RestoreOptions>): Promise<Plan> =>
+    (await world.plane.run(planned(world, saved, more))).plan;
+  const missing = [{ claim: 'unsaved', why: 'the backup has no content of this volume' }];
+  t.deepEqual((await planOf({})).missing, missing);
+  t.deepEqual((await planOf({ to: 'copy' })).missing, missing);
+  t.regex(wordsOf({ plan: await planOf({}), backup: 'b' }).join('\n'), /^INCOMPLETE: the data of unsaved is/m);
+  t.is((await planOf({ keepsVolumes: true })).missing, undefined);
+});

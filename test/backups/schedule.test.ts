@@ -185,3 +185,18 @@ test('backups and rehearsals go on after the clock was 20 days ahead for 20 s', 
     t.true(Math.abs(clock.wallMs() - Date.parse(after[field]!)) <= 21_000, `${field} is ${after[field]}`);
   t.true(Date.parse(after['next']!) <= clock.wallMs() + DAY_MS);
 });
+
+test('no backup is written while the cluster is being restored, and one is as soon as that has finished', async (t) => {
+  const stage = new Stage({ seed: 47, nodes: 1 });
+  await stage.cluster.up();
+  const operator = new Operator(stage);
+  const restore = (state: string): object => ({ metadata: { name: 'cluster-restore' }, data: { state } });
+  await operator.send('POST', MAPS, restore('running'));
+  await operator.send('POST', MAPS, settingsOf("schedule: '* * * * *'\ndirectory: /backups\n"));
+  await stage.pass(70_000);
+  t.like(await operator.send('POST', '/cluster/v1/backups', {}), { code: 'RESTORE_RUNNING' });
+  t.deepEqual(await operator.files('n1', '/backups'), []);
+  await operator.send('PUT', `${MAPS}/cluster-restore`, restore('finished'));
+  await stage.pass(16_000);
+  t.is((await operator.files('n1', '/backups')).length, 1);
+});

@@ -1,30 +1,21 @@
 /** `kontiki restore NAMESPACE`: one namespace from a backup. It shows what would change, asks, and then does it. */
-import { statSync } from 'node:fs';
-import { basename, dirname, resolve } from 'node:path';
-import { createInterface } from 'node:readline/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { allKeys } from '#src/cluster/own-key.ts';
-import { createCrypto } from '#src/drivers/crypto/crypto.ts';
-import { isThere } from '#src/host/cluster-files.ts';
-import { readUnlocked } from '#src/host/locked-keys.ts';
 import type { Change } from '#src/backups/namespace.ts';
 import type { ClaimFate } from '#src/backups/restore-steps.ts';
 import type { Plan } from '#src/backups/restore.ts';
 import type { Planned, Progress, RestoreRequest } from '#src/backups/restores.ts';
-import { readBackupKey } from '#src/backups/backup-key.ts';
 import { Fault } from '#src/base/fault.ts';
 import { tableOf } from '../help.ts';
 import { layoutOf, readCluster, type Layout, type Shape } from '../local/layout.ts';
 import { askNewer } from '../local/admin.ts';
 import { DATA_FLAG, type Flags, integerFlag, JSON_FLAG, readFlags, textFlag, UsageError } from '../usage.ts';
 import { asTyped } from '../self.ts';
-import type { OwnKeys } from '#src/cluster/identity.ts';
+import { confirm, keysFor, sizeOf, sourceOf } from './restore-source.ts';
 
 /** A backup is read whole for the plan. */
 const PLAN_MS = 310_000;
 const ANSWER_MS = 30_000;
 const LOOK_MS = 500;
-const MEBIBYTE = 1024 ** 2;
 const NAMED_MAX = 8;
 
 export const FLAGS = {
@@ -55,6 +46,7 @@ export const FLAGS = {
 } as const;
 
 export async function restoreCommand(args: string[]): Promise<number> {
+  if (args.includes('--cluster')) return await (await import('./restore-cluster.ts')).restoreCluster(args);
   const flags = readFlags(args, FLAGS, 1);
   const layout = layoutOf(textFlag(flags, 'data', DATA_FLAG.default));
   const shape = readCluster(layout);
@@ -62,15 +54,12 @@ export async function restoreCommand(args: string[]): Promise<number> {
   const [namespace = ''] = flags.positionals;
   const local = localOf(flags);
   const [as, from, backup, key] = (['as', 'from', 'backup', 'key'] as const).map((name) => textFlag(flags, name, ''));
-  const source = from === undefined || from === '' ? {} : sourceOf(from);
-  if (source.backup !== undefined && backup !== '')
-    throw new UsageError('--from already names a file; leave out --backup');
   const request: RestoreRequest = {
     namespace,
     ...local,
     ...(as !== '' && { to: as }),
     ...(backup !== '' && { backup }),
-    ...source,
+    ...(from && sourceOf(from, backup ?? '')),
     ...keysFor(key ?? '', from ?? ''),
     ...(flags.values['keep-new'] === true && { keepsNew: true }),
     ...(flags.values['keep-volumes'] === true && { keepsVolumes: true }),
@@ -91,9 +80,10 @@ export async function restoreCommand(args: string[]): Promise<number> {
   const isNothing = plan.changes.length === 0 && plan.volumes.every(({ fate }) => fate === 'kept');
   if (flags.values['dry-run'] === true || !(plan.hasWork ?? !isNothing)) {
     if (isJson) console.log(JSON.stringify(planned, null, 2));
-    return 0;
+    return flags.values['dry-run'] === true || plan.missing === undefined ? 0 : 1;
   }
-  if (flags.values['yes'] !== true && (isJson || !(await agreed(plan)))) {
+  const question = plan.forgets === undefined ? `apply these changes to the namespace ${plan.to}?` : 'delete them?';
+  if (flags.values['yes'] !== true && (isJson || !(await confirm(question)))) {
     const next = 'nothing was changed; to do it, add --yes';
     if (isJson) console.log(JSON.stringify(planned, null, 2));
     console.error(next);
@@ -118,50 +108,6 @@ function localOf(flags: Flags): Pick<RestoreRequest, 'undo' | 'forget'> | undefi
 const ask = async (layout: Layout, shape: Shape, path: string, body: object, timeoutMs = ANSWER_MS): Promise<unknown> =>
   await askNewer(layout, shape, { method: 'POST', path: `/cluster/v1/restores${path}`, body, timeoutMs });
 
-/** Faults: CLI_NO_FILE, UsageError. */
-function sourceOf(from: string): Pick<RestoreRequest, 'place' | 'backup'> {
-  if (/^https?:\/\//.test(from)) return bucketOf(from);
-  const path = resolve(from);
-  const facts = isThere(path) ? statSync(path) : undefined;
-  if (facts === undefined) throw new Fault('CLI_NO_FILE', `${path} does not exist`, 'never');
-  return facts.isDirectory()
-    ? { place: { directory: path } }
-    : { place: { directory: dirname(path) }, backup: basename(path) };
-}
-
-function bucketOf(from: string): Pick<RestoreRequest, 'place' | 'backup'> {
-  const { origin, pathname } = new URL(from);
-  const [, bucket = '', ...rest] = decodeURIComponent(pathname).split('/');
-  const last = rest.at(-1) ?? '';
-  const isFile = last.endsWith('.backup');
-  const folders = (isFile ? rest.slice(0, -1) : rest).filter((part) => part !== '');
-  if (bucket === '')
-    throw new UsageError(`--from is '${from}'; it must be https://HOST/BUCKET/ or https://HOST/BUCKET/PREFIX/`);
-  const { AWS_ACCESS_KEY_ID: id, AWS_SECRET_ACCESS_KEY: secret, AWS_REGION: region = 'us-east-1' } = process.env;
-  if (!id || !secret)
-    throw new UsageError('--from names a bucket: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY (and AWS_REGION)');
-  const prefix = folders.map((part) => `${part}/`).join('');
-  return {
-    place: { s3: { endpoint: origin, bucket, prefix, region }, id, secret },
-    ...(isFile && { backup: last }),
-  };
-}
-
-/** `snapshot save` has written a key beside its file. Faults: BACKUP_KEY, KEY_FILE. */
-function keysFor(given: string, from: string): { keys?: string[] } {
-  const beside = `${from}.key`;
-  const path = given === '' ? beside : resolve(given);
-  if (given === '' && (from === '' || /^https?:/.test(from) || !isThere(beside))) return {};
-  if (!isThere(path)) throw new Fault('BACKUP_KEY', `${path} does not exist`, 'never');
-  const text = new TextDecoder().decode(readUnlocked(path, createCrypto()));
-  const first = readBackupKey(text, path);
-  return {
-    keys: [...new Set([first, ...allKeys(JSON.parse(text) as OwnKeys)])].filter((key) => typeof key === 'string'),
-  };
-}
-
-const sizeOf = (bytes = 0): string => `${(bytes / MEBIBYTE).toFixed(1)} MiB`;
-
 export function wordsOf({ plan, backup }: Pick<Planned, 'plan' | 'backup'>): string[] {
   const { from, to, isNew, takenAt, changes, volumes, stopped, notes, undoes, forgets, savesAs, setAside = [] } = plan;
   if (forgets !== undefined) return forgetting(to, forgets);
@@ -183,6 +129,10 @@ export function wordsOf({ plan, backup }: Pick<Planned, 'plan' | 'backup'>): str
   const kept =
     setAside.length === 0 ? '' : `, and the current volumes of ${setAside.map(({ claim }) => claim).join(', ')}`;
   if (savesAs !== undefined) lines.push('', `saved first, as state ${savesAs}: the objects${kept}`);
+  if (plan.missing !== undefined) {
+    const claims = plan.missing.map(({ claim }) => claim).join(', ');
+    lines.push('', `INCOMPLETE: the data of ${claims} is not restored; --keep-volumes restores only the objects`);
+  }
   return [...lines, ...notes.map((note) => `note: ${note}`)];
 }
 
@@ -232,17 +182,6 @@ function fateOf({ fate, usedBytes, cutAt = '', why = '', volume, doubt }: ClaimF
   return fate === 'kept' ? ['stays as it is', why] : ['EMPTY', why];
 }
 
-async function agreed({ to, forgets }: Plan): Promise<boolean> {
-  if (!process.stdin.isTTY) return false;
-  const terminal = createInterface({ input: process.stdin, output: process.stdout });
-  try {
-    const question = forgets === undefined ? `apply these changes to the namespace ${to}?` : 'delete them?';
-    return /^y(es)?$/i.test((await terminal.question(`\n${question} [y/N] `)).trim());
-  } finally {
-    terminal.close();
-  }
-}
-
 /** Ctrl-C ends the command, and the restore continues. */
 async function follow(layout: Layout, shape: Shape, { id, plan, backup }: Planned, isJson: boolean): Promise<number> {
   let { steps, end, error } = (await ask(layout, shape, '', { run: id })) as Progress;
@@ -260,7 +199,8 @@ async function follow(layout: Layout, shape: Shape, { id, plan, backup }: Planne
     const next = `repeat the command${isSaved && plan.undoes === undefined ? ', or go back with --undo' : ''}`;
     throw new Fault('RESTORE_FAILED', `${error ?? 'the restore stopped early'}; ${next}`, 'later');
   }
-  const { troubles, unready, ms } = end;
+  const { unready, ms } = end;
+  const troubles = [...end.troubles, ...(plan.missing ?? []).map(({ claim, why }) => `the data of ${claim}: ${why}`)];
   if (!isJson && plan.forgets !== undefined) console.log(`${plan.to} has no saved states left`);
   else if (!isJson) {
     for (const trouble of troubles) console.log(`NOT RESTORED ${trouble}`);

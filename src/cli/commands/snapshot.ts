@@ -4,27 +4,20 @@ import { open } from 'node:fs/promises';
 import { request } from 'node:https';
 import { dirname, resolve } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { stringify } from 'yaml';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import { keysAt } from '#src/cluster/own-key.ts';
-import { createClock } from '#src/drivers/clock.ts';
-import { createCrypto } from '#src/drivers/crypto/crypto.ts';
-import { createDisk } from '#src/drivers/disk/disk.ts';
-import { createRandom } from '#src/drivers/random.ts';
 import { isThere } from '#src/host/cluster-files.ts';
-import { GIT_IGNORE, ignoreDirectory } from '#src/host/git-ignore.ts';
-import { lockedKeys } from '#src/host/locked-keys.ts';
-import { outputTo, type Write, writeOutput } from '#src/host/output-file.ts';
+import { GIT_IGNORE } from '#src/host/git-ignore.ts';
+import { outputTo, type Write } from '#src/host/output-file.ts';
 import { backupKeyId, backupKeyText, readBackupKey } from '#src/backups/backup-key.ts';
 import { backupChunks, type OpenBackup, openBackup } from '#src/backups/backup.ts';
 import { isNodeName, NODE_NAME } from '#src/node/config.ts';
 import { committedIn, endOf, readLog, type ReadLog, storeOf } from '#src/node/stopped-node-data.ts';
-import { rebuild } from '#src/node/rebuild.ts';
 import { storeFrom } from '#src/backups/read-store.ts';
 import { bestFirst, leaderlessIn, readCredentials, reasonOf } from '../local/admin.ts';
-import { missingOf, openDirectory, PODS_OF_LOST, quietLog } from '../local/data-directory.ts';
+import { missingOf, openDirectory, PODS_OF_LOST } from '../local/data-directory.ts';
 import { type Layout, layoutOf, readCluster } from '../local/layout.ts';
-import { layoutOfMachine, settingsFor } from '../machine/machine.ts';
+import { buildRestoredNode } from '../machine/restored-node.ts';
 import { asTyped, KONTIKI } from '../self.ts';
 import {
   ADDRESS_FLAGS,
@@ -294,42 +287,30 @@ async function restore(args: string[]): Promise<number> {
   return await opening(file, async ({ header, body }) => {
     const clusterKey = header.clusterKey ?? keyForBackup(file, header, textFlag(flags, 'key', ''));
     const store = await storeFrom(body());
-    const disk = lockedKeys(createDisk(directory), createCrypto());
-    await disk.lock();
-    ignoreDirectory(directory);
-    try {
-      const identity = await rebuild({
-        ports: { disk, log: quietLog(), random: createRandom(), crypto: createCrypto(), clock: createClock() },
-        store,
-        nodeName: name,
-        peerAddress: `${host}:${peerPort}`,
-        addresses: /^[\d.]+$/.test(host)
-          ? { dnsNames: [], ipAddresses: [host] }
-          : { dnsNames: [host], ipAddresses: [] },
-        clusterKey,
-        apiAddress: `${host}:${port}`,
-        term: header.term + 1,
-        knownRevision: store.revision,
-      });
-      console.log(
-        `${directory}: node ${name} of a new cluster ${identity.clusterId}, with the state of ${header.clusterId}`,
-      );
-      // As for a node that 'up --host' has made, so that 'up' starts it, too.
-      const settings = settingsFor({ name, host, port, peerPort, runtime: 'auto' });
-      await writeOutput(layoutOfMachine(directory).settings(''), stringify(settings), { isSecret: true });
-      console.log(`start it with: ${KONTIKI} up --data ${shellWord(directory)}`);
-      console.log(
-        `or, under a supervisor: ${KONTIKI} server --data ${shellWord(directory)} --name ${name} --host ${host} --port ${port} --peer-port ${peerPort}`,
-      );
-      console.log(
-        `to rejoin the old nodes with their volumes, run 'kontiki join TOKEN@${host}:${port} --data DIR --anew' on each; the token is in ${directory}/join-token`,
-      );
-      console.log('agents reconnect automatically if this machine has the address of a former server');
-      console.log(`${directory}/kubeconfig is for kubectl; the old kubeconfig also keeps working`);
-      console.log(PODS_OF_LOST);
-    } finally {
-      await disk.unlock();
-    }
+    const node = { name, host, port, peerPort, runtime: 'auto' } as const;
+    const identity = await buildRestoredNode(directory, {
+      store,
+      header,
+      clusterKey,
+      knownRevision: store.revision,
+      node,
+    });
+    console.log(
+      `${directory}: node ${name} of a new cluster ${identity.clusterId}, with the state of ${header.clusterId}`,
+    );
+    console.log(`start it with: ${KONTIKI} up --data ${shellWord(directory)}`);
+    console.log(
+      `or, under a supervisor: ${KONTIKI} server --data ${shellWord(directory)} --name ${name} --host ${host} --port ${port} --peer-port ${peerPort}`,
+    );
+    console.log(
+      `to rejoin the old nodes with their volumes, run 'kontiki join TOKEN@${host}:${port} --data DIR --anew' on each; the token is in ${directory}/join-token`,
+    );
+    console.log('agents reconnect automatically if this machine has the address of a former server');
+    console.log(`${directory}/kubeconfig is for kubectl; the old kubeconfig also keeps working`);
+    console.log(PODS_OF_LOST);
+    console.log(
+      asTyped("the data of volumes is not restored; if all machines are lost, use 'kontiki restore --cluster' instead"),
+    );
     return 0;
   });
 }

@@ -9,6 +9,7 @@ import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/s
 import { parseQuantity, quantityValue } from '#src/api/quantity.ts';
 import { PERSISTENT_VOLUMES, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import {
+  AWAITS_RESTORE,
   CLAIM_DIRECTORY,
   CLAIM_HANDLE,
   claimNameOf,
@@ -71,6 +72,8 @@ export async function openClaim(
   const volume = (await references.volume(volumeName)) ?? refuse(`persistentvolume "${volumeName}" not found`);
   const { claimRef, hostPath, local, csi, volumeMode } = volume.spec ?? {};
   if (claimRef?.uid !== claim.metadata.uid) return refuse(`persistentvolume "${volumeName}" is bound to another claim`);
+  if (volume.metadata.annotations?.[AWAITS_RESTORE] !== undefined)
+    return refuse(`persistentvolume "${volumeName}" waits for its data from 'kontiki restore --cluster'`);
   const misuse = misuseOf(pod, name, volumeMode);
   if (misuse !== undefined) return refuse(misuse, 'never');
   if (claim.spec?.accessModes?.includes('ReadWriteOncePod') === true && isUsedByOthers(place, name))

@@ -1,0 +1,97 @@
+/** Which backup of a destination is restored when the user names none. */
+import { Fault } from '#src/base/fault.ts';
+import { isInFuture } from '#src/base/stored-time.ts';
+import { backupKeyId } from './backup-key.ts';
+import { headerOf, type BackupHeader } from './backup.ts';
+import type { BackupTarget } from './target.ts';
+import { takenAt, timeText } from './write-and-prune.ts';
+
+const BACKUP = /^kontiki-(\w+)-(\d{8}T\d{6}Z)\.backup$/;
+/** Of each cluster, the headers of this many backups with the latest names are compared. */
+const COMPARED_MAX = 100;
+
+/** The time under which the volumes of a backup are stored. */
+export const volumeTimeOf = (name: string, { takenAtMs }: Pick<BackupHeader, 'takenAtMs'>): string =>
+  BACKUP.exec(name)?.[2] ?? timeText(takenAtMs);
+
+interface Candidate {
+  name: string;
+  /** Absent: the file is damaged, which its reader will report. */
+  header: BackupHeader | undefined;
+}
+
+/**
+ * The last backup of each cluster that may be meant, the most likely first: those that `keys` decrypt, or else that of the asking
+ * cluster and those that its own keys decrypt. A restored cluster has the key of its predecessor. Faults: BACKUP_ABSENT,
+ * BACKUP_KEY, RESTORE_UNCLEAR.
+ */
+export async function lastBackups(
+  target: Pick<BackupTarget, 'place' | 'list' | 'open'>,
+  { keys, own, nowMs }: { keys: readonly string[]; own?: { clusterId: string; keys: string[] }; nowMs: number },
+): Promise<string[]> {
+  const names = (await target.list()).filter((name) => BACKUP.test(name)).toSorted();
+  if (names.length === 0) throw new Fault('BACKUP_ABSENT', `there is no backup in ${target.place}`, 'never');
+  const last: Candidate[] = [];
+  for (const all of Map.groupBy(names, (name) => BACKUP.exec(name)?.[1]).values())
+    last.push(await lastWritten(target, all));
+  if (last.length === 1) return [last[0]!.name];
+
+  const ids = new Set((keys.length > 0 ? keys : (own?.keys ?? [])).map(backupKeyId));
+  const isOwn = ({ name }: Candidate): boolean =>
+    keys.length === 0 && own !== undefined && takenAt(own.clusterId, name) !== undefined;
+  const opens = ({ header }: Candidate): boolean =>
+    ids.has(header?.keyId ?? (header?.clusterKey === undefined ? '' : backupKeyId(header.clusterKey)));
+  const timeOf = ({ header }: Candidate): number =>
+    header === undefined || isInFuture(header.takenAtMs, nowMs) ? 0 : header.takenAtMs;
+  const meant = last
+    .filter((one) => isOwn(one) || opens(one))
+    .toSorted((a, b) => Number(isOwn(b)) - Number(isOwn(a)) || timeOf(b) - timeOf(a));
+  if (meant.length > 0) return meant.map(({ name }) => name);
+  if (keys.length > 0) {
+    const message = `the key decrypts none of the newest backups of ${last.length} clusters in ${target.place}`;
+    throw new Fault('BACKUP_KEY', `${message}: name another key, or an older file with --backup`, 'never');
+  }
+  const message = `${target.place} has backups of ${last.length} clusters, and none of this one`;
+  const remedy = `name the key of one with --key, or a file with --backup, such as ${last[0]!.name}`;
+  throw new Fault('RESTORE_UNCLEAR', `${message}: ${remedy}`, 'never');
+}
+
+/** By the index of the log, since the time in a name is only what a clock showed. `names`: of one cluster, sorted. */
+async function lastWritten(target: Pick<BackupTarget, 'open'>, names: readonly string[]): Promise<Candidate> {
+  const read = async (name: string): Promise<Candidate> => ({
+    name,
+    header: (await headerOf(await target.open(name)))?.header,
+  });
+  let last = await read(names.at(-1)!);
+  for (const name of names.slice(-COMPARED_MAX, -1).toReversed()) {
+    // An older backup must not silently take the place of a damaged one.
+    if (last.header === undefined) break;
+    const other = await read(name);
+    if ((other.header?.index ?? 0) > last.header.index) last = other;
+  }
+  return last;
+}
+
+/** Which of the wanted volumes have content in a backup, by the names of their PersistentVolumes. */
+export interface VolumesHeld {
+  has: readonly string[];
+  lacks: readonly string[];
+}
+
+/**
+ * Loads the first backup of `names`, unless it lacks volumes that another one has in addition to all of its own. That is the case
+ * when a restored cluster has written a backup before its volumes were back. `note` then says what was passed over.
+ */
+export async function firstWithVolumes<T extends VolumesHeld>(
+  names: readonly string[],
+  load: (name: string) => Promise<T | undefined>,
+  first: T,
+): Promise<{ chosen: T; note?: string }> {
+  for (const name of first.lacks.length === 0 ? [] : names.slice(1)) {
+    const other = await load(name);
+    const has = new Set(other?.has);
+    if (other !== undefined && first.has.every((one) => has.has(one)) && first.lacks.some((one) => has.has(one)))
+      return { chosen: other, note: `${names[0]} is newer, but lacks the data of volumes; --backup chooses it` };
+  }
+  return { chosen: first };
+}

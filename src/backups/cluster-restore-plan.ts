@@ -1,0 +1,294 @@
+/**
+ * Plans the restore of a whole cluster whose machines are all lost: what becomes of each volume, and the changes to the backup's
+ * state with which one new node starts. Objects keep their uids and addresses. The lost Nodes are removed, and Pods are scheduled
+ * again. Writes nothing.
+ * Read next: cluster-restore.ts (fills the volumes once the node runs), cluster-restore-record.ts.
+ */
+import { KINDS, type Kind } from '#src/api/kinds.ts';
+import { controllerOf, formatTime, type KubeObject } from '#src/api/object.ts';
+import type { Node } from '#src/api/objects/node.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
+import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
+import { hasEnded } from '#src/api/pod-state.ts';
+import { AWAITS_RESTORE, DIRECTORY_USED, LOCAL_PATH, NODE_ATTRIBUTE, REPLICATED } from '#src/api/volume-binding.ts';
+import { HOSTNAME_LABEL } from '#src/api/well-known.ts';
+import { isFault } from '#src/base/fault.ts';
+import type { Operation } from '#src/base/store/command.ts';
+import { SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
+import type { Store } from '#src/consensus/store/store.ts';
+import { splitAroundRevision } from '#src/server/registry/bytes.ts';
+import { objectKey, objectRange } from '#src/server/registry/keys.ts';
+import { objectOf } from '#src/server/registry/raw.ts';
+import { isForBackup, type VolumeRecord } from '#src/volumes/record.ts';
+import { recordsIn } from '#src/volumes/records/records.ts';
+import type { VolumesHeld } from './choose-backup.ts';
+import {
+  recordData,
+  RESTORE_RECORD,
+  RESTORING_TAINT,
+  type LostVolume,
+  type VolumeFill,
+} from './cluster-restore-record.ts';
+import { needsBackup, whyNoContent } from './coverage.ts';
+import { STATUS_NAME } from './record.ts';
+import type { Content } from './restore-claims.ts';
+import type { Open } from './sealed-values.ts';
+import { isParkedClaim } from './set-aside.ts';
+import { REHEARSAL_NAMESPACE } from './write-and-prune.ts';
+
+const NODE_LEASES = 'kube-node-lease';
+/** Labels that every node gives itself. */
+const OWN_LABEL =
+  /^((beta\.)?kubernetes\.io\/(arch|os|hostname)|node-role\.kubernetes\.io\/control-plane|topology\.replicated\.kontiki\/node)$/;
+
+export interface ClusterFacts {
+  store: Store;
+  open: Open;
+  /** The name of the backup's file, and what the backup has of a volume. */
+  backup: string;
+  find: (id: string) => Promise<Content | undefined>;
+  /** The name of the new node. */
+  node: string;
+  uuid: () => string;
+  nowMs: number;
+}
+
+export type VolumeFate = { volume: string; claim: string } & (
+  | { fate: 'filled'; content: Content }
+  /** It had no data, or none that anybody wanted backed up. */
+  | { fate: 'empty'; why: string }
+  /** Its data is not in the backup. The volume stays as it is, so that no Pod starts without the data. */
+  | { fate: 'lost'; why: string }
+  /** Not the business of a backup. */
+  | { fate: 'untouched'; why: string }
+);
+
+export interface ClusterPlan extends VolumesHeld {
+  namespaces: string[];
+  objectCount: number;
+  volumes: VolumeFate[];
+  notes: string[];
+  /** To be applied to the store before the node's data directory is built from it. */
+  operations: Operation[];
+}
+
+export async function planClusterRestore(facts: ClusterFacts): Promise<ClusterPlan> {
+  const { store, backup, node } = facts;
+  const volumes = await planVolumes(facts);
+  const nodes = planNodes(facts);
+  const pods = planPods(facts);
+  const lost = volumes.fates.flatMap((one): LostVolume[] =>
+    one.fate === 'lost' ? [{ volume: one.volume, claim: one.claim, why: one.why }] : [],
+  );
+  const record = {
+    apiVersion: 'v1',
+    kind: 'ConfigMap',
+    metadata: { ...newMetadata(RESTORE_RECORD, facts), namespace: SETTINGS_NAMESPACE },
+    data: recordData({ version: 1, backup, node, fills: volumes.fills, lost }),
+  };
+  return {
+    namespaces: listed(facts, 'Namespace').map(nameOf),
+    objectCount: store.range({ from: '/registry/', to: '/registry0', limit: 1 }).count,
+    volumes: volumes.fates,
+    has: volumes.fates.flatMap(({ fate, volume }) => (fate === 'filled' ? [volume] : [])),
+    lacks: lost.map(({ volume }) => volume),
+    notes: [...nodes.notes, ...pods.notes, ...volumes.notes],
+    operations: [
+      ...volumes.operations,
+      ...nodes.operations,
+      ...pods.operations,
+      // It describes the backups of the lost cluster. Without it the first one is due as soon as the restore has finished.
+      remove('ConfigMap', { metadata: { name: STATUS_NAME, namespace: SETTINGS_NAMESPACE } }),
+      put('ConfigMap', record),
+      // To delete an absent key would fail the whole transaction.
+    ].filter((one) => one.type !== 'delete' || store.get(one.key) !== undefined),
+  };
+}
+
+interface Part {
+  operations: Operation[];
+  notes: string[];
+}
+
+async function planVolumes(facts: ClusterFacts): Promise<Part & { fates: VolumeFate[]; fills: VolumeFill[] }> {
+  const claims = new Map(listed<PersistentVolumeClaim>(facts, 'PersistentVolumeClaim').map((one) => [keyOf(one), one]));
+  const records = new Map(recordsIn(facts.store).map((record) => [record.id, record]));
+  const fates: VolumeFate[] = [];
+  const fills: VolumeFill[] = [];
+  const operations = listed(facts, 'VolumeAttachment').map((one) => remove('VolumeAttachment', one));
+  const obsolete = new Set([...records.values()].filter(({ isDeleted }) => isDeleted).map(({ id }) => id));
+  for (const volume of listed<PersistentVolume>(facts, 'PersistentVolume')) {
+    const { claimRef, csi } = volume.spec ?? {};
+    if (claimRef === undefined || volume.metadata.deletionTimestamp !== undefined) continue;
+    const from = csi?.volumeHandle ?? '';
+    const record = csi?.driver === REPLICATED ? records.get(from) : undefined;
+    const claim = claims.get(keyOf({ metadata: claimRef }));
+    const fate = await fateOf(volume, { claim, record, find: facts.find });
+    fates.push(fate);
+    if (fate.fate === 'lost' || fate.fate === 'untouched') continue;
+    const content = fate.fate === 'filled' ? fate.content : undefined;
+    const next = structuredClone(volume);
+    const fill = {
+      volume: fate.volume,
+      claim: fate.claim,
+      ...(content && { from }),
+      usedBytes: content?.usedBytes ?? 0,
+    };
+    if (csi?.driver === REPLICATED) {
+      // With a new id, a copy on a disk that turns up later is a volume of its own, and is never overwritten.
+      const id = `pvc-${facts.uuid()}`;
+      next.spec!.csi!.volumeHandle = id;
+      obsolete.add(from);
+      const bytes = Math.max(content?.bytes ?? 0, record?.bytes ?? 0);
+      fills.push({ ...fill, to: { id, bytes, copies: record?.wanted ?? 2, shared: record?.shared === true } });
+    } else {
+      moveDirectory(next, { node: facts.node, isEmpty: content === undefined });
+      if (content !== undefined)
+        fills.push({ ...fill, to: { id: from, bytes: content.bytes, copies: 1, shared: false, node: facts.node } });
+    }
+    if (fills.at(-1)?.volume === fate.volume)
+      next.metadata.annotations = { ...next.metadata.annotations, [AWAITS_RESTORE]: '' };
+    operations.push(put('PersistentVolume', next));
+  }
+  for (const id of obsolete) operations.push({ type: 'delete', key: `/kontiki/volumes/${id}` });
+  const places = facts.store.range({ from: '/kontiki/volume-places/', to: '/kontiki/volume-places0', limit: 0 });
+  for (const { key } of places.items) operations.push({ type: 'delete', key });
+  const hasSnapshots = [...records.values()].some(({ snapshots }) => snapshots.some(({ id }) => !isForBackup(id)));
+  const notes = hasSnapshots ? ['a backup has no content of VolumeSnapshots: delete those of replicated volumes'] : [];
+  return { fates: fates.toSorted((a, b) => (a.claim < b.claim ? -1 : 1)), fills, operations, notes };
+}
+
+async function fateOf(
+  volume: PersistentVolume,
+  of: { claim: PersistentVolumeClaim | undefined; record: VolumeRecord | undefined; find: ClusterFacts['find'] },
+): Promise<VolumeFate> {
+  const { claim, record, find } = of;
+  const { claimRef = {}, csi, hostPath, local } = volume.spec ?? {};
+  const about = { volume: nameOf(volume), claim: keyOf({ metadata: claimRef }) };
+  if (isParkedClaim(about.claim))
+    return {
+      ...about,
+      fate: 'untouched',
+      why: "volumes that were saved for --undo are not in backups; see '--forget'",
+    };
+  const isWanted = claim !== undefined && needsBackup(claim) && claimRef.namespace !== REHEARSAL_NAMESPACE;
+  if (csi?.driver !== REPLICATED && csi?.driver !== LOCAL_PATH) {
+    if (isWanted && (hostPath ?? local) !== undefined)
+      return { ...about, fate: 'lost', why: 'it was a directory of a lost machine, which backups do not copy' };
+    return { ...about, fate: 'untouched', why: 'its data is outside the cluster' };
+  }
+  try {
+    const content = await find(csi.volumeHandle);
+    if (content !== undefined) return { ...about, fate: 'filled', content };
+  } catch (error) {
+    // One damaged volume must not keep the rest of the cluster from being restored.
+    if (!isFault(error, 'BACKUP_BROKEN')) throw error;
+    return { ...about, fate: 'lost', why: error.message };
+  }
+  if (claim === undefined || (csi.driver === REPLICATED && record === undefined))
+    return { ...about, fate: 'untouched', why: 'it was not in use' };
+  if (!isWanted) return { ...about, fate: 'empty', why: 'its claim needs no backup' };
+  const isUnused =
+    record === undefined
+      ? volume.metadata.annotations?.[DIRECTORY_USED] === undefined
+      : record.generation === 0 && record.source === undefined;
+  if (isUnused) return { ...about, fate: 'empty', why: 'no Pod had used it' };
+  return { ...about, fate: 'lost', why: whyNoContent(claim, volume) };
+}
+
+function moveDirectory({ metadata, spec }: PersistentVolume, to: { node: string; isEmpty: boolean }): void {
+  spec!.csi!.volumeAttributes = { ...spec!.csi!.volumeAttributes, [NODE_ATTRIBUTE]: to.node };
+  const host = { key: HOSTNAME_LABEL, operator: 'In', values: [to.node] };
+  spec!.nodeAffinity = { required: { nodeSelectorTerms: [{ matchExpressions: [host] }] } };
+  if (to.isEmpty) delete metadata.annotations?.[DIRECTORY_USED];
+}
+
+/** A lost Node would count as ready for a while, and get Pods. The new node keeps the labels and taints of its namesake. */
+function planNodes(facts: ClusterFacts): Part {
+  const all = listed<Node>(facts, 'Node');
+  const before = all.find((one) => nameOf(one) === facts.node);
+  const lost = all.filter((one) => one !== before);
+  const { unschedulable: _cordon, taints = [], ...spec } = before?.spec ?? {};
+  const kept = taints.filter(({ key }) => key !== RESTORING_TAINT && !key.startsWith('node.kubernetes.io/'));
+  const node: Node = {
+    apiVersion: 'v1',
+    kind: 'Node',
+    metadata: before?.metadata ?? newMetadata(facts.node, facts),
+    spec: { ...spec, taints: [...kept, { key: RESTORING_TAINT, effect: 'NoSchedule' }] },
+    status: {},
+  };
+  const labelled = lost.map((one) => {
+    const labels = Object.entries(one.metadata.labels ?? {}).filter(([label]) => !OWN_LABEL.test(label));
+    const marks = [...labels.map((pair) => pair.join('=')), ...userTaints(one)];
+    return marks.length === 0 ? nameOf(one) : `${nameOf(one)} (${marks.join(', ')})`;
+  });
+  return {
+    operations: [
+      ...lost.flatMap(({ metadata: { name = '' } }) => [
+        remove('Node', { metadata: { name } }),
+        remove('CSINode', { metadata: { name } }),
+        remove('Lease', { metadata: { name, namespace: NODE_LEASES } }),
+      ]),
+      put('Node', node),
+    ],
+    notes: lost.length === 0 ? [] : [`these nodes are removed, with their labels and taints: ${labelled.join(', ')}`],
+  };
+}
+
+const userTaints = ({ spec }: Node): string[] =>
+  (spec?.taints ?? [])
+    .filter(({ key }) => !key.startsWith('node.kubernetes.io/'))
+    .map(({ key, value, effect }) => `${key}${value ? `=${value}` : ''}:${effect}`);
+
+/** Left on a lost node, a Pod would be deleted, and one without a controller would never come back. */
+function planPods(facts: ClusterFacts): Part {
+  const operations: Operation[] = [];
+  const stranded: string[] = [];
+  for (const pod of listed<Pod>(facts, 'Pod')) {
+    const { nodeName, ...spec } = pod.spec ?? { containers: [] };
+    const isLeftAlone = hasEnded(pod) || pod.metadata.deletionTimestamp !== undefined;
+    if (nodeName === undefined || isLeftAlone || controllerOf(pod)?.kind === 'Node') continue;
+    const isPinned = hasChosenNode(pod);
+    if (isPinned && nodeName !== facts.node && controllerOf(pod) === undefined) stranded.push(keyOf(pod));
+    const { qosClass } = pod.status ?? {};
+    const status = { phase: 'Pending', ...(qosClass && { qosClass }) };
+    operations.push(put('Pod', { ...pod, spec: isPinned ? pod.spec : spec, status } as Pod));
+  }
+  const note = `these Pods name a lost node in spec.nodeName, and are deleted unless it joins at once: ${stranded.join(', ')}`;
+  return { operations, notes: stranded.length === 0 ? [] : [note] };
+}
+
+/** The Pod was created with its node, and not bound by a scheduler. */
+const hasChosenNode = ({ metadata }: Pod): boolean =>
+  (metadata.managedFields ?? []).some(
+    ({ fieldsV1, subresource }) =>
+      subresource !== 'binding' &&
+      (fieldsV1 as { 'f:spec'?: Record<string, object> })?.['f:spec']?.['f:nodeName'] !== undefined,
+  );
+
+const kindOf = (name: string): Kind => KINDS.find(({ kind }) => kind === name)!;
+const nameOf = ({ metadata }: KubeObject): string => metadata?.name ?? '';
+const keyOf = ({ metadata }: KubeObject): string => `${metadata?.namespace}/${metadata?.name}`;
+
+const newMetadata = (name: string, { uuid, nowMs }: ClusterFacts): NonNullable<KubeObject['metadata']> => ({
+  name,
+  uid: uuid(),
+  creationTimestamp: formatTime(nowMs),
+});
+
+function listed<T extends KubeObject>({ store, open }: ClusterFacts, name: string): T[] {
+  const kind = kindOf(name);
+  const { items } = store.range({ ...objectRange(kind, undefined), limit: 0 });
+  return items.map(({ key, value }) => objectOf(kind, open(key, value)) as T);
+}
+
+const storeKeyOf = (kind: string, object: KubeObject): string =>
+  objectKey(kindOf(kind), object.metadata?.namespace, nameOf(object));
+
+const remove = (kind: string, object: KubeObject): Operation => ({ type: 'delete', key: storeKeyOf(kind, object) });
+
+const put = (kind: string, object: KubeObject): Operation => ({
+  type: 'put',
+  key: storeKeyOf(kind, object),
+  ...splitAroundRevision(object),
+});

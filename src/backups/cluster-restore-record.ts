@@ -1,0 +1,68 @@
+/**
+ * The restore of a whole cluster, as that cluster records it: the ConfigMap `cluster-restore` in kube-system. It is part of the
+ * state with which the first node starts, so no backup can be written before it. Until it is finished, none is written or pruned.
+ */
+import type { ConfigMap } from '#src/api/objects/namespace.ts';
+import { CONFIG_MAPS } from '#src/api/resources.ts';
+import { Fault } from '#src/base/fault.ts';
+import { found, type Client } from '#src/client/client.ts';
+import { SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
+import type { FillStep } from './restore-steps.ts';
+
+export const RESTORE_RECORD = 'cluster-restore';
+/** Keeps Pods off the first node while volumes are filled, so that Jobs do not use up their retries without their databases. */
+export const RESTORING_TAINT = 'kontiki/restoring';
+const HERE = { namespace: SETTINGS_NAMESPACE };
+
+export interface VolumeFill {
+  /** The name of the PersistentVolume, and NAMESPACE/NAME of its claim. */
+  volume: string;
+  claim: string;
+  /** The id of the volume in the backup; absent: it starts empty. */
+  from?: string;
+  to: FillStep['to'];
+  usedBytes: number;
+}
+
+export interface LostVolume {
+  volume: string;
+  claim: string;
+  why: string;
+}
+
+export interface ClusterRestore {
+  version: 1;
+  /** The name of the backup's file. */
+  backup: string;
+  /** The first node. */
+  node: string;
+  fills: VolumeFill[];
+  /** Volumes whose data the backup does not have. */
+  lost: LostVolume[];
+}
+
+export const recordData = (restore: ClusterRestore): Record<string, string> => ({
+  state: 'running',
+  'plan.json': JSON.stringify(restore),
+});
+
+const readMap = async (client: Pick<Client, 'get'>): Promise<ConfigMap | undefined> =>
+  await found(client.get<ConfigMap>(CONFIG_MAPS, RESTORE_RECORD, HERE));
+
+export const isRestoreRunning = async (client: Pick<Client, 'get'>): Promise<boolean> =>
+  (await readMap(client))?.data?.['state'] === 'running';
+
+/** Faults: RESTORE_UNKNOWN. */
+export async function readClusterRestore(client: Client): Promise<ClusterRestore> {
+  const text = (await readMap(client))?.data?.['plan.json'];
+  const restore = text === undefined ? undefined : (JSON.parse(text) as ClusterRestore);
+  if (restore?.version === 1) return restore;
+  const message = `this cluster has no restore to continue: the ConfigMap ${SETTINGS_NAMESPACE}/${RESTORE_RECORD} is missing or changed`;
+  throw new Fault('RESTORE_UNKNOWN', `${message}; restore into an empty directory`, 'never');
+}
+
+export async function finishClusterRestore(client: Client): Promise<void> {
+  await client.patch(CONFIG_MAPS, RESTORE_RECORD, { type: 'merge', body: { data: { state: 'finished' } } }, HERE);
+}
+
+export const RESTORE_REMEDY = "If 'kontiki restore --cluster' has ended, repeat it.";

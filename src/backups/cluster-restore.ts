@@ -1,0 +1,179 @@
+/**
+ * The second half of `kontiki restore --cluster`, on the restored node: fills the volumes, lets Pods and backups go on, and checks
+ * the result. A volume awaits its data while its PersistentVolume has the annotation AWAITS_RESTORE, and no kubelet mounts it until
+ * then. So a run may end anywhere, and the next one does the rest.
+ * Read next: cluster-restore-plan.ts (the first half).
+ */
+import { isApiError } from '#src/api/api-error.ts';
+import { findCondition, isConditionTrue } from '#src/api/object.ts';
+import type { Node } from '#src/api/objects/node.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
+import type { PersistentVolume } from '#src/api/objects/storage.ts';
+import { hasEnded } from '#src/api/pod-state.ts';
+import { NAMESPACES, NODES, PERSISTENT_VOLUMES, PODS } from '#src/api/resources.ts';
+import { AWAITS_RESTORE, claimsOf } from '#src/api/volume-binding.ts';
+import { isFault, messageOf } from '#src/base/fault.ts';
+import { pause } from '#src/base/loop.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import { found, type Client } from '#src/client/client.ts';
+import type { VolumeView } from '#src/volumes/record.ts';
+import {
+  finishClusterRestore,
+  RESTORING_TAINT,
+  type ClusterRestore,
+  type VolumeFill,
+} from './cluster-restore-record.ts';
+import { unreadyIn } from './readiness.ts';
+import type { VolumeContents } from './restore-executor.ts';
+
+const READY_MS = 300_000;
+/** Pods that cannot start without the operator are reported once the others have been ready for this long. */
+const SETTLED_MS = 15_000;
+const LOOK_MS = 1000;
+const CONFLICTS_MAX = 20;
+
+export interface ClusterProgress {
+  /** What has been done, as lines for the user. */
+  steps: string[];
+  /** The volume that is being filled. */
+  filling?: { claim: string; doneBytes: number; usedBytes: number } | undefined;
+  end?: ClusterOutcome;
+  /** Why it has ended early. */
+  error?: string;
+}
+
+export interface ClusterOutcome {
+  /** The number of volumes that have their data back. */
+  restored: number;
+  /** Volumes that could not be filled. The restore is not finished, and the next run tries them again. */
+  failed: string[];
+  /** Volumes whose data the backup does not have. */
+  lost: string[];
+  /** Claims that have fewer copies than they had. */
+  exposed: string[];
+  unready: string[];
+}
+
+export interface ClusterRestoreOptions {
+  client: Client;
+  clock: Clock;
+  restore: ClusterRestore;
+  /** Opens the backup. It is not needed when all volumes are filled. */
+  contents: () => Promise<Pick<VolumeContents, 'fill'>>;
+  createEmpty: (to: VolumeFill['to']) => Promise<void>;
+  replicated: () => Promise<VolumeView[]>;
+  progress: ClusterProgress;
+}
+
+export async function runClusterRestore(options: ClusterRestoreOptions): Promise<ClusterOutcome> {
+  const { client, restore, progress } = options;
+  const errors = await fillVolumes(options);
+  // The other applications need not wait for a volume that has failed.
+  await removeTaint(client, restore.node);
+  if (errors.size === 0) await finishClusterRestore(client);
+
+  const volumes = await volumesByName(client);
+  const lost = restore.lost.filter(({ volume }) => volumes.has(volume));
+  progress.steps.push('waiting for the Pods');
+  const unready = await untilSettled(options, new Set([...errors.keys(), ...lost.map(({ claim }) => claim)]));
+  const filled = restore.fills.filter(({ volume, claim }) => volumes.has(volume) && !errors.has(claim));
+  const views = new Map((await options.replicated()).map((view) => [view.id, view]));
+  const exposed: string[] = [];
+  for (const { claim, to } of filled.filter((one) => one.to.node === undefined)) {
+    const copies = views.get(to.id)?.copies.filter((one) => one.state === 'whole' && one.isThere && !one.isEmpty) ?? [];
+    if (copies.length === 0) errors.set(claim, "no node reports a copy of it; see 'kontiki volume'");
+    else if (copies.length < to.copies) exposed.push(claim);
+  }
+  return {
+    restored: filled.filter(({ from, claim }) => from !== undefined && !errors.has(claim)).length,
+    failed: [...errors].map(([claim, why]) => `${claim}: ${why}`),
+    lost: lost.map(({ claim, why }) => `${claim}: ${why}`),
+    exposed,
+    unready,
+  };
+}
+
+async function volumesByName(client: Client): Promise<Map<string, PersistentVolume>> {
+  const { items } = await client.list<PersistentVolume>(PERSISTENT_VOLUMES, { isLean: true });
+  return new Map(items.map((volume) => [volume.metadata.name ?? '', volume]));
+}
+
+/** Returns the errors by claim. */
+async function fillVolumes(options: ClusterRestoreOptions): Promise<Map<string, string>> {
+  const { client, restore, progress } = options;
+  const volumes = await volumesByName(client);
+  const waiting = restore.fills.filter(
+    ({ volume }) => volumes.get(volume)?.metadata.annotations?.[AWAITS_RESTORE] !== undefined,
+  );
+  const errors = new Map<string, string>();
+  if (waiting.length === 0) return errors;
+  const contents = await options.contents();
+  for (const [at, { volume, claim, from, to, usedBytes }] of waiting.entries()) {
+    const filling = { claim, doneBytes: 0, usedBytes };
+    progress.filling = filling;
+    const count = `${restore.fills.length - waiting.length + at + 1} of ${restore.fills.length}`;
+    try {
+      const work =
+        from === undefined ? options.createEmpty(to) : contents.fill(from, to, (bytes) => (filling.doneBytes += bytes));
+      await work.catch((error: unknown) => {
+        // An earlier run has ended between the last byte and the annotation.
+        if (!isFault(error, 'VOLUME_FILLED')) throw error;
+      });
+      const body = { metadata: { annotations: { [AWAITS_RESTORE]: null } } };
+      await client.patch(PERSISTENT_VOLUMES, volume, { type: 'merge', body });
+      progress.steps.push(`volume ${count}: ${claim} is ${from === undefined ? 'created empty' : 'filled'}`);
+    } catch (error) {
+      errors.set(claim, messageOf(error));
+      progress.steps.push(`volume ${count}: ${claim} FAILED`);
+    }
+  }
+  progress.filling = undefined;
+  return errors;
+}
+
+async function removeTaint(client: Client, name: string): Promise<void> {
+  for (let attempt = 1; ; attempt += 1) {
+    const node = await found(client.get<Node>(NODES, name));
+    const taints = node?.spec?.taints?.filter(({ key }) => key !== RESTORING_TAINT);
+    if (taints === undefined || taints.length === node?.spec?.taints?.length) return;
+    try {
+      return void (await client.update<Node>(NODES, { ...node!, spec: { ...node!.spec, taints } }));
+    } catch (error) {
+      if (!isApiError(error, 'Conflict') || attempt === CONFLICTS_MAX) throw error;
+    }
+  }
+}
+
+/** Returns what is not ready. `without`: the claims that have no data. */
+async function untilSettled({ client, clock }: ClusterRestoreOptions, without: ReadonlySet<string>): Promise<string[]> {
+  const beganMs = clock.monotonicMs();
+  for (let busyMs = beganMs; ; await pause(clock, LOOK_MS)) {
+    const pods = (await client.list<Pod>(PODS, { isLean: true })).items.filter(isAwaited);
+    // The status of a workload is that of the backup until its controller has seen the Pods, so these come first.
+    const unready = pods.length > 0 ? pods.map((pod) => describePod(pod, without)) : await unreadyWorkloads(client);
+    const nowMs = clock.monotonicMs();
+    if (pods.length === 0 || pods.some((pod) => obstacleOf(pod, without) === undefined)) busyMs = nowMs;
+    if (unready.length === 0 || nowMs - busyMs > SETTLED_MS || nowMs - beganMs > READY_MS) return unready;
+  }
+}
+
+const isAwaited = (pod: Pod): boolean =>
+  !hasEnded(pod) && pod.metadata.deletionTimestamp === undefined && !isConditionTrue(pod.status?.conditions, 'Ready');
+
+/** Why waiting does not help. */
+function obstacleOf(pod: Pod, without: ReadonlySet<string>): string | undefined {
+  const claim = claimsOf(pod).find((name) => without.has(`${pod.metadata.namespace}/${name}`));
+  if (claim !== undefined) return `its claim ${claim} is not restored`;
+  const scheduled = findCondition(pod.status?.conditions, 'PodScheduled');
+  return scheduled?.status === 'False' ? (scheduled.message ?? 'it cannot be scheduled') : undefined;
+}
+
+const describePod = (pod: Pod, without: ReadonlySet<string>): string =>
+  `Pod ${pod.metadata.namespace}/${pod.metadata.name}: ${obstacleOf(pod, without) ?? pod.status?.phase ?? 'Pending'}`;
+
+async function unreadyWorkloads(client: Client): Promise<string[]> {
+  const unready: string[] = [];
+  for (const { metadata: { name = '' } = {} } of (await client.list(NAMESPACES, { isLean: true })).items)
+    for (const one of await unreadyIn(client, name)) unready.push(`${one} (namespace ${name})`);
+  return unready;
+}

@@ -1,0 +1,31 @@
+/** Whether restored workloads have come up. */
+import { isConditionTrue, type KubeObject } from '#src/api/object.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
+import type { DaemonSet, Deployment, StatefulSet } from '#src/api/objects/workloads.ts';
+import { DAEMON_SETS, DEPLOYMENTS, PODS, STATEFUL_SETS, type ResourceRef } from '#src/api/resources.ts';
+import type { Client } from '#src/client/client.ts';
+
+/** The workloads and Pods of a namespace that are not ready, with their numbers. */
+export async function unreadyIn(client: Client, namespace: string): Promise<string[]> {
+  const listed = async <T extends KubeObject>(resource: ResourceRef): Promise<T[]> =>
+    (await client.list<T>(resource, { namespace, isLean: true })).items;
+  const unready: string[] = [];
+  const progress = (title: string, ready = 0, wanted = 1): void =>
+    void (ready < wanted && unready.push(`${title}: ${ready} of ${wanted} Pods are ready`));
+  for (const { metadata, spec, status = {} } of await listed<Deployment>(DEPLOYMENTS)) {
+    // Until its controller has seen a change, the status describes the previous Pods.
+    const isNew = status.observedGeneration === metadata.generation;
+    const ready = isNew ? Math.min(status.availableReplicas ?? 0, status.updatedReplicas ?? 0) : 0;
+    progress(`Deployment ${metadata.name}`, ready, spec?.replicas);
+  }
+  for (const { metadata, spec, status } of await listed<StatefulSet>(STATEFUL_SETS))
+    progress(`StatefulSet ${metadata.name}`, status?.readyReplicas, spec?.replicas);
+  for (const { metadata, status } of await listed<DaemonSet>(DAEMON_SETS))
+    progress(`DaemonSet ${metadata.name}`, status?.numberReady, status?.desiredNumberScheduled ?? 1);
+  for (const { metadata, status } of await listed<Pod>(PODS)) {
+    const isAlone = (metadata.ownerReferences ?? []).length === 0;
+    if (isAlone && status?.phase !== 'Succeeded' && !isConditionTrue(status?.conditions, 'Ready'))
+      unready.push(`Pod ${metadata.name}: ${status?.phase ?? 'Pending'}`);
+  }
+  return unready;
+}

@@ -1,0 +1,290 @@
+/**
+ * `kontiki restore --cluster`: after the loss of all machines, brings back the objects and volumes of a backup on a new one. It builds
+ * the node's data directory, starts the node, and has it fill the volumes. The same command continues an interrupted restore.
+ * Read next: src/backups/cluster-restore-plan.ts, src/backups/cluster-restore.ts.
+ */
+import { readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { backupKeyId } from '#src/backups/backup-key.ts';
+import { openBackup, type BackupHeader } from '#src/backups/backup.ts';
+import { firstWithVolumes, lastBackups, volumeTimeOf } from '#src/backups/choose-backup.ts';
+import { planClusterRestore, type ClusterPlan, type VolumeFate } from '#src/backups/cluster-restore-plan.ts';
+import type { ClusterOutcome, ClusterProgress } from '#src/backups/cluster-restore.ts';
+import { directoryTarget } from '#src/backups/directory-target.ts';
+import { storeFrom } from '#src/backups/read-store.ts';
+import { s3Target } from '#src/backups/s3-target.ts';
+import { openerOf } from '#src/backups/sealed-values.ts';
+import type { BackupTarget } from '#src/backups/target.ts';
+import { findVolume } from '#src/backups/volume-work.ts';
+import { assert, Fault, isFault } from '#src/base/fault.ts';
+import { isInFuture } from '#src/base/stored-time.ts';
+import type { Store } from '#src/consensus/store/store.ts';
+import { createClock } from '#src/drivers/clock.ts';
+import { createCrypto } from '#src/drivers/crypto/crypto.ts';
+import { createDisk } from '#src/drivers/disk/disk.ts';
+import { holderPidOf } from '#src/drivers/disk/lock.ts';
+import { createHttp } from '#src/drivers/http/http.ts';
+import { createRandom } from '#src/drivers/random.ts';
+import { isThere, makeClusterDirectory } from '#src/host/cluster-files.ts';
+import { GIT_IGNORE } from '#src/host/git-ignore.ts';
+import { writeOutput } from '#src/host/output-file.ts';
+import { isNodeName, NODE_NAME } from '#src/node/config.ts';
+import { applyAlone } from '#src/node/rebuild.ts';
+import { tableOf } from '../help.ts';
+import { askAny } from '../local/admin.ts';
+import { layoutOf, readCluster, type Layout } from '../local/layout.ts';
+import { isMachine, settingsFor, startMachine } from '../machine/machine.ts';
+import { preflightMachine } from '../machine/preflight.ts';
+import { buildRestoredNode, type RestoredNode } from '../machine/restored-node.ts';
+import { asTyped } from '../self.ts';
+import {
+  ADDRESS_FLAGS,
+  choiceFlag,
+  DATA_FLAG,
+  type Flags,
+  hostFlag,
+  portFlags,
+  readFlags,
+  RUNTIME_FLAG,
+  RUNTIMES,
+  shellWord,
+  textFlag,
+  UsageError,
+} from '../usage.ts';
+import { confirm, keysFor, sizeOf, sourceOf, type Source } from './restore-source.ts';
+
+/** In the data directory: this command has made it, from the backup that the file names. */
+const MARKER = 'restored-from';
+const ANSWER_MS = 30_000;
+const LOOK_MS = 500;
+const PROGRESS_MS = 5000;
+const UNREADY_SHOWN_MAX = 20;
+
+export const CLUSTER_FLAGS = {
+  cluster: { type: 'boolean', meaning: 'restore the whole cluster on this machine, after the loss of all machines' },
+  from: {
+    type: 'string',
+    value: 'PLACE',
+    meaning: 'required: the folder of the backups, a file in it, or https://HOST/BUCKET/PREFIX/',
+  },
+  key: { type: 'string', value: 'FILE', meaning: "the cluster's key, from 'kontiki secrets key FILE'" },
+  backup: { type: 'string', value: 'FILE', meaning: 'the name of a backup there (default: the newest)' },
+  data: { ...DATA_FLAG, meaning: 'the data directory of the new node; empty, or that of an interrupted restore' },
+  name: { type: 'string', value: 'NODE', meaning: 'the name of the node (default: the one that wrote the backup)' },
+  ...ADDRESS_FLAGS,
+  runtime: RUNTIME_FLAG,
+  'dry-run': { type: 'boolean', meaning: 'only show the plan' },
+  yes: { type: 'boolean', meaning: 'do not ask for confirmation' },
+} as const;
+
+interface Loaded extends ClusterPlan {
+  backup: string;
+  header: BackupHeader;
+  clusterKey: string;
+  store: Store;
+  node: string;
+}
+
+export async function restoreCluster(args: string[]): Promise<number> {
+  const flags = readFlags(args, CLUSTER_FLAGS);
+  const from = textFlag(flags, 'from', '');
+  if (from === '') throw new UsageError('--cluster needs --from, the folder or bucket of the backups');
+  const source = sourceOf(from, textFlag(flags, 'backup', ''));
+  const layout = layoutOf(textFlag(flags, 'data', DATA_FLAG.default));
+  const { directory } = layout;
+  const begun = begunIn(directory);
+  if (begun !== undefined) {
+    if ((source.backup ?? begun) !== begun)
+      throw new Fault('CLI_NOT_EMPTY', `${directory} is restored from ${begun}; name a new directory`, 'never');
+    console.log(`${directory} has the objects of ${begun}; its restore continues with the volumes and the final check`);
+    if (flags.values['dry-run'] === true) return 0;
+  } else {
+    const address = {
+      host: hostFlag(flags),
+      ...portFlags(flags),
+      runtime: choiceFlag(flags, 'runtime', 'auto', RUNTIMES),
+    };
+    const loaded = await loadBackup(source, flags);
+    const node = { name: loaded.node, ...address };
+    for (const line of describePlan(loaded, { ...node, directory })) console.log(line);
+    if (flags.values['dry-run'] === true) return loaded.lacks.length === 0 ? 0 : 1;
+    if (flags.values['yes'] !== true && !(await confirm('restore the cluster on this machine?'))) {
+      console.error('nothing was changed; to do it, add --yes');
+      return 1;
+    }
+    await prepare(directory, loaded, node);
+  }
+  console.log('');
+  if ((await holderPidOf(directory)) === undefined) await startMachine(directory);
+  return report(await follow(layout, source), directory);
+}
+
+/** The backup from which the node in this directory was restored; undefined if it is still to be built. Faults: CLI_NOT_EMPTY. */
+function begunIn(directory: string): string | undefined {
+  if (!isThere(directory)) return undefined;
+  if (!statSync(directory).isDirectory())
+    throw new Fault('CLI_NOT_EMPTY', `${directory} is a file; name a new directory with --data`, 'never');
+  const entries = contentsOf(directory);
+  if (entries.includes(MARKER) && isMachine(directory)) return readFileSync(join(directory, MARKER), 'utf8').trim();
+  // The settings are written last, and a node that has ever run has made `runtime`.
+  const isHalfBuilt = entries.includes(MARKER) && !entries.includes('runtime');
+  if (entries.length === 0 || isHalfBuilt) return undefined;
+  const message = `${directory} is not empty, and a restore never overwrites a node; name a new directory with --data`;
+  throw new Fault('CLI_NOT_EMPTY', message, 'never');
+}
+
+/** Without what an empty disk or an interrupted write of the marker leaves. */
+const contentsOf = (directory: string): string[] =>
+  readdirSync(directory).filter(
+    (name) => name !== GIT_IGNORE && name !== 'lost+found' && (name === MARKER || !name.includes(MARKER)),
+  );
+
+function targetOf({ place }: Source): BackupTarget {
+  if ('directory' in place) return directoryTarget(createDisk(place.directory), place.directory);
+  const credentials = { accessKeyId: place.id, secretAccessKey: place.secret, region: place.s3.region };
+  return s3Target({
+    settings: place.s3,
+    credentials,
+    http: createHttp(),
+    crypto: createCrypto(),
+    clock: createClock(),
+  });
+}
+
+/** Faults: BACKUP_*, RESTORE_UNCLEAR. */
+async function loadBackup(source: Source, flags: Flags): Promise<Loaded> {
+  const name = textFlag(flags, 'name', '');
+  if (name !== '' && !isNodeName(name)) throw new UsageError(`--name is '${name}'; it must be ${NODE_NAME}`);
+  const { keys = [] } = keysFor(textFlag(flags, 'key', ''), textFlag(flags, 'from', ''));
+  const target = targetOf(source);
+  const random = createRandom();
+
+  async function load(backup: string): Promise<Loaded> {
+    const { header, body } = await openBackup(await target.open(backup)).catch((error: unknown) => {
+      if (!isFault(error, 'BACKUP_BROKEN')) throw error;
+      const message = `${error.message.replace('this file', backup)}; name an older one with --backup`;
+      throw new Fault(error.code, message, 'never', error);
+    });
+    const clusterKey = header.clusterKey ?? keys.find((key) => backupKeyId(key) === header.keyId);
+    if (clusterKey === undefined) {
+      const why = keys.length === 0 ? 'is encrypted' : 'has another key, of another cluster or from after a rotation';
+      const remedy = "--key names the file that 'kontiki secrets key FILE' wrote, or pki.json of one of its nodes";
+      throw new Fault('BACKUP_KEY', `${backup} ${why}; ${remedy}`, 'never');
+    }
+    const store = await storeFrom(body());
+    const stored = { place: target, clusterId: header.clusterId, time: volumeTimeOf(backup, header) };
+    const node = name || header.node;
+    const plan = await planClusterRestore({
+      store,
+      open: openerOf(store, createCrypto(), clusterKey),
+      backup,
+      find: async (id) => (await findVolume(stored, id))?.header,
+      node,
+      uuid: () => random.uuid(),
+      nowMs: Date.now(),
+    });
+    return { ...plan, backup, header, clusterKey, store, node };
+  }
+
+  const names = source.backup === undefined ? await lastBackups(target, { keys, nowMs: Date.now() }) : [source.backup];
+  const { chosen, note } = await firstWithVolumes(names, load, await load(names[0]!));
+  const others = names.filter((one) => one !== chosen.backup);
+  if (note !== undefined) chosen.notes.push(note);
+  else if (others.length > 0)
+    chosen.notes.push(`the key also opens older backups of other clusters, for --backup: ${others.join(', ')}`);
+  if (isInFuture(chosen.header.takenAtMs, Date.now()))
+    chosen.notes.push("the backup is dated in the future: check this machine's clock first");
+  return chosen;
+}
+
+function describePlan(plan: Loaded, node: RestoredNode & { directory: string }): string[] {
+  const { backup, header, namespaces, objectCount, volumes, notes } = plan;
+  const rows = volumes.map((one) => [one.claim, ...describeFate(one)]);
+  return [
+    `the cluster ${header.clusterId}, as it was at ${new Date(header.takenAtMs).toISOString().slice(0, 19)}Z (${backup})`,
+    `${objectCount} objects in the namespaces ${namespaces.join(', ')}`,
+    `it starts with one node, ${node.name} at ${node.host}:${node.port}, in ${node.directory}`,
+    ...(rows.length === 0 ? [] : ['', tableOf([['VOLUME', 'CONTENT', ''], ...rows]), '']),
+    ...notes.map((note) => `note: ${note}`),
+  ];
+}
+
+function describeFate(one: VolumeFate): [string, string] {
+  if (one.fate === 'filled') return [sizeOf(one.content.usedBytes), `as it was at ${one.content.cutAt.slice(0, 19)}Z`];
+  return [{ empty: 'empty', lost: 'NOT IN THE BACKUP', untouched: 'stays as it is' }[one.fate], one.why];
+}
+
+async function prepare(directory: string, loaded: Loaded, node: RestoredNode): Promise<void> {
+  const { backup, header, clusterKey, store, operations } = loaded;
+  await makeClusterDirectory(directory);
+  // A wrong address or a port in use must show before it is written into certificates.
+  await preflightMachine(directory, '', settingsFor(node));
+  if ((await holderPidOf(directory)) !== undefined || begunIn(directory) !== undefined)
+    throw new Fault('CLI_NOT_EMPTY', `another command is using ${directory}; wait for that one`, 'later');
+  for (const name of contentsOf(directory)) if (name !== MARKER) rmSync(join(directory, name), { recursive: true });
+  await writeOutput(join(directory, MARKER), `${backup}\n`, { isSecret: true });
+  const knownRevision = store.revision;
+  applyAlone(store, header.term + 1, operations, 'restore');
+  assert(store.revision > knownRevision, `the store has refused the ${operations.length} changes of the restore`);
+  await buildRestoredNode(directory, { store, header, clusterKey, knownRevision, node });
+}
+
+/** Ctrl-C ends the command, and the node continues. */
+async function follow(layout: Layout, { place }: Source): Promise<ClusterOutcome> {
+  const shape = readCluster(layout);
+  // Only the node of this machine sees its files.
+  const own = { ...shape, nodes: shape.nodes.slice(0, 1) };
+  const again = 'repeat the command to continue';
+  const ask = async (body: object): Promise<ClusterProgress> => {
+    const request = { method: 'POST', path: '/cluster/v1/restores/cluster', body, timeoutMs: ANSWER_MS };
+    return (await askAny(layout, own, request).catch((error: unknown) => {
+      throw isFault(error, 'CLI_NO_ANSWER')
+        ? new Fault(error.code, `the node does not answer; ${again}`, 'later', error)
+        : error;
+    })) as ClusterProgress;
+  };
+  console.log('');
+  let printedCount = 0;
+  let printedMs = performance.now();
+  for (let progress = await ask({ place }); ; progress = await ask({})) {
+    const { steps, filling, end, error } = progress;
+    for (const step of steps.slice(printedCount)) console.log(`  ${step}`);
+    printedCount = steps.length;
+    if (end !== undefined) return end;
+    if (error !== undefined) throw new Fault('RESTORE_FAILED', `${error}; ${again}`, 'later');
+    if (filling !== undefined && performance.now() - printedMs >= PROGRESS_MS) {
+      console.log(`  filling ${filling.claim}: ${sizeOf(filling.doneBytes)} of ${sizeOf(filling.usedBytes)}`);
+      printedMs = performance.now();
+    }
+    await sleep(LOOK_MS);
+  }
+}
+
+function report({ restored, failed, lost, exposed, unready }: ClusterOutcome, directory: string): number {
+  const isWhole = failed.length + lost.length === 0;
+  const hidden = unready.length - UNREADY_SHOWN_MAX;
+  const volumes = `${restored} ${restored === 1 ? 'volume' : 'volumes'}`;
+  const pods = unready.length === 0 ? 'all Pods are ready' : 'some Pods are not ready';
+  const lines = [
+    '',
+    ...[...failed, ...lost].map((one) => `NOT RESTORED ${one}`),
+    ...unready.slice(0, UNREADY_SHOWN_MAX).map((one) => `not ready: ${one}`),
+    ...(hidden > 0 ? [`not ready: ${hidden} more`] : []),
+    `the cluster is restored${isWhole ? '' : ' in part'}: its objects and ${volumes}; ${pods}`,
+    ...(failed.length > 0
+      ? [
+          'no backup is written until the restore has finished: remove the cause, or delete that claim and its volume, and repeat the command',
+        ]
+      : []),
+    ...(lost.length > 0
+      ? ['Pods wait for claims whose data is not in the backup: delete such a claim and its Pods to start empty']
+      : []),
+    ...(exposed.length > 0 ? [`these volumes lack copies until more machines have joined: ${exposed.join(', ')}`] : []),
+    asTyped(
+      `to add a machine, get a token with 'kontiki token create --data ${shellWord(directory)}', and run 'kontiki join' there`,
+    ),
+  ];
+  for (const line of lines) console.log(line);
+  return isWhole && unready.length === 0 ? 0 : 1;
+}

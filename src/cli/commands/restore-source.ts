@@ -1,0 +1,83 @@
+/** What the restores of a namespace and of a cluster share: --from, --key and the confirmation. */
+import { statSync } from 'node:fs';
+import { basename, dirname, resolve } from 'node:path';
+import { createInterface } from 'node:readline/promises';
+import { readBackupKey } from '#src/backups/backup-key.ts';
+import type { OwnKeys } from '#src/cluster/identity.ts';
+import { allKeys } from '#src/cluster/own-key.ts';
+import { createCrypto } from '#src/drivers/crypto/crypto.ts';
+import { isThere } from '#src/host/cluster-files.ts';
+import { readUnlocked } from '#src/host/locked-keys.ts';
+import type { RestoreRequest } from '#src/backups/restores.ts';
+import { Fault } from '#src/base/fault.ts';
+import { UsageError } from '../usage.ts';
+
+const MEBIBYTE = 1024 ** 2;
+
+export interface Source {
+  place: NonNullable<RestoreRequest['place']>;
+  /** Absent: the newest. */
+  backup?: string;
+}
+
+/** Faults: CLI_NO_FILE, UsageError. */
+export function sourceOf(from: string, backup: string): Source {
+  const source = /^https?:\/\//.test(from) ? bucketOf(from) : pathOf(from);
+  if (backup === '') return source;
+  if (source.backup !== undefined) throw new UsageError('--from already names a file; leave out --backup');
+  return { ...source, backup };
+}
+
+function pathOf(from: string): Source {
+  const path = resolve(from);
+  const facts = isThere(path) ? statSync(path) : undefined;
+  if (facts === undefined) throw new Fault('CLI_NO_FILE', `${path} does not exist`, 'never');
+  return facts.isDirectory()
+    ? { place: { directory: path } }
+    : { place: { directory: dirname(path) }, backup: basename(path) };
+}
+
+function bucketOf(from: string): Source {
+  if (!URL.canParse(from)) throw new UsageError(`--from is '${from}'; it must be https://HOST/BUCKET/PREFIX/`);
+  const { origin, pathname } = new URL(from);
+  const [, bucket = '', ...rest] = decodeURIComponent(pathname).split('/');
+  const last = rest.at(-1) ?? '';
+  const isFile = last.endsWith('.backup');
+  const folders = (isFile ? rest.slice(0, -1) : rest).filter((part) => part !== '');
+  if (bucket === '')
+    throw new UsageError(`--from is '${from}'; it must be https://HOST/BUCKET/ or https://HOST/BUCKET/PREFIX/`);
+  const { AWS_ACCESS_KEY_ID: id, AWS_SECRET_ACCESS_KEY: secret, AWS_REGION: region = 'us-east-1' } = process.env;
+  if (!id || !secret)
+    throw new UsageError('--from names a bucket: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY (and AWS_REGION)');
+  const prefix = folders.map((part) => `${part}/`).join('');
+  return {
+    place: { s3: { endpoint: origin, bucket, prefix, region }, id, secret },
+    ...(isFile && { backup: last }),
+  };
+}
+
+/** `snapshot save` has written a key beside its file. Faults: BACKUP_KEY, KEY_FILE. */
+export function keysFor(given: string, from: string): { keys?: string[] } {
+  const beside = `${from}.key`;
+  const path = given === '' ? beside : resolve(given);
+  if (given === '' && (from === '' || /^https?:/.test(from) || !isThere(beside))) return {};
+  if (!isThere(path)) throw new Fault('BACKUP_KEY', `${path} does not exist`, 'never');
+  const text = new TextDecoder().decode(readUnlocked(path, createCrypto()));
+  const first = readBackupKey(text, path);
+  return {
+    keys: [...new Set([first, ...allKeys(JSON.parse(text) as OwnKeys)])].filter((key) => typeof key === 'string'),
+  };
+}
+
+export const sizeOf = (bytes = 0): string => `${(bytes / MEBIBYTE).toFixed(1)} MiB`;
+
+/** False without a terminal. */
+export async function confirm(question: string): Promise<boolean> {
+  if (!process.stdin.isTTY) return false;
+  const terminal = createInterface({ input: process.stdin, output: process.stdout });
+  try {
+    return /^y(es)?$/i.test((await terminal.question(`\n${question} [y/N] `)).trim());
+  } finally {
+    terminal.close();
+  }
+}

@@ -1,0 +1,54 @@
+/** Builds the data directory of a new one-node cluster from the state of a backup. */
+import { stringify } from 'yaml';
+import type { BackupHeader } from '#src/backups/backup.ts';
+import type { Identity } from '#src/cluster/identity.ts';
+import type { Store } from '#src/consensus/store/store.ts';
+import { createClock } from '#src/drivers/clock.ts';
+import { createCrypto } from '#src/drivers/crypto/crypto.ts';
+import { createDisk } from '#src/drivers/disk/disk.ts';
+import { createRandom } from '#src/drivers/random.ts';
+import { ignoreDirectory } from '#src/host/git-ignore.ts';
+import { lockedKeys } from '#src/host/locked-keys.ts';
+import { writeOutput } from '#src/host/output-file.ts';
+import type { NodeConfig } from '#src/node/config.ts';
+import { rebuild } from '#src/node/rebuild.ts';
+import { quietLog } from '../local/data-directory.ts';
+import { layoutOfMachine, settingsFor } from './machine.ts';
+
+export interface RestoredNode {
+  name: string;
+  host: string;
+  port: number;
+  peerPort: number;
+  runtime: NodeConfig['runtime'];
+}
+
+/** `knownRevision`: the last revision of the backup itself. Faults: DISK_LOCKED, and as `rebuild`. */
+export async function buildRestoredNode(
+  directory: string,
+  from: { store: Store; header: BackupHeader; clusterKey: string; knownRevision: number; node: RestoredNode },
+): Promise<Identity> {
+  const { store, header, clusterKey, knownRevision, node } = from;
+  const { name, host, port, peerPort } = node;
+  const disk = lockedKeys(createDisk(directory), createCrypto());
+  await disk.lock();
+  ignoreDirectory(directory);
+  try {
+    const identity = await rebuild({
+      ports: { disk, log: quietLog(), random: createRandom(), crypto: createCrypto(), clock: createClock() },
+      store,
+      nodeName: name,
+      peerAddress: `${host}:${peerPort}`,
+      addresses: /^[\d.]+$/.test(host) ? { dnsNames: [], ipAddresses: [host] } : { dnsNames: [host], ipAddresses: [] },
+      clusterKey,
+      apiAddress: `${host}:${port}`,
+      term: header.term + 1,
+      knownRevision,
+    });
+    // As for a node that 'up --host' has made, so that 'up' starts it, too.
+    await writeOutput(layoutOfMachine(directory).settings(''), stringify(settingsFor(node)), { isSecret: true });
+    return identity;
+  } finally {
+    await disk.unlock();
+  }
+}

@@ -1,0 +1,67 @@
+/** Which backup is restored when the user names none. */
+import test from 'ava';
+import { backupKeyId } from '#src/backups/backup-key.ts';
+import { firstWithVolumes, lastBackups } from '#src/backups/choose-backup.ts';
+import { backupName } from '#src/backups/write-and-prune.ts';
+import { memoryPlace } from './memory-place.ts';
+
+const DAY_MS = 86_400_000;
+const KEY = 'ab'.repeat(32);
+const OTHER_KEY = 'cd'.repeat(32);
+
+function placeWith(...backups: { cluster: string; day: number; index: number; key?: string }[]) {
+  const files = new Map<string, Uint8Array>();
+  for (const { cluster, day, index, key = KEY } of backups) {
+    const header = { format: 'kontiki-snapshot', takenAtMs: day * DAY_MS, index, keyId: backupKeyId(key) };
+    files.set(backupName(cluster, day * DAY_MS), new TextEncoder().encode(`${JSON.stringify(header)}\n`));
+  }
+  return { ...memoryPlace(files), files, list: () => Promise.resolve([...files.keys()]) };
+}
+
+test('the last backup is the one written last, though an earlier one was named by a clock that was ahead', async (t) => {
+  const place = placeWith({ cluster: 'old', day: 20, index: 5 }, { cluster: 'old', day: 2, index: 9 });
+  t.deepEqual(await lastBackups(place, { keys: [], nowMs: 30 * DAY_MS }), [backupName('old', 2 * DAY_MS)]);
+});
+
+test('a damaged newest backup is not silently passed over', async (t) => {
+  const place = placeWith({ cluster: 'old', day: 1, index: 5 });
+  place.files.set(backupName('old', 2 * DAY_MS), new Uint8Array(9));
+  t.deepEqual(await lastBackups(place, { keys: [], nowMs: 30 * DAY_MS }), [backupName('old', 2 * DAY_MS)]);
+});
+
+test('of several clusters those that the key opens are meant, the latest first', async (t) => {
+  const place = placeWith(
+    { cluster: 'a', day: 1, index: 5 },
+    { cluster: 'b', day: 2, index: 9 },
+    { cluster: 'c', day: 3, index: 9, key: OTHER_KEY },
+  );
+  const nowMs = 30 * DAY_MS;
+  const [a, b] = [backupName('a', DAY_MS), backupName('b', 2 * DAY_MS)];
+  t.deepEqual(await lastBackups(place, { keys: [KEY], nowMs }), [b, a]);
+  t.deepEqual(await lastBackups(place, { keys: [], own: { clusterId: 'a', keys: [KEY] }, nowMs }), [a, b]);
+  await t.throwsAsync(lastBackups(place, { keys: ['ef'.repeat(32)], nowMs }), { code: 'BACKUP_KEY' });
+  await t.throwsAsync(lastBackups(place, { keys: [], nowMs }), { code: 'RESTORE_UNCLEAR' });
+});
+
+const CHOICES: [title: string, newest: { has: string[]; lacks: string[] }, olderHas: string[], isOlder: boolean][] = [
+  [
+    "a restored cluster's backup without volumes gives way to its predecessor's",
+    { has: [], lacks: ['db'] },
+    ['db'],
+    true,
+  ],
+  [
+    'a backup that lacks a new volume stays, since the older one lacks it, too',
+    { has: ['db'], lacks: ['new'] },
+    ['db'],
+    false,
+  ],
+  ['a backup stays if the older one lacks a volume that it has', { has: ['new'], lacks: ['db'] }, ['db'], false],
+];
+for (const [title, newest, has, isOlder] of CHOICES)
+  test(title, async (t) => {
+    const older = { has, lacks: [] };
+    const { chosen, note } = await firstWithVolumes(['newest', 'older'], () => Promise.resolve(older), newest);
+    t.is(chosen, isOlder ? older : newest);
+    t.is(note?.startsWith('newest is newer') ?? false, isOlder);
+  });

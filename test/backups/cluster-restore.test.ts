@@ -1,0 +1,127 @@
+/** The restore of a whole cluster: the plan from a backup's state, and the run on the new cluster. Real nodes: test/e2e/cluster-restore.test.ts. */
+import test from 'ava';
+import type { Node } from '#src/api/objects/node.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
+import type { PersistentVolume } from '#src/api/objects/storage.ts';
+import { AWAITS_RESTORE, DIRECTORY_USED } from '#src/api/volume-binding.ts';
+import { planClusterRestore, type ClusterPlan } from '#src/backups/cluster-restore-plan.ts';
+import { isRestoreRunning, readClusterRestore, RESTORING_TAINT } from '#src/backups/cluster-restore-record.ts';
+import { runClusterRestore, type ClusterOutcome } from '#src/backups/cluster-restore.ts';
+import { Fault } from '#src/base/fault.ts';
+import type { Operation } from '#src/base/store/command.ts';
+import { putRecord } from '#src/cluster/record-data.ts';
+import type { VolumeView } from '#src/volumes/record.ts';
+import { claimText, podSpecText, RestoreWorld } from './restore-world.ts';
+
+const CONTENT = { cutAt: '2026-01-01T00:00:00Z', bytes: 2 ** 30, usedBytes: 5 };
+const CLAIMS = ['data', 'broken', 'unsaved', 'files', 'plain', 'cache'];
+
+const propose = async ({ plane }: RestoreWorld, operations: Operation[]): Promise<unknown> =>
+  await plane.run(plane.replica.proposer.propose([{ conditions: [], operations }], { deadlineMs: 1000 }));
+
+/** The backup has the content of `data` and `files`, and a damaged index of `broken`. */
+async function lostCluster(): Promise<{ world: RestoreWorld; plan: ClusterPlan }> {
+  const world = await RestoreWorld.create();
+  await world.apply(
+    [
+      ...['data', 'broken', 'unsaved'].map((name) => claimText(name, 'replicated')),
+      claimText('files', 'local-path', '', 'annotations: { kontiki/backup: files }'),
+      claimText('plain', 'local-path'),
+      claimText('cache', 'local-path', '', 'annotations: { kontiki/backup: none }'),
+      `{ apiVersion: v1, kind: Pod, metadata: { name: alone }, spec: ${podSpecText(CLAIMS)} }`,
+      `{ apiVersion: v1, kind: Pod, metadata: { name: pinned }, spec: ${podSpecText([], 'nodeName: n1')} }`,
+    ].join('\n---\n'),
+  );
+  await world.plane.pass(5000);
+  const claimOf = new Map<string, string>();
+  for (const claim of CLAIMS) {
+    const id = await world.volumeOf(claim);
+    claimOf.set(id, claim);
+    const record = { id, bytes: 2 ** 30, wanted: 3, generation: 1, copies: [], snapshots: [] };
+    if (world.copies.has(id)) await propose(world, [putRecord(`/kontiki/volumes/${id}`, record)]);
+    else await world.patch('PersistentVolume', id, { metadata: { annotations: { [DIRECTORY_USED]: 'yes' } } });
+  }
+  const plan = await planClusterRestore({
+    store: world.plane.replica.store,
+    open: (_key, value) => value,
+    backup: 'monday.backup',
+    async find(id) {
+      if (claimOf.get(id) === 'broken') throw new Fault('BACKUP_BROKEN', 'not a volume index', 'never');
+      return await Promise.resolve(['data', 'files'].includes(claimOf.get(id)!) ? CONTENT : undefined);
+    },
+    node: 'new',
+    uuid: world.uuid,
+    nowMs: world.plane.clock.wallMs(),
+  });
+  return { world, plan };
+}
+
+const volumeOf = async (world: RestoreWorld, claim: string): Promise<PersistentVolume> =>
+  (await world.get<PersistentVolume>('PersistentVolume', await world.volumeOf(claim)))!;
+
+test('the plan names each volume without data, moves the others to the new node, and frees Pods from lost nodes', async (t) => {
+  const { world, plan } = await lostCluster();
+  t.deepEqual(
+    plan.volumes.map(({ claim, fate }) => `${claim} ${fate}`),
+    ['broken lost', 'cache empty', 'data filled', 'files filled', 'plain lost', 'unsaved lost'].map(
+      (one) => `shop/${one}`,
+    ),
+  );
+  t.regex(plan.notes.join('\n'), /name a lost node in spec.nodeName.*: shop\/pinned$/m);
+  const before = await volumeOf(world, 'plain');
+  t.like(await world.get<Pod>('Pod', 'alone'), { spec: { nodeName: 'n1' }, status: { phase: 'Running' } });
+  await propose(world, plan.operations);
+
+  t.like(await world.get<Pod>('Pod', 'alone'), { spec: { nodeName: undefined }, status: { phase: 'Pending' } });
+  t.like(await world.list<Node>('Node'), [{ metadata: { name: 'new' } }, undefined]);
+  t.deepEqual(await volumeOf(world, 'plain'), before, 'a lost volume does not start empty');
+  const data = await volumeOf(world, 'data');
+  t.not(data.spec?.csi?.volumeHandle, data.metadata.name, 'a disk that turns up later is not overwritten');
+  t.like(await volumeOf(world, 'files'), {
+    metadata: { annotations: { [AWAITS_RESTORE]: '', [DIRECTORY_USED]: 'yes' } },
+    spec: { csi: { volumeAttributes: { node: 'new' } } },
+  });
+  t.like(await volumeOf(world, 'cache'), {
+    metadata: { annotations: { [AWAITS_RESTORE]: undefined, [DIRECTORY_USED]: undefined } },
+  });
+});
+
+test('a restore with a failed volume is not finished, and the next run fills only that one', async (t) => {
+  const { world, plan } = await lostCluster();
+  await propose(world, plan.operations);
+  const { admin: client, clock, run } = world.plane;
+  const restore = await run(readClusterRestore(client));
+  const { to: replicated } = restore.fills.find(({ claim }) => claim === 'shop/data')!;
+  let filled: string[] = [];
+  const attempt = async (failing: string): Promise<ClusterOutcome> => {
+    filled = [];
+    const fill = (_id: string, to: { id: string }): Promise<void> =>
+      to.id === failing ? Promise.reject(new Error('no room')) : Promise.resolve(void filled.push(to.id));
+    const view = { id: replicated.id, copies: [{ node: 'new', state: 'whole', isThere: true }] } as VolumeView;
+    return await run(
+      runClusterRestore({
+        client,
+        clock,
+        restore,
+        progress: { steps: [] },
+        contents: () => Promise.resolve({ fill }),
+        createEmpty: () => Promise.reject(new Error('no volume of this plan is created empty')),
+        replicated: () => Promise.resolve([view]),
+      }),
+    );
+  };
+  await world.delete('Pod', 'pinned');
+  await world.delete('Pod', 'alone');
+
+  t.like(await attempt(replicated.id), { restored: 1, failed: ['shop/data: no room'] });
+  t.true(await run(isRestoreRunning(client)));
+  t.is((await volumeOf(world, 'data')).metadata.annotations?.[AWAITS_RESTORE], '');
+  t.false((await world.get<Node>('Node', 'new'))?.spec?.taints?.some(({ key }) => key === RESTORING_TAINT) ?? false);
+
+  const outcome = await attempt('');
+  t.deepEqual(filled, [replicated.id]);
+  t.like(outcome, { restored: 2, exposed: ['shop/data'] });
+  t.deepEqual(outcome.failed, []);
+  t.is(outcome.lost.length, 3);
+  t.false(await run(isRestoreRunning(client)));
+});
