@@ -1,5 +1,6 @@
 /** Images by pull policy, the same for all engines: who may use what is here, which logins are tried, and what is noted of it. */
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { registryFailureOf } from '#src/base/image-reference.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { EnsuredImage, RegistryCredentials, Runtime } from '#src/base/ports/runtime.ts';
 import type { PulledImages } from './engines/pulled-images.ts';
@@ -29,20 +30,24 @@ export function createImagePuller<Found extends EnsuredImage>(
   /** The place of the login that was good; -1: none was needed. */
   const pulling = new Map<string, Promise<number>>();
 
-  /** Pulls an image as Kubernetes' kubelet does: every login that fits is tried, and only then none. */
+  /**
+   * Tries every login that fits, and only then none. The error is that of the first attempt that got past the registry's login, such
+   * as a missing tag. If none did, it is that of the first attempt.
+   */
   async function pull(image: string, credentials: readonly RegistryCredentials[]): Promise<number> {
-    for (const [at, login] of credentials.entries()) {
+    const failures: unknown[] = [];
+    for (const [at, login] of [...credentials, undefined].entries()) {
       try {
         await source.pull(image, login);
-        return at;
+        return login === undefined ? -1 : at;
       } catch (error) {
         if (!isFault(error, 'RUNTIME_IMAGE_PULL')) throw error;
-        const { registry } = login;
-        log.debug('a login does not get the image', { image, registry, error: messageOf(error) });
+        failures.push(error);
+        if (login !== undefined)
+          log.debug('a login does not get the image', { image, registry: login.registry, error: messageOf(error) });
       }
     }
-    await source.pull(image, undefined);
-    return -1;
+    throw failures.find((error) => registryFailureOf(messageOf(error)) !== 'login') ?? failures[0];
   }
 
   /** Pods that start at once share one pull, if they have the same logins: who may have an image is for its registry to say. */

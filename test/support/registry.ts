@@ -51,7 +51,7 @@ interface Blob {
   bytes: Buffer;
 }
 
-/** One image, which all repositories have. */
+/** One image, which all repositories have under every tag but `absent`. */
 async function contentOf(): Promise<{ manifest: string; blobs: Map<string, Blob> }> {
   const blobs = new Map<string, Blob>();
   const add = (type: string, bytes: Buffer): { mediaType: string; size: number; digest: string } => {
@@ -109,6 +109,11 @@ async function serve(): Promise<void> {
       const how = isBearer ? `Bearer realm="http://${BEARER}/token",service="test"` : 'Basic realm="test"';
       response.writeHead(401, { 'www-authenticate': how, 'content-type': 'application/json' });
       response.end(JSON.stringify({ errors: [{ code: 'UNAUTHORIZED', message: 'authentication required' }] }));
+      return;
+    }
+    if (reference === 'absent') {
+      response.writeHead(404, { 'content-type': 'application/json' });
+      response.end(JSON.stringify({ errors: [{ code: 'MANIFEST_UNKNOWN', message: 'manifest unknown' }] }));
       return;
     }
     const digest = kind === 'manifests' && !reference.startsWith('sha256:') ? manifest : reference;
