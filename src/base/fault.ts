@@ -22,6 +22,8 @@ export function isFault(error: unknown, code?: string): error is Fault {
 
 /** The message of anything that was thrown. */
 export function messageOf(error: unknown): string {
+  // Node reports a host whose addresses all failed as an AggregateError without a message.
+  if (error instanceof AggregateError && error.message === '') return error.errors.map(messageOf).join('; ');
   return error instanceof Error ? error.message : String(error);
 }
 

@@ -1,0 +1,15 @@
+import { once } from 'node:events';
+import { type AddressInfo, connect, createServer, type LookupFunction } from 'node:net';
+import test from 'ava';
+import { messageOf } from '#src/base/fault.ts';
+
+test('a host whose addresses all refuse a connection is reported with the error of each', async (t) => {
+  const server = createServer().listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const { port } = server.address() as AddressInfo;
+  await once(server.close(), 'close');
+  const addresses = ['127.0.0.1', '::1'].map((address) => ({ address, family: address === '::1' ? 6 : 4 }));
+  const lookup: LookupFunction = (_host, _options, done) => done(null, addresses);
+  const [error] = (await once(connect({ host: 'two.test', port, lookup }), 'error')) as [Error];
+  t.regex(messageOf(error), /^connect ECONNREFUSED 127\.0\.0\.1:\d+; connect E\w+ ::1:/);
+});
