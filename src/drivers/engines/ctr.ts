@@ -14,7 +14,7 @@ function start(socketPath: string, args: string[]): { child: ReturnType<typeof s
   if (ctr === undefined)
     throw new Fault(
       'RUNTIME_UNSUPPORTED',
-      'the program ctr is missing (Debian: containerd): images cannot be moved',
+      "containerd's program ctr is in neither /usr/bin nor /usr/local/bin: images cannot be loaded or copied; install it there",
       'never',
     );
   const child = spawn(ctr, ['-a', socketPath, '-n', 'k8s.io', ...args], { stdio: 'pipe' });

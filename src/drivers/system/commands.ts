@@ -8,7 +8,8 @@ import { join } from 'node:path';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import { type Input, runInShell } from './shells.ts';
 
-const DIRECTORIES = ['/usr/sbin', '/sbin', '/usr/bin', '/bin'];
+/** containerd's own archive unpacks to /usr/local. That comes last, since npm installs programs there too. */
+const DIRECTORIES = ['/usr/sbin', '/sbin', '/usr/bin', '/bin', '/usr/local/sbin', '/usr/local/bin'];
 const TIMEOUT_MS = 10_000;
 const OUTPUT_BYTES_MAX = 8 * 1024 * 1024;
 /** The length of a program's error text: nft repeats the line, which may name all Services. */
