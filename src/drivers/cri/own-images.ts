@@ -7,6 +7,7 @@ import { pipeline } from 'node:stream/promises';
 import type { Log } from '#src/base/ports/log.ts';
 import { importImages } from '../engines/ctr.ts';
 import { demoEntries, demoVersion, referenceOf } from '../engines/demo-image.ts';
+import { ownArchitecture } from '../engines/elf.ts';
 import { pauseImage } from '../engines/pause-image.ts';
 import { tarStream } from '../engines/tar.ts';
 
@@ -44,7 +45,7 @@ export async function loadPause(socketPath: string, name: string): Promise<void>
 async function* demoArchive(layer: string, diffId: string): AsyncGenerator<Buffer> {
   const config = Buffer.from(
     JSON.stringify({
-      architecture: process.arch === 'arm64' ? 'arm64' : 'amd64',
+      architecture: ownArchitecture(),
       os: 'linux',
       config: {
         Env: ['PATH=/usr/local/bin:/usr/bin:/bin'],

@@ -1,15 +1,22 @@
-/** Static programs for Linux on x86-64, made here: no compiler and no registry is needed for them. */
+/** Static programs for Linux on x86-64 and arm64, made here: no compiler and no registry is needed for them. */
 
+/** As images and engines name it. */
+export type Architecture = 'amd64' | 'arm64';
+
+/** The architecture of this machine; Kontiki is built for no others. */
+export const ownArchitecture = (): Architecture => (process.arch === 'arm64' ? 'arm64' : 'amd64');
+
+const ELF_MACHINES: Record<Architecture, number> = { amd64: 0x3e, arm64: 0xb7 };
 const ADDRESS = 0x400000n;
 const HEADERS = 120;
 
 /** An ELF file with one segment, read and execute. The code begins at address 0x400078, and its first byte is run first. */
-export function staticProgram(code: Buffer): Buffer {
+export function staticProgram(code: Buffer, architecture: Architecture = 'amd64'): Buffer {
   const elf = Buffer.alloc(HEADERS);
   const size = BigInt(HEADERS + code.length);
   elf.write('\x7fELF\x02\x01\x01', 0, 'latin1');
   elf.writeUInt16LE(2, 16); // executable
-  elf.writeUInt16LE(0x3e, 18); // x86-64
+  elf.writeUInt16LE(ELF_MACHINES[architecture], 18);
   elf.writeUInt32LE(1, 20);
   elf.writeBigUInt64LE(ADDRESS + BigInt(HEADERS), 24); // entry
   elf.writeBigUInt64LE(64n, 32); // program headers begin here
