@@ -187,6 +187,8 @@ export function containerBody(
       ? { User: `${spec.user.uid ?? spec.user.name ?? ''}${spec.user.gid === undefined ? '' : `:${spec.user.gid}`}` }
       : {}),
     Env: environmentOf(spec, sandbox, owner),
+    // Kubernetes has probes, and never runs an image's HEALTHCHECK.
+    Healthcheck: { Test: ['NONE'] },
     Tty: spec.tty,
     OpenStdin: spec.stdin,
     StdinOnce: spec.stdinOnce ?? false,

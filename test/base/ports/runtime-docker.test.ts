@@ -167,6 +167,7 @@ test("a container joins its sandbox, and limits and rights are the engine's word
   const bare = containerBody(containerSpec({ image: 'other' }), { owner, sandbox: facts, unique: 'x' });
   t.false('Entrypoint' in bare || 'Cmd' in bare || 'User' in bare, "absent: the image's own");
   t.deepEqual(bare.Env, []);
+  t.deepEqual(bare.Healthcheck, { Test: ['NONE'] }, "the image's HEALTHCHECK does not run");
   t.is(bare.HostConfig?.CpuShares, 2, 'who asks for no processor time gets what others leave');
 });
 
@@ -295,7 +296,7 @@ test('faults: an engine that accepts and never answers is unavailable', async (t
 });
 
 test('the sandbox image is the same bytes on every node, and its program is 201 bytes', async (t) => {
-  const [first, second] = [await pauseImage(), await pauseImage()];
+  const [first, second] = [await pauseImage(undefined, 'amd64'), await pauseImage(undefined, 'amd64')];
   t.is(first.reference, 'kontiki/pause:3768fc4a5b40');
   t.deepEqual(first, second);
   t.true(first.archive.length < 8192);
