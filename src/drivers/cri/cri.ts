@@ -62,6 +62,7 @@ export function createCriRuntime(options: CriRuntimeOptions): ContainerEngine {
     engine,
     owner,
     network,
+    cni: facts.cni,
     directory: join(runtimeDirectory, 'cri'),
     hostPorts,
     images,

@@ -13,6 +13,8 @@ export interface CriFacts {
   version: string;
   /** netns: the data plane connects Pods. bridge: another CNI plug-in of the machine does. */
   network: 'netns' | 'bridge';
+  /** Where Kontiki's own CNI plug-in is installed, if the data plane connects Pods. */
+  cni?: CniPlaces;
   /** The parent of the control groups of Pods, where containerd leaves them to systemd. */
   cgroupParent?: string;
   /** The handlers of RuntimeClasses that support recursive read-only mounts; '' is the ordinary one. */
@@ -49,6 +51,7 @@ export async function prepareCri(engine: CriEngine, log: Log): Promise<CriFacts>
   return {
     version: `${version.runtimeName}://${version.runtimeVersion}`,
     network,
+    ...(network === 'netns' ? { cni: places } : {}),
     ...(recursiveHandlers.length > 0 ? { recursiveHandlers } : {}),
     ...(runtimes?.[defaultRuntimeName]?.options?.SystemdCgroup ? { cgroupParent: SLICE } : {}),
   };

@@ -7,6 +7,7 @@ import { hostsFile, podsResolvConf, resolvFile } from '../engines/pod-files.ts';
 import { LABEL } from '../engines/security.ts';
 import type { HostPorts } from '../host-ports/host-ports.ts';
 import type { CriEngine } from './client.ts';
+import { type CniPlaces, hasOtherNetwork, installPlugin } from './cni.ts';
 import type { CriImages } from './images.ts';
 import { type Owner, ownerLabels, sandboxConfig } from './specs.ts';
 import { type CriSandbox, orFreeName, sandboxState, unlessGone } from './states.ts';
@@ -35,6 +36,7 @@ export function createSandboxes(options: {
   engine: CriEngine;
   owner: Owner;
   network: 'netns' | 'bridge';
+  cni: CniPlaces | undefined;
   directory: string;
   hostPorts: HostPorts;
   images: CriImages;
@@ -96,6 +98,8 @@ export function createSandboxes(options: {
       const place = placeOf(spec.podUid, spec.attempt);
       mkdirSync(join(place, 'logs'), { recursive: true });
       writeFileSync(join(place, 'sandbox.json'), JSON.stringify({ spec } satisfies Kept));
+      // Others remove its files: `kubeadm reset`, or a new set of plug-ins.
+      if (options.cni !== undefined && !hasOtherNetwork(options.cni)) installPlugin(options.cni);
       const config = sandboxConfig(spec, owner, join(place, 'logs'));
       const run = (): Promise<{ podSandboxId: string }> =>
         engine.call('RunPodSandbox', { config, runtimeHandler: spec.runtimeHandler ?? '' });

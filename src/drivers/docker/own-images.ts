@@ -34,10 +34,15 @@ export function createOwnImages(
   look: (image: string) => Promise<EnsuredImage | undefined>,
 ): OwnImages {
   const { calls, streams } = engine;
-  let sandboxImage: Promise<SandboxImage> | undefined;
+  /** The check that is under way. Its result is not kept: `docker image prune -a` removes the image whenever no sandbox runs. */
+  let checking: Promise<SandboxImage> | undefined;
+  let engineArchitecture: string | undefined;
+
+  const architecture = async (): Promise<string> =>
+    (engineArchitecture ??= (await call(engine, 'version', calls.version())).Arch);
 
   async function loadedPause(): Promise<string> {
-    const { reference, archive } = await pauseImage();
+    const { reference, archive } = await pauseImage(undefined, (await architecture()) === 'arm64' ? 'arm64' : 'amd64');
     if (await look(reference)) return reference;
     log.debug('loading the sandbox image', { image: reference });
     const loading = streams.loadImage(Readable.from([archive]));
@@ -46,8 +51,7 @@ export function createOwnImages(
   }
 
   async function loadPause(): Promise<SandboxImage> {
-    const { Arch } = await call(engine, 'version', calls.version());
-    if (Arch !== 'amd64') {
+    if (!['amd64', 'arm64'].includes(await architecture())) {
       // There is no pause program for other processors yet; a sleeping node does the same with more memory.
       await demo();
       const sleep = 'process.on("SIGTERM",()=>process.exit(0));setInterval(()=>{},1e9)';
@@ -76,13 +80,7 @@ export function createOwnImages(
 
   return {
     demo,
-    pause() {
-      sandboxImage ??= loadPause().catch((error: unknown) => {
-        sandboxImage = undefined;
-        throw error;
-      });
-      return sandboxImage;
-    },
+    pause: () => (checking ??= loadPause().finally(() => (checking = undefined))),
   };
 }
 

@@ -6,6 +6,8 @@ import test, { type ExecutionContext } from 'ava';
 import { connectCri } from '#src/drivers/cri/client.ts';
 import { createCriRuntime } from '#src/drivers/cri/cri.ts';
 import { createDockerRuntime } from '#src/drivers/docker/docker.ts';
+import type { Engine } from '#src/drivers/docker/engine.ts';
+import { createImages } from '#src/drivers/docker/images.ts';
 import type { RegistryCredentials, Runtime } from '#src/base/ports/runtime.ts';
 import { hasContainerd, startContainerd } from '#test/support/containerd.ts';
 import { hasDockerd, startDockerd } from '#test/support/dockerd.ts';
@@ -95,6 +97,14 @@ for (const [name, isHere, make] of ENGINES) {
     }
   });
 
+  onEngine(`${name}: a missing tag is reported as missing if one of the logins is good`, async (t) => {
+    const logins = [login('a', 'ann', 'wrong'), login('b', 'bob'), login('c', 'eve')];
+    await t.throwsAsync(make(clusterOf(t)('n1')).ensureImage(`${BASIC}/private/app:absent`, 'Always', logins), {
+      code: 'RUNTIME_IMAGE_PULL',
+      message: /manifest unknown|not found/,
+    });
+  });
+
   onEngine(`${name}: what one Pod has pulled with its login is not there for others`, async (t) => {
     const directory = clusterOf(t);
     const image = `${BASIC}/private/second-${name}:1`;
@@ -143,3 +153,15 @@ for (const [name, isHere, make] of ENGINES) {
     t.false((await runtime.ensureImage(image, 'Never')).pulled);
   });
 }
+
+needs('root, unshare and the program of docker', docker !== undefined, { serial: true })(
+  'docker: the sandbox image is made again after it was pruned',
+  async (t) => {
+    const engine = docker?.engine as Engine;
+    const images = createImages(engine, memoryLog());
+    const { image } = await images.pause();
+    await engine.calls.getImage(image).remove();
+    await Promise.all([images.pause(), images.pause()]);
+    t.true((await images.list()).some(({ names }) => names.includes(image)));
+  },
+);

@@ -106,6 +106,14 @@ onContainerd('containerd: an exec that cannot start ends its output, and its exi
   }
 });
 
+onContainerd('containerd: the CNI plug-in is installed again after it was removed', async (t) => {
+  const { runtime } = open(t);
+  const plugin = join(dirname(engine.socketPath), 'cni/bin/kontiki');
+  rmSync(plugin);
+  t.is((await runtime.runSandbox(sandboxSpec())).state, 'ready');
+  t.true(existsSync(plugin));
+});
+
 onContainerd('containerd: a privileged container is made; not every machine may start one', async (t) => {
   const { runtime } = open(t);
   await runtime.ensureImage('kontiki/demo', 'IfNotPresent');

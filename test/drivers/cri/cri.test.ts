@@ -108,7 +108,7 @@ for (const [version, cni] of [
         method === 'Status' ? { info: { config } } : { runtimeName: 'containerd', runtimeVersion: version },
       );
     const engine = { socketPath: '', call, close: () => undefined } as unknown as CriEngine;
-    t.deepEqual(await prepareCri(engine, memoryLog()), { version: `containerd://${version}`, network: 'netns' });
+    t.like(await prepareCri(engine, memoryLog()), { version: `containerd://${version}`, network: 'netns' });
     t.deepEqual(readdirSync(at('programs')).toSorted(), ['kontiki', 'loopback']);
   });
 
