@@ -15,6 +15,7 @@ import { createDatagrams } from '#src/drivers/datagrams/datagrams.ts';
 import { createDataplane } from '#src/drivers/dataplane/dataplane.ts';
 import { createDisk } from '#src/drivers/disk/disk.ts';
 import { hostResolvConf, readResolv } from '#src/drivers/engines/pod-files.ts';
+import { ensureSelfTestImage } from '#src/drivers/engines/self-test-image.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 import { createLogFile } from '#src/drivers/log/log-file.ts';
 import { linkFromHost } from '#src/drivers/plugins/host-links.ts';
@@ -116,6 +117,7 @@ export async function worldOf(
     },
     host: {
       ...hostFacts(options, imageDirectory),
+      selfTestImage: () => ensureSelfTestImage(runtime),
       examine: createExaminer({ data, config: examinedOf(config), limited: choice.reason }),
     },
     ...experiment?.options,

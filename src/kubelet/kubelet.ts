@@ -52,6 +52,12 @@ import { endPods } from './shutdown.ts';
 import { createStartLimit } from './start-limit.ts';
 import { createStaticPods, isStatic, type StaticPods } from './static-pods.ts';
 import { createStatusWriter, type StatusWriter } from './status-writer.ts';
+import {
+  createTestContainer,
+  type TestContainer,
+  type TestContainerOutcome,
+  type TestContainerRequest,
+} from './test-container.ts';
 import { createVolumeRemover, type VolumeRemover } from './volumes/claims.ts';
 import { createOwnFolders } from './volumes/own-folders.ts';
 import { createShownVolumes } from './volumes/shown-volumes.ts';
@@ -81,6 +87,7 @@ export interface Kubelet {
   servedAt(port: number): void;
   /** Writes the Node object now, since the node's problems have changed. */
   problemsChanged(): void;
+  runTestContainer: TestContainer['run'];
   listActors(): WorkerView[];
   /** The machine is going down: Pods end in order of their priority, and no others begin. Takes up to a minute. */
   endPods(): Promise<void>;
@@ -134,6 +141,7 @@ class NodeKubelet implements Kubelet {
   readonly #leftovers: Leftovers;
   readonly #sync: PodSync;
   readonly #services: Informer<Service>;
+  readonly #testContainer: TestContainer;
   /** The port of the HTTP server of this kubelet; undefined if it is not served yet. */
   #port: number | undefined;
   readonly images: ImageExchange;
@@ -168,6 +176,12 @@ class NodeKubelet implements Kubelet {
     this.#devices = createDeviceDrivers({ plugins, client, log, nodeName, devicePlugins: this.#devicePlugins });
     this.#csi = plugins && createCsi({ ...options, plugins, nodeName, devices: this.#devices, changed });
     this.images = createImageExchange({ peers, runtime: this.#runtime, log, client });
+    this.#testContainer = createTestContainer({
+      kubelet: () => this.#parts,
+      runtime: given.runtime,
+      services: () => this.#sync.services(),
+      addressesKnown: () => this.#sync.addressesKnown,
+    });
     this.#parts = this.#createParts();
     this.#leftovers = new Leftovers(this.#parts, this.#workers);
     this.#sync = new PodSync({
@@ -267,7 +281,7 @@ class NodeKubelet implements Kubelet {
       devices: this.#devices,
       devicePlugins: this.#devicePlugins,
       engine: { idScheme: 'containerd', containers: 'isolated' },
-      runtimeView: sharedCall(() => metrics.relist(() => lookAtRuntime(runtime, clock))),
+      runtimeView: sharedCall(() => metrics.relist(() => lookAtRuntime(runtime, clock, this.#testContainer.isHidden))),
       events: createEventRecorder({ client, clock, log, random, component: 'kubelet', host: config.nodeName }),
       addresses: createAddresses(config.podCidr),
       statusWriter: this.#createStatusWriter(),
@@ -324,6 +338,10 @@ class NodeKubelet implements Kubelet {
     this.#keeper.requestUpdate();
   }
 
+  runTestContainer(request: TestContainerRequest): Promise<TestContainerOutcome> {
+    return this.#testContainer.run(request);
+  }
+
   servedAt(port: number): void {
     this.#port = port;
     this.#keeper.requestUpdate();
@@ -341,6 +359,7 @@ class NodeKubelet implements Kubelet {
 
   stop(): void {
     this.#sync.stop();
+    void this.#testContainer.stop();
     for (const worker of this.#workers.values()) worker.close();
     this.#keeper.stop();
     this.#evictor.stop();
@@ -357,6 +376,7 @@ class NodeKubelet implements Kubelet {
 
   async removeContainers(): Promise<void> {
     this.stop();
+    await this.#testContainer.stop();
     await this.#leftovers.removeAll();
   }
 }

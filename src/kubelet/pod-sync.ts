@@ -65,6 +65,7 @@ export class PodSync {
   #isProven = false;
   /** The addresses of the sandboxes that run on were taken over. */
   #hasAddresses = false;
+  readonly #addressesKnown = Promise.withResolvers<void>();
   readonly #loop: Loop;
   #isLooking = false;
   #unsubscribe: (() => void) | undefined;
@@ -92,6 +93,11 @@ export class PodSync {
 
   get isStopped(): boolean {
     return this.#stopped;
+  }
+
+  /** Resolves when a free address is really free. */
+  get addressesKnown(): Promise<void> {
+    return this.#addressesKnown.promise;
   }
 
   get isGoingDown(): boolean {
@@ -191,6 +197,7 @@ export class PodSync {
     for (const { podUid, ip, state } of seen.sandboxes)
       if (ip !== undefined && state === 'ready') this.#parts.kubelet.addresses.adopt(podUid, ip);
     this.#hasAddresses = true;
+    this.#addressesKnown.resolve();
   }
 
   #updateWorkers(own: readonly Pod[], { seen, others }: { seen: RuntimeView; others: Others }): void {

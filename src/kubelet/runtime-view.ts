@@ -9,10 +9,15 @@ export interface RuntimeView {
   containers: ContainerState[];
 }
 
-export async function lookAtRuntime(runtime: Runtime, clock: Clock): Promise<RuntimeView> {
+export async function lookAtRuntime(
+  runtime: Runtime,
+  clock: Clock,
+  isHidden: (podUid: string) => boolean = () => false,
+): Promise<RuntimeView> {
   const takenAtMs = clock.monotonicMs();
   const [sandboxes, containers] = await Promise.all([runtime.listSandboxes(), runtime.listContainers()]);
-  return { takenAtMs, sandboxes, containers };
+  const isShown = ({ podUid }: { podUid: string }): boolean => !isHidden(podUid);
+  return { takenAtMs, sandboxes: sandboxes.filter(isShown), containers: containers.filter(isShown) };
 }
 
 /** Sandboxes that were removed behind the back of this node (`docker rm -f`), and left containers that may run. */

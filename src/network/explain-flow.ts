@@ -14,6 +14,7 @@ import { baseOf } from '#src/api/second-family.ts';
 import { isAnsweredByNodes, SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
 import type { PolicyRule } from '#src/base/ports/dataplane.ts';
 import { machineOf } from './node-facts.ts';
+import { waysFrom, WHY_TUNNELLED } from './pod-paths.ts';
 import { connectedPods, type Direction, directionsOf, nameOf, podPolicies, selects } from './policy-rules.ts';
 
 export interface FlowFacts {
@@ -226,7 +227,12 @@ function routeOf(
   if (!isConditionTrue(there.status?.conditions, 'Ready')) return { text: `node ${to} is not ready`, fails: true };
   const via = machineOf(there);
   if (via === machineOf(here)) return { text: `on the same machine, node ${to}`, isHere: true };
-  return { text: `route ${there.spec?.podCIDR} via ${via}, node ${to}` };
+  const { isTunnelled, triesOtherWay } = waysFrom(machineOf(here) ?? '', nodes)(via ?? '');
+  // Both sides try another way exactly while both find that this one does not work.
+  if (triesOtherWay)
+    return { text: `the self-test's packets do not pass between nodes ${from} and ${to}`, fails: true };
+  const how = isTunnelled ? `, through the tunnel, since ${WHY_TUNNELLED}` : '';
+  return { text: `route ${there.spec?.podCIDR} via ${via}, node ${to}${how}` };
 }
 
 interface Judgement {

@@ -9,6 +9,7 @@ import type { HostNode } from './service-rules.ts';
 /** '' where Pods have no network of their own, and no policy counts. */
 export const SUBNETS = 'kontiki/subnets';
 const PUBLIC_KEY = 'kontiki/wireguard-public-key';
+const ANSWERS_SELF_TEST = 'kontiki/answers-self-test';
 const MACHINE = 'kontiki/machine-address';
 /** A condition of unreachable nodes, set long before they count as not ready. */
 export const UNANSWERED = 'KontikiUnanswered';
@@ -22,8 +23,10 @@ export function networkAnnotations({
   subnets,
   publicKey,
   wireguardPort,
+  answersSelfTest: answers,
 }: DataplaneCapabilities): Record<string, string> {
   return {
+    ...(answers && { [ANSWERS_SELF_TEST]: 'true' }),
     ...(subnets === undefined ? {} : { [SUBNETS]: subnets.join() }),
     ...(publicKey === undefined ? {} : { [PUBLIC_KEY]: publicKey }),
     ...(wireguardPort === undefined ? {} : { [WIREGUARD_PORT]: String(wireguardPort) }),
@@ -56,6 +59,9 @@ export function apiOf({ metadata }: Node): { ip: string; port: number } | undefi
     /^(\d+\.\d+\.\d+\.\d+):(\d{1,5})$/.exec(metadata.annotations?.[API_ADDRESS_ANNOTATION] ?? '') ?? [];
   return ip === undefined ? undefined : { ip, port: Number(port) };
 }
+
+/** False for a node of an earlier release, and for one without routes. */
+export const answersSelfTest = ({ metadata }: Node): boolean => metadata.annotations?.[ANSWERS_SELF_TEST] === 'true';
 
 /** The public key of a node. A text that is no key is left out: `wg` would refuse those of all machines. */
 export function publicKeyOf({ metadata }: Node): string | undefined {

@@ -2,6 +2,7 @@
 import type { Node } from '#src/api/objects/node.ts';
 import type { PodRoute } from '#src/base/ports/dataplane.ts';
 import { machineOf, publicKeyOf, wireguardPortOf } from './node-facts.ts';
+import { waysFrom } from './pod-paths.ts';
 
 /** The ranges of a node's Pods, one for each family. */
 function podRangesOf({ spec }: Node): string[] {
@@ -14,6 +15,7 @@ function podRangesOf({ spec }: Node): string[] {
 export function podRoutes(nodes: readonly Node[], ownName: string): PodRoute[] {
   const own = machineOf(nodes.find(({ metadata }) => metadata.name === ownName));
   if (own === undefined) return [];
+  const wayTo = waysFrom(own, nodes);
   return nodes
     .flatMap((node) => {
       const via = machineOf(node);
@@ -23,6 +25,7 @@ export function podRoutes(nodes: readonly Node[], ownName: string): PodRoute[] {
       return podRangesOf(node).map((podCidr) => ({
         podCidr,
         via,
+        ...wayTo(via),
         ...(publicKey === undefined ? {} : { publicKey }),
         ...(wireguardPort === undefined ? {} : { wireguardPort }),
       }));

@@ -49,6 +49,8 @@ export interface HostFacts {
   placeOf?: (path: string) => Promise<{ isOnDataDisk: boolean; unmounted?: string }>;
   /** Examines this machine, and the ways to other members, for `kontiki doctor`; absent: it says nothing of the machine. */
   examine?: (neighbours: readonly Neighbour[]) => Promise<Finding[]>;
+  /** Provides the image of the self-test's container; absent: none is run. */
+  selfTestImage?: () => Promise<SelfTestImage>;
   /** Files of Pods that this node runs whatever the API says; absent: none. */
   staticPods?: () => Promise<PodFile[]>;
   /** The resolvers of the host, from its resolv.conf; absent: none. */
@@ -60,6 +62,12 @@ export interface HostFacts {
   /** The files of the dashboard; absent: this node has none. */
   dashboard?: PageFiles;
   system?: { os: string; architecture: string; kernel: string; image: string; machineId: string; bootId: string };
+}
+
+/** The command takes a host and a port, and exits with 0 if it could connect. Otherwise it prints why not. */
+export interface SelfTestImage {
+  image: string;
+  command: string[];
 }
 
 export interface NodeOptions {

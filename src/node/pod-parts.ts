@@ -22,6 +22,8 @@ import { createSurroundings } from './resolvers.ts';
 import type { Ingress } from '#src/network/ingress/ingress.ts';
 import type { Telemetry } from '#src/telemetry/telemetry.ts';
 import { createHealth, type Health, type MemberState } from './health/health.ts';
+import { containerProbe } from './health/container-probe.ts';
+import { machinesProbe } from './health/machines-probe.ts';
 import { ingressProbe, networkProbe, telemetryProbe } from './health/probes.ts';
 
 const NO_IPV6 = 'Pods here have no IPv6 addresses (setting network.ipv6): that needs root, and a kernel with IPv6';
@@ -128,16 +130,26 @@ export function proxyOf(
 }
 
 export function healthOf(
-  { options: { ports }, cache, metrics }: PodGround,
+  { options: { ports, config, host }, cache, metrics, podNetwork, nodeClient, isRouted }: PodGround,
   parts: { kubelet: Kubelet; proxy: Proxy; dns: Dns; ingress?: Ingress | undefined; telemetry: Telemetry | undefined },
   member: () => MemberState,
 ): Health {
   const { clock, log, dataplane, prober } = ports;
   const { kubelet, proxy, dns, ingress, telemetry } = parts;
+  // The nodes of a local cluster share an engine and a network, so one container does for all.
+  const provideImage = config.hostShare.index === 0 ? host.selfTestImage : undefined;
+  const isSimulated = isRouted && dataplane.cross === undefined;
   return createHealth({
-    ...{ clock, log, metrics, member },
+    clock,
+    log,
+    metrics,
+    member,
     probes: [
-      networkProbe({ clock, dataplane, cache, proxy, dns }),
+      networkProbe({ clock, dataplane, cache, proxy, dns, podNetwork }),
+      ...(provideImage === undefined ? [] : [containerProbe({ provideImage, dataplane, kubelet })]),
+      ...(isSimulated
+        ? []
+        : [machinesProbe({ clock, log, dataplane, cache, client: nodeClient, nodeName: config.name })]),
       ...(ingress ? [ingressProbe(ingress, prober)] : []),
       ...(telemetry ? [telemetryProbe(telemetry)] : []),
     ],

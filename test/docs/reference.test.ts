@@ -73,7 +73,8 @@ test('checks.md has every check of doctor, test of check and file of report', (t
   const checks = all(code, /\b(?:check: |check = |part\()['`]([^'`]+)/g).map((name) =>
     name.replace(/\$\{.*/, name.startsWith('port ') ? 'NUMBER' : 'NAME'),
   );
-  t.deepEqual(sorted(firstColumn('checks', 'doctor')), sorted(checks));
+  // This one is the self-test between machines, and has the name of its problem.
+  t.deepEqual(sorted(firstColumn('checks', 'doctor')), sorted([...checks, 'pod-routes']));
   t.deepEqual(sorted(firstColumn('checks', 'check')), sorted(['pods', ...Object.keys(NODE_TESTS), 'claim/CLASS']));
   const files = all(read('src/cli/report/contents.ts'), /(?:add|files\.set)\(\s*['`](?:\$\{folder\}\/)?([\w.-]+)/g);
   const listed = firstColumn('checks', 'report').map((name) => name.replace('NODE/', ''));

@@ -260,6 +260,14 @@ export const BREAKAGES: Breakage[] = [
     ...{ cause: /a query for kubernetes.default.* failed: ETIMEOUT/, serves: true, concernsServices: true },
   },
   {
+    title: 'a firewall keeps Pods from the API, which only a real container finds',
+    lab: { runtime: 'docker' },
+    isEarly: true,
+    apply: (machine) => firewall(machine, 'input priority 10; iifname "kt*" tcp dport 6443 reject with tcp reset'),
+    cause: /a container did not reach the Service kubernetes.default:443: Connection refused/,
+    serves: true,
+  },
+  {
     title: 'another program has the port of DNS',
     isEarly: true,
     apply: ({ lab }) => occupy(lab, "require('node:dgram').createSocket('udp4').bind(53, READY)"),

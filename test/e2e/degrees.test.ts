@@ -28,6 +28,8 @@ interface Degree {
   servicePort: number;
   /** What the node's condition has to say. */
   limit: RegExp;
+  /** The lines of `up` about self-tests, without their prefix. */
+  selfTests: RegExp;
   /** The tests of `kontiki check` that such a node cannot do. */
   notMeasured: string[];
 }
@@ -68,6 +70,8 @@ async function core(t: ExecutionContext, degree: Degree): Promise<void> {
   try {
     const up = await lab.up();
     t.is(up.code, 0, up.stdout + up.stderr);
+    const selfTests = [...up.stdout.matchAll(/^ +(\S) self-test +(.*)$/gm)].map(([, mark, text]) => `${mark} ${text}`);
+    t.regex(selfTests.join('\n'), degree.selfTests);
     t.is((await lab.kubectl('apply', '-f', 'cluster-config/examples/hello.yaml')).code, 0);
     const rolled = await lab.kubectl('rollout', 'status', 'deploy/hello', '--timeout=300s');
     t.is(rolled.code, 0, rolled.stdout + rolled.stderr + (await lab.kubectl('get', 'pods', '-o', 'wide')).stdout);
@@ -125,6 +129,8 @@ needs('root (to become nobody), network namespaces and kubectl', canRun, { seria
       nodeIp: /^127\.\d+\.\d+\.1$/,
       servicePort: 10_080,
       limit: /not root:.*default\/hello:80 answers on \S+:10080/,
+      selfTests:
+        /^✔ passed on \w+ node: Services\n\? DNS, container: not measured: Pods use this machine's resolvers.*$/,
       notMeasured: ['dns', 'policy', 'claim/replicated'],
     }),
 );
@@ -138,6 +144,7 @@ needs('root, network namespaces, nft and kubectl', canRun && findProgram('nft') 
       nodeIp: /^127\.\d+\.\d+\.1$/,
       servicePort: 80,
       limit: /the programs nft are missing/,
+      selfTests: /^✔ passed on this node: Services, DNS\n✔ a container reached the Service.*$/,
       notMeasured: ['policy'],
     }),
 );
@@ -151,6 +158,7 @@ needs('root, network namespaces, kubectl and a Docker engine', canRun && hasEngi
       nodeIp: /^(10|172|192)\./,
       servicePort: 10_080,
       limit: /not root/,
+      selfTests: /^\? Services, DNS, container: not measured: Pods are in the container engine's own network.*$/,
       notMeasured: ['cluster-ip', 'dns', 'policy', 'claim/replicated'],
     }),
 );

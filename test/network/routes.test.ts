@@ -14,7 +14,7 @@ import {
   routePlan,
   tunnelMac,
 } from '#src/drivers/dataplane/routes.ts';
-import type { NodeNetwork } from '#src/base/ports/dataplane.ts';
+import type { NodeNetwork, PodRoute } from '#src/base/ports/dataplane.ts';
 import { podRoutes } from '#src/network/routes.ts';
 
 const node = (name: string, address: string | undefined, podCIDR: string): Node => ({
@@ -91,6 +91,21 @@ test('with the setting `always` the tunnel is also for machines of the subnet', 
   const plan = routePlan({ ...network, tunnel: 'always' }, routes.slice(0, 1), paths);
   t.is(plan.routes.get('10.1.2.0/24'), `via 10.1.2.1 dev ${tunnel} onlink src 10.1.0.1`);
   t.is(plan.tunnelMtu, 8950);
+});
+
+test('a trial of the other way moves only the address of the self-test', (t) => {
+  const [direct, tunnelled] = [
+    'via 192.0.2.2 dev eth0 src 10.1.0.1 mtu 9000',
+    `via 10.1.2.1 dev ${tunnel} onlink src 10.1.0.1`,
+  ];
+  const routesOf = (way: Partial<PodRoute>, settings: Partial<NodeNetwork> = {}): object =>
+    Object.fromEntries(routePlan({ ...network, ...settings }, [{ ...routes[0]!, ...way }], paths).routes);
+  t.deepEqual(routesOf({ triesOtherWay: true }), { '10.1.2.0/24': direct, '10.1.2.255/32': tunnelled });
+  t.deepEqual(routesOf({ triesOtherWay: true, isTunnelled: true }), {
+    '10.1.2.0/24': tunnelled,
+    '10.1.2.255/32': direct,
+  });
+  t.deepEqual(routesOf({ triesOtherWay: true }, { tunnel: 'always' }), { '10.1.2.0/24': tunnelled });
 });
 
 test('packets of IPv6 take the tunnel to every machine, at an end that no other route leads to', (t) => {

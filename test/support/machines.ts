@@ -57,7 +57,7 @@ export interface Machine {
   ip: string;
   /** The data directory of its node. */
   data: string;
-  /** Those that run, the oldest first. */
+  /** The running containers of Pods, the oldest first. */
   containers: () => Promise<Container[]>;
   /** Any program on it. */
   exec: (program: string, ...args: string[]) => Promise<Output>;
@@ -211,8 +211,9 @@ async function makeMachines(options: MachinesOptions, turn: Ownership): Promise<
       containers: async () => {
         const inspect = async (path: string): Promise<unknown> =>
           JSON.parse(await askEngine(`${files}/docker.sock`, path));
-        const listed = (await inspect('/containers/json')) as { Id: string; Created: number }[];
-        const found = listed.map(async ({ Id: containerId }) => {
+        const listed = (await inspect('/containers/json')) as { Id: string; Image: string }[];
+        const ofPods = listed.filter(({ Image }) => !Image.includes('kontiki/self-test'));
+        const found = ofPods.map(async ({ Id: containerId }) => {
           const { Created, State } = (await inspect(`/containers/${containerId}/json`)) as Inspected;
           return { id: containerId, createdAt: Created, pid: State.Pid };
         });

@@ -12,6 +12,8 @@ export interface DataplaneCapabilities {
   ipv6: boolean;
   /** Networks in which this machine can answer for further addresses; absent: not known. */
   subnets?: string[];
+  /** The node answers the packets of `cross`. */
+  answersSelfTest?: true;
   /** The key of this machine's end of encrypted links; absent if it has none. */
   publicKey?: string;
   /** The UDP port on which this machine listens for encrypted packets. */
@@ -40,6 +42,10 @@ export interface PodRoute {
   podCidr: string;
   /** The address of that machine. */
   via: string;
+  /** Direct routes to that machine were found not to carry the packets of Pods. */
+  isTunnelled?: true;
+  /** Both machines route the self-test's second address the other way: tunnelled in place of direct, or the reverse. */
+  triesOtherWay?: true;
   /** The key of that machine, where packets between machines are encrypted. */
   publicKey?: string;
   /** The UDP port on which that machine listens for encrypted packets; absent: 51820. */
@@ -169,6 +175,18 @@ export interface NetworkTestResults {
   dns: TestResult;
 }
 
+/** The packets that came back from another machine: `small` ones only, or `full`-size ones too. */
+export type Echo = 'none' | 'small' | 'full';
+
+export interface Crossing {
+  /** Over the route that Pods use. */
+  echo: Echo;
+  /** Absent unless the route has `triesOtherWay`. */
+  otherWay?: Echo;
+  /** The size of a full IP packet on the route. */
+  bytes: number;
+}
+
 export interface Dataplane {
   capabilities(): Promise<DataplaneCapabilities>;
   /**
@@ -192,6 +210,11 @@ export interface Dataplane {
   applyServices(services: ServicePort[], nodeIps?: readonly string[], around?: ServiceSurroundings): Promise<void>;
   /** Tries a Service address and DNS by the path that Pods use; each node calls it. Rejects when the test itself cannot run. */
   selfTest(request: NetworkTest): Promise<NetworkTestResults>;
+  /**
+   * Exchanges packets between a Pod's network here and one at the end of each route, and from then on answers such packets. Each
+   * node calls it. The results are in the order of the routes. Absent where Pods have no routes. Rejects when the test cannot run.
+   */
+  cross?(routes: readonly PodRoute[]): Promise<Crossing[]>;
   /** Routes to the Pods of all other machines, in place of all earlier ones; only the owner calls it. Cheap when nothing differs. */
   applyRoutes(routes: readonly PodRoute[]): Promise<void>;
   /**

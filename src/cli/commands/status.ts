@@ -21,6 +21,7 @@ import { type View, viewOf } from '../local/view.ts';
 import { asTyped } from '../self.ts';
 import { DATA_FLAG, JSON_FLAG, readFlags, textFlag } from '../usage.ts';
 import { evictionLines } from './status-evictions.ts';
+import { tunnelLines } from './status-tunnels.ts';
 import { poorVolumes } from './volume.ts';
 
 export const FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
@@ -257,7 +258,7 @@ export async function statusCommand(args: string[]): Promise<number> {
   const shape = readCluster(layout);
   const status = await clusterStatus(layout, shape);
   const asked = informantOf(status);
-  const [alerts, backups, volumes = [], settings = [], evictions = []] =
+  const [alerts, backups, volumes = [], settings = [], evictions = [], tunnels = []] =
     asked === undefined
       ? []
       : await Promise.all([
@@ -266,11 +267,12 @@ export async function statusCommand(args: string[]): Promise<number> {
           poorVolumes(layout, shape, asked),
           settingsTwice(layout, shape, asked),
           evictionLines(layout, shape, asked),
+          tunnelLines(layout, shape, asked),
         ]);
   if (flags.values['json']) {
     console.log(
       JSON.stringify(
-        { ...status, alerts: alerts ?? null, backups: backups ?? null, volumes, settings, evictions },
+        { ...status, alerts: alerts ?? null, backups: backups ?? null, volumes, settings, evictions, tunnels },
         null,
         2,
       ),
@@ -309,7 +311,7 @@ export async function statusCommand(args: string[]): Promise<number> {
       if (ready === null) say(`${name} runs an older release: run this command on its machine`);
       else if (unready !== null && !isExplained(unready)) say(`${name} is not ready: ${unready}`);
     }
-    for (const line of evictions) say(line);
+    for (const line of [...evictions, ...tunnels]) say(line);
     for (const line of volumes) console.log(line);
     for (const line of describeBackups(backups, Date.now())) console.log(line);
     for (const line of settings) console.log(`settings: ${line}`);

@@ -1,15 +1,21 @@
 /** The lines that `up` and `join` print about the self-tests and problems of the nodes that they have started. */
 import { problemText } from '#src/base/problems.ts';
 import { isStateOfMember, type HealthReport } from '#src/node/health/health.ts';
+import type { SelfTest } from '#src/node/health/self-tests.ts';
 import { asTyped } from '../self.ts';
 
-/** A failing test becomes a problem in 8 s; nodes are not awaited much longer than that. */
-const SETTLE_MS = 15_000;
+/** The test between machines takes longest: about 12 s, when nothing answers. */
+const SETTLE_MS = 30_000;
 const POLL_MS = 100;
+/** The tests of every node. */
 const NAMES: Readonly<Record<string, string>> = { services: 'Services', dns: 'DNS' };
+/** The tests that only some nodes run. */
+const OTHER_NAMES: Readonly<Record<string, string>> = { container: 'container', machines: 'other machines' };
 
 /** Absent from nodes of earlier releases. */
 export type NodeHealth = { name: string } & Partial<HealthReport>;
+
+type Line = [mark: string, name: string, text: string];
 
 const isSettled = ({ selfTests = [], problems = [] }: NodeHealth): boolean =>
   selfTests.every(({ result, detail }) =>
@@ -17,32 +23,46 @@ const isSettled = ({ selfTests = [], problems = [] }: NodeHealth): boolean =>
   );
 
 /** Waits until each self-test has passed or has become a problem, and prints what the nodes say then. */
-export async function printHealth(
-  ask: () => Promise<NodeHealth[]>,
-  line: (mark: string, name: string, text: string) => void,
-): Promise<void> {
+export async function printHealth(ask: () => Promise<NodeHealth[]>, line: (...line: Line) => void): Promise<void> {
   const endMs = performance.now() + SETTLE_MS;
   let nodes = await ask();
   while (!nodes.every(isSettled) && performance.now() < endMs) {
     await new Promise((resolve) => void setTimeout(resolve, POLL_MS));
     nodes = await ask();
   }
+  for (const one of healthLines(nodes)) line(...one);
+}
+
+export function healthLines(nodes: readonly NodeHealth[]): Line[] {
   const resultsOf = (test: string) => nodes.map(({ selfTests }) => selfTests?.find(({ name }) => name === test));
+  const worstOf = (test: string): SelfTest | undefined =>
+    ['failed', 'pending', 'not measured']
+      .map((result) => resultsOf(test).find((one) => one?.result === result))
+      .find((one) => one !== undefined);
   const passed = Object.keys(NAMES).filter(
     (test) => nodes.length > 0 && resultsOf(test).every((one) => one?.result === 'passed'),
   );
+  const lines: Line[] = [];
   const where = nodes.length === 1 ? 'this node' : 'every node';
-  if (passed.length > 0) line('✔', 'self-test', `passed on ${where}: ${passed.map((test) => NAMES[test]).join(', ')}`);
-  for (const [test, title] of Object.entries(NAMES)) {
-    if (passed.includes(test)) continue;
-    const found = resultsOf(test).find((one) => one !== undefined && one.result !== 'passed');
-    const isFailed = found?.result === 'failed';
-    line(
-      isFailed ? '✘' : '?',
-      'self-test',
-      `${title}: ${isFailed ? '' : 'not measured: '}${found?.detail ?? 'no answer'}`,
-    );
+  if (passed.length > 0)
+    lines.push(['✔', 'self-test', `passed on ${where}: ${passed.map((test) => NAMES[test]).join(', ')}`]);
+  const notPassed = Object.entries(NAMES).flatMap(([test, title]) =>
+    passed.includes(test) ? [] : [{ title, found: worstOf(test) }],
+  );
+  for (const [test, title] of Object.entries(OTHER_NAMES)) {
+    const found = worstOf(test) ?? resultsOf(test).find((one) => one !== undefined);
+    if (found?.result === 'passed') lines.push(['✔', 'self-test', found.detail]);
+    else if (found !== undefined) notPassed.push({ title, found });
+  }
+  // Tests with the same reason share a line.
+  const reasonOf = (found: SelfTest | undefined): string =>
+    found?.result === 'failed' ? found.detail : `not measured: ${found?.detail ?? 'no answer'}`;
+  for (const [reason, tests] of Map.groupBy(notPassed, ({ found }) => reasonOf(found))) {
+    const mark = tests[0]?.found?.result === 'failed' ? '✘' : '?';
+    lines.push([mark, 'self-test', `${tests.map(({ title }) => title).join(', ')}: ${reason}`]);
   }
   for (const { name, problems = [] } of nodes)
-    for (const problem of problems) if (!isStateOfMember(problem)) line('!', name, asTyped(problemText(problem)));
+    for (const problem of problems)
+      if (!isStateOfMember(problem)) lines.push(['!', name, asTyped(problemText(problem))]);
+  return lines;
 }

@@ -2,12 +2,12 @@
  * The data plane of a privileged node: a routed point-to-point veth per Pod, host routes, and
  * Services as nftables maps. The same for every container engine.
  * Read next: pod-links.ts (the links of Pods), host-network.ts (bridge and settings), service-families.ts (Services),
- * routes.ts (other machines), policy-program.ts, self-test.ts.
+ * routes.ts (other machines), policy-program.ts, self-test.ts, crossing.ts.
  */
 import { networkInterfaces, type NetworkInterfaceInfo } from 'node:os';
 import type { Dataplane, NodeNetwork, TestResult } from '#src/base/ports/dataplane.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import { assert, messageOf } from '#src/base/fault.ts';
+import { assert, Fault, messageOf } from '#src/base/fault.ts';
 import { createAnnouncer } from './announcer.ts';
 import { createFlowCleaner } from './conntrack.ts';
 import { createHealthChecks } from './health-checks.ts';
@@ -27,7 +27,9 @@ import { createServiceFamilies } from './service-families.ts';
 import { createPolicyProgram } from './policy-program.ts';
 import { createFirewallWatch } from './firewall-watch.ts';
 import { tableName } from './service-nftables.ts';
-import { createPodView, selfTestService } from './self-test.ts';
+import { selfTestService, testFromPod } from './self-test.ts';
+import { createTestNamespace, firstAddressOf, lastAddressOf, type TestNamespace } from './test-namespace.ts';
+import { createCrossings } from './crossing.ts';
 import { attempt, observe } from '#src/base/problems.ts';
 import type { ExpiringProblemKind, ProblemKind } from '#src/base/ports/problems.ts';
 
@@ -127,9 +129,20 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
   const hostPorts = createHostPortProgram({ nft: tools.nft, conntrack, log });
   const policies = createPolicyProgram(tools.nft, hostPorts, log);
   const linksOf = (): PodLinks => createPodLinks({ tools, log, uplinkMtu: () => paths.uplinkMtu() });
-  // The self-test replaces its link by itself.
-  const [links, ownLink] = [linksOf(), linksOf()];
-  const podView = createPodView({ nsenter: tools.nsenter, attach: (pod) => ownLink.attach(pod, known()) });
+  // The self-tests replace their links by themselves.
+  const [links, ownLinks] = [linksOf(), linksOf()];
+  const namespaceAt = (addressOf: (range: string) => string): TestNamespace =>
+    createTestNamespace({
+      nsenter: tools.nsenter,
+      ip: () => addressOf(known().podCidr),
+      attach: (pod) => ownLinks.attach(pod, known()),
+    });
+  const [testNamespace, otherWayNamespace] = [namespaceAt(firstAddressOf), namespaceAt(lastAddressOf)];
+  const crossings = createCrossings({ main: testNamespace, otherWay: otherWayNamespace, paths });
+  const closeTests = (): void => {
+    testNamespace.close();
+    otherWayNamespace.close();
+  };
   let hasPassed = false;
   let hasFailed = false;
 
@@ -161,6 +174,7 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
       const limits = await firewalls.limits(network);
       return {
         mode: 'routed',
+        answersSelfTest: true,
         limits: [...(forgetFlows ? [] : [NO_CONNTRACK]), ...limits, ...routes.limits()],
         ipv6: hasKernelIpv6(),
         subnets: subnetsOfHost(network?.hostIp),
@@ -192,7 +206,7 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
       } catch (error) {
         log.problems.failed(NOT_ATTACHED, messageOf(error));
         // The next self-test finds out whether any Pod can be connected.
-        podView.close();
+        testNamespace.close();
         throw error;
       }
       await hostPorts.connected(pod);
@@ -213,13 +227,21 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
       if (ended) return PENDING;
       if (!hasPassed && !owns() && (await lacksSelfTest(tools.nft, known()))) return PENDING;
       await attempt(log, NOT_REPAIRED, repair);
-      const results = await podView.test(known(), request);
+      const results = await testFromPod(testNamespace, known(), request);
       hasFailed = results.services.result === 'failed';
       hasPassed = results.services.result === 'passed';
-      if (ended) podView.close();
+      if (ended) closeTests();
       if (!hasFailed) return results;
       firewalls.lookSoon();
       return owns() || !(await lacksSelfTest(tools.nft, known())) ? results : PENDING;
+    },
+    async cross(wanted) {
+      if (ended) throw new Fault('DATAPLANE_RELEASED', 'the data plane was removed', 'never');
+      try {
+        return await crossings(known(), wanted);
+      } finally {
+        if (ended) closeTests();
+      }
     },
     applyRoutes: (wanted) =>
       asOwner('applies routes', async () => {
@@ -235,13 +257,13 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
     applyPolicies: (wanted) => policies.apply(known(), wanted),
     async release() {
       health.close();
-      podView.close();
+      closeTests();
       await ownership?.release(() => services.release(network));
     },
     async removeAll() {
       if (!network) return;
       ended = true;
-      podView.close();
+      closeTests();
       policies.end();
       await hostPorts.end();
       await ownership?.settled();

@@ -6,7 +6,8 @@
  *   10.64.3.0/24 via 10.64.3.1 dev kv… onlink                 10.64.3.1 is at a MAC that the device sends to 198.51.100.7
  *   10.64.3.0/24 dev kw…                                      encrypted (wireguard.ts)
  *
- * Packets of IPv6 always take the tunnel: between the machines there may be no IPv6.
+ * A network may drop the packets of Pods inside a subnet too. The self-test finds that out (network/pod-paths.ts), and the route
+ * then asks for the tunnel. Packets of IPv6 always take the tunnel: between the machines there may be no IPv6.
  *
  * `routePlan` is pure; the keeper applies what differs, and removes obsolete routes.
  */
@@ -16,6 +17,7 @@ import type { NodeNetwork, PodRoute } from '#src/base/ports/dataplane.ts';
 import { run } from '../system/commands.ts';
 import { allowIpv6, devicePrefix, tunnelNumber, tunnelOf, wireguardOf } from './devices.ts';
 import type { Path, Paths } from './paths.ts';
+import { lastAddressOf } from './test-namespace.ts';
 import { createWireguard, type EncryptedPeer, WIREGUARD_BYTES, WIREGUARD_PORT } from './wireguard.ts';
 
 /** Marks what is ours in the routing table of the machine (`ip route show proto 75`). */
@@ -66,19 +68,32 @@ export function routePlan(
     const src = isIpv6 ? network.ipv6?.nodeIp : network.nodeIp;
     if (!path || src === undefined) continue;
     if (network.tunnel === 'wireguard') encrypt(plan, network, { route, path, src });
-    else if (path.isDirect && network.tunnel !== 'always' && !isIpv6)
-      plan.routes.set(podCidr, `via ${via} dev ${path.device} src ${src} mtu ${path.mtu}`);
     else {
-      const end = isIpv6 ? linkLocal(via) : firstAddress(podCidr);
-      const [tunnel, mac] = [tunnelOf(network.clusterId), tunnelMac(via)];
-      plan.routes.set(podCidr, `via ${end} dev ${tunnel} onlink src ${src}`);
-      plan.neighbours.push(`${end} lladdr ${mac} dev ${tunnel} nud permanent`);
-      if (!ends.has(via)) plan.forwarding.push(`${mac} dev ${tunnel} dst ${via} self permanent`);
-      ends.add(via);
-      plan.tunnelMtu = Math.min(plan.tunnelMtu ?? Infinity, path.mtu - VXLAN_BYTES);
+      const direct = (): string => `via ${via} dev ${path.device} src ${src} mtu ${path.mtu}`;
+      const tunnelled = (): string => {
+        const end = isIpv6 ? linkLocal(via) : firstAddress(podCidr);
+        const [tunnel, mac] = [tunnelOf(network.clusterId), tunnelMac(via)];
+        plan.neighbours.push(`${end} lladdr ${mac} dev ${tunnel} nud permanent`);
+        if (!ends.has(via)) plan.forwarding.push(`${mac} dev ${tunnel} dst ${via} self permanent`);
+        ends.add(via);
+        plan.tunnelMtu = Math.min(plan.tunnelMtu ?? Infinity, path.mtu - VXLAN_BYTES);
+        return `via ${end} dev ${tunnel} onlink src ${src}`;
+      };
+      const hasChoice = path.isDirect && network.tunnel !== 'always' && !isIpv6;
+      const [way, otherWay] = hasChoice && !route.isTunnelled ? [direct, tunnelled] : [tunnelled, direct];
+      plan.routes.set(podCidr, way());
+      if (hasChoice && route.triesOtherWay) plan.routes.set(`${lastAddressOf(podCidr)}/32`, otherWay());
     }
   }
   return plan;
+}
+
+/** The size of the largest packet that the plan lets through to a range; undefined if it has no route there. */
+export function routeMtu(plan: RoutePlan, range: string): number | undefined {
+  const how = plan.routes.get(range);
+  if (how === undefined) return undefined;
+  const own = / mtu (\d+)$/.exec(how)?.[1];
+  return own === undefined ? plan.tunnelMtu : Number(own);
 }
 
 function encrypt(
@@ -251,7 +266,10 @@ export function createRouteKeeper(
 async function ownRanges(ip: string, within: string): Promise<string[]> {
   const family = within.includes(':') ? '-6' : '-4';
   const listed = await run(ip, [family, '-j', 'route', 'show', 'root', within, 'proto', ROUTE_PROTOCOL]);
-  return (JSON.parse(listed || '[]') as { dst: string }[]).map(({ dst }) => dst);
+  return (JSON.parse(listed || '[]') as { dst: string }[]).map(({ dst }) =>
+    // ip leaves out the length of a single address.
+    dst.includes('/') || dst.includes(':') ? dst : `${dst}/32`,
+  );
 }
 
 /** Removes all routes of a cluster. Its ranges are those of the routes to its own bridge, which `prepareNode` made. */

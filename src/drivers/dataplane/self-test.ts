@@ -2,31 +2,28 @@
  * Tests the network as a Pod sees it. The node keeps one network namespace that is connected like a Pod's, at the first address of
  * its range, which no Pod gets. From there a short program connects to a Service whose only endpoint is that program itself, so
  * the packets pass the rules of Services, forwarding, the host's firewalls and masquerading. Then it resolves a name.
+ * Read next: test-namespace.ts, crossing.ts (the test between machines).
  */
-import { spawn, type ChildProcess } from 'node:child_process';
 import { Resolver } from 'node:dns/promises';
-import { connect, type Socket } from 'node:net';
+import { connect } from 'node:net';
 import type {
   NetworkTest,
   NetworkTestResults,
   NodeNetwork,
-  PodAttachment,
   ServicePort,
   TestResult,
 } from '#src/base/ports/dataplane.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { isFault } from '#src/base/fault.ts';
 import { findProgram, run } from '../system/commands.ts';
 import { waitFairly } from '../system/fair-wait.ts';
 import { ipv4Number } from './family.ts';
 import { HIGH_PORT_OFFSET } from './service-listeners.ts';
+import { firstAddressOf, type TestNamespace } from './test-namespace.ts';
 
 const ANSWER_MS = 2000;
-const HOLDER_START_MS = 10_000;
 /** Below the node ports. Nodes of one machine differ in their port. */
 const FIRST_PORT = 20_000;
 const PORTS = 10_000;
-
-const firstAddressOf = (range: string): string => range.split('/')[0] ?? '';
 
 /** The Service that the node with this range connects to. It has the first address of the Services' range, which no Service gets. */
 export function selfTestService({ serviceCidr }: NodeNetwork, podCidr: string): ServicePort {
@@ -63,66 +60,35 @@ Promise.all([service, server ? resolve().catch((error) => error.code) : null]).t
 });
 `;
 
-export interface PodView {
-  /** Faults: DATAPLANE_COMMAND when the test itself cannot run. */
-  test(network: NodeNetwork, request: NetworkTest): Promise<NetworkTestResults>;
-  /** The next test makes and connects a new namespace. */
-  close(): void;
-}
-
-export function createPodView(options: { nsenter: string; attach: (pod: PodAttachment) => Promise<void> }): PodView {
-  let holder: ChildProcess | undefined;
-
-  function close(): void {
-    holder?.kill('SIGKILL');
-    holder = undefined;
+/** Faults: DATAPLANE_COMMAND when the test itself cannot run. */
+export async function testFromPod(
+  namespace: TestNamespace,
+  network: NodeNetwork,
+  request: NetworkTest,
+): Promise<NetworkTestResults> {
+  if (findProgram('unshare') === undefined)
+    return both({ result: 'not measured', detail: 'the program unshare is missing' });
+  let command: [string, ...string[]];
+  try {
+    command = await namespace.enter();
+  } catch (error) {
+    if (!isFault(error, 'DATAPLANE_ATTACH')) throw error;
+    return {
+      services: { result: 'failed', detail: error.message },
+      dns: { result: 'not measured', detail: 'Pods have no network' },
+    };
   }
-
+  const { clusterIps, port } = selfTestService(network, network.podCidr);
+  const dns = request.dns === undefined ? [] : [request.dns.server, request.dns.name];
+  const [nsenter, ...inside] = command;
+  const args = [...inside, process.execPath, '-', clusterIps[0]!, String(port), ...dns];
+  const [serviceError, dnsError] = JSON.parse(await run(nsenter, args, PROGRAM)) as (string | null)[];
+  // Another program may have removed its link or route.
+  if (serviceError !== null) namespace.close();
   return {
-    close,
-    async test(network, request) {
-      const unshare = findProgram('unshare');
-      if (unshare === undefined) return both({ result: 'not measured', detail: 'the program unshare is missing' });
-      const isNew = holder === undefined || holder.exitCode !== null || holder.signalCode !== null;
-      const { pid } = isNew ? (holder = await startHolder(unshare)) : holder!;
-      const netnsPath = `/proc/${pid}/ns/net`;
-      const ip = firstAddressOf(network.podCidr);
-      try {
-        if (isNew) await options.attach({ podUid: `self-test ${ip}`, ip, netnsPath });
-      } catch (error) {
-        close();
-        const services: TestResult = { result: 'failed', detail: `a Pod cannot be connected: ${messageOf(error)}` };
-        return { services, dns: { result: 'not measured', detail: 'Pods have no network' } };
-      }
-      const { clusterIps, port } = selfTestService(network, network.podCidr);
-      const dns = request.dns === undefined ? [] : [request.dns.server, request.dns.name];
-      const args = [`--net=${netnsPath}`, process.execPath, '-', clusterIps[0]!, String(port), ...dns];
-      const [serviceError, dnsError] = JSON.parse(await run(options.nsenter, args, PROGRAM)) as (string | null)[];
-      // Another program may have removed its link or route.
-      if (serviceError !== null) close();
-      return {
-        services: resultOf(`a connection from a Pod's network to the Service address ${clusterIps[0]}`, serviceError),
-        dns: dnsResultOf(request, dnsError),
-      };
-    },
+    services: resultOf(`a connection from a Pod's network to the Service address ${clusterIps[0]}`, serviceError),
+    dns: dnsResultOf(request, dnsError),
   };
-}
-
-/** A process in a new network namespace, which ends with this one. */
-async function startHolder(unshare: string): Promise<ChildProcess> {
-  const child = spawn(unshare, ['--net', '/bin/sh', '-c', 'echo; read _'], { stdio: 'pipe', cwd: '/', detached: true });
-  const ready = Promise.withResolvers<void>();
-  let said = '';
-  const fail = (why: string): void =>
-    ready.reject(new Fault('DATAPLANE_COMMAND', `${unshare} --net failed: ${why}`, 'later'));
-  child.on('error', (error) => fail(error.message));
-  child.on('close', (code) => fail(said.trim() || `exit code ${code}`));
-  child.stderr?.on('data', (data: Buffer) => (said = String(data)));
-  child.stdout?.once('data', () => ready.resolve());
-  const timer = setTimeout(() => child.kill('SIGKILL'), HOLDER_START_MS);
-  await ready.promise.finally(() => clearTimeout(timer));
-  for (const one of [child, ...(child.stdio as unknown as Socket[])]) one.unref();
-  return child;
 }
 
 /** Without privileges Pods share the network of the machine, so the test runs in this process, against the Service of the API. */

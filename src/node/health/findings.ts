@@ -4,7 +4,12 @@ import { isStateOfMember, type HealthReport } from './health.ts';
 
 const LEVELS = { passed: 'ok', failed: 'error', pending: 'unknown', 'not measured': 'unknown' } as const;
 /** The names that the problems of these tests have. */
-const CHECKS: Readonly<Record<string, string>> = { services: 'pod-network', ingress: 'ingress-proxy' };
+const CHECKS: Readonly<Record<string, string>> = {
+  services: 'pod-network',
+  container: 'pod-network',
+  machines: 'pod-routes',
+  ingress: 'ingress-proxy',
+};
 
 export function healthFindings({ problems = [], selfTests = [] }: Partial<HealthReport>): Finding[] {
   const tests = selfTests.map(({ name, result, detail }): Finding => ({

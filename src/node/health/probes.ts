@@ -3,8 +3,9 @@ import type { Service } from '#src/api/objects/service.ts';
 import { CLUSTER_DOMAIN } from '#src/api/well-known.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import type { Dataplane, TestResult } from '#src/base/ports/dataplane.ts';
+import type { Dataplane, NetworkTestResults, TestResult } from '#src/base/ports/dataplane.ts';
 import type { Prober } from '#src/base/ports/prober.ts';
+import type { RuntimeInfo } from '#src/base/ports/runtime.ts';
 import type { NodeCache } from '#src/client/cache.ts';
 import type { Dns } from '#src/network/dns/dns.ts';
 import type { Ingress } from '#src/network/ingress/ingress.ts';
@@ -15,6 +16,9 @@ import type { Probe } from './self-tests.ts';
 /** In a new cluster the Services of the API and of DNS are made a moment after the first node starts. */
 const FIRST_OBJECTS_MS = 15_000;
 const PENDING: TestResult = { result: 'pending', detail: 'the node has not read the Services yet' };
+const IN_ENGINE_NETWORK =
+  "Pods are in the container engine's own network, which does not lead to Services or their DNS";
+const HOST_RESOLVERS = "Pods use this machine's resolvers, which do not know the names of Services";
 const RESTART = 'If the process hangs, kill it: the node starts another.';
 const ANSWER_MS = 5000;
 /** The telemetry process starts after the Pods, and a question would start it at once. */
@@ -26,6 +30,7 @@ export function networkProbe(parts: {
   cache: NodeCache;
   proxy: Proxy;
   dns: Dns;
+  podNetwork: RuntimeInfo['network'];
 }): Probe<'services' | 'dns'> {
   const { clock, dataplane, proxy, dns } = parts;
   // The proxy keeps it current.
@@ -49,10 +54,11 @@ export function networkProbe(parts: {
       const isEarly = isMissing && clock.monotonicMs() - startMs < FIRST_OBJECTS_MS;
       if (!proxy.hasBegun() || isEarly) return { services: PENDING, dns: PENDING };
       const isAsked = server !== undefined && server !== 'pending' && ip !== undefined;
-      const found = await dataplane.selfTest({
+      const tested = await dataplane.selfTest({
         service: ip === undefined || port === undefined ? undefined : { ip, port },
         dns: isAsked ? { server, name: `kubernetes.default.svc.${CLUSTER_DOMAIN}` } : undefined,
       });
+      const found = onPathOfPods(tested, { podNetwork: parts.podNetwork, hasResolver: dns.isReachable() });
       if (found.services.result === 'failed') proxy.repair();
       if (server === 'pending') return { ...found, dns: PENDING };
       if (found.dns.result !== 'failed') return found;
@@ -60,6 +66,21 @@ export function networkProbe(parts: {
       return { ...found, dns: { result: 'failed', detail: [found.dns.detail, ...dns.limits()].join('; ') } };
     },
   };
+}
+
+/**
+ * Without a routed network the tests run in the machine's own network. A failure there concerns Pods too, but a success counts only
+ * if Pods take the same path. `hasResolver`: Pods are given the cluster's DNS server.
+ */
+export function onPathOfPods(
+  found: NetworkTestResults,
+  { podNetwork, hasResolver }: { podNetwork: RuntimeInfo['network']; hasResolver: boolean },
+): NetworkTestResults {
+  const unproven = (test: TestResult, detail: string): TestResult =>
+    test.result === 'passed' ? { result: 'not measured', detail } : test;
+  if (podNetwork === 'bridge')
+    return { services: unproven(found.services, IN_ENGINE_NETWORK), dns: unproven(found.dns, IN_ENGINE_NETWORK) };
+  return hasResolver ? found : { ...found, dns: unproven(found.dns, HOST_RESOLVERS) };
 }
 
 export function ingressProbe(ingress: Ingress, prober: Prober): Probe<'ingress'> {

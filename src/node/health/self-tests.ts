@@ -1,6 +1,6 @@
 /**
  * Runs the self-tests of a node: at its start, soon after changes, and again and again. A test that keeps failing is a problem.
- * Read next: probes.ts (what is tested).
+ * Read next: probes.ts, container-probe.ts, machines-probe.ts (what is tested).
  */
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -13,19 +13,29 @@ import { observe } from '#src/base/problems.ts';
 const EVERY_MS = 40_000;
 /** A rollout changes the rules many times a second. */
 const AFTER_CHANGE_MS = 10_000;
-const RETRY_MS = 100;
-const RETRY_MS_MAX = 3000;
+/** The pause after a test that failed or has to wait doubles from the first to the longest. */
+const RETRY = { firstMs: 100, maxMs: 3000 };
+const COSTLY_RETRY = { firstMs: 500, maxMs: EVERY_MS };
 
 export interface SelfTest extends TestResult {
   name: string;
 }
 
+/** The last result of a test of this node. */
+export type ResultOf = (name: string) => TestResult | undefined;
+
 /** One attempt that gives the results of one or more tests. */
 export interface Probe<Name extends string = string> {
   /** What the failure of each test means. */
   tests: Record<Name, ProblemKind>;
-  /** Rejects when the probe itself cannot run. */
-  run(): Promise<Record<Name, TestResult>>;
+  /** A test without a result does not apply to this node now. Rejects when the probe itself cannot run. */
+  run(resultOf: ResultOf): Promise<Partial<Record<Name, TestResult>>>;
+  /** The tests that it builds on. It runs when their results change, and not after each change of the rules. */
+  after?: readonly string[];
+  /** Once it has passed, it runs only on request. */
+  isCostly?: true;
+  /** Calls `wake` when the probe should run at once. Returns the function that ends this. */
+  watch?(wake: () => void): () => void;
   /** The time from the start of the node to the first run; absent: none. */
   firstMs?: number;
 }
@@ -43,7 +53,12 @@ export interface SelfTests {
 export function createSelfTests(options: { clock: Clock; log: Log; probes: readonly Probe[] }): SelfTests {
   const { clock } = options;
   const results = new Map<string, TestResult>();
-  const runners = options.probes.map((probe) => createRunner(probe, { ...options, results }));
+  const runners = options.probes.map((probe) => createRunner(probe, { ...options, results, onResult }));
+
+  function onResult(name: string): void {
+    for (const runner of runners) runner.resultChanged(name);
+  }
+
   return {
     start() {
       for (const runner of runners) runner.start();
@@ -64,23 +79,35 @@ export function createSelfTests(options: { clock: Clock; log: Log; probes: reado
   };
 }
 
-function createRunner(
-  probe: Probe,
-  { clock, log, results }: { clock: Clock; log: Log; results: Map<string, TestResult> },
-) {
+interface RunnerParts {
+  clock: Clock;
+  log: Log;
+  results: Map<string, TestResult>;
+  /** The test has another result than before. */
+  onResult: (name: string) => void;
+}
+
+function createRunner(probe: Probe, { clock, log, results, onResult }: RunnerParts) {
   const tests = Object.entries(probe.tests);
-  let retryMs = RETRY_MS;
+  const retry = probe.isCostly ? COSTLY_RETRY : RETRY;
+  let retryMs = retry.firstMs;
   let lastMs = -Infinity;
   let isStopped = false;
   let next: PromiseWithResolvers<void> | undefined;
+  let unwatch: (() => void) | undefined;
 
-  function record(resultOf: (name: string) => TestResult): void {
+  const has = (result: TestResult['result']): boolean => tests.some(([name]) => results.get(name)?.result === result);
+
+  function record(resultOf: ResultOf): void {
     for (const [name, kind] of tests) {
-      const { result, detail } = resultOf(name);
-      if (result === 'failed' && results.get(name)?.result !== 'failed')
-        log.debug('a self-test failed', { name, detail });
-      results.set(name, { result, detail });
-      observe(log.problems, kind, result === 'failed' ? detail : undefined);
+      const [before, found] = [results.get(name), resultOf(name)];
+      const failure = found?.result === 'failed' ? found.detail : undefined;
+      if (failure !== undefined && before?.result !== 'failed')
+        log.debug('a self-test failed', { name, detail: failure });
+      if (found === undefined) results.delete(name);
+      else results.set(name, found);
+      observe(log.problems, kind, failure);
+      if (before !== undefined && found?.result !== before.result) onResult(name);
     }
   }
 
@@ -88,8 +115,8 @@ function createRunner(
     const asked = next;
     next = undefined;
     try {
-      const found = await probe.run();
-      if (!isStopped) record((name) => found[name]!);
+      const found = await probe.run((name) => results.get(name));
+      if (!isStopped) record((name) => found[name]);
     } catch (error) {
       record(() => ({ result: 'not measured', detail: 'the self-test cannot run' }));
       throw error;
@@ -97,9 +124,16 @@ function createRunner(
       lastMs = clock.monotonicMs();
       asked?.resolve();
     }
-    const isSettled = tests.every(([name]) => !['failed', 'pending'].includes(results.get(name)?.result ?? ''));
-    retryMs = isSettled ? RETRY_MS : Math.min(2 * retryMs, RETRY_MS_MAX);
-    return isSettled ? undefined : retryMs;
+    const isSettled = !has('failed') && !has('pending');
+    retryMs = isSettled ? retry.firstMs : Math.min(2 * retryMs, retry.maxMs);
+    if (!isSettled) return retryMs;
+    return probe.isCostly ? Infinity : undefined;
+  }
+
+  function wake(): void {
+    if (probe.isCostly && has('passed')) return;
+    retryMs = retry.firstMs;
+    loop.soon();
   }
 
   const effect = `It is unknown whether this works on this node: ${tests.map(([name]) => name).join(', ')}.`;
@@ -108,7 +142,7 @@ function createRunner(
     log,
     look,
     pauseMs: EVERY_MS,
-    retryMs: RETRY_MS_MAX,
+    retryMs: retry.maxMs,
     problem: { part: 'self-test', effect },
   });
   record(() => ({
@@ -116,16 +150,27 @@ function createRunner(
     detail: 'the node has just started',
   }));
   return {
-    start: (): void => loop.start(probe.firstMs ?? 0),
+    start(): void {
+      unwatch = probe.watch?.(wake);
+      loop.start(probe.firstMs ?? 0);
+    },
     stop(): void {
       isStopped = true;
+      unwatch?.();
       loop.stop();
       next?.resolve();
     },
     changed(): void {
-      if (lastMs === -Infinity) return;
+      if (lastMs === -Infinity || probe.after !== undefined) return;
       // The change may be what a test was waiting for.
-      loop.soon(retryMs > RETRY_MS ? RETRY_MS : Math.max(0, lastMs + AFTER_CHANGE_MS - clock.monotonicMs()));
+      const isWaiting = retryMs > retry.firstMs;
+      loop.soon(isWaiting ? retry.firstMs : Math.max(0, lastMs + AFTER_CHANGE_MS - clock.monotonicMs()));
+    },
+    resultChanged(name: string): void {
+      if (!probe.after?.includes(name)) return;
+      // The reason why it was not measured may be gone, and whoever waits for the results must wait for the next one.
+      if (has('not measured')) record(() => ({ result: 'pending', detail: `the self-test '${name}' has just ended` }));
+      wake();
     },
     runNow(): Promise<void> {
       next ??= Promise.withResolvers();
@@ -133,4 +178,14 @@ function createRunner(
       return next.promise;
     },
   };
+}
+
+/** The result of a test that depends on others; undefined if they have all passed, and it can run. */
+export function unlessPassed(names: readonly string[], resultOf: ResultOf): TestResult | undefined {
+  for (const name of names) {
+    const { result = 'not measured', detail = '' } = resultOf(name) ?? {};
+    if (result === 'failed') return { result: 'not measured', detail: `the self-test '${name}' fails` };
+    if (result !== 'passed') return { result, detail };
+  }
+  return undefined;
 }

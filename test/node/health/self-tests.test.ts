@@ -1,9 +1,12 @@
-/** A run of the self-tests on request: it ends with the tests or at its time limit, and leaves no timer. */
+/** When self-tests run, and when a run on request ends. */
 import test from 'ava';
 import { createProblems } from '#src/base/problems.ts';
+import type { TestResult } from '#src/base/ports/dataplane.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
-import { createSelfTests } from '#src/node/health/self-tests.ts';
+import { createSelfTests, unlessPassed } from '#src/node/health/self-tests.ts';
+import { memoryLog } from '#test/support/memory-log.ts';
+import { runFor } from '#test/support/virtual.ts';
 
 const WAIT_MS = 4000;
 
@@ -26,3 +29,43 @@ for (const [title, run, endMs] of [
     t.is(Math.floor(world.nowMs() / 1000) * 1000, endMs);
     t.is(world.nextDueMs(), undefined);
   });
+
+test('a costly test waits for those before it, is retried while it fails, and after its success runs only on request', async (t) => {
+  const world = createWorld();
+  const clock = world.clock();
+  const kind = { part: 'test', effect: '' };
+  const results: Record<string, TestResult['result']> = { first: 'failed', costly: 'failed' };
+  const resultOf = (name: string): TestResult => ({ result: results[name]!, detail: name });
+  let runs = 0;
+  const tests = createSelfTests({
+    clock,
+    log: memoryLog(clock),
+    probes: [
+      { tests: { first: kind }, run: () => Promise.resolve({ first: resultOf('first') }) },
+      {
+        tests: { costly: { ...kind } },
+        after: ['first'],
+        isCostly: true,
+        run(earlier) {
+          const known = unlessPassed(['first'], earlier);
+          if (known === undefined) runs += 1;
+          return Promise.resolve({ costly: known ?? resultOf('costly') });
+        },
+      },
+    ],
+  });
+  const after = async (ms: number): Promise<[string | undefined, number]> => {
+    runs = 0;
+    tests.changed();
+    await runFor(world, ms);
+    return [tests.results().find(({ name }) => name === 'costly')?.result, runs];
+  };
+  tests.start();
+  t.deepEqual(await after(60_000), ['not measured', 0]);
+  results['first'] = 'passed';
+  t.deepEqual(await after(70_000), ['failed', 7]);
+  results['costly'] = 'passed';
+  t.deepEqual(await after(600_000), ['passed', 1]);
+  void tests.runNow(WAIT_MS);
+  t.deepEqual(await after(600_000), ['passed', 1]);
+});

@@ -1,0 +1,118 @@
+/**
+ * The self-test between machines: UDP packets between the test namespaces of two nodes, a small one and one as large as the route
+ * allows. The other node sends each back from another port. So the answer is a new flow, and a firewall that lets only one side
+ * begin does not let it pass.
+ *
+ *   10.64.0.0   ── the route of Pods ──  10.64.1.0
+ *   10.64.0.255 ── the other way ──────  10.64.1.255     only while the first fails (network/pod-paths.ts)
+ */
+import { randomBytes } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Crossing, Echo, NodeNetwork, PodRoute } from '#src/base/ports/dataplane.ts';
+import type { Paths } from './paths.ts';
+import { routeMtu, routePlan } from './routes.ts';
+import { ECHO_PORT, firstAddressOf, lastAddressOf, type TestNamespace, type TestSockets } from './test-namespace.ts';
+
+/** A packet is its kind, an id, and padding. */
+const REQUEST = 'kontiki?';
+const ANSWER = 'kontiki!';
+const ID_BYTES = 8;
+const HEAD_BYTES = REQUEST.length + ID_BYTES;
+/** Headers of IPv4 and UDP. */
+const UDP_HEADERS = 28;
+/** The first large packet may only teach the sender the MTU of the route, and any packet may be lost. */
+const ATTEMPTS = 4;
+/** An attempt counts turns of the event loop, so that a pause of this process does not look like a loss. */
+const TURNS = 10;
+const TURN_MS = 25;
+/** The answers to this many packets fit into the buffer of a socket, even with jumbo frames. */
+const BURST = 8;
+
+interface Target {
+  ip: string;
+  bytes: number;
+}
+
+type Cross = (network: NodeNetwork, routes: readonly PodRoute[]) => Promise<Crossing[]>;
+
+export function createCrossings(parts: {
+  main: TestNamespace;
+  otherWay: TestNamespace;
+  paths: Pick<Paths, 'toAll' | 'uplinkMtu'>;
+}): Cross {
+  const { paths } = parts;
+  const [askMain, askOtherWay] = [createEchoes(parts.main), createEchoes(parts.otherWay)];
+  return async (network, routes) => {
+    const tried = routes.filter(({ triesOtherWay }) => triesOtherWay);
+    if (tried.length === 0) parts.otherWay.close();
+    const plan = routePlan(network, routes, await paths.toAll([...new Set(routes.map(({ via }) => via))]));
+    const linkMtu = await paths.uplinkMtu();
+    const targetOf = (ip: string, range: string): Target => ({
+      ip,
+      bytes: Math.min(linkMtu, routeMtu(plan, `${ip}/32`) ?? routeMtu(plan, range) ?? Infinity),
+    });
+    const targets = routes.map(({ podCidr }) => targetOf(firstAddressOf(podCidr), podCidr));
+    const [echoes, otherEchoes] = await Promise.all([
+      askMain(targets),
+      tried.length === 0 ? [] : askOtherWay(tried.map(({ podCidr }) => targetOf(lastAddressOf(podCidr), podCidr))),
+    ]);
+    return routes.map((route, at) => {
+      const otherWay = otherEchoes[tried.indexOf(route)];
+      return { echo: echoes[at]!, bytes: targets[at]!.bytes, ...(otherWay === undefined ? {} : { otherWay }) };
+    });
+  };
+}
+
+/** Returns the function that asks targets from this namespace. From its first call on, the namespace answers others. */
+function createEchoes(namespace: TestNamespace): (targets: readonly Target[]) => Promise<Echo[]> {
+  /** The packets of the running test that have not come back, by their id. */
+  const unanswered = new Map<string, { ip: string; packet: Buffer }>();
+  let served: TestSockets | undefined;
+
+  function serve({ listener, sender }: TestSockets): void {
+    listener.on('message', (packet, { address }) => {
+      if (packet.length < HEAD_BYTES) return;
+      const kind = packet.toString('latin1', 0, REQUEST.length);
+      if (kind === ANSWER && unanswered.get(idOf(packet))?.packet.length === packet.length)
+        unanswered.delete(idOf(packet));
+      if (kind !== REQUEST) return;
+      packet.write(ANSWER, 'latin1');
+      sender.send(packet, ECHO_PORT, address);
+    });
+  }
+
+  function request(ip: string, bytes: number): string {
+    const packet = Buffer.concat([Buffer.from(REQUEST, 'latin1'), randomBytes(ID_BYTES)], bytes - UDP_HEADERS);
+    unanswered.set(idOf(packet), { ip, packet });
+    return idOf(packet);
+  }
+
+  return async (targets) => {
+    const sockets = await namespace.sockets();
+    if (sockets !== served) serve(sockets);
+    served = sockets;
+    unanswered.clear();
+    const ids = targets.map(({ ip, bytes }) => ({
+      small: request(ip, UDP_HEADERS + HEAD_BYTES),
+      full: request(ip, bytes),
+    }));
+    for (let attempt = 0; attempt < ATTEMPTS && unanswered.size > 0; attempt += 1) {
+      for (const [at, { ip, packet }] of [...unanswered.values()].entries()) {
+        send(sockets, packet, ip);
+        if ((at + 1) % BURST === 0) await sleep(1);
+      }
+      for (let turn = 0; turn < TURNS && unanswered.size > 0; turn += 1) await sleep(TURN_MS);
+    }
+    return ids.map(({ small, full }) => (!unanswered.has(full) ? 'full' : unanswered.has(small) ? 'none' : 'small'));
+  };
+}
+
+const idOf = (packet: Buffer): string => packet.toString('hex', REQUEST.length, HEAD_BYTES);
+
+function send({ sender }: TestSockets, packet: Buffer, ip: string): void {
+  try {
+    sender.send(packet, ECHO_PORT, ip);
+  } catch {
+    // The namespace was closed meanwhile. The packet counts as lost, and the next test has a new one.
+  }
+}

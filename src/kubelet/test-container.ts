@@ -1,0 +1,158 @@
+/**
+ * Runs one short container for the node's self-test. It gets its sandbox, address and resolver as a Pod does, but no API object
+ * describes it, so the rest of the kubelet must not see it. If the node dies meanwhile, its next life removes the container as
+ * that of a deleted Pod.
+ */
+import type { Pod } from '#src/api/objects/pod.ts';
+import type { Service } from '#src/api/objects/service.ts';
+import { Fault } from '#src/base/fault.ts';
+import { pause } from '#src/base/loop.ts';
+import type { Dataplane } from '#src/base/ports/dataplane.ts';
+import type { Runtime } from '#src/base/ports/runtime.ts';
+import type { KubeletParts } from './parts.ts';
+import { labelsOf } from './pod/pod-side.ts';
+import { sandboxSpec } from './spec/sandbox-spec.ts';
+
+const NAME = 'self-test';
+const POLL_MS = 50;
+const RUN_MS_MAX = 30_000;
+const OUTPUT_BYTES_MAX = 2000;
+
+export interface TestContainerRequest {
+  /** It must be present. */
+  image: string;
+  command: string[];
+  /** The kubelet's own data plane connects only Pods that the API has. */
+  network: Pick<Dataplane, 'attachPod' | 'detachPod'>;
+}
+
+export interface TestContainerOutcome {
+  exitCode: number | undefined;
+  output: string;
+}
+
+export interface TestContainer {
+  /** Resolves when the container has ended and is removed. One call at a time. Faults: those of the runtime, KUBELET_NO_ADDRESS. */
+  run(request: TestContainerRequest): Promise<TestContainerOutcome>;
+  isHidden: (podUid: string) => boolean;
+  /** Ends a run early, and resolves when its container is removed. No other one starts. */
+  stop(): Promise<void>;
+}
+
+export function createTestContainer(parts: {
+  kubelet: () => KubeletParts;
+  /** The runtime without the kubelet's metrics, which count the work for Pods. */
+  runtime: Runtime;
+  services: () => Service[];
+  /** Resolves when the addresses of running Pods are reserved. */
+  addressesKnown: () => Promise<void>;
+}): TestContainer {
+  const { runtime } = parts;
+  /** It stays hidden after its run, since a view that was taken earlier may still have it. */
+  let hiddenUid: string | undefined;
+  let running: Promise<unknown> | undefined;
+  let isStopped = false;
+
+  function requireRunning(): void {
+    if (isStopped) throw new Fault('RUNTIME_UNAVAILABLE', 'the node is stopping', 'later');
+  }
+
+  async function exitCodeOf(id: string): Promise<number | undefined> {
+    for (let waitedMs = 0; waitedMs < RUN_MS_MAX; waitedMs += POLL_MS) {
+      requireRunning();
+      const { state, exitCode } = await runtime.inspectContainer(id);
+      if (state === 'exited') return exitCode;
+      await pause(parts.kubelet().clock, POLL_MS);
+    }
+    throw new Fault('RUNTIME_START_FAILED', `it did not end within ${RUN_MS_MAX / 1000} s`, 'later');
+  }
+
+  async function outputOf(id: string): Promise<string> {
+    const log = await runtime.logs(id, { follow: false, timestamps: false, limitBytes: OUTPUT_BYTES_MAX });
+    let text = '';
+    await log.pump((chunk) => void (text += new TextDecoder().decode(chunk)));
+    return text.trim();
+  }
+
+  async function run({ image, command, network }: TestContainerRequest): Promise<TestContainerOutcome> {
+    const kubelet = parts.kubelet();
+    const { addresses, clock, config } = kubelet;
+    const podUid = `${NAME}-${config.nodeName}-${Math.round(clock.wallMs())}`;
+    const pod: Pod = {
+      metadata: { namespace: 'kube-system', name: NAME, uid: podUid },
+      spec: { containers: [{ name: NAME, image, command }] },
+    };
+    const labels = labelsOf(kubelet, pod);
+    const spec = sandboxSpec(pod, {
+      attempt: 0,
+      nodeName: config.nodeName,
+      services: parts.services(),
+      answersNames: config.answersNames?.() ?? true,
+      nameServer: await config.nameServer?.(),
+      podIp: addresses.take(podUid),
+      handler: undefined,
+      labels,
+    });
+    /** In the order of their creation. */
+    const removals: (() => Promise<void>)[] = [() => Promise.resolve(addresses.release(podUid))];
+    hiddenUid = podUid;
+    let isCreated = false;
+    try {
+      const { id: sandboxId, ip, netnsPath } = await runtime.runSandbox(spec);
+      removals.push(
+        () => runtime.removeSandbox(sandboxId),
+        () => network.detachPod(podUid),
+      );
+      const connect = async (path: string): Promise<void> => {
+        if (ip !== undefined) await network.attachPod({ podUid, ip, netnsPath: path });
+      };
+      if (netnsPath !== undefined) await connect(netnsPath);
+      requireRunning();
+      const { id } = await runtime.createContainer(sandboxId, {
+        name: NAME,
+        attempt: 0,
+        image,
+        command,
+        env: [],
+        mounts: [],
+        resources: {},
+        tty: false,
+        stdin: false,
+        labels: { ...labels, 'io.kubernetes.container.name': NAME },
+      });
+      removals.push(() => runtime.removeContainer(id));
+      isCreated = true;
+      await runtime.startContainer(id, connect);
+      return { exitCode: await exitCodeOf(id), output: await outputOf(id) };
+    } finally {
+      const isRemoved = await removeAll(removals);
+      // A call that timed out may have created something all the same. The kubelet removes what it sees of an unknown Pod.
+      if (!isRemoved || !isCreated) hiddenUid = undefined;
+    }
+  }
+
+  return {
+    async run(request) {
+      await parts.addressesKnown();
+      requireRunning();
+      const outcome = run(request);
+      running = outcome;
+      return await outcome;
+    },
+    isHidden: (podUid) => podUid === hiddenUid,
+    async stop() {
+      isStopped = true;
+      await Promise.allSettled([running]); // The caller of `run` gets the error.
+    },
+  };
+}
+
+/** The last first. Returns false if one failed. */
+async function removeAll(removals: readonly (() => Promise<void>)[]): Promise<boolean> {
+  try {
+    for (const remove of removals.toReversed()) await remove();
+    return true;
+  } catch {
+    return false; // The kubelet's sweep tries again, and reports a lasting failure.
+  }
+}

@@ -1,0 +1,202 @@
+/**
+ * The self-test between this node and each other machine. It publishes what it finds in the node's annotations, from which both
+ * sides choose their routes.
+ * Read next: network/pod-paths.ts (the choice), drivers/dataplane/crossing.ts (the packets).
+ */
+import type { Node } from '#src/api/objects/node.ts';
+import { NODES } from '#src/api/resources.ts';
+import { messageOf } from '#src/base/fault.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Crossing, Dataplane, Echo, PodRoute, TestResult } from '#src/base/ports/dataplane.ts';
+import type { Log } from '#src/base/ports/log.ts';
+import type { NodeCache } from '#src/client/cache.ts';
+import type { Client } from '#src/client/client.ts';
+import { answersSelfTest, isAnswering, machineOf } from '#src/network/node-facts.ts';
+import {
+  judgePath,
+  machinesIn,
+  type PathHistory,
+  type PathVerdict,
+  someNames,
+  TUNNEL_TO,
+  UNREACHED,
+  WHY_TUNNELLED,
+} from '#src/network/pod-paths.ts';
+import { podRoutes } from '#src/network/routes.ts';
+import { type Probe, type ResultOf, unlessPassed } from './self-tests.ts';
+
+const BEFORE = ['services'];
+const NOT_LISTED: TestResult = { result: 'pending', detail: 'the node has not read the Nodes yet' };
+const NOT_ROUTED: TestResult = {
+  result: 'not measured',
+  detail: 'Pods here have no routes to other machines; their connections go over the peer links',
+};
+const ECHOES: readonly Echo[] = ['full', 'small', 'none'];
+
+interface MachinesProbeParts {
+  clock: Clock;
+  log: Log;
+  dataplane: Pick<Dataplane, 'cross'>;
+  cache: NodeCache;
+  client: Pick<Client, 'patch'>;
+  nodeName: string;
+}
+
+/** One round with one machine. */
+interface PathResult {
+  name: string;
+  route: PodRoute;
+  crossing: Crossing;
+  verdict: PathVerdict;
+}
+
+export function machinesProbe(parts: MachinesProbeParts): Probe<'machines'> {
+  const { clock, log, dataplane, client, nodeName } = parts;
+  // The proxy keeps it current.
+  const nodes = parts.cache.shared<Node>('nodes');
+  let histories = new Map<string, PathHistory>();
+
+  async function test(resultOf: ResultOf): Promise<TestResult | undefined> {
+    const own = nodes.get(undefined, nodeName);
+    if (!nodes.isSynced() || own === undefined) return NOT_LISTED;
+    const others = nodes.list().filter((node) => ![undefined, machineOf(own)].includes(machineOf(node)));
+    const known = dataplane.cross === undefined ? NOT_ROUTED : unlessPassed(BEFORE, resultOf);
+    const paths = others.length === 0 || known !== undefined ? [] : await crossTo(others.filter(takesPart));
+    await publish(own, { others, paths });
+    if (others.length === 0) return undefined;
+    const tested = new Set(paths.map(({ route }) => route.via));
+    return known ?? summaryOf(paths, { untested: others.filter((node) => !tested.has(machineOf(node) ?? '')) });
+  }
+
+  async function crossTo(peers: readonly Node[]): Promise<PathResult[]> {
+    const names = new Map(peers.map(({ metadata, spec }) => [spec?.podCIDR, metadata.name ?? '']));
+    const routes = podRoutes(nodes.list(), nodeName).filter(({ podCidr }) => names.has(podCidr));
+    const crossings = (await dataplane.cross?.(routes)) ?? [];
+    const rounds = routes.map((route, at) => ({ name: names.get(route.podCidr)!, route, crossing: crossings[at]! }));
+    const before = histories;
+    histories = new Map();
+    return [...Map.groupBy(rounds, ({ route }) => route.via)].map(([machine, ofMachine]) => {
+      // The nodes of one machine share their routes, so the best answer shows what these carry.
+      const best = ofMachine.toSorted((a, b) => rankOf(a.crossing) - rankOf(b.crossing))[0]!;
+      const round = { way: best.route, crossing: best.crossing, nowMs: clock.monotonicMs() };
+      const { history, verdict } = judgePath(before.get(machine), round);
+      histories.set(machine, history);
+      return { ...best, verdict };
+    });
+  }
+
+  async function publish(own: Node, { others, paths }: { others: Node[]; paths: PathResult[] }): Promise<void> {
+    const machines = new Set(others.map(machineOf));
+    const tunnelled = new Set(machinesIn(own, TUNNEL_TO).filter((machine) => machines.has(machine)));
+    // A tunnel that only the other side lists is the other side's to end.
+    const changes = paths.filter(
+      ({ route, verdict }) => verdict === 'change' && (!route.isTunnelled || tunnelled.has(route.via)),
+    );
+    for (const { route } of changes) {
+      if (route.isTunnelled) tunnelled.delete(route.via);
+      else tunnelled.add(route.via);
+    }
+    const unreached = paths.flatMap((path) =>
+      path.verdict === 'passed' || changes.includes(path) ? [] : path.route.via,
+    );
+    const wanted = { [UNREACHED]: unreached.toSorted().join(), [TUNNEL_TO]: [...tunnelled].toSorted().join() };
+    const differing = Object.entries(wanted).filter(([key, value]) => machinesIn(own, key).join() !== value);
+    if (differing.length === 0) return;
+    const annotations = Object.fromEntries(differing.map(([key, value]) => [key, value === '' ? null : value]));
+    try {
+      await client.patch(NODES, nodeName, { type: 'merge', body: { metadata: { annotations } } });
+    } catch (error) {
+      // The next round tries again, and the kubelet reports a Node that cannot be written.
+      log.debug('the result of the self-test is not published', { error: messageOf(error) });
+      return;
+    }
+    for (const { name, route } of changes)
+      if (route.isTunnelled) log.info('changing to the direct route: the tunnel carries no packets', { node: name });
+      else log.info(`changing to the tunnel: ${WHY_TUNNELLED}`, { node: name });
+  }
+
+  /** What a round depends on. Heartbeats, and what other nodes find among each other, change none of it. */
+  function factsOf(node: Node): string {
+    const own = machineOf(nodes.get(undefined, nodeName)) ?? '';
+    if (machineOf(node) === own) return own;
+    const lists = [UNREACHED, TUNNEL_TO].map((annotation) => machinesIn(node, annotation).includes(own));
+    return String([machineOf(node), node.spec?.podCIDR, takesPart(node), lists]);
+  }
+
+  return {
+    tests: {
+      machines: {
+        part: 'pod-routes',
+        effect: 'Pods on this node and on those machines do not reach each other.',
+        remedy:
+          'Allow UDP 4789 (with WireGuard: 51820) between the machines, in their firewalls and in those of the network.',
+        // The test fails only after several rounds on both sides.
+        afterMs: 0,
+      },
+    },
+    after: BEFORE,
+    watch: (wake) =>
+      nodes.onChange((type, node, previous) => {
+        if (type !== 'MODIFIED' || previous === undefined || factsOf(node) !== factsOf(previous)) wake();
+      }),
+    async run(resultOf) {
+      const machines = await test(resultOf);
+      return machines === undefined ? {} : { machines };
+    },
+  };
+}
+
+const takesPart = (node: Node): boolean => answersSelfTest(node) && isAnswering(node);
+
+const rankOf = ({ echo, otherWay = 'none' }: Crossing): number =>
+  ECHOES.indexOf(echo) * ECHOES.length + ECHOES.indexOf(otherWay);
+
+const namesOf = (paths: readonly PathResult[]): string => someNames(paths.map(({ name }) => name));
+
+const bytesOf = (paths: readonly PathResult[]): number => Math.min(...paths.map(({ crossing }) => crossing.bytes));
+
+/** The test has passed only if it has passed with every machine. */
+function summaryOf(paths: readonly PathResult[], { untested }: { untested: readonly Node[] }): TestResult {
+  const {
+    passed = [],
+    failed = [],
+    unconfirmed = [],
+    pending = [],
+    change = [],
+  } = Object.groupBy(paths, ({ verdict }) => verdict);
+  if (failed.length > 0) return { result: 'failed', detail: failureOf(failed) };
+  const open = [...pending, ...change];
+  if (open.length > 0) return { result: 'pending', detail: `no answer from the Pod network of ${namesOf(open)} yet` };
+  const sentences = (all: [names: string[], text: string][]): string[] =>
+    all.flatMap(([names, text]) => (names.length === 0 ? [] : `${someNames(names)}: ${text}`));
+  const nodeNames = (isWanted: (node: Node) => boolean): string[] =>
+    untested.filter(isWanted).map(({ metadata }) => metadata.name ?? '');
+  const missing = sentences([
+    [unconfirmed.map(({ name }) => name), 'no answer, and no sign that the test runs there'],
+    [nodeNames((node) => !isAnswering(node)), 'not ready'],
+    [nodeNames(isAnswering), 'an earlier release, or a node without routes, which does not answer this test'],
+  ]);
+  const detail = [...missing, ...(passed.length === 0 ? [] : [successOf(passed)])].join('; ');
+  return { result: missing.length === 0 ? 'passed' : 'not measured', detail };
+}
+
+function successOf(paths: readonly PathResult[]): string {
+  const tunnelled = paths.filter(({ route }) => route.isTunnelled);
+  const which = tunnelled.length === paths.length ? '' : ` to ${namesOf(tunnelled)}`;
+  const how = tunnelled.length === 0 ? '' : `, through the tunnel${which}, since ${WHY_TUNNELLED}`;
+  return `packets of ${bytesOf(paths)} bytes reach the Pod network of ${namesOf(paths)} and come back${how}`;
+}
+
+function failureOf(paths: readonly PathResult[]): string {
+  const { silent = [], narrow = [] } = Object.groupBy(paths, ({ crossing: { echo, otherWay } }) =>
+    echo === 'small' || otherWay === 'small' ? 'narrow' : 'silent',
+  );
+  return [
+    ...(silent.length === 0 ? [] : [`no packet gets to the Pod network of ${namesOf(silent)} and back`]),
+    ...(narrow.length === 0
+      ? []
+      : [
+          `small packets get to the Pod network of ${namesOf(narrow)} and back, but none of ${bytesOf(narrow)} bytes: lower the MTU of the machines' links to what the network carries`,
+        ]),
+  ].join('; ');
+}

@@ -1,0 +1,35 @@
+/** What `up` and `join` print about self-tests. */
+import test from 'ava';
+import type { TestResult } from '#src/base/ports/dataplane.ts';
+import { healthLines } from '#src/cli/local/health-lines.ts';
+import { onPathOfPods } from '#src/node/health/probes.ts';
+
+const PASSED: TestResult = { result: 'passed', detail: 'answered' };
+const FAILED: TestResult = { result: 'failed', detail: 'refused' };
+
+const linesOf = (...nodes: object[]): string[] =>
+  healthLines(
+    nodes.map((tests, at) => ({
+      name: `n${at + 1}`,
+      selfTests: Object.entries(tests).map(([name, result]) => ({ name, ...(result as TestResult) })),
+    })),
+  ).map(([mark, , text]) => `${mark} ${text}`);
+
+test('a test that only one node runs has its own line, and a failure on one node is not hidden by the others', (t) => {
+  const first = { services: PASSED, dns: { result: 'not measured', detail: 'no' }, container: PASSED };
+  t.deepEqual(linesOf(first, { services: PASSED, dns: FAILED }), [
+    '✔ passed on every node: Services',
+    '✔ answered',
+    '✘ DNS: refused',
+  ]);
+});
+
+test("a test from the machine says nothing of Pods in the engine's network, unless it fails", (t) => {
+  const seen = (services: TestResult): object =>
+    onPathOfPods({ services, dns: PASSED }, { podNetwork: 'bridge', hasResolver: true });
+  t.regex(
+    linesOf(seen(PASSED)).join('\n'),
+    /^\? Services, DNS: not measured: Pods are in the container engine's [^\n]*$/,
+  );
+  t.is(linesOf(seen(FAILED))[0], '✘ Services: refused');
+});

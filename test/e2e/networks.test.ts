@@ -1,0 +1,88 @@
+/** Two machines in one subnet, started with `up --host` and `join`, in networks that are less kind than a plain switch. */
+import { execFileSync } from 'node:child_process';
+import test, { type ExecutionContext } from 'ava';
+import { findProgram } from '#src/drivers/system/commands.ts';
+import { canMakeNetns, createLabWithoutTurn, eventually, kubectlPath, type Lab } from '#test/support/lab.ts';
+import { needs } from '#test/support/needs.ts';
+import { takeTurn } from '#test/support/turn.ts';
+
+/** Not by PATH, where a package of npm has a program called nft. */
+const [IP, NFT] = ['ip', 'nft'].map((name) => findProgram(name) ?? name) as [string, string];
+const canRun = canMakeNetns() && kubectlPath !== undefined && findProgram('nft') !== undefined;
+const withMachines = needs('root, network namespaces, nft and kubectl', canRun);
+const turn = canRun ? takeTurn() : undefined;
+test.after.always(async () => await (await turn)?.release());
+
+/** As EC2's source/destination check does. */
+const CLOUD = `table netdev cloud { chain in { type filter hook ingress device eth0 priority 0;
+  ip saddr != 192.0.2.0/24 drop; ip daddr != 192.0.2.0/24 drop; }; }`;
+
+async function must(lab: Lab, program: string, ...args: string[]): Promise<string> {
+  const { code, stdout, stderr } = await lab.exec(program, ...args);
+  if (code !== 0) throw new Error(`${program} ${args.join(' ')}: ${stderr}`);
+  return stdout;
+}
+
+/** `a` is at 192.0.2.1, and `b` at 192.0.2.2. */
+async function twoMachines(t: ExecutionContext): Promise<[a: Lab, b: Lab]> {
+  t.timeout(1_800_000);
+  await turn;
+  const labs: Lab[] = [];
+  for (let i = 0; i < 2; i += 1) {
+    const lab = await createLabWithoutTurn({ runtime: 'process' });
+    t.teardown(() => lab.close());
+    labs.push(lab);
+  }
+  const [a, b] = labs as [Lab, Lab];
+  execFileSync(IP, ['-n', a.id, 'link', 'add', 'eth0', 'type', 'veth', 'peer', 'name', 'eth0', 'netns', b.id]);
+  for (const [at, { id }] of labs.entries()) {
+    execFileSync(IP, ['-n', id, 'address', 'add', `192.0.2.${at + 1}/24`, 'dev', 'eth0']);
+    execFileSync(IP, ['-n', id, 'link', 'set', 'eth0', 'up']);
+  }
+  return [a, b];
+}
+
+/** Returns what `up` and `join` have printed. */
+async function startBoth(t: ExecutionContext, [a, b]: [Lab, Lab], flags: { up?: string[]; join?: string[] } = {}) {
+  const up = await a.kontiki('up', '--host', '192.0.2.1', '--name', 'a', '--runtime', 'process', ...(flags.up ?? []));
+  t.is(up.code, 0, up.stderr);
+  const target = /kontiki1\.\S+/.exec(up.stdout)?.[0] ?? '';
+  const join = await b.kontiki('join', target, '--name', 'b', '--runtime', 'process', ...(flags.join ?? []));
+  t.is(join.code, 0, join.stderr);
+  return { up: up.stdout, join: join.stdout };
+}
+
+/** Returns the address of the Pod, which has the name of its node. */
+async function podOn(a: Lab, nodeName: string): Promise<string> {
+  await a.kubectl('run', nodeName, '--image=kontiki/demo', `--overrides=${JSON.stringify({ spec: { nodeName } })}`);
+  await a.kubectl('wait', '--for=condition=Ready', `pod/${nodeName}`, '--timeout=300s');
+  return (await a.kubectl('get', 'pod', nodeName, '-o', 'jsonpath={.status.podIP}')).stdout;
+}
+
+const CURL = ['curl', '-fsS', '--noproxy', '*', '-m', '3'] as const;
+
+withMachines('in a cloud that drops the packets of Pods, the nodes change to the tunnel and say so', async (t) => {
+  const [a, b] = await twoMachines(t);
+  for (const lab of [a, b]) await must(lab, NFT, CLOUD);
+  const { join } = await startBoth(t, [a, b], { join: ['--agent'] });
+  t.regex(join, /✔ self-test +a container reached the Service kubernetes\.default by name/);
+  t.regex(join.trim().split('\n').at(-1) ?? '', /✔ self-test +packets of 1450 bytes .* of a .* through the tunnel/);
+  const [ip] = await Promise.all([podOn(a, 'a'), podOn(a, 'b')]);
+  await eventually('the Pod of b reaches that of a', 10_000, async () =>
+    (await a.kubectl('exec', 'b', '--', ...CURL, `http://${ip}:8080`)).stdout.includes('hello from a'),
+  );
+  t.regex((await a.kontiki('status')).stdout, /^a, b use the tunnel/m);
+  t.regex((await a.kontiki('net', 'why', 'b', 'a:8080')).stdout, /through the tunnel.*\npasses/);
+
+  // One direction only, and only what is large.
+  const drop = 'udp dport 4789 meta length > 1000 drop';
+  await must(a, NFT, `table ip wall { chain in { type filter hook input priority 0; ${drop}; }; }`);
+  const cause = /small packets get to the Pod network of \w and back, but none of 1450 bytes/;
+  await eventually('doctor names the loss', 20_000, async () => cause.test((await a.kontiki('doctor')).stdout));
+  t.regex((await a.kontiki('net', 'why', 'b', 'a:8080')).stdout, /^does not pass: the self-test/m);
+  await must(a, NFT, 'delete table ip wall');
+  await eventually('the routes of the trial are gone', 20_000, async () => {
+    const routes = await must(a, IP, 'route', 'show', 'proto', '75');
+    return /^\S+\/24 via \S+ dev kv\S+ [^\n]*\n$/.test(routes);
+  });
+});

@@ -1,0 +1,54 @@
+/** The container of the self-test beside the Pods of a kubelet, on the simulated engine. */
+import test, { type ExecutionContext } from 'ava';
+import type { TestContainerOutcome } from '#src/kubelet/test-container.ts';
+import { createSimDataplane } from '#src/lab/sim/dataplane.ts';
+import type { SimProgram } from '#src/lab/sim/runtime-host.ts';
+import { app, bench, type Bench } from './bench.ts';
+
+const benchWith = (t: ExecutionContext, program: SimProgram): Promise<Bench> =>
+  bench(t, (host) => host.programs.set('test', program));
+
+const start = (b: Bench): Promise<TestContainerOutcome> =>
+  b.kubelet.runTestContainer({ image: 'test', command: ['ask'], network: createSimDataplane(b.dataplane) });
+
+const remains = ({ host, dataplane }: Bench): number[] => [
+  host.sandboxes.size,
+  host.containers.size,
+  dataplane.pods.size,
+];
+
+test('the container outlasts the sweeps of the kubelet, gets an address of its own, and is gone with its outcome', async (t) => {
+  const b = await benchWith(t, { runMs: 25_000, exitCode: 1, output: 'Connection refused\n' });
+  const outcome = start(b);
+  await b.create({ containers: [app()] });
+  await b.pass(20_000);
+  t.is(new Set([...b.dataplane.pods.values()].map(({ ip }) => ip)).size, 2);
+  t.deepEqual(await b.run(outcome), { exitCode: 1, output: 'Connection refused' });
+  t.deepEqual(remains(b), [1, 1, 1]);
+});
+
+test('a container that does not end is removed after 30 s, with an error', async (t) => {
+  const b = await benchWith(t, {});
+  await t.throwsAsync(b.run(start(b)), { message: 'it did not end within 30 s' });
+  t.deepEqual(remains(b), [0, 0, 0]);
+});
+
+test('the container of a node that was killed is removed by its next life', async (t) => {
+  const b = await benchWith(t, {});
+  start(b).catch(() => undefined);
+  await b.pass(2000);
+  b.crash();
+  t.is(b.running().length, 1);
+  b.boot();
+  await b.pass(5000);
+  t.deepEqual(remains(b), [0, 0, 0]);
+});
+
+test('taking the node down during the test removes the container', async (t) => {
+  const b = await benchWith(t, {});
+  const ended = t.throwsAsync(start(b), { message: 'the node is stopping' });
+  await b.pass(2000);
+  await b.run(b.kubelet.removeContainers());
+  t.deepEqual(remains(b), [0, 0, 0]);
+  await ended;
+});
