@@ -33,7 +33,7 @@ const MAY_IMPORT = {
   telemetry: ['base', 'api', 'client'],
   volumes: ['base', 'cluster'],
   // A core like raft: the simulator plays it.
-  'volumes/replication': ['base/*'],
+  'volumes/replication': ['base/*', 'volumes/record.ts'],
   'volumes/process': [
     'base',
     'volumes',

@@ -244,7 +244,7 @@ const COMMANDS: Record<string, Command> = {
     run: async (args) => (await import('./commands/image.ts')).imageCommand(args),
   },
   volume: {
-    summary: 'list replicated volumes and their copies; add, move or remove copies',
+    summary: 'list replicated volumes and their copies; add, move, remove or compare copies',
     forms: async () => {
       const { FLAGS, TASKS } = await import('./commands/volume.ts');
       const tasks = Object.entries(TASKS).map(([task, { names, flags }]) => ({ names: `${task} ${names}`, flags }));

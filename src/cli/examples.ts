@@ -565,6 +565,10 @@ $ kontiki volume move data-db-0 n2 n3
 the copy on n3 is being filled
 CLAIM               SIZE     WRITTEN ON   COPIES   IF A NODE IS LOST
 default/data-db-0   64 MiB   n1           n1, n3   any node may be lost
+$ kontiki volume verify data-db-0
+waiting for the comparison to begin
+compared 12 of 23 MiB
+default/data-db-0: the copies on n1 and n3 are equal (23 MiB compared)
 $ kontiki volume use data-db-0 n2
 CLAIM               SIZE     WRITTEN ON   COPIES            IF A NODE IS LOST
 default/data-db-0   64 MiB   n1           n2, n1 (behind)   the loss of n2 loses the data

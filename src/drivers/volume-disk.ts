@@ -43,8 +43,15 @@ export const volumeDisk: VolumeDisk = {
   removeEmptyFolder: (path) => files.rmdir(path),
 };
 
-function factsOf({ size, blocks, mtimeMs, dev, ino }: fs.Stats): FileFacts {
-  return { bytes: size, usedBytes: blocks * BLOCK_BYTES, modifiedMs: mtimeMs, identity: `${dev}/${ino}` };
+function factsOf({ size, blocks, mtimeMs, birthtimeMs, dev, ino }: fs.Stats): FileFacts {
+  return {
+    bytes: size,
+    usedBytes: blocks * BLOCK_BYTES,
+    modifiedMs: mtimeMs,
+    identity: `${dev}/${ino}`,
+    // Device numbers change between boots, and a new file often gets the inode number of a deleted one.
+    lastingIdentity: `${ino}/${birthtimeMs}`,
+  };
 }
 
 /** fallocate(2): KEEP_SIZE and PUNCH_HOLE. */

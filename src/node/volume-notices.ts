@@ -79,6 +79,11 @@ export function createVolumeNotices(options: {
             'CopySetAside',
             `${node} has a copy of ${name} with writes that the volume in use may lack: see 'kontiki volume'`,
           );
+        if (view.mismatch !== undefined)
+          onClaim(
+            'CopiesDiffer',
+            `the copies of ${name} on ${view.mismatch.nodes.join(' and ')} differ: see 'kontiki volume'`,
+          );
         for (const { node, isEmpty } of view.copies) {
           if (isEmpty === true) onClaim('CopyLost', `the files of ${name} on ${node} are gone`);
           const cordoned = options.nodeOf(node);

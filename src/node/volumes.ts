@@ -15,6 +15,8 @@ import { NODES, PERSISTENT_VOLUMES, STORAGE_CLASSES, VOLUME_ATTACHMENTS, VOLUME_
 import { classOf, isBound, LOCAL_PATH, NODE_ATTRIBUTE, REPLICATED } from '#src/api/volume-binding.ts';
 import { ZONE_LABEL } from '#src/api/well-known.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
+import type { ProblemKind } from '#src/base/ports/problems.ts';
+import { observe } from '#src/base/problems.ts';
 import { createEventRecorder } from '#src/client/event-recorder.ts';
 import { nodeOf, presentMember } from '#src/cluster/member-names.ts';
 import type { CopiesNow } from '#src/dashboard/storage/answer.ts';
@@ -28,7 +30,7 @@ import { createVolumeRecords, type VolumesState } from '#src/volumes/records/rec
 import { ASK_METHOD, ROOM_METHOD, type Question, type VolumesCluster, UNUSED } from '#src/volumes/records/messages.ts';
 import { costOfLoss } from '#src/volumes/records/placement.ts';
 import { volumeNamed } from '#src/volumes/names.ts';
-import type { VolumeRecord, VolumeView } from '#src/volumes/record.ts';
+import { mismatchOf, type VolumeRecord, type VolumeView } from '#src/volumes/record.ts';
 import { lateNodes, lostWith, viewOf, type Rooms } from '#src/volumes/records/reports.ts';
 import { createLoop, pause } from '#src/base/loop.ts';
 import type { Ground } from './shared-parts.ts';
@@ -36,6 +38,13 @@ import type { NodeOptions } from './options.ts';
 import { createVolumeNotices } from './volume-notices.ts';
 
 const MEND_MS = 10_000;
+const COPIES_DIFFER: ProblemKind = {
+  part: 'volume-copies',
+  effect: 'A failover may damage the data of that volume.',
+  remedy: "'kontiki volume' says how to drop the wrong copy.",
+  afterMs: 0,
+  expiresMs: 2.5 * MEND_MS,
+};
 const NAME = isText(512);
 const ORDER = {
   claim: NAME,
@@ -43,6 +52,7 @@ const ORDER = {
   remove: optional(NAME),
   use: optional(NAME),
   discard: optional(NAME),
+  verify: optional(NAME),
 };
 /** A node reports on a changed record within this time. */
 const REPORT_MS = 750;
@@ -53,6 +63,7 @@ interface Order {
   remove?: string;
   use?: string;
   discard?: string;
+  verify?: string;
   force?: unknown;
 }
 
@@ -72,7 +83,8 @@ export interface ServerVolumes {
   view(): Promise<VolumesView>;
   /**
    * `asked`: `claim`, and the name of a node in one of `add`, `remove` (with `force`), `use` and `discard`. With an empty name `add` lets the
-   * cluster choose, and `discard` deletes a volume that was found after a restore. Faults: VOLUME_*.
+   * cluster choose, and `discard` deletes a volume that was found after a restore. `verify` is always empty.
+   * Faults: VOLUME_*.
    */
   order(asked: unknown): Promise<void>;
   /** A node is about to leave the cluster. Returns the data that only it has. Faults: VOLUME_LAST_COPY, unless that `isAccepted`. */
@@ -84,13 +96,18 @@ export interface ServerVolumes {
 /** Undefined if this node has no process for them. */
 export function carrierOf(
   { ports, config }: Pick<NodeOptions, 'ports' | 'config'>,
-  { keys, peers, cluster }: { keys: Keys; peers: Peers; cluster: VolumesCluster },
+  { keys, incarnation, peers, cluster }: { keys: Keys; incarnation: string; peers: Peers; cluster: VolumesCluster },
 ): ProcessClient | undefined {
   const { volumeProcess: process, clock, log } = ports;
   if (process === undefined) return undefined;
   const { advertise, port } = config.peer;
   const carrier = createProcessClient({
-    ...{ process, cluster, clock, log, nodeName: config.name },
+    process,
+    cluster,
+    clock,
+    log,
+    nodeName: config.name,
+    incarnation,
     host: advertise.slice(0, advertise.lastIndexOf(':')),
     // Several nodes of one machine take any.
     port: config.hostShare.count === 1 ? port + 1 : 0,
@@ -167,7 +184,7 @@ export function serverVolumesOf(ground: Ground): ServerVolumes {
     ASK_METHOD,
     async (from, question) => (await keeper.answer(nodeOf(from), question as Question)) ?? null,
   );
-  const carrier = carrierOf(options, { keys: own.keys, peers, cluster });
+  const carrier = carrierOf(options, { keys: own.keys, incarnation: own.identity.incarnation, peers, cluster });
 
   function awayMs(name: string): number {
     const node = nodes.get(undefined, name);
@@ -230,6 +247,10 @@ export function serverVolumesOf(ground: Ground): ServerVolumes {
     if (!isLeading) return;
     const state = records.local();
     if (isWanted(state)) exportClaimMetrics();
+    for (const record of state.records) {
+      const nodes = mismatchOf(record)?.nodes.join(' and ');
+      observe(log.problems, COPIES_DIFFER, nodes && `its copies on ${nodes} differ`, record.id);
+    }
     // After a restore nodes may have volumes without records.
     if (cluster.mark() === undefined) return;
     // Nodes that are not known yet would count as gone.
@@ -315,9 +336,13 @@ export function serverVolumesOf(ground: Ground): ServerVolumes {
     async order(asked) {
       const wrong = misfit(asked, ORDER);
       if (wrong !== undefined) throw new Fault('VOLUME_COPIES', `${wrong} must be a name`, 'never');
-      const { claim, add, remove, use, discard, force } = asked as Order;
-      if ([add, remove, use, discard].filter((node) => node !== undefined).length !== 1)
-        throw new Fault('VOLUME_COPIES', 'one of `add`, `remove`, `use` and `discard` must be given', 'never');
+      const { claim, add, remove, use, discard, verify, force } = asked as Order;
+      if ([add, remove, use, discard, verify].filter((node) => node !== undefined).length !== 1)
+        throw new Fault(
+          'VOLUME_COPIES',
+          'one of `add`, `remove`, `use`, `discard` and `verify` must be given',
+          'never',
+        );
       const { records: all } = await records.confirmed();
       const claimed = claimsOf(volumes.list());
       const named = volumeNamed(
@@ -325,7 +350,8 @@ export function serverVolumesOf(ground: Ground): ServerVolumes {
         all.map(({ id }) => ({ id, claim: claimed.get(id) })),
       );
       const found = all.find(({ id }) => id === named.id)!;
-      if (discard === '') await discardFound(found);
+      if (verify !== undefined) await keeper.verify(found);
+      else if (discard === '') await discardFound(found);
       else if (discard !== undefined) await keeper.choose(found, { discard });
       else if (use !== undefined) await keeper.choose(found, { use });
       else await keeper.order(found.id, remove === undefined ? { add: add! } : { remove, force: force === true });

@@ -35,8 +35,30 @@ export interface VolumeRecord {
   discarded?: { node: string; name: string }[];
   /** The record was made from copies that a restored cluster did not know. */
   isFound?: boolean;
+  /** Counts the requests of `kontiki volume verify`. */
+  verifyRequest?: number;
+  /** The answer to the last of them that was carried out. */
+  verified?: Verified;
+  /** Copies that count as in sync were found to differ. It stays until a comparison of all regions finds no difference. */
+  mismatch?: Mismatch;
   /** Not stored: of the state that was read. */
   revision?: number;
+}
+
+export interface Verified {
+  request: number;
+  /** The copies that were compared. */
+  nodes: string[];
+  /** Regions of 1 MiB that were compared, and those that some copy could not read. */
+  regions: number;
+  unreadable: number;
+}
+
+export interface Mismatch {
+  /** The copies that were compared. */
+  nodes: string[];
+  /** Regions of 1 MiB that are known to differ. */
+  regions: number;
 }
 
 /** Which history a volume has (records/lineage.ts). */
@@ -65,8 +87,18 @@ export interface VolumeCopy {
   node: string;
   /** `whole` means in sync: the copy has every acknowledged write. While there is a writer, only the writer changes this. */
   state: 'whole' | 'behind';
-  /** The mark from which a copy that is behind may differ; absent for a new copy. */
+  /**
+   * A copy that is behind had this `even` mark, and may differ in all later writes. Absent or 1: nothing is known of its files, and
+   * all of them are compared.
+   */
   since?: number;
+  /**
+   * The volume continued from this `even` mark while the copy did not answer. If the copy turns out to be newer, the others had been
+   * rolled back.
+   */
+  continuedFrom?: number;
+  /** The copy is newer than the volume. Its node is to set it aside if it still has this `even` mark. */
+  setAsideAt?: number;
   /** Its node found the files of this in-sync copy missing, and it cannot be marked as behind yet. */
   isEmpty?: boolean;
   /** The name of the set-aside copy that its node is to put in its place. */
@@ -76,6 +108,18 @@ export interface VolumeCopy {
 /** Whether the node writes the volume, or has a copy of it. */
 export const hostsVolume = ({ writer, copies }: VolumeRecord, node: string): boolean =>
   writer === node || copies.some((copy) => copy.node === node);
+
+/** Whether `kontiki volume verify` waits for a writer to compare the copies. */
+export const awaitsVerification = ({
+  verifyRequest = 0,
+  verified,
+}: Pick<VolumeRecord, 'verifyRequest' | 'verified'>): boolean => verifyRequest > (verified?.request ?? 0);
+
+/** The difference between copies, unless those that were compared have been replaced since. */
+export function mismatchOf({ mismatch, copies }: Pick<VolumeRecord, 'mismatch' | 'copies'>): Mismatch | undefined {
+  const nodes = mismatch?.nodes.filter((node) => copies.some((copy) => copy.node === node)) ?? [];
+  return nodes.length < 2 ? undefined : { nodes, regions: mismatch!.regions };
+}
 
 /** Backups name their snapshots `backup-MS` (src/backups/volumes.ts). */
 export const isForBackup = (snapshot: string): boolean => snapshot.startsWith('backup-');
@@ -87,7 +131,12 @@ export const cloneName = (volume: string): string => `clone-${volume}`;
 export const snapshotsToKeep = ({ snapshots }: VolumeRecord): VolumeSnapshot[] =>
   snapshots.filter(({ id, nodes = [] }) => nodes.length > 0 && !isForBackup(id) && !id.startsWith(cloneName('')));
 
-export interface VolumeView extends Pick<VolumeRecord, 'id' | 'bytes' | 'wanted' | 'generation'> {
+export interface VolumeView extends Pick<
+  VolumeRecord,
+  'id' | 'bytes' | 'wanted' | 'generation' | 'verifyRequest' | 'verified' | 'mismatch'
+> {
+  /** The progress of `kontiki volume verify`. */
+  verifying?: VerifyProgress;
   /** `namespace/name`; absent: no claim uses it. */
   claim?: string;
   writer?: string;
@@ -105,6 +154,12 @@ export interface VolumeView extends Pick<VolumeRecord, 'id' | 'bytes' | 'wanted'
   lostSnapshots?: string[];
   /** What the loss of a node would cost. */
   loss: string;
+}
+
+/** In regions of 1 MiB. */
+export interface VerifyProgress {
+  done: number;
+  total: number;
 }
 
 export interface CopyView {

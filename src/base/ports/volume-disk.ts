@@ -19,6 +19,8 @@ export interface FileFacts {
   modifiedMs: number;
   /** Equal for two names, or a name and an open file, if they are the same file. */
   identity: string;
+  /** Stays through renames and reboots. A copy of the file has another one, even under the same name. */
+  lastingIdentity: string;
 }
 
 /** An open file stays usable when it is renamed or deleted. Buffers must not change until the call has finished. */

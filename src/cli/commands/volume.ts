@@ -1,4 +1,4 @@
-/** `kontiki volume`: replicated volumes, where their copies are, and what the loss of a node would cost. Adds and moves copies, and chooses between two histories. */
+/** `kontiki volume`: replicated volumes, where their copies are, and what the loss of a node would cost. Adds, moves and compares copies, and chooses between two histories. */
 import type { VolumesView } from '#src/node/volumes.ts';
 import { tableOf } from '../help.ts';
 import { askNode, readCredentials, askNewer } from '../local/admin.ts';
@@ -8,6 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Fault } from '#src/base/fault.ts';
 import { DATA_FLAG, JSON_FLAG, readFlags, taskOf, textFlag, UsageError } from '../usage.ts';
 import { uniqueName, volumeNamed } from '#src/volumes/names.ts';
+import { mismatchNote, verifyCopies } from './volume-verify.ts';
 import type { CopyView, VolumeView } from '#src/volumes/record.ts';
 
 const TIMEOUT_MS = 15_000;
@@ -24,6 +25,7 @@ export const TASKS = {
   add: { names: 'CLAIM [NODE]', nodes: [0, 1], flags: FLAGS },
   remove: { names: 'CLAIM NODE', nodes: [1, 1], flags: FORCE_FLAGS },
   move: { names: 'CLAIM FROM TO', nodes: [2, 2], flags: FORCE_FLAGS },
+  verify: { names: 'CLAIM', nodes: [0, 0], flags: FLAGS },
   use: { names: 'CLAIM NODE', nodes: [1, 1], flags: FLAGS },
   discard: { names: 'CLAIM [NODE]', nodes: [0, 1], flags: FLAGS },
 } as const;
@@ -44,8 +46,11 @@ export async function volumeCommand(args: string[]): Promise<number> {
       body: body ?? {},
     })) as VolumesView;
   const isForced = flags.values['force'] === true;
-  const view = task === undefined ? await ask() : await changeCopies({ task, claim, nodes, isForced }, ask);
-  if (flags.values['json'] === true) {
+  const isJson = flags.values['json'] === true;
+  const order = task === undefined ? undefined : readOrder({ task, claim, nodes });
+  if (order?.task === 'verify') return await verifyCopies(order.claim, { ask, isJson });
+  const view = order === undefined ? await ask() : await changeCopies({ ...order, isForced }, ask);
+  if (isJson) {
     console.log(JSON.stringify(view, null, 2));
     return 0;
   }
@@ -62,17 +67,29 @@ export async function volumeCommand(args: string[]): Promise<number> {
   return 0;
 }
 
-/** A copy moves in two steps, so that no copy is missing in between, and an end of this command leaves one too many. */
-async function changeCopies(
-  given: { task: string; claim: string; nodes: string[]; isForced: boolean },
-  ask: (body?: object) => Promise<VolumesView>,
-): Promise<VolumesView> {
-  const task = taskOf(given.task, ['add', 'remove', 'move', 'use', 'discard']);
-  const [first = '', second = ''] = given.nodes;
+interface Order {
+  task: keyof typeof TASKS;
+  /** `namespace/name`, or the id of a volume. */
+  claim: string;
+  nodes: string[];
+}
+
+function readOrder(given: { task: string; claim: string; nodes: string[] }): Order {
+  const task = taskOf(given.task, ['add', 'remove', 'move', 'verify', 'use', 'discard']);
   const [least, most] = TASKS[task].nodes;
   if (given.claim === '' || given.nodes.length < least || given.nodes.length > most)
     throw new UsageError(`the usage is 'volume ${task} ${TASKS[task].names}'`);
   const claim = given.claim.includes('/') || given.claim.startsWith('pvc-') ? given.claim : `default/${given.claim}`;
+  return { task, claim, nodes: given.nodes };
+}
+
+/** A copy moves in two steps, so that no copy is missing in between, and an end of this command leaves one too many. */
+async function changeCopies(
+  given: Order & { isForced: boolean },
+  ask: (body?: object) => Promise<VolumesView>,
+): Promise<VolumesView> {
+  const { task, claim } = given;
+  const [first = '', second = ''] = given.nodes;
   if (task !== 'move' && task !== 'remove') return await ask({ claim, [task]: first });
   const removal = { claim, remove: first, ...(given.isForced && { force: true }) };
   let volume = volumeNamed(claim, (await ask()).volumes);
@@ -149,9 +166,10 @@ function cellsOf(volume: VolumeView, all: readonly VolumeView[]): string[] {
 
 /** What an administrator has to know or decide beyond the table. */
 function notesOf(volume: VolumeView, all: readonly VolumeView[]): string[] {
-  const { id, claim, copies, setAside = [], lostSnapshots = [], isFound } = volume;
+  const { id, claim, copies, setAside = [], lostSnapshots = [], isFound, mismatch } = volume;
   const name = uniqueName(volume, all);
   return [
+    ...(mismatch === undefined ? [] : [mismatchNote(name, mismatch)]),
     ...setAside.map(
       ({ node, writtenAt, usedBytes }) =>
         `${name}: a copy on ${node} is set aside (${Math.ceil(usedBytes / MEBIBYTE)} MiB, last written ${writtenAt.slice(0, 19)}Z); it may have ` +

@@ -296,7 +296,9 @@ function partsOf(
     alarms: [],
   }));
   const volumes = carrierOf(options, {
-    ...{ keys: given.own.keys, peers },
+    keys: given.own.keys,
+    incarnation: given.own.identity.incarnation,
+    peers,
     cluster: {
       mark: () => servers.volumesMark(),
       ask: async (question) =>

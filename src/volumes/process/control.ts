@@ -16,7 +16,7 @@ const ANSWER_MS = 30_000;
 
 /** From the node. */
 export interface FromNode {
-  hello?: { node: string; tls: Certificates; listen: number };
+  hello?: { node: string; incarnation?: string; tls: Certificates; listen: number };
   records?: VolumeRecord[];
   /** With `records`: the id of the cluster. Servers of earlier releases do not name it. */
   cluster?: string;

@@ -38,11 +38,12 @@ export async function writeLabel(disk: VolumeDisk, folder: string, label: CopyLa
 
 export function factsFrom(
   label: CopyLabel | undefined,
-  found: { head: CopyHead | undefined; bytes: number; cuts: string[] },
+  found: { head: CopyHead | undefined; isMoved?: boolean; bytes: number; cuts: string[] },
 ): CopyFacts {
-  const { generation = 0, even = 0 } = found.head ?? {};
+  const { generation = 0, even = 0, floor } = found.head ?? {};
   const { cluster, lineage, shared } = label ?? {};
-  return { bytes: found.bytes, generation, even, cluster, lineage, shared, cuts: found.cuts };
+  const { bytes, cuts, isMoved } = found;
+  return { bytes, generation, even, floor, ...(isMoved === true && { isMoved }), cluster, lineage, shared, cuts };
 }
 
 /** Of a copy that is not open. Faults: VOLUME_DAMAGED, and those of the disk. */

@@ -1,14 +1,14 @@
 /**
- * Repairs volumes that lack a copy while no Pod uses them. Only a writer can resync copies, so a node with an in-sync copy
- * becomes the writer for that time. It yields to anyone who wants the volume meanwhile.
+ * Resyncs and compares the copies of volumes that no Pod uses. Only a writer can do that, so a node with an in-sync copy becomes
+ * the writer for that time. It yields to anyone who wants the volume meanwhile.
  */
 import { messageOf } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
-import type { Clock } from '#src/base/ports/clock.ts';
-import type { VolumeRecord } from '#src/volumes/record.ts';
+import type { Clock, Timer } from '#src/base/ports/clock.ts';
+import { awaitsVerification, type VolumeRecord } from '#src/volumes/record.ts';
 import type { ServedVolume } from './served-volume.ts';
 
-/** The polling interval while a volume lacks a copy. Otherwise nothing is polled. */
+/** The polling interval while a volume needs a writer. Otherwise nothing is polled. */
 const CHECK_MS = 5000;
 /** The node with the first in-sync copy starts. Each next one starts this many polls later, if none has. */
 const POLLS_PER_RANK = 3;
@@ -17,6 +17,9 @@ const POLLS_BETWEEN_ATTEMPTS = 120;
 const POLL_MS = 250;
 /** An attempt is abandoned if the copies make no progress for this long. */
 const STALL_MS = 30_000;
+/** When the copies are first compared after the start of this process, and how often from then on. */
+const FIRST_COMPARISON_MS = 10 * 60_000;
+const COMPARISON_MS = 24 * 60 * 60_000;
 
 export interface IdleRepairOptions {
   clock: Clock;
@@ -28,24 +31,56 @@ export interface IdleRepairOptions {
   log: (message: string) => void;
 }
 
-const lacksCopy = ({ writer, source, copies }: VolumeRecord): boolean =>
-  writer === undefined && source === undefined && copies.some(({ state }) => state === 'behind');
+const isUnused = ({ writer, source }: VolumeRecord): boolean => writer === undefined && source === undefined;
+const lacksCopy = ({ copies }: VolumeRecord): boolean => copies.some(({ state }) => state === 'behind');
+const inSyncNodes = ({ copies }: VolumeRecord): string[] =>
+  copies.flatMap(({ node, state }) => (state === 'whole' ? [node] : []));
 
 export class IdleRepair {
   readonly #options: IdleRepairOptions;
-  /** How often each volume was seen to lack a copy; below 0 after an attempt. */
+  /** How often each volume was seen to need a writer; below 0 after an attempt. */
   #polls = new Map<string, number>();
   #isPolling = false;
   /** One volume at a time. */
   #isRepairing = false;
+  /** Volumes whose daily comparison is due. */
+  #due = new Set<string>();
+  #nextComparison: Timer | undefined;
+  /** By volume, the request of `kontiki volume verify` for which the last attempt was made. */
+  #attempted = new Map<string, number | undefined>();
 
   constructor(options: IdleRepairOptions) {
     this.#options = options;
   }
 
+  start(): void {
+    this.#compareAfter(FIRST_COMPARISON_MS);
+  }
+
+  stop(): void {
+    this.#nextComparison?.cancel();
+  }
+
+  #compareAfter(delayMs: number): void {
+    const { clock, records, node } = this.#options;
+    this.#nextComparison = clock.after(delayMs, () => {
+      const own = [...records.values()].filter((record) => {
+        const [first, second] = inSyncNodes(record);
+        return isUnused(record) && record.formatted === true && first === node() && second !== undefined;
+      });
+      this.#due = new Set(own.map(({ id }) => id));
+      for (const record of own) this.learn(record);
+      this.#compareAfter(COMPARISON_MS);
+    });
+  }
+
+  #needsWriter(record: VolumeRecord): boolean {
+    return isUnused(record) && (lacksCopy(record) || awaitsVerification(record) || this.#due.has(record.id));
+  }
+
   /** A record has changed. */
   learn(record: VolumeRecord): void {
-    if (this.#isPolling || !lacksCopy(record)) return;
+    if (this.#isPolling || !this.#needsWriter(record)) return;
     this.#isPolling = true;
     this.#options.clock.after(CHECK_MS, () => this.#poll());
   }
@@ -54,38 +89,52 @@ export class IdleRepair {
     this.#isPolling = false;
     const before = this.#polls;
     this.#polls = new Map();
-    for (const record of this.#options.records.values()) {
-      if (!lacksCopy(record)) continue;
+    const { records, node } = this.#options;
+    this.#attempted = new Map([...this.#attempted].filter(([id]) => records.has(id)));
+    for (const record of records.values()) {
+      if (!this.#needsWriter(record)) continue;
       this.learn(record);
-      const looks = (before.get(record.id) ?? -1) + 1;
-      this.#polls.set(record.id, looks);
-      const whole = record.copies.filter(({ state }) => state === 'whole');
-      const place = whole.findIndex(({ node }) => node === this.#options.node());
-      if (this.#isRepairing || place === -1 || looks < place * POLLS_PER_RANK) continue;
-      this.#polls.set(record.id, -POLLS_BETWEEN_ATTEMPTS);
-      void this.#repair(record.id);
+      const { id, verifyRequest } = record;
+      let polls = (before.get(id) ?? -1) + 1;
+      // A person waits for a new request, so it ends the pause after an attempt.
+      if (verifyRequest !== this.#attempted.get(id)) polls = Math.max(0, polls);
+      this.#polls.set(id, polls);
+      const rank = inSyncNodes(record).indexOf(node());
+      if (this.#isRepairing || rank === -1 || polls < rank * POLLS_PER_RANK) continue;
+      this.#polls.set(id, -POLLS_BETWEEN_ATTEMPTS);
+      this.#attempted.set(id, verifyRequest);
+      void this.#repair(id);
     }
   }
 
   async #repair(id: string): Promise<void> {
     const { lend, log } = this.#options;
     this.#isRepairing = true;
+    const isComparisonDue = this.#due.delete(id);
     try {
-      await lend(id, (volume) => this.#untilInSync(volume));
+      await lend(id, async (volume) => {
+        if (isComparisonDue) volume.compareNow();
+        await this.#untilDone(volume);
+      });
     } catch (error) {
-      log(`the copies of ${id}, which is not in use, could not be resynced: ${messageOf(error)}`);
+      log(`the copies of ${id}, which is not in use, could not be resynced or compared: ${messageOf(error)}`);
     } finally {
       this.#isRepairing = false;
     }
   }
 
-  async #untilInSync(volume: ServedVolume): Promise<void> {
+  async #untilDone(volume: ServedVolume): Promise<void> {
     const { clock, records, isWanted } = this.#options;
-    let [missing, changedMs] = ['', clock.monotonicMs()];
+    let progress = '';
+    let changedMs = clock.monotonicMs();
     while (!isWanted(volume.id) && !volume.hasEnded && clock.monotonicMs() - changedMs < STALL_MS) {
-      if (records.get(volume.id)?.copies.every(({ state }) => state === 'whole') === true) return;
-      const now = JSON.stringify(volume.missing);
-      if (now !== missing) [missing, changedMs] = [now, clock.monotonicMs()];
+      const record = records.get(volume.id);
+      if (record !== undefined && !lacksCopy(record) && !awaitsVerification(record) && !volume.isComparing) return;
+      const now = JSON.stringify([volume.missing, volume.comparedRegions]);
+      if (now !== progress) {
+        progress = now;
+        changedMs = clock.monotonicMs();
+      }
       await pause(clock, POLL_MS);
     }
   }

@@ -1,13 +1,14 @@
 /** A copy of a volume on this node: performs on its files what replication/copy.ts decides. */
+import { join } from 'node:path';
 import type { Clock } from '#src/base/ports/clock.ts';
-import type { OpenFile, VolumeDisk } from '#src/base/ports/volume-disk.ts';
-import { Copy, type CopyHead } from '#src/volumes/replication/copy.ts';
+import { Copy, type CopyHead, type DiskWork } from '#src/volumes/replication/copy.ts';
 import { type FromCopy, REGION_BYTES, type ToCopy } from '#src/volumes/replication/messages.ts';
+import { BlockSums, crcsOf, hashesOf } from './block-sums.ts';
 import { CopyFiles, reuse } from './copy-files.ts';
 import type { Storage } from './machine.ts';
+import { ProgressFile } from './progress-file.ts';
 import { SnapshotFiles } from './snapshot-files.ts';
-import { join } from 'node:path';
-import { crc32 } from 'node:zlib';
+import { markUnmarkedData } from './unmarked-data.ts';
 
 type Answer = (message: FromCopy) => void;
 type Result = Parameters<Copy['finished']>[1];
@@ -15,6 +16,8 @@ type Result = Parameters<Copy['finished']>[1];
 /** How many regions one scrub step examines until it finds one to read. Of those with checksums it reads only a fraction. */
 const SCRUB_REGIONS = 256;
 const CHECK_EVERY = 64;
+
+const originOf = (fileId: string, incarnation: string): string => `${incarnation} ${fileId}`;
 
 export class LocalCopy {
   readonly files: CopyFiles<CopyHead>;
@@ -24,6 +27,8 @@ export class LocalCopy {
   /** The newest link to each writer. */
   readonly #writerLinks = new Map<string, Answer>();
   readonly #sums: BlockSums;
+  readonly #progress: ProgressFile;
+  readonly #fileId: string;
   #nextCheck = 0;
   #checks = 1;
   #isPumping = false;
@@ -32,9 +37,12 @@ export class LocalCopy {
 
   private constructor(
     files: CopyFiles<CopyHead>,
-    { sums, snapshots, clock }: { sums: BlockSums; snapshots: SnapshotFiles; clock: Clock },
-    bytes: number,
+    parts: { sums: BlockSums; snapshots: SnapshotFiles; progress: ProgressFile; clock: Clock },
+    { bytes, fileId, incarnation }: { bytes: number; fileId: string; incarnation: string },
   ) {
+    const { sums, snapshots, progress, clock } = parts;
+    this.#progress = progress;
+    this.#fileId = fileId;
     this.files = files;
     this.snapshots = snapshots;
     this.#sums = sums;
@@ -42,27 +50,41 @@ export class LocalCopy {
     const { stored } = files;
     this.#copy = new Copy({
       ...(stored && { stored }),
+      progress: progress.stored,
+      origin: originOf(fileId, incarnation),
       regions: Math.ceil(bytes / REGION_BYTES),
       life: files.disk.bootId(),
       nowMs: this.#clock.monotonicMs(),
     });
   }
 
+  /** `incarnation`: that of the node's data directory. */
   static async open(
     storage: Storage,
-    { folder, bytes }: { folder: string; bytes: number },
+    { folder, bytes, incarnation }: { folder: string; bytes: number; incarnation: string },
     log: (message: string) => void,
   ): Promise<LocalCopy> {
     const files = await CopyFiles.open<CopyHead>(storage, folder, bytes);
+    const { lastingIdentity: fileId } = await storage.disk.stat(join(folder, 'data'));
+    if (files.stored?.head.origin?.endsWith(originOf(fileId, '')) === false) await markUnmarkedData(files);
     const sums = await BlockSums.open(storage.disk, folder);
     const regions = Math.ceil(bytes / REGION_BYTES);
     const isRight = sums.isRight.bind(sums);
     const snapshots = await SnapshotFiles.open({ files, isRight, regions, log });
-    return new LocalCopy(files, { sums, snapshots, clock: storage.clock }, bytes);
+    const progress = await ProgressFile.open(storage.disk, folder);
+    return new LocalCopy(files, { sums, snapshots, progress, clock: storage.clock }, { bytes, fileId, incarnation });
   }
 
   get head(): CopyHead {
     return this.#copy.head;
+  }
+
+  get isMoved(): boolean {
+    return this.#copy.isMoved;
+  }
+
+  set incarnation(incarnation: string) {
+    this.#copy.origin = originOf(this.#fileId, incarnation);
   }
 
   receive(from: string, message: ToCopy, answer: Answer): void {
@@ -84,6 +106,7 @@ export class LocalCopy {
     await this.snapshots.close();
     await this.files.close();
     await this.#sums.close();
+    await this.#progress.close();
   }
 
   /** Damaged data is an error, and is never returned. */
@@ -91,6 +114,29 @@ export class LocalCopy {
     this.files.read(at, length, (result) => {
       const isRight = result.data === undefined || this.#sums.isRight(at, result.data, this.#copy.marks);
       finished(isRight ? result : { error: 'damaged' });
+    });
+  }
+
+  #rewrite(at: number, finished: (result: Result) => void): void {
+    this.files.read(at, REGION_BYTES, ({ data }) => {
+      if (data === undefined) finished({});
+      else this.files.write(at, data, finished);
+    });
+  }
+
+  #checksums(work: Extract<DiskWork, { type: 'checksums' }>, finished: (result: Result) => void): void {
+    const region = work.at / REGION_BYTES;
+    const mayUseStored = work.isQuick && work.length === REGION_BYTES && this.#copy.isSettled(region);
+    const stored = mayUseStored ? this.#sums.get(region, this.#copy.marks[region]!) : undefined;
+    if (stored !== undefined) {
+      finished({ data: stored });
+      return;
+    }
+    this.#read(work, (result) => {
+      const { data } = result;
+      const checksums = data && (work.isQuick ? crcsOf(data) : hashesOf(data));
+      if (data !== undefined) reuse(data);
+      finished(checksums === undefined ? result : { data: checksums });
     });
   }
 
@@ -128,7 +174,8 @@ export class LocalCopy {
     if (this.#isPumping) return;
     this.#isPumping = true;
     for (;;) {
-      const { messages, work } = this.#copy.take();
+      const { messages, work, progress } = this.#copy.take();
+      if (progress !== undefined) this.#progress.write(progress);
       if (messages.length === 0 && work.length === 0) break;
       for (const one of work) {
         this.#working += 1;
@@ -141,6 +188,8 @@ export class LocalCopy {
         if (one.type === 'write') this.files.write(one.at, one.data, finished);
         else if (one.type === 'zero') this.files.zero(one.at, one.length, finished);
         else if (one.type === 'read') this.#read(one, finished);
+        else if (one.type === 'checksums') this.#checksums(one, finished);
+        else if (one.type === 'rewrite') this.#rewrite(one.region * REGION_BYTES, finished);
         else if (one.type === 'sync') this.files.sync(finished);
         else {
           this.files.prepare(one.fresh);
@@ -155,84 +204,5 @@ export class LocalCopy {
       for (const { to, message } of messages) this.#writerLinks.get(to)?.(message);
     }
     this.#isPumping = false;
-  }
-}
-
-const BLOCK_BYTES = 4096;
-const SUMS_AT = 8;
-const OWN_SUM_AT = SUMS_AT + (REGION_BYTES / BLOCK_BYTES) * 4;
-const ENTRY_BYTES = OWN_SUM_AT + 4;
-
-/**
- * Checksums of one copy's blocks, in the file `sums` beside its data. A region gets them when writes to it have stopped, so
- * writes cost nothing extra: its mark identifies the content they belong to, and any later write changes the mark
- * (replication/core.ts). From then on each read is verified, and a scrub rereads all regions in turn. Damaged data is fetched
- * from another copy.
- *
- * For each region: the mark (f64), a CRC-32 for each block of 4 KiB, and a CRC-32 of all that. Little endian.
- */
-export class BlockSums {
-  readonly #file: OpenFile;
-  readonly #entry = Buffer.alloc(ENTRY_BYTES);
-  /** The region whose checksums are in `#entry`. Caching 64 regions made random reads no faster. */
-  #known = -1;
-
-  private constructor(file: OpenFile) {
-    this.#file = file;
-  }
-
-  static async open(disk: VolumeDisk, folder: string): Promise<BlockSums> {
-    return new BlockSums(await disk.open(join(folder, 'sums'), 'any'));
-  }
-
-  async close(): Promise<void> {
-    await this.#file.close();
-  }
-
-  /** Whether there are checksums for the region's content under this mark. */
-  has(region: number, mark: number): boolean {
-    const entry = this.#entry;
-    if (mark === 0) return false;
-    if (this.#known !== region) {
-      this.#known = -1;
-      if (this.#file.readSync(entry, region * ENTRY_BYTES) < ENTRY_BYTES) return false;
-      // A power cut may have torn it.
-      if (entry.readUInt32LE(OWN_SUM_AT) !== crc32(entry.subarray(0, OWN_SUM_AT))) return false;
-      this.#known = region;
-    }
-    return entry.readDoubleLE(0) === mark;
-  }
-
-  /** False if a block differs from what was written. `marks` are those of all regions. */
-  isRight(at: number, data: Uint8Array, marks: Float64Array): boolean {
-    let region = -1;
-    let hasSums = false;
-    for (
-      let from = Math.ceil(at / BLOCK_BYTES) * BLOCK_BYTES;
-      from + BLOCK_BYTES <= at + data.length;
-      from += BLOCK_BYTES
-    ) {
-      const next = Math.floor(from / REGION_BYTES);
-      if (next !== region) hasSums = this.has((region = next), marks[region] ?? 0);
-      if (!hasSums) {
-        from = (region + 1) * REGION_BYTES - BLOCK_BYTES;
-        continue;
-      }
-      const place = SUMS_AT + ((from % REGION_BYTES) / BLOCK_BYTES) * 4;
-      if (crc32(data.subarray(from - at, from - at + BLOCK_BYTES)) !== this.#entry.readUInt32LE(place)) return false;
-    }
-    return true;
-  }
-
-  /** `data` is the entire region, which must not have been written meanwhile. */
-  set(region: number, mark: number, data: Uint8Array): void {
-    const entry = this.#entry.fill(0);
-    this.#known = -1;
-    entry.writeDoubleLE(mark);
-    for (let at = 0; at + BLOCK_BYTES <= data.length; at += BLOCK_BYTES)
-      entry.writeUInt32LE(crc32(data.subarray(at, at + BLOCK_BYTES)), SUMS_AT + (at / BLOCK_BYTES) * 4);
-    entry.writeUInt32LE(crc32(entry.subarray(0, OWN_SUM_AT)), OWN_SUM_AT);
-    this.#file.writeSync(entry, region * ENTRY_BYTES);
-    this.#known = region;
   }
 }

@@ -35,6 +35,8 @@ export interface OwnCopiesEvents {
   newest(id: string): Promise<VolumeRecord | undefined>;
   /** Undefined: the servers are of an earlier release. */
   cluster(): string | undefined;
+  /** Changes when the node rejoins or is restored. */
+  incarnation(): string;
   /** False while this process gets no records from its node. */
   isKnowing(): boolean;
   opened(id: string): void;
@@ -189,7 +191,7 @@ export class OwnCopies {
 
   async #admit(record: VolumeRecord): Promise<void> {
     const { id, bytes, lineage, copies } = record;
-    const { from } = copies.find(({ node }) => node === this.#node)!;
+    const { from, setAsideAt } = copies.find(({ node }) => node === this.#node)!;
     if (from !== undefined && this.#setAside.has(id, from)) {
       await this.#moveAside(id, 'another one was chosen');
       await this.#setAside.takeBack(id, from);
@@ -197,13 +199,15 @@ export class OwnCopies {
     let held = await this.#openFiles(record);
     if (this.#isUncompared(record, held)) return;
     const isOther = (held.label?.volume ?? id) !== id;
-    if (isOther || (!this.open.has(id) && !isKnown(await this.#factsOf(held), record, this.#node))) {
+    const isNewer = held.copy.head.even === setAsideAt;
+    if (isOther || isNewer || (!this.open.has(id) && !isKnown(await this.#factsOf(held), record, this.#node))) {
       await this.#moveAside(
         id,
         isOther ? `it is of ${held.label!.volume}` : 'it has writes that the cluster does not know',
       );
       held = await this.#openFiles(record);
     }
+    held.copy.incarnation = this.#on.incarnation();
     const label = labelOf(record);
     const isGone = (await held.copy.files.measure()).isGone;
     if (label !== undefined && !isGone && JSON.stringify(label) !== JSON.stringify(held.label)) {
@@ -243,7 +247,12 @@ export class OwnCopies {
     });
     const label = await readLabel(this.#disk, folder);
     const storage = { disk: this.#disk, clock: this.#clock };
-    const held = { label, copy: await LocalCopy.open(storage, { folder, bytes }, (message) => this.#on.log(message)) };
+    const held = {
+      label,
+      copy: await LocalCopy.open(storage, { folder, bytes, incarnation: this.#on.incarnation() }, (message) =>
+        this.#on.log(message),
+      ),
+    };
     this.#held.set(id, held);
     return held;
   }
@@ -292,7 +301,9 @@ export class OwnCopies {
     const { bytes, isGone } = await copy.files.measure();
     return factsFrom(
       label,
-      isGone ? { head: undefined, bytes, cuts: [] } : { head: copy.head, bytes, cuts: copy.snapshots.names },
+      isGone
+        ? { head: undefined, bytes, cuts: [] }
+        : { head: copy.head, isMoved: copy.isMoved, bytes, cuts: copy.snapshots.names },
     );
   }
 

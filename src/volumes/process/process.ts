@@ -64,6 +64,7 @@ export class VolumesProcess {
   readonly #links: Links;
   readonly #log: (message: string) => void;
   #node = '';
+  #incarnation = '';
   #cluster: string | undefined;
   readonly #records = new Map<string, VolumeRecord>();
   readonly #copies: OwnCopies;
@@ -139,6 +140,7 @@ export class VolumesProcess {
       recordOf: (id) => this.#records.get(id),
       newest: (id) => this.ask({ record: id }),
       cluster: () => this.#cluster,
+      incarnation: () => this.#incarnation,
       isKnowing: () => this.#control.isConnected && this.#hasStarted,
       opened: (id) => {
         this.#writers.served.get(id)?.volume.linked(this.#node);
@@ -232,10 +234,12 @@ export class VolumesProcess {
     await this.#control.listen(join(this.#folder, 'control.sock'));
     this.#copies.start();
     this.#writers.start();
+    this.#idleRepair.start();
   }
 
   /** Unmounts everything but keeps the list of mounts, so that the next process mounts them again. */
   async stop(): Promise<void> {
+    this.#idleRepair.stop();
     this.#snapshotRepair.stop();
     this.#growth.stop();
     await this.#endCsi();
@@ -291,6 +295,7 @@ export class VolumesProcess {
         throw error;
       }
       this.#writers.stopTimers();
+      this.#idleRepair.stop();
       this.#snapshotRepair.stop();
       this.#growth.stop();
       this.#links.close();
@@ -466,6 +471,7 @@ export class VolumesProcess {
     }
     if (hello !== undefined) {
       this.#node = hello.node;
+      this.#incarnation = hello.incarnation ?? '';
       await (this.#csi ??= this.#serveCsi());
       this.#control.sendToNode({
         port: await this.#links.listen(hello.tls, hello.listen),
@@ -529,7 +535,7 @@ export class VolumesProcess {
   async #state(): Promise<Record<string, VolumeState>> {
     const state = await this.#copies.states();
     for (const [id, { volume }] of this.#writers.served)
-      state[id] = { ...state[id], missing: volume.missing, state: volume.state };
+      state[id] = { ...state[id], missing: volume.missing, state: volume.state, verifying: volume.verifying };
     for (const [id, received] of this.#snapshotRepair.receivedMiB)
       if (state[id] !== undefined) state[id] = { ...state[id], receivedMiB: Math.ceil(received) };
     // Others would take its place (../records/controller.ts).

@@ -2,7 +2,7 @@
 import { Fault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import type { VolumeRecord } from '#src/volumes/record.ts';
+import type { VerifyProgress, VolumeRecord } from '#src/volumes/record.ts';
 import type { FromCopy, ToCopy } from '#src/volumes/replication/messages.ts';
 import { Writer, type Answer, type SnapshotAnswer } from '#src/volumes/replication/writer.ts';
 import { reuse } from './copy-files.ts';
@@ -92,6 +92,15 @@ export class ServedVolume {
   get missing(): Record<string, number> {
     return Object.fromEntries(Object.entries(this.#writer.missing).map(([node, regions]) => [node, regions ?? 0]));
   }
+  get verifying(): VerifyProgress | undefined {
+    return this.#writer.verifying;
+  }
+  get comparedRegions(): number {
+    return this.#writer.comparedRegions;
+  }
+  get isComparing(): boolean {
+    return this.#writer.isComparing;
+  }
 
   /** A string that changes whenever the state reported to users may have changed. */
   get doing(): string {
@@ -106,6 +115,11 @@ export class ServedVolume {
   learn(record: VolumeRecord): void {
     this.file.bytes = record.bytes;
     this.#writer.learn(record, this.#clock.monotonicMs());
+    this.#pump();
+  }
+
+  compareNow(): void {
+    this.#writer.compareNow(this.#clock.monotonicMs());
     this.#pump();
   }
 

@@ -3,7 +3,7 @@ import { askEach } from '#src/base/ask-each.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
-import { hostsVolume, type VolumeRecord } from '#src/volumes/record.ts';
+import { awaitsVerification, hostsVolume, type VolumeRecord } from '#src/volumes/record.ts';
 import type { VolumeRecords, VolumesState } from './records.ts';
 import { COPIES_MAX, audited, isOfEarlierCluster } from './lineage.ts';
 import { ROOM_METHOD, type AgentRight, type News, type Question, type Room } from './messages.ts';
@@ -27,6 +27,8 @@ export interface VolumesController extends Omit<Audit, 'beforeWriter'> {
   mend(awayMs: (node: string) => number): Promise<void>;
   /** Carries out an administrator's command. Faults: VOLUME_UNKNOWN, VOLUME_COPIES, VOLUME_CHANGED. */
   order(id: string, wanted: CopiesOrder): Promise<VolumeRecord>;
+  /** Asks the volume's writer to compare the in-sync copies. Faults: VOLUME_COPIES, VOLUME_CHANGED. */
+  verify(record: VolumeRecord): Promise<void>;
   /** Each node's report; nodes that do not answer are missing. With `nodes`, only these are asked. */
   rooms(nodes?: readonly string[]): Promise<Map<string, Room>>;
 }
@@ -179,6 +181,18 @@ export function createVolumesController(options: {
       if (record === undefined) throw new Fault('VOLUME_UNKNOWN', `there is no volume ${id}`, 'never');
       const to = ordered(record, wanted, { rooms: found, places: placesOf(found), cluster });
       return await records.change({ id, revision: record.revision ?? 0, to }, true);
+    },
+    async verify(record) {
+      const { id, revision = 0, verifyRequest = 0 } = record;
+      const confirmed = confirmedCopies(record, await rooms());
+      if (confirmed.length < 2)
+        throw new Fault(
+          'VOLUME_COPIES',
+          `a comparison needs two in-sync copies on nodes that answer, and there ${confirmed.length === 0 ? 'is none' : `is only the one on ${confirmed[0]}`}: see 'kontiki volume'`,
+          'never',
+        );
+      if (!awaitsVerification(record))
+        await records.change({ id, revision, to: { ...record, verifyRequest: verifyRequest + 1 } }, true);
     },
     async mend(awayMs) {
       const needy = records

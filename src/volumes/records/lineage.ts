@@ -9,6 +9,7 @@
  */
 import { isForBackup, type Lineage, type VolumeCopy, type VolumeRecord } from '#src/volumes/record.ts';
 import { firstMark } from '#src/volumes/replication/messages.ts';
+import { isInStep, UNKNOWN } from '#src/volumes/replication/proof.ts';
 import { SAFEGUARDS, type Safeguards } from '#src/volumes/replication/safeguards.ts';
 
 export const COPIES_MAX = 3;
@@ -24,6 +25,10 @@ export interface CopyFacts {
   generation: number;
   /** 0: it has never been complete. */
   even: number;
+  /** As in its header (../replication/copy.ts). Absent in copies of earlier releases. */
+  floor?: number | undefined;
+  /** Its files or its node have another identity than when it was last in sync. */
+  isMoved?: boolean;
   /** The cluster whose record it last agreed with. Absent in copies of earlier releases. */
   cluster?: string | undefined;
   lineage?: Lineage | undefined;
@@ -110,14 +115,15 @@ export function reconciled(
       : written.flatMap(([node, copy]) => (isSame(copy) ? [node] : []));
   const bytes = safe.sizeOf(record.bytes, Math.max(0, ...[...facts.values()].map((copy) => copy.bytes)));
   const generation = Math.max(record.generation, ...[...facts.values()].map((copy) => copy.generation));
-  const copies = copiesWith(record, whole, (node) => facts.get(node)?.even || 1);
+  const copies = copiesWith(record, whole);
   return { ...nextEpoch({ ...record, cluster, generation }, basis), bytes, copies };
 }
 
 /** The volume continues from a copy that was set aside on this node. The copies in use then have unknown writes, and are set aside in turn. */
-export function withSetAside(record: VolumeRecord, node: string, aside: CopyFacts & { name: string }): VolumeRecord {
+export function withSetAside(stored: VolumeRecord, node: string, aside: CopyFacts & { name: string }): VolumeRecord {
+  const { mismatch: _ofOtherHistory, ...record } = stored;
   const generation = Math.max(record.generation, aside.generation);
-  const [chosen, ...others] = copiesWith(record, [node], () => 1);
+  const [chosen, ...others] = copiesWith(record, [node]);
   return {
     ...nextEpoch({ ...record, generation }, aside),
     bytes: Math.max(record.bytes, aside.bytes),
@@ -140,12 +146,12 @@ function nextEpoch(record: VolumeRecord, basis: CopyFacts | undefined): VolumeRe
   };
 }
 
-/** These are in sync. The record's other copies stay, as behind, up to the desired number. */
-function copiesWith(record: VolumeRecord, whole: readonly string[], sinceOf: (node: string) => number): VolumeCopy[] {
+/** These are in sync. The record's other copies stay, up to the desired number, and are compared in full. */
+function copiesWith(record: VolumeRecord, whole: readonly string[]): VolumeCopy[] {
   const others = record.copies.filter(({ node }) => !whole.includes(node));
   return [
     ...whole.map((node): VolumeCopy => ({ node, state: 'whole' })),
-    ...others.map(({ node }): VolumeCopy => ({ node, state: 'behind', since: sinceOf(node) })),
+    ...others.map(({ node }): VolumeCopy => ({ node, state: 'behind', since: UNKNOWN })),
   ].slice(0, Math.min(COPIES_MAX, Math.max(record.wanted, whole.length)));
 }
 
@@ -166,16 +172,20 @@ export function recordOfFound(id: string, facts: Facts): VolumeRecord {
 export function audited(record: VolumeRecord, facts: Facts, safe: Safeguards = SAFEGUARDS): VolumeRecord {
   const whole = record.copies.filter(({ state }) => state === 'whole');
   const evenOf = ({ node }: VolumeCopy): number | undefined => facts.get(node)?.even;
-  const newest = Math.max(0, ...whole.map((copy) => evenOf(copy) ?? 0));
+  const [newest] = whole
+    .flatMap(({ node }) => facts.get(node) ?? [])
+    .toSorted((a, b) => b.even - a.even || Number(a.isMoved === true) - Number(b.isMoved === true));
   const isEmpty = (copy: VolumeCopy): boolean =>
     safe.isFoundEmpty(evenOf(copy) === 0 && record.formatted === true && copy.from === undefined);
   // While there is a writer, only it marks copies as behind. The last in-sync ones stay, since their files may be put back.
   const mayDemote = record.writer === undefined && whole.some((copy) => !isEmpty(copy));
   const copies = record.copies.map((copy): VolumeCopy => {
-    const even = evenOf(copy);
-    if (copy.state !== 'whole' || even === undefined) return copy;
-    if (mayDemote && (isEmpty(copy) || (even > 0 && even < newest)))
-      return { node: copy.node, state: 'behind', since: even || 1 };
+    const own = facts.get(copy.node);
+    if (copy.state !== 'whole' || own === undefined) return copy;
+    const isProven = own === newest || own.even === 0 || safe.isProven(isInStep(own, newest!));
+    if (mayDemote && (isEmpty(copy) || !isProven)) return { node: copy.node, state: 'behind', since: UNKNOWN };
+    if (mayDemote && own.even > 0 && own.even < newest!.even)
+      return { node: copy.node, state: 'behind', since: own.even };
     const { isEmpty: _before, ...rest } = copy;
     return isEmpty(copy) ? { ...rest, isEmpty: true } : rest;
   });

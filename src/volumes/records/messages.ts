@@ -1,5 +1,5 @@
 /** What a node asks the cluster about replicated volumes, and what it reports of its copies. For an agent a server answers. */
-import type { VolumeRecord } from '#src/volumes/record.ts';
+import type { VerifyProgress, VolumeRecord } from '#src/volumes/record.ts';
 import type { CopyFacts } from './lineage.ts';
 
 export const ASK_METHOD = 'volumes.ask';
@@ -59,6 +59,8 @@ export interface CopyState {
   missing?: Record<string, number>;
   /** Of the writer. */
   state?: string;
+  /** Of the writer, while it carries out `kontiki volume verify`. */
+  verifying?: VerifyProgress | undefined;
 }
 
 /** A copy with writes that the volume in use may not have. */

@@ -1,6 +1,6 @@
 /** Which nodes get the copies of a volume, which copies may be removed, and what the loss of a node would cost. Pure. */
 import { Fault } from '#src/base/fault.ts';
-import { isForBackup, type VolumeRecord, type VolumeCopy } from '#src/volumes/record.ts';
+import { isForBackup, mismatchOf, type VolumeRecord, type VolumeCopy } from '#src/volumes/record.ts';
 import { COPIES_MAX } from './lineage.ts';
 
 /** A copy whose node is away for this long is recreated on another one. */
@@ -115,7 +115,9 @@ export function orderedCopies(record: VolumeRecord, order: CopiesOrder, places: 
       ...(one.nodes && { nodes: one.nodes.filter((node) => node !== remove) }),
     }));
     const kept = without.filter(({ id, nodes }) => nodes?.length !== 0 || !isForBackup(id));
-    return { ...record, copies: left, wanted: left.length, snapshots: kept };
+    const { mismatch: _before, ...rest } = record;
+    const mismatch = mismatchOf({ ...record, copies: left });
+    return { ...rest, ...(mismatch && { mismatch }), copies: left, wanted: left.length, snapshots: kept };
   }
   if (copies.length >= COPIES_MAX) refuse(`it has ${copies.length} copies, which is the limit: remove one first`);
   const { add } = order;
@@ -132,12 +134,14 @@ export function orderedCopies(record: VolumeRecord, order: CopiesOrder, places: 
 }
 
 /** What users should know of a volume's copies. `isThere`: the node answers for its copy. */
-export function costOfLoss({ copies, wanted }: VolumeRecord, isThere: (node: string) => boolean): string {
+export function costOfLoss(record: VolumeRecord, isThere: (node: string) => boolean): string {
+  const { copies, wanted } = record;
   const whole = copies.filter(({ state, isEmpty }) => state === 'whole' && isEmpty !== true);
   if (whole.length === 0)
     return `its data is gone from ${copies.flatMap(({ node, isEmpty }) => (isEmpty === true ? [node] : [])).join(' and ')}`;
   const there = whole.filter(({ node }) => isThere(node));
   if (there.length === 0) return `cannot be used until ${whole.map(({ node }) => node).join(' or ')} is back`;
+  if (mismatchOf(record) !== undefined) return 'its copies differ, so a failover may damage the data';
   if (there.length === 1)
     return `the loss of ${there[0]!.node} loses the data${wanted === 1 ? ' (it has one copy)' : ''}`;
   return there.length === 2 ? 'any node may be lost' : `any ${there.length - 1} nodes may be lost`;

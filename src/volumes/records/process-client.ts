@@ -79,6 +79,8 @@ export function createProcessClient(options: {
   clock: Clock;
   log: Log;
   nodeName: string;
+  /** Of the node's data directory. */
+  incarnation?: string;
   /** The address at which other nodes reach this machine, and the port of the process; 0: any. */
   host: string;
   port: number;
@@ -142,7 +144,7 @@ export function createProcessClient(options: {
 
   function hello(port: number): void {
     const tls = options.certificates();
-    link?.send({ hello: { node: nodeName, tls, listen: port } });
+    link?.send({ hello: { node: nodeName, incarnation: options.incarnation, tls, listen: port } });
     lastSent = { ...lastSent, certificate: tls.cert };
   }
 

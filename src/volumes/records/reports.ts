@@ -1,6 +1,7 @@
 /** What the nodes have reported about their copies of one volume, and what `kontiki volume` says from that. Pure. */
 import {
   isForBackup,
+  mismatchOf,
   snapshotsToKeep,
   type SetAsideView,
   type VolumeRecord,
@@ -63,6 +64,8 @@ export function viewOf(
   const written = rooms.get(writer ?? '')?.states[id];
   const lostSnapshots = snapshots.filter(({ id: name, nodes }) => nodes?.length === 0 && !isForBackup(name));
   const setAside = setAsideOf(record, rooms);
+  const { verifyRequest, verified } = record;
+  const mismatch = mismatchOf(record);
   const undecided = [...rooms].flatMap(([node, { states }]) => {
     const { copy } = states[id] ?? {};
     return copy !== undefined && copy.even > 0 && (isUncompared || !isKnown(copy, record, node)) ? [node] : [];
@@ -77,6 +80,10 @@ export function viewOf(
     ...(record.isFound && { isFound: true }),
     ...(setAside.length > 0 && { setAside }),
     ...(undecided.length > 0 && { undecided }),
+    ...(verifyRequest !== undefined && { verifyRequest }),
+    ...(written?.verifying && { verifying: written.verifying }),
+    ...(verified && { verified }),
+    ...(mismatch && { mismatch }),
     copies: record.copies.map(({ node, state, isEmpty }) => {
       const isThere = rooms.has(node);
       const lacks = state === 'behind' && isThere ? written?.missing?.[node] : undefined;
@@ -124,6 +131,9 @@ export function lostWith(node: string, view: VolumeView, snapshots: 'named' | 'u
   const name = claim ?? id;
   return [
     ...(own?.state === 'whole' && !hasOther && isDeleted !== true ? [`the last whole copy of ${name}`] : []),
+    ...(hasOther && view.mismatch?.nodes.includes(node) === true
+      ? [`a copy of ${name} that differs from another`]
+      : []),
     ...(own?.lastSnapshots ?? []).map(
       (snapshot) => `${snapshots === 'named' ? `the snapshot ${snapshot}` : 'the last copy of a snapshot'} of ${name}`,
     ),

@@ -1,23 +1,45 @@
 /** A volume's copies as its writer sees them: handshakes, excluding failed copies, and the resulting changes to the record. */
-import type { Core, Operation, Peer, WriterRecord } from './core.ts';
-import { type DiskError, type FromCopy, REGION_BYTES, regionsOf, SILENT_MS } from './messages.ts';
+import type { VolumeCopy } from '#src/volumes/record.ts';
+import type { Core, Operation, Peer } from './core.ts';
+import { type DiskError, REGION_BYTES, regionsOf, SILENT_MS, type Welcome } from './messages.ts';
 import { answer, end, forget, missed, readFromOne, sendOperation, settle } from './operations.ts';
+import {
+  afterReturn,
+  afterTakeover,
+  canCompare,
+  expectedOf,
+  isAheadOfVolume,
+  isAheadOfWriter,
+  isRolledBack,
+  newestCopy,
+  provenSince,
+  UNKNOWN,
+} from './proof.ts';
 import { grown } from './snapshot-chain.ts';
 
 /** A copy whose disk has not finished an operation for this long is excluded, if another has finished it. */
 const STUCK_MS = 10_000;
 /** The retry delay for a copy whose disk returned an error. */
 const RETRY_MS = 15_000;
+/** The retry delay for a copy that its node has to set aside. */
+const SET_ASIDE_MS = 2000;
 /** The heartbeat intervals while the volume is in use, and while it is idle. Several fit into a lease (LEASE_MS). */
 const [HEARTBEAT_MS, IDLE_HEARTBEAT_MS] = [1000, 4000];
-
-type Welcome = Extract<FromCopy, { type: 'welcome' }>;
 
 export function newPeer(core: Core, node: string, nowMs: number): Peer {
   const used = [...core.peers.values()].reduce((bits, { bit }) => bits | bit, 0);
   const bit = ~used & (used + 1);
   const peer: Peer = {
-    ...{ node, bit, session: 0, link: 'none', isWhole: false, retryMs: 0, beatMs: 0, leaseMs: 0 },
+    node,
+    bit,
+    session: 0,
+    link: 'none',
+    isWhole: false,
+    retryMs: 0,
+    beatMs: 0,
+    leaseMs: 0,
+    toCompare: new Set(),
+    differences: new Map(),
     confirmedMs: -Infinity,
     silentSinceMs: nowMs,
   };
@@ -31,7 +53,7 @@ export function greet(core: Core, peer: Peer, nowMs: number): void {
   peer.link = 'greeted';
   peer.beatMs = nowMs;
   peer.silentSinceMs ??= nowMs;
-  core.send(peer, { type: 'hello' });
+  core.send(peer, { type: 'hello', wantsProof: true });
   // Pods do not wait for a copy that is not connected. It gets the missed writes when it is filled.
   if ((core.counting & peer.bit) === 0) forget(core, peer, nowMs);
 }
@@ -52,16 +74,30 @@ export function leave(core: Core, peer: Peer, nowMs: number): void {
   if (!isGreeted && core.state === 'serving' && peer.trouble === undefined) greet(core, peer, nowMs);
 }
 
-function postpone(peer: Peer, nowMs: number): void {
+function postpone(peer: Peer, nowMs: number, delayMs = RETRY_MS): void {
   peer.trouble = 'failed';
-  peer.retryMs = nowMs + RETRY_MS;
+  peer.retryMs = nowMs + delayMs;
 }
 
 /** A copy has reconnected while the volume is in use. */
 export function returned(core: Core, peer: Peer, welcome: Welcome, nowMs: number): void {
   const isEmpty = core.safe.isEmpty(welcome.even);
   core.isDue = true;
-  if ((welcome.lost || isEmpty) && (peer.isWhole || peer.joining === 'asked')) {
+  peer.hasReturned = true;
+  if (isAheadOfVolume(core.entryOf(peer), welcome)) {
+    // It gets no write until its node has set it aside.
+    postpone(peer, nowMs, SET_ASIDE_MS);
+    peer.todo = undefined;
+    leave(core, peer, nowMs);
+    return;
+  }
+  if (isAheadOfWriter(welcome, core, peer.isWhole ? peer.expected : undefined)) {
+    end(core, 'replaced');
+    return;
+  }
+  peer.isUnproven ||= !core.safe.isProven(!isRolledBack(welcome, peer.expected));
+  peer.expected = expectedOf(welcome);
+  if ((welcome.lost || isEmpty || peer.isUnproven) && (peer.isWhole || peer.joining === 'asked')) {
     // It lacks acknowledged writes, so it is first marked as behind in the record, then filled.
     peer.link = 'none';
     peer.trouble = 'lost';
@@ -72,21 +108,32 @@ export function returned(core: Core, peer: Peer, welcome: Welcome, nowMs: number
   // Regions that it was already filled with have a mark there, unless its files were lost since.
   const isGone = (mark: number, region: number): boolean =>
     mark > 0 && !(welcome.marks[region]! > 0) && todo?.has(region) === false;
-  const hasLost = welcome.lost || (isEmpty && core.marks.some(isGone));
+  const hasLost = welcome.lost || peer.isUnproven || (isEmpty && core.marks.some(isGone));
   if (hasLost) {
     peer.joining = undefined;
     core.count();
   }
-  if (!peer.isWhole && (hasLost || todo === undefined)) {
-    const since = isEmpty ? 1 : (core.record.copies.find(({ node }) => node === peer.node)?.since ?? 1);
-    const own = core.safe.marksOfReturned(welcome.marks);
-    peer.todo = new Set();
-    for (let region = 0; region < core.marks.length; region += 1)
-      if (core.marks[region]! >= since || (own[region] ?? 0) >= since) peer.todo.add(region);
-  }
+  if (!peer.isWhole && (hasLost || todo === undefined)) planResync(core, peer, welcome);
   beat(core, peer, nowMs);
   for (const operation of core.operations.values())
     if ((operation.waiting & peer.bit) !== 0) sendOperation(core, peer, operation);
+}
+
+/** Lists the regions that a copy may lack: those written since the state that it proves, or else all that were ever written. */
+function planResync(core: Core, peer: Peer, welcome: Welcome): void {
+  const entry = core.entryOf(peer);
+  const proven = provenSince(entry, welcome, core.safe);
+  const since = core.safe.isEmpty(welcome.even) || peer.isUnproven === true ? UNKNOWN : proven;
+  const own = core.safe.marksOfReturned(welcome.marks);
+  peer.isUnproven = false;
+  peer.todo = new Set();
+  peer.toCompare.clear();
+  peer.differences.clear();
+  for (let region = 0; region < core.marks.length; region += 1) {
+    const ownMark = own[region] ?? 0;
+    if (core.marks[region]! >= since || ownMark >= since) peer.todo.add(region);
+    if (since === UNKNOWN && ownMark > 0 && canCompare(welcome)) peer.toCompare.add(region);
+  }
 }
 
 /** The region is copied again, if another copy has it. */
@@ -120,6 +167,12 @@ export interface Refusal {
 export function refusedByDisk(core: Core, { peer, operation, error }: Refusal, nowMs: number): void {
   const isRead = operation.data === undefined && (operation.type === 'read' || operation.type === 'fill');
   core.isDue = true;
+  if (operation.comparison !== undefined) {
+    operation.comparison.sides.find((side) => side.peer === peer)!.hasFailed = true;
+    operation.waiting &= ~peer.bit;
+    settle(core, operation, nowMs);
+    return;
+  }
   if (isRead && core.state === 'serving') {
     // Another copy has the block, and this one gets it from there.
     const [first, last] = regionsOf(operation.at, operation.length);
@@ -193,7 +246,7 @@ export const isConfirmed = ({ confirmedMs }: Peer, nowMs: number): boolean => no
 /** While a copy waits to be marked as behind, those that stay in sync are asked at once. */
 export function askForConfirmation(core: Core, nowMs: number): void {
   const whole = [...core.peers.values()].filter(({ isWhole }) => isWhole);
-  if (!whole.some((peer) => core.isGone(peer))) return;
+  if (core.state !== 'greeting' && !whole.some((peer) => core.isGone(peer))) return;
   for (const peer of whole) {
     const isAsked = peer.beatMs > peer.confirmedMs && nowMs - peer.beatMs < HEARTBEAT_MS;
     if (peer.link === 'here' && !core.isGone(peer) && !isConfirmed(peer, nowMs) && !isAsked) beat(core, peer, nowMs);
@@ -210,30 +263,33 @@ export function mayLackAll(core: Core, { welcome }: Peer): boolean {
  * The copies as the record should list them: without those that are gone, and with those that are in sync again. Undefined if
  * unchanged.
  */
-export function desiredCopies(
-  core: Core,
-  nowMs: number,
-): { copies: WriterRecord['copies']; joined: Peer[] } | undefined {
+export function desiredCopies(core: Core, nowMs: number): { copies: VolumeCopy[]; joined: Peer[] } | undefined {
   const peers = [...core.peers.values()];
   // The last in-sync copy is never marked as behind. After a pause of this process, the others may be gone unnoticed.
   const isSafe = peers.some(
     (peer) =>
       peer.isWhole && peer.link === 'here' && isConfirmed(peer, nowMs) && !core.isGone(peer) && !mayLackAll(core, peer),
   );
-  const even = Math.max(...peers.map(({ isWhole, link, welcome }) => (isWhole && link === 'here' ? welcome!.even : 0)));
-  const since = core.state === 'greeting' ? even : core.syncedMark;
+  const staying = peers.filter((peer) => peer.isWhole && peer.link === 'here' && !core.isGone(peer));
+  const source = core.state === 'greeting' && isSafe ? newestCopy(staying, core.node).welcome : undefined;
+  const hasHeardAll = peers.every((peer) => !peer.isWhole || staying.includes(peer));
   const joined: Peer[] = [];
   let isOther = false;
-  const copies = core.record.copies.map((copy): WriterRecord['copies'][number] => {
+  const copies = core.record.copies.map((copy): VolumeCopy => {
     const { node } = copy;
     const peer = core.peers.get(node)!;
     if (peer.isWhole) {
       if (!isSafe || !core.isGone(peer)) return copy;
       isOther = true;
-      const lacksAll = peer.trouble === 'lost' && core.safe.isEmpty(peer.welcome!.even);
-      return { node, state: 'behind', since: lacksAll ? 1 : since };
+      return excludedEntry(core, peer, source);
     }
-    if (peer.joining !== 'ready' && peer.joining !== 'asked') return copy;
+    if (peer.joining !== 'ready' && peer.joining !== 'asked') {
+      let corrected = copy;
+      if (source !== undefined && hasHeardAll) corrected = afterTakeover(copy, source);
+      else if (core.state === 'serving' && peer.hasReturned === true) corrected = afterReturn(copy, peer.welcome!);
+      isOther ||= corrected !== copy;
+      return corrected;
+    }
     // If marking the copy as in sync was requested and it has gone since, a change that keeps it out replaces that request.
     isOther = true;
     if (core.isGone(peer)) return copy;
@@ -241,6 +297,21 @@ export function desiredCopies(
     return { node, state: 'whole' };
   });
   return isOther ? { copies, joined } : undefined;
+}
+
+/** The record's entry for a copy that is no longer in sync. `source`: the newest copy, during a takeover. */
+function excludedEntry(
+  core: Core,
+  { node, trouble, welcome, isUnproven }: Peer,
+  source: Welcome | undefined,
+): VolumeCopy {
+  const isKnownOlder = trouble === 'lost';
+  if (isKnownOlder && (isUnproven === true || core.safe.isEmpty(welcome!.even)))
+    return { node, state: 'behind', since: UNKNOWN };
+  if (source === undefined) return { node, state: 'behind', since: Math.max(UNKNOWN, core.durableMark) };
+  // The copy may have missed the source's last `even` mark, but not the one before it.
+  const since = source.isMoved === true ? UNKNOWN : Math.max(UNKNOWN, source.floor ?? source.even);
+  return { node, state: 'behind', since, continuedFrom: source.even };
 }
 
 /** Reconciles the peers with the record. Returns those that were removed, are no longer in sync, and are new. */
@@ -257,6 +328,7 @@ export function meet(core: Core, nowMs: number): { gone: Peer[]; left: Peer[]; a
     if (peer.isWhole) peer.joining = undefined;
     else if (wasWhole) {
       peer.todo = undefined;
+      peer.hasReturned = false;
       left.push(peer);
     } else if (joining === 'asked') {
       // Another change to the record came first.

@@ -15,7 +15,28 @@ export interface CopyHead {
   life: string;
   /** Nodes whose writers may still believe that they are the only one. */
   writers: string[];
+  /** The `even` mark that all in-sync copies had when this one got its own. Absent after a writer of an earlier release. */
+  floor?: number | undefined;
+  /** The identity of its files and its node when it was last in sync. Absent in copies of earlier releases. */
+  origin?: string | undefined;
 }
+
+/**
+ * How far a copy has come since its `even` mark (proof.ts). It is written before each response, and never synced: within one boot
+ * it is exact, and after a power cut it may be older.
+ */
+export interface Progress {
+  /** The boot in which it was written, or SYNC_FAILED. */
+  life: string;
+  /** Counts the writes and flushes that it has acknowledged. */
+  acknowledged: number;
+  /** The last flush that it has finished. */
+  flushGeneration: number;
+  flushId: number;
+}
+
+/** In place of a boot: acknowledged writes may be gone although the machine kept running. It lasts until the next `even` mark. */
+const SYNC_FAILED = 'sync failed';
 
 /** Sequential writes find the next region already marked: this many are marked ahead, for small writes and for large ones. */
 const [AHEAD_SMALL, AHEAD_LARGE] = [4, 32];
@@ -24,13 +45,15 @@ const SMALL_BYTES = 64 * 1024;
 /**
  * `note` durably writes the header and the marks of regions. `fresh` regions had no mark and get small writes, so the disk
  * may preallocate them. With `snapshot`, the snapshot is taken first; the result has data if the copy keeps it. `sync` makes
- * all finished writes durable.
+ * all finished writes durable. `rewrite` reads a region and writes it back; one that cannot be read is left alone.
  */
 export type DiskWork = { id: number } & (
   | { type: 'note'; head: CopyHead; marks: [region: number, mark: number][]; fresh: number[]; snapshot?: NewSnapshot }
   | { type: 'write'; at: number; data: Uint8Array }
   | { type: 'zero'; at: number; length: number }
   | { type: 'read'; at: number; length: number }
+  | { type: 'checksums'; at: number; length: number; isQuick: boolean }
+  | { type: 'rewrite'; region: number }
   | { type: 'sync' }
 );
 
@@ -43,6 +66,8 @@ export interface NewSnapshot {
 export interface CopyOutput {
   messages: { to: string; message: FromCopy }[];
   work: DiskWork[];
+  /** To be written before the messages are sent. */
+  progress?: Progress;
 }
 
 type SessionMessage = Exclude<ToCopy, { type: 'hello' | 'beat' }>;
@@ -50,10 +75,20 @@ type Noted = Extract<ToCopy, { type: 'hello' | 'write' | 'even' | 'bye' }>;
 
 export class Copy {
   readonly #bootId: string;
+  #origin: string | undefined;
   readonly #safe: Safeguards;
+  readonly #progress: Progress;
   #head: CopyHead;
   #marks: Float64Array;
   #lost: boolean;
+  /**
+   * A sync has failed since the last handshake. Linux then marks the pages as clean: they may turn into older data at any time, and the
+   * next sync succeeds without them. The error may not have reached the writer, so until a handshake has said `lost` nothing is
+   * confirmed, and nothing that was read is sent.
+   */
+  #isUnreliable = false;
+  /** Regions that may be in the page cache only, since a failed sync. They are written again before the next handshake. */
+  #toRewrite: number[] = [];
   #session = 0;
   /** The node of the newest writer. */
   #writer = '';
@@ -75,25 +110,31 @@ export class Copy {
 
   /**
    * `stored` is undefined for a new, empty copy. `life` changes whenever unsynced writes may be lost: with each boot of the
-   * machine, not with each start of the process.
+   * machine, not with each start of the process. `origin` changes when the files are replaced or the node gets a new identity.
    */
   constructor(options: {
     stored?: { head: CopyHead; marks: Float64Array };
+    progress?: Progress | undefined;
     regions: number;
     life: string;
+    origin?: string | undefined;
     nowMs: number;
     safeguards?: Safeguards;
   }) {
-    const { stored, regions, life, nowMs } = options;
+    const { stored, progress, regions, life, origin, nowMs } = options;
     this.#bootId = life;
+    this.#origin = origin;
+    this.#progress = { life: '', acknowledged: 0, flushGeneration: 0, flushId: 0, ...(stored && progress) };
     this.#safe = options.safeguards ?? SAFEGUARDS;
     this.#head = stored?.head ?? { generation: 0, even: 0, life, writers: [] };
+    if (this.#head.origin === undefined) this.#head = { ...this.#head, origin };
     this.#marks = new Float64Array(Math.max(regions, stored?.marks.length ?? 0));
     if (stored !== undefined) this.#marks.set(stored.marks);
-    const { even, writers } = this.#head;
-    this.#lost = this.#safe.hasLost(this.#head.life !== life && this.#marks.some((mark) => mark >= even && mark > 0));
+    const isInterrupted = this.#head.life !== life || this.#progress.life === SYNC_FAILED;
+    this.#lost = this.#safe.hasLost(isInterrupted && this.#unsettledRegions().length > 0);
+    if (this.#progress.life === SYNC_FAILED) this.#toRewrite = this.#unsettledRegions();
     // Leases granted before the restart are forgotten, and the last may have been a moment ago.
-    for (const node of writers) this.#leases.set(node, nowMs + this.#safe.leaseAfterStartMs(LEASE_MS));
+    for (const node of this.#head.writers) this.#leases.set(node, nowMs + this.#safe.leaseAfterStartMs(LEASE_MS));
   }
 
   receive(from: string, message: ToCopy, nowMs: number): void {
@@ -103,8 +144,10 @@ export class Copy {
       return;
     }
     if (message.type === 'hello') {
-      if (message.generation === generation && message.session <= this.#session) return;
-      this.#acceptWriter(from, message, nowMs);
+      const { session } = message;
+      if (message.generation > generation || session > this.#session) this.#acceptWriter(from, message, nowMs);
+      else if (message.wantsProof === true)
+        this.#out.messages.push({ to: from, message: { type: 'refused', generation, session } });
       return;
     }
     if (!this.#isCurrent(message)) return;
@@ -113,6 +156,9 @@ export class Copy {
       this.#reply({ type: 'beat', session: message.session, sentMs: message.sentMs });
     } else if (message.type === 'read') {
       this.#start({ id: this.#nextId++, type: 'read', at: message.at, length: message.length }, [message]);
+    } else if (message.type === 'checksums') {
+      const { at, length, isQuick } = message;
+      this.#start({ id: this.#nextId++, type: 'checksums', at, length, isQuick }, [message]);
     } else if (message.type === 'flush') {
       this.#unsynced.push({ message, after: this.#lastWrite });
       this.#sync();
@@ -134,24 +180,33 @@ export class Copy {
     const work = this.#work.get(id);
     if (work === undefined) return;
     this.#work.delete(id);
-    const { data, error } = result;
+    if (work.type === 'rewrite') {
+      this.#rewritten(result.error);
+      return;
+    }
+    const isWrite = work.type === 'write' || work.type === 'zero';
+    const isVoid = this.#isUnreliable && !isWrite && work.type !== 'note';
+    const { data, error }: typeof result = isVoid ? { error: 'failed' } : result;
     // It is unknown what a failed sync dropped.
     if (error !== undefined && work.type === 'sync') {
-      this.#lost = true;
+      this.#lost = this.#isUnreliable = true;
+      this.#toRewrite = this.#unsettledRegions();
+      this.#progress.life = SYNC_FAILED;
+      this.#out.progress = this.#progress;
       this.#head = { ...this.#head, life: '' };
     }
     if (work.type === 'note') {
       this.#isNoting = false;
       if (error === undefined) for (const [region, mark] of work.marks!) this.#marks[region] = mark;
     }
-    const isWrite = work.type === 'write' || work.type === 'zero';
     if (isWrite) this.#writing -= 1;
     if (work.type === 'sync') this.#isSyncing = false;
     for (const message of work.for) {
       if (isWrite || error !== undefined) this.#unwritten.delete(message);
       if (!this.#isCurrent(message)) continue;
+      if (error === undefined && (isWrite || work.type === 'sync')) this.#count(message);
       if (message.type === 'hello') {
-        if (error === undefined) this.#welcome(nowMs);
+        if (error === undefined) this.#welcome(message, nowMs);
       } else if (message.type === 'write' && work.type === 'note' && error === undefined) this.#write(message);
       else if (message.type !== 'beat')
         this.#reply({
@@ -174,6 +229,16 @@ export class Copy {
 
   get head(): CopyHead {
     return this.#head;
+  }
+
+  /** Its node may get a new identity while the copy is open. */
+  set origin(origin: string) {
+    this.#origin = origin;
+  }
+
+  /** Whether its files or its node have changed identity since it was last in sync. */
+  get isMoved(): boolean {
+    return this.#head.even > 0 && this.#head.origin !== this.#origin;
   }
 
   /** Of all regions. */
@@ -200,6 +265,33 @@ export class Copy {
 
   #isCurrent({ generation, session }: ToCopy): boolean {
     return this.#safe.isCurrent(generation === this.#head.generation && session === this.#session);
+  }
+
+  /** The regions that were written since the `even` mark. */
+  #unsettledRegions(): number[] {
+    const marks = this.#marks;
+    return [...marks.keys()].filter((region) => marks[region]! > 0 && marks[region]! >= this.#head.even);
+  }
+
+  /** After an error the handshake is dropped, and the writer's next one starts over. */
+  #rewritten(error: DiskError | undefined): void {
+    this.#writing -= 1;
+    if (error !== undefined) {
+      this.#toRewrite = this.#unsettledRegions();
+      this.#unnoted = [];
+    }
+    this.#note();
+  }
+
+  #count(message: ToCopy): void {
+    const progress = this.#progress;
+    if (progress.life !== SYNC_FAILED) progress.life = this.#bootId;
+    progress.acknowledged += 1;
+    if (message.type === 'flush') {
+      progress.flushGeneration = message.generation;
+      progress.flushId = message.id;
+    }
+    this.#out.progress = progress;
   }
 
   #reply(message: FromCopy): void {
@@ -234,8 +326,17 @@ export class Copy {
     this.#note();
   }
 
-  #welcome(nowMs: number): void {
+  #welcome({ wantsProof }: Extract<ToCopy, { type: 'hello' }>, nowMs: number): void {
     const others = [...this.#leases].filter(([node]) => node !== this.#writer).map(([, untilMs]) => untilMs - nowMs);
+    this.#isUnreliable = this.#toRewrite.length > 0;
+    const { life, ...progress } = this.#progress;
+    const { floor } = this.#head;
+    const proof = {
+      ...progress,
+      ...(floor !== undefined && { floor }),
+      isMoved: this.isMoved,
+      isRebooted: life !== this.#bootId,
+    };
     this.#reply({
       type: 'welcome',
       session: this.#session,
@@ -243,6 +344,7 @@ export class Copy {
       marks: this.#marks.slice(),
       lost: this.#lost,
       busyMs: Math.max(0, ...others),
+      ...(wantsProof === true && proof),
     });
   }
 
@@ -255,9 +357,19 @@ export class Copy {
   /** Records on disk which regions are about to change, before they do; otherwise a power cut would leave that unknown. */
   #note(): void {
     if (this.#isNoting || this.#unnoted.length === 0) return;
-    if (this.#unnoted[0]!.type === 'hello' && this.#safe.mustWaitFor(this.#writing) > 0) return;
-    const messages = this.#unnoted;
-    this.#unnoted = [];
+    if (this.#unnoted[0]!.type === 'hello') {
+      if (this.#safe.mustWaitFor(this.#writing) > 0) return;
+      const region = this.#toRewrite.pop();
+      if (region !== undefined) {
+        this.#writing += 1;
+        this.#start({ id: this.#nextId++, type: 'rewrite', region }, []);
+        return;
+      }
+    }
+    const messages: Noted[] = [];
+    for (const message of this.#unnoted.splice(0))
+      if (message.type !== 'even' || !this.#isUnreliable) messages.push(message);
+      else this.#reply({ type: 'done', session: message.session, id: message.id, error: 'failed' });
     const marks = new Map<number, number>();
     let snapshot: NewSnapshot | undefined;
     const fresh = new Set<number>();
@@ -265,8 +377,13 @@ export class Copy {
       if (message.type === 'even') {
         if (message.data !== undefined) snapshot = { mark: message.even + 1, about: message.data };
         this.#keepHot(message, marks);
-        this.#head = { ...this.#head, even: message.even, life: this.#bootId };
+        const { even, floor } = message;
+        this.#head = { ...this.#head, even, floor, life: this.#bootId, origin: this.#origin };
         this.#lost = false;
+        if (this.#progress.life === SYNC_FAILED) {
+          this.#progress.life = this.#bootId;
+          this.#out.progress = this.#progress;
+        }
       } else if (message.type === 'bye') {
         this.#leases.delete(this.#writer);
         this.#head = { ...this.#head, writers: [...this.#leases.keys()] };
@@ -311,7 +428,10 @@ export class Copy {
     if (ready.length === 0) return;
     const messages = ready.map(({ message }) => message);
     if (!this.#safe.mustSync()) {
-      for (const { session, id } of messages) this.#reply({ type: 'done', session, id });
+      for (const message of messages) {
+        this.#count(message);
+        this.#reply({ type: 'done', session: message.session, id: message.id });
+      }
       return;
     }
     this.#isSyncing = true;

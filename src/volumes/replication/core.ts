@@ -1,18 +1,20 @@
 /**
  * The state of a volume's writer: the record, its copies, and the operations in flight. These files change it: operations.ts
  * (requests and their order), copies.ts (connected and excluded copies), marks-and-resync.ts (what is in sync, and what each copy
- * lacks), takeover.ts (until it serves). They call each other only in this order; work that an earlier one leaves for a later
+ * lacks), takeover.ts (until it serves), verification.ts (whether in-sync copies are equal). They call each other only in this order; work that an earlier one leaves for a later
  * one sets `isDue`, and writer.ts runs it.
  */
-import { type DiskError, firstMark, type FromCopy, REGION_BYTES, type ToCopy } from './messages.ts';
+import type { VolumeCopy, VolumeRecord } from '#src/volumes/record.ts';
+import { type DiskError, firstMark, REGION_BYTES, type ToCopy, type Welcome } from './messages.ts';
+import type { Expected } from './proof.ts';
 import type { Safeguards } from './safeguards.ts';
 
 /** The part of the record (`src/volumes/record.ts`) that the protocol uses. */
-export interface WriterRecord {
+export interface WriterRecord extends Pick<VolumeRecord, 'verifyRequest' | 'verified' | 'mismatch'> {
   bytes: number;
   generation: number;
   writer?: string;
-  copies: { node: string; state: 'whole' | 'behind'; since?: number }[];
+  copies: VolumeCopy[];
   formatted?: boolean;
   revision?: number;
 }
@@ -65,18 +67,47 @@ export interface Peer {
   confirmedMs: number;
   /** Until then it guarantees that no other writer has started. */
   leaseMs: number;
-  welcome?: Extract<FromCopy, { type: 'welcome' }>;
+  welcome?: Welcome;
+  /** What it must show at its next handshake. */
+  expected?: Expected | undefined;
+  /** `welcome` is from a handshake while the writer served, and after the copy fell behind. */
+  hasReturned?: boolean;
+  /** It has failed a proof, and its comparison has not begun yet. */
+  isUnproven?: boolean;
   /** The regions in which it may differ; undefined until it has accepted the writer. */
   todo?: Set<number> | undefined;
+  /** Of those, the regions that are compared first, and for those that were, the ranges that differ. All others are sent whole. */
+  readonly toCompare: Set<number>;
+  readonly differences: Map<number, ByteRange[]>;
+}
+
+export interface ByteRange {
+  at: number;
+  length: number;
+}
+
+/** A request for the checksums of one region on several copies, between the same two writes. */
+export interface Comparison {
+  readonly purpose: 'resync' | 'verification';
+  readonly region: number;
+  readonly isQuick: boolean;
+  /** For a resync: the source, then the target. */
+  readonly sides: { readonly peer: Peer; readonly session: number; checksums?: Uint8Array; hasFailed?: boolean }[];
 }
 
 export interface Wanted {
-  /** The last three are the writer's own operations: `fill` copies a region, and `even` and `bye` notify the copies. */
-  readonly type: 'write' | 'read' | 'flush' | 'fill' | 'even' | 'bye';
+  /**
+   * The last four are the writer's own operations: `fill` copies a region, `compare` collects its checksums, and `even` and `bye`
+   * notify the copies.
+   */
+  readonly type: 'write' | 'read' | 'flush' | 'fill' | 'compare' | 'even' | 'bye';
   readonly at: number;
   readonly length: number;
   data?: Uint8Array | undefined;
   readonly request?: number;
+  readonly comparison?: Comparison;
+  /** Of a `fill` of less than a region: the copy that lacks just this range. */
+  readonly target?: Peer;
 }
 
 export interface Operation extends Wanted {
@@ -146,6 +177,8 @@ export class Core {
   pendingSnapshot: { request: number; about: Uint8Array; nodes: string[]; hasBegun: boolean } | undefined;
   /** Regions that are copied to those that lack them. */
   readonly filling = new Set<number>();
+  /** Comparisons that have ended, and wait to be evaluated. */
+  readonly compared: Record<Comparison['purpose'], Comparison[]> = { resync: [], verification: [] };
   /** Regions that no in-sync copy could read, with the time of the next attempt to copy them. */
   readonly unreadable = new Map<number, number>();
 
@@ -165,6 +198,17 @@ export class Core {
   send(peer: Peer, message: Without<ToCopy>): void {
     const { generation } = this.record;
     this.out.messages.push({ to: peer.node, message: { ...message, generation, session: peer.session } });
+  }
+
+  /** The last region may be shorter than the others. */
+  rangeOf(region: number): ByteRange {
+    const at = region * REGION_BYTES;
+    return { at, length: Math.min(REGION_BYTES, this.record.bytes - at) };
+  }
+
+  /** The copy's entry in the record. */
+  entryOf({ node }: Peer): VolumeCopy {
+    return this.record.copies.find((copy) => copy.node === node)!;
   }
 
   isGone({ bit, trouble }: Peer): boolean {

@@ -2,9 +2,11 @@
  * Marks track what may differ between copies (core.ts). The writer starts a new one every few seconds, and fills copies that
  * are behind.
  */
-import type { Core, Peer } from './core.ts';
-import { REGION_BYTES } from './messages.ts';
-import { begin, release, settleFlushes } from './operations.ts';
+import { assert } from '#src/base/fault.ts';
+import type { Comparison, Core, Peer } from './core.ts';
+import { differingRanges } from './differences.ts';
+import { begin, beginComparison, caughtUp, release, settleFlushes } from './operations.ts';
+import { canCompare } from './proof.ts';
 
 /** The interval of new marks, if something was written. */
 const MARK_MS = 5000;
@@ -19,20 +21,25 @@ export function beginMark(core: Core, nowMs: number): void {
   core.markedMs = nowMs;
   core.isDirty = false;
   if (core.pendingSnapshot !== undefined) core.pendingSnapshot.hasBegun = true;
-  for (const peer of core.peers.values()) if (mayJoin(peer)) peer.joining = 'marking';
+  for (const peer of core.peers.values()) if (mayJoin(core, peer)) peer.joining = 'marking';
   core.count();
   core.markPhase = 'writes';
   core.isDue = true;
 }
 
-/** A copy that has been filled joins with a new mark. */
-function mayJoin({ isWhole, link, joining, todo, trouble }: Peer): boolean {
-  return !isWhole && link === 'here' && joining === undefined && todo?.size === 0 && trouble === undefined;
+/**
+ * A copy that has been filled joins with a new mark. `continuedFrom` must have left the record first: with the new mark, the next
+ * writer would take the copy for newer than the volume.
+ */
+function mayJoin(core: Core, peer: Peer): boolean {
+  const { isWhole, link, joining, todo, trouble } = peer;
+  const isFilled = !isWhole && link === 'here' && joining === undefined && todo?.size === 0 && trouble === undefined;
+  return isFilled && core.entryOf(peer).continuedFrom === undefined;
 }
 
 export function tickMarks(core: Core, nowMs: number): void {
   if (core.state !== 'serving') return;
-  const isFilled = [...core.peers.values()].some((peer) => mayJoin(peer));
+  const isFilled = [...core.peers.values()].some((peer) => mayJoin(core, peer));
   if (isFilled || (core.isDirty && nowMs - core.markedMs >= MARK_MS)) beginMark(core, nowMs);
 }
 
@@ -42,6 +49,7 @@ export function stepMark(core: Core, nowMs: number): void {
     core.markPhase = 'flush';
     begin(core, { type: 'flush', at: 0, length: 0 }, nowMs);
   } else if (core.markPhase === 'flushed') {
+    assert(core.syncedMark < core.mark, `the mark ${core.mark} does not follow the synced mark ${core.syncedMark}`);
     core.syncedMark = core.mark;
     core.markPhase = 'even';
     const snapshot = core.pendingSnapshot?.hasBegun === true ? core.pendingSnapshot : undefined;
@@ -93,12 +101,14 @@ function isOlderDone(core: Core): boolean {
 
 /** Copies regions to the copies that lack them, with less concurrency while the Pods are busy. */
 export function fill(core: Core, nowMs: number): void {
+  for (const comparison of core.compared.resync.splice(0)) narrow(core, comparison);
   if (core.state !== 'evening' && core.state !== 'serving') return;
   const peers = [...core.peers.values()];
   const sources = peers.filter((peer) => peer.isWhole && peer.link === 'here' && !core.isGone(peer));
   const most = core.requests > 0 && core.state === 'serving' ? FILLS_BUSY : FILLS_IDLE;
   if (sources.length === 0) return;
-  for (const { link, todo, trouble, isWhole } of peers) {
+  for (const peer of peers) {
+    const { link, todo, trouble, isWhole } = peer;
     if (link !== 'here' || trouble !== undefined || todo === undefined) continue;
     if (core.state === 'evening' && !isWhole) continue;
     for (const region of todo) {
@@ -107,8 +117,31 @@ export function fill(core: Core, nowMs: number): void {
       if (nowMs < (core.unreadable.get(region) ?? 0)) continue;
       core.unreadable.delete(region);
       core.filling.add(region);
-      const at = region * REGION_BYTES;
-      begin(core, { type: 'fill', at, length: Math.min(REGION_BYTES, core.record.bytes - at) }, nowMs);
+      const comparable = sources.filter((source) => !source.todo!.has(region) && canCompare(source.welcome!));
+      const source = comparable.find(({ node }) => node === core.node) ?? comparable[0];
+      const [range] = peer.differences.get(region) ?? [];
+      if (peer.toCompare.has(region) && source !== undefined)
+        beginComparison(core, { purpose: 'resync', region, isQuick: false, peers: [source, peer] }, nowMs);
+      else if (range === undefined) begin(core, { type: 'fill', ...core.rangeOf(region) }, nowMs);
+      else begin(core, { type: 'fill', ...range, target: peer }, nowMs);
     }
   }
+}
+
+/** Reduces what a copy lacks of a region to the blocks that differ. Without both checksums it gets the whole region. */
+function narrow(core: Core, { region, sides }: Comparison): void {
+  core.filling.delete(region);
+  const isCurrent = sides.every(({ peer, session }) => peer.link === 'here' && peer.session === session);
+  const [source, target] = sides;
+  const { peer } = target!;
+  if (!isCurrent || !peer.toCompare.delete(region)) return;
+  if (source!.checksums === undefined || target!.checksums === undefined) return;
+  const whole = core.rangeOf(region);
+  const ranges = differingRanges(whole, source!.checksums, target!.checksums);
+  // The region needs the mark of its last write even if it is equal: this copy may become the source of a partial resync.
+  // A write without bytes sets it.
+  if (ranges.length === 0 && peer.welcome!.marks[region]! < core.marks[region]!)
+    ranges.push({ at: whole.at, length: 0 });
+  if (ranges.length === 0) caughtUp(peer, region);
+  else peer.differences.set(region, ranges);
 }

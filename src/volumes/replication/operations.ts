@@ -2,8 +2,9 @@
  * A writer's operations, requested or its own: the order in which they start, which copies must answer, and when they
  * complete.
  */
-import type { Answer, Core, EndReason, Operation, Peer, Wanted } from './core.ts';
+import type { Answer, Comparison, Core, EndReason, Operation, Peer, Wanted } from './core.ts';
 import { type DiskError, REGION_BYTES, regionsOf } from './messages.ts';
+import { canCompare } from './proof.ts';
 
 /** While Pods write, copies mark this many regions in advance. After a crash the next writer compares them too. */
 const HOT_REGIONS = 256;
@@ -36,6 +37,16 @@ export function begin(core: Core, wanted: Wanted, nowMs: number): void {
   else hold(core, operation, nowMs);
 }
 
+/** Asks these copies for the checksums of a region. The result arrives in `core.compared`. */
+export function beginComparison(
+  core: Core,
+  { peers, ...about }: Omit<Comparison, 'sides'> & { peers: readonly Peer[] },
+  nowMs: number,
+): void {
+  const comparison = { ...about, sides: peers.map((peer) => ({ peer, session: peer.session })) };
+  begin(core, { type: 'compare', ...core.rangeOf(about.region), comparison }, nowMs);
+}
+
 /**
  * It waits for acknowledged writes that may still be batched in the links (`mayWait`); a heartbeat flushes them and their
  * responses.
@@ -63,8 +74,8 @@ function mayStart(core: Core, operation: Operation): boolean {
 
 /** Reads wait too: a write in flight may be on one copy, and not on the next one that is read. */
 function mustFollow(core: Core, operation: Operation, other: Operation): boolean {
-  if (other.type !== 'write' && other.type !== 'fill') return false;
-  if (operation.type === 'read' && other.type === 'fill') return false;
+  if (other.type !== 'write' && other.type !== 'fill' && other.type !== 'compare') return false;
+  if (operation.type === 'read' && other.type !== 'write') return false;
   const overlaps = operation.at < other.at + other.length && other.at < operation.at + operation.length;
   return overlaps && core.safe.mustFollow();
 }
@@ -85,6 +96,15 @@ function start(core: Core, operation: Operation, nowMs: number): void {
   operation.sentMs = nowMs;
   if (type === 'read' || type === 'fill') {
     readFromOne(core, operation, nowMs);
+    return;
+  }
+  if (operation.comparison !== undefined) {
+    for (const { peer } of operation.comparison.sides) {
+      if (peer.link !== 'here' || core.peers.get(peer.node) !== peer) continue;
+      operation.waiting |= peer.bit;
+      sendOperation(core, peer, operation);
+    }
+    settle(core, operation, nowMs);
     return;
   }
   operation.waiting = core.counting;
@@ -124,8 +144,9 @@ export function readFromOne(core: Core, operation: Operation, nowMs: number): vo
 export function sendOperation(
   core: Core,
   peer: Peer,
-  { id, type, at, length, data, mark, isAnswered }: Operation,
+  { id, type, at, length, data, mark, isAnswered, comparison }: Operation,
 ): void {
+  if (peer.expected !== undefined) peer.expected.acknowledgedAtMost += 1;
   if (type === 'write' || (type === 'fill' && data !== undefined))
     core.send(peer, {
       type: 'write',
@@ -137,10 +158,12 @@ export function sendOperation(
       ...(isAnswered && { mayWait: true }),
     });
   else if (type === 'read' || type === 'fill') core.send(peer, { type: 'read', id, at, length });
+  else if (type === 'compare') core.send(peer, { type: 'checksums', id, at, length, isQuick: comparison!.isQuick });
   else if (type === 'even') {
     // A snapshot would have to save them immediately, while writes wait for it.
     const hot = core.isDirty && data === undefined ? HOT_REGIONS : 0;
-    core.send(peer, { type, id, even: mark, hot, ...(data && { data }) });
+    const floor = canCompare(peer.welcome!) && { floor: core.durableMark };
+    core.send(peer, { type, id, even: mark, hot, ...floor, ...(data && { data }) });
   } else core.send(peer, { type, id });
 }
 
@@ -151,21 +174,52 @@ export function done(
   nowMs: number,
 ): void {
   operation.waiting &= ~peer.bit;
+  noteAcknowledgement(peer, operation);
   if (operation.type === 'even' && data !== undefined) core.pendingSnapshot?.nodes.push(peer.node);
   if (operation.type === 'read') operation.data = data;
+  else if (operation.comparison !== undefined)
+    operation.comparison.sides.find((side) => side.peer === peer)!.checksums = data!;
   else if (operation.type === 'fill') {
-    const region = operation.at / REGION_BYTES;
-    if (operation.data !== undefined) peer.todo?.delete(region);
+    const [region] = regionsOf(operation.at, operation.length);
+    if (operation.data !== undefined) filled(peer, region, operation);
     else {
       operation.data = data;
       for (const target of core.peers.values()) {
         if (target.link !== 'here' || target.todo?.has(region) !== true) continue;
+        if ((operation.target ?? target) !== target) continue;
         operation.waiting |= target.bit;
         sendOperation(core, target, operation);
       }
     }
   }
   settle(core, operation, nowMs);
+}
+
+/** The copy has to show this at its next handshake (proof.ts). */
+function noteAcknowledgement({ expected }: Peer, { type, data, mark }: Operation): void {
+  if (expected === undefined) return;
+  const isWrite = type === 'write' || (type === 'fill' && data !== undefined);
+  if (isWrite || type === 'flush') expected.acknowledged += 1;
+  if (isWrite) expected.mark = Math.max(expected.mark, mark);
+  if (type === 'even') expected.even = mark;
+}
+
+function filled(peer: Peer, region: number, { at, target }: Operation): void {
+  if (target !== undefined) {
+    // Without an entry the copy has missed a write since the comparison, and needs the whole region.
+    const left = peer.differences.get(region)?.filter((range) => range.at !== at);
+    if (left === undefined) return;
+    peer.differences.set(region, left);
+    if (left.length > 0) return;
+  }
+  caughtUp(peer, region);
+}
+
+/** The copy has the current content of this region. */
+export function caughtUp({ todo, toCompare, differences }: Peer, region: number): void {
+  todo?.delete(region);
+  toCompare.delete(region);
+  differences.delete(region);
 }
 
 /** Completes the operations that all copies which take writes have finished. Their data is not needed afterwards. */
@@ -193,12 +247,15 @@ export function settle(core: Core, operation: Operation, nowMs: number): void {
     if (request !== undefined) core.out.freed.push(request);
     settleFlushes(core, nowMs);
   }
-  if (type === 'write' || type === 'fill') {
+  if (type === 'write' || type === 'fill' || type === 'compare') {
     if (core.held.length > 0) release(core, nowMs);
     if (core.markPhase === 'writes') core.isDue = true;
   }
   if (type === 'fill') {
-    core.filling.delete(operation.at / REGION_BYTES);
+    core.filling.delete(Math.floor(operation.at / REGION_BYTES));
+    core.isDue = true;
+  } else if (operation.comparison !== undefined) {
+    core.compared[operation.comparison.purpose].push(operation.comparison);
     core.isDue = true;
   } else if ((type === 'flush' && request === undefined) || type === 'even') {
     core.markPhase = type === 'even' ? 'evened' : 'flushed';
@@ -286,10 +343,13 @@ export function forget(core: Core, peer: Peer, nowMs: number): void {
   }
 }
 
-export function missed({ todo }: Peer, { at, length }: Operation): void {
+export function missed({ todo, differences }: Peer, { at, length }: Operation): void {
   if (todo === undefined) return;
   const [first, last] = regionsOf(at, length);
-  for (let region = first; region <= last; region += 1) todo.add(region);
+  for (let region = first; region <= last; region += 1) {
+    todo.add(region);
+    differences.delete(region);
+  }
 }
 
 export function end(core: Core, reason: EndReason): void {

@@ -52,6 +52,8 @@ export const SAFEGUARDS = {
    * everything.
    */
   isEmpty: (even: number): boolean => even === 0,
+  /** A record of changes is valid against one state only, and a disk can be rolled back to an earlier one (proof.ts). */
+  isProven: (isProven: boolean): boolean => isProven,
   /** Between the heartbeat of a copy and its return to the record, all writes must wait for it. */
   countsWhileJoining: (): boolean => true,
   /** A flush without an excluded copy is answered under a new mark; otherwise nothing on the disks shows which copy has it. */
@@ -101,6 +103,8 @@ const MISTAKES = {
   'own-writes-of-returned-copy-kept': { marksOfReturned: (marks) => new Float64Array(marks.length) },
   /** A copy whose files are gone is treated as intact. */
   'empty-copy-trusted': { isEmpty: () => false },
+  /** A copy is taken for the state in which it left, whatever its files say. */
+  'rolled-back-copy-trusted': { isProven: () => true },
   'joining-copy-not-waited-for': { countsWhileJoining: () => false },
   'cut-amid-writes': { mustWaitForSnapshot: () => false },
   'cut-overwritten': { toKeep: () => [] },

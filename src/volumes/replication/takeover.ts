@@ -3,10 +3,11 @@
  * different, and then serves.
  */
 import type { Core, Peer } from './core.ts';
-import { firstMark, type FromCopy } from './messages.ts';
+import { firstMark, type Welcome } from './messages.ts';
 import { end, release } from './operations.ts';
 import { beginMark } from './marks-and-resync.ts';
 import { greet, beat, mayLackAll } from './copies.ts';
+import { afterTakeover, expectedOf, isInStep, newestCopy } from './proof.ts';
 
 /** The marks of this generation are in use already: the record is older than the copies, as after a restore of the cluster. */
 const isNewer = (core: Core, { welcome }: Peer): boolean => {
@@ -25,10 +26,11 @@ export class Takeover {
     this.#core = core;
   }
 
-  welcomed(peer: Peer, { busyMs }: Extract<FromCopy, { type: 'welcome' }>, nowMs: number): void {
+  welcomed(peer: Peer, welcome: Welcome, nowMs: number): void {
     const core = this.#core;
+    peer.expected = expectedOf(welcome);
     if (core.state === 'greeting') {
-      this.#serveMs = Math.max(this.#serveMs, nowMs + core.safe.waitMs(busyMs));
+      this.#serveMs = Math.max(this.#serveMs, nowMs + core.safe.waitMs(welcome.busyMs));
       beat(core, peer, nowMs);
       core.isDue = true;
     } else if (peer.isWhole) this.restart(nowMs);
@@ -73,23 +75,29 @@ export class Takeover {
       end(core, 'replaced');
       return;
     }
+    const source = newestCopy(whole, core.node);
+    const unproven = whole.filter(
+      (peer) => peer !== source && !core.safe.isProven(isInStep(peer.welcome!, source.welcome!)),
+    );
+    for (const peer of unproven) {
+      peer.trouble = 'lost';
+      peer.isUnproven = true;
+    }
+    // The record must be corrected before the source gets a new mark, which would hide that it was rolled back.
+    const isRecordRight = core.record.copies.every((copy) => afterTakeover(copy, source.welcome!) === copy);
+    if (whole.some(({ trouble }) => trouble === 'lost') || !isRecordRight) return;
     this.#hasResynced = true;
     core.state = 'evening';
     core.isDue = true;
     // A record from an older backup may call a copy in sync that has missed writes since; these are newer than its `even`
     // mark.
     core.syncedMark = Math.min(...whole.map(({ welcome }) => welcome!.even));
+    core.durableMark = core.syncedMark;
     const regions: number[] = [];
     for (let region = 0; region < core.marks.length; region += 1) {
       for (const { welcome } of whole) core.marks[region] = Math.max(core.marks[region]!, welcome!.marks[region] ?? 0);
       if (core.marks[region]! >= core.syncedMark && core.marks[region]! > 0) regions.push(region);
     }
-    // Writes that were acknowledged without a flush survive if one copy has not lost power.
-    const rank = ({ node, welcome }: Peer): number => (welcome!.lost ? 0 : 2) + (node === core.node ? 1 : 0);
-    const source = whole.reduce((best, peer) => {
-      const ahead = peer.welcome!.even - best.welcome!.even;
-      return ahead > 0 || (ahead === 0 && rank(peer) > rank(best)) ? peer : best;
-    });
     for (const peer of whole) peer.todo = new Set(peer === source ? [] : core.safe.toResync(regions));
   }
 

@@ -7,6 +7,7 @@
  * Read next: core.ts (its state, and which file does what).
  */
 import { assert } from '#src/base/fault.ts';
+import type { VerifyProgress } from '#src/volumes/record.ts';
 import {
   askForConfirmation,
   greet,
@@ -33,6 +34,7 @@ import {
 import { askSnapshot, beginMark, fill, stepMark, tickMarks } from './marks-and-resync.ts';
 import { answerLeased, ask, begin, done, end, forget, settleAll } from './operations.ts';
 import { SAFEGUARDS, type Safeguards } from './safeguards.ts';
+import { Verification } from './verification.ts';
 
 export type { Answer, SnapshotAnswer, WriterRecord } from './core.ts';
 
@@ -50,9 +52,10 @@ const RETRY_MS = 2000;
 export class Writer<R extends WriterRecord = WriterRecord> {
   readonly #core: Core;
   readonly #takeover: Takeover;
+  readonly #verification: Verification;
   #tickedMs: number;
   #discards: { request: number; at: number; length: number }[] = [];
-  #asked: { revision: number | undefined; copies: string; atMs: number } | undefined;
+  #asked: { revision: number | undefined; text: string; atMs: number } | undefined;
 
   /** `record`: committed, with this node as its writer and a new generation. The caller then opens links to all copies (`linked`). */
   constructor(options: { node: string; record: R; nowMs: number; safeguards?: Safeguards }) {
@@ -60,6 +63,7 @@ export class Writer<R extends WriterRecord = WriterRecord> {
     assert(record.writer === node, `the writer in the record is ${record.writer}, not ${node}`);
     this.#core = new Core({ node, record, nowMs, safeguards });
     this.#takeover = new Takeover(this.#core);
+    this.#verification = new Verification(this.#core, nowMs);
     this.#tickedMs = nowMs;
     meet(this.#core, nowMs);
   }
@@ -88,6 +92,18 @@ export class Writer<R extends WriterRecord = WriterRecord> {
   /** For each copy the number of regions that it lacks; undefined while it has not answered. */
   get missing(): Record<string, number | undefined> {
     return Object.fromEntries([...this.#core.peers.values()].map(({ node, todo }) => [node, todo?.size]));
+  }
+  /** Of the comparison that `kontiki volume verify` has asked for; undefined if none is running. */
+  get verifying(): VerifyProgress | undefined {
+    return this.#verification.requestedProgress;
+  }
+  /** Counts the regions that were compared between in-sync copies. */
+  get comparedRegions(): number {
+    return this.#verification.comparedRegions;
+  }
+  /** Whether a comparison that `compareNow` has asked for is unfinished, or its result is not in the record yet. */
+  get isComparing(): boolean {
+    return this.#verification.isBusy;
   }
 
   // ── requests ────────────────────────────────────────────────────────────────────────────────
@@ -119,6 +135,12 @@ export class Writer<R extends WriterRecord = WriterRecord> {
   /** Answered when the copies have a snapshot with all earlier writes and no later ones. Only one is taken at a time. */
   snapshot(request: number, about: Uint8Array, nowMs: number): void {
     askSnapshot(this.#core, { request, about });
+    this.#advance(nowMs, true);
+  }
+
+  /** Compares the in-sync copies by their stored checksums, without the pauses that spare a Pod. */
+  compareNow(nowMs: number): void {
+    this.#verification.hurry();
     this.#advance(nowMs, true);
   }
 
@@ -180,7 +202,8 @@ export class Writer<R extends WriterRecord = WriterRecord> {
     const peer = core.peers.get(from);
     if (peer === undefined || core.state === 'ended') return;
     if (message.type === 'refused') {
-      if (message.generation > core.record.generation) end(core, 'replaced');
+      // If the copy has seen this session before, this process was rolled back with its machine, or has a clone.
+      if (message.generation > core.record.generation || message.session === peer.session) end(core, 'replaced');
       return;
     }
     if (message.session !== peer.session) return;
@@ -221,6 +244,7 @@ export class Writer<R extends WriterRecord = WriterRecord> {
     }
     settleAll(core, nowMs);
     tickMarks(core, nowMs);
+    this.#verification.tick();
     this.#advance(nowMs, true);
   }
 
@@ -232,6 +256,7 @@ export class Writer<R extends WriterRecord = WriterRecord> {
       core.isDue = false;
       stepMark(core, nowMs);
       this.#takeover.step(nowMs);
+      this.#verification.step(nowMs);
       this.#requestRecordChange(nowMs);
       fill(core, nowMs);
       this.#discard(nowMs);
@@ -257,20 +282,22 @@ export class Writer<R extends WriterRecord = WriterRecord> {
     }
   }
 
-  /** Requests a change of the record that lists which copies are in sync. */
+  /** Requests a change of the record: which copies are in sync, and what their comparison has found. */
   #requestRecordChange(nowMs: number): void {
     const core = this.#core;
     if (core.state === 'ended') return;
     askForConfirmation(core, nowMs);
     const wished = desiredCopies(core, nowMs);
-    if (wished === undefined) return;
-    const { revision, ...record } = core.record;
-    const text = JSON.stringify(wished.copies);
+    const findings = this.#verification.unrecorded();
+    if (wished === undefined && findings === undefined) return;
+    const { revision, ...record } = findings ?? core.record;
+    const to = { ...record, copies: wished?.copies ?? record.copies };
+    const text = JSON.stringify([to.copies, to.verified, to.mismatch]);
     const last = this.#asked;
-    if (last?.revision === revision && last?.copies === text && nowMs - last.atMs < RETRY_MS) return;
-    this.#asked = { revision, copies: text, atMs: nowMs };
-    for (const peer of wished.joined) peer.joining = 'asked';
-    core.out.change = { revision: revision ?? 0, to: { ...record, copies: wished.copies } };
+    if (last?.revision === revision && last?.text === text && nowMs - last.atMs < RETRY_MS) return;
+    this.#asked = { revision, text, atMs: nowMs };
+    for (const peer of wished?.joined ?? []) peer.joining = 'asked';
+    core.out.change = { revision: revision ?? 0, to };
   }
 
   #hasTimedOut(nowMs: number): boolean {

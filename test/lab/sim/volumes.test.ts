@@ -44,6 +44,7 @@ const SHOWN_BY: Record<VolumeMutation, [seed: number, ...faults: VolumeFault[]]>
   'overlapping-at-once': [1, 'slow-disk'],
   'own-writes-of-returned-copy-kept': [7, 'isolated'],
   'empty-copy-trusted': [1, 'files-gone'],
+  'rolled-back-copy-trusted': [1, 'rolled-back'],
   'joining-copy-not-waited-for': [30, 'power', 'link'],
   'cut-amid-writes': [1, 'slow-disk'],
   'cut-overwritten': [1, 'process'],

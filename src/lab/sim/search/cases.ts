@@ -2,6 +2,7 @@
 import { DEFAULT_SETTINGS } from '#src/consensus/replica/settings.ts';
 import { FAULTS } from '#src/lab/faults.ts';
 import type { Knobs } from '../consensus/knobs.ts';
+import { VOLUME_LOADS } from '../volumes/pods.ts';
 import { VOLUME_FAULTS } from '../volumes/run.ts';
 import { amount, between, count, each, fields, flag, listOf, mapOf, maybe, number } from './case-fields.ts';
 import { oneOf, positive, tagged, text, type CaseRules, type Rule, type Rules } from './case-fields.ts';
@@ -101,7 +102,7 @@ export const REPLICAS_CASES: CaseRules = {
 };
 
 export const VOLUME_CASES: CaseRules = {
-  setup: fields({ seed: count, faults: listOf(oneOf(VOLUME_FAULTS)), cuts: flag }),
+  setup: fields({ seed: count, faults: listOf(oneOf(VOLUME_FAULTS)), cuts: flag, load: maybe(oneOf(VOLUME_LOADS)) }),
   step: () =>
     steps<VolumeStep>({
       pass: { changes: positive, ms: amount },

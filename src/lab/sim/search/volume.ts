@@ -6,6 +6,7 @@
 import type { VolumeMutation } from '#src/volumes/replication/safeguards.ts';
 import type { FaultRecord } from '../engine.ts';
 import type { Prng } from '../random.ts';
+import { VOLUME_LOADS, type VolumeLoad } from '../volumes/pods.ts';
 import { prepareVolume, VOLUME_FAULTS, type PreparedVolume, type VolumeFault } from '../volumes/run.ts';
 import type { SimNode, SimVolume } from '../volumes/world.ts';
 import type { Broken, Run, Situation, World } from './world.ts';
@@ -14,6 +15,8 @@ export interface VolumeSetup {
   seed: number;
   faults: VolumeFault[];
   cuts: boolean;
+  /** Absent in cases of earlier releases. */
+  load?: VolumeLoad;
 }
 
 export type VolumeStep =
@@ -42,6 +45,7 @@ const TRAITS = {
   serves: 256,
   'was replaced': 512,
   'fills a copy': 1024,
+  'was rolled back': 2048,
 } as const;
 const WRITER_TRAITS = {
   greeting: TRAITS['greets the copies'],
@@ -60,9 +64,15 @@ export function volumeWorld(mutation?: VolumeMutation): World<VolumeSetup, Volum
       // Only a few kinds, so that they meet each other.
       const faults = Array.from({ length: pick(prng, FAULT_KINDS) }, () => pick(prng, VOLUME_FAULTS));
       if (prng.chance(0.5)) faults.push(pick(prng, ['isolated', 'power', 'process'] as const));
-      return { seed: prng.uint32(), faults: [...new Set(faults)], cuts: prng.chance(0.3) };
+      return {
+        seed: prng.uint32(),
+        faults: [...new Set(faults)],
+        cuts: prng.chance(0.3),
+        load: pick(prng, VOLUME_LOADS),
+      };
     },
-    describe: ({ seed, cuts }) => `disks, links and Pods of seed ${seed}${cuts ? ', with cuts' : ''}`,
+    describe: ({ seed, cuts, load = 'mixed' }) =>
+      `disks, links and Pods of seed ${seed}, with the load ${load}${cuts ? ', with cuts' : ''}`,
     simpler: (setup) => (setup.cuts ? [{ ...setup, cuts: false }] : []),
     begin: (setup, mark) => new VolumeRun(setup, prepareVolume({ ...setup, ...(mutation && { mutation }) }), mark),
   };
@@ -167,8 +177,9 @@ function traitsOf({ record, cuts }: SimVolume, { name, process, disk, hasCluster
   if (isBehind) traits |= TRAITS['is behind'];
   if (disk.stored !== undefined && disk.stored.head.life !== String(disk.life)) traits |= TRAITS['has lost power'];
   for (const cut of cuts) if (cut.startsWith(name)) traits |= TRAITS['is cut off'];
+  if (disk.isRolledBack) traits |= TRAITS['was rolled back'];
   if (!hasCluster) traits |= TRAITS['has no cluster'];
-  if (disk.isFull || disk.slowMs > 0 || disk.damaged.size > 0) traits |= TRAITS['has a bad disk'];
+  if (disk.isFull || disk.isFailing || disk.slowMs > 0 || disk.damaged.size > 0) traits |= TRAITS['has a bad disk'];
   const writer = process?.writer;
   if (writer === undefined || writer.state === 'ended') return traits;
   traits |= WRITER_TRAITS[writer.state];

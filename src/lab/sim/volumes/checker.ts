@@ -32,6 +32,8 @@ export class VolumeChecker {
   readonly #unflushed = new Set<CellWrite>();
   #newest = 0;
   #newestSinceMs = 0;
+  /** The writes of this generation and older ones may be lost or return, since all in-sync copies were rolled back. */
+  #rolledBack = 0;
 
   constructor(report: (violation: Violation) => void) {
     this.#report = report;
@@ -76,6 +78,11 @@ export class VolumeChecker {
       if (write.generation < generation) write.endMs = Math.min(write.endMs, nowMs);
   }
 
+  /** No in-sync copy has all that was acknowledged up to this generation. */
+  rolledBack(generation: number): void {
+    this.#rolledBack = generation;
+  }
+
   /** A writer ended as it should, so all that it has acknowledged is on the disks. */
   closed(generation: number): void {
     for (const write of this.#unflushed) {
@@ -87,6 +94,7 @@ export class VolumeChecker {
 
   /** A flush that began at this time was acknowledged. */
   flushed(generation: number, startMs: number): void {
+    if (generation <= this.#rolledBack) return;
     for (const write of this.#unflushed) {
       // At the same moment the flush may have come first.
       if (write.generation > generation || !write.isAcknowledged || write.endMs >= startMs) continue;
@@ -99,6 +107,7 @@ export class VolumeChecker {
   }
 
   read(cell: number, value: number, { generation, startMs, endMs }: CellRead): void {
+    if (generation <= this.#rolledBack) return;
     const found = this.#writes.get(cell * 2 ** 32 + value);
     const where = `writer ${generation} read ${value} in cell ${cell} from ${startMs} to ${endMs} ms`;
     // Whatever the value: the newer writer might have changed it.
@@ -108,9 +117,11 @@ export class VolumeChecker {
       this.#lost(`${where}: nobody wrote it there`);
       return;
     }
-    if (found !== undefined && found.goneMs < startMs) this.#lost(`${where}: it was gone at ${found.goneMs} ms`);
+    if (found !== undefined && found.goneMs < startMs && found.generation > this.#rolledBack)
+      this.#lost(`${where}: it was gone at ${found.goneMs} ms`);
     const writes = this.#cells.get(cell) ?? [];
     for (const write of writes) {
+      if (write.generation <= this.#rolledBack) continue;
       if (write.endMs >= startMs || write.startMs <= (found?.endMs ?? -1)) continue;
       const mayBeGone =
         !write.isAcknowledged || (!write.isFlushed && write.generation < generation) || write.goneMs < Infinity;

@@ -2,8 +2,9 @@
  * The disk of one copy in the simulator: cells of 64 KiB, each with the number of the write that filled it. A power cut keeps of each
  * cell any of the states since the last sync.
  */
-import type { CopyHead, DiskWork, NewSnapshot } from '#src/volumes/replication/copy.ts';
+import type { CopyHead, DiskWork, NewSnapshot, Progress } from '#src/volumes/replication/copy.ts';
 import { type DiskError, REGION_BYTES } from '#src/volumes/replication/messages.ts';
+import { UNKNOWN } from '#src/volumes/replication/proof.ts';
 import type { Safeguards } from '#src/volumes/replication/safeguards.ts';
 import { type Snapshot, SnapshotChain } from '#src/volumes/replication/snapshot-chain.ts';
 import type { Prng } from '../random.ts';
@@ -18,6 +19,19 @@ export interface CellData extends Uint8Array {
 const nothing = new ArrayBuffer(REGION_BYTES);
 export const dataOf = (cells: number[]): CellData =>
   Object.assign(new Uint8Array(nothing, 0, cells.length * CELL_BYTES), { cells });
+
+/** The files of a copy at one moment, in the page cache and on the platter. */
+export interface DiskImage {
+  cells: number[];
+  durable: number[];
+  unsynced: { cell: number; value: number }[];
+  stored: VolumeDisk['stored'];
+  progress: Progress | undefined;
+  durableProgress: Progress | undefined;
+  life: number;
+  origin: number;
+  snapshots: SimSnapshot[];
+}
 
 interface SimSnapshot extends Snapshot {
   /** What was overwritten since, by region. */
@@ -34,7 +48,17 @@ export class VolumeDisk {
   stored: { head: CopyHead; marks: Float64Array } | undefined;
   /** Changes when the machine loses power. */
   life = 1;
+  /** Changes when the files are replaced. */
+  origin = 1;
+  /** Numbers lives and origins, so that none comes twice after a roll-back. */
+  #lastNumber = 1;
+  progress: Progress | undefined;
+  #durableProgress: Progress | undefined;
+  /** It has older content than it once acknowledged, and has not been in sync since. */
+  isRolledBack = false;
   isFull = false;
+  /** Syncs fail, and drop what they should have written. */
+  isFailing = false;
   /** Cells whose checksum is wrong until they are written again. */
   readonly damaged = new Set<number>();
   /** Added to each work. */
@@ -72,15 +96,65 @@ export class VolumeDisk {
 
   cutPower(): void {
     this.stop();
-    this.life += 1;
+    this.life = ++this.#lastNumber;
+    if (this.#prng.chance(0.5)) this.#durableProgress = this.progress;
+    this.progress = this.#durableProgress;
     for (const { cell, value } of this.#unsynced) if (this.#prng.chance(0.5)) this.#durable[cell] = value;
     this.#unsynced.length = 0;
     this.#durable.forEach((value, cell) => (this.cells[cell] = value));
   }
 
+  image(): DiskImage {
+    return structuredClone({
+      cells: this.cells,
+      durable: this.#durable,
+      unsynced: this.#unsynced,
+      stored: this.stored,
+      progress: this.progress,
+      durableProgress: this.#durableProgress,
+      life: this.life,
+      origin: this.origin,
+      snapshots: [...this.#cuts.all],
+    });
+  }
+
+  /** Goes back to an image, with the page cache and the boot that it had. The process must have ended. */
+  restore(original: DiskImage): void {
+    const image = structuredClone(original);
+    this.cells.splice(0, Infinity, ...image.cells);
+    this.#durable.splice(0, Infinity, ...image.durable);
+    this.#unsynced.splice(0, Infinity, ...image.unsynced);
+    this.stored = image.stored;
+    this.progress = image.progress;
+    this.#durableProgress = image.durableProgress;
+    this.life = image.life;
+    this.origin = image.origin;
+    this.isRolledBack = true;
+    this.#cuts = new SnapshotChain(new Float64Array(0), image.snapshots, this.#safeguards);
+    this.stop();
+  }
+
+  /** The folder is replaced by a backup, which has read the data at one moment and the other files at another. */
+  restoreFolder({ data, metadata }: Record<'data' | 'metadata', DiskImage>): void {
+    const { cells } = data;
+    const origin = ++this.#lastNumber;
+    this.restore({ ...metadata, cells, durable: [...cells], unsynced: [], life: this.life, origin, snapshots: [] });
+    // As src/volumes/process/unmarked-data.ts does.
+    const { marks } = this.stored!;
+    for (const region of marks.keys()) if (this.#region(region).some((value) => value !== 0)) marks[region] ||= UNKNOWN;
+    this.stop();
+  }
+
+  /** A cell changes as by a mistake in a proof: the copy's own checksums agree with it. */
+  falsify(cell: number, value: number): void {
+    this.cells[cell] = this.#durable[cell] = value;
+  }
+
   /** The files are gone, as after a replaced disk. The process must have ended. */
   clear(): void {
     this.stored = undefined;
+    this.progress = this.#durableProgress = undefined;
+    this.origin = ++this.#lastNumber;
     this.#cuts = new SnapshotChain(new Float64Array(this.cells.length / CELLS_PER_REGION), [], this.#safeguards);
     this.damaged.clear();
     this.#unsynced.length = 0;
@@ -89,15 +163,21 @@ export class VolumeDisk {
   }
 
   #end(work: DiskWork, finished: number): { data?: Uint8Array; error?: DiskError } {
-    if (work.type === 'read') {
+    if (work.type === 'read' || work.type === 'checksums') {
       const from = work.at / CELL_BYTES;
       for (let cell = from; cell < from + work.length / CELL_BYTES; cell += 1)
         if (this.damaged.has(cell)) return { error: 'damaged' };
-      return { data: dataOf(this.cells.slice(from, from + work.length / CELL_BYTES)) };
+      const cells = this.cells.slice(from, from + work.length / CELL_BYTES);
+      return { data: work.type === 'read' ? dataOf(cells) : new Uint8Array(Float64Array.from(cells).buffer) };
     }
     if (work.type === 'write') {
       this.#write(work, () => !this.isFull || this.#prng.chance(0.5));
       return this.isFull ? { error: 'full' } : {};
+    }
+    if (work.type === 'rewrite') {
+      const first = work.region * CELLS_PER_REGION;
+      this.#unsynced.push(...this.#region(work.region).map((value, index) => ({ cell: first + index, value })));
+      return {};
     }
     if (work.type === 'note') {
       this.#note(work, () => true);
@@ -105,8 +185,14 @@ export class VolumeDisk {
       return work.snapshot === undefined ? {} : { data: work.snapshot.about };
     }
     // A sync vouches for what had finished when it began. Only one runs at a time, so nothing was taken out meanwhile.
-    for (const { cell, value } of this.#unsynced.splice(0, finished)) this.#durable[cell] = value;
-    return {};
+    const covered = this.#unsynced.splice(0, finished);
+    for (const { cell, value } of covered) if (!this.isFailing || this.#prng.chance(0.5)) this.#durable[cell] = value;
+    if (!this.isFailing) return {};
+    // Linux marks the pages as clean, so they may leave the cache at any time, and no later sync writes them.
+    for (const { cell } of covered)
+      if (this.#unsynced.every((later) => later.cell !== cell) && this.#prng.chance(0.5))
+        this.cells[cell] = this.#durable[cell]!;
+    return { error: 'failed' };
   }
 
   #write({ at, data }: DiskWork & { type: 'write' }, isDone: () => boolean): void {
@@ -122,8 +208,12 @@ export class VolumeDisk {
   #note({ head, marks, snapshot }: DiskWork & { type: 'note' }, isDone: () => boolean): void {
     if (!this.#keep(marks, snapshot, isDone)) return;
     const old = this.stored;
-    const stored = { head: isDone() ? head : old?.head, marks: old?.marks ?? new Float64Array(this.cells.length) };
+    const stored = {
+      head: isDone() ? head : old?.head,
+      marks: old?.marks ?? new Float64Array(this.cells.length / CELLS_PER_REGION),
+    };
     for (const [region, mark] of marks) if (isDone()) stored.marks[region] = mark;
+    if ((stored.head?.even ?? 0) > (old?.head.even ?? 0)) this.isRolledBack = false;
     if (stored.head !== undefined) this.stored = { head: stored.head, marks: stored.marks };
   }
 

@@ -3,25 +3,23 @@
  * machines lose power, links are cut and the cluster moves the volume. In the end every copy must be whole, equal, and hold what
  * was flushed.
  */
+import { awaitsVerification } from '#src/volumes/record.ts';
 import { safeguardsWith, type VolumeMutation } from '#src/volumes/replication/safeguards.ts';
-import type { Answer, Writer } from '#src/volumes/replication/writer.ts';
-import { Faults, Rounds, type FaultRecord } from '../engine.ts';
+import { Faults, type FaultRecord } from '../engine.ts';
 import type { Violation } from '../history.ts';
 import { createPrng, type Prng } from '../random.ts';
-import { Cuts, VolumeChecker } from './checker.ts';
-import { CELL_BYTES, type CellData, dataOf } from './disk.ts';
-import { type Process, type SimNode, SimVolume } from './world.ts';
+import { Cuts } from './checker.ts';
+import { Pods, REGIONS, type VolumeLoad } from './pods.ts';
+import { ROLL_BACKS, RollBacks } from './roll-backs.ts';
+import { SimVolume } from './world.ts';
 
 const NODES = ['n1', 'n2', 'n3', 'n4'];
-const REGIONS = 4;
-const CELLS = (REGIONS * 2 ** 20) / CELL_BYTES;
 const FAULT_EVERY_MS = 2500;
 const FAULT_LASTS_MS = 9000;
 /** After the last fault everything must be whole again within this time. */
 const HEAL_MS = 90_000;
 /** A writer that does not serve for this long is replaced by the cluster. */
 const REPLACED_MS = 8000;
-const UNDER_WAY_MAX = 24;
 
 export const VOLUME_FAULTS = [
   'power',
@@ -42,6 +40,9 @@ export const VOLUME_FAULTS = [
   'closed',
   'old-copy',
   'files-gone',
+  'failing-sync',
+  'verify',
+  ...ROLL_BACKS,
 ] as const;
 export type VolumeFault = (typeof VOLUME_FAULTS)[number];
 
@@ -61,6 +62,7 @@ export interface VolumeOptions {
   seed: number;
   mutation?: VolumeMutation;
   faults?: readonly VolumeFault[];
+  load?: VolumeLoad;
   /** False: no cuts are made. */
   cuts?: boolean;
   log?: (line: string) => void;
@@ -101,11 +103,23 @@ export function prepareVolume(options: VolumeOptions): PreparedVolume {
   });
   const { world } = sim;
   if (log !== undefined) sim.log = (line) => log(`${world.nowMs().toFixed(1)} ${line}`);
-  const pods = new Pods(sim, prng.fork('pods'));
+  const pods = new Pods(sim, prng.fork('pods'), options.load ?? 'mixed');
+  const rollBacks = new RollBacks(sim, prng.fork('roll-backs'), pods.checker);
+  /** Until the end, when a difference is planted. */
+  let mustBeEqual = true;
+  sim.changed = () => {
+    rollBacks.recordChanged();
+    const { mismatch } = sim.record;
+    if (mustBeEqual && mismatch !== undefined)
+      sim.report({
+        kind: 'diverged',
+        message: `the writer finds that the copies on ${mismatch.nodes.join(' and ')} differ`,
+      });
+  };
   const cluster = new Cluster(sim, prng.fork('cluster'));
   const cuts = new Cuts(sim, prng.fork('cuts'), { checker: pods.checker, current: () => pods.current() });
   pods.answeredCut = (answer) => cuts.answered(answer);
-  const { faults, isPossible } = volumeFaults(sim, prng.fork('faults'), { kinds, pods });
+  const { faults, isPossible } = volumeFaults(sim, prng.fork('faults'), { kinds, pods, rollBacks });
   let healedMs = 0;
   const isWhole = (): boolean =>
     sim.record.copies.every(({ state }) => state === 'whole') && pods.current() !== undefined;
@@ -115,11 +129,13 @@ export function prepareVolume(options: VolumeOptions): PreparedVolume {
     cluster.start();
     pods.start();
     faults.start(script);
+    if (ROLL_BACKS.some((kind) => kinds.includes(kind))) rollBacks.start();
     if (options.cuts !== false) cuts.start();
   };
   const heal = async (): Promise<void> => {
     faults.heal();
     cuts.stop();
+    rollBacks.stop();
     const endMs = world.nowMs();
     await demand('not all copies are whole', isWhole);
     healedMs = world.nowMs() - endMs;
@@ -142,12 +158,43 @@ export function prepareVolume(options: VolumeOptions): PreparedVolume {
     pods.all('read');
     await demand('a read is not answered', () => pods.isQuiet);
     cuts.check();
+    if (!kinds.includes('verify')) return;
+    mustBeEqual = false;
+    await checkVerification(sim, prng.fork('verification'), demand);
   };
   const result = (): VolumeResult => ({
     ...{ healedMs, violations: sim.violations, cuts: cuts.made, generations: sim.record.generation },
     ...{ acknowledged: pods.acknowledged, flushes: pods.flushes, reads: pods.reads, faults: faults.byKind },
   });
   return { sim, faults, isPossible, start, heal, result };
+}
+
+/** A planted difference is reported and left alone, and the report ends with the difference. */
+async function checkVerification(
+  sim: SimVolume,
+  prng: Prng,
+  demand: (what: string, holds: () => boolean) => Promise<void>,
+): Promise<void> {
+  const verify = async (): Promise<number> => {
+    await demand('the copies are not compared', () => !awaitsVerification(sim.record));
+    sim.edit({ verifyRequest: (sim.record.verifyRequest ?? 0) + 1 });
+    await demand('the copies are not compared', () => !awaitsVerification(sim.record));
+    return sim.record.mismatch?.regions ?? 0;
+  };
+  const { disk } = sim.nodes.get(sim.record.copies[prng.below(sim.record.copies.length)]!.node)!;
+  const written = disk.cells.flatMap((value, cell) => (value === 0 ? [] : [cell]));
+  if (written.length === 0) return;
+  const cell = written[prng.below(written.length)]!;
+  const value = disk.cells[cell]!;
+  disk.falsify(cell, -1);
+  const found = await verify();
+  if (found !== 1 || disk.cells[cell] !== -1)
+    sim.report({
+      kind: 'diverged',
+      message: `a difference in cell ${cell} is reported in ${found} regions, and the cell is ${disk.cells[cell]}`,
+    });
+  disk.falsify(cell, value);
+  if ((await verify()) !== 0) sim.report({ kind: 'diverged', message: 'equal copies are reported as different' });
 }
 
 function checkEqual(sim: SimVolume): void {
@@ -158,154 +205,6 @@ function checkEqual(sim: SimVolume): void {
       const message = `cell ${cell} is ${mine} on ${first!.name} and ${value} on ${other.name}`;
       if (value !== mine) sim.report({ kind: 'diverged', message });
     });
-}
-
-interface Request {
-  type: 'write' | 'read' | 'flush';
-  value: number;
-  cells: number[];
-  data: CellData;
-  startMs: number;
-  generation: number;
-}
-
-/** Each writer that serves has a Pod of its own, also one that was replaced and does not know it. */
-class Pods {
-  readonly checker: VolumeChecker;
-  answeredCut: (answer: Answer) => void = () => undefined;
-  acknowledged = 0;
-  flushes = 0;
-  reads = 0;
-  readonly #sim: SimVolume;
-  readonly #prng: Prng;
-  readonly #requests = new Map<Writer, Map<number, Request>>();
-  readonly #generations = new Map<Writer, number>();
-  /** The data of writes that copies may still read. */
-  readonly #written = new Map<Writer, Map<number, CellData>>();
-  readonly #rounds: Rounds;
-  #next = 1;
-
-  constructor(sim: SimVolume, prng: Prng) {
-    this.#sim = sim;
-    this.#prng = prng;
-    this.checker = new VolumeChecker((violation) => sim.report(violation));
-    // Now and then nobody does anything for a while.
-    const waitMs = (): number => prng.below(prng.below(400) === 0 ? 8000 : 30);
-    this.#rounds = new Rounds(sim.world, waitMs, () => this.#act());
-    sim.answered = (_node, writer, answer) => this.#answered(writer, answer);
-    // The kernel's next request comes in the same buffer.
-    sim.freed = (writer, request) => this.#written.get(writer)?.get(request)?.cells.fill(-1);
-    sim.closed = ({ generation }) => this.checker.closed(generation);
-  }
-
-  get isQuiet(): boolean {
-    const writer = this.current()?.process.writer;
-    return writer !== undefined && (this.#requests.get(writer)?.size ?? 0) === 0;
-  }
-
-  /** The writer of the record, if it serves. */
-  current(): { node: SimNode; process: Process } | undefined {
-    const node = this.#sim.nodes.get(this.#sim.record.writer ?? '');
-    const process = node?.process;
-    if (process?.writer?.state !== 'serving' || process.writer.generation !== this.#sim.record.generation)
-      return undefined;
-    return { node: node!, process };
-  }
-
-  start(): void {
-    this.#act();
-    this.#rounds.start();
-  }
-
-  stop(): void {
-    this.#rounds.stop();
-  }
-
-  /** One request for everything. */
-  all(type: 'read' | 'flush'): void {
-    const current = this.current();
-    if (current === undefined) return;
-    this.#serves(current.process.writer!);
-    for (let cell = 0; cell < CELLS; cell += 16)
-      this.#ask(current.node, current.process, { type, cells: Array.from({ length: 16 }, (_, index) => cell + index) });
-  }
-
-  #act(): void {
-    for (const node of this.#sim.nodes.values()) {
-      const { process } = node;
-      const writer = process?.writer;
-      if (writer?.state !== 'serving' || process!.clock.paused) continue;
-      this.#serves(writer);
-      const underWay = this.#requests.get(writer)?.size ?? 0;
-      if (underWay >= 2 * UNDER_WAY_MAX) continue;
-      // While writes have to wait, others still read.
-      const draw = underWay < UNDER_WAY_MAX ? this.#prng.below(100) : 55;
-      const length = 1 + this.#prng.below(3);
-      // Some cells are used more than others.
-      const from = this.#prng.below(this.#prng.chance(0.5) ? 6 : CELLS - length);
-      const cells = Array.from({ length }, (_, index) => from + index);
-      this.#ask(node, process!, { type: draw < 55 ? 'write' : draw < 90 ? 'read' : 'flush', cells });
-    }
-  }
-
-  #serves(writer: Writer): void {
-    if (this.#generations.has(writer)) return;
-    this.#generations.set(writer, writer.generation);
-    this.#sim.isUsed = true;
-    this.checker.serves(writer.generation, this.#sim.world.nowMs());
-    // The Pod of a replaced writer has long been waiting for answers, and would not read any more.
-    for (const node of this.#sim.nodes.values()) {
-      const { process } = node;
-      const old = process?.writer;
-      if (old?.state !== 'serving' || old.generation >= writer.generation || process!.clock.paused) continue;
-      for (let cell = 7; cell < CELLS; cell += 16) this.#ask(node, process!, { type: 'read', cells: [cell] });
-    }
-  }
-
-  #ask(node: SimNode, process: Process, { type, cells }: Pick<Request, 'type' | 'cells'>): void {
-    const writer = process.writer!;
-    const startMs = this.#sim.world.nowMs();
-    const { generation } = writer;
-    const value = this.#next++;
-    let requests = this.#requests.get(writer);
-    if (requests === undefined) this.#requests.set(writer, (requests = new Map()));
-    const at = cells[0]! * CELL_BYTES;
-    const data = dataOf(cells.map(() => value));
-    requests.set(value, { type, value, cells, data, startMs, generation });
-    if (type === 'write') {
-      this.checker.begin(cells, value, { generation, startMs });
-      const written = this.#written.get(writer) ?? new Map<number, CellData>();
-      this.#written.set(writer, written.set(value, data));
-    }
-    this.#sim.act(node, process, (one, nowMs) => {
-      if (type === 'write') one.write(value, at, data, nowMs);
-      else if (type === 'read') one.read(value, at, data.length, nowMs);
-      else one.flush(value, nowMs);
-    });
-  }
-
-  #answered(writer: Writer, answer: Answer): void {
-    const { request, data, error } = answer;
-    if (request < 0) this.answeredCut(answer);
-    const asked = this.#requests.get(writer)?.get(request);
-    if (asked === undefined) return;
-    this.#requests.get(writer)!.delete(request);
-    if (error !== undefined) return;
-    const { type, cells, value, startMs, generation } = asked;
-    const endMs = this.#sim.world.nowMs();
-    if (type === 'write') {
-      this.acknowledged += 1;
-      this.checker.acknowledged(cells, value, endMs);
-    } else if (type === 'flush') {
-      this.flushes += 1;
-      this.checker.flushed(generation, startMs);
-    } else {
-      this.reads += 1;
-      cells.forEach((cell, index) =>
-        this.checker.read(cell, (data as CellData).cells[index]!, { generation, startMs, endMs }),
-      );
-    }
-  }
 }
 
 /** Gives the volume to another node when its writer is gone. */
@@ -338,7 +237,7 @@ class Cluster {
 function volumeFaults(
   sim: SimVolume,
   prng: Prng,
-  { kinds, pods }: { kinds: readonly VolumeFault[]; pods: Pods },
+  { kinds, pods, rollBacks }: { kinds: readonly VolumeFault[]; pods: Pods; rollBacks: RollBacks },
 ): Pick<PreparedVolume, 'faults' | 'isPossible'> {
   /** The time until the next fault, if it is drawn already. */
   let drawnMs: number | undefined;
@@ -358,6 +257,7 @@ function volumeFaults(
     },
     begin(fault) {
       const end = begin(fault);
+      rollBacks.check();
       if (fault.lastsMs > 0) return end;
       // Drawn last, and after the time until the next fault: the seeds that are known to show a mistake stay what they were.
       drawnMs = prng.below(2 * FAULT_EVERY_MS);
@@ -471,15 +371,27 @@ function volumeFaults(
           if (sim.isSpare(name)) {
             sim.log(`the files of ${name} are gone`);
             disk.clear();
+            rollBacks.check();
           }
           sim.start(name);
         };
       case 'old-copy': {
         // The record forgets a copy, and takes it back later with all that is still on its disk.
         const { copies } = sim.record;
-        sim.edit(copies.filter((copy) => copy.node !== name));
-        return () => sim.edit([...sim.record.copies, { node: name, state: 'behind' }]);
+        sim.edit({ copies: copies.filter((copy) => copy.node !== name) });
+        return () => sim.edit({ copies: [...sim.record.copies, { node: name, state: 'behind' }] });
       }
+      case 'failing-sync':
+        disk.isFailing = true;
+        return () => void (disk.isFailing = false);
+      case 'verify':
+        sim.edit({ verifyRequest: (sim.record.verifyRequest ?? 0) + 1 });
+        return () => undefined;
+      case 'rolled-back':
+      case 'rolled-back-with-memory':
+      case 'folder-restored':
+      case 'all-rolled-back':
+        return rollBacks.begin(kind, name);
     }
   }
 }

@@ -108,10 +108,15 @@ export class SimVolume extends Stage {
     const node = this.nodes.get(name)!;
     if (node.process !== undefined) return;
     const clock = this.world.clock({ driftPpm: this.#prng.below(2000) - 1000 });
-    const { stored, life } = node.disk;
+    const { stored, progress, life, origin } = node.disk;
     const copy = new Copy({
       ...(stored && { stored: { head: stored.head, marks: stored.marks.slice() } }),
-      ...{ regions: this.#regions, life: String(life), nowMs: clock.monotonicMs(), safeguards: this.#safeguards },
+      progress,
+      regions: this.#regions,
+      life: String(life),
+      origin: String(origin),
+      nowMs: clock.monotonicMs(),
+      safeguards: this.#safeguards,
     });
     node.process = { clock, copy, writer: undefined };
   }
@@ -200,8 +205,8 @@ export class SimVolume extends Stage {
   // ── the record ──────────────────────────────────────────────────────────────────────────────
 
   /** A change by others than the writer. */
-  edit(copies: WriterRecord['copies']): void {
-    this.change(this.record.revision!, { ...this.record, copies });
+  edit(fields: Partial<WriterRecord>): void {
+    this.change(this.record.revision!, { ...this.record, ...fields });
   }
 
   protected change(revision: number, to: WriterRecord): boolean {
@@ -268,7 +273,8 @@ export class SimVolume extends Stage {
   #serve(link: Link): void {
     const { to, names } = link;
     const { disk } = this.nodes.get(names[1])!;
-    const { messages, work } = to.copy.take();
+    const { messages, work, progress } = to.copy.take();
+    if (progress !== undefined) disk.progress = { ...progress };
     for (const { to: writer, message } of messages) this.#reply(to, writer, message);
     for (const one of work) {
       const { ms, end } = disk.begin(one);

@@ -1,0 +1,195 @@
+/** The Pods of a simulated volume: what they write, read and flush. The checker sees every answer. */
+import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
+import type { Answer, Writer } from '#src/volumes/replication/writer.ts';
+import { Rounds } from '../engine.ts';
+import type { Prng } from '../random.ts';
+import { VolumeChecker } from './checker.ts';
+import { CELL_BYTES, type CellData, dataOf } from './disk.ts';
+import type { Process, SimNode, SimVolume } from './world.ts';
+
+export const REGIONS = 4;
+export const CELLS = (REGIONS * REGION_BYTES) / CELL_BYTES;
+const CELLS_PER_REGION = CELLS / REGIONS;
+const UNDER_WAY_MAX = 24;
+
+interface Load {
+  /** The pause before the next request. */
+  waitMs(prng: Prng): number;
+  /** The first cell of a request of this length. `nowMs` is the simulated time. */
+  firstCell(prng: Prng, length: number, nowMs: number): number;
+}
+
+/** Now and then nobody does anything for a while. */
+const busy = (prng: Prng): number => prng.below(prng.below(400) === 0 ? 8000 : 30);
+
+/** A constant load on all cells hides a lost write by overwriting it, so most of these leave something alone. */
+export const LOADS = {
+  // Some cells are used more than others.
+  mixed: { waitMs: busy, firstCell: (prng, length) => prng.below(prng.chance(0.5) ? 6 : CELLS - length) },
+  idle: {
+    waitMs: (prng) => prng.below(prng.chance(0.25) ? 6000 : 20),
+    firstCell: (prng, length) => prng.below(CELLS - length),
+  },
+  'hot-spot': {
+    waitMs: busy,
+    firstCell: (prng, length, nowMs) =>
+      (Math.floor(nowMs / 7000) % REGIONS) * CELLS_PER_REGION + prng.below(8 - length),
+  },
+  borders: {
+    waitMs: (prng) => prng.below(prng.chance(0.1) ? 4000 : 30),
+    firstCell: (prng) => (1 + prng.below(REGIONS - 1)) * CELLS_PER_REGION - 1,
+  },
+} satisfies Record<string, Load>;
+export type VolumeLoad = keyof typeof LOADS;
+export const VOLUME_LOADS = Object.keys(LOADS) as readonly VolumeLoad[];
+
+interface Request {
+  type: 'write' | 'read' | 'flush';
+  value: number;
+  cells: number[];
+  data: CellData;
+  startMs: number;
+  generation: number;
+}
+
+/** Each writer that serves has a Pod of its own, also one that was replaced and does not know it. */
+export class Pods {
+  readonly checker: VolumeChecker;
+  answeredCut: (answer: Answer) => void = () => undefined;
+  acknowledged = 0;
+  flushes = 0;
+  reads = 0;
+  readonly #sim: SimVolume;
+  readonly #prng: Prng;
+  readonly #load: Load;
+  readonly #requests = new Map<Writer, Map<number, Request>>();
+  readonly #generations = new Map<Writer, number>();
+  /** The data of writes that copies may still read. */
+  readonly #written = new Map<Writer, Map<number, CellData>>();
+  readonly #rounds: Rounds;
+  #next = 1;
+
+  constructor(sim: SimVolume, prng: Prng, load: VolumeLoad) {
+    this.#sim = sim;
+    this.#load = LOADS[load];
+    this.#prng = prng;
+    this.checker = new VolumeChecker((violation) => sim.report(violation));
+    this.#rounds = new Rounds(
+      sim.world,
+      () => this.#load.waitMs(prng),
+      () => this.#act(),
+    );
+    sim.answered = (_node, writer, answer) => this.#answered(writer, answer);
+    // The kernel's next request comes in the same buffer.
+    sim.freed = (writer, request) => this.#written.get(writer)?.get(request)?.cells.fill(-1);
+    sim.closed = ({ generation }) => this.checker.closed(generation);
+  }
+
+  get isQuiet(): boolean {
+    const writer = this.current()?.process.writer;
+    return writer !== undefined && (this.#requests.get(writer)?.size ?? 0) === 0;
+  }
+
+  /** The writer of the record, if it serves. */
+  current(): { node: SimNode; process: Process } | undefined {
+    const node = this.#sim.nodes.get(this.#sim.record.writer ?? '');
+    const process = node?.process;
+    if (process?.writer?.state !== 'serving' || process.writer.generation !== this.#sim.record.generation)
+      return undefined;
+    return { node: node!, process };
+  }
+
+  start(): void {
+    this.#act();
+    this.#rounds.start();
+  }
+
+  stop(): void {
+    this.#rounds.stop();
+  }
+
+  /** One request for everything. */
+  all(type: 'read' | 'flush'): void {
+    const current = this.current();
+    if (current === undefined) return;
+    this.#serves(current.process.writer!);
+    for (let cell = 0; cell < CELLS; cell += 16)
+      this.#ask(current.node, current.process, { type, cells: Array.from({ length: 16 }, (_, index) => cell + index) });
+  }
+
+  #act(): void {
+    for (const node of this.#sim.nodes.values()) {
+      const { process } = node;
+      const writer = process?.writer;
+      if (writer?.state !== 'serving' || process!.clock.paused) continue;
+      this.#serves(writer);
+      const underWay = this.#requests.get(writer)?.size ?? 0;
+      if (underWay >= 2 * UNDER_WAY_MAX) continue;
+      // While writes have to wait, others still read.
+      const draw = underWay < UNDER_WAY_MAX ? this.#prng.below(100) : 55;
+      const length = 1 + this.#prng.below(3);
+      const from = this.#load.firstCell(this.#prng, length, this.#sim.world.nowMs());
+      const cells = Array.from({ length }, (_, index) => from + index);
+      this.#ask(node, process!, { type: draw < 55 ? 'write' : draw < 90 ? 'read' : 'flush', cells });
+    }
+  }
+
+  #serves(writer: Writer): void {
+    if (this.#generations.has(writer)) return;
+    this.#generations.set(writer, writer.generation);
+    this.#sim.isUsed = true;
+    this.checker.serves(writer.generation, this.#sim.world.nowMs());
+    // The Pod of a replaced writer has long been waiting for answers, and would not read any more.
+    for (const node of this.#sim.nodes.values()) {
+      const { process } = node;
+      const old = process?.writer;
+      if (old?.state !== 'serving' || old.generation >= writer.generation || process!.clock.paused) continue;
+      for (let cell = 7; cell < CELLS; cell += 16) this.#ask(node, process!, { type: 'read', cells: [cell] });
+    }
+  }
+
+  #ask(node: SimNode, process: Process, { type, cells }: Pick<Request, 'type' | 'cells'>): void {
+    const writer = process.writer!;
+    const startMs = this.#sim.world.nowMs();
+    const { generation } = writer;
+    const value = this.#next++;
+    let requests = this.#requests.get(writer);
+    if (requests === undefined) this.#requests.set(writer, (requests = new Map()));
+    const at = cells[0]! * CELL_BYTES;
+    const data = dataOf(cells.map(() => value));
+    requests.set(value, { type, value, cells, data, startMs, generation });
+    if (type === 'write') {
+      this.checker.begin(cells, value, { generation, startMs });
+      const written = this.#written.get(writer) ?? new Map<number, CellData>();
+      this.#written.set(writer, written.set(value, data));
+    }
+    this.#sim.act(node, process, (one, nowMs) => {
+      if (type === 'write') one.write(value, at, data, nowMs);
+      else if (type === 'read') one.read(value, at, data.length, nowMs);
+      else one.flush(value, nowMs);
+    });
+  }
+
+  #answered(writer: Writer, answer: Answer): void {
+    const { request, data, error } = answer;
+    if (request < 0) this.answeredCut(answer);
+    const asked = this.#requests.get(writer)?.get(request);
+    if (asked === undefined) return;
+    this.#requests.get(writer)!.delete(request);
+    if (error !== undefined) return;
+    const { type, cells, value, startMs, generation } = asked;
+    const endMs = this.#sim.world.nowMs();
+    if (type === 'write') {
+      this.acknowledged += 1;
+      this.checker.acknowledged(cells, value, endMs);
+    } else if (type === 'flush') {
+      this.flushes += 1;
+      this.checker.flushed(generation, startMs);
+    } else {
+      this.reads += 1;
+      cells.forEach((cell, index) =>
+        this.checker.read(cell, (data as CellData).cells[index]!, { generation, startMs, endMs }),
+      );
+    }
+  }
+}

@@ -1,0 +1,105 @@
+/**
+ * The ways in which old bytes return to a simulated volume. Images of all disks are taken now and then, and a fault puts one back.
+ * Copies must end up equal in any case. Acknowledged writes may be lost only if no in-sync copy is left that has them.
+ */
+import { Rounds } from '../engine.ts';
+import type { Prng } from '../random.ts';
+import type { VolumeChecker } from './checker.ts';
+import type { DiskImage, VolumeDisk } from './disk.ts';
+import type { SimVolume } from './world.ts';
+
+/**
+ * `rolled-back` stands for a snapshot of a virtual machine's disk, and for an old disk that is put back. With memory it also stands
+ * for a clone that takes the place of the original. Images stay usable, so a disk may also return to a history that was abandoned.
+ */
+export const ROLL_BACKS = ['rolled-back', 'rolled-back-with-memory', 'folder-restored', 'all-rolled-back'] as const;
+type RollBack = (typeof ROLL_BACKS)[number];
+
+const IMAGE_EVERY_MS = 1500;
+const IMAGES_MAX = 24;
+
+export class RollBacks {
+  readonly #sim: SimVolume;
+  readonly #prng: Prng;
+  readonly #checker: VolumeChecker;
+  readonly #rounds: Rounds;
+  /** By node, the oldest first. */
+  readonly #images = new Map<string, DiskImage[]>();
+  #hasLostWrites = false;
+
+  constructor(sim: SimVolume, prng: Prng, checker: VolumeChecker) {
+    this.#sim = sim;
+    this.#prng = prng;
+    this.#checker = checker;
+    this.#rounds = new Rounds(
+      sim.world,
+      () => prng.below(2 * IMAGE_EVERY_MS),
+      () => this.#takeImages(),
+    );
+  }
+
+  start(): void {
+    this.#rounds.start();
+  }
+
+  stop(): void {
+    this.#rounds.stop();
+  }
+
+  #takeImages(): void {
+    for (const { name, disk } of this.#sim.nodes.values()) {
+      // Files that are gone are a fault of their own, with its own limits (`isSpare`).
+      if ((disk.stored?.head.even ?? 0) === 0) continue;
+      const images = this.#images.get(name) ?? [];
+      this.#images.set(name, images);
+      if (images.push(disk.image()) > IMAGES_MAX) images.splice(this.#prng.below(IMAGES_MAX), 1);
+    }
+  }
+
+  /** Returns what starts the machines again. */
+  begin(kind: RollBack, node: string): () => void {
+    const sim = this.#sim;
+    const names = kind === 'all-rolled-back' ? [...sim.nodes.keys()] : [node];
+    for (const name of names) {
+      const images = this.#images.get(name);
+      if (images === undefined) continue;
+      const pick = (): DiskImage => images.at(this.#prng.chance(0.4) ? -1 : this.#prng.below(images.length))!;
+      const { disk } = sim.nodes.get(name)!;
+      sim.stop(name, 'process');
+      if (kind === 'folder-restored') disk.restoreFolder({ data: pick(), metadata: pick() });
+      else disk.restore(pick());
+      if (kind === 'rolled-back' || kind === 'all-rolled-back') disk.cutPower();
+    }
+    return () => names.forEach((name) => sim.start(name));
+  }
+
+  /** Plays the nodes, which set a copy aside when the record says so (src/volumes/process/own-copies.ts). */
+  recordChanged(): void {
+    const sim = this.#sim;
+    this.check();
+    for (const { node, setAsideAt } of sim.record.copies) {
+      const { disk, process } = sim.nodes.get(node)!;
+      if (setAsideAt === undefined || disk.stored?.head.even !== setAsideAt) continue;
+      if (!this.#hasLostWrites)
+        sim.report({ kind: 'diverged', message: `the copy on ${node} is set aside, but the volume has lost no write` });
+      sim.stop(node, 'process');
+      disk.clear();
+      if (process !== undefined) sim.start(node);
+    }
+  }
+
+  /** To be called whenever a disk or the record has changed. */
+  check(): void {
+    const { record, nodes } = this.#sim;
+    const inSync = record.copies.flatMap(({ node, state }) => (state === 'whole' ? [nodes.get(node)!.disk] : []));
+    const rolledBack = inSync.filter(({ isRolledBack }) => isRolledBack);
+    const evenOf = ({ stored }: VolumeDisk): number => stored?.head.even ?? 0;
+    // Between two marks only the file `progress` shows which copy is newer, and a power cut may set that back.
+    const isUndecided = (disk: VolumeDisk): boolean =>
+      disk.progress?.life !== String(disk.life) && rolledBack.some((other) => evenOf(other) >= evenOf(disk));
+    const isNoSource = (disk: VolumeDisk): boolean => disk.isRolledBack || evenOf(disk) === 0 || isUndecided(disk);
+    if (rolledBack.length === 0 || !inSync.every(isNoSource)) return;
+    this.#hasLostWrites = true;
+    this.#checker.rolledBack(record.generation);
+  }
+}

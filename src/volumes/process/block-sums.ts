@@ -1,0 +1,108 @@
+/**
+ * Checksums of one copy's blocks, in the file `sums` beside its data. A region gets them when writes to it have stopped, so
+ * writes cost nothing extra: its mark identifies the content they belong to, and any later write changes the mark
+ * (replication/core.ts). From then on each read is verified, and a scrub rereads all regions in turn. Damaged data is fetched
+ * from another copy.
+ *
+ * For each region: the mark (f64), a CRC-32 for each block of 4 KiB, and a CRC-32 of all that. Little endian.
+ */
+import { hash } from 'node:crypto';
+import { join } from 'node:path';
+import { crc32 } from 'node:zlib';
+import type { OpenFile, VolumeDisk } from '#src/base/ports/volume-disk.ts';
+import { COMPARED_BLOCK_BYTES, REGION_BYTES } from '#src/volumes/replication/messages.ts';
+
+const BLOCK_BYTES = 4096;
+const SUMS_AT = 8;
+const OWN_SUM_AT = SUMS_AT + (REGION_BYTES / BLOCK_BYTES) * 4;
+const ENTRY_BYTES = OWN_SUM_AT + 4;
+const HASH_BYTES = 16;
+
+export class BlockSums {
+  readonly #file: OpenFile;
+  readonly #entry = Buffer.alloc(ENTRY_BYTES);
+  /** The region whose checksums are in `#entry`. Caching 64 regions made random reads no faster. */
+  #known = -1;
+
+  private constructor(file: OpenFile) {
+    this.#file = file;
+  }
+
+  static async open(disk: VolumeDisk, folder: string): Promise<BlockSums> {
+    return new BlockSums(await disk.open(join(folder, 'sums'), 'any'));
+  }
+
+  async close(): Promise<void> {
+    await this.#file.close();
+  }
+
+  /** Whether there are checksums for the region's content under this mark. */
+  has(region: number, mark: number): boolean {
+    const entry = this.#entry;
+    if (mark === 0) return false;
+    if (this.#known !== region) {
+      this.#known = -1;
+      if (this.#file.readSync(entry, region * ENTRY_BYTES) < ENTRY_BYTES) return false;
+      // A power cut may have torn it.
+      if (entry.readUInt32LE(OWN_SUM_AT) !== crc32(entry.subarray(0, OWN_SUM_AT))) return false;
+      this.#known = region;
+    }
+    return entry.readDoubleLE(0) === mark;
+  }
+
+  /** The stored checksums of the region's content under this mark, if there are any. */
+  get(region: number, mark: number): Buffer | undefined {
+    return this.has(region, mark) ? Buffer.from(this.#entry.subarray(SUMS_AT, OWN_SUM_AT)) : undefined;
+  }
+
+  /** False if a block differs from what was written. `marks` are those of all regions. */
+  isRight(at: number, data: Uint8Array, marks: Float64Array): boolean {
+    let region = -1;
+    let hasSums = false;
+    for (
+      let from = Math.ceil(at / BLOCK_BYTES) * BLOCK_BYTES;
+      from + BLOCK_BYTES <= at + data.length;
+      from += BLOCK_BYTES
+    ) {
+      const next = Math.floor(from / REGION_BYTES);
+      if (next !== region) hasSums = this.has((region = next), marks[region] ?? 0);
+      if (!hasSums) {
+        from = (region + 1) * REGION_BYTES - BLOCK_BYTES;
+        continue;
+      }
+      const place = SUMS_AT + ((from % REGION_BYTES) / BLOCK_BYTES) * 4;
+      if (crc32(data.subarray(from - at, from - at + BLOCK_BYTES)) !== this.#entry.readUInt32LE(place)) return false;
+    }
+    return true;
+  }
+
+  /** `data` is the entire region, which must not have been written meanwhile. */
+  set(region: number, mark: number, data: Uint8Array): void {
+    const entry = this.#entry.fill(0);
+    this.#known = -1;
+    entry.writeDoubleLE(mark);
+    crcsOf(data).copy(entry, SUMS_AT);
+    entry.writeUInt32LE(crc32(entry.subarray(0, OWN_SUM_AT)), OWN_SUM_AT);
+    this.#file.writeSync(entry, region * ENTRY_BYTES);
+    this.#known = region;
+  }
+}
+
+/** The checksums that `BlockSums` would store for this data. */
+export function crcsOf(data: Uint8Array): Buffer {
+  const crcs = Buffer.alloc(Math.floor(data.length / BLOCK_BYTES) * 4);
+  for (let block = 0; block * 4 < crcs.length; block += 1)
+    crcs.writeUInt32LE(crc32(data.subarray(block * BLOCK_BYTES, (block + 1) * BLOCK_BYTES)), block * 4);
+  return crcs;
+}
+
+/**
+ * A hash for each COMPARED_BLOCK_BYTES. It decides what a resync may skip, which a CRC must not: all pages that end with their own
+ * CRC-32, as those of some databases do, have the same one.
+ */
+export function hashesOf(data: Uint8Array): Buffer {
+  const hashes: Buffer[] = [];
+  for (let at = 0; at < data.length; at += COMPARED_BLOCK_BYTES)
+    hashes.push(hash('sha256', data.subarray(at, at + COMPARED_BLOCK_BYTES), 'buffer').subarray(0, HASH_BYTES));
+  return Buffer.concat(hashes);
+}

@@ -1,0 +1,146 @@
+/**
+ * The messages of ../replication/messages.ts as bytes on a link: length of the rest (u32), kind (u8), flags (u8), length of the
+ * volume's id (u16), the id, the numbers (f64 each), then the data. All little endian.
+ *
+ * A process ends the link on a kind that it does not know, and ignores flags that it does not know. So the kinds after `files` are
+ * sent only after a `hello` with the flag `wantsProof` and its answer, and releases without them can share a volume with this one.
+ */
+import { Fault } from '#src/base/fault.ts';
+import type { DiskError, FromCopy, ToCopy } from '#src/volumes/replication/messages.ts';
+
+/** The marks of a volume of 8 TiB. */
+const FRAME_BYTES_MAX = 64 * 1024 * 1024;
+const HEAD_BYTES = 8;
+
+/** The kind of messages whose content only src/volumes/shared knows. */
+export const FILES = 'files';
+type FilesMessage = { type: typeof FILES; data: Uint8Array };
+export const isFiles = (message: AnyMessage): message is { type: string; data: Buffer } => message.type === FILES;
+
+/** Of the kinds of one type, a message has the last one whose numbers it all has. */
+type Kind = readonly [type: string, ...numbers: string[]];
+const TO_COPY: readonly Kind[] = [
+  ['hello', 'generation', 'session'],
+  ['beat', 'generation', 'session', 'sentMs'],
+  ['write', 'generation', 'session', 'id', 'mark', 'at', 'length'],
+  ['read', 'generation', 'session', 'id', 'at', 'length'],
+  ['flush', 'generation', 'session', 'id'],
+  ['even', 'generation', 'session', 'id', 'even', 'hot'],
+  ['bye', 'generation', 'session', 'id'],
+  [FILES],
+  ['even', 'generation', 'session', 'id', 'even', 'hot', 'floor'],
+  ['checksums', 'generation', 'session', 'id', 'at', 'length'],
+];
+const FROM_COPY: readonly Kind[] = [
+  ['welcome', 'session', 'even', 'busyMs'],
+  ['refused', 'generation'],
+  ['beat', 'session', 'sentMs'],
+  ['done', 'session', 'id'],
+  ['damaged', 'session', 'region'],
+  [FILES],
+  ['refused', 'generation', 'session'],
+  ['welcome', 'session', 'even', 'busyMs', 'acknowledged', 'flushGeneration', 'flushId'],
+  ['welcome', 'session', 'even', 'busyMs', 'acknowledged', 'flushGeneration', 'flushId', 'floor'],
+];
+const ERRORS: readonly DiskError[] = ['full', 'damaged', 'failed'];
+/** The lowest two bits of the flags are the error. */
+const HAS_DATA = 4;
+/** The other flags, by the type of the message. */
+const FLAGS: Record<string, readonly (readonly [name: string, bit: number])[] | undefined> = {
+  hello: [['wantsProof', 32]],
+  write: [['mayWait', 16]],
+  done: [['mayWait', 16]],
+  checksums: [['isQuick', 32]],
+  welcome: [
+    ['lost', 8],
+    ['isMoved', 32],
+    ['isRebooted', 64],
+  ],
+};
+
+interface AnyMessage {
+  type: string;
+  data?: Uint8Array;
+  marks?: Float64Array;
+  error?: DiskError;
+}
+
+function encode(kinds: readonly Kind[], volume: string, message: AnyMessage): Uint8Array[] {
+  const fields = message as unknown as Record<string, unknown>;
+  const kind = kinds.findLastIndex(
+    (one) => one[0] === message.type && one.every((name, index) => index === 0 || fields[name] !== undefined),
+  );
+  const names = kinds[kind]!.slice(1);
+  const { marks } = message;
+  const data = marks === undefined ? message.data : new Uint8Array(marks.buffer, marks.byteOffset, marks.byteLength);
+  const id = Buffer.byteLength(volume);
+  const head = Buffer.allocUnsafe(HEAD_BYTES + id + names.length * 8);
+  head.writeUInt32LE(head.length - 4 + (data?.length ?? 0), 0);
+  head[4] = kind;
+  const error = message.error === undefined ? 0 : ERRORS.indexOf(message.error) + 1;
+  let flags = error | (data === undefined ? 0 : HAS_DATA);
+  for (const [name, bit] of FLAGS[message.type] ?? []) if (fields[name] === true) flags |= bit;
+  head[5] = flags;
+  head.writeUInt16LE(id, 6);
+  head.write(volume, HEAD_BYTES);
+  names.forEach((name, index) => head.writeDoubleLE(fields[name] as number, HEAD_BYTES + id + index * 8));
+  return data === undefined ? [head] : [head, data];
+}
+
+function decode(kinds: readonly Kind[], frame: Buffer): { volume: string; message: AnyMessage } {
+  const [type, ...names] = kinds[frame[0]!] ?? [];
+  const [flags, id] = [frame[1]!, frame.readUInt16LE(2)];
+  const numbersAt = HEAD_BYTES - 4 + id;
+  const dataAt = numbersAt + names.length * 8;
+  if (type === undefined || frame.length < dataAt)
+    throw new Fault(
+      'VOLUME_FRAME',
+      `a message of another node's volumes cannot be read: kind ${frame[0]}`,
+      'elsewhere',
+    );
+  const message: AnyMessage & Record<string, unknown> = { type };
+  names.forEach((name, index) => (message[name] = frame.readDoubleLE(numbersAt + index * 8)));
+  const data = frame.subarray(dataAt);
+  if (type === 'welcome') {
+    // The bytes may be unaligned.
+    message.marks = new Float64Array(Uint8Array.from(data).buffer);
+  } else if ((flags & HAS_DATA) !== 0) message.data = data;
+  for (const [name, bit] of FLAGS[type] ?? []) message[name] = (flags & bit) !== 0;
+  const error = ERRORS[(flags & 3) - 1];
+  if (error !== undefined) message.error = error;
+  return { volume: frame.toString('utf8', HEAD_BYTES - 4, numbersAt), message };
+}
+
+export const encodeToCopy = (volume: string, message: ToCopy | FilesMessage): Uint8Array[] =>
+  encode(TO_COPY, volume, message);
+export const encodeFromCopy = (volume: string, message: FromCopy | FilesMessage): Uint8Array[] =>
+  encode(FROM_COPY, volume, message);
+export const decodeToCopy = (frame: Buffer): { volume: string; message: ToCopy } =>
+  decode(TO_COPY, frame) as { volume: string; message: ToCopy };
+export const decodeFromCopy = (frame: Buffer): { volume: string; message: FromCopy } =>
+  decode(FROM_COPY, frame) as { volume: string; message: FromCopy };
+
+/** Splits a byte stream into frames, without their length prefix. Faults: VOLUME_FRAME. */
+export function createFrameSplitter(take: (frame: Buffer) => void): (chunk: Buffer) => void {
+  let chunks: Buffer[] = [];
+  let have = 0;
+  let wanted = 4;
+  return (chunk) => {
+    chunks.push(chunk);
+    have += chunk.length;
+    if (have < wanted) return;
+    let rest = chunks.length === 1 ? chunk : Buffer.concat(chunks, have);
+    while (rest.length >= 4) {
+      const length = rest.readUInt32LE(0);
+      if (length > FRAME_BYTES_MAX)
+        throw new Fault('VOLUME_FRAME', `a message has ${length} bytes; at most ${FRAME_BYTES_MAX} are taken`, 'never');
+      wanted = 4 + length;
+      if (rest.length < wanted) break;
+      take(rest.subarray(4, wanted));
+      rest = rest.subarray(wanted);
+      wanted = 4;
+    }
+    have = rest.length;
+    chunks = have === 0 ? [] : [rest];
+  };
+}

@@ -1,0 +1,209 @@
+/**
+ * Compares the copies that count as in sync with each other, because every proof (proof.ts) can have a mistake. A pass runs slowly in
+ * the background, by the checksums that the copies have stored, or at once and from the data for `kontiki volume verify`.
+ *
+ * A difference goes into the record and is not repaired: both copies may be intact by their own checksums, and nothing says which
+ * has the right bytes. Only a region that a copy cannot read is fetched from another one.
+ */
+import { awaitsVerification, type Mismatch, type Verified, type VerifyProgress } from '#src/volumes/record.ts';
+import { repair } from './copies.ts';
+import type { Comparison, Core, Peer, WriterRecord } from './core.ts';
+import { differingRanges } from './differences.ts';
+import { beginComparison } from './operations.ts';
+import { canCompare } from './proof.ts';
+
+/** The pace in the background: 4 MiB of the volume per second, for which 1 KiB per MiB is read and sent. */
+const REGIONS_PER_TICK = 2;
+/** How many regions are compared concurrently by a pass that does not pause. */
+const CONCURRENT_REGIONS = 2;
+/** The first pass leaves the first seconds to the Pod that is starting. */
+const FIRST_PASS_MS = 10_000;
+const PASS_INTERVAL_MS = 24 * 60 * 60 * 1000;
+/** How often a region is tried before it counts as unreadable. It may be repaired in between. */
+const ATTEMPTS_MAX = 3;
+
+interface Pass {
+  /** The request of `kontiki volume verify` that it answers. */
+  readonly request: number | undefined;
+  readonly peers: readonly Peer[];
+  /** The regions that are left; the last one is next. */
+  readonly regions: number[];
+  readonly total: number;
+  /** Regions whose stored checksums differ, so that the data decides. */
+  readonly suspects: Set<number>;
+  readonly failures: Map<number, number>;
+  done: number;
+  differing: number;
+  unreadable: number;
+}
+
+export class Verification {
+  comparedRegions = 0;
+  readonly #core: Core;
+  #pass: Pass | undefined;
+  #nextPassMs: number;
+  #isHurried = false;
+  /** How many more regions a pass in the background may begin before the next tick. */
+  #allowance = 0;
+  #inFlight = 0;
+  /** What the record should say. A `mismatch` that is present and undefined is to be removed. */
+  #findings: { mismatch?: Mismatch | undefined; verified?: Verified } | undefined;
+
+  constructor(core: Core, nowMs: number) {
+    this.#core = core;
+    this.#nextPassMs = nowMs + FIRST_PASS_MS;
+  }
+
+  get requestedProgress(): VerifyProgress | undefined {
+    const pass = this.#pass;
+    return pass?.request === undefined ? undefined : { done: pass.done, total: pass.total };
+  }
+
+  get isBusy(): boolean {
+    return this.#isHurried || this.#findings !== undefined;
+  }
+
+  /** The next pass begins now, and does not pause. */
+  hurry(): void {
+    this.#isHurried = true;
+  }
+
+  tick(): void {
+    this.#allowance = REGIONS_PER_TICK;
+  }
+
+  /** The record with the findings that it lacks; undefined if it has them all. */
+  unrecorded(): WriterRecord | undefined {
+    if (this.#findings === undefined) return undefined;
+    const { record } = this.#core;
+    const { mismatch, ...rest } = { ...record, ...this.#findings };
+    const to = mismatch === undefined ? rest : { ...rest, mismatch };
+    if (JSON.stringify([mismatch, to.verified]) !== JSON.stringify([record.mismatch, record.verified])) return to;
+    this.#findings = undefined;
+    return undefined;
+  }
+
+  step(nowMs: number): void {
+    const core = this.#core;
+    for (const comparison of core.compared.verification.splice(0)) this.#evaluate(comparison);
+    if (core.state !== 'serving' || core.closing !== undefined) return;
+    const peers = [...core.peers.values()].filter(({ isWhole }) => isWhole);
+    if (this.#pass !== undefined && !this.#isValid(this.#pass, peers)) {
+      if (this.#inFlight > 0) return;
+      this.#pass = undefined;
+    }
+    if (!peers.every((peer) => peer.link === 'here' && !core.isGone(peer) && canCompare(peer.welcome!))) return;
+    this.#pass ??= this.#nextPass(peers, nowMs);
+    if (this.#pass !== undefined) this.#continue(this.#pass, nowMs);
+  }
+
+  /** The request that still has to be carried out. */
+  get #request(): number | undefined {
+    const record = { ...this.#core.record, ...this.#findings };
+    return awaitsVerification(record) ? record.verifyRequest : undefined;
+  }
+
+  /** A pass starts over if other copies are in sync now. One in the background makes way for a request. */
+  #isValid(pass: Pass, peers: readonly Peer[]): boolean {
+    const hasSamePeers = peers.length === pass.peers.length && peers.every((peer) => pass.peers.includes(peer));
+    return hasSamePeers && (pass.request !== undefined || this.#request === undefined);
+  }
+
+  #nextPass(peers: readonly Peer[], nowMs: number): Pass | undefined {
+    const { marks, record } = this.#core;
+    const request = this.#request;
+    const isDue = peers.length > 1 && (this.#isHurried || nowMs >= this.#nextPassMs);
+    if (request === undefined && !isDue) {
+      this.#isHurried = false;
+      return undefined;
+    }
+    const written = [...marks.keys()].filter((region) => marks[region]! > 0);
+    // Each writer starts elsewhere, so that short-lived ones cover the volume together.
+    const start = Math.floor(((record.generation * Math.SQRT2) % 1) * written.length);
+    const regions = [...written.slice(start), ...written.slice(0, start)].reverse();
+    return {
+      request,
+      peers,
+      regions,
+      total: regions.length,
+      suspects: new Set(),
+      failures: new Map(),
+      done: 0,
+      differing: 0,
+      unreadable: 0,
+    };
+  }
+
+  #continue(pass: Pass, nowMs: number): void {
+    const { request, peers, regions, suspects } = pass;
+    const isPaced = request === undefined && !this.#isHurried;
+    while (regions.length > 0 && this.#inFlight < CONCURRENT_REGIONS && (!isPaced || this.#allowance > 0)) {
+      const region = regions.at(-1)!;
+      // The region is being repaired.
+      if (peers.some(({ todo }) => todo?.has(region) === true)) return;
+      regions.pop();
+      this.#allowance -= 1;
+      this.#inFlight += 1;
+      const isQuick = request === undefined && !suspects.has(region);
+      beginComparison(this.#core, { purpose: 'verification', region, isQuick, peers }, nowMs);
+    }
+    if (regions.length === 0 && this.#inFlight === 0) this.#finish(pass, nowMs);
+  }
+
+  #evaluate({ region, isQuick, sides }: Comparison): void {
+    const core = this.#core;
+    const pass = this.#pass!;
+    this.#inFlight -= 1;
+    const failed = sides.filter(({ hasFailed }) => hasFailed === true);
+    if (failed.length > 0) {
+      if (failed.length < sides.length) for (const { peer } of failed) repair(core, peer, region);
+      const failures = (pass.failures.get(region) ?? 0) + 1;
+      pass.failures.set(region, failures);
+      if (failures < ATTEMPTS_MAX) pass.regions.push(region);
+      else {
+        pass.unreadable += 1;
+        pass.done += 1;
+      }
+      return;
+    }
+    // A copy that has reconnected may have failed its proof, and one under repair is known to differ.
+    const isConclusive = sides.every(
+      ({ peer, session, checksums }) =>
+        checksums !== undefined && peer.session === session && peer.isWhole && peer.todo?.has(region) === false,
+    );
+    const differs = (other: Uint8Array): boolean =>
+      differingRanges(core.rangeOf(region), sides[0]!.checksums!, other).length > 0;
+    const isDifferent = isConclusive && sides.slice(1).some(({ checksums }) => differs(checksums!));
+    if (isDifferent && isQuick) pass.suspects.add(region);
+    if (!isConclusive || (isDifferent && isQuick)) {
+      pass.regions.push(region);
+      return;
+    }
+    pass.done += 1;
+    this.comparedRegions += 1;
+    if (!isDifferent) return;
+    pass.differing += 1;
+    // The pass may take hours, so the first difference is reported at once.
+    if ({ ...core.record, ...this.#findings }.mismatch === undefined)
+      this.#findings = { ...this.#findings, mismatch: { nodes: namesOf(pass), regions: pass.differing } };
+  }
+
+  #finish(pass: Pass, nowMs: number): void {
+    const { request, total, differing, unreadable } = pass;
+    const nodes = namesOf(pass);
+    const { copies, mismatch } = { ...this.#core.record, ...this.#findings };
+    // A copy that is behind at the moment brings its difference back with it.
+    const isOmitted = ({ node }: { node: string }): boolean =>
+      mismatch?.nodes.includes(node) === true && !nodes.includes(node);
+    const findings = { ...this.#findings };
+    if (differing > 0) findings.mismatch = { nodes, regions: differing };
+    else if (unreadable === 0 && !copies.some(isOmitted)) findings.mismatch = undefined;
+    if (request !== undefined) findings.verified = { request, nodes, regions: total - unreadable, unreadable };
+    this.#findings = findings;
+    this.#pass = undefined;
+    this.#isHurried = false;
+    this.#nextPassMs = nowMs + PASS_INTERVAL_MS;
+  }
+}
+
+const namesOf = ({ peers }: Pass): string[] => peers.map(({ node }) => node).toSorted();

@@ -1,0 +1,218 @@
+/** Copies whose disks have gone back in time, and copies that have only been away. */
+import test from 'ava';
+
+import { COMPARED_BLOCK_BYTES, REGION_BYTES, SILENT_MS } from '#src/volumes/replication/messages.ts';
+import { REGIONS, Volume } from './volume.ts';
+
+/** Long enough for two new marks. */
+const SETTLED_MS = 12_000;
+
+/** Writes one byte into a region, flushes it, and lets the marks advance. */
+function commit(volume: Volume, region: number, byte: number): void {
+  volume.ask('write', region * REGION_BYTES + 7, [byte]);
+  volume.ask('flush');
+  volume.pass(SETTLED_MS);
+}
+
+/** Written on `a`, with a 1 in each region. */
+function filledVolume(): Volume {
+  const volume = new Volume('a', 'b');
+  volume.open('a');
+  for (let region = REGIONS - 1; region >= 0; region -= 1) volume.ask('write', region * REGION_BYTES + 7, [1]);
+  volume.pass(SETTLED_MS);
+  return volume;
+}
+
+const hashedRegions = (volume: Volume, node: string): number =>
+  volume.disks.get(node)!.work.filter((work) => work.type === 'checksums' && !work.isQuick).length;
+
+test('a copy that returns after a reboot gets only the regions written meanwhile, and nothing is compared', (t) => {
+  const volume = filledVolume();
+  volume.down.add('b');
+  commit(volume, 5, 3);
+  t.is(volume.states(), 'a whole, b behind');
+  volume.restart('b', { life: '2' });
+  volume.reconnect('b');
+  volume.pass(SILENT_MS);
+  t.is(volume.states(), 'a whole, b whole');
+  t.true(volume.areEqual('a', 'b'));
+  t.is(volume.disks.get('b')!.writtenBytes, REGION_BYTES);
+  t.is(hashedRegions(volume, 'b'), 0);
+});
+
+test('a copy that was rolled back while it was behind is compared in full, and gets only the blocks that differ', (t) => {
+  const volume = filledVolume();
+  const monday = volume.disks.get('b')!.image();
+  commit(volume, 2, 2);
+  volume.down.add('b');
+  commit(volume, 5, 3);
+  volume.restart('b', { files: monday, life: '2' });
+  volume.reconnect('b');
+  volume.pass(SILENT_MS);
+  t.is(volume.states(), 'a whole, b whole');
+  t.true(volume.areEqual('a', 'b'));
+  t.is(hashedRegions(volume, 'b'), REGIONS);
+  t.is(volume.disks.get('b')!.writtenBytes, 2 * COMPARED_BLOCK_BYTES);
+});
+
+test('a region that is equal again after two writes gets a new mark on the compared copy', (t) => {
+  const volume = filledVolume();
+  const monday = volume.disks.get('b')!.image();
+  commit(volume, 2, 2);
+  commit(volume, 2, 1);
+  volume.restart('b', { files: monday, life: '2' });
+  volume.reconnect('b');
+  volume.pass(SILENT_MS);
+  t.is(volume.states(), 'a whole, b whole');
+  t.is(volume.disks.get('b')!.writtenBytes, 0);
+  t.true(volume.disks.get('b')!.marks[2]! >= volume.disks.get('a')!.marks[2]!);
+});
+
+for (const [how, life] of [
+  ['without its memory', '2'],
+  ['with its memory', '1'],
+] as const)
+  test(`an in-sync copy that is rolled back ${how} by one write is marked as behind when it reconnects`, (t) => {
+    const volume = filledVolume();
+    if (life === '1') volume.ask('write', 7, [5]);
+    const before = volume.disks.get('b')!.image();
+    volume.ask('write', 7, [6]);
+    volume.restart('b', { files: before, life });
+    volume.reconnect('b');
+    t.is(volume.states(), 'a whole, b behind');
+    volume.pass(SILENT_MS);
+    t.is(volume.states(), 'a whole, b whole');
+    t.true(volume.areEqual('a', 'b'));
+  });
+
+test('an in-sync copy whose process restarts with unflushed writes stays in sync', (t) => {
+  const volume = filledVolume();
+  volume.ask('write', 7, [6]);
+  const { changes } = volume;
+  volume.restart('b', {});
+  volume.reconnect('b');
+  volume.pass(SILENT_MS);
+  t.is(volume.changes, changes);
+});
+
+test('a folder from a backup with current marks and old data is compared in full', (t) => {
+  const volume = filledVolume();
+  const { data } = volume.disks.get('b')!.image();
+  commit(volume, 2, 2);
+  volume.restart('b', { files: { ...volume.disks.get('b')!.image(), data }, origin: 'restored' });
+  volume.open('b');
+  t.deepEqual([...volume.ask('read', 2 * REGION_BYTES + 7, 1)!.data!], [2]);
+  volume.pass(SILENT_MS);
+  t.is(volume.states(), 'a whole, b whole');
+  t.true(volume.areEqual('a', 'b'));
+});
+
+test('a takeover continues from the copy with the last flush when both have the same mark', (t) => {
+  const volume = filledVolume();
+  volume.ask('write', 7, [5]);
+  const before = volume.disks.get('b')!.image();
+  volume.ask('write', 7, [6]);
+  volume.ask('flush');
+  volume.restart('a', { life: '2' });
+  volume.restart('b', { files: before, life: '2' });
+  volume.open('b');
+  t.deepEqual([...volume.ask('read', 7, 1)!.data!], [6]);
+});
+
+test('a copy that is newer than a rolled-back volume gets no write, and the record asks to set it aside', (t) => {
+  const volume = filledVolume();
+  const monday = volume.disks.get('a')!.image();
+  commit(volume, 2, 2);
+  commit(volume, 3, 3);
+  volume.down.add('b');
+  volume.restart('a', { files: monday, life: '2' });
+  volume.open('a');
+  volume.restart('b', {});
+  volume.reconnect('b');
+  commit(volume, 2, 9);
+  const newer = volume.disks.get('b')!;
+  t.is(newer.writtenBytes, 0);
+  t.like(volume.record.copies[1], { state: 'behind', setAsideAt: newer.head!.even });
+
+  volume.add('b');
+  volume.pass(SETTLED_MS);
+  t.deepEqual(volume.record.copies[1], { node: 'b', state: 'whole' });
+  t.true(volume.areEqual('a', 'b'));
+});
+
+test('a copy that was only away during a takeover is neither set aside nor compared', (t) => {
+  const volume = filledVolume();
+  commit(volume, 2, 2);
+  volume.down.add('a');
+  volume.open('b');
+  commit(volume, 3, 3);
+  volume.restart('a', { life: '2' });
+  volume.reconnect('a');
+  volume.pass(SILENT_MS);
+  t.is(volume.states(), 'a whole, b whole');
+  t.true(volume.areEqual('a', 'b'));
+  t.is(hashedRegions(volume, 'a'), 0);
+});
+
+for (const reconnects of [0, 1])
+  test(`a writer that is rolled back with its memory ends before it overwrites newer data (${reconnects} reconnects since)`, (t) => {
+    // Two volumes that take the same steps: the writer of one is the image of the other's.
+    const image = filledVolume();
+    const volume = filledVolume();
+    if (reconnects > 0) volume.reconnect('b');
+    commit(volume, 2, 2);
+    volume.writer = image.writer;
+    volume.nowMs = image.nowMs;
+    volume.reconnect('b');
+    t.is(volume.writer.endReason, 'replaced');
+  });
+
+test('a copy of an earlier release is resynced in part, and in full when it was rolled back', (t) => {
+  const volume = new Volume('a', 'b');
+  volume.earlier.add('b');
+  volume.open('a');
+  commit(volume, 0, 1);
+  const monday = volume.disks.get('b')!.image();
+  commit(volume, 2, 2);
+  for (const [files, regions] of [[undefined, 1] as const, [monday, 3] as const]) {
+    volume.down.add('b');
+    commit(volume, 5, regions);
+    volume.restart('b', { ...(files && { files }) });
+    volume.reconnect('b');
+    volume.pass(SETTLED_MS);
+    t.is(volume.states(), 'a whole, b whole');
+    t.true(volume.areEqual('a', 'b'));
+    t.is(volume.disks.get('b')!.writtenBytes, regions * REGION_BYTES);
+    t.false(volume.disks.get('b')!.work.some(({ type }) => type === 'checksums'));
+  }
+});
+
+test('after a failed sync a copy returns no data, and rewrites its unsettled regions before the next handshake', (t) => {
+  const volume = filledVolume();
+  volume.ask('write', 3 * REGION_BYTES, [6]);
+  const copy = volume.copies.get('b')!;
+  const disk = volume.disks.get('b')!;
+  const exchange = (message: Parameters<typeof copy.receive>[1]): unknown[] => {
+    copy.receive('a', message, volume.nowMs);
+    const replies = [];
+    for (let out = copy.take(); out.messages.length + out.work.length > 0; out = copy.take()) {
+      for (const work of out.work) copy.finished(work.id, disk.do(work), volume.nowMs);
+      replies.push(...out.messages.map((reply) => reply.message));
+    }
+    return replies;
+  };
+  const first = { generation: 2, session: 1 };
+  exchange({ type: 'hello', ...first });
+  disk.refuse = ({ type }) => (type === 'sync' ? 'failed' : undefined);
+  exchange({ type: 'flush', id: 1, ...first });
+  disk.refuse = () => undefined;
+  t.like(exchange({ type: 'read', id: 2, at: 0, length: 1, ...first }), [{ error: 'failed', data: undefined }]);
+  t.like(exchange({ type: 'flush', id: 3, ...first }), [{ error: 'failed' }]);
+  t.like(exchange({ type: 'even', id: 4, even: 2 ** 40, hot: 0, ...first }), [{ error: 'failed' }]);
+
+  t.like(exchange({ type: 'hello', ...first, session: 2 }), [{ type: 'welcome', lost: true }]);
+  t.like(
+    disk.work.filter(({ type }) => type === 'rewrite'),
+    [{ region: 3 }],
+  );
+});

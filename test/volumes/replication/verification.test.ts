@@ -1,0 +1,80 @@
+/** The comparison of copies that count as in sync. */
+import test from 'ava';
+
+import { REGION_BYTES, TICK_MS } from '#src/volumes/replication/messages.ts';
+import { REGIONS, Volume } from './volume.ts';
+
+const PASS_MS = 20_000;
+
+/** Region 3 differs on `b`, as after the fault of earlier releases. */
+function damagedVolume(): Volume {
+  const volume = new Volume('a', 'b');
+  volume.open('a');
+  for (let region = 0; region < REGIONS; region += 1) volume.ask('write', region * REGION_BYTES, [1]);
+  volume.disks.get('b')!.data[3 * REGION_BYTES + 100_000] = 9;
+  for (const disk of volume.disks.values()) disk.work = [];
+  return volume;
+}
+
+test('the background comparison records a difference and changes neither copy', (t) => {
+  const volume = damagedVolume();
+  volume.pass(PASS_MS);
+  t.deepEqual(volume.record.mismatch, { nodes: ['a', 'b'], regions: 1 });
+  t.is(volume.states(), 'a whole, b whole');
+  for (const disk of volume.disks.values()) t.is(disk.writtenBytes, 0);
+  const hashed = volume.disks.get('b')!.work.filter((work) => work.type === 'checksums' && !work.isQuick);
+  t.like(hashed, [{ at: 3 * REGION_BYTES }], 'the data confirms what the stored checksums say');
+  t.is(hashed.length, 1);
+});
+
+test('the background comparison takes two regions per tick, and rests after a pass without changing the record', (t) => {
+  const volume = damagedVolume();
+  volume.disks.get('b')!.data.set(volume.disks.get('a')!.data);
+  const { changes } = volume;
+  volume.pass(PASS_MS, () => volume.writer.comparedRegions > 0);
+  volume.pass(TICK_MS);
+  t.is(volume.writer.comparedRegions, 4);
+  volume.pass(10 * PASS_MS);
+  t.is(volume.writer.comparedRegions, REGIONS);
+  t.is(volume.changes, changes);
+});
+
+test('a requested comparison reads all data at once, and clears a difference that is gone', (t) => {
+  const volume = damagedVolume();
+  volume.edit({ verifyRequest: 1 });
+  t.deepEqual(volume.record.verified, { request: 1, nodes: ['a', 'b'], regions: REGIONS, unreadable: 0 });
+  t.is(volume.record.mismatch?.regions, 1);
+  t.false(volume.disks.get('b')!.work.some((work) => work.type === 'checksums' && work.isQuick));
+  volume.disks.get('b')!.data.set(volume.disks.get('a')!.data);
+  volume.edit({ verifyRequest: 2 });
+  t.is(volume.record.verified?.request, 2);
+  t.false('mismatch' in volume.record);
+});
+
+test('a recorded difference stays while one of the copies is behind', (t) => {
+  const volume = damagedVolume();
+  volume.edit({ verifyRequest: 1 });
+  volume.down.add('b');
+  volume.pass(PASS_MS);
+  volume.edit({ verifyRequest: 2 });
+  t.deepEqual(volume.record.verified?.nodes, ['a']);
+  t.is(volume.record.mismatch?.regions, 1);
+});
+
+test('a comparison repairs a region that one copy knows to be damaged', (t) => {
+  const volume = damagedVolume();
+  const disk = volume.disks.get('b')!;
+  disk.refuse = (work) =>
+    work.type === 'checksums' && work.at === 3 * REGION_BYTES && disk.writtenBytes === 0 ? 'damaged' : undefined;
+  volume.edit({ verifyRequest: 1 });
+  t.like(volume.record, { verified: { regions: REGIONS, unreadable: 0 }, mismatch: undefined });
+  t.true(volume.areEqual('a', 'b'));
+});
+
+test('a comparison counts a region that no copy can read as unreadable, and ends', (t) => {
+  const volume = damagedVolume();
+  for (const disk of volume.disks.values())
+    disk.refuse = (work) => (work.type === 'checksums' && work.at === 3 * REGION_BYTES ? 'damaged' : undefined);
+  volume.edit({ verifyRequest: 1 });
+  t.like(volume.record.verified, { regions: REGIONS - 1, unreadable: 1 });
+});
