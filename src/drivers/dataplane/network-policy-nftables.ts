@@ -1,8 +1,8 @@
 /**
  * The nftables table with the NetworkPolicies of one node's Pods, as text. Pure.
  *
- *   forward ─ from: address → jump p…   (egress of the sender)
- *           └ to:   address → jump p…   (ingress of the receiver)
+ *   forward ─ senders:   address → jump p…   (egress)
+ *           └ receivers: address → jump p…   (ingress)
  *   p…: a line for each flow that a rule allows (return), then drop
  *
  * Pods with the same rules share a chain, and rules with the same Pods a set. Each node has its own table: the process that
@@ -111,8 +111,9 @@ export function policyRuleset(network: NodeNetwork, policies: readonly PodPolicy
     ...[...table.sets].map(([set, ips]) => block(`set ${set}`, [`type ${address}`, ...elements(ips)])),
     ...[...table.chains].map(([chain, lines]) => block(`chain ${chain}`, lines)),
     block('set self', [`type ${address} . ${address}`, ...elements(policies.map((pod) => `${pod.ip} . ${pod.ip}`))]),
-    block('map from', [`type ${address} : verdict`, ...elements(from)]),
-    block('map to', [`type ${address} : verdict`, ...elements(to)]),
+    // In nft 1.0.2, words such as `to` and `from` are keywords everywhere, and cannot be names.
+    block('map senders', [`type ${address} : verdict`, ...elements(from)]),
+    block('map receivers', [`type ${address} : verdict`, ...elements(to)]),
     block('chain guard', [
       'type filter hook prerouting priority -300; policy accept;',
       ...ownAddressOnly(network.clusterId, family),
@@ -122,15 +123,15 @@ export function policyRuleset(network: NodeNetwork, policies: readonly PodPolicy
       known,
       // No policy keeps a Pod from itself, not even through its Service.
       `${ip} saddr . ${ip} daddr @self accept`,
-      `${ip} saddr vmap @from`,
-      `${ip} daddr vmap @to`,
+      `${ip} saddr vmap @senders`,
+      `${ip} daddr vmap @receivers`,
     ]),
     // Packets for the node itself: its API, host ports, Pods in its network. Questions for names of the cluster always pass.
     block('chain input', [
       'type filter hook input priority -10; policy accept;',
       known,
       `${ip} daddr { ${serviceCidr}, ${nodeIp} } meta l4proto { tcp, udp } th dport ${DNS_PORT} accept`,
-      `${ip} saddr vmap @from`,
+      `${ip} saddr vmap @senders`,
     ]),
     '}\n',
   ].join('');

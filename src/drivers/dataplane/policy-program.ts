@@ -39,7 +39,7 @@ export function createPolicyProgram(nft: string, hostPorts: HostPortProgram, log
       if (isMissing(error)) return [''];
       throw error;
     });
-    return listed.every((text) => text.includes('@from'));
+    return listed.every((text) => text.includes('@senders'));
   }
 
   return {
