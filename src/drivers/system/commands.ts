@@ -12,8 +12,10 @@ import { type Input, runInShell } from './shells.ts';
 const DIRECTORIES = ['/usr/sbin', '/sbin', '/usr/bin', '/bin', '/usr/local/sbin', '/usr/local/bin'];
 const TIMEOUT_MS = 10_000;
 const OUTPUT_BYTES_MAX = 8 * 1024 * 1024;
-/** The length of a program's error text: nft repeats the line, which may name all Services. */
+/** The length of a program's error text. */
 const SAID_MAX = 1000;
+/** The characters of a refused input line that are shown: the line may name all Services. */
+const INPUT_SHOWN = 120;
 /** A shell reads its input letter by letter, so a longer input is passed in a file. */
 const SHELL_INPUT_MAX = 256 * 1024;
 
@@ -29,10 +31,23 @@ export function findProgram(name: string): string | undefined {
   });
 }
 
-const faultOf = (program: string, args: readonly string[], said: string, error?: unknown): Fault => {
-  const lines = said.trim().split('\n').slice(0, 3).join('; ').slice(0, SAID_MAX);
-  return new Fault('DATAPLANE_COMMAND', `${program} ${args.join(' ')} failed: ${lines}`, 'later', error);
-};
+/**
+ * The cause in a program's error output, on one line. nft may warn first, and prints each error as three lines: the message, the
+ * input line, and `^^^` below the wrong part. Its later errors mostly follow from the first.
+ */
+export function causeIn(said: string): string {
+  const lines = said.trimEnd().split('\n');
+  const at = lines.findIndex((line) => /^[ ~]*\^[ ~^]*$/.test(line));
+  if (at < 2) return lines.slice(0, 3).join('; ').trim().slice(0, SAID_MAX);
+  const [message = '', input = '', marks = ''] = lines.slice(at - 2);
+  const from = Math.max(0, marks.indexOf('^') - INPUT_SHOWN / 4);
+  const shown = input.slice(from, from + INPUT_SHOWN).trim();
+  const excerpt = `${from > 0 ? '…' : ''}${shown}${input.length > from + INPUT_SHOWN ? '…' : ''}`;
+  return `${message.replace(/^\S+:\d+:\d+-\d+: /, '').trim()} (in '${excerpt}')`.slice(0, SAID_MAX);
+}
+
+const faultOf = (program: string, args: readonly string[], said: string, error?: unknown): Fault =>
+  new Fault('DATAPLANE_COMMAND', `${program} ${args.join(' ')} failed: ${causeIn(said)}`, 'later', error);
 
 /** Runs it to completion, and returns its standard output. Faults: DATAPLANE_COMMAND with the program's error output. */
 export async function run(program: string, args: string[], input = ''): Promise<string> {
