@@ -49,30 +49,56 @@ export function nodeRange(pods: Range, index: number): Range {
   return { base: pods.base + index * 2 ** (32 - NODE_BITS), bits: NODE_BITS };
 }
 
-/** The ranges that are tried; loopback addresses when Pods have no network of their own. */
-const CANDIDATES = {
-  routed: Array.from({ length: 64 }, (_, i) => [`10.${64 + 2 * i}.0.0/16`, `10.${65 + 2 * i}.0.0/16`] as const),
-  loopback: Array.from({ length: 32 }, (_, i) => [`127.${64 + 2 * i}.0.0/16`, `127.${65 + 2 * i}.0.0/16`] as const),
-};
+type Pair = { pods: string; services: string };
 
-/** Chooses two free /16 ranges that neither the host's routes nor other clusters use. Faults: CLUSTER_RANGE. */
+const pairsOf = (first: number, second: number, count: number): Pair[] =>
+  Array.from({ length: count }, (_, i) => ({
+    pods: `${first}.${second + 2 * i}.0.0/16`,
+    services: `${first}.${second + 2 * i + 1}.0.0/16`,
+  }));
+
+/**
+ * The ranges that are tried, group by group; loopback addresses when Pods have no network of their own. Docker gives 172.17.0.0/16
+ * and the following ranges to its networks, so only the last ones there are used.
+ */
+const CANDIDATES = { routed: [pairsOf(10, 64, 64), pairsOf(172, 24, 4)], loopback: [pairsOf(127, 64, 32)] };
+
+/** A wider route stands for the default route, as 0.0.0.0/1 and 128.0.0.0/1 of OpenVPN do. */
+const NETWORK_BITS_MIN = 8;
+const CANDIDATE_BITS = 16;
+
+/**
+ * Chooses two /16 ranges that the host does not route. A VPN may route all private addresses: then the ranges are cut out of its
+ * widest route, since the cluster's narrower routes win. They never overlap `taken`. Faults: CLUSTER_RANGE.
+ */
 export function chooseRanges(
   mode: 'routed' | 'loopback',
-  inUse: string[],
+  routes: string[],
   startAt: number,
-): { pods: string; services: string } {
-  const used = inUse.map(parseRange).filter((range) => range.bits > 0);
-  const candidates = CANDIDATES[mode];
-  for (let i = 0; i < candidates.length; i += 1) {
-    const pair = candidates[(startAt + i) % candidates.length];
-    if (!pair) continue;
-    const [pods, services] = pair;
-    if (!used.some((range) => overlaps(range, parseRange(pods)) || overlaps(range, parseRange(services))))
-      return { pods, services };
-  }
+  taken: string[] = [],
+): Pair {
+  const networks = routes.map(parseRange).filter(({ bits }) => bits >= NETWORK_BITS_MIN);
+  const excluded = taken.map(parseRange);
+  const touching = (ranges: Range[], { pods, services }: Pair): Range[] =>
+    ranges.filter((range) => overlaps(range, parseRange(pods)) || overlaps(range, parseRange(services)));
+  const [best] = CANDIDATES[mode]
+    .flatMap((group) => group.map((_, i) => group[(startAt + i) % group.length]!))
+    .filter((pair) => touching(excluded, pair).length === 0)
+    .map((pair) => ({ pair, narrowest: Math.max(0, ...touching(networks, pair).map(({ bits }) => bits)) }))
+    .filter(({ narrowest }) => narrowest < CANDIDATE_BITS)
+    .toSorted((a, b) => a.narrowest - b.narrowest);
+  if (best !== undefined) return best.pair;
   throw new Fault(
     'CLUSTER_RANGE',
-    'no free pair of /16 ranges was found; set ranges.pods and ranges.services',
+    "no free pair of /16 ranges was found; choose two with --pod-range and --service-range of 'kontiki up', or the settings ranges.pods and ranges.services",
     'never',
   );
+}
+
+/** The routes of the host from which these ranges take addresses. */
+export function routesHiddenBy({ pods, services }: Pair, routes: readonly string[]): string[] {
+  return routes.filter((route) => {
+    const network = parseRange(route);
+    return network.bits >= NETWORK_BITS_MIN && [pods, services].some((range) => overlaps(network, parseRange(range)));
+  });
 }

@@ -5,7 +5,7 @@ import type { Disk } from '#src/base/ports/disk.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import { writeWhole } from '#src/base/ports/whole-file.ts';
-import { chooseRanges } from '#src/cluster/address-ranges.ts';
+import { chooseRanges, routesHiddenBy } from '#src/cluster/address-ranges.ts';
 import { bootstrapCluster, type ClusterAccess, type NewCluster } from '#src/cluster/cluster.ts';
 import {
   FORMER,
@@ -103,13 +103,20 @@ function rangesFor(
 }
 
 async function bootstrap({ ports, config, mode, routes }: BootstrapOptions): Promise<NodeIdentity> {
+  const subnets = await subnetsOf(ports);
   const ranges = rangesFor(config.ranges, (taken) =>
     // Begin the search at a random place, so that two clusters on one host seldom want the same.
-    chooseRanges(mode, [...routes, ...taken], ports.random.below(32)),
+    chooseRanges(mode, routes, ports.random.below(32), [...taken, ...subnets]),
   );
-  const { wrong, doubtful } = rangeConflicts(ranges, await subnetsOf(ports));
+  const { wrong, doubtful } = rangeConflicts(ranges, subnets);
   if (wrong.length > 0) throw new Fault('CONFIG_INVALID', wrong.join('; '), 'never');
   for (const conflict of doubtful) ports.log.warn(conflict);
+  const hidden = routesHiddenBy(ranges, routes).join();
+  if (hidden !== '')
+    ports.log.warn("the cluster's ranges overlap routes of this machine; hosts with their addresses are not reached", {
+      ...ranges,
+      routes: hidden,
+    });
   const newCluster = await bootstrapCluster({
     crypto: ports.crypto,
     random: ports.random,

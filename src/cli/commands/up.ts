@@ -17,6 +17,7 @@ import {
 } from '#src/host/cluster-files.ts';
 import type { Form } from '../help.ts';
 import { untilEnded } from '../local/down-notice.ts';
+import { RANGE_FLAGS, rangeSettings, rangeSettingsHere } from '../local/range-flags.ts';
 import { hasData, prepareToJoin, timesOf } from '../local/rejoin.ts';
 import { STOP_GRACE_MS, stopAll } from './down.ts';
 import { endProcess, logTail, runningPid, spawnServer, waitFor } from '../local/processes.ts';
@@ -122,6 +123,7 @@ const flagsOf = ({ nodes, port, runtime }: LocalDefaults): FlagTable => ({
     meaning:
       'for the first start: nodes, port, runtime, times, telemetry and controllers, in place of cluster-config/local.yaml',
   },
+  ...RANGE_FLAGS,
   fresh: { type: 'boolean', meaning: 'delete the existing cluster and create a new one' },
   detach: { type: 'boolean', meaning: "return when the cluster is ready; 'kontiki down' stops the cluster" },
   keep: { type: 'boolean', meaning: 'on exit, stop only the nodes; their containers keep running' },
@@ -161,6 +163,8 @@ export function upForm(): Form {
 function newShape(flags: Flags, defaults: LocalDefaults): Shape {
   const count = integerFlag(flags, 'nodes', defaults.nodes, NODES);
   const port = integerFlag(flags, 'port', defaults.port, PORTS);
+  // Checked with the other flags, before --fresh deletes anything.
+  rangeSettings(flags, { nodes: flags.values['host'] === undefined ? count : 1 });
   return {
     version: 1,
     sharedPort: port,
@@ -397,7 +401,8 @@ export async function upCommand(args: string[]): Promise<number> {
   const before = shape.nodes.map(({ name }) => name).filter((name) => runningPid(layout, name) !== undefined);
   let outcome: Started;
   try {
-    const { common } = defaults;
+    const first = { nodes: shape.nodes.length, data: layout.data(shape.nodes[0]?.name ?? '') };
+    const common = { ...defaults.common, ...(await rangeSettingsHere(flags, first)) };
     outcome = await unlessInterrupted(signal, () => startAll(layout, shape, { isNew, common, signal }));
   } catch (error) {
     // Nodes that ran before, and existing containers, continue.

@@ -24,6 +24,8 @@ export interface CommonSettings {
   /** Absent: as each node has it by default. */
   telemetry?: TelemetrySettings | false;
   controllers?: NodeConfig['controllers'];
+  /** Absent: the first node chooses them. */
+  ranges?: NodeConfig['ranges'];
 }
 
 async function writeSettings(

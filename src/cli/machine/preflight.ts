@@ -25,6 +25,7 @@ export interface Settings {
   peer: { host: string; port: number; advertise: string };
   runtime: NodeConfig['runtime'];
   network?: { clientAddress: string };
+  ranges?: NodeConfig['ranges'];
   join?: { server: string; token: string };
 }
 

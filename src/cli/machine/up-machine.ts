@@ -3,6 +3,7 @@ import { readSettings } from '#src/host/user-files.ts';
 import { nameFlag } from '../commands/join.ts';
 import { peersOf } from '../commands/node-settings.ts';
 import type { Layout } from '../local/layout.ts';
+import { rangeSettingsHere } from '../local/range-flags.ts';
 import { choiceFlag, type Flags, hostFlag, portFlags, RUNTIMES, textFlag, UsageError } from '../usage.ts';
 import { isMachine, layoutOfMachine, settingsFor, startMachine } from './machine.ts';
 import { startMoved } from './moved.ts';
@@ -14,6 +15,7 @@ export async function upMachine({ directory }: Layout, flags: Flags): Promise<nu
   if (local !== undefined)
     throw new UsageError(`--${local} is for a local cluster; leave it out for a node that others join`);
   const peers = peersOf(textFlag(flags, 'peers', ''));
+  const ranges = await rangeSettingsHere(flags, { nodes: 1, data: directory });
   if (isMachine(directory)) {
     if (flags.values['host'] === undefined) return await startMachine(directory);
     requireSame(layoutOfMachine(directory).settings(''), flags);
@@ -28,7 +30,7 @@ export async function upMachine({ directory }: Layout, flags: Flags): Promise<nu
     runtime: choiceFlag(flags, 'runtime', 'auto', RUNTIMES),
     clientAddress: textFlag(flags, 'address-for-clients', ''),
   });
-  return await startMachine(directory, settings);
+  return await startMachine(directory, { ...settings, ...ranges });
 }
 
 /** What a node has had since its first start. Faults: UsageError for a flag that names something else. */

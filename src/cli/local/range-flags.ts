@@ -1,0 +1,94 @@
+/** The flags of `kontiki up` for the address ranges of a new cluster. They become the settings `ranges.pods` and `ranges.services`. */
+import { existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { formatRange, nodeRangeCount, overlaps, parseRange } from '#src/cluster/address-ranges.ts';
+import type { Identity } from '#src/cluster/identity.ts';
+import { type Flags, type FlagTable, textFlag, UsageError } from '../usage.ts';
+
+export const RANGE_FLAGS = {
+  'pod-range': {
+    type: 'string',
+    value: 'CIDR',
+    meaning: 'for the first start: the addresses of Pods, a /24 for each node (default: an unused /16)',
+  },
+  'service-range': {
+    type: 'string',
+    value: 'CIDR',
+    meaning: 'for the first start: the addresses of Services (default: an unused /16)',
+  },
+} as const satisfies FlagTable;
+
+const FLAG_OF = { pods: 'pod-range', services: 'service-range' } as const;
+const NAMES = ['pods', 'services'] as const;
+const RANGE = /^(?:(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)(?:\.(?!\/)|(?=\/))){4}\/(?:[89]|1\d|2[0-4])$/;
+/** "This network", link-local, and multicast with all above it. */
+const RESERVED = ['0.0.0.0/8', '169.254.0.0/16', '224.0.0.0/3'];
+
+export type GivenRanges = Partial<Identity['ranges']>;
+
+/**
+ * The setting for the flags; empty without them. `data`: the directory of the first node, whose cluster keeps its ranges.
+ * Faults: UsageError.
+ */
+export function rangeSettings(
+  flags: Flags,
+  { nodes, data }: { nodes: number; data?: string },
+): { ranges?: GivenRanges } {
+  const ranges: GivenRanges = {};
+  for (const name of NAMES)
+    if (flags.values[FLAG_OF[name]] !== undefined) ranges[name] = rangeFlag(flags, FLAG_OF[name]);
+  const { pods, services } = ranges;
+  if (pods === undefined && services === undefined) return {};
+  if (pods !== undefined && services !== undefined && overlaps(parseRange(pods), parseRange(services)))
+    throw new UsageError(`--pod-range ${pods} and --service-range ${services} overlap; choose two separate ranges`);
+  if (pods !== undefined && nodeRangeCount(parseRange(pods)) < nodes)
+    throw new UsageError(`--pod-range is ${pods}, but each of the ${nodes} nodes needs a /24; give a larger range`);
+  if (data !== undefined) requireKept(ranges, join(data, 'identity.json'));
+  return { ranges };
+}
+
+/** Without a routed network, Pods and the proxy of Services listen on addresses of the machine's loopback. Faults: UsageError. */
+export function requireUsable(ranges: GivenRanges, { isRouted }: { isRouted: boolean }): void {
+  for (const name of NAMES) {
+    const range = ranges[name];
+    if (range === undefined || range.startsWith('127.') !== isRouted) continue;
+    const need = isRouted
+      ? 'Pods have their own network here, so it must be outside 127.0.0.0/8'
+      : 'without root and the network tools it must be within 127.0.0.0/8, such as 127.64.0.0/16';
+    throw new UsageError(`--${FLAG_OF[name]} is ${range}; ${need}`);
+  }
+}
+
+/** `rangeSettings` for nodes that run on this machine. */
+export async function rangeSettingsHere(...args: Parameters<typeof rangeSettings>): Promise<{ ranges?: GivenRanges }> {
+  const settings = rangeSettings(...args);
+  if (settings.ranges === undefined) return settings;
+  const { whyNotRouted } = await import('#src/drivers/dataplane/dataplane.ts');
+  requireUsable(settings.ranges, { isRouted: (await whyNotRouted()) === '' });
+  return settings;
+}
+
+function rangeFlag(flags: Flags, flag: string): string {
+  const text = textFlag(flags, flag, '');
+  if (!RANGE.test(text))
+    throw new UsageError(`--${flag} is '${text}'; it must be an IPv4 range from /8 to /24, such as 10.64.0.0/16`);
+  const range = parseRange(text);
+  if (formatRange(range) !== text)
+    throw new UsageError(
+      `--${flag} is ${text}, which does not begin at the start of a range; use ${formatRange(range)}`,
+    );
+  const reserved = RESERVED.find((one) => overlaps(parseRange(one), range));
+  if (reserved !== undefined)
+    throw new UsageError(`--${flag} is ${text}, which overlaps the reserved ${reserved}; choose a private range`);
+  return text;
+}
+
+function requireKept(ranges: GivenRanges, identityFile: string): void {
+  if (!existsSync(identityFile)) return;
+  const { ranges: kept } = JSON.parse(readFileSync(identityFile, 'utf8')) as Identity;
+  for (const name of NAMES)
+    if (ranges[name] !== undefined && ranges[name] !== kept[name])
+      throw new UsageError(
+        `--${FLAG_OF[name]} is ${ranges[name]}, but this cluster has ${kept[name]}, and only a new cluster can have another; leave the flag out`,
+      );
+}
