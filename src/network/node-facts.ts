@@ -1,5 +1,5 @@
 /** Facts about the network of a machine, which other machines read in annotations of its Node objects. Pure. */
-import { isWithin, parseCidr } from '#src/api/cidr.ts';
+import { isWithin, parseCidr, widestRanges } from '#src/api/cidr.ts';
 import { isConditionTrue } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import { API_ADDRESS_ANNOTATION, ZONE_LABEL } from '#src/api/well-known.ts';
@@ -10,6 +10,7 @@ import type { HostNode } from './service-rules.ts';
 export const SUBNETS = 'kontiki/subnets';
 const PUBLIC_KEY = 'kontiki/wireguard-public-key';
 const ANSWERS_SELF_TEST = 'kontiki/answers-self-test';
+const NEEDS_POD_SOURCE = 'kontiki/needs-pod-source';
 const MACHINE = 'kontiki/machine-address';
 /** A condition of unreachable nodes, set long before they count as not ready. */
 export const UNANSWERED = 'KontikiUnanswered';
@@ -24,9 +25,12 @@ export function networkAnnotations({
   publicKey,
   wireguardPort,
   answersSelfTest: answers,
+  needsPodSource,
 }: DataplaneCapabilities): Record<string, string> {
   return {
     ...(answers && { [ANSWERS_SELF_TEST]: 'true' }),
+    // It stays when the firewall goes, so that clients keep one source address while firewalld restarts.
+    ...(needsPodSource && { [NEEDS_POD_SOURCE]: 'true' }),
     ...(subnets === undefined ? {} : { [SUBNETS]: subnets.join() }),
     ...(publicKey === undefined ? {} : { [PUBLIC_KEY]: publicKey }),
     ...(wireguardPort === undefined ? {} : { [WIREGUARD_PORT]: String(wireguardPort) }),
@@ -62,6 +66,15 @@ export function apiOf({ metadata }: Node): { ip: string; port: number } | undefi
 
 /** False for a node of an earlier release, and for one without routes. */
 export const answersSelfTest = ({ metadata }: Node): boolean => metadata.annotations?.[ANSWERS_SELF_TEST] === 'true';
+
+/** The IPv4 Pod ranges of other machines whose firewall forwards only what comes from the range of Pods. */
+export function rangesNeedingPodSource(nodes: readonly Node[], ownName: string): string[] {
+  const own = machineOf(nodes.find(({ metadata }) => metadata.name === ownName));
+  const ranges = nodes
+    .filter((node) => node.metadata.annotations?.[NEEDS_POD_SOURCE] === 'true' && machineOf(node) !== own)
+    .flatMap(({ spec }) => spec?.podCIDR ?? []);
+  return widestRanges(ranges).toSorted();
+}
 
 /** The public key of a node. A text that is no key is left out: `wg` would refuse those of all machines. */
 export function publicKeyOf({ metadata }: Node): string | undefined {

@@ -26,7 +26,7 @@ import { byService } from '#src/client/indices.ts';
 import type { Informer } from '#src/client/informer.ts';
 import { announcedBy } from './announcements.ts';
 import { type Applier, createApplier } from './applier.ts';
-import { hostNodesOf, isAnswering, machineOf } from './node-facts.ts';
+import { hostNodesOf, isAnswering, machineOf, rangesNeedingPodSource } from './node-facts.ts';
 import { podRoutes } from './routes.ts';
 import { createPodPorts, createRules, healthChecks } from './service-rules.ts';
 
@@ -147,6 +147,7 @@ export function createProxy(options: ProxyOptions): Proxy {
     });
     const onNodes = [
       whenOther(() => JSON.stringify(hostNodesOf(nodes.list(), nodeName)), rules),
+      whenOther(() => rangesNeedingPodSource(nodes.list(), nodeName).join(), rules),
       whenOther(() => JSON.stringify(podRoutes(nodes.list(), nodeName)), routes),
       whenOther(
         () => String(nodes.list().map((node) => [node.metadata.name, isAnswering(node), blocksTraffic(node)])),
@@ -237,7 +238,11 @@ function createServiceRules(options: ProxyOptions, copies: Copies): Applier & { 
         .applyServices(
           isCarried ? [...wanted, ...ofPods] : wanted,
           host.flatMap(({ ip }) => ip ?? []),
-          { podCidrs: host.map(({ podCidr }) => podCidr), hasPolicies: copies.policies.list().length > 0 },
+          {
+            podCidrs: host.map(({ podCidr }) => podCidr),
+            hasPolicies: copies.policies.list().length > 0,
+            needPodSource: rangesNeedingPodSource(copies.nodes.list(), nodeName),
+          },
         )
         .finally(() => (hasTried = true));
       if (isChange) options.onApplied?.();

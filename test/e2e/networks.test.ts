@@ -86,3 +86,26 @@ withMachines('in a cloud that drops the packets of Pods, the nodes change to the
     return /^\S+\/24 via \S+ dev kv\S+ [^\n]*\n$/.test(routes);
   });
 });
+
+/** What firewalld forwards once the node's advice is followed: the range of the Pods, and what its own machine has translated. */
+const FIREWALLD = `table inet firewalld { chain filter_FORWARD { type filter hook forward priority 10;
+  ct state established,related accept; ct status dnat accept; ip saddr 10.200.0.0/16 accept; reject with icmpx admin-prohibited; }; }`;
+
+withMachines('beside a VPN and behind firewalld, a node port leads to a Pod of the other machine', async (t) => {
+  const [a, b] = await twoMachines(t);
+  for (const range of ['0.0.0.0/1', '128.0.0.0/1', '10.0.0.0/8'])
+    await must(a, IP, 'route', 'add', range, 'via', '192.0.2.254');
+  await must(a, NFT, FIREWALLD);
+  const { join } = await startBoth(t, [a, b], { up: ['--pod-range', '10.200.0.0/16'] });
+  t.regex(join, /✔ self-test +packets of 1500 bytes reach the Pod network of a and come back +\d/);
+  t.regex(await podOn(a, 'a'), /^10\.200\.0\./);
+  await a.kubectl('expose', 'pod', 'a', '--type=NodePort', '--port=8080');
+  const service = await a.kubectl('get', 'service', 'a', '-o', 'jsonpath={.spec.clusterIP} {.spec.ports[0].nodePort}');
+  const [clusterIp, nodePort] = service.stdout.split(' ');
+  t.regex(clusterIp ?? '', /^172\./);
+  for (const client of [a, b])
+    await eventually('the node port of b answers', 10_000, async () =>
+      (await must(client, ...CURL, `http://192.0.2.2:${nodePort}`)).includes('hello from a'),
+    );
+  t.notRegex((await a.kontiki('status')).stdout, /PROBLEM|tunnel/);
+});

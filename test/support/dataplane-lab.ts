@@ -548,7 +548,9 @@ try {
   await dataplane.removeAll();
   // The news of the other nodes' end still comes.
   await dataplane.applyServices([service]);
-  seen['left'] = (await run(nft, ['list', 'ruleset'])).replaceAll(/\s+/g, ' ').trim();
+  const left = (await run(nft, ['list', 'ruleset'])).replaceAll(/\s+/g, ' ').trim();
+  // iptables 1.8.7 creates all built-in chains of a table with its first rule.
+  seen['left'] = left.replaceAll(/ chain (IN|OUT)PUT \{ type filter hook \w+ priority filter; policy accept; \}/g, '');
 } catch (error) {
   seen['error'] = error instanceof Error ? error.message : String(error);
 } finally {

@@ -12,6 +12,8 @@ export interface DataplaneCapabilities {
   ipv6: boolean;
   /** Networks in which this machine can answer for further addresses; absent: not known. */
   subnets?: string[];
+  /** The machine's firewall forwards to its Pods only what comes from the range of Pods, as firewalld does. */
+  needsPodSource?: boolean;
   /** The node answers the packets of `cross`. */
   answersSelfTest?: true;
   /** The key of this machine's end of encrypted links; absent if it has none. */
@@ -154,6 +156,8 @@ export interface ServiceSurroundings {
   podCidrs: readonly string[];
   /** The cluster has NetworkPolicies, which a proxy in userspace would bypass. */
   hasPolicies: boolean;
+  /** The Pod ranges of other machines that have `needsPodSource`; absent: none. */
+  needPodSource?: readonly string[];
 }
 
 export interface NetworkTest {

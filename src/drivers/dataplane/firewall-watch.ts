@@ -5,7 +5,8 @@ import type { ProblemKind } from '#src/base/ports/problems.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { attempt, observe } from '#src/base/problems.ts';
 import { run } from '../system/commands.ts';
-import { firewallLimits, openForwarding } from './firewall.ts';
+import { firewalldOf, firewallLimits, parseChains } from './firewall.ts';
+import { openForwarding } from './forwarding-rules.ts';
 
 const FIREWALL_UNREAD: ProblemKind = {
   part: 'firewall',
@@ -29,13 +30,17 @@ interface FirewallWatch {
   lookSoon(): void;
   /** The traffic that other firewalls of this host block, in sentences. */
   limits(network: NodeNetwork | undefined): Promise<string[]>;
+  /** As of the last call of `limits`. */
+  hasFirewalld(): boolean;
 }
 
 export function createFirewallWatch(nft: string, log: Log): FirewallWatch {
   let passedMs = -Infinity;
   let listedMs = -Infinity;
   let limits: string[] = [];
+  let hasFirewalld = false;
   return {
+    hasFirewalld: () => hasFirewalld,
     async pass(network) {
       if (performance.now() - passedMs < PASS_MS) return;
       passedMs = performance.now();
@@ -51,7 +56,11 @@ export function createFirewallWatch(nft: string, log: Log): FirewallWatch {
       if (network && performance.now() - listedMs > LIMITS_MS) {
         listedMs = performance.now();
         try {
-          limits = await firewallLimits(network, (...what) => run(nft, ['list', ...what]));
+          const chains = await run(nft, ['list', 'chains']);
+          hasFirewalld = firewalldOf(parseChains(chains)) !== undefined;
+          limits = await firewallLimits(network, async (...what) =>
+            what[0] === 'chains' ? chains : await run(nft, ['list', ...what]),
+          );
           observe(log.problems, FIREWALL_DROPS, limits.join('; ') || undefined);
         } catch (error) {
           limits = [`the firewall of this host cannot be read: ${messageOf(error)}`];

@@ -1,19 +1,16 @@
 /**
- * Other users's firewalls (Docker, ufw, firewalld, a policy set by hand): an accept in our own table cannot override
- * their drop. Forwarding for our links is let through where rules can be added beside theirs; what is theirs to decide
- * becomes a sentence with the command, for the node's condition.
+ * Other firewalls of the machine (ufw, firewalld, a policy set by hand). What only the administrator should open becomes a sentence
+ * with the command, for the node's problems. Pure.
+ * Read next: forwarding-rules.ts (what the node opens itself).
  */
-import { readFileSync } from 'node:fs';
 import type { NodeNetwork } from '#src/base/ports/dataplane.ts';
-import { findProgram, run } from '../system/commands.ts';
 import { devicePrefix } from './devices.ts';
-import { familiesOf } from './family.ts';
-import { PASSING_MARK, tableName } from './service-nftables.ts';
+import { asRouted } from './routes.ts';
+import { tableName } from './service-nftables.ts';
 
 /** The tables of iptables, whose chains Docker and ufw use. */
 const IPTABLES = 'ip filter';
 const FAMILIES = ['ip', 'ip6'] as const;
-const LEGACY_TABLES = '/proc/net/ip_tables_names';
 
 export interface Chain {
   /** `inet firewalld` */
@@ -38,81 +35,8 @@ export function parseChains(listing: string): Chain[] {
   return chains;
 }
 
-/** The chain of iptables where forwarded packets are let through; the first of them is Docker's, made for users. */
-function forwardChain(chains: Chain[], family: string): string | undefined {
-  const names = chains.filter(({ table }) => table === `${family} filter`).map(({ name }) => name);
-  return ['DOCKER-USER', 'FORWARD'].find((name) => names.includes(name));
-}
-
-const legacyProgram = (): string | undefined => {
-  try {
-    // The program itself would bring the old tables into being.
-    return readFileSync(LEGACY_TABLES, 'utf8').split('\n').includes('filter')
-      ? findProgram('iptables-legacy')
-      : undefined;
-  } catch {
-    return undefined; // This kernel has none.
-  }
-};
-
-/**
- * Rules that accept packets of Pod links and packets that our own rules have marked. No other kinds of rules are added:
- * iptables refuses to work with chains that hold rules it cannot express.
- */
-const passes = (links: string): string[] => [
-  `iifname ${links} accept`,
-  `oifname ${links} accept`,
-  `iifname != ${links} meta mark ${PASSING_MARK} accept`,
-];
-
-/** The same for the older iptables, as it lists them. */
-const legacyPasses = (links: string): string[] => [
-  `FORWARD -i ${links} -j ACCEPT`,
-  `FORWARD -o ${links} -j ACCEPT`,
-  `FORWARD ! -i ${links} -m mark --mark ${PASSING_MARK} -j ACCEPT`,
-];
-
-/** Lets packets of our Pods pass the firewall. Returns true if rules were added. */
-export async function openForwarding(nft: string, network: NodeNetwork): Promise<boolean> {
-  const prefix = devicePrefix(network.clusterId);
-  let added = false;
-  const chains = parseChains(await run(nft, ['list', 'chains']));
-  for (const { ip: family } of familiesOf(network)) {
-    const name = forwardChain(chains, family);
-    const listed = name === undefined ? '' : await run(nft, ['list', 'chain', family, 'filter', name]);
-    const isOpen = name === 'FORWARD' && !/\b(drop|reject|jump|goto)\b/.test(listed);
-    const missing = passes(`"${prefix}*"`).filter((rule) => !listed.includes(rule));
-    if (name === undefined || isOpen || missing.length === 0) continue;
-    await run(nft, ['-f', '-'], missing.map((rule) => `insert rule ${family} filter ${name} ${rule}\n`).join(''));
-    added = true;
-  }
-  const legacy = legacyProgram();
-  if (legacy === undefined) return added;
-  const rules = await run(legacy, ['-S', 'FORWARD']);
-  const missing = legacyPasses(`${prefix}+`).filter((rule) => !rules.includes(rule));
-  if (missing.length === 0 || rules.trim() === '-P FORWARD ACCEPT') return added;
-  for (const rule of missing) await run(legacy, ['-w', '-I', ...rule.split(' ')]);
-  return true;
-}
-
-/** Take back what `openForwarding` added. */
-export async function closeForwarding(nft: string, clusterId: string): Promise<void> {
-  const prefix = devicePrefix(clusterId);
-  const chains = parseChains(await run(nft, ['list', 'chains']));
-  for (const { table, name } of chains.filter((one) => ['DOCKER-USER', 'FORWARD'].includes(one.name))) {
-    if (!FAMILIES.some((family) => table === `${family} filter`)) continue;
-    const listed = await run(nft, ['-a', 'list', 'chain', ...table.split(' '), name]).catch(() => ''); // It has gone.
-    for (const line of listed.split('\n')) {
-      const handle = line.includes(`"${prefix}*"`) ? /# handle (\d+)/.exec(line)?.[1] : undefined;
-      if (handle) await run(nft, ['delete', 'rule', ...table.split(' '), name, 'handle', handle]);
-    }
-  }
-  const legacy = legacyProgram();
-  if (legacy === undefined) return;
-  const rules = await run(legacy, ['-S', 'FORWARD']);
-  for (const [, rule = ''] of rules.matchAll(/^-A (FORWARD .*)$/gm))
-    if (rule.includes(` ${prefix}+ `)) await run(legacy, ['-w', '-D', ...rule.trim().split(' ')]);
-}
+export const firewalldOf = (chains: readonly Chain[]): Chain | undefined =>
+  chains.find(({ table }) => table.endsWith(' firewalld'));
 
 /** Rules that only the machine's administrator should open, each in a sentence. `list` returns the output of `nft list …`. */
 export async function firewallLimits(
@@ -122,11 +46,16 @@ export async function firewallLimits(
   const { clusterId, clusterPodCidr: pods } = network;
   const chains = parseChains(await list('chains'));
   const limits: string[] = [];
-  const firewalld = chains.find(({ table }) => table.endsWith(' firewalld'));
-  if (firewalld && !(await list('table', ...firewalld.table.split(' '))).includes(pods))
-    limits.push(
-      `firewalld keeps Pods from each other and from the API of this node: firewall-cmd --permanent --zone=trusted --add-source=${pods} && firewall-cmd --reload`,
-    );
+  const firewalld = firewalldOf(chains);
+  if (firewalld) {
+    const rules = await list('table', ...firewalld.table.split(' '));
+    const ranges = [pods, ...(network.ipv6 ? [asRouted(network.ipv6.clusterPodCidr)] : [])];
+    const sources = ranges.flatMap((range) => (rules.includes(range) ? [] : `--add-source=${range}`)).join(' ');
+    if (sources !== '')
+      limits.push(
+        `firewalld keeps Pods from each other and from the API of this node: firewall-cmd --permanent --zone=trusted ${sources} && firewall-cmd --reload`,
+      );
+  }
   const input = chains.find(({ table, hook, drops }) => table === IPTABLES && hook === 'input' && drops);
   if (input && !(await list('table', 'ip', 'filter')).includes(pods)) {
     const isUfw = chains.some(({ name }) => name.startsWith('ufw-'));

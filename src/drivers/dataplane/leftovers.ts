@@ -6,7 +6,7 @@ import { readdirSync, writeFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { run } from '../system/commands.ts';
 import { deviceOf, devicePrefix, tunnelOf, wireguardOf } from './devices.ts';
-import { closeForwarding } from './firewall.ts';
+import { closeForwarding } from './forwarding-rules.ts';
 import { hostPortTableName } from './host-port-rules.ts';
 import { createOwnership } from './ownership.ts';
 import { policyTableName } from './network-policy-nftables.ts';

@@ -175,6 +175,7 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
       return {
         mode: 'routed',
         answersSelfTest: true,
+        needsPodSource: firewalls.hasFirewalld(),
         limits: [...(forgetFlows ? [] : [NO_CONNTRACK]), ...limits, ...routes.limits()],
         ipv6: hasKernelIpv6(),
         subnets: subnetsOfHost(network?.hostIp),

@@ -59,7 +59,7 @@ export function createServiceFamilies(
     prepare() {
       isIpv6Over = false;
     },
-    async apply(network, services, { nodeIps, podCidrs, hasPolicies }) {
+    async apply(network, services, { nodeIps, podCidrs, hasPolicies, needPodSource = [] }) {
       for (const range of podCidrs) if (!selfTests.has(range)) selfTests.set(range, selfTestService(network, range));
       const first = [
         ...services.filter(({ family }) => family !== 6),
@@ -75,7 +75,7 @@ export function createServiceFamilies(
             ),
       );
       try {
-        await ipv4.apply(network, first);
+        await ipv4.apply({ ...network, needPodSource }, first);
         hasFailed = false;
         await fallback.end(network);
       } catch (error) {

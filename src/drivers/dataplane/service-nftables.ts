@@ -8,7 +8,7 @@
  *
  * Read next: service-table.ts (what differs after a change), targets.ts (which endpoints a client gets).
  */
-import type { NodeNetwork, ServicePort } from '#src/base/ports/dataplane.ts';
+import type { NodeNetwork, ServicePort, ServiceSurroundings } from '#src/base/ports/dataplane.ts';
 import { devicePrefix } from './devices.ts';
 import { IPV4, isOfRange, type Family } from './family.ts';
 import { containersOf } from './service-elements.ts';
@@ -35,6 +35,8 @@ export const DNS_PORT = 53;
  * by it.
  */
 export const PASSING_MARK = '0x6b740000';
+
+export type TableNetwork = NodeNetwork & Pick<ServiceSurroundings, 'needPodSource'>;
 
 /** `basic` lacks what only rare features need: sets with intervals, and the rewriting of loopback addresses. */
 export type TableForm = 'full' | 'basic';
@@ -88,11 +90,12 @@ export function loopbackChains(
   ];
 }
 
-function fixedChains(network: NodeNetwork, family: Family, form: TableForm): string[] {
+function fixedChains(network: TableNetwork, family: Family, form: TableForm): string[] {
   const ifFull = (...lines: string[]): string[] => (form === 'full' ? lines : []);
   const { ip, loopback } = family;
   const KEY = keyOf(family);
   const pods = network.clusterPodCidr;
+  const { needPodSource = [] } = network;
   const fromOutside = `${ip} saddr != ${pods} fib saddr type != local`;
   const links = `"${devicePrefix(network.clusterId)}*"`;
   // A reply without a conntrack entry, such as a late one, would not be translated back to the Service's address, and the
@@ -146,6 +149,13 @@ function fixedChains(network: NodeNetwork, family: Family, form: TableForm): str
       'type nat hook postrouting priority 100; policy accept;',
       // A Pod that reaches itself through its Service must see another source, or it answers itself.
       `ct status dnat ${ip} saddr . ${ip} daddr @hairpin masquerade`,
+      // On a direct route, masquerading gives a client the machine's address, which firewalld on the other machine refuses. Other
+      // machines keep seeing that address, since the ipBlock of a NetworkPolicy may name it.
+      ...(needPodSource.length === 0
+        ? []
+        : [
+            `ct status dnat ${ip} saddr != ${pods} ${ip} daddr { ${needPodSource.join(', ')} } snat to ${network.nodeIp}`,
+          ]),
       `ct status dnat ${ip} saddr ${loopback} ${ip} daddr != ${loopback} masquerade`,
       // The reply must return through this node, over the Pod network. For a Pod on this host it does, so that Pod sees the
       // client's address.
@@ -221,7 +231,7 @@ function rulesOf(chain: string, family: Family): string[] {
  * what it remembers of clients, and fails where an earlier one has other types.
  */
 export function rulesetText(
-  network: NodeNetwork,
+  network: TableNetwork,
   services: ServicePort[] | ServiceTable,
   {
     how = 'replace',

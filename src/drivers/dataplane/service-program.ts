@@ -4,7 +4,7 @@
  * much as the kernel accepts.
  */
 import { randomInt } from 'node:crypto';
-import type { NodeNetwork, ServicePort } from '#src/base/ports/dataplane.ts';
+import type { ServicePort } from '#src/base/ports/dataplane.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { inSlices, Slices } from '#src/base/slices.ts';
@@ -13,7 +13,15 @@ import { run } from '../system/commands.ts';
 import { IPV4, isOfRange, type Family } from './family.ts';
 import { reduce, reduced, type Reduction } from './reduced-rules.ts';
 import { reportRestored } from './restored.ts';
-import { changeText, isMissing, rulesetText, stampText, tableName, type TableForm } from './service-nftables.ts';
+import {
+  changeText,
+  isMissing,
+  rulesetText,
+  stampText,
+  tableName,
+  type TableForm,
+  type TableNetwork,
+} from './service-nftables.ts';
 import { ServiceTable } from './service-table.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import { observe } from '#src/base/problems.ts';
@@ -30,7 +38,7 @@ const SMALL_TABLE_MAX = 500;
 const STAMP_MAX = 2 ** 31;
 
 export interface ServiceProgram {
-  apply: (network: NodeNetwork, services: readonly ServicePort[]) => Promise<void>;
+  apply: (network: TableNetwork, services: readonly ServicePort[]) => Promise<void>;
 }
 
 export function createServiceProgram(options: { nft: string; log: Log; family?: Family }): ServiceProgram {
@@ -42,23 +50,25 @@ export function createServiceProgram(options: { nft: string; log: Log; family?: 
   /** The table that the kernel has; undefined: not known. */
   let table: ServiceTable | undefined;
   let wroteAllMs = -Infinity;
+  /** These ranges are in the fixed chains, which only a whole write changes. */
+  let needPodSource = '';
   /** Undefined: the kernel has all that is wanted. */
   let reduction: Reduction | undefined;
   const partial = partialKinds();
 
   /** Undefined: nft does not say. */
-  async function isIntact({ clusterId }: NodeNetwork): Promise<boolean | undefined> {
+  async function isIntact({ clusterId }: TableNetwork): Promise<boolean | undefined> {
     return await run(nft, ['list', 'set', family.ip, tableName(clusterId), 'stamp']).then(
       (listed) => listed.includes(`0x${stamp.toString(16).padStart(8, '0')}`),
       (error: unknown) => (isMissing(error) ? false : undefined),
     );
   }
 
-  const load = (network: NodeNetwork, services: readonly ServicePort[]): Promise<ServiceTable> =>
+  const load = (network: TableNetwork, services: readonly ServicePort[]): Promise<ServiceTable> =>
     sliced(ServiceTable.steps(services, isOfRange(network.clusterPodCidr)));
 
   /** Writes the whole table. The kernel keeps what it remembers of clients where that is possible. */
-  async function writeTable(network: NodeNetwork, services: readonly ServicePort[], form: TableForm): Promise<void> {
+  async function writeTable(network: TableNetwork, services: readonly ServicePort[], form: TableForm): Promise<void> {
     const writeAs = async (how: 'renew' | 'replace'): Promise<void> => {
       const next = await load(network, services);
       await write(rulesetText(network, next, { how, family, form }) + stampText(network, stamp, family));
@@ -74,7 +84,7 @@ export function createServiceProgram(options: { nft: string; log: Log; family?: 
     });
   }
 
-  async function writeAll(network: NodeNetwork, services: readonly ServicePort[]): Promise<void> {
+  async function writeAll(network: TableNetwork, services: readonly ServicePort[]): Promise<void> {
     table = undefined;
     try {
       await writeTable(network, services, 'full');
@@ -103,7 +113,9 @@ export function createServiceProgram(options: { nft: string; log: Log; family?: 
     async apply(network, services) {
       const known = table;
       const isDue = performance.now() - wroteAllMs > (reduction === undefined ? RENEW_MS : SOON_RENEW_MS);
-      if (known === undefined || isDue) return await writeAll(network, services);
+      const before = needPodSource;
+      needPodSource = network.needPodSource?.join() ?? '';
+      if (known === undefined || isDue || needPodSource !== before) return await writeAll(network, services);
       // The content of the kernel's table is unknown until the write has ended.
       table = undefined;
       try {

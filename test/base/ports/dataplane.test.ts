@@ -21,6 +21,7 @@ import { runInShell, WAITING_MAX } from '#src/drivers/system/shells.ts';
 import { createSimDataplane, createSimDataplaneHost } from '#src/lab/sim/dataplane.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { needs } from '#test/support/needs.ts';
+import { withOldIptables } from '#test/support/old-netfilter.ts';
 
 const network: NodeNetwork = {
   clusterId: 'abcdef01-2345',
@@ -62,7 +63,7 @@ needs('root with ip, nft and network namespaces', canMakeNamespaces())(
   'routed: Pods reach each other and Services, hairpin included, and nothing is left behind',
   async (t) => {
     const lab = fileURLToPath(new URL('../../support/dataplane-lab.ts', import.meta.url));
-    const { stdout } = await promisify(execFile)('unshare', [...ALONE, process.execPath, lab], {
+    const { stdout } = await promisify(execFile)('unshare', [...ALONE, ...withOldIptables, process.execPath, lab], {
       timeout: 600_000,
       killSignal: 'SIGKILL',
     });
@@ -264,6 +265,13 @@ for (const [name, listing, command] of firewalls) {
     t.deepEqual(await firewallLimits(network, (what) => Promise.resolve(what === 'chains' ? listing : opened)), []);
   });
 }
+
+test("firewalld's remedy names the Pods' range of each family that is not trusted yet", async (t) => {
+  const ipv6 = { podCidr: '', nodeIp: '', clusterPodCidr: 'FD00:10:64:0::/64', serviceCidr: '' };
+  const listing = `${chain('inet firewalld', 'filter_FORWARD', 'forward', 'accept')} ip saddr 10.1.0.0/16 accept`;
+  const [limit] = await firewallLimits({ ...network, ipv6 }, () => Promise.resolve(listing));
+  t.regex(limit ?? '', /--zone=trusted --add-source=fd00:10:64::\/64 && /);
+});
 
 test('programs are started by shells that are kept: each gets its words, its input and its own answer', async (t) => {
   const limits = { timeoutMs: 10_000, outputBytesMax: 100_000 };

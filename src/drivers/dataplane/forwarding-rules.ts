@@ -1,0 +1,137 @@
+/**
+ * The rules that let the packets of Pods through the tables of iptables, which Docker and ufw use. An accept in our own table
+ * cannot override their drop.
+ *
+ * Administrators save these tables with `iptables-save` and restore them at boot. So each rule must be one that this machine's
+ * iptables reads correctly: it refuses a chain with a rule that it cannot express, or, worse, skips the part that it does not know.
+ */
+import { readFileSync } from 'node:fs';
+import { messageOf } from '#src/base/fault.ts';
+import type { NodeNetwork } from '#src/base/ports/dataplane.ts';
+import { findProgram, run } from '../system/commands.ts';
+import { devicePrefix } from './devices.ts';
+import { familiesOf, type Family } from './family.ts';
+import { type Chain, parseChains } from './firewall.ts';
+import { PASSING_MARK } from './service-nftables.ts';
+
+/** The first of them is Docker's, made for users. */
+const FORWARD_CHAINS = ['DOCKER-USER', 'FORWARD'];
+const LEGACY_TABLES = '/proc/net/ip_tables_names';
+
+interface ForwardChain {
+  family: Family['ip'];
+  name: string;
+}
+
+const forwardChains = (chains: readonly Chain[], family: Family['ip']): ForwardChain[] =>
+  FORWARD_CHAINS.flatMap((name) =>
+    chains.some((chain) => chain.table === `${family} filter` && chain.name === name) ? { family, name } : [],
+  );
+
+/** With the handles of the rules. */
+const listChain = (nft: string, { family, name }: ForwardChain): Promise<string> =>
+  run(nft, ['-a', 'list', 'chain', family, 'filter', name]);
+
+async function deleteRules(nft: string, { family, name }: ForwardChain, lines: readonly string[]): Promise<void> {
+  for (const line of lines) {
+    const handle = /# handle (\d+)/.exec(line)?.[1];
+    if (handle !== undefined) await run(nft, ['delete', 'rule', family, 'filter', name, 'handle', handle]);
+  }
+}
+
+const legacyProgram = (): string | undefined => {
+  try {
+    // The program itself would bring the old tables into being.
+    return readFileSync(LEGACY_TABLES, 'utf8').split('\n').includes('filter')
+      ? findProgram('iptables-legacy')
+      : undefined;
+  } catch {
+    return undefined; // This kernel has none.
+  }
+};
+
+/** Accepts what our own rules have marked: packets between a client and an endpoint on other machines. As iptables lists it. */
+const markRule = (prefix: string): string => `! -i ${prefix}+ -m mark --mark ${PASSING_MARK} -j ACCEPT`;
+
+/** Lets packets of our Pods pass the firewall. Returns true if rules were changed. */
+export async function openForwarding(nft: string, network: NodeNetwork): Promise<boolean> {
+  const prefix = devicePrefix(network.clusterId);
+  const chains = parseChains(await run(nft, ['list', 'chains']));
+  const changes: boolean[] = [];
+  for (const { ip: family } of familiesOf(network)) {
+    const [chain] = forwardChains(chains, family);
+    if (chain !== undefined) changes.push(await openChain(nft, chain, prefix));
+  }
+  changes.push(await openLegacy(prefix));
+  return changes.includes(true);
+}
+
+async function openChain(nft: string, chain: ForwardChain, prefix: string): Promise<boolean> {
+  const listed = await listChain(nft, chain);
+  const links = `"${prefix}*"`;
+  const lines = listed.split('\n').map((line) => line.trim());
+  const ofOthers = lines.filter((line) => line.startsWith(`iifname != ${links} `));
+  // iptables-save 1.8.7 wrote the rule of earlier releases without its mark. Restored, it accepts everything that is forwarded.
+  const unmarked = ofOthers.filter((line) => !line.includes('mark'));
+  await deleteRules(nft, chain, unmarked);
+  if (chain.name === 'FORWARD' && ofOthers.length === 0 && !/\b(drop|reject|jump|goto)\b/.test(listed)) return false;
+  const insert = (rules: readonly string[]): Promise<string> =>
+    run(nft, ['-f', '-'], rules.map((rule) => `insert rule ${chain.family} filter ${chain.name} ${rule}\n`).join(''));
+  const missing = [`iifname ${links} `, `oifname ${links} `].filter(
+    (match) => !lines.some((line) => line.startsWith(match)),
+  );
+  if (missing.length > 0) await insert(missing.map((match) => `${match}accept`));
+  const marked = ofOthers.filter((line) => line.includes('mark'));
+  // Each rule that iptables writes has a counter, and none of ours.
+  const native = marked.filter((line) => !line.includes(' counter '));
+  const isChanged = unmarked.length + missing.length > 0;
+  if (marked.length > native.length || (await insertWithIptables(chain, markRule(prefix)))) {
+    await deleteRules(nft, chain, native);
+    return isChanged || marked.length === 0 || native.length > 0;
+  }
+  if (native.length === 0) await insert([`iifname != ${links} meta mark ${PASSING_MARK} accept`]);
+  return isChanged || native.length === 0;
+}
+
+/** Returns false if no iptables of this machine can read the chain, and so none can save it wrongly. */
+async function insertWithIptables({ family, name }: ForwardChain, rule: string): Promise<boolean> {
+  const iptables = findProgram(`${family}tables-nft`);
+  if (iptables === undefined) return false;
+  try {
+    await run(iptables, ['-w', '-I', name, ...rule.split(' ')]);
+    return true;
+  } catch (error) {
+    if (messageOf(error).includes('incompatible')) return false;
+    throw error;
+  }
+}
+
+async function openLegacy(prefix: string): Promise<boolean> {
+  const legacy = legacyProgram();
+  if (legacy === undefined) return false;
+  const rules = await run(legacy, ['-S', 'FORWARD']);
+  const wanted = [`-i ${prefix}+ -j ACCEPT`, `-o ${prefix}+ -j ACCEPT`, markRule(prefix)];
+  const missing = wanted.filter((rule) => !rules.includes(`FORWARD ${rule}`));
+  if (missing.length === 0 || rules.trim() === '-P FORWARD ACCEPT') return false;
+  for (const rule of missing) await run(legacy, ['-w', '-I', 'FORWARD', ...rule.split(' ')]);
+  return true;
+}
+
+/** Removes what `openForwarding` added. */
+export async function closeForwarding(nft: string, clusterId: string): Promise<void> {
+  const prefix = devicePrefix(clusterId);
+  const chains = parseChains(await run(nft, ['list', 'chains']));
+  for (const chain of [...forwardChains(chains, 'ip'), ...forwardChains(chains, 'ip6')]) {
+    const listed = await listChain(nft, chain).catch(() => ''); // It has gone.
+    await deleteRules(
+      nft,
+      chain,
+      listed.split('\n').filter((line) => line.includes(`"${prefix}*"`)),
+    );
+  }
+  const legacy = legacyProgram();
+  if (legacy === undefined) return;
+  const rules = await run(legacy, ['-S', 'FORWARD']);
+  for (const [, rule = ''] of rules.matchAll(/^-A (FORWARD .*)$/gm))
+    if (rule.includes(` ${prefix}+ `)) await run(legacy, ['-w', '-D', ...rule.trim().split(' ')]);
+}
