@@ -168,9 +168,9 @@ test('home: what was done before a link broke is not done again, and a machine t
   t.deepEqual(ask('n1', 2, OP.MKDIR), [0]);
   t.deepEqual(ask('n1', 4, OP.OPEN), [0]);
   home.closed('n1', 0);
-  hello('n1', 's');
-  t.deepEqual(ask('n1', 2, OP.MKDIR), [0]);
-  t.deepEqual(done, [`${OP.MKDIR} 2`, `${OP.OPEN} 4`]);
+  hello('n1', 's', { pending: ['2', '4'] });
+  t.deepEqual([...ask('n1', 2, OP.MKDIR), ...ask('n1', 4, OP.OPEN)], [0, 0]);
+  t.deepEqual(done, [`${OP.MKDIR} 2`, `${OP.OPEN} 4`, 'retain 5 1', 'release 5 1'], 'the file stays open');
   t.deepEqual(ask('n1', 6, OP.SETLK, lockOf(1, LOCK.EXCLUSIVE)), [0]);
   hello('n2', 'other');
   t.deepEqual(ask('n2', 2, OP.SETLK, lockOf(1, LOCK.EXCLUSIVE)), [ERRNO.EAGAIN]);

@@ -7,7 +7,19 @@
  * FILEID_INO32_GEN).
  */
 import { FileError, type HomeFileSystem } from '#src/base/ports/home-file-system.ts';
-import { ATTRIBUTES, ENTRY, ERRNO, nodesIn, O, OP, OPEN_BYTES, ROOT, versionIn, type Request } from './protocol.ts';
+import {
+  ATTRIBUTES,
+  ENTRY,
+  ERRNO,
+  IS_NEW_AT,
+  nodesIn,
+  O,
+  OP,
+  OPEN_BYTES,
+  ROOT,
+  versionIn,
+  type Request,
+} from './protocol.ts';
 
 /** How long a kernel may cache a name or attributes. */
 const VALID_SECONDS = 1n;
@@ -163,7 +175,9 @@ export class Files {
           return this.#entry(this.#folder(node), name);
         });
       case OP.OPEN:
-        return this.#withContent(node, body, this.#opened(node, body.readUInt32LE(0), body.readUInt32LE(4)));
+        return this.#retained(node, () =>
+          this.#withContent(node, body, this.#opened(node, body.readUInt32LE(0), body.readUInt32LE(4))),
+        );
       case OP.READ:
         return this.#readAt(node, body.readUInt32LE(16), body.readBigInt64LE(8));
       case OP.WRITE:
@@ -371,7 +385,10 @@ export class Files {
     if (operation !== OP.CREATE) return entry;
     // ext4 flushes a file that was truncated to zero when it is closed, and would do so for each new file.
     const openFlags = isNew ? flags & ~O.TRUNC : flags;
-    return Buffer.concat([entry, this.#opened(entry.readBigUInt64LE(0), openFlags, body.readUInt32LE(12))]);
+    const file = entry.readBigUInt64LE(0);
+    const opened = this.#retained(file, () => this.#opened(file, openFlags, body.readUInt32LE(12)));
+    if (isNew) opened[IS_NEW_AT] = 1;
+    return Buffer.concat([entry, opened]);
   }
 
   /** A folder with S_ISGID has already set the group. */
@@ -416,9 +433,19 @@ export class Files {
 
   // ── content ─────────────────────────────────────────────────────────────────────────────────
 
+  /** Keeps the file open if `open` succeeds. No RELEASE follows an open that has failed. */
+  #retained(node: bigint, open: () => Buffer): Buffer {
+    this.retain(node);
+    try {
+      return open();
+    } catch (error) {
+      this.release(node);
+      throw error;
+    }
+  }
+
   /** The attributes follow, so that a machine can tell whether its cached content is current. */
   #opened(node: bigint, flags: number, openFlags: number): Buffer {
-    this.retain(node);
     const { descriptor } = this.#open.get(node)!;
     if ((flags & O.TRUNC) !== 0) {
       this.#libc.truncate(pathOf(descriptor), 0n);

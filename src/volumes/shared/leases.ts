@@ -8,6 +8,7 @@
  * machine confirms the recall after them. If it was silent for too long, they may arrive after others' writes, and are then
  * refused. Pure: `recall` sends to a machine.
  */
+import { assert } from '#src/base/fault.ts';
 import { dropOldest } from './cache.ts';
 import { TRUST_MS } from './protocol.ts';
 
@@ -42,6 +43,11 @@ export class Leases {
   readonly #single = new Map<string, readonly string[]>();
   /** When each machine last renewed its leases. */
   readonly #renewedMs = new Map<string, number>();
+  /**
+   * The recalls that each machine has not confirmed. There is at most one for a file: the confirmation of a second one could
+   * arrive after a new lease was granted, and would end that without the machine knowing.
+   */
+  readonly #unconfirmed = new Map<string, Set<bigint>>();
   #waiting: Waiting[] = [];
   readonly #recall: (client: string, nodes: bigint[]) => void;
 
@@ -53,6 +59,7 @@ export class Leases {
   begin(client: string, nowMs: number): void {
     this.forget(client);
     this.#single.set(client, [client]);
+    this.#unconfirmed.set(client, new Set());
     this.#renewedMs.set(client, nowMs);
   }
 
@@ -68,6 +75,11 @@ export class Leases {
     if (this.#contended.size > 0 && nodes.some((node) => (this.#contended.get(node) ?? client) !== client))
       return false;
     for (const node of nodes) {
+      assert(
+        !this.isAloneElsewhere(client, node),
+        '% gets a lease on a file that another machine is alone with',
+        client,
+      );
       const known = this.#holders.get(node);
       if (known === undefined) this.#holders.set(node, single);
       else if (!known.includes(client)) this.#holders.set(node, [...known, client]);
@@ -79,8 +91,10 @@ export class Leases {
   /** Whether this machine, which has the file open, is alone with it from now on. `grant` comes first. */
   leaveAlone(client: string, node: bigint): boolean {
     if (this.#wanted.has(node) || this.#holders.get(node) !== this.#single.get(client)) return false;
+    assert(!this.isAloneElsewhere(client, node), '% is not the only machine that is alone with a file', client);
     this.#alone.set(node, client);
-    this.#writers.delete(node);
+    // Its writes count from now on, also against those that a silent machine still has.
+    this.wrote(client, node);
     return true;
   }
 
@@ -121,18 +135,24 @@ export class Leases {
     for (const node of changed) for (const other of this.#holders.get(node) ?? []) add(other, node);
     if (this.#alone.size > 0) for (const node of read) add(this.#alone.get(node) ?? client, node);
     if (left.size === 0) return false;
-    const nodes = [...new Set([...left.values()].flatMap((some) => [...some]))];
+    const nodes = [...new Set([...changed, ...[...left.values()].flatMap((some) => [...some])])];
     for (const node of nodes) this.#wanted.set(node, (this.#wanted.get(node) ?? 0) + 1);
     this.#waiting.push({ nodes, left, go });
     for (const node of changed)
-      if (this.#wanted.has(node))
+      if (this.isLeasedElsewhere(client, node))
         this.#contended.set(node, (this.#contended.get(node) ?? client) === client ? client : '');
-    for (const [other, some] of left) this.#recall(other, [...some]);
+    for (const [other, some] of left) {
+      const unconfirmed = this.#unconfirmed.get(other)!;
+      const fresh = [...some].filter((node) => !unconfirmed.has(node));
+      for (const node of fresh) unconfirmed.add(node);
+      if (fresh.length > 0) this.#recall(other, fresh);
+    }
     return true;
   }
 
   /** This machine has given up its leases on these files. */
-  confirmed(client: string, nodes: readonly bigint[]): void {
+  confirmed(client: string, confirmed: readonly bigint[]): void {
+    const nodes = confirmed.filter((node) => this.#unconfirmed.get(client)?.delete(node));
     for (const node of nodes) this.#drop(client, node);
     this.#resume(client, nodes);
   }
@@ -140,6 +160,7 @@ export class Leases {
   /** This machine is gone, or starts over. */
   forget(client: string): void {
     this.#single.delete(client);
+    this.#unconfirmed.delete(client);
     this.#renewedMs.delete(client);
     for (const [node, known] of this.#holders) if (known.includes(client)) this.#drop(client, node);
     this.#resume(client);
@@ -149,6 +170,10 @@ export class Leases {
   tick(nowMs: number): void {
     this.#contended.clear();
     for (const [client, askedMs] of this.#renewedMs) if (nowMs - askedMs > SILENT_MS) this.forget(client);
+  }
+
+  isLeasedElsewhere(client: string, node: bigint): boolean {
+    return this.#holders.get(node)?.some((other) => other !== client) === true;
   }
 
   #drop(client: string, node: bigint): void {
@@ -172,6 +197,7 @@ export class Leases {
     for (const { nodes: wanted, go } of ready) {
       for (const node of wanted) {
         const count = this.#wanted.get(node)! - 1;
+        assert(count >= 0, 'more requests have waited for a file than wanted it');
         if (count === 0) this.#wanted.delete(node);
         else this.#wanted.set(node, count);
       }

@@ -55,6 +55,11 @@ export class LocalAnswers {
     this.#versions.clear();
   }
 
+  /** The kernel has data of this file that the home lacks. */
+  forgetVersion(node: bigint): void {
+    this.#versions.delete(node);
+  }
+
   /** The kernel keeps this content of the file. */
   versionOf(node: bigint): string | undefined {
     return this.#versions.get(node);
@@ -89,7 +94,7 @@ export class LocalAnswers {
         return opened && answerTo(unique, 0, opened);
       }
       case OP.READ: {
-        const data = this.#options.held.isLost(node) ? undefined : memory.content(node);
+        const data = memory.content(node);
         if (data === undefined) return undefined;
         const at = Number(body.readBigUInt64LE(8));
         const end = at + body.readUInt32LE(16);

@@ -2,6 +2,7 @@
  * File locks of programs on several machines for one volume, with the semantics of fcntl(2) and flock(2) on one machine.
  * Pure: waiters are notified through `granted`.
  */
+import { assert } from '#src/base/fault.ts';
 
 /** To the end of the file, however long it becomes. */
 export const END = Infinity;
@@ -54,9 +55,20 @@ export class LockTable {
     return this.#held.size + this.#waiting.size;
   }
 
-  /** A process has locks of fcntl there. */
-  has(file: bigint, owner: string): boolean {
-    return this.#held.get(file)?.some((lock) => lock.kind === 'fcntl' && lock.owner === owner) === true;
+  /** The owner has locks of this kind there. */
+  has(file: bigint, owner: string, kind: Lock['kind'] = 'fcntl'): boolean {
+    return this.#held.get(file)?.some((lock) => lock.kind === kind && lock.owner === owner) === true;
+  }
+
+  /** Its owner has the whole range already, in a lock that is at least as strong. */
+  covers(wish: Lock): boolean {
+    const isEnough = (lock: Lock): boolean =>
+      lock.kind === wish.kind &&
+      isSameOwner(lock, wish) &&
+      (lock.isExclusive || !wish.isExclusive) &&
+      lock.start <= wish.start &&
+      lock.end >= wish.end;
+    return this.#held.get(wish.file)?.some(isEnough) === true;
   }
 
   /** The lock that conflicts with this one. */
@@ -72,9 +84,12 @@ export class LockTable {
       );
   }
 
-  /** Returns false, changing nothing, if there is a conflict. */
+  /** Returns false if there is a conflict. As with flock(2), the owner has then lost the flock that it wanted to convert. */
   take(wish: Lock): boolean {
-    if (this.conflict(wish) !== undefined) return false;
+    if (this.conflict(wish) !== undefined) {
+      if (wish.kind === 'flock') this.free(wish);
+      return false;
+    }
     this.#replace(wish, wish);
     // Downgrading a lock may unblock waiters.
     this.#wake(wish.file);
@@ -84,8 +99,6 @@ export class LockTable {
   /** Returns `deadlock` if waiting would create a cycle. */
   wait(ticket: string, wish: Lock): 'taken' | 'waits' | 'deadlock' {
     if (this.take(wish)) return 'taken';
-    // flock(2): the held lock is released before waiting for the new one.
-    if (wish.kind === 'flock') this.free(wish);
     if (wish.kind === 'fcntl' && this.#waitsFor(wish, ownerKeyOf(wish))) return 'deadlock';
     const waiting = this.#waiting.get(wish.file);
     if (waiting === undefined) this.#waiting.set(wish.file, [{ ticket, wish }]);
@@ -118,12 +131,25 @@ export class LockTable {
       if (left.length === 0) this.#waiting.delete(file);
       else this.#waiting.set(file, left);
     }
-    for (const [file, locks] of this.#held) {
-      const left = locks.filter((lock) => lock.client !== client);
-      if (left.length === locks.length) continue;
+    this.reclaim(client, []);
+  }
+
+  /**
+   * Replaces the locks of a machine, without letting waiters in between. Returns the files on which one of them conflicts; the
+   * machine has no lock on those.
+   */
+  reclaim(client: string, locks: readonly Lock[]): Set<bigint> {
+    const files = new Set<bigint>();
+    for (const [file, held] of this.#held) {
+      const left = held.filter((lock) => lock.client !== client);
+      if (left.length === held.length) continue;
       this.#keep(file, left);
-      this.#wake(file);
+      files.add(file);
     }
+    const refused = new Set(locks.flatMap((lock) => (this.conflict(lock) === undefined ? [] : [lock.file])));
+    for (const lock of locks) if (!refused.has(lock.file)) this.#replace(lock, lock);
+    for (const file of files) this.#wake(file);
+    return refused;
   }
 
   /** Drops all locks on the file. */
@@ -139,6 +165,11 @@ export class LockTable {
 
   /** Cuts the range out of what its owner has, and puts `lock` there, joined with its neighbours of the same strength. */
   #replace(range: Lock, lock?: Lock): void {
+    assert(
+      lock === undefined || this.conflict(lock) === undefined,
+      'a lock of % conflicts with a held one',
+      range.client,
+    );
     const kept: Lock[] = [];
     let added = lock && { ...lock };
     for (const held of this.#held.get(range.file) ?? []) {
@@ -156,12 +187,16 @@ export class LockTable {
 
   /** In the order in which they came. */
   #wake(file: bigint): void {
+    let hasShared = false;
     for (const { ticket, wish } of this.#waiting.get(file) ?? []) {
       if (this.conflict(wish) !== undefined) continue;
       this.cancel(ticket);
       this.#replace(wish, wish);
       this.#granted(ticket);
+      hasShared ||= !wish.isExclusive;
     }
+    // A shared lock may have replaced an exclusive one for which an earlier request waits.
+    if (hasShared) this.#wake(file);
   }
 
   #waitsFor(wish: Lock, person: string, seen = new Set<string>()): boolean {

@@ -8,9 +8,10 @@
  * local-answers.ts has the responses that the home has not recalled, and a machine that is alone with a file need not wait
  * for its writes (leases.ts).
  */
+import { assert } from '#src/base/fault.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Random } from '#src/base/ports/random.ts';
-import { OpenState } from './open-state.ts';
+import { OpenState, ownerIn } from './open-state.ts';
 import { Kernel } from './kernel.ts';
 import { LocalAnswers } from './local-answers.ts';
 import {
@@ -25,6 +26,7 @@ import {
   frame,
   framesIn,
   IN_HEAD,
+  IS_NEW_AT,
   isEarly,
   nameIn,
   nodesIn,
@@ -42,7 +44,7 @@ import {
 } from './protocol.ts';
 import type { FuseConnection } from './ports.ts';
 import { Unsynced } from './unsynced.ts';
-import { changesOf } from './operations.ts';
+import { CHANGES_SESSION, changesOf, removesName, writtenBy } from './operations.ts';
 import { MAKES_NAMES, giveHandle, shortened, askAgain, writtenAll } from './kernel-answers.ts';
 
 /** The limits of requests in flight, and of their bytes; more wait in the kernel. Requests that wait for a lock do not count. */
@@ -54,6 +56,8 @@ const LOCK_WAITS_MAX = 10_000;
 const HOME_MS = 60_000;
 /** The timeout for a home that is connected but does not answer. */
 const ANSWER_MS = 180_000;
+/** How long the kernel keeps attributes, with a margin. */
+const KERNEL_CACHE_MS = 1100;
 const CAPABILITIES = 'security.capability\0';
 const MADE_MAX = 1000;
 /** This process numbers its own requests from here; the kernel's are even, and its interrupts odd. */
@@ -69,6 +73,8 @@ interface Pending {
   sinceMs: number;
   /** The kernel has its answer. */
   isAnswered: boolean;
+  /** A signal has reached the program that waits for this lock. */
+  isInterrupted: boolean;
   /** What this request changes. */
   changes: readonly bigint[];
 }
@@ -80,6 +86,8 @@ export interface MountState {
   hello: Hello;
   mounted?: string | undefined;
   unsynced: string[];
+  /** Files with lost changes that no program has heard of yet, and the errors. */
+  lost?: [string, number][];
 }
 
 export interface MountOptions {
@@ -100,18 +108,22 @@ export class SharedMount {
   readonly #pending = new Map<bigint, Pending>();
   #pendingBytes = 0;
   #lockWaits = 0;
+  /** Pending requests that may delete a file. */
+  #removals = 0;
   readonly #held: OpenState;
   readonly #unsynced: Unsynced;
   readonly #known: LocalAnswers;
   /** The cache may be used until then; 0 if the home sends no recalls. */
   #trustedUntilMs = 0;
+  /** Until then, the kernel may have attributes whose leases are gone. */
+  #unleasedUntilMs: number;
   /** Files that the home has delegated to this machine; writes to them are acknowledged locally. */
   readonly #alone = new Set<bigint>();
   /** The bytes that may be written locally; the volume has space for them whatever others write. */
   #writableBytes = 0;
   /** Machines that a next home waits for. */
   #others: readonly string[] = [];
-  /** Files that were made here lately, and have no capabilities yet. */
+  /** Files that were made here lately, and have no capabilities as long as their leases last. */
   readonly #made = new Set<bigint>();
   /** The home may still have cached responses to a previous process's requests. */
   #nextOwn: bigint;
@@ -121,6 +133,8 @@ export class SharedMount {
   #delayedBytes = 0;
   #delay: Timer | undefined;
   #isWelcome = false;
+  /** A request was given up since the last hello, so the home may record an open file or a lock that no program has. */
+  #needsHello = false;
   /** False: a home of an earlier release, which syncs only single files, or one that failed to sync all. */
   #syncsAll = true;
   #mounted: string | undefined;
@@ -131,9 +145,13 @@ export class SharedMount {
     this.#session = before?.session ?? random.uuid();
     this.#nextOwn = OWN_FROM + 2n ** 29n * BigInt(random.below(2 ** 32));
     this.#disconnectedSinceMs = clock.monotonicMs();
+    this.#unleasedUntilMs = before === undefined ? 0 : clock.monotonicMs() + KERNEL_CACHE_MS;
     this.#kernel = new Kernel(connection, { take: (request, bytes) => this.#take(request, bytes), ended });
     this.#held = new OpenState(before?.hello);
-    this.#unsynced = new Unsynced(before?.unsynced.map(BigInt));
+    this.#unsynced = new Unsynced(
+      before?.unsynced.map(BigInt),
+      before?.lost?.map(([node, errno]) => [BigInt(node), errno]),
+    );
     this.#known = new LocalAnswers({
       held: this.#held,
       bring: (folder, files) => this.#ask(OP.BRING, folder, files),
@@ -183,6 +201,7 @@ export class SharedMount {
       hello: this.#hello(),
       mounted: this.#mounted,
       unsynced: this.#unsynced.all.map(String),
+      lost: [...this.#unsynced.lost].map(([node, errno]) => [String(node), errno]),
     };
   }
 
@@ -197,8 +216,8 @@ export class SharedMount {
 
   /** Called when a link to the home opens, or is replaced. */
   connect(send: (frame: Buffer) => void): void {
-    this.#dropLeases();
-    this.#isWelcome = false;
+    this.#leaveHome();
+    this.#needsHello = false;
     this.#send = send;
     const hello = this.#hello();
     this.#held.takeQuiet();
@@ -206,10 +225,16 @@ export class SharedMount {
   }
 
   disconnect(nowMs: number): void {
-    this.#dropLeases();
+    this.#leaveHome();
     this.#send = undefined;
-    this.#isWelcome = false;
     this.#disconnectedSinceMs ??= nowMs;
+  }
+
+  #leaveHome(): void {
+    this.#dropLeases();
+    this.#isWelcome = false;
+    // The kernel sends each interrupt once, and it may be lost with the link.
+    for (const [unique, { isInterrupted }] of this.#pending) if (isInterrupted) this.#fail(unique, ERRNO.EINTR);
   }
 
   receive(bytes: Buffer, nowMs: number): void {
@@ -224,15 +249,19 @@ export class SharedMount {
         return;
       case FRAME.ANSWER:
       case FRAME.KNOWN:
-        this.#answered(content, bytes[0] === FRAME.KNOWN);
+        // A new mount may get responses to the previous one's requests, which had the same numbers.
+        if (this.hadHome) this.#answered(content, bytes[0] === FRAME.KNOWN && this.#isTrusting);
         return;
       case FRAME.RECALL:
         this.#recalled(nodesIn(content));
         return;
       case FRAME.TRUST:
+        // It answers a renewal from before the last hello, which has ended those leases.
+        if (!this.#isWelcome) return;
         if (!this.#isTrusting) this.#dropLeases();
         this.#trustedUntilMs = content.readDoubleLE(0) + TRUST_MS;
         this.#writableBytes = content.readDoubleLE(8);
+        if (this.#needsHello && this.#send !== undefined) this.connect(this.#send);
         return;
       case FRAME.OTHERS:
         this.#others = JSON.parse(content.toString()) as string[];
@@ -294,9 +323,14 @@ export class SharedMount {
   /** No more recalls will come, so the cache cannot be trusted. */
   #dropLeases(): void {
     this.#sendDelayed();
+    if (this.#trustedUntilMs > 0) {
+      this.#unleasedUntilMs = this.#clock.monotonicMs() + KERNEL_CACHE_MS;
+      this.#kernel.forgetNames();
+    }
     this.#trustedUntilMs = 0;
     this.#known.memory.clear();
     this.#alone.clear();
+    this.#made.clear();
   }
 
   #announceOpen(nodes?: readonly bigint[]): void {
@@ -312,13 +346,18 @@ export class SharedMount {
     for (const node of nodes) {
       memory.forget(node);
       this.#alone.delete(node);
+      this.#made.delete(node);
       this.#kernel.forget(node);
     }
     this.#sendFrame(frame(FRAME.RECALLED, bytesOf(nodes)));
   }
 
   #hello(): Hello {
-    return { session: this.#session, remembers: true, others: this.#others, ...this.#held.all };
+    const closing = [...this.#pending.values()].flatMap(({ operation, node }) =>
+      operation === OP.RELEASE ? { node: String(node), count: 1 } : [],
+    );
+    const pending = [...this.#pending.keys()].map(String);
+    return { session: this.#session, remembers: true, others: this.#others, closing, pending, ...this.#held.all };
   }
 
   #welcome({ mounted, lost }: Welcome): void {
@@ -331,7 +370,9 @@ export class SharedMount {
     this.#syncsAll = true;
     this.#disconnectedSinceMs = undefined;
     for (const node of lost) this.#held.lose(BigInt(node));
-    for (const { bytes } of this.#pending.values()) this.#send?.(frame(FRAME.REQUEST, bytes));
+    for (const [unique, { bytes }] of this.#pending)
+      if (this.#isLockLost(requestIn(bytes))) this.#fail(unique, ERRNO.EIO);
+      else this.#send?.(frame(FRAME.REQUEST, bytes));
     // Sent after them, so that the home knows that it has them all.
     this.#renewLeases();
   }
@@ -340,7 +381,14 @@ export class SharedMount {
 
   #take(request: Request, bytes: Buffer): void {
     const { operation, unique, node } = request;
-    const known = this.#isTrusting ? this.#known.answer(request) : undefined;
+    if (this.#isLockLost(request)) {
+      this.#kernel.answer(unique, ERRNO.EIO);
+      return;
+    }
+    // The home must know of each open file before it deletes one, or the file vanishes under its program.
+    const isLocal = this.#isTrusting && (operation !== OP.OPEN || this.#removals === 0);
+    if (removesName(operation) && this.#held.hasQuiet && this.#isWelcome) this.#announceOpen();
+    const known = isLocal ? this.#known.answer(request) : undefined;
     if (known !== undefined) {
       if (operation === OP.OPEN) giveHandle(known, OUT_HEAD);
       this.#kernel.write(known);
@@ -349,7 +397,7 @@ export class SharedMount {
     switch (operation) {
       case OP.GETXATTR:
         // Asked before the first write to each file.
-        if (this.#made.has(node) && request.body.toString('latin1', 8) === CAPABILITIES) {
+        if (isLocal && this.#made.has(node) && request.body.toString('latin1', 8) === CAPABILITIES) {
           this.#kernel.answer(unique, ERRNO.ENODATA);
           return;
         }
@@ -360,14 +408,9 @@ export class SharedMount {
       case OP.FLUSH:
         if (this.#flushHere(request)) return;
         break;
-      case OP.READ:
-      case OP.WRITE:
       case OP.SETLK:
       case OP.SETLKW:
-        if (this.#held.isLost(node)) {
-          this.#kernel.answer(unique, ERRNO.EIO);
-          return;
-        }
+        this.#held.locking(node, request.body);
         break;
       case OP.FSYNC:
       case OP.FSYNCDIR:
@@ -388,6 +431,7 @@ export class SharedMount {
     const isHomeless =
       this.#disconnectedSinceMs !== undefined && this.#clock.monotonicMs() - this.#disconnectedSinceMs > HOME_MS;
     if (isHomeless) {
+      this.#needsHello ||= CHANGES_SESSION.has(operation);
       this.#kernel.answer(unique, ERRNO.EIO);
       return;
     }
@@ -402,6 +446,14 @@ export class SharedMount {
     const pending = this.#keep(copy);
     if (pending.isAnswered) this.#kernel.answer(unique, 0, operation === OP.WRITE ? writtenAll(request) : undefined);
     if (this.#isWelcome) this.#sendFrame(frame(FRAME.REQUEST, copy), pending.isAnswered);
+  }
+
+  /** A program must not go on with a file whose lock another machine has taken. */
+  #isLockLost(request: Request): boolean {
+    if (!this.#held.hasLost) return false;
+    const { operation, node } = request;
+    const uses = operation === OP.READ || operation === OP.SETLK || operation === OP.SETLKW;
+    return (uses ? [node] : writtenBy(request, changesOf(request))).some((file) => this.#held.isLost(file));
   }
 
   /** Asks something of its own. */
@@ -429,10 +481,20 @@ export class SharedMount {
     else if (operation === OP.FSYNC || operation === OP.FSYNCDIR) this.#unsynced.begin(unique, node);
     // Nobody waits for a file to be closed.
     const isAnswered = operation === OP.RELEASE || isEarly(request);
-    const pending = { bytes, operation, node, sinceMs: this.#clock.monotonicMs(), isAnswered, changes };
+    const pending = {
+      bytes,
+      operation,
+      node,
+      sinceMs: this.#clock.monotonicMs(),
+      isAnswered,
+      isInterrupted: false,
+      changes,
+    };
+    assert(!this.#pending.has(unique), 'two pending requests have one number');
     this.#pending.set(unique, pending);
     this.#pendingBytes += bytes.length;
     if (operation === OP.SETLKW) this.#lockWaits += 1;
+    if (removesName(operation)) this.#removals += 1;
     this.#pace();
     return pending;
   }
@@ -444,6 +506,14 @@ export class SharedMount {
     this.#pendingBytes -= pending.bytes.length;
     for (const changed of pending.changes) this.#known.memory.end(changed);
     if (pending.operation === OP.SETLKW) this.#lockWaits -= 1;
+    if (removesName(pending.operation)) this.#removals -= 1;
+    const isEmpty = this.#pendingBytes === 0 && this.#lockWaits === 0 && this.#removals === 0;
+    assert(
+      isEmpty === (this.#pending.size === 0),
+      '% requests are pending, with % bytes',
+      this.#pending.size,
+      this.#pendingBytes,
+    );
     this.#unsynced.end(unique, errno === 0);
     this.#pace();
     return pending;
@@ -457,15 +527,23 @@ export class SharedMount {
       this.#unsynced.mustWait;
   }
 
+  /** Gives a request up. The home may have executed it, or may still do so. */
   #fail(unique: bigint, errno: number): void {
-    const pending = this.#settle(unique, errno);
-    if (pending !== undefined && !this.#isHeard(pending, unique, errno)) this.#kernel.answer(unique, errno);
+    const pending = this.#settle(unique, errno)!;
+    this.#needsHello ||= CHANGES_SESSION.has(pending.operation);
+    if (CHANGES_NAMES.has(pending.operation)) this.#dropLeases();
+    if (!this.#isHeard(pending, unique, errno)) this.#kernel.answer(unique, errno);
   }
 
   /** Nobody waits for this answer any more. */
   #isHeard({ isAnswered, operation, node }: Pending, unique: bigint, errno: number): boolean {
-    if (isAnswered && errno !== 0 && operation === OP.WRITE) this.#unsynced.lose(node, errno);
+    if (isAnswered && errno !== 0 && operation === OP.WRITE) this.#loseWrite(node, errno);
     return isAnswered || unique >= OWN_FROM;
+  }
+
+  #loseWrite(node: bigint, errno: number): void {
+    this.#unsynced.lose(node, errno);
+    this.#known.forgetVersion(node);
   }
 
   #failLost({ unique, node }: Request): boolean {
@@ -476,7 +554,9 @@ export class SharedMount {
 
   /** Only a request that waits for a lock can be interrupted; all others are answered soon. */
   #interrupt(bytes: Buffer, unique: bigint): void {
-    if (this.#pending.get(unique)?.operation !== OP.SETLKW) return;
+    const pending = this.#pending.get(unique);
+    if (pending?.operation !== OP.SETLKW) return;
+    pending.isInterrupted = true;
     if (this.#isWelcome) this.#sendFrame(frame(FRAME.REQUEST, Buffer.from(bytes)));
     else this.#fail(unique, ERRNO.EINTR);
   }
@@ -484,7 +564,10 @@ export class SharedMount {
   /** Writes are already acknowledged, so closing a file without locks needs no request to the home. */
   #flushHere(request: Request): boolean {
     const hadLocks = this.#held.flushed(request);
-    if (this.#failLost(request)) return true;
+    if (this.#failLost(request)) {
+      if (hadLocks) this.#ask(OP.SETLK, request.node, unlockOf({ owner: ownerIn(request.body), kind: 'fcntl' }));
+      return true;
+    }
     if (!hadLocks) this.#kernel.answer(request.unique, 0);
     return !hadLocks;
   }
@@ -501,8 +584,10 @@ export class SharedMount {
 
   /** Returns true if the home need not be told. */
   #closed(request: Request): boolean {
-    for (const owner of this.#held.released(request)) this.#ask(OP.SETLK, request.node, unlockOf(owner));
+    const locks = this.#held.released(request);
     const isQuiet = this.#held.closed(request);
+    // RELEASE ends a flock at the home, if it is sent there.
+    for (const lock of locks) if (isQuiet || lock.kind === 'fcntl') this.#ask(OP.SETLK, request.node, unlockOf(lock));
     if (!this.#held.isOpenThere(request.node)) this.#alone.delete(request.node);
     if (isQuiet) this.#kernel.answer(request.unique, 0);
     return isQuiet;
@@ -522,28 +607,27 @@ export class SharedMount {
       this.#known.learn({ operation, node, body: bytes.subarray(IN_HEAD) }, answer.subarray(OUT_HEAD), errno);
     else if (MAKES_NAMES.has(operation) || (errno !== 0 && CHANGES_NAMES.has(operation))) memory.forgetFolder(node);
     if (operation === OP.SYNCFS) this.#syncsAll = errno !== ERRNO.ENOSYS;
-    const noted = errno === 0 ? this.#noted(pending, answer) : answer;
-    if (!isKnown && errno === 0 && this.#isTrusting) askAgain(operation, noted);
+    const noted = errno === 0 ? this.#noted(pending, answer, isKnown) : answer;
+    if (!isKnown && errno === 0) askAgain(operation, noted);
     // Earlier writes may have been acknowledged here, and failed at the home.
-    const lost = operation === OP.FSYNC && errno === 0 && unique < OWN_FROM ? this.#unsynced.takeLost(node) : undefined;
+    const isSync = operation === OP.FSYNC || operation === OP.FSYNCDIR;
+    const lost = isSync && errno === 0 && unique < OWN_FROM ? this.#unsynced.takeLost(node) : undefined;
     if (lost !== undefined) this.#kernel.answer(unique, lost);
     else if (!this.#isHeard(pending, unique, errno)) this.#kernel.write(noted);
   }
 
   /** Records the effect for the next home. Returns the response for the kernel. */
-  #noted({ operation, node, bytes }: Pending, answer: Buffer): Buffer {
-    if (CHANGES_NAMES.has(operation)) this.#changed(node);
+  #noted({ operation, node, bytes, changes, isAnswered }: Pending, answer: Buffer, isKnown: boolean): Buffer {
+    // A new name is a change of its folder only.
+    for (const changed of operation === OP.LINK ? [node] : changes) this.#changed(changed);
     const body = bytes.subarray(IN_HEAD);
     switch (operation) {
       case OP.OPEN:
         return this.#opened(node, body.readUInt32LE(0), answer, OUT_HEAD);
       case OP.CREATE:
-        this.#made.add(answer.readBigUInt64LE(OUT_HEAD));
-        if (this.#made.size > MADE_MAX) this.#made.delete(this.#made.values().next().value!);
-        return this.#opened(answer.readBigUInt64LE(OUT_HEAD), body.readUInt32LE(0), answer, OUT_HEAD + ENTRY);
+        return this.#created(body.readUInt32LE(0), answer, isKnown);
       case OP.RENAME:
       case OP.RENAME2:
-        this.#changed(body.readBigUInt64LE(0));
         this.#known.renamed(node, operation, body);
         return this.#withoutNames(answer);
       case OP.UNLINK:
@@ -556,7 +640,8 @@ export class SharedMount {
       case OP.LINK:
         return shortened(answer, OUT_HEAD + ENTRY);
       case OP.WRITE:
-        this.#changed(node);
+        // The program has heard that all of it was written.
+        if (isAnswered && answer.readUInt32LE(OUT_HEAD) < body.readUInt32LE(16)) this.#loseWrite(node, ERRNO.ENOSPC);
         return shortened(answer, OUT_HEAD + 8);
       case OP.SETLK:
       case OP.SETLKW:
@@ -581,9 +666,24 @@ export class SharedMount {
     else this.#ask(OP.FSYNC, this.#unsynced.oldest, Buffer.alloc(16));
   }
 
+  #created(flags: number, answer: Buffer, isKnown: boolean): Buffer {
+    const node = answer.readBigUInt64LE(OUT_HEAD);
+    const isNew = answer[OUT_HEAD + ENTRY + IS_NEW_AT] === 1;
+    if (!isNew && (flags & O.TRUNC) !== 0) {
+      this.#known.memory.forgetFile(node);
+      this.#changed(node);
+    }
+    const opened = this.#opened(node, flags, answer, OUT_HEAD + ENTRY);
+    if (isNew && (isKnown || this.#alone.has(node))) this.#made.add(node);
+    if (this.#made.size > MADE_MAX) this.#made.delete(this.#made.values().next().value!);
+    return opened;
+  }
+
   /** `at`: of fuse_open_out in the answer. */
   #opened(node: bigint, flags: number, answer: Buffer, at: number): Buffer {
     this.#held.opened(node, false);
+    // The kernel would read only up to the size that it remembers.
+    if (this.#clock.monotonicMs() < this.#unleasedUntilMs) this.#kernel.forget(node);
     if (answer.readUInt32LE(at + ALONE_AT) === 1 && this.#isTrusting) this.#alone.add(node);
     answer.writeUInt32LE(0, at + ALONE_AT);
     this.#known.opened(node, flags, answer, at);

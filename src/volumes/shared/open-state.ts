@@ -2,10 +2,10 @@
  * The open files and locks that this machine's programs hold on a shared volume. A new home learns them in the handshake.
  * Pure; mount.ts reports the events.
  */
-import { END, LockTable, wholeFile } from './locks.ts';
+import { END, LockTable, wholeFile, type Lock } from './locks.ts';
 import { isUnlock, lockIn, O, type Hello, type OpenFile, type Request } from './protocol.ts';
 
-const ownerIn = (body: Buffer): string => String(body.readBigUInt64LE(16));
+export const ownerIn = (body: Buffer): string => String(body.readBigUInt64LE(16));
 const listOf = (files: ReadonlyMap<bigint, number>): OpenFile[] =>
   [...files].map(([node, count]) => ({ node: String(node), count }));
 
@@ -25,10 +25,11 @@ export class OpenState {
     for (const { node, count } of before.quiet ?? []) this.#unreported.set(BigInt(node), count);
     for (const { node, end, ...lock } of before.locks)
       this.#locks.take({ ...lock, client: '', file: BigInt(node), end: end ?? END });
+    for (const node of before.lost ?? []) this.#lost.add(BigInt(node));
     for (const { node, owner, handle } of before.lockers ?? []) this.#noteLocker(BigInt(node), owner, BigInt(handle));
   }
 
-  get all(): Pick<Hello, 'open' | 'quiet' | 'locks' | 'lockers'> {
+  get all(): Pick<Hello, 'open' | 'quiet' | 'locks' | 'lockers' | 'lost'> {
     const locks = this.#locks.all.map(({ client: _, file, end, ...lock }) => ({
       ...lock,
       node: String(file),
@@ -37,7 +38,13 @@ export class OpenState {
     const lockers = [...this.#lockers].flatMap(([node, owners]) =>
       [...owners].map(([owner, handle]) => ({ node: String(node), owner, handle: String(handle) })),
     );
-    return { open: listOf(this.#open), quiet: listOf(this.#unreported), locks, lockers };
+    return {
+      open: listOf(this.#open),
+      quiet: listOf(this.#unreported),
+      locks,
+      lockers,
+      lost: [...this.#lost].map(String),
+    };
   }
 
   // ── files ───────────────────────────────────────────────────────────────────────────────────
@@ -50,7 +57,6 @@ export class OpenState {
 
   /** On RELEASE. Returns true if the home need not be told. */
   closed({ node, body }: Request): boolean {
-    this.#locks.free(wholeFile({ client: '', owner: ownerIn(body), file: node, kind: 'flock' }));
     const [count, quiet] = [this.#open.get(node) ?? 0, this.#unreported.get(node) ?? 0];
     const isQuiet = quiet > 0 && ((body.readUInt32LE(8) & O.ACCMODE) === 0 || quiet >= count);
     if (quiet > 1 && isQuiet) this.#unreported.set(node, quiet - 1);
@@ -61,6 +67,10 @@ export class OpenState {
       this.#lost.delete(node);
     }
     return isQuiet;
+  }
+
+  get hasQuiet(): boolean {
+    return this.#unreported.size > 0;
   }
 
   /** The home knows that a program here has it open. */
@@ -81,13 +91,27 @@ export class OpenState {
 
   // ── locks ───────────────────────────────────────────────────────────────────────────────────
 
-  /** By SETLK or SETLKW, which the home has answered. Returns whether it is a new lock. */
-  locked(node: bigint, body: Buffer): boolean {
+  /**
+   * By SETLK or SETLKW, before the home has it. What it gives up counts from now on: the home may grant that to another machine,
+   * and die before it answers. A next home would then take one of the two locks for lost.
+   */
+  locking(node: bigint, body: Buffer): void {
     const lock = lockIn('', node, body);
     if (isUnlock(body)) this.#locks.free(lock);
-    else this.#locks.take(lock);
-    if (lock.kind === 'fcntl' && !isUnlock(body)) this.#noteLocker(node, lock.owner, body.readBigUInt64LE(0));
-    return !isUnlock(body);
+    else if (this.#locks.covers(lock)) this.#locks.take(lock);
+    else if (lock.kind === 'flock') this.#locks.free(lock);
+  }
+
+  /** By SETLK or SETLKW, which the home has answered. Returns whether it is a new lock. */
+  locked(node: bigint, body: Buffer): boolean {
+    if (isUnlock(body)) return false;
+    const lock = lockIn('', node, body);
+    // Another owner here has made way for it, and the response to that request is still to come.
+    for (let other; (other = this.#locks.conflict(lock)) !== undefined;)
+      this.#locks.free({ ...other, start: Math.max(other.start, lock.start), end: Math.min(other.end, lock.end) });
+    this.#locks.take(lock);
+    if (lock.kind === 'fcntl') this.#noteLocker(node, lock.owner, body.readBigUInt64LE(0));
+    return true;
   }
 
   /** A file that an earlier release has opened has the handle 0, like all others. */
@@ -102,18 +126,21 @@ export class OpenState {
   }
 
   /**
-   * By RELEASE: frees the locks of the open file itself (F_OFD_SETLK), and returns their owners. FUSE neither marks such locks nor unlocks
+   * By RELEASE: frees and returns the locks of the open file itself: flock, and F_OFD_SETLK. FUSE neither marks the latter nor unlocks
    * them. But a process has lost its own by FLUSH before, so an owner that is left with this handle is the open file.
    */
-  released({ node, body }: Request): string[] {
+  released({ node, body }: Request): Lock[] {
     const handle = body.readBigUInt64LE(0);
     const owners = [...(this.#lockers.get(node) ?? [])].flatMap(([owner, through]) =>
       through === handle ? [owner] : [],
     );
-    const holders = owners.filter((owner) => this.#locks.has(node, owner));
+    const locks = [
+      wholeFile({ client: '', owner: ownerIn(body), file: node, kind: 'flock' }),
+      ...owners.map((owner) => wholeFile({ client: '', owner, file: node, kind: 'fcntl' })),
+    ].filter(({ owner, kind }) => this.#locks.has(node, owner, kind));
     for (const owner of owners) this.#forgetLocker(node, owner);
-    for (const owner of holders) this.#locks.free(wholeFile({ client: '', owner, file: node, kind: 'fcntl' }));
-    return holders;
+    for (const lock of locks) this.#locks.free(lock);
+    return locks;
   }
 
   /** By FLUSH: a process that closes a file loses its locks of fcntl there. Returns whether it had some. */
@@ -126,8 +153,12 @@ export class OpenState {
   }
 
   lose(node: bigint): void {
-    this.#lost.add(node);
+    if (this.#open.has(node)) this.#lost.add(node);
     this.#locks.forgetFile(node);
+  }
+
+  get hasLost(): boolean {
+    return this.#lost.size > 0;
   }
 
   isLost(node: bigint): boolean {

@@ -6,13 +6,35 @@ const SETS_SIZE = 8;
 /** The answer to OPEN with the file's attributes. */
 const OPENED_BYTES = 16 + ATTRIBUTES;
 
-export const isOnce = (operation: number): boolean =>
-  CHANGES_NAMES.has(operation) ||
-  operation === OP.OPEN ||
-  operation === OP.RELEASE ||
-  operation === OP.WRITE ||
-  operation === OP.SETLK ||
-  operation === OP.SETLKW;
+/** A retry of these must get the first response: others may have changed the file in between. */
+const ONCE: ReadonlySet<number> = new Set([
+  ...CHANGES_NAMES,
+  OP.OPEN,
+  OP.RELEASE,
+  OP.WRITE,
+  OP.SETATTR,
+  OP.FALLOCATE,
+  OP.COPY_FILE_RANGE,
+  OP.SETXATTR,
+  OP.REMOVEXATTR,
+  OP.SETLK,
+  OP.SETLKW,
+]);
+export const isOnce = (operation: number): boolean => ONCE.has(operation);
+
+/** Requests that may delete a file. */
+export const removesName = (operation: number): boolean =>
+  operation === OP.UNLINK || operation === OP.RENAME || operation === OP.RENAME2;
+
+/** Requests that change what the home records of a machine: its open files and its locks. */
+export const CHANGES_SESSION: ReadonlySet<number> = new Set([
+  OP.OPEN,
+  OP.CREATE,
+  OP.RELEASE,
+  OP.FLUSH,
+  OP.SETLK,
+  OP.SETLKW,
+]);
 
 /** The response to a retry: the machine is no longer alone with the file, and can reread its content. */
 export function repeatable(operation: number, answer: Buffer): Buffer {

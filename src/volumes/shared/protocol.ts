@@ -57,6 +57,7 @@ export const ERRNO = {
   EAGAIN: 11,
   EEXIST: 17,
   EINVAL: 22,
+  ENOSPC: 28,
   EROFS: 30,
   EDEADLK: 35,
   ENOLCK: 37,
@@ -86,6 +87,8 @@ export const ENTRY = 40 + ATTRIBUTES;
 export const ROOT = 1n;
 /** A flag after the open file in the home's response: this machine may acknowledge writes before the home does (leases.ts). */
 export const ALONE_AT = 12;
+/** A flag in place of the handle in the home's response to CREATE: no other machine had made the file first. */
+export const IS_NEW_AT = 0;
 /** A flag in the padding of WRITE: the program already has its response, and may have closed the file. */
 export const EARLY_AT = 36;
 /** Flags of open(2), the same on x64 and arm64. */
@@ -144,12 +147,13 @@ export function lockIn(client: string, file: bigint, body: Buffer): Lock {
     pid: body.readInt32LE(36),
   };
 }
-/** The body of a SETLK that releases all of this owner's fcntl locks on a file. */
-export function unlockOf(owner: string): Buffer {
+/** The body of a SETLK that releases all of this owner's locks of one kind on a file. */
+export function unlockOf({ owner, kind }: Pick<Lock, 'owner' | 'kind'>): Buffer {
   const body = Buffer.alloc(48);
   body.writeBigUInt64LE(BigInt(owner), 8);
-  body.writeBigUInt64LE(2n ** 63n - 1n, 24);
+  body.writeBigUInt64LE(OFFSET_MAX, 24);
   body.writeUInt32LE(LOCK.NONE, 32);
+  body.writeUInt32LE(kind === 'flock' ? IS_FLOCK : 0, 40);
   return body;
 }
 
@@ -251,14 +255,23 @@ export interface HeldLock {
   pid: number;
 }
 
-/** A machine's state for a volume, sent to a home that does not know it. */
+/**
+ * A machine's state for a volume, sent first on each link. It replaces what the home has recorded, since requests and responses
+ * may have been lost with the last link, and the machine may have given some up.
+ */
 export interface Hello {
   /** Identifies this mount; another session is unrelated to what was open before. */
   session: string;
   open: OpenFile[];
-  /** Those that no home has been told about in this session. */
+  /** For the next process of this machine, not for the home: those that no home has been told about. */
   quiet?: OpenFile[];
+  /** They are not among `open`, but a RELEASE for each is pending. */
+  closing?: OpenFile[];
+  /** The numbers of the requests without a response. `open` and `locks` lack what these have opened and locked. */
+  pending?: string[];
   locks: HeldLock[];
+  /** For the next process of this machine: the files whose locks another machine has taken. */
+  lost?: string[];
   /** For the next process of this machine, not for the home: through which open file each owner has taken locks of fcntl. */
   lockers?: { node: string; owner: string; handle: string }[];
   /** It answers recalls, and so gets leases. */

@@ -318,7 +318,7 @@ export class Shares {
     const nowMs = this.#clock.monotonicMs();
     for (const used of this.#used.values()) {
       used.mount.tick(nowMs);
-      if (!used.mount.hasHome) continue;
+      if (used.isSeeking && !used.mount.hasHome) continue;
       if (nowMs - used.heardMs > SILENT_MS) this.#lose(used);
       else this.#sendHome(used, frame(FRAME.BEAT));
     }
@@ -470,10 +470,11 @@ export class Shares {
   }
 
   async #openHome(id: string, { writer }: VolumeRecord): Promise<RunningHome> {
-    const path = `${this.#folder}/homes/${id}`;
+    const path = this.#pathOf(id);
     // The home updates access times.
     const flags =
       this.#mounts.of(id)?.flags.filter((flag) => MOUNT_OPTIONS.includes(flag) && flag.endsWith('atime')) ?? [];
+    if (!this.#host.isWriter(id)) this.#mountedBefore.delete(id);
     await this.#host.stage({ id, path, type: 'ext4', flags });
     const mounted = this.#mountedBefore.get(id) ?? this.#machine.random.uuid();
     this.#mountedBefore.delete(id);
@@ -493,6 +494,7 @@ export class Shares {
       // The file system is still mounted, with all that was written.
       this.#mountedBefore.set(id, mounted);
       this.#homes.delete(id);
+      if (!this.#host.isWriter(id)) this.diskEnded(id);
       for (const answer of running.clients.values()) answer(frame(FRAME.ELSEWHERE));
     });
     readFrom(child.pipe, (client, bytes) => {
@@ -522,7 +524,15 @@ export class Shares {
 
   /** The copies refuse this node, since another one is the home. */
   diskEnded(id: string): void {
-    if (!this.#isStopped && this.#running.has(id)) void this.#endHome(id, { isCutOff: true });
+    // What was not synced is gone, so a later mount must not pass for the same one.
+    const wasKept = this.#mountedBefore.delete(id);
+    if (this.#isStopped) return;
+    if (this.#running.has(id)) void this.#endHome(id, { isCutOff: true });
+    else if (wasKept && !this.#homes.has(id)) void this.#end(id, () => this.#host.unstage(id, this.#pathOf(id)));
+  }
+
+  #pathOf(id: string): string {
+    return `${this.#folder}/homes/${id}`;
   }
 
   /** Stops the home cleanly and restarts it here, so that nothing is lost. Programs that use the files wait meanwhile. */
@@ -543,8 +553,8 @@ export class Shares {
 
   async #endHome(id: string, { isAnew = false, isCutOff = false } = {}): Promise<void> {
     const home = this.#homes.get(id);
-    if (home === undefined || this.#ending.has(id)) return;
-    const end = async (): Promise<void> => {
+    if (home === undefined) return;
+    await this.#end(id, async () => {
       const running = await home.catch(() => undefined);
       if (running === undefined) return;
       if (!isCutOff) await finish(this.#clock, running);
@@ -556,7 +566,12 @@ export class Shares {
         this.#mountedBefore.set(id, running.mounted);
         await this.#machine.unmountUnused(running.path);
       } else await this.#host.unstage(id, running.path);
-    };
+    });
+  }
+
+  /** No home starts here until `end` is done. */
+  async #end(id: string, end: () => Promise<void>): Promise<void> {
+    if (this.#ending.has(id)) return;
     const ending = end().catch((error: unknown) => this.#host.log(`${id} is still mounted here: ${messageOf(error)}`));
     this.#ending.set(id, ending);
     await ending;

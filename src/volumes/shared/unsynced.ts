@@ -10,6 +10,8 @@ const FILES_MAX = 10_000;
 const WAITING_MAX = 4 * FILES_MAX;
 /** Changes are synced after this time, like ext4's journal commit interval. */
 const AGE_MS = 5000;
+/** The longest rest after a slow sync. One that took longer has probably waited for a link or a home, not for the disk. */
+const REST_MS_MAX = 30_000;
 
 export class Unsynced {
   /** Since when they have changes, the oldest first. */
@@ -21,13 +23,14 @@ export class Unsynced {
   /** The disk has other work until then. */
   #pausedUntilMs = 0;
   /** Errors of writes that were acknowledged locally, or lost with their home. */
-  readonly #lost = new Map<bigint, number>();
+  readonly #lost: Map<bigint, number>;
 
   /** The caller sets this before it reports an event. */
   nowMs = 0;
 
   /** It is unknown how old the changes of these files are, so they are due. */
-  constructor(files: Iterable<bigint> = []) {
+  constructor(files: Iterable<bigint> = [], lost: Iterable<[bigint, number]> = []) {
+    this.#lost = new Map(lost);
     for (const node of files) this.changed(node);
   }
 
@@ -73,13 +76,18 @@ export class Unsynced {
     const files = this.#syncing.get(request);
     this.#syncing.delete(request);
     if (this.#whole?.request === request) {
-      this.#pausedUntilMs = 2 * this.nowMs - this.#whole.sinceMs;
+      this.#pausedUntilMs = this.nowMs + Math.min(this.nowMs - this.#whole.sinceMs, REST_MS_MAX);
       this.#whole = undefined;
     }
     if (files !== undefined && !isSynced) for (const node of files) this.changed(node);
   }
 
   // ── what is lost ────────────────────────────────────────────────────────────────────────────
+
+  /** The errors that no program has got yet. */
+  get lost(): ReadonlyMap<bigint, number> {
+    return this.#lost;
+  }
 
   /** The home has ended, and its file system was remounted. */
   loseAll(): void {
