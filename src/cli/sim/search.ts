@@ -14,14 +14,14 @@ import { choiceFlag, type Flags, integerFlag, shellWord, textFlag, UsageError } 
 import { coreChoice, OWN } from './cores.ts';
 import { savedCase } from './saved-case.ts';
 import { beat, watched } from './watchdog.ts';
-import { WORLDS, worldsFor, type Code } from './worlds.ts';
+import { loadWorld, WORLD_NAMES, WORLDS, worldsFor, type Code } from './worlds.ts';
 
 export const SEARCH_FLAGS = {
   search: { type: 'boolean', meaning: 'search for a run that breaks a guarantee, preferring rare situations' },
   world: {
     type: 'string',
     value: 'WORLD',
-    meaning: `search only this one of ${Object.keys(WORLDS).join(', ')} (default: all in turn)`,
+    meaning: `search only this one of ${WORLD_NAMES.join(', ')} (default: all in turn)`,
   },
   seconds: {
     type: 'string',
@@ -172,8 +172,9 @@ function worldsOf(flags: Flags, code: Code): string[] {
   const parts = Object.entries(code).flatMap(([name, value]) => (value === undefined ? [] : [`--${name}`]));
   if (able.length === 0) throw new UsageError(`no world takes ${parts.join(' and ')} together; leave one out`);
   if (flags.values['world'] === undefined) return able;
-  const name = choiceFlag(flags, 'world', '', Object.keys(WORLDS));
-  if (able.includes(name)) return [name];
+  const name = choiceFlag(flags, 'world', '', WORLD_NAMES);
+  // Every world is able without options, and a kind takes none.
+  if (able.includes(name) || parts.length === 0) return [name];
   throw new UsageError(
     `--world is '${name}', which does not take this ${parts.join(' and ')}; choose ${able.join(' or ')}`,
   );
@@ -182,7 +183,7 @@ function worldsOf(flags: Flags, code: Code): string[] {
 /** A module that cannot be loaded is bad input. Exit code 1 would look like a finding. */
 async function loaded(names: readonly string[], code: Code): Promise<World[]> {
   try {
-    return await Promise.all(names.map((name) => WORLDS[name]!.load(code)));
+    return await Promise.all(names.map((name) => loadWorld(name, code)));
   } catch (error) {
     throw isFault(error, 'LAB_RULES') ? new UsageError(messageOf(error)) : error;
   }

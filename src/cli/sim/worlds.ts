@@ -13,6 +13,8 @@ import { coreWorld } from '#src/lab/sim/search/core/world.ts';
 import { FEDERATION_MUTATIONS } from '#src/lab/sim/search/federation/mistakes.ts';
 import { federationWorld } from '#src/lab/sim/search/federation/world.ts';
 import { replicasWorld } from '#src/lab/sim/search/replicas.ts';
+import { casesWithKinds, withKinds } from '#src/lab/sim/search/kinds.ts';
+import { SHARED_CASES, sharedVolumeWorld } from '#src/lab/sim/volumes/shared/search.ts';
 import { volumeWorld } from '#src/lab/sim/search/volume.ts';
 import type { World } from '#src/lab/sim/search/world.ts';
 import { VOLUME_MUTATIONS } from '#src/volumes/replication/safeguards.ts';
@@ -36,6 +38,8 @@ interface Known {
   mutations: readonly string[];
   /** What else of `Code` the world can use. */
   takes: readonly (keyof Code)[];
+  /** The names of its kinds of setups. */
+  kinds?: readonly string[];
   cases: CaseRules;
   load(code: Code): Promise<World>;
 }
@@ -68,8 +72,16 @@ export const WORLDS: Readonly<Record<string, Known>> = {
   volume: {
     mutations: VOLUME_MUTATIONS,
     takes: [],
-    cases: VOLUME_CASES,
-    load: (code) => Promise.resolve(volumeWorld(planted(VOLUME_MUTATIONS, code)[0])),
+    kinds: ['replication', 'shared'],
+    cases: casesWithKinds(VOLUME_CASES, { shared: SHARED_CASES }),
+    load(code) {
+      const [mutation] = planted(VOLUME_MUTATIONS, code);
+      const kinds = { shared: { world: sharedVolumeWorld(createSimHost), weight: 8 } };
+      // Only the setups of replication have planted mistakes.
+      return Promise.resolve(
+        mutation === undefined ? withKinds('replication', volumeWorld(), kinds) : volumeWorld(mutation),
+      );
+    },
   },
   federation: {
     mutations: FEDERATION_MUTATIONS,
@@ -79,6 +91,19 @@ export const WORLDS: Readonly<Record<string, Known>> = {
       Promise.resolve(federationWorld({ createHost: createSimHost, mutation: planted(FEDERATION_MUTATIONS, code)[0] })),
   },
 };
+
+/** A world, or as `WORLD/KIND` one of its kinds of setups. */
+export const WORLD_NAMES = Object.entries(WORLDS).flatMap(([name, { kinds = [] }]) => [
+  name,
+  ...kinds.map((kind) => `${name}/${kind}`),
+]);
+
+/** `name` is one of WORLD_NAMES. */
+export async function loadWorld(name: string, code: Code): Promise<World> {
+  const [whole = '', kind] = name.split('/');
+  const world = await WORLDS[whole]!.load(code);
+  return kind === undefined ? world : world.kinds![kind]!;
+}
 
 /** The names of the worlds that can run this code. */
 export function worldsFor(code: Code): string[] {

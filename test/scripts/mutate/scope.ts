@@ -9,7 +9,8 @@ export const ROOT = fileURLToPath(new URL('../../../', import.meta.url));
 const WORLDS_BY_PREFIX: Readonly<Record<string, readonly string[]>> = {
   'src/consensus/raft/': ['core', 'replicas'],
   'src/consensus/': ['replicas'],
-  'src/volumes/': ['volume'],
+  'src/volumes/shared/': ['volume/shared'],
+  'src/volumes/': ['volume/replication'],
 };
 
 /** Files that no world is meant to run, with the reason. They are left out of the sample, and every report lists them. */

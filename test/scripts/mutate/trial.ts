@@ -40,7 +40,7 @@ const urlOf = (file: string): string => pathToFileURL(join(ROOT, file)).href;
 enableCompileCache();
 if (job.mistake !== undefined) plant(job.mistake);
 const profiler = job.covers && (await startCoverage());
-const { WORLDS } = await import('#src/cli/sim/worlds.ts');
+const { loadWorld } = await import('#src/cli/sim/worlds.ts');
 const { beat, watched } = await import('#src/cli/sim/watchdog.ts');
 const { search } = await import('#src/lab/sim/search/search.ts');
 const { replay } = await import('#src/lab/sim/search/finding.ts');
@@ -65,7 +65,7 @@ function usedSeconds(): number {
 }
 
 async function searchWorlds(): Promise<TrialResult> {
-  const worlds = await Promise.all(job.worlds.map((name) => WORLDS[name]!.load({})));
+  const worlds = await Promise.all(job.worlds.map((name) => loadWorld(name, {})));
   const beganSeconds = usedSeconds();
   const { seed, seconds } = job;
   const { finding } = await search(worlds, { seed, seconds, usedSeconds, between: () => setImmediate() });
@@ -75,7 +75,7 @@ async function searchWorlds(): Promise<TrialResult> {
 
 async function replayCase(): Promise<TrialResult> {
   const saved = JSON.parse(readFileSync(job.casePath, 'utf8')) as Finding;
-  const { broken } = await replay(await WORLDS[saved.world]!.load({}), saved);
+  const { broken } = await replay(await loadWorld(saved.world, {}), saved);
   return { seconds: usedSeconds(), broken };
 }
 

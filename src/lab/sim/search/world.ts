@@ -11,6 +11,8 @@ export interface World<Setup = unknown, Step = unknown> {
   readonly name: string;
   /** The rare branches that the code in this world reports. The search lists those that it never reached. */
   readonly marks: readonly string[];
+  /** Its kinds of setups (kinds.ts), as worlds that draw only those. `--world NAME/KIND` searches one. */
+  readonly kinds?: Readonly<Record<string, World>>;
   /** The number of steps, replayed ones included, after which the search draws another setup. Aim at a second or two. */
   readonly stepsPerSetup: number;
   /** The part of `stepsPerSetup` that this setup gets. Default: 1. */

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import test from 'ava';
 import { usedSeconds } from '#src/cli/sim/search.ts';
-import { WORLDS } from '#src/cli/sim/worlds.ts';
+import { loadWorld, WORLDS } from '#src/cli/sim/worlds.ts';
 import { FieldHistory } from '#src/lab/sim/search/federation/field-history.ts';
 import { FEDERATION_MUTATIONS } from '#src/lab/sim/search/federation/mistakes.ts';
 import { replay } from '#src/lab/sim/search/finding.ts';
@@ -19,10 +19,10 @@ const plain = await WORLDS['federation']!.load({});
 
 for (const [name, stepsPerSetup] of [
   ['federation', 60],
-  ['volume', 150],
+  ['volume/replication', 150],
 ] as const) {
   test.serial(`a short search of the world ${name} breaks no guarantee`, async (t) => {
-    const world = { ...(name === 'federation' ? plain : await WORLDS[name]!.load({})), stepsPerSetup };
+    const world = { ...(name === 'federation' ? plain : await loadWorld(name, {})), stepsPerSetup };
     const { finding, searched } = await search([world], { ...options, setups: 2 });
     t.is(finding?.broken, undefined);
     t.true(searched[0]!.coverage.marksReached.length >= 3, 'it gets somewhere');
