@@ -3,6 +3,7 @@
  * defined in the lifecycle of its kind (life.ts).
  * Read next: actors/controllers/define-controller.ts, which observes the facts and carries out the plan.
  */
+import type { ClockReading } from '#src/base/stored-time.ts';
 
 /** A step that a machine or a plan asks its host to perform. Each machine and plan has a closed union of its own. */
 export interface Intent {
@@ -16,6 +17,9 @@ export interface Now {
   /** The last refusal of an intent, until one succeeds. */
   readonly failure?: { readonly intent: string; readonly message: string } | undefined;
 }
+
+/** What every plan gets. One that deletes by age needs all of it. */
+export type WatchedNow = Now & ClockReading;
 
 /** An Event of the object, as displayed. */
 export interface Note {

@@ -6,11 +6,12 @@
  */
 import type { AnyStateMachine } from 'xstate';
 import { lifeOf, type StateTable } from '#actors/life.ts';
-import type { Intent, Note, Now, Plan } from '#actors/plan.ts';
+import type { Intent, Note, WatchedNow, Plan } from '#actors/plan.ts';
 import { asHere } from '#src/api/local-share.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { objectKey } from '#src/client/object-copy.ts';
+import { watchClock } from '#src/base/stored-time.ts';
 import { type ActorHost, type ActorKind, createActorHost, type WriteStatusIntent } from './actor-host.ts';
 import { type Act, actOf, type Identity, recordNote, statusWrite } from './acts.ts';
 import type { ControllerContext } from './context.ts';
@@ -31,7 +32,7 @@ export interface ControllerDefinition<
   /** Synchronous, from the node's copies, which are never changed. */
   observe(object: T, informers: Informers): Facts;
   /** Pure. */
-  plan(facts: Facts, now: Now): P;
+  plan(facts: Facts, now: WatchedNow): P;
   /** The machine of its objects' lives, or the table of a duty without one. It has each state that a plan names. */
   readonly life: AnyStateMachine | StateTable;
   /** The machine of the lives of the parts that a plan names. */
@@ -65,6 +66,7 @@ export function defineController<T extends KubeObject, Facts, P extends Plan<I>,
         return object && asHere(object);
       };
       const notes = createNotes(context, definition);
+      const readClock = watchClock(clock);
       const host = createActorHost<I>({
         kind: {
           kind: definition.kind,
@@ -73,7 +75,7 @@ export function defineController<T extends KubeObject, Facts, P extends Plan<I>,
           plan(key, { failure }) {
             const object = find(key);
             if (object === undefined) return undefined;
-            return definition.plan(definition.observe(object, informers), { nowMs: clock.wallMs(), failure });
+            return definition.plan(definition.observe(object, informers), { ...readClock(), failure });
           },
           planned: (key, plan) => notes.record(key, find(key), plan?.notes),
           perform: performerOf(definition, { context, find, lookAgain: (key) => host.changed(key) }),

@@ -2,6 +2,7 @@
 import type { Event } from '#src/api/objects/event.ts';
 import { EVENTS } from '#src/api/resources.ts';
 import { batchSizeOf, type Client, type Write } from '#src/client/client.ts';
+import { expiredBeforeMs, isInFuture, watchClock } from '#src/base/stored-time.ts';
 import type { ControllerContext } from './context.ts';
 import { type ControlLoop, everySweep } from './control-loop.ts';
 
@@ -35,10 +36,14 @@ interface Oldest {
  */
 export function expireEvents(context: ControllerContext): ControlLoop {
   const { client, clock, config } = context;
+  const readClock = watchClock(clock);
   let oldest: Oldest = { events: [], throughMs: 0 };
   return everySweep(context, 'events', async (term) => {
-    const nowMs = clock.wallMs();
-    const oldMs = nowMs - config.eventTtlMs;
+    const now = readClock();
+    const { nowMs } = now;
+    const oldMs = expiredBeforeMs(config.eventTtlMs, now);
+    // A scan by a clock that was ahead would stand for the Events of all the days in between.
+    if (isInFuture(oldest.throughMs, nowMs)) oldest = { events: [], throughMs: 0 };
     const surplus = (await countEvents(client)) - config.eventsMax;
     const isShort = oldest.throughMs < oldMs || oldest.events.length < surplus;
     if (isShort && oldest.events.length < EVENTS_PER_SWEEP) oldest = await findOldest(client, nowMs);

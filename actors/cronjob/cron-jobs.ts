@@ -9,6 +9,7 @@ import { CRON_JOBS, JOBS } from '#src/api/resources.ts';
 import { controllerReference, deepEqual, formatTime } from '#src/api/object.ts';
 import { type CronSchedule, parseCron } from '#src/api/cron.ts';
 import { messageOf } from '#src/base/fault.ts';
+import { isInFuture } from '#src/base/stored-time.ts';
 import type { Note, Now, Plan } from '../plan.ts';
 import type { StateTable } from '../life.ts';
 
@@ -61,10 +62,10 @@ export function planCronJob({ cronJob, jobs, isTaken, rescheduledMs = 0 }: CronJ
     intents: [],
   } as const;
   if (spec === undefined) return idle;
-  const { status, notes } = statusOf(cronJob, jobs, running);
+  const { status, notes } = statusOf(cronJob, { jobs, running, nowMs });
   // The time of the last run is stored before anything else happens.
   if (!deepEqual(cronJob.status ?? {}, status)) return { ...idle, status, notes };
-  const old = surplusOf(cronJob, jobs);
+  const old = surplusOf(cronJob, jobs, nowMs);
   if (old.length > 0) return { ...idle, state: 'acting', intents: [{ kind: 'deleteJobs', jobs: old }] };
   if (cronJob.metadata.deletionTimestamp !== undefined || spec.suspend === true) return idle;
   const schedule = scheduleOf(cronJob);
@@ -73,7 +74,7 @@ export function planCronJob({ cronJob, jobs, isTaken, rescheduledMs = 0 }: CronJ
   const state = running.length > 0 ? 'running' : nextMs === undefined ? 'idle' : 'waiting';
   const later = { ...idle, state, nextMs, ...(nextMs === undefined ? {} : { wakeAfterMs: nextMs - nowMs }) } as const;
   const due = dueOf(cronJob, schedule, nowMs);
-  if (due === undefined || due.atMs < rescheduledMs) return later;
+  if (due === undefined || (due.atMs < rescheduledMs && !isInFuture(rescheduledMs, nowMs))) return later;
   const job = jobFor(cronJob, due.atMs, schedule.zone);
   // A Job that was made by others with this name counts, too.
   if (isTaken(job.metadata.name ?? '')) return later;
@@ -165,9 +166,8 @@ function endOf({ status }: Job): 'Complete' | 'Failed' | undefined {
 }
 
 function statusOf(
-  { status: before = {} }: CronJob,
-  jobs: readonly Job[],
-  running: readonly Job[],
+  { status: before = {}, metadata }: CronJob,
+  { jobs, running, nowMs }: { jobs: readonly Job[]; running: readonly Job[]; nowMs: number },
 ): { status: CronJobStatus; notes: Note[] } {
   const notes: Note[] = [];
   for (const { name = '', uid } of before.active ?? []) {
@@ -182,10 +182,19 @@ function statusOf(
         message: `Saw completed job: ${name}, condition: ${end}`,
       });
   }
+  const isAhead = (time: string | undefined): boolean => isInFuture(Date.parse(time ?? ''), nowMs);
+  const since = before.lastScheduleTime ?? metadata.creationTimestamp;
+  // Which runs came before it is no longer known, so the schedule goes on from now, and repeats none.
+  if (isAhead(since)) {
+    const message = `The schedule was to continue after ${since}, which is in the future; a clock was wrong. It continues from now`;
+    notes.push({ type: 'Warning', reason: 'TimeInFuture', message });
+  }
   const latest = (times: (string | undefined)[]): string | undefined =>
-    times.reduce((a, b) => ((Date.parse(b ?? '') || 0) > (Date.parse(a ?? '') || 0) ? b : a), undefined);
+    times
+      .filter((time) => !isAhead(time))
+      .reduce((a, b) => ((Date.parse(b ?? '') || 0) > (Date.parse(a ?? '') || 0) ? b : a), undefined);
   const lastScheduleTime = latest([
-    before.lastScheduleTime,
+    isAhead(since) ? formatTime(nowMs) : before.lastScheduleTime,
     ...jobs.map(scheduledMsOf).map((atMs) => (atMs === undefined ? undefined : formatTime(atMs))),
   ]);
   const lastSuccessfulTime = latest([before.lastSuccessfulTime, ...jobs.map(({ status }) => status?.completionTime)]);
@@ -201,10 +210,12 @@ function statusOf(
   return { status, notes };
 }
 
-/** The ended Jobs beyond the history limits, the oldest first to go. */
-function surplusOf({ spec }: CronJob, jobs: readonly Job[]): Job[] {
-  const startMs = ({ status, metadata }: Job): number =>
-    Date.parse(status?.startTime ?? metadata.creationTimestamp ?? '') || 0;
+/** The ended Jobs beyond the history limits, the oldest first to go. One that is dated in the future would hold its place for long. */
+function surplusOf({ spec }: CronJob, jobs: readonly Job[], nowMs: number): Job[] {
+  const startMs = ({ status, metadata }: Job): number => {
+    const atMs = Date.parse(status?.startTime ?? metadata.creationTimestamp ?? '') || 0;
+    return isInFuture(atMs, nowMs) ? 0 : atMs;
+  };
   const surplus = (end: 'Complete' | 'Failed', kept: number): Job[] => {
     const ended = jobs.filter((job) => endOf(job) === end && job.metadata.deletionTimestamp === undefined);
     return ended.toSorted((a, b) => startMs(b) - startMs(a)).slice(kept);

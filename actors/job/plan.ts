@@ -8,7 +8,8 @@ import type { Job, JobCondition, JobStatus } from '#src/api/objects/jobs.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { isActive, isReady } from '#src/api/pod-state.ts';
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
-import type { Note, Now, Plan } from '../plan.ts';
+import { untilDueMs, untilExpiredMs } from '#src/base/stored-time.ts';
+import type { Note, WatchedNow, Plan } from '../plan.ts';
 import { BURST_PODS } from '../replicaset/plan.ts';
 import { rankForDeletion } from '../replicaset/ranking.ts';
 import { type Account, accountOf, type Ending, failuresOfIndex } from './accounting.ts';
@@ -51,7 +52,8 @@ export interface JobPlan extends Plan<JobIntent, JobState> {
   readonly active: number;
 }
 
-export function planJob({ job, pods }: JobFacts, { nowMs }: Now): JobPlan {
+export function planJob({ job, pods }: JobFacts, now: WatchedNow): JobPlan {
+  const { nowMs } = now;
   const { spec, status } = job;
   const idle = { state: 'idle' as const, active: 0, intents: [] };
   if (spec === undefined) return idle;
@@ -60,10 +62,10 @@ export function planJob({ job, pods }: JobFacts, { nowMs }: Now): JobPlan {
   );
   if ((spec.managedBy ?? MANAGER) !== MANAGER)
     // Another controller manages its Pods, but the time to live after its end applies to every Job.
-    return finished === undefined ? idle : planFinished(job, [], { finished, nowMs });
+    return finished === undefined ? idle : planFinished(job, [], { finished, now });
   if (finished !== undefined) {
     const own = pods.filter((pod) => controllerOf(pod)?.uid === job.metadata.uid);
-    return planFinished(job, own, { finished, nowMs });
+    return planFinished(job, own, { finished, now });
   }
   const { owned, adopt, disown } = claimsOf(job, pods);
   const active = owned.filter(isActive);
@@ -143,17 +145,17 @@ function claimsOf(job: Job, pods: readonly Pod[]): { owned: Pod[]; adopt: Pod[];
 function planFinished(
   job: Job,
   owned: readonly Pod[],
-  { finished, nowMs }: { finished: JobCondition; nowMs: number },
+  { finished, now }: { finished: JobCondition; now: WatchedNow },
 ): JobPlan {
   const tracked = owned.filter(isTracked).slice(0, BURST_PODS);
   const plan = { state: 'idle' as const, active: 0 };
   if (tracked.length > 0) return { ...plan, state: 'ending', intents: [{ kind: 'releasePods', pods: tracked }] };
   const ttlSeconds = job.spec?.ttlSecondsAfterFinished;
   if (ttlSeconds === undefined || job.metadata.deletionTimestamp !== undefined) return { ...plan, intents: [] };
-  const dueMs = Date.parse(finished.lastTransitionTime ?? '') + ttlSeconds * 1000;
+  const leftMs = untilExpiredMs(Date.parse(finished.lastTransitionTime ?? ''), ttlSeconds * 1000, now);
   // The condition does not say when the Job ended.
-  if (Number.isNaN(dueMs)) return { ...plan, intents: [] };
-  if (dueMs > nowMs) return { ...plan, state: 'expiring', intents: [], wakeAfterMs: dueMs - nowMs };
+  if (Number.isNaN(leftMs)) return { ...plan, intents: [] };
+  if (leftMs > 0) return { ...plan, state: 'expiring', intents: [], wakeAfterMs: leftMs };
   return { ...plan, state: 'expiring', intents: [{ kind: 'deleteJob' }] };
 }
 
@@ -342,5 +344,5 @@ function backoffMs(job: Job, pods: readonly Pod[], nowMs: number): number {
 function remainingMs(failures: number, lastMs: number, nowMs: number): number {
   if (failures === 0) return 0;
   const wholeMs = Math.min(POD_BACKOFF_MS * 2 ** (failures - 1), POD_BACKOFF_MS_MAX);
-  return Math.max(0, lastMs + wholeMs - nowMs);
+  return untilDueMs(lastMs, wholeMs, nowMs);
 }

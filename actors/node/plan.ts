@@ -16,6 +16,7 @@ import {
   UNREACHABLE_TAINT,
   UNSCHEDULABLE_TAINT,
 } from '#src/api/well-known.ts';
+import { isInFuture } from '#src/base/stored-time.ts';
 import type { Now, Plan } from '../plan.ts';
 import { setup } from 'xstate';
 import type { AboutState, StateOf } from '../life.ts';
@@ -253,7 +254,8 @@ function evictions(
   for (const pod of pods) {
     if (isEnding(pod) || pod.metadata.annotations?.[MIRROR_ANNOTATION] !== undefined) continue;
     // A Pod that came to a node with this taint may stay for its whole toleration time.
-    const podAgeMs = nowMs - (Date.parse(pod.status?.startTime ?? pod.metadata.creationTimestamp ?? '') || 0);
+    const startMs = Date.parse(pod.status?.startTime ?? pod.metadata.creationTimestamp ?? '') || 0;
+    const podAgeMs = isInFuture(startMs, nowMs) ? Infinity : nowMs - startMs;
     const all = pod.spec?.tolerations ?? [];
     const tolerations = isMovable?.(pod) === true ? all.filter((one) => !isGiven(one, podEvictionMs)) : all;
     const leftMs = least(

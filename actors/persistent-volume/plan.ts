@@ -4,6 +4,7 @@ import { deepEqual } from '#src/api/object.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { DIRECTORY_FINALIZER, LOCAL_PATH, VOLUME_PROTECTION } from '#src/api/volume-binding.ts';
 import { PROVISIONED_BY_ANNOTATION } from '#src/api/well-known.ts';
+import { untilDueMs } from '#src/base/stored-time.ts';
 import type { Note, Now, Plan } from '../plan.ts';
 import type { VolumeState } from './life.ts';
 
@@ -93,7 +94,7 @@ function planReclaim(volume: PersistentVolume, nowMs: number): VolumePlan {
   const isOurs = spec.csi?.driver === LOCAL_PATH || metadata.finalizers?.includes(CSI_FINALIZER) === true;
   if (maker !== undefined && !isOurs) return withStatus(volume, 'released', 'Released');
   if (isOurs && spec.persistentVolumeReclaimPolicy === 'Delete') {
-    const leftMs = Date.parse(status.lastPhaseTransitionTime ?? '') + RECLAIM_AFTER_MS - nowMs;
+    const leftMs = untilDueMs(Date.parse(status.lastPhaseTransitionTime ?? ''), RECLAIM_AFTER_MS, nowMs);
     if (leftMs > 0) return { state: 'released', intents: [], wakeAfterMs: leftMs };
     return { state: 'released', intents: [{ kind: 'deleteVolume' }] };
   }

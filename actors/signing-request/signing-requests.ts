@@ -7,7 +7,8 @@ import type { ControllerContext } from '#actors/controllers/context.ts';
 import { type Controller, defineController } from '#actors/controllers/define-controller.ts';
 import { SIGNING_REQUESTS } from '#src/api/resources.ts';
 import { expiryOf, readSigningRequest, type RequestedNames } from '#src/base/signing-request.ts';
-import type { Now, Plan } from '../plan.ts';
+import { untilExpiredMs } from '#src/base/stored-time.ts';
+import type { WatchedNow, Plan } from '../plan.ts';
 import { setup } from 'xstate';
 import type { AboutState, StateOf } from '../life.ts';
 
@@ -107,11 +108,12 @@ type SigningRequestPlan = Plan<SigningRequestIntent, SigningRequestState>;
  * time. Pure.
  * After kubernetes/pkg/controller/certificates (approver, signer, cleaner), 1.36.
  */
-function planSigningRequest(request: CertificateSigningRequest, { nowMs }: Now): SigningRequestPlan {
+function planSigningRequest(request: CertificateSigningRequest, reading: WatchedNow): SigningRequestPlan {
+  const { nowMs } = reading;
   const { status, metadata } = request;
   const has = (type: string): boolean => isConditionTrue(status?.conditions, type);
   const verdict = has('Denied') ? 'Denied' : has('Approved') ? 'Approved' : undefined;
-  const leftMs = goesAtMs(request) - nowMs;
+  const leftMs = untilRemovalMs(request, reading);
   if (metadata.deletionTimestamp !== undefined) return { state: 'removing', intents: [] };
   if (leftMs <= 0) return { state: 'removing', intents: [{ kind: 'remove' }] };
   const waiting = { state: verdict === undefined ? 'pending' : 'answered', intents: [], wakeAfterMs: leftMs } as const;
@@ -138,8 +140,8 @@ function planSigningRequest(request: CertificateSigningRequest, { nowMs }: Now):
 }
 
 /** An hour after the verdict, with what followed from it; with the certificate at the latest; a day without any. */
-function goesAtMs({ metadata, status }: CertificateSigningRequest): number {
-  const after = (time: string | undefined, ms: number): number => (Date.parse(time ?? '') || 0) + ms;
+function untilRemovalMs({ metadata, status }: CertificateSigningRequest, now: WatchedNow): number {
+  const after = (time: string | undefined, ms: number): number => untilExpiredMs(Date.parse(time ?? '') || 0, ms, now);
   const certificate = status?.certificate ?? '';
   const verdict = ['Denied', 'Failed', ...(certificate === '' ? [] : ['Approved'])]
     .map((type) => findCondition(status?.conditions, type))
@@ -150,7 +152,8 @@ function goesAtMs({ metadata, status }: CertificateSigningRequest): number {
       : Number.POSITIVE_INFINITY;
   const expiryMs =
     certificate === '' ? undefined : expiryOf(new TextDecoder().decode(Uint8Array.fromBase64(certificate)));
-  return Math.min(after(verdict.lastUpdateTime, ANSWERED_MS), expiryMs ?? Number.POSITIVE_INFINITY);
+  const validMs = (expiryMs ?? Infinity) - (Date.parse(verdict.lastUpdateTime ?? '') || 0);
+  return after(verdict.lastUpdateTime, Math.min(ANSWERED_MS, validMs));
 }
 
 /**

@@ -4,6 +4,7 @@
  */
 import { findCondition, isConditionTrue } from './object.ts';
 import type { Pod } from './objects/pod.ts';
+import { untilDueMs } from '#src/base/stored-time.ts';
 
 /** Its containers have ended, and none will start again. */
 export function hasEnded({ status }: Pick<Pod, 'status'>): boolean {
@@ -44,7 +45,7 @@ export function availability(
   let wakeAfterMs: number | undefined;
   for (const pod of pods) {
     if (!isReady(pod)) continue;
-    const waitMs = minReadySeconds === 0 ? 0 : readySinceMs(pod) + minReadySeconds * 1000 - nowMs;
+    const waitMs = minReadySeconds === 0 ? 0 : untilDueMs(readySinceMs(pod), minReadySeconds * 1000, nowMs);
     if (waitMs <= 0) available += 1;
     else wakeAfterMs = Math.min(wakeAfterMs ?? waitMs, waitMs);
   }

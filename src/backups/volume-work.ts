@@ -36,6 +36,7 @@ import {
   type VolumeStore,
 } from './volumes.ts';
 import type { VolumeSnapshot, VolumeView } from '#src/volumes/record.ts';
+import { isInFuture } from '#src/base/stored-time.ts';
 
 const CARRY_METHOD = 'backups.volume';
 /** As for a whole backup. */
@@ -155,7 +156,10 @@ export function createVolumeWork(options: {
   async function uploadOne(place: BackupPlace, { volume, folder, key, time, snapshot }: Task): Promise<Saved> {
     const snapshots = await able().list(volume);
     const store: VolumeStore = { place, folder, key, crypto, compression };
-    const newest = await indexAt(place, folder, '~');
+    // An index that a clock named while it was ahead stays the latest by name, long after its snapshot is gone.
+    const latest = await indexAt(place, folder, '~');
+    const { cut } = latest === undefined ? {} : await readHeader(store, latest);
+    const newest = snapshots.some(({ id }) => id === cut) ? latest : await indexAt(place, folder, time);
     const known = newest === undefined ? undefined : await readHeader(store, newest);
     const isUsable =
       known?.keyId === key.keyId &&
@@ -164,8 +168,12 @@ export function createVolumeWork(options: {
     const older = isUsable ? await readIndex(store, newest!) : undefined;
     // The extent list of a volume with scattered writes grows until a full upload resets it.
     const base = older !== undefined && older.extents.length < EXTENTS_MAX ? older : undefined;
-    const isOlder = ({ id }: { id: string }): boolean =>
-      (backupSnapshotMs(id) ?? Infinity) < (backupSnapshotMs(snapshot.name) ?? 0);
+    const isAhead = (id: string): boolean => isInFuture(backupSnapshotMs(id) ?? 0, clock.wallMs());
+    const isOlder = ({ id }: { id: string }): boolean => {
+      const atMs = backupSnapshotMs(id);
+      if (atMs === undefined || id === snapshot.name) return false;
+      return atMs < (backupSnapshotMs(snapshot.name) ?? 0) || (isAhead(id) && !isAhead(snapshot.name));
+    };
     // Those of attempts of which nothing is left.
     for (const { id } of snapshots.filter(isOlder)) if (id !== base?.cut) await able().drop(volume, id);
     const { index, sentBytes } = await saveVolume(store, {

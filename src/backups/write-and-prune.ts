@@ -1,5 +1,6 @@
 /** Writes one scheduled backup, and then removes those that are too many or too old. */
 import { messageOf } from '#src/base/fault.ts';
+import { expiredBeforeMs, isInFuture, type ClockReading } from '#src/base/stored-time.ts';
 import type { BackupSettings } from './settings.ts';
 import type { BackupTarget } from './target.ts';
 
@@ -36,19 +37,25 @@ export function takenAt(clusterId: string, name: string): number | undefined {
   return Number.isNaN(atMs) ? undefined : atMs;
 }
 
-/** The names to delete once `newest` is known to be complete. That one is always kept. */
+/**
+ * The names to delete once `newest` is known to be complete. That one is always kept. Backups dated in the future are counted
+ * apart, so that they never take the places of good ones.
+ */
 export function surplus(
   names: readonly string[],
   newest: string,
-  rule: Pick<BackupSettings, 'keep' | 'keepDays'> & { clusterId: string; nowMs: number },
+  rule: Pick<BackupSettings, 'keep' | 'keepDays'> & { clusterId: string; now: ClockReading },
 ): string[] {
-  const { clusterId, nowMs, keep = Infinity, keepDays = Infinity } = rule;
+  const { clusterId, now, keep = Infinity, keepDays = Infinity } = rule;
   const ours = names.flatMap((name) => {
     const atMs = takenAt(clusterId, name);
     return atMs === undefined || name === newest ? [] : [{ name, atMs }];
   });
   const byAge = ours.toSorted((a, b) => b.atMs - a.atMs);
-  return byAge.filter(({ atMs }, i) => i + 1 >= keep || nowMs - atMs > keepDays * DAY_MS).map(({ name }) => name);
+  const ahead = byAge.filter(({ atMs }) => isInFuture(atMs, now.nowMs));
+  const expiredMs = expiredBeforeMs(keepDays * DAY_MS, now);
+  const old = byAge.slice(ahead.length).filter(({ atMs }, i) => i + 1 >= keep || atMs < expiredMs);
+  return [...ahead.slice(keep), ...old].map(({ name }) => name);
 }
 
 export const placeIn = ({ place }: Pick<BackupTarget, 'place'>, name: string): string =>
@@ -58,10 +65,11 @@ export async function keepBackup(options: {
   target: BackupTarget;
   settings: Pick<BackupSettings, 'keep' | 'keepDays'>;
   clusterId: string;
-  nowMs: number;
+  now: ClockReading;
   chunks: AsyncIterable<Uint8Array>;
 }): Promise<Kept> {
-  const { target, settings, clusterId, nowMs, chunks } = options;
+  const { target, settings, clusterId, now, chunks } = options;
+  const { nowMs } = now;
   const name = backupName(clusterId, nowMs);
   // First, since they may take the space that this one needs.
   const swept = await target.sweep((left) => takenAt(clusterId, left) !== undefined).catch(messageOf);
@@ -75,7 +83,7 @@ export async function keepBackup(options: {
   };
 
   async function removeOld(): Promise<undefined> {
-    for (const old of surplus(await target.list(), name, { ...settings, clusterId, nowMs })) await target.remove(old);
+    for (const old of surplus(await target.list(), name, { ...settings, clusterId, now })) await target.remove(old);
   }
 }
 

@@ -6,6 +6,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
+import { watchClock } from '#src/base/stored-time.ts';
 import { backupName, keepBackup, placeIn, takenAt, timeText, type Kept, type SavedVolumes } from './write-and-prune.ts';
 import type { S3Credentials } from './s3-signature.ts';
 import type { BackupSettings } from './settings.ts';
@@ -42,6 +43,7 @@ export function serveBackups(options: {
   /** A new leader may ask while the backup of its predecessor is still being written. */
   let running: Promise<Kept> | undefined;
   let lastMs = -Infinity;
+  const readClock = watchClock(clock);
 
   function targetOf({ settings, credentials }: Pick<WriteRequest, 'settings' | 'credentials'>): BackupTarget {
     const { directory, s3 } = settings;
@@ -78,7 +80,7 @@ export function serveBackups(options: {
     const isThere = name !== undefined && (await target.list()).includes(name);
     const kept: Kept = isThere
       ? { place: placeIn(target, name), bytes: (await target.open(name)).size, takenAtMs: unfinishedMs! }
-      : await keepBackup({ target, settings, clusterId, nowMs: clock.wallMs(), chunks: chunks() });
+      : await keepBackup({ target, settings, clusterId, now: readClock(), chunks: chunks() });
     lastMs = kept.takenAtMs;
     if (taken?.trouble !== undefined) kept.trouble ??= taken.trouble;
     if (taken === undefined || taken.volumes.length + taken.directories.length + taken.failed.length === 0)

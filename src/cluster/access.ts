@@ -3,11 +3,13 @@
  * is refused by every node as soon as its store has the record. One from an earlier release is recorded when it is first used.
  * Read next: node/shared-parts.ts (refuses them).
  */
+import type { Clock } from '#src/base/ports/clock.ts';
 import { Fault } from '#src/base/fault.ts';
 import { pemsIn } from '#src/base/pem.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Operation, Proposer } from '#src/base/store/command.ts';
 import type { Reader, StoreView } from '#src/base/store/view.ts';
+import { expiredBeforeMs, hasSurelyPassed, isDueAgain, watchClock } from '#src/base/stored-time.ts';
 import type { Keys } from './identity.ts';
 import { hashOf } from './join.ts';
 import { FIRST_NAMES } from './pki.ts';
@@ -118,14 +120,20 @@ export function createAccess(options: {
   confirm: () => Promise<StoreView>;
   proposer: Proposer;
   reader: Reader;
+  clock: Clock;
 }): Access {
+  const readClock = watchClock(options.clock);
   const { confirm, proposer, reader } = options;
   const write = async (operations: Operation[]): Promise<void> =>
     void (await proposer.propose([{ conditions: [], operations }], { deadlineMs: DEADLINE_MS }));
 
   async function register(fingerprint: string, record: AccessRecord, nowMs: number): Promise<void> {
     const known = accessIn(await confirm());
-    const expired = [...known].filter(([, { expiresMs = Infinity }]) => expiresMs <= nowMs).map(([one]) => one);
+    // A withdrawn certificate that was forgotten by a wrong clock would be accepted again.
+    const now = { ...readClock(), nowMs };
+    const isOver = ({ expiresMs = Infinity }: AccessRecord): boolean =>
+      known.size < ACCESS_MAX ? hasSurelyPassed(expiresMs, now) : expiresMs <= nowMs;
+    const expired = [...known].filter(([, one]) => isOver(one)).map(([one]) => one);
     if (known.size - expired.length >= ACCESS_MAX) {
       const message = `the cluster already has ${ACCESS_MAX} kubeconfigs; 'kontiki access list' shows them, and withdrawn ones count until they expire`;
       throw new Fault('CLUSTER_ACCESS', message, 'never');
@@ -148,7 +156,7 @@ export function createAccess(options: {
       const known = getRecord<AccessRecord & { revision?: number }>(reader.local(), ACCESS + fingerprint);
       if (known === undefined)
         await register(fingerprint, { name, ...(expiresMs === undefined ? {} : { expiresMs }), usedMs: nowMs }, nowMs);
-      else if (nowMs - (known.usedMs ?? 0) >= USE_EXACT_MS)
+      else if (isDueAgain(known.usedMs ?? 0, USE_EXACT_MS, nowMs))
         await write([putAccess(fingerprint, { ...plain(known), usedMs: nowMs })]);
     },
     list: async () => [...accessIn(await confirm())].map(viewOf),
@@ -177,7 +185,7 @@ export function createAccess(options: {
       const ended = [...all].filter(([, { authority = FIRST_NAMES.client }]) => authority === asked);
       const old = withdrawnIn(view).filter((one) => {
         const { endedMs = nowMs } = getRecord<{ endedMs?: number }>(view, WITHDRAWN + one) ?? {};
-        return !all.has(one) && endedMs < nowMs - SESSIONS_MS;
+        return !all.has(one) && endedMs < expiredBeforeMs(SESSIONS_MS, { ...readClock(), nowMs });
       });
       const operations = [
         ...old.map((one) => removal(WITHDRAWN + one)),

@@ -6,6 +6,7 @@
 import type { Reader, StoreView } from '#src/base/store/view.ts';
 import type { ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import type { Operation, Proposer } from '#src/base/store/command.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
 import { Fault } from '#src/base/fault.ts';
 import { createAccess, type Access } from './access.ts';
 import { admit, checkStart, type Joiner } from './admission.ts';
@@ -98,7 +99,7 @@ export interface Records {
   localBoots(member: string): { boots: number; run: string | undefined; isPast: boolean };
 }
 
-export function createRecords(options: { proposer: Proposer; reader: Reader }): Records {
+export function createRecords(options: { proposer: Proposer; reader: Reader; clock: Clock }): Records {
   const confirm = (): Promise<StoreView> =>
     options.reader.confirm({ type: 'linearizable' }, { deadlineMs: DEADLINE_MS });
 
@@ -157,7 +158,7 @@ export function createRecords(options: { proposer: Proposer; reader: Reader }): 
       const operations = [putRecord(CERTIFICATES + node, report)];
       await options.proposer.propose([{ conditions: [], operations }], { deadlineMs: DEADLINE_MS });
     },
-    tokens: createTokens({ confirm, proposer: options.proposer }),
+    tokens: createTokens({ confirm, ...options }),
     access: createAccess({ confirm, ...options }),
     async nodes() {
       return listNodes(await confirm());

@@ -6,6 +6,7 @@
  */
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { Fault } from '#src/base/fault.ts';
+import { hasSurelyPassed, isDueAgain, type ClockReading } from '#src/base/stored-time.ts';
 import { hashOf } from './join.ts';
 import { madeMsOf, createSuccessor, ROOTS, type Root, type Trust, type TrustName } from './pki.ts';
 
@@ -39,8 +40,7 @@ export interface CertificateReport {
 }
 
 /** What depends on a rotation. */
-export interface RotationFacts {
-  nowMs: number;
+export interface RotationFacts extends ClockReading {
   /** The names of all nodes that are members. */
   nodes: readonly string[];
   /** Those of agents, which have certificates for links only. */
@@ -107,7 +107,7 @@ export function nextStep(
 ): Step {
   const running = trust.rotations?.[name];
   if (running === undefined)
-    return name !== 'serviceAccount' && isOld(crypto, trust, name, facts.nowMs) ? { step: 'begin' } : NOTHING;
+    return name !== 'serviceAccount' && isOld(crypto, trust, name, facts) ? { step: 'begin' } : NOTHING;
   const nodes = name === 'peer' ? [...facts.nodes, ...facts.agents] : facts.nodes;
   const reportOf = (node: string): CertificateReport | undefined => facts.reports.get(node);
   if (running.state === 'spreading') {
@@ -118,7 +118,7 @@ export function nextStep(
         : crypto.describePublicKey(next.publicKeyPem).keyId;
     const lacking = nodes.filter((node) => reportOf(node)?.trusts.includes(id) !== true);
     if (lacking.length > 0) return { waitsFor: lacking.map((node) => troubleOf(node, reportOf(node))) };
-    return facts.nowMs - running.sinceMs < SPREAD_MS ? { waitsFor: ['a few seconds'] } : { step: 'sign' };
+    return isDueAgain(running.sinceMs, SPREAD_MS, facts.nowMs) ? { step: 'sign' } : { waitsFor: ['a few seconds'] };
   }
   const root = name as Root;
   const former = authorityName(crypto, running.former);
@@ -140,8 +140,9 @@ export const troubleOf = (node: string, report: CertificateReport | undefined): 
 export const renewalOfRoot = (root: { notBeforeMs: number; notAfterMs: number }): number =>
   root.notAfterMs - LIFE_LEFT * (root.notAfterMs - madeMsOf(root));
 
-const isOld = (crypto: Crypto, trust: Trust, root: Root, nowMs: number): boolean =>
-  nowMs >= renewalOfRoot(crypto.describeCertificate(trust[root].certificatePem));
+/** A root that is made while the clock is years ahead would not be valid after its correction. */
+const isOld = (crypto: Crypto, trust: Trust, root: Root, now: ClockReading): boolean =>
+  hasSurelyPassed(renewalOfRoot(crypto.describeCertificate(trust[root].certificatePem)), now);
 
 /** Whether anything is being replaced. */
 export const isRotating = ({ rotations }: Trust): boolean =>

@@ -30,6 +30,7 @@ import {
   type RotationFacts,
 } from './rotation.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+import { watchClock } from '#src/base/stored-time.ts';
 
 const NOT_ROTATED: ExpiringProblemKind = {
   part: 'trust-rotation',
@@ -98,6 +99,8 @@ export function createRotator(options: {
 
   const open = (sealed: string): Promise<Trust> => openOwnTrust(crypto, keys, sealed);
 
+  const readClock = watchClock(clock);
+
   async function change(next: (trust: Trust) => Promise<Trust> | Trust): Promise<void> {
     await records.changeTrust(async (sealed) => {
       const { trust, clusterKey } = await openWithAny(crypto, keys, sealed);
@@ -114,7 +117,7 @@ export function createRotator(options: {
     const { voters, learners } = membership.status();
     const access = records.access.local();
     return {
-      nowMs: clock.wallMs(),
+      ...readClock(),
       nodes: [...new Set([...voters, ...learners].map(nodeOf))],
       // An agent that joined but never started gets new keys when it starts.
       agents: records.localAgents().flatMap(({ name, apiAddress }) => (apiAddress === undefined ? [] : [name])),

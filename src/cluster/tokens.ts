@@ -3,9 +3,11 @@
  * A record without fields never expires: that of the first node, and those of earlier releases.
  * Read next: join.ts (the form of a token), cluster.ts (a join).
  */
+import type { Clock } from '#src/base/ports/clock.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { Operation, Proposer } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
+import { hasSurelyPassed, watchClock } from '#src/base/stored-time.ts';
 import { ATTEMPTS_MAX, DEADLINE_MS, getRecord, putRecord, TOKENS, unchanged } from './record-data.ts';
 
 export const TOKENS_MAX = 100;
@@ -61,7 +63,8 @@ export interface Tokens {
   giveBack(hash: string, joiner: Joiner): Promise<void>;
 }
 
-export function createTokens(options: { confirm: () => Promise<StoreView>; proposer: Proposer }): Tokens {
+export function createTokens(options: { confirm: () => Promise<StoreView>; proposer: Proposer; clock: Clock }): Tokens {
+  const readClock = watchClock(options.clock);
   const { confirm, proposer } = options;
   const write = async (operations: Operation[]): Promise<void> =>
     void (await proposer.propose([{ conditions: [], operations }], { deadlineMs: DEADLINE_MS }));
@@ -70,7 +73,10 @@ export function createTokens(options: { confirm: () => Promise<StoreView>; propo
     async allow(secretHash, { role, ...terms }, nowMs) {
       const hash = role === 'agent' ? secretHash + FOR_AGENTS : secretHash;
       const known = tokensIn(await confirm());
-      const expired = known.filter(({ record }) => hasExpired(record, nowMs));
+      const now = { ...readClock(), nowMs };
+      const expired = known.filter(({ record }) =>
+        known.length < TOKENS_MAX ? hasSurelyPassed(record.expiresMs ?? Infinity, now) : hasExpired(record, nowMs),
+      );
       const present = known.find((one) => one.hash === hash);
       if (present !== undefined) return viewOf(present);
       if (known.length - expired.length >= TOKENS_MAX) {

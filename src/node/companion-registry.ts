@@ -57,7 +57,7 @@ export function companionRegistryOf(
 ): { registry: Registry; records: Records; isConfidential: Sealing['isWanted'] } {
   const { ports, config, identity, keys, reader, server } = options;
   const { clock, random, crypto, log } = ports;
-  const records = createRecords({ proposer: NO_WRITES, reader });
+  const records = createRecords({ proposer: NO_WRITES, reader, clock });
   const opened = createSealing({
     ...{ clock, random, crypto, log, reader, proposer: NO_WRITES, isNew: false },
     clusterKeys: (view) => allKeys(keysAt(keys, view)).map(unhex),

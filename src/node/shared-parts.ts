@@ -86,7 +86,7 @@ export function groundOf<B extends Beginning>(beginning: B): B & Ground {
   const { ports, config } = options;
   const { clock, random, log } = ports;
   const { identity, keys } = own;
-  const records = createRecords({ proposer: replica.writes, reader: replica.reads });
+  const records = createRecords({ proposer: replica.writes, reader: replica.reads, clock });
   const peers = byNodeNames(
     wire,
     (node) => agentOf(records, node) ?? presentMember(replica.members.status(), node) ?? node,

@@ -8,6 +8,7 @@ import { backupChunks } from '#src/backups/backup.ts';
 import { directoryTarget } from '#src/backups/directory-target.ts';
 import { backupName, keepBackup, surplus } from '#src/backups/write-and-prune.ts';
 import { createStore } from '#src/consensus/store/store.ts';
+import { steadyAt } from '#test/support/clock-reading.ts';
 
 const CLUSTER = '0123abcd-0000';
 const DAY_MS = 86_400_000;
@@ -24,7 +25,7 @@ const rules: [title: string, rule: { keep?: number; keepDays?: number }, gone: n
 for (const [title, rule, gone] of rules)
   test(`backups stay by ${title}`, (t) => {
     const found = surplus([...names, 'notes.txt', daysAgo(90, 'another0')], daysAgo(0), {
-      ...{ clusterId: CLUSTER, nowMs: NOW_MS },
+      ...{ clusterId: CLUSTER, now: steadyAt(NOW_MS) },
       ...rule,
     });
     t.deepEqual(
@@ -34,7 +35,7 @@ for (const [title, rule, gone] of rules)
   });
 
 test('the newest stays even if it is too old by a clock that was set back', (t) => {
-  const rule = { clusterId: CLUSTER, nowMs: NOW_MS, keepDays: 1 };
+  const rule = { clusterId: CLUSTER, now: steadyAt(NOW_MS), keepDays: 1 };
   t.deepEqual(surplus([daysAgo(50)], daysAgo(50), rule), []);
 });
 
@@ -47,7 +48,7 @@ test('a directory never has half a backup under its name, and what was interrupt
   const facts = { clusterId: CLUSTER, node: 'a', takenAtMs: 0, term: 1, voters: ['a'], keys: { clusterKey: '00' } };
   const chunks = () => backupChunks(createStore(), facts, () => Promise.resolve());
   const common = { target, settings: { keep: 2 }, clusterId: CLUSTER };
-  const kept = await keepBackup({ ...common, nowMs: NOW_MS, chunks: chunks() });
+  const kept = await keepBackup({ ...common, now: steadyAt(NOW_MS), chunks: chunks() });
   t.is(kept.place, join(directory, daysAgo(0)));
   t.deepEqual(readdirSync(directory), [daysAgo(0), 'other.partial']);
   t.is(statSync(kept.place).mode & 0o777, 0o600, 'it holds all Secrets');
@@ -56,12 +57,25 @@ test('a directory never has half a backup under its name, and what was interrupt
     yield* chunks();
     throw new Error('the store is gone');
   }
-  await t.throwsAsync(keepBackup({ ...common, nowMs: NOW_MS + DAY_MS, chunks: ending() }), {
+  await t.throwsAsync(keepBackup({ ...common, now: steadyAt(NOW_MS + DAY_MS), chunks: ending() }), {
     message: /store is gone/,
   });
   async function* cut(): AsyncGenerator<Uint8Array> {
     for await (const chunk of chunks()) if (chunk.length !== 65) yield chunk;
   }
-  await t.throwsAsync(keepBackup({ ...common, nowMs: NOW_MS + DAY_MS, chunks: cut() }), { code: 'BACKUP_BROKEN' });
+  await t.throwsAsync(keepBackup({ ...common, now: steadyAt(NOW_MS + DAY_MS), chunks: cut() }), {
+    code: 'BACKUP_BROKEN',
+  });
   t.deepEqual(readdirSync(directory), [daysAgo(0), 'other.partial']);
+});
+
+test('a clock that has just jumped ahead prunes no backup by age', (t) => {
+  const now = { nowMs: NOW_MS + 60 * DAY_MS, steadyMs: 20_000 };
+  t.deepEqual(surplus(names, daysAgo(-60), { clusterId: CLUSTER, now, keepDays: 50 }), []);
+});
+
+test('backups that are dated in the future do not take the places of good ones, and are limited by themselves', (t) => {
+  const ahead = [-20, -21, -22, -23].map((days) => daysAgo(days));
+  const rule = { clusterId: CLUSTER, now: steadyAt(NOW_MS), keep: 3 };
+  t.deepEqual(surplus([...names, ...ahead], daysAgo(0), rule), [daysAgo(-20), daysAgo(3), daysAgo(40)]);
 });

@@ -14,6 +14,7 @@ import { searchHistory, type Sought } from '#src/telemetry/logs/store/search.ts'
 import type { PodName } from '#src/telemetry/pod-facts.ts';
 import { row } from './load.ts';
 import { createLog } from '#src/drivers/log/log.ts';
+import { steadyAt } from '#test/support/clock-reading.ts';
 
 const CONTAINERS = 100;
 const BATCH = 1000;
@@ -50,7 +51,7 @@ function lineAt(number: number): Line {
 async function million(directory: string, count: number): Promise<void> {
   mkdirSync(directory);
   const limits = { bytesMax: 2 ** 33, ageMsMax: DAY_MS };
-  const history = openHistory({ directory, limits, nowMs: () => Date.now(), log });
+  const history = openHistory({ directory, limits, now: () => steadyAt(Date.now()), log });
   const begun = cpuMs();
   for (let number = 0; number < count; number += BATCH) {
     const pod = `web-${(number / BATCH) % CONTAINERS}`;

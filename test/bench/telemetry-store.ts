@@ -13,6 +13,7 @@ import { evaluate, QUERY_LIMITS, readExpression, type QueryTime } from '#src/tel
 import type { Sample, SeriesStore } from '#src/telemetry/series/series.ts';
 import { openSeriesStore } from '#src/telemetry/series/store.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
+import { steadyAt } from '#test/support/clock-reading.ts';
 
 export const SCRAPE_MS = 15_000;
 export const START_MS = Date.UTC(2026, 0, 1);
@@ -153,7 +154,7 @@ async function run(path: string, series: number, hours: number, only?: Query): P
     scrape();
     const began = cpuMs();
     store.append(time, samples);
-    store.check(time);
+    store.check(steadyAt(time));
     spentMs += cpuMs() - began;
     count += series;
   }

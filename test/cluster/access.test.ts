@@ -2,13 +2,15 @@
 import test from 'ava';
 import { createAccess } from '#src/cluster/access.ts';
 import { memoryReplica } from '#test/support/memory-replica.ts';
+import { byHand } from '#test/support/hand-clock.ts';
 
 const DAY_MS = 86_400_000;
 
 test('the end of a root ends the sessions of its certificates, and is forgotten when none can be left', async (t) => {
   const { proposer, reader } = memoryReplica();
   const confirm = () => reader.confirm({ type: 'linearizable' }, { deadlineMs: 1000 });
-  const access = createAccess({ confirm, reader, proposer });
+  const hand = byHand();
+  const access = createAccess({ confirm, reader, proposer, clock: hand.clock });
   await access.register('f1', { name: 'ann', authority: 'old' }, 0);
   await access.register('f2', { name: 'bob', authority: 'new' }, 0);
   await access.withdraw('ann', 1);
@@ -16,6 +18,7 @@ test('the end of a root ends the sessions of its certificates, and is forgotten 
   t.deepEqual([...access.local().keys()], ['f2']);
   t.true(access.isWithdrawn('f1'), 'a session may still be open');
   t.false(access.isWithdrawn('f2'));
+  hand.move(DAY_MS);
   await access.forget('new', DAY_MS + 3);
   t.deepEqual(access.withdrawn(), ['f2']);
 });

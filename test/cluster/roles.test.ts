@@ -2,9 +2,10 @@
 import test from 'ava';
 import { createRecords } from '#src/cluster/records.ts';
 import { memoryReplica } from '#test/support/memory-replica.ts';
+import { byHand } from '#test/support/hand-clock.ts';
 
 test('the member of a node has a new name after each change of its role', async (t) => {
-  const records = createRecords(memoryReplica());
+  const records = createRecords({ ...memoryReplica(), clock: byHand().clock });
   const members = { voters: ['a', 'c'], learners: [] as string[], removed: [] as string[] };
   const join = async (incarnation: string, role?: 'agent'): Promise<[string, number]> => {
     const member = await records.nextMember('c', members);

@@ -28,7 +28,7 @@ async function lab() {
   const trust = await createTrust(crypto);
   const sealed = hex(await sealTrust(crypto, clusterKey, trust));
   replica.apply([{ conditions: [], operations: [putRecord(TRUST_KEY, { sealed })] }]);
-  const records = createRecords(replica);
+  const records = createRecords({ ...replica, clock });
   const leaf = { certificatePem: '', privateKeyPem: '' };
   const keys = { peer: leaf, serving: leaf, trust: publicTrust(trust), clusterKey: hex(clusterKey) };
   const status = () => ({ role: 'leader', voters: ['a'], learners: [] }) as unknown as ReturnType<Membership['status']>;
@@ -130,7 +130,9 @@ test('access is withdrawn by id or name; one of an earlier release is known from
   const replica = memoryReplica();
   const { proposer, reader } = replica;
   const confirm = () => reader.confirm({ type: 'linearizable' }, { deadlineMs: 1000 });
-  const access = createAccess({ confirm, proposer, reader });
+  const hand = byHand();
+  const access = createAccess({ confirm, proposer, reader, clock: hand.clock });
+  hand.move(DAY_MS);
   await access.used('0123456789', { name: 'kubernetes-admin', expiresMs: 10 * YEAR_MS }, 1000);
   const proposed = () => replica.counts.proposed;
   const before = proposed();

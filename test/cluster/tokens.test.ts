@@ -3,6 +3,7 @@ import test from 'ava';
 import { isFault } from '#src/base/fault.ts';
 import { createTokens, parseTerms, TOKENS_MAX } from '#src/cluster/tokens.ts';
 import { memoryReplica } from '#test/support/memory-replica.ts';
+import { byHand } from '#test/support/hand-clock.ts';
 
 const HOUR_MS = 3_600_000;
 const a = { name: 'a', incarnation: '1' };
@@ -12,7 +13,7 @@ test('a token ends with its time, its one use, or its withdrawal', async (t) => 
   const replica = memoryReplica();
   const { proposer, reader } = replica;
   const confirm = () => reader.confirm({ type: 'linearizable' }, { deadlineMs: 1000 });
-  const tokens = createTokens({ confirm, proposer });
+  const tokens = createTokens({ confirm, proposer, clock: byHand().clock });
   const refusal = async (work: Promise<unknown>): Promise<string> =>
     await work.then(
       () => 'done',

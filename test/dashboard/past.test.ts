@@ -13,6 +13,7 @@ import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { createObjects, openObjects } from '#src/telemetry/objects/objects.ts';
 import { serverFixture } from '#test/support/server-fixture.ts';
 import type { Part } from '#src/telemetry/telemetry.ts';
+import { steadyAt } from '#test/support/clock-reading.ts';
 
 const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;
@@ -200,7 +201,7 @@ test('the file keeps to its size and age, and says since when it knows everythin
   const directory = mkdtempSync(join(tmpdir(), 'kontiki-past-'));
   t.teardown(() => rmSync(directory, { recursive: true }));
   let nowMs = 1_000_000;
-  const limits = { bytesMax: 400_000, ageMsMax: HOUR_MS, nowMs: () => nowMs };
+  const limits = { bytesMax: 400_000, ageMsMax: HOUR_MS, now: () => steadyAt(nowMs) };
   const history = openObjects(join(directory, 'objects.db'), limits);
   t.teardown(() => history.close());
   history.begin({ sinceMs: nowMs, revision: 0 });
@@ -261,7 +262,7 @@ test('a file of the first format opens whole', (t) => {
   const path = join(directory, 'objects.db');
   writeFileSync(path, gunzipSync(readFileSync(new URL('../fixtures/objects/format-1.db.gz', import.meta.url))));
   const sinceMs = Date.UTC(2026, 11, 22, 9);
-  const history = openObjects(path, { bytesMax: 1 << 30, ageMsMax: HOUR_MS, nowMs: () => sinceMs + MINUTE_MS });
+  const history = openObjects(path, { bytesMax: 1 << 30, ageMsMax: HOUR_MS, now: () => steadyAt(sinceMs + MINUTE_MS) });
   t.teardown(() => {
     history.close();
     rmSync(directory, { recursive: true });

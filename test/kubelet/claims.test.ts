@@ -4,7 +4,7 @@ import { ApiError, isApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Event } from '#src/api/objects/event.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
-import { DIRECTORY_FINALIZER, DIRECTORY_USED, LOCAL_PATH } from '#src/api/volume-binding.ts';
+import { AWAITS_RESTORE, DIRECTORY_FINALIZER, DIRECTORY_USED, LOCAL_PATH } from '#src/api/volume-binding.ts';
 import { EVENTS, PERSISTENT_VOLUMES, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import type { Client } from '#src/client/client.ts';
 import { app, bench, type Bench } from './bench.ts';
@@ -295,4 +295,20 @@ test('a device of the machine is given to a container as a block volume', async 
   await b.pass(2_000);
   const [container] = b.host.containers.values();
   t.deepEqual(container?.spec.devices, [{ hostPath: '/dev/sdb', containerPath: '/dev/data', permissions: 'r' }]);
+});
+
+test('no Pod starts on a volume that the restore of the cluster is still filling', async (t) => {
+  const b = await bench(t);
+  await addBound(b, 'data');
+  const annotate = (value: string | null): Promise<unknown> => {
+    const body = { metadata: { annotations: { [AWAITS_RESTORE]: value } } };
+    return b.run(b.admin.patch(PERSISTENT_VOLUMES, 'data', { type: 'merge', body }));
+  };
+  await annotate('');
+  await b.create(using('data'), 'db');
+  await b.pass(5_000);
+  t.is((await b.pod('db')).status?.phase, 'Pending');
+  await annotate(null);
+  await b.pass(10_000);
+  t.is((await b.pod('db')).status?.phase, 'Running');
 });

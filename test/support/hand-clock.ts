@@ -1,18 +1,20 @@
 import type { Clock } from '#src/base/ports/clock.ts';
 
-/** A clock moved by hand; `late`: timers fire that much after they were due; `stand`: time passes, and no timer fires. */
+/** A clock moved by hand; `late`: timers fire that much after they were due; `stand`: time passes, and no timer fires; `jump`: only the wall clock moves. */
 export function byHand(): {
   clock: Clock;
   move: (ms: number, late?: number) => void;
   stand: (ms: number) => void;
+  jump: (ms: number) => void;
   wakes: () => number;
 } {
   let now = 0;
+  let aheadMs = 0;
   let wakes = 0;
   let timers: { at: number; fire: () => void }[] = [];
   const clock: Clock = {
     monotonicMs: () => now,
-    wallMs: () => now,
+    wallMs: () => now + aheadMs,
     after(delayMs, fire) {
       const timer = { at: now + delayMs, fire };
       timers.push(timer);
@@ -25,6 +27,7 @@ export function byHand(): {
     clock,
     wakes: () => wakes,
     stand: (ms) => void (now += ms),
+    jump: (ms) => void (aheadMs += ms),
     move(ms, late = 0) {
       const end = now + ms;
       for (;;) {

@@ -8,6 +8,7 @@ import { openHistory, type History, type Source } from '#src/telemetry/logs/stor
 import { linesFrom } from '#src/telemetry/logs/store/ranges.ts';
 import { searchHistory, type Sought } from '#src/telemetry/logs/store/search.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
+import { steadyAt } from '#test/support/clock-reading.ts';
 
 const HOUR_MS = 3_600_000;
 const BEGIN_MS = Date.UTC(2026, 0, 1);
@@ -22,7 +23,7 @@ function createWorld(limits = { bytesMax: 1 << 30, ageMsMax: 24 * HOUR_MS }): Wo
   const world: World = {
     directory: mkdtempSync(join(tmpdir(), 'kontiki-logs-')),
     nowMs: Date.now(),
-    open: () => openHistory({ directory: world.directory, limits, nowMs: () => world.nowMs, log: memoryLog() }),
+    open: () => openHistory({ directory: world.directory, limits, now: () => steadyAt(world.nowMs), log: memoryLog() }),
   };
   return world;
 }

@@ -10,6 +10,7 @@ import {
   type Source,
   STALE,
 } from '#src/telemetry/series/series.ts';
+import { steadyAt } from '#test/support/clock-reading.ts';
 
 export const START_MS = Date.UTC(2026, 4, 31, 22);
 export const END_MS = START_MS + 2 * 3_600_000;
@@ -182,7 +183,7 @@ export function fillStore(store: SeriesStore, series: readonly Series[]): void {
     }
   for (const [time, samples] of Array.from(scrapes).toSorted(([a], [b]) => a - b)) {
     store.append(time, samples);
-    store.check(time);
+    store.check(steadyAt(time));
   }
 }
 

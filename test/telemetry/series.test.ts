@@ -26,6 +26,7 @@ import { STALE, type Labels, type Matcher, type SeriesStore } from '#src/telemet
 import { openSeriesStore, type StoreOptions } from '#src/telemetry/series/store.ts';
 import { memoryLog, type MemoryLog } from '#test/support/memory-log.ts';
 import { needs } from '#test/support/needs.ts';
+import { steadyAt } from '#test/support/clock-reading.ts';
 
 const HOUR_MS = 3_600_000;
 const START_MS = Date.UTC(2026, 0, 1);
@@ -75,7 +76,7 @@ function fill(
       time,
       pods.map((pod) => ({ labels: labels(pod), value })),
     );
-    store.check(time);
+    store.check(steadyAt(time));
   }
 }
 
@@ -148,8 +149,8 @@ test('values of every kind are kept exactly', async (t) => {
     123.456,
   ];
   for (const [at, value] of values.entries()) store.append(START_MS + at, [{ labels: labels('a'), value }]);
-  store.check(START_MS);
-  store.check(START_MS + HOUR_MS);
+  store.check(steadyAt(START_MS));
+  store.check(steadyAt(START_MS + HOUR_MS));
   store.close();
   t.deepEqual(
     (await read(open()))['a']?.map(([, value]) => value),
@@ -166,7 +167,7 @@ test('a series that misses scrapes keeps its own times', async (t) => {
       START_MS + at * 15_000,
       pods.map((pod) => ({ labels: labels(pod), value: at })),
     );
-    store.check(START_MS + at * 15_000);
+    store.check(steadyAt(START_MS + at * 15_000));
   }
   const all = await read(store);
   for (const [index, pod] of ['a', 'b', 'c'].entries()) {
@@ -187,7 +188,7 @@ test('samples that are not newer than the last one are dropped and counted', asy
   store.append(START_MS + 10, [sample]);
   store.append(START_MS + 5, [sample]);
   t.is(store.stats().outOfOrder, 3);
-  store.check(START_MS + HOUR_MS);
+  store.check(steadyAt(START_MS + HOUR_MS));
   store.append(START_MS + 20, [sample]);
   t.is(store.stats().outOfOrder, 4);
   t.is((await read(store))['a']?.length, 1);
@@ -207,7 +208,7 @@ test('samples that were sent late are kept: among others, in new series, in thin
   for (const time of late)
     store.appendSent(time, [sample('a', -1), sample('late', time), sample('late-too', 1)], never);
   store.appendSent(toMs, [sample('a', 7)], never);
-  store.check(toMs);
+  store.check(steadyAt(toMs));
   const check = async (from: SeriesStore): Promise<void> => {
     const all = await read(from);
     t.deepEqual(
@@ -229,7 +230,7 @@ test('samples that were sent late are kept: among others, in new series, in thin
     });
   };
   await check(store);
-  for (let at = 0; at < 50; at++) store.check(toMs + at);
+  for (let at = 0; at < 50; at++) store.check(steadyAt(toMs + at));
   store.close();
   await check(open());
 });
@@ -305,7 +306,7 @@ test('old samples are thinned, and counters stay right, also where they begin ag
   const toMs = START_MS + 4 * HOUR_MS;
   fill(whole, { toMs, valueAt });
   fill(thin, { toMs, valueAt });
-  for (let at = 0; at < 50; at++) thin.check(toMs + 3 * HOUR_MS + at);
+  for (let at = 0; at < 50; at++) thin.check(steadyAt(toMs + 3 * HOUR_MS + at));
   const [before, after] = [(await read(whole))['a'] ?? [], (await read(thin))['a'] ?? []];
   t.true(after.length < before.length * 0.6, `${after.length} of ${before.length} samples are left`);
   const limits = { ...QUERY_LIMITS, clock: createClock() };
@@ -335,9 +336,9 @@ test('what is too old goes, with its series; after a jump of the clock only when
   const store = open({ ageMsMax: 3 * HOUR_MS });
   fill(store, { toMs: START_MS + HOUR_MS, pods: ['old'] });
   const later = START_MS + 48 * HOUR_MS;
-  store.check(later);
+  store.check({ nowMs: later, steadyMs: 0 });
   t.is(Object.keys(await read(store)).length, 1);
-  for (let time = later; time < later + HOUR_MS; time += 60_000) store.check(time);
+  for (let time = later; time < later + HOUR_MS; time += 60_000) store.check(steadyAt(time));
   t.deepEqual(await read(store), {});
   t.is(store.stats().series, 0);
 });
@@ -351,7 +352,7 @@ test('a file that is too large loses its oldest part', async (t) => {
   const valueAt = (): number => (noise = (noise * 48_271) % 2_147_483_647) / 3;
   const pods = Array.from({ length: 20 }, (_, at) => String(at));
   fill(store, { toMs: START_MS + 5 * HOUR_MS, pods, valueAt });
-  for (let at = 0; at < 10; at++) store.check(START_MS + 5 * HOUR_MS);
+  for (let at = 0; at < 10; at++) store.check(steadyAt(START_MS + 5 * HOUR_MS));
   t.true(store.stats().bytes <= bytesMax);
   const kept = (await read(store))['0'] ?? [];
   t.true((kept[0]?.[0] ?? 0) > START_MS + HOUR_MS);
@@ -397,7 +398,7 @@ for (const [what, damage] of [
     const fromMs = START_MS + 2 * HOUR_MS;
     fill(next, { fromMs, toMs: fromMs + HOUR_MS });
     t.is((await read(next, X, fromMs))['a']?.length, 240);
-    next.check(fromMs + HOUR_MS);
+    next.check(steadyAt(fromMs + HOUR_MS));
     t.true(existsSync(`${path}.damaged`));
     t.true(log.lines.some(({ level, message }) => level === 'error' && message.includes('moved aside')));
     next.close();

@@ -5,10 +5,11 @@ import { gunzipSync } from 'node:zlib';
 import test from 'ava';
 import type { Span } from '#src/telemetry/traces/span.ts';
 import { openSpans } from '#src/telemetry/traces/store.ts';
+import { steadyAt } from '#test/support/clock-reading.ts';
 
 test('spans that cannot be kept do not keep out those that follow', (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kontiki-spans-'));
-  const spans = openSpans(join(directory, 'spans.db'), { bytesMax: 1 << 30, nowMs: () => 1 });
+  const spans = openSpans(join(directory, 'spans.db'), { bytesMax: 1 << 30, now: () => steadyAt(1) });
   t.teardown(() => {
     spans.close();
     rmSync(directory, { recursive: true });
@@ -33,7 +34,7 @@ test('a file of the first format opens whole', (t) => {
   const path = join(directory, 'spans.db');
   writeFileSync(path, gunzipSync(readFileSync(new URL('../fixtures/traces/format-1.db.gz', import.meta.url))));
   const beganMs = Date.UTC(2026, 11, 21, 9);
-  const spans = openSpans(path, { bytesMax: 1 << 30, nowMs: () => beganMs });
+  const spans = openSpans(path, { bytesMax: 1 << 30, now: () => steadyAt(beganMs) });
   t.teardown(() => spans.close());
   const traceId = '0af7651916cd43dd8448eb211c80319c';
   const found = spans.find({ traceId });

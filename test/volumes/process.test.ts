@@ -36,6 +36,7 @@ import { HISTORY_STORIES } from './histories.ts';
 import { inWorld, MAY_GROW, real } from './one-world.ts';
 import { certificatesOf, until, VolumeWorld, type VolumeNode } from './process-world.ts';
 import { FRAME, frame } from '#src/volumes/shared/protocol.ts';
+import { steadyAt } from '#test/support/clock-reading.ts';
 import { inFolders, MANY, sh, SHARED_STORIES } from './shared-mounts.ts';
 
 const machine = linuxMachine(createClock());
@@ -726,12 +727,13 @@ test('a copy that the records name no more is kept for a day, and used again whe
 
   await make('b', 'b');
   await removed.add('b', 60_000);
-  t.false(await removed.clean(86_000_000, free));
+  t.false(await removed.clean(steadyAt(86_000_000), free));
   t.true((await removed.usedBytes()).every(([, bytes]) => bytes > 0));
   t.deepEqual(readdirSync(join(folder, 'removed')).toSorted(), ['a', 'b']);
-  await removed.clean(86_400_000 + 30_000, free);
+  t.false(await removed.clean({ nowMs: 20 * 86_400_000, steadyMs: 20_000 }, free), 'the clock has just jumped');
+  await removed.clean(steadyAt(86_400_000 + 30_000), free);
   t.deepEqual(readdirSync(join(folder, 'removed')), ['b']);
-  await removed.clean(90_000, async () => await Promise.resolve(0.05));
+  await removed.clean(steadyAt(90_000), async () => await Promise.resolve(0.05));
   t.deepEqual(readdirSync(join(folder, 'removed')), []);
 });
 

@@ -3,6 +3,7 @@ import { isSuspendedIn } from '#src/api/claims.ts';
 import { asHere } from '#src/api/local-share.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
+import { untilExpiredMs, watchClock, type ClockReading } from '#src/base/stored-time.ts';
 import type { LocalWriter } from './default-access.ts';
 import { performStep, writeBinding, writeStatus } from './local-writes.ts';
 import { type ObjectKey, type ObjectRecord, type PlacementRecord, type ShareRecord, typeOf } from './records.ts';
@@ -20,8 +21,11 @@ export class HomeStatus {
   /** The warnings of other clusters that were reported. */
   readonly #warned = new Map<ObjectKey, ReadonlySet<string>>();
 
+  readonly #readClock: () => ClockReading;
+
   constructor(context: RoundContext) {
     this.#context = context;
+    this.#readClock = watchClock(context.options.clock);
   }
 
   async show(shared: Shared, writer: LocalWriter): Promise<void> {
@@ -33,10 +37,7 @@ export class HomeStatus {
       const placement = shared.placements.get(key);
       const object = objects.get(key);
       if (record.home !== federation.self || placement === undefined || object === undefined) continue;
-      if (
-        placement.shares[federation.self] === undefined &&
-        isTtlExpired(object, this.#context.options.clock.wallMs())
-      ) {
+      if (placement.shares[federation.self] === undefined && isTtlExpired(object, this.#readClock())) {
         await errors.apart('end', key, () => this.#remove(writer, key, object));
         continue;
       }
@@ -105,11 +106,14 @@ interface Finished extends KubeObject {
 }
 
 /** Whether a Job's TTL has expired in all clusters. If part of it runs at home, the controller there deletes it. */
-function isTtlExpired({ kind, spec, status }: Finished, nowMs: number): boolean {
+function isTtlExpired({ kind, spec, status }: Finished, now: ClockReading): boolean {
   const seconds = spec?.ttlSecondsAfterFinished;
   if (kind !== 'Job' || seconds === undefined) return false;
   const end = status?.conditions?.find((one) => ['Complete', 'Failed'].includes(one.type) && one.status === 'True');
-  return end?.lastTransitionTime !== undefined && nowMs >= Date.parse(end.lastTransitionTime) + seconds * 1000;
+  return (
+    end?.lastTransitionTime !== undefined &&
+    untilExpiredMs(Date.parse(end.lastTransitionTime), seconds * 1000, now) === 0
+  );
 }
 
 export interface PropagatedObject {

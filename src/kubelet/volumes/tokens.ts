@@ -4,6 +4,7 @@ import type { ServiceAccountTokenProjection } from '#src/api/objects/volume.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Client } from '#src/client/client.ts';
+import { CLOCK_SKEW_MS, isInFuture } from '#src/base/stored-time.ts';
 
 /** Kubernetes' kubelet renews after this part of a token's life, or after a day. */
 const RENEW_AFTER = 0.8;
@@ -54,9 +55,11 @@ export function createPodTokens(host: {
         },
       },
     );
+    // A server whose clock is ahead makes a token that is not valid yet once that clock is corrected.
+    const isAhead = isInFuture(Date.parse(status?.expirationTimestamp ?? '') - seconds * 1000, clock.wallMs());
     return {
       token: status?.token ?? '',
-      renewAtMs: askedAtMs + Math.min(seconds * 1000 * RENEW_AFTER, RENEW_AFTER_MS_MAX),
+      renewAtMs: askedAtMs + (isAhead ? CLOCK_SKEW_MS : Math.min(seconds * 1000 * RENEW_AFTER, RENEW_AFTER_MS_MAX)),
       endsAtMs: askedAtMs + seconds * 1000,
       offsetMs,
     };

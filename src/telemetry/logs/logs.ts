@@ -13,6 +13,7 @@ import type { LogRecord } from '#src/telemetry/otlp/records.ts';
 import type { AskedOutput, PodFacts } from '#src/telemetry/pod-facts.ts';
 import type { ReceiverState } from '#src/telemetry/receiver-state.ts';
 import type { Part, PartOptions } from '#src/telemetry/telemetry.ts';
+import { watchClock } from '#src/base/stored-time.ts';
 import { answerFollow, answerSearch } from './answers.ts';
 import { createContainers, type Gap } from './files/containers.ts';
 import { createForwardServer } from './forward/server.ts';
@@ -46,6 +47,7 @@ export function createLogs(options: PartOptions & { /** The containers' log fold
   const { directory, settings, clock, log, askNode } = options;
   const limits = { bytesMax: settings.maxSizeMb * 1024 * 1024, ageMsMax: settings.maxAgeHours * 3_600_000 };
   const nowMs = (): number => clock.wallMs();
+  const readClock = watchClock(clock);
   /** The settings. Without them nothing is read, since it is not known which lines must be left out. */
   let set: { settings: LogSettings; secrets: Secrets } | undefined;
   let senders = new Map<string, Sender>();
@@ -64,7 +66,7 @@ export function createLogs(options: PartOptions & { /** The containers' log fold
   const keeper = new Keeper({
     ...{ directory, clock, log, isReady: () => set !== undefined, opened: () => send() },
     open() {
-      const history = openHistory({ directory, limits, nowMs, log });
+      const history = openHistory({ directory, limits, now: readClock, log });
       const containers = createContainers({
         // The logs are beside the folder of this process: both are in the node's data directory.
         directory: options.logs ?? join(directory, '..', '..', 'logs'),

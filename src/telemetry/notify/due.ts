@@ -2,6 +2,7 @@
 import { type Alert, alertKey } from '../rules/alerts.ts';
 import type { Labels } from '../series/series.ts';
 import type { Message } from './forms.ts';
+import { isDueAgain } from '#src/base/stored-time.ts';
 
 /** The repeat interval for alerts that still fire. */
 export const REPEAT_MS = 4 * 3_600_000;
@@ -26,7 +27,11 @@ export function messageFor(
   const resolved = alerts.filter((alert) => alert.state === 'resolved' && isReported(alert, notified));
   const isNews = firing.some((alert) => {
     const last = notified.get(alertKey(alert.labels));
-    return !isReported(alert, notified) || last?.activeAtMs !== alert.activeAtMs || nowMs - last.reportedMs >= repeatMs;
+    return (
+      !isReported(alert, notified) ||
+      last?.activeAtMs !== alert.activeAtMs ||
+      isDueAgain(last.reportedMs, repeatMs, nowMs)
+    );
   });
   return isNews || resolved.length > 0 ? { firing, resolved } : undefined;
 }

@@ -16,6 +16,7 @@ import {
   textOf,
   type Webhook,
 } from '#src/telemetry/settings-object.ts';
+import { untilDueMs } from '#src/base/stored-time.ts';
 import type { Alert } from '../rules/alerts.ts';
 import type { Labels } from '../series/series.ts';
 import { isFor, messageFor, noteEarlier, recordNotified, type NotificationLog } from './due.ts';
@@ -132,7 +133,7 @@ export function createNotifier(options: { clock: Clock; log: Log; sendMail?: Sen
       if (posts.get(keyOf(receiver)) === post)
         post.timer = clock.after(waitMs, () => void notifyAlertmanager(post, receiver));
     };
-    const waitMs = post.sentMs + resendMs - nowMs;
+    const waitMs = untilDueMs(post.sentMs, resendMs, nowMs);
     if (waitMs > 0 && news === post.news) {
       again(waitMs);
       return;

@@ -13,6 +13,7 @@ import { messageFor, noteEarlier, recordNotified, type NotificationLog } from '.
 import { groupLabels, type Route, routesOf, type Routing, withoutInhibited } from './routing.ts';
 import { isWithin } from './times.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+import { untilDueMs } from '#src/base/stored-time.ts';
 
 const TOO_MANY_GROUPS: ExpiringProblemKind = {
   part: 'alert-delivery',
@@ -112,7 +113,7 @@ export function createRouter(options: {
       messageFor(alerts, notified, nowMs, route.repeatMs) === undefined
     )
       return;
-    const waitMs = sentMs === undefined ? route.groupWaitMs : Math.max(0, sentMs + route.groupIntervalMs - nowMs);
+    const waitMs = sentMs === undefined ? route.groupWaitMs : untilDueMs(sentMs, route.groupIntervalMs, nowMs);
     group.timer = clock.after(waitMs, () => void send(group));
   }
 

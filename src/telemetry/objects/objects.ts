@@ -25,6 +25,7 @@ import type {
 } from '#src/telemetry/object-questions.ts';
 import { OBJECTS_MB_DEFAULT } from '#src/telemetry/settings.ts';
 import type { Part, PartOptions } from '#src/telemetry/telemetry.ts';
+import { expiredBeforeMs, isInFuture, watchClock, type ClockReading } from '#src/base/stored-time.ts';
 
 /** The version of the tables. Raise it with every change of them, and read the earlier versions, too. */
 const FORMAT = 1;
@@ -58,7 +59,7 @@ export function createObjects({ directory, settings, clock, log, askNode }: Part
   const history = openObjects(path, {
     bytesMax: maxObjectsMb * 1024 * 1024,
     ageMsMax: settings.maxAgeHours * 3_600_000,
-    nowMs: () => clock.wallMs(),
+    now: watchClock(clock),
   });
   const tidying = createLoop({
     clock,
@@ -116,8 +117,9 @@ interface ObjectHistory {
 /** Opens the file; one that is damaged, or of a newer release, is removed. */
 export function openObjects(
   path: string,
-  { bytesMax, ageMsMax, nowMs }: { bytesMax: number; ageMsMax: number; nowMs: () => number },
+  { bytesMax, ageMsMax, now }: { bytesMax: number; ageMsMax: number; now: () => ClockReading },
 ): ObjectHistory {
+  const nowMs = (): number => now().nowMs;
   const database = opened(path);
   const numberOf = (sql: string, ...given: (number | string)[]): number =>
     Number(Object.values(database.prepare(sql).get(...given) ?? {})[0] ?? 0);
@@ -222,8 +224,12 @@ export function openObjects(
     },
     tidy() {
       if (reach === null) return;
-      const oldestMs = nowMs() - ageMsMax;
-      let sinceMs = Math.max(reach.sinceMs, oldestMs);
+      // The history has begun while the clock was ahead. Everything recorded since the correction would count as older than it.
+      if (isInFuture(reach.sinceMs, nowMs())) {
+        reach.sinceMs = Math.min(nowMs(), numberOf('SELECT min(at_ms) - 1 FROM changes') || Infinity);
+        store();
+      }
+      let sinceMs = Math.max(reach.sinceMs, expiredBeforeMs(ageMsMax, now()));
       const pages = numberOf('PRAGMA page_count') - numberOf('PRAGMA freelist_count');
       if (pages * numberOf('PRAGMA page_size') > bytesMax) {
         const count = Math.ceil(numberOf('SELECT count(*) FROM changes') * PART_REMOVED);

@@ -4,6 +4,7 @@
  * Source: Prometheus 3, rules/alerting.go.
  */
 import { messageOf } from '#src/base/fault.ts';
+import { isDueAgain, isInFuture } from '#src/base/stored-time.ts';
 import type { Labels, Sample } from '../series/series.ts';
 import type { TemplateData } from './alert-texts.ts';
 import type { Rule } from './groups.ts';
@@ -78,7 +79,9 @@ export function nextAlerts<E>(
     const known = before.get(key);
     const isNew = known === undefined || known.state === 'resolved';
     const past = isNew ? earlier?.(labels) : undefined;
-    const activeAtMs = isNew ? (past?.activeAtMs ?? nowMs) : known.activeAtMs;
+    const sinceMs = isNew ? (past?.activeAtMs ?? nowMs) : known.activeAtMs;
+    // Dated in the future, it would stay pending until then.
+    const activeAtMs = isInFuture(sinceMs, nowMs) ? nowMs : sinceMs;
     const isFiring = (!isNew && known.state === 'firing') || nowMs - activeAtMs >= rule.forMs;
     next.set(key, {
       ...{ labels, annotations, activeAtMs, value: element.value, state: isFiring ? 'firing' : 'pending' },
@@ -90,10 +93,10 @@ export function nextAlerts<E>(
   for (const [key, alert] of before) {
     if (next.has(key) || alert.state === 'pending') continue;
     const { keepFiringSinceMs = nowMs } = alert;
-    if (alert.state === 'firing' && nowMs - keepFiringSinceMs < rule.keepFiringForMs)
+    if (alert.state === 'firing' && !isDueAgain(keepFiringSinceMs, rule.keepFiringForMs, nowMs))
       next.set(key, { ...alert, keepFiringSinceMs });
     else if (alert.state === 'firing') next.set(key, { ...alert, state: 'resolved', resolvedAtMs: nowMs });
-    else if (nowMs - (alert.resolvedAtMs ?? 0) < RESOLVED_MS_MAX) next.set(key, alert);
+    else if (!isDueAgain(alert.resolvedAtMs ?? 0, RESOLVED_MS_MAX, nowMs)) next.set(key, alert);
   }
   return next;
 }

@@ -68,7 +68,7 @@ const STATEMENTS = {
   unthinned: 'SELECT metric, window FROM block WHERE level = 0 AND window <= ? ORDER BY window LIMIT 1',
   removeBlock: 'DELETE FROM block WHERE metric = ? AND window = ?',
   removeWindow: 'DELETE FROM block WHERE level IN (0, 1) AND window = ?',
-  removeFrom: 'DELETE FROM block WHERE level IN (0, 1) AND window >= ?',
+  removeFrom: 'DELETE FROM block WHERE (level = 0 AND window >= ?) OR (level = 1 AND window >= ?)',
   newest: 'SELECT level, max(window) AS window FROM block GROUP BY level',
   oldest: `SELECT level, window FROM (SELECT level, window FROM block WHERE level = 0 ORDER BY window LIMIT 1)
     UNION ALL SELECT level, window FROM (SELECT level, window FROM block WHERE level = 1 ORDER BY window LIMIT 1)

@@ -5,6 +5,7 @@
 import { messageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind, ProblemKind } from '#src/base/ports/problems.ts';
+import { CLOCK_TRUSTED_MS, type ClockReading } from '#src/base/stored-time.ts';
 import type { BlockReader } from './block-reader.ts';
 import { encodeBlock, type Part, type Places, readBlock } from './block.ts';
 import { DamagedBlock } from './bytes.ts';
@@ -75,6 +76,9 @@ export class History {
   #journalMs = -Infinity;
   #newestMs = -Infinity;
   #behindSinceMs: number | undefined;
+  #checkedMs = Infinity;
+  /** The last time before the clock jumped forward, while it may still return. */
+  #jumpedFromMs: number | undefined;
   /** The first window that is not closed. */
   #openWindow = -Infinity;
 
@@ -83,6 +87,8 @@ export class History {
     this.#catalog = catalog;
     this.#upkeep = new Upkeep(options, catalog);
     this.#open();
+    // The clock may have jumped while the process was down.
+    if (Number.isFinite(this.#newestMs)) this.#checkedMs = this.#newestMs;
   }
 
   /** The start of the first open window. Older samples belong to a window that is closed. */
@@ -237,14 +243,19 @@ export class History {
     if (this.#write(write)) late.clear();
   }
 
-  check(nowMs: number): void {
+  check(now: ClockReading): void {
+    const { nowMs, steadyMs } = now;
+    if (nowMs - this.#checkedMs > AHEAD_MS) this.#jumpedFromMs ??= this.#checkedMs;
+    if (steadyMs >= CLOCK_TRUSTED_MS) this.#jumpedFromMs = undefined;
+    this.#checkedMs = nowMs;
     this.#checkClock(nowMs);
     // A journal from the future means that the clock was set back.
     if (nowMs - this.#journalMs >= JOURNAL_MS || nowMs < this.#journalMs) this.#writeJournal(nowMs);
-    this.#closeWindows(nowMs);
+    // A closed window takes no more samples. If the clock returns after longer than this, it is past the window that it has left.
+    if (this.#jumpedFromMs === undefined || steadyMs >= WINDOW_MS) this.#closeWindows(nowMs);
     if (this.#problem === undefined && this.#database !== undefined)
       try {
-        this.#upkeep.work(this.#database, nowMs);
+        this.#upkeep.work(this.#database, now);
       } catch (error) {
         this.#failed(error);
       }
@@ -311,7 +322,9 @@ export class History {
       return;
     }
     this.#behindSinceMs ??= nowMs;
-    if (nowMs - this.#behindSinceMs < BEHIND_MS) return;
+    // Alerts see no samples during this wait, which is needless when the clock has only returned from a jump.
+    const hasReturned = nowMs >= (this.#jumpedFromMs ?? Infinity);
+    if (!hasReturned && nowMs - this.#behindSinceMs < BEHIND_MS) return;
     this.#options.log.warn(
       'the clock was set back: samples from the future are deleted',
       {
@@ -321,7 +334,7 @@ export class History {
     );
     const window = windowOf(nowMs);
     const isWritten = this.#write((database) => {
-      database.run('removeFrom', spanOf(window));
+      database.run('removeFrom', window, spanOf(window));
       database.run('clearJournal');
     });
     if (!isWritten) return;
@@ -334,6 +347,7 @@ export class History {
     this.#openWindow = Math.min(this.#openWindow, window);
     this.#newestMs = nowMs;
     this.#behindSinceMs = undefined;
+    this.#jumpedFromMs = undefined;
   }
 
   stats(): { samples: number; bytes: number; sinceMs: number; problem: string | undefined } {

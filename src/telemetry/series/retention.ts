@@ -1,5 +1,6 @@
 /** Thins old blocks and later deletes them, a little at each check so that nothing else waits long. */
 import type { Log } from '#src/base/ports/log.ts';
+import { expiredBeforeMs, type ClockReading } from '#src/base/stored-time.ts';
 import { type Part, readBlock, type Stored, valuesOf } from './block.ts';
 import type { Catalog, KnownSeries } from './catalog.ts';
 import type { BlockRow, Database } from './database.ts';
@@ -28,30 +29,24 @@ const DELETED_A_CHECK = 2;
 const FORGOTTEN_SHARE = 0.1;
 /** The number of free pages that one check gives back to the disk. */
 const PAGES_A_CHECK = 512;
-/** The time after a jump of the clock during which nothing is deleted by age: the clock may jump back. */
-const UNSURE_MS = 600_000;
 
 export class Upkeep {
   readonly #limits: UpkeepLimits;
   readonly #catalog: Catalog;
-  #lastMs: number | undefined;
-  #jumpedMs = 0;
 
   constructor(limits: UpkeepLimits, catalog: Catalog) {
     this.#limits = limits;
     this.#catalog = catalog;
   }
 
-  work(database: Database, nowMs: number): void {
-    if (this.#lastMs === undefined || Math.abs(nowMs - this.#lastMs) > UNSURE_MS) this.#jumpedMs = nowMs;
-    this.#lastMs = nowMs;
-    this.#thin(database, nowMs);
-    this.#delete(database, nowMs);
+  work(database: Database, now: ClockReading): void {
+    this.#thin(database, now);
+    this.#delete(database, now);
     this.#makeRoom(database);
   }
 
-  #thin(database: Database, nowMs: number): void {
-    const last = spanOf(windowOf(nowMs - FULL_MS)) - 1;
+  #thin(database: Database, now: ClockReading): void {
+    const last = spanOf(windowOf(expiredBeforeMs(FULL_MS, now))) - 1;
     let samples = 0;
     while (samples === 0 || samples < this.#catalog.size * THINNED_A_SERIES) {
       const [next] = database.rows<{ metric: number; window: number }>('unthinned', last);
@@ -70,15 +65,15 @@ export class Upkeep {
     }
   }
 
-  #delete(database: Database, nowMs: number): void {
+  #delete(database: Database, now: ClockReading): void {
     const { ageMsMax, bytesMax, log } = this.#limits;
-    const isSure = nowMs - this.#jumpedMs >= UNSURE_MS;
+    const expiredMs = expiredBeforeMs(ageMsMax, now);
     let deleted = 0;
     while (deleted < DELETED_A_CHECK) {
       const [oldest] = database.rows<{ level: number; window: number }>('oldest');
       if (oldest === undefined) break;
       const endMs = (oldest.window + (oldest.level === 0 ? 1 : SPAN_WINDOWS)) * WINDOW_MS;
-      const isTooOld = isSure && endMs < nowMs - ageMsMax;
+      const isTooOld = endMs < expiredMs;
       const isTooMuch = database.bytes() > bytesMax;
       if (!isTooOld && !isTooMuch) break;
       if (!isTooOld)
@@ -88,7 +83,7 @@ export class Upkeep {
       database.transaction(() => database.run('removeWindow', oldest.window));
       deleted++;
     }
-    if (deleted > 0) this.#forgetSeries(database, nowMs);
+    if (deleted > 0) this.#forgetSeries(database, now.nowMs);
     database.shrink(PAGES_A_CHECK);
   }
 

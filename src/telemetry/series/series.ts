@@ -5,6 +5,7 @@
  * Owns: the interfaces, and no data.
  * Read next: store.ts (the store behind them), ../promql/promql.ts (PromQL, which reads a `Source`).
  */
+import type { ClockReading } from '#src/base/stored-time.ts';
 
 /** All labels of a series, its name as `__name__`. A label that is empty equals one that is missing, and is not stored. */
 export type Labels = Readonly<Record<string, string>>;
@@ -159,7 +160,7 @@ export interface SeriesStore extends Source {
   seriesOf(matchers: readonly Matcher[], fromMs: number, toMs: number): Promise<Labels[]>;
   stats(): StoreStats;
   /** Call it every few seconds: it writes what is new, thins, and deletes by age and size. */
-  check(nowMs: number): void;
+  check(now: ClockReading): void;
   /** Writes what is new, and closes the file. */
   close(): void;
 }

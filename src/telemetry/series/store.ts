@@ -9,6 +9,7 @@
  */
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+import type { ClockReading } from '#src/base/stored-time.ts';
 import { Catalog, type KnownSeries } from './catalog.ts';
 import { History } from './history.ts';
 import { LateSamples } from './late-samples.ts';
@@ -172,9 +173,9 @@ class Store implements SeriesStore {
     return problem === undefined ? stats : { ...stats, problem };
   }
 
-  check(nowMs: number): void {
+  check(now: ClockReading): void {
     this.#history.writeLate(this.#late);
-    this.#history.check(nowMs);
+    this.#history.check(now);
     if (this.#catalog.size < this.#options.seriesMax) this.#saidRefused = false;
   }
 

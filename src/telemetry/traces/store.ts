@@ -2,6 +2,7 @@
 import { rmSync } from 'node:fs';
 import { DatabaseSync } from 'node:sqlite';
 import type { FoundSpan, Span, TraceQuestion } from './span.ts';
+import { expiredBeforeMs, type ClockReading } from '#src/base/stored-time.ts';
 
 const KEPT_MS = 24 * 3_600_000;
 const FOUND_MAX = 10_000;
@@ -19,7 +20,7 @@ interface SpanStore {
 }
 
 /** Opens the database. A damaged file is removed. */
-export function openSpans(path: string, { bytesMax, nowMs }: { bytesMax: number; nowMs: () => number }): SpanStore {
+export function openSpans(path: string, { bytesMax, now }: { bytesMax: number; now: () => ClockReading }): SpanStore {
   const database = opened(path);
   const numberOf = (sql: string): number => Number(Object.values(database.prepare(sql).get() ?? {})[0] ?? 0);
   const add = database.prepare('INSERT OR REPLACE INTO spans VALUES (?, ?, ?, ?, ?, ?)');
@@ -27,7 +28,7 @@ export function openSpans(path: string, { bytesMax, nowMs }: { bytesMax: number;
     add(spans, { namespace, pod }) {
       database.exec('BEGIN');
       try {
-        for (const span of spans) add.run(span.traceId, span.spanId, namespace, pod, nowMs(), JSON.stringify(span));
+        for (const span of spans) add.run(span.traceId, span.spanId, namespace, pod, now().nowMs, JSON.stringify(span));
         database.exec('COMMIT');
       } catch (error) {
         // A full disk ends the transaction by itself.
@@ -48,7 +49,7 @@ export function openSpans(path: string, { bytesMax, nowMs }: { bytesMax: number;
         .toSorted((a, b) => a.beganUs - b.beganUs);
     },
     tidy() {
-      database.prepare('DELETE FROM spans WHERE at_ms < ?').run(nowMs() - KEPT_MS);
+      database.prepare('DELETE FROM spans WHERE at_ms < ?').run(expiredBeforeMs(KEPT_MS, now()));
       const pages = numberOf('PRAGMA page_count') - numberOf('PRAGMA freelist_count');
       if (pages * numberOf('PRAGMA page_size') < bytesMax) return;
       const count = Math.ceil(numberOf('SELECT count(*) FROM spans') * PART_REMOVED);

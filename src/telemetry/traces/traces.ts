@@ -15,6 +15,7 @@ import { recordsOfJson, recordsOfProtobuf } from '#src/telemetry/otlp/records.ts
 import { seriesOf } from '#src/telemetry/otlp/series.ts';
 import { createOtlpServer, type Signal } from '#src/telemetry/otlp/server.ts';
 import type { Part, PartOptions } from '#src/telemetry/telemetry.ts';
+import { watchClock } from '#src/base/stored-time.ts';
 import type { TraceQuestion } from './span.ts';
 import { spansOfJson, spansOfProtobuf } from './spans.ts';
 import { openSpans } from './store.ts';
@@ -29,7 +30,7 @@ export function createTraces(options: PartOptions): Part {
   const { directory, settings, clock, log, askNode, askPart } = options;
   const spans = openSpans(join(directory, 'spans.db'), {
     bytesMax: settings.maxSizeMb * 1024 * 1024 * PART_OF_SPACE,
-    nowMs: () => clock.wallMs(),
+    now: watchClock(clock),
   });
   const podAt = createPodAt(options, 'traces.sender');
   const signals: Record<string, Signal> = {

@@ -14,6 +14,7 @@ import { isKnown, type CopyFacts } from '#src/volumes/records/lineage.ts';
 import type { ProcessProblems } from '#src/volumes/records/process-problems.ts';
 import type { CopyState } from '#src/volumes/records/messages.ts';
 import type { FromCopy, ToCopy } from '#src/volumes/replication/messages.ts';
+import { watchClock, type ClockReading } from '#src/base/stored-time.ts';
 import { factsFrom, factsIn, labelOf, readLabel, writeLabel, type CopyLabel } from './copy-label.ts';
 import { namesIn, unlessDamaged } from './folders.ts';
 import { LocalCopy } from './local-copy.ts';
@@ -56,6 +57,7 @@ interface Held {
 export class OwnCopies {
   readonly #disk: VolumeDisk;
   readonly #clock: Clock;
+  readonly #readClock: () => ClockReading;
   readonly #folder: string;
   readonly #on: OwnCopiesEvents;
   readonly #held = new Map<string, Held>();
@@ -82,6 +84,7 @@ export class OwnCopies {
   constructor(storage: Storage, folder: string, on: OwnCopiesEvents) {
     this.#disk = storage.disk;
     this.#clock = storage.clock;
+    this.#readClock = watchClock(storage.clock);
     this.#folder = join(folder, 'copies');
     this.#on = on;
     this.#removed = new RemovedCopies(storage.disk, folder);
@@ -103,7 +106,7 @@ export class OwnCopies {
     const failures = new Map<string, string>();
     const attempt = (key: string, work: Promise<unknown>): Promise<unknown> =>
       work.catch((error: unknown) => failures.set(key, messageOf(error)));
-    await attempt('volumes/removed', this.#removed.clean(this.#clock.wallMs()));
+    await attempt('volumes/removed', this.#removed.clean(this.#readClock()));
     await attempt('volumes/copies', this.#compareEach(attempt));
     this.#on.problems.replace('copies', failures);
     this.#on.changed();

@@ -4,6 +4,7 @@ import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
 import { SCRATCH_VOLUME } from '#src/base/ports/volumes.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import type { CopyHead } from '#src/volumes/replication/copy.ts';
+import { expiredBeforeMs, type ClockReading } from '#src/base/stored-time.ts';
 import { CopyFiles } from './copy-files.ts';
 import { deleteCopy, namesIn, unlessDamaged, unlessMissing } from './folders.ts';
 
@@ -76,19 +77,19 @@ export class RemovedCopies {
 
   /** Deletes copies removed a day ago, and the oldest ones while the disk is nearly full. Returns true if there were any. */
   async clean(
-    nowMs: number,
+    now: ClockReading,
     freePart = (): Promise<number> => freeFractionOf(this.#disk, this.#removed),
   ): Promise<boolean> {
     const ids = await namesIn(this.#disk, this.#removed);
     const aside = await Promise.all(
       ids.map(async (id) => ({
         id,
-        atMs: (await unlessMissing(this.#disk.stat(join(this.#removed, id))))?.modifiedMs ?? nowMs,
+        atMs: (await unlessMissing(this.#disk.stat(join(this.#removed, id))))?.modifiedMs ?? now.nowMs,
       })),
     );
     let hasDeleted = false;
     for (const { id, atMs } of aside.toSorted((a, b) => a.atMs - b.atMs)) {
-      if (nowMs - atMs < KEPT_MS && (await freePart()) >= FREE_FRACTION_MIN) continue;
+      if (atMs > expiredBeforeMs(KEPT_MS, now) && (await freePart()) >= FREE_FRACTION_MIN) continue;
       await deleteCopy(this.#disk, join(this.#removed, id));
       hasDeleted = true;
     }

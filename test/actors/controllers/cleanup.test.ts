@@ -420,6 +420,8 @@ const eventNames = async (plane: ControlPlane): Promise<string[]> =>
 
 test('old Events are found behind any number of young ones', async (t) => {
   const plane = await running({ sweepMs: 60_000 });
+  // Nothing expires until the clock has been watched for as long as Events are kept.
+  await plane.pass(3_600_000);
   const nowMs = plane.clock.wallMs();
   for (let at = 0; at < EVENTS_PER_SWEEP + 100; at += 100) {
     const lot = Array.from({ length: 100 }, (_, i) => plane.admin.create(EVENTS, event(`a-${at + i}`, nowMs)));
@@ -465,6 +467,7 @@ test('sweeps cost the Events that are due, not those that there are; one that is
     },
   });
   controllers.warm();
+  await runFor(f.world, 3_600_000);
   const nowMs = f.clock.wallMs();
   // One is due with each sweep.
   const many = Array.from({ length: 60 }, (_, at) => f.admin.create(EVENTS, event(`e${at}`, nowMs - at * 60_000)));

@@ -11,6 +11,7 @@ import type { Identity } from '#src/client/client.ts';
 import { expiryOf, readSigningRequest } from '#src/base/signing-request.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { controlPlane } from '#test/support/control-plane.ts';
+import { CLOCK_TRUSTED_MS } from '#src/base/stored-time.ts';
 
 const HOUR_MS = 3_600_000;
 const CLIENT = 'kubernetes.io/kube-apiserver-client';
@@ -178,6 +179,8 @@ test('requests go after their time: a day unanswered, an hour answered', async (
   next.warm();
   next.start(1);
   await l.pass(1_000);
+  t.deepEqual(await names(), ['jane'], 'a process that has just started does not trust its clock yet');
+  await l.pass(CLOCK_TRUSTED_MS);
   t.deepEqual(await names(), []);
 });
 

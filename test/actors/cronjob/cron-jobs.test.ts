@@ -220,3 +220,26 @@ test('a Job of somebody else that has the name of a time is left alone, and not 
   await plane.pass(600_000);
   t.is((await jobsOf(plane)).length, 2);
 });
+
+test('the schedule goes on after the clock was 20 days ahead, with a warning, and the Job of that time goes first', async (t) => {
+  const aheadMs = 20 * 86_400_000;
+  const plane = await running({ successfulJobsHistoryLimit: 2 });
+  await end(plane, (await jobsOf(plane))[0], 'Complete');
+  plane.clock.jumpWall(aheadMs);
+  await plane.pass(61_000);
+  const [first, ahead] = await jobsOf(plane);
+  await end(plane, ahead, 'Complete');
+  plane.clock.jumpWall(-aheadMs);
+  await plane.pass(120_000);
+  t.is((await jobsOf(plane)).length, 2, 'no run is repeated');
+  t.true((await reasons(plane)).includes('TimeInFuture'));
+
+  await plane.pass(480_000);
+  const next = (await jobsOf(plane))[1];
+  t.not(next?.metadata.name, ahead?.metadata.name);
+  await end(plane, next, 'Complete');
+  t.deepEqual(
+    (await jobsOf(plane)).map(({ metadata }) => metadata.name),
+    [first?.metadata.name, next?.metadata.name],
+  );
+});

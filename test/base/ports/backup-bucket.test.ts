@@ -14,6 +14,7 @@ import { encoded, signed } from '#src/backups/s3-signature.ts';
 import { s3Target } from '#src/backups/s3-target.ts';
 import type { BackupTarget } from '#src/backups/target.ts';
 import { createStore } from '#src/consensus/store/store.ts';
+import { steadyAt } from '#test/support/clock-reading.ts';
 
 interface Server {
   run: () => Promise<{ port: number }>;
@@ -69,7 +70,7 @@ const chunks = (): AsyncIterable<Uint8Array> => {
 test.serial('backups come and go by the rule, and those of other clusters stay', async (t) => {
   const target = targetOf();
   const keep = (clusterId: string, day: number) =>
-    keepBackup({ target, settings: { keep: 2 }, clusterId, nowMs: day * DAY_MS, chunks: chunks() });
+    keepBackup({ target, settings: { keep: 2 }, clusterId, now: steadyAt(day * DAY_MS), chunks: chunks() });
   await keep('other000-1', 1);
   for (const day of [2, 3, 4]) t.is((await keep(CLUSTER, day)).trouble, undefined);
   t.deepEqual(await target.list(), [

@@ -38,14 +38,16 @@ function bench() {
   const clock = world.clock();
   const asked: { account: object; spec: TokenRequest['spec'] }[] = [];
   const failures: string[] = [];
-  const api = { fails: false };
+  const api = { fails: false, aheadMs: 0 };
   const tokens = createPodTokens({
     clock,
     client: {
       requestToken: async (account, request) => {
         if (api.fails) throw new Error('no leader');
         asked.push({ account, spec: request.spec });
-        return { ...request, status: { token: `token ${asked.length}`, expirationTimestamp: '' } };
+        const lifeMs = (request.spec.expirationSeconds ?? 0) * 1000;
+        const expirationTimestamp = new Date(clock.wallMs() + api.aheadMs + lifeMs).toISOString();
+        return { ...request, status: { token: `token ${asked.length}`, expirationTimestamp } };
       },
     },
     onFailure: (why) => failures.push(why),
@@ -154,5 +156,16 @@ test('a token is asked for again when the clock is set, since its dates are wron
   t.is(await tokens.tokenFor(POD, SOURCE), 'token 1');
   clock.jumpWall(-2 * 3_600_000);
   t.is(await tokens.tokenFor(POD, SOURCE), 'token 2');
+  t.is(await tokens.tokenFor(POD, SOURCE), 'token 2');
+});
+
+test('a token from a server whose clock was ahead is replaced after a minute', async (t) => {
+  const { world, api, tokens } = bench();
+  api.aheadMs = 20 * 86_400_000;
+  t.is(await tokens.tokenFor(POD, SOURCE), 'token 1');
+  api.aheadMs = 0;
+  await runFor(world, 61_000);
+  t.is(await tokens.tokenFor(POD, SOURCE), 'token 2');
+  await runFor(world, 61_000);
   t.is(await tokens.tokenFor(POD, SOURCE), 'token 2');
 });

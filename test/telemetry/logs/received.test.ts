@@ -8,13 +8,14 @@ import { keepReceived } from '#src/telemetry/logs/received.ts';
 import { openHistory, type History } from '#src/telemetry/logs/store/history.ts';
 import { searchHistory } from '#src/telemetry/logs/store/search.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
+import { steadyAt } from '#test/support/clock-reading.ts';
 
 const NOW_MS = Date.UTC(2026, 0, 1);
 const LIMITS = { bytesMax: 1 << 30, ageMsMax: 86_400_000 };
 
 test('events with impossible times and endless texts are kept, and keep out none that follow', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kontiki-received-'));
-  const history = openHistory({ directory, limits: LIMITS, nowMs: () => NOW_MS, log: memoryLog() });
+  const history = openHistory({ directory, limits: LIMITS, now: () => steadyAt(NOW_MS), log: memoryLog() });
   t.teardown(() => {
     history.close();
     rmSync(directory, { recursive: true });

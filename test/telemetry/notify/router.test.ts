@@ -248,3 +248,21 @@ for (const [given, iso, want] of [
   test(`${JSON.stringify(given)} ${want ? 'has' : 'does not have'} ${iso}`, (t) => {
     t.is(isWithin([timeSpanOf(given)], Date.parse(iso)), want);
   });
+
+test('a message that was sent while the clock was ahead holds back neither the next one nor its repetition', async (t) => {
+  const c = await lab(
+    t,
+    `
+route: { receiver: all, groupWait: 10s, groupInterval: 1m, repeatInterval: 1h }
+receivers: [{ name: all, webhookConfigs: [{ url: HOOK/all }] }]
+`,
+  );
+  const aheadMs = 20 * 24 * 60 * MINUTE;
+  t.timeout(20_000);
+  c.hand.jump(aheadMs);
+  c.router.look([alert('A')]);
+  t.is((await c.after(10_000)).length, 1);
+  c.hand.jump(-aheadMs);
+  c.router.look([alert('A')]);
+  t.like((await c.after(MINUTE))[0], { status: 'firing' });
+});

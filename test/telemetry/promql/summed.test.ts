@@ -9,6 +9,7 @@ import { evaluate, QUERY_LIMITS, type QueryTime } from '#src/telemetry/promql/pr
 import { STALE, type Sample, type Source } from '#src/telemetry/series/series.ts';
 import { openSeriesStore } from '#src/telemetry/series/store.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
+import { steadyAt } from '#test/support/clock-reading.ts';
 
 const START_MS = Date.UTC(2026, 0, 1);
 const MINUTE_MS = 60_000;
@@ -55,7 +56,7 @@ test('a sum of counters is that of their rates', async (t) => {
       sample.value = KINDS[at % KINDS.length]?.(sample.value, minute, (max) => prng.below(max)) ?? 0;
     // One series begins later than the others.
     store.append(time, minute < 70 ? all.slice(1) : all);
-    store.check(time);
+    store.check(steadyAt(time));
   }
   let [added, single] = [0, 0];
   const adding: Source = {

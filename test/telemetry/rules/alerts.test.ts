@@ -98,3 +98,18 @@ test('an alert leads to the expression of its rule, at the address that people h
   t.is(alert?.sourceUrl, 'https://metrics.example/graph?g0.expr=x+%3E+1&g0.tab=1');
   t.is(alert?.annotations['at'], 'https://metrics.example eu');
 });
+
+test('an alert that began or ended while the clock was ahead fires and resolves in time after its correction', (t) => {
+  const rule = ruleOf({ alert: 'A', for: '2m', keep_firing_for: '2m' });
+  const aheadMs = 20 * 24 * 60 * MINUTE;
+  let alerts = new Map<string, Alert>();
+  const stateAt = (nowMs: number, found: Element[]): string | undefined => {
+    alerts = nextAlerts(rule, alerts, { found, nowMs });
+    return [...alerts.values()][0]?.state;
+  };
+  t.is(stateAt(aheadMs, [one]), 'pending');
+  t.is(stateAt(MINUTE, [one]), 'pending');
+  t.is(stateAt(3 * MINUTE, [one]), 'firing');
+  t.is(stateAt(aheadMs, []), 'firing');
+  t.is(stateAt(5 * MINUTE, []), 'resolved');
+});

@@ -12,6 +12,7 @@ import { evaluate, QUERY_LIMITS, type QueryTime } from '#src/telemetry/promql/pr
 import { STALE, type Sample, type Source } from '#src/telemetry/series/series.ts';
 import { openSeriesStore } from '#src/telemetry/series/store.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
+import { steadyAt } from '#test/support/clock-reading.ts';
 
 const START_MS = Date.UTC(2026, 0, 1);
 const MINUTE_MS = 60_000;
@@ -38,7 +39,7 @@ function fill(store: ReturnType<typeof openSeriesStore>): void {
       scraped.push({ labels: sample.labels, value: ends ? STALE : sample.value });
     }
     if (prng.below(60) !== 0) store.append(time, scraped);
-    store.check(time);
+    store.check(steadyAt(time));
   }
 }
 

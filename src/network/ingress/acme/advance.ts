@@ -9,7 +9,7 @@ import type { Http } from '#src/base/ports/http.ts';
 import type { EventNote } from '#src/client/event-recorder.ts';
 import { isForeign, keptSecret, lastsMs, needOf } from './certificate-secrets.ts';
 import type { Vault } from './order-store.ts';
-import { decode, type Order, orderIn, orderNameOf, ORDERS_NAMESPACE, secretOf } from './orders.ts';
+import { decode, type Order, orderIn, orderNameOf, ORDERS_NAMESPACE, secretOf, untilRetryMs } from './orders.ts';
 import type { Settings } from './settings.ts';
 import { begin, step, type Step } from './steps.ts';
 import type { Wanted } from './wanted.ts';
@@ -53,8 +53,8 @@ export async function advance(one: Wanted, ground: Ground): Promise<number> {
   const stored = await vault.read(ORDERS_NAMESPACE, orderNameOf(one));
   const held = heldFor(one, settings, stored);
   const mayGoOn = held !== undefined && held.order.state.is !== 'waiting';
-  const restMs = held?.order.state.is === 'waiting' ? held.order.state.untilMs - clock.wallMs() : 0;
-  const waitMs = mayGoOn ? 0 : Math.max(restMs, 0) || ground.turnMs();
+  const restMs = held?.order.state.is === 'waiting' ? untilRetryMs(held.order.state, clock.wallMs()) : 0;
+  const waitMs = mayGoOn ? 0 : restMs || ground.turnMs();
   if (waitMs > 0) return waitMs;
   const keyPem = mayGoOn ? held.keyPem : (await crypto.generateKeyPair()).privateKeyPem;
   const next = mayGoOn

@@ -8,6 +8,7 @@ import type { AcmeChallenge } from '#src/base/ports/acme.ts';
 import { sha256, toHex } from '#src/base/sha256.ts';
 import { SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
 import { CHALLENGE_PATH, type Route } from '#src/network/ingress/route.ts';
+import { isInFuture } from '#src/base/stored-time.ts';
 import type { Wanted } from './wanted.ts';
 
 export const ORDERS_NAMESPACE = SETTINGS_NAMESPACE;
@@ -23,8 +24,8 @@ export type OrderState =
   | { is: 'spreading'; url: string; sinceMs: number; challenges: AcmeChallenge[] }
   /** The authority has been asked to check the challenges. */
   | { is: 'checked'; url: string; sinceMs: number; challenges: AcmeChallenge[] }
-  /** The order has failed; a new one is made at `untilMs`. */
-  | { is: 'waiting'; untilMs: number };
+  /** The order has failed; a new one is made at `untilMs`. Earlier releases did not record `failedMs`. */
+  | { is: 'waiting'; untilMs: number; failedMs?: number };
 
 /** All times are from the wall clock, so that the node of another leader can use them. */
 export interface Order {
@@ -87,6 +88,12 @@ export function challengeRoutes(secrets: readonly (Secret | undefined)[]): Route
     }));
   });
 }
+
+/** The time until a failed order is made again. One that has failed by a clock that was ahead is made at once. */
+export const untilRetryMs = (
+  { untilMs, failedMs = 0 }: Extract<OrderState, { is: 'waiting' }>,
+  nowMs: number,
+): number => (isInFuture(failedMs, nowMs) ? 0 : Math.max(untilMs - nowMs, 0));
 
 export const waitAfter = (failures: number): number =>
   Math.min(RETRY_MS * RETRY_FACTOR ** Math.max(failures - 1, 0), RETRY_MS_MAX);

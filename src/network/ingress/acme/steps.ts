@@ -7,8 +7,9 @@ import { isFault, messageOf } from '#src/base/fault.ts';
 import { type AcmeAccount, type AcmeProgress, askedToWaitMs } from '#src/base/ports/acme.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Http } from '#src/base/ports/http.ts';
+import { isInFuture } from '#src/base/stored-time.ts';
 import { countAnswering } from './challenge-check.ts';
-import { type Order, type OrderState, waitAfter } from './orders.ts';
+import { type Order, type OrderState, waitAfter, untilRetryMs } from './orders.ts';
 
 /** The time that all proxies have to learn a challenge; after that it is enough if some answer. */
 const SPREAD_MS_MAX = 30_000;
@@ -49,8 +50,8 @@ export async function begin(
 export async function step(order: Order, keyPem: string, ground: Ground): Promise<Step> {
   const { clock } = ground;
   const { state } = order;
-  if (state.is === 'waiting') return { is: 'open', order, againMs: Math.max(state.untilMs - clock.wallMs(), 0) };
-  const ageMs = clock.wallMs() - state.sinceMs;
+  if (state.is === 'waiting') return { is: 'open', order, againMs: untilRetryMs(state, clock.wallMs()) };
+  const ageMs = isInFuture(state.sinceMs, clock.wallMs()) ? Infinity : clock.wallMs() - state.sinceMs;
   const later: Extract<Step, { is: 'open' }> = {
     is: 'open',
     order,
@@ -94,6 +95,7 @@ const afterWait = (step: Extract<Step, { is: 'open' }>, waitMs = 0): Step => ({
 
 function failed(order: Omit<Order, 'state'>, clock: Clock, why: string, waitMs = 0): Step {
   const failures = order.failures + 1;
-  const state: OrderState = { is: 'waiting', untilMs: clock.wallMs() + Math.max(waitAfter(failures), waitMs) };
+  const failedMs = clock.wallMs();
+  const state: OrderState = { is: 'waiting', failedMs, untilMs: failedMs + Math.max(waitAfter(failures), waitMs) };
   return { is: 'failed', order: { ...order, failures, state }, why };
 }

@@ -7,6 +7,7 @@
 import { statSync } from 'node:fs';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+import { expiredBeforeMs, isDueAgain, type ClockReading } from '#src/base/stored-time.ts';
 import type { ContainerRun, Line, Micros } from '../line.ts';
 import { complete, fileOf, filesIn, nextSegment, removeFile, setAside } from './files.ts';
 import { createGrams, type Grams } from './match.ts';
@@ -77,7 +78,7 @@ export interface History {
 export interface HistoryOptions {
   directory: string;
   limits: Limits;
-  nowMs: () => number;
+  now: () => ClockReading;
   log: Log;
 }
 
@@ -99,12 +100,12 @@ class StoredHistory implements History {
   constructor(options: HistoryOptions) {
     this.#options = options;
     this.#segment = this.#openNewest();
-    this.#begunMs = statSync(this.#segment.path).birthtimeMs || options.nowMs();
+    this.#begunMs = statSync(this.#segment.path).birthtimeMs || options.now().nowMs;
   }
 
   /** Opens the newest file. The lines of a damaged file are lost; reading continues from the positions in the file before it. */
   #openNewest(): Segment {
-    const { directory, nowMs, log } = this.#options;
+    const { directory, now, log } = this.#options;
     const files = filesIn(directory);
     for (const { path, isDamaged } of files.toReversed()) {
       if (isDamaged) continue;
@@ -119,7 +120,7 @@ class StoredHistory implements History {
           { path },
           SET_ASIDE,
         );
-        setAside(path, nowMs());
+        setAside(path, now().nowMs);
       }
     }
     return openSegment(fileOf(directory, (files.at(-1)?.number ?? 0) + 1), { isReadOnly: false });
@@ -146,11 +147,11 @@ class StoredHistory implements History {
     this.#use([...this.sources.values()].filter(({ id }) => kept.has(id)));
     for (const source of this.sources.values())
       Object.assign(source, { begun: source.next, loose: { lines: 0, chars: 0 } });
-    complete(before, this.#options);
+    complete(before, { nowMs: () => this.#options.now().nowMs, log: this.#options.log });
     return next;
   }
 
-  sourceOf(run: ContainerRun, pod: PodFacts, begunMs = this.#options.nowMs()): Source {
+  sourceOf(run: ContainerRun, pod: PodFacts, begunMs = this.#options.now().nowMs): Source {
     const known = this.sources.get(this.#ids.get(keyOf(run)) ?? -1);
     if (known !== undefined) {
       known.isGone = false;
@@ -208,25 +209,26 @@ class StoredHistory implements History {
 
   tidy(): void {
     this.flush();
-    const { directory, limits, nowMs } = this.#options;
+    const { directory, limits } = this.#options;
+    const now = this.#options.now();
     const isFull =
-      this.#segment.bytes() >= limits.bytesMax / FILES || nowMs() - this.#begunMs >= limits.ageMsMax / FILES;
+      this.#segment.bytes() >= limits.bytesMax / FILES || isDueAgain(this.#begunMs, limits.ageMsMax / FILES, now.nowMs);
     if (isFull && this.#holders === 0) {
       this.#segment = this.#successorOf(this.#segment);
-      this.#begunMs = nowMs();
+      this.#begunMs = now.nowMs;
     }
-    forgetOld({ directory, limits, nowMs: nowMs(), current: this.#segment.path });
+    forgetOld({ directory, limits, now, current: this.#segment.path });
   }
 
   makeRoom(): void {
-    const { directory, nowMs } = this.#options;
-    forgetOld({ directory, limits: { bytesMax: 0, ageMsMax: 0 }, nowMs: nowMs(), current: this.#segment.path });
+    const { directory, now } = this.#options;
+    forgetOld({ directory, limits: { bytesMax: 0, ageMsMax: 0 }, now: now(), current: this.#segment.path });
   }
 
   abandon(): void {
     const { path } = this.#segment;
     this.#segment.close();
-    setAside(path, this.#options.nowMs());
+    setAside(path, this.#options.now().nowMs);
   }
 
   current(): Segment {
@@ -265,13 +267,14 @@ class StoredHistory implements History {
 const PENDING_CHARS_MAX = 2 * 1024 * 1024;
 
 /** Deletes old files, but never the one that is written now. */
-function forgetOld(options: { directory: string; limits: Limits; nowMs: number; current: string }): void {
-  const { directory, limits, nowMs, current } = options;
+function forgetOld(options: { directory: string; limits: Limits; now: ClockReading; current: string }): void {
+  const { directory, limits, now, current } = options;
+  const expiredMs = expiredBeforeMs(limits.ageMsMax, now);
   const files = filesIn(directory);
   let bytes = files.reduce((sum, file) => sum + file.bytes, 0);
   for (const file of files) {
     if (file.path === current) continue;
-    if (bytes <= limits.bytesMax && nowMs - file.atMs <= limits.ageMsMax) continue;
+    if (bytes <= limits.bytesMax && file.atMs >= expiredMs) continue;
     removeFile(file.path);
     bytes -= file.bytes;
   }

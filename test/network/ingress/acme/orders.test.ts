@@ -268,3 +268,18 @@ for (const [data, message] of SETTINGS)
     await c.pass(60_000);
     t.truthy(await c.secret('shop-tls'));
   });
+
+test('an order that failed while the clock was ahead is made again soon after its correction', async (t) => {
+  const c = await led();
+  const aheadMs = 20 * 86_400_000;
+  c.authority.lost.add('shop.example');
+  c.clock.jumpWall(aheadMs);
+  await c.create(CONFIG_MAPS, settings());
+  await c.create(INGRESSES, shop());
+  await c.pass(45_000);
+  t.is((await c.events('CertificateFailed')).length, 1);
+  c.clock.jumpWall(-aheadMs);
+  c.authority.lost.clear();
+  await c.pass(120_000);
+  t.truthy(await c.secret('shop-tls'));
+});

@@ -232,3 +232,18 @@ test('the log file is rotated by size and age; a full disk costs records, never 
   await settle(world, log.close());
   t.false(log.write(line));
 });
+
+test('closed audit logs stay while the clock is ahead by more than their age limit', async (t) => {
+  const world = createWorld();
+  const clock = world.clock();
+  const disk = createSimDisk({ clock, prng: createPrng(1) });
+  const log = createAuditLog({ disk, clock, log: createSimLog(clock), settings: { maxSizeMb: 1, maxAgeDays: 1 } });
+  const line = new TextEncoder().encode(`${'x'.repeat(600 * 1024)}\n`);
+  for (const jumpMs of [0, 0, 20 * 86_400_000]) {
+    clock.jumpWall(jumpMs);
+    log.write(line);
+    await runFor(world, AUDIT_FLUSH_MS * 2);
+  }
+  t.is((await settle(world, disk.list('audit'))).length, 3);
+  await settle(world, log.close());
+});

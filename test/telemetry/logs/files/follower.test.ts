@@ -23,6 +23,7 @@ import { openHistory } from '#src/telemetry/logs/store/history.ts';
 import { linesFrom } from '#src/telemetry/logs/store/ranges.ts';
 import type { PodFacts } from '#src/telemetry/pod-facts.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
+import { steadyAt } from '#test/support/clock-reading.ts';
 
 const TIME = '2026-12-21T07:58:29.123456789Z';
 const cri = (text: string, tag = 'F', stream = 'stdout'): string => `${TIME} ${stream} ${tag} ${text}\n`;
@@ -152,7 +153,7 @@ function containerLab(t: ExecutionContext) {
   let nowMs = Date.now();
   const log = memoryLog();
   const limits = { bytesMax: 2 ** 30, ageMsMax: 86_400_000 };
-  const history = openHistory({ directory: join(data, 'history'), limits, nowMs: () => nowMs, log });
+  const history = openHistory({ directory: join(data, 'history'), limits, now: () => steadyAt(nowMs), log });
   const restarts: PodFacts['restarts'] = [];
   const containers = createContainers({
     ...{ directory: data, history, log, leaveOut: () => '', nowMs: () => nowMs },

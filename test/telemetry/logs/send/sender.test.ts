@@ -24,6 +24,7 @@ import { openHistory, type History, type Source } from '#src/telemetry/logs/stor
 import { protobufFields } from '#src/base/protobuf.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
+import { steadyAt } from '#test/support/clock-reading.ts';
 
 const RUN = { namespace: 'shop', pod: 'web-1', podUid: 'u1', container: 'main', attempt: 0 };
 const POD = { uid: 'u1', namespace: 'shop', name: 'web-1', labels: { app: 'web', 'app.kubernetes.io/name': 'web' } };
@@ -215,7 +216,7 @@ test('a sender goes on where it was after a restart, waits when there is no answ
   t.teardown(() => rmSync(directory, { recursive: true }));
   const hand = byHand();
   const limits = { bytesMax: 1 << 30, ageMsMax: 86_400_000 };
-  const opened = (): History => openHistory({ directory, limits, nowMs: () => Date.now(), log: memoryLog() });
+  const opened = (): History => openHistory({ directory, limits, now: () => steadyAt(Date.now()), log: memoryLog() });
   const arrived: string[] = [];
   let isThere = true;
   const destination: Destination = {

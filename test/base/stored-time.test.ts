@@ -1,0 +1,61 @@
+/** The rules for stored times, against a clock that jumps at random. */
+import test from 'ava';
+import { CLOCK_SKEW_MS, CLOCK_TRUSTED_MS, expiredBeforeMs, untilDueMs, watchClock } from '#src/base/stored-time.ts';
+import fc from '#test/support/fast-check.ts';
+import { byHand } from '#test/support/hand-clock.ts';
+
+const MINUTE_MS = 60_000;
+/** Time passes, and then the clock may jump by up to a year either way. */
+const steps = fc.array(
+  fc.record({
+    minutes: fc.integer({ min: 0, max: 120 }),
+    jumpHours: fc.oneof(fc.constant(0), fc.integer({ min: -9000, max: 9000 })),
+  }),
+  { maxLength: 30, size: 'max' },
+);
+const intervals = fc.integer({ min: 0, max: CLOCK_TRUSTED_MS / MINUTE_MS }).map((minutes) => minutes * MINUTE_MS);
+
+test('nothing expires before it is really that old, however the clock jumps', (t) => {
+  let expiredCount = 0;
+  fc.assert(
+    fc.property(steps, intervals, (all, keptMs) => {
+      const { clock, move, jump } = byHand();
+      const read = watchClock(clock);
+      const stored: { atMs: number; realMs: number }[] = [];
+      for (const { minutes, jumpHours } of all) {
+        stored.push({ atMs: clock.wallMs(), realMs: clock.monotonicMs() });
+        move(minutes * MINUTE_MS);
+        jump(jumpHours * 60 * MINUTE_MS);
+        const limitMs = expiredBeforeMs(keptMs, read());
+        const expired = stored.filter(({ atMs }) => atMs < limitMs);
+        expiredCount += expired.length;
+        if (expired.some(({ realMs }) => clock.monotonicMs() - realMs < keptMs)) return false;
+      }
+      return true;
+    }),
+  );
+  t.true(expiredCount > 100);
+});
+
+test('a long age is believed only after the clock has been steady for six hours, also after a start', (t) => {
+  const { clock, move, jump } = byHand();
+  const read = watchClock(clock);
+  const keptMs = 30 * 86_400_000;
+  move(CLOCK_TRUSTED_MS - 1);
+  t.is(expiredBeforeMs(keptMs, read()), -Infinity);
+  move(1);
+  t.is(expiredBeforeMs(keptMs, read()), clock.wallMs() - keptMs);
+  jump(keptMs);
+  t.is(expiredBeforeMs(keptMs, read()), -Infinity);
+});
+
+test('no stored time makes work wait longer than its interval and the skew of clocks', (t) => {
+  t.notThrows(() =>
+    fc.assert(
+      fc.property(fc.integer(), fc.integer(), intervals, (atMs, nowMs, intervalMs) => {
+        const waitMs = untilDueMs(atMs, intervalMs, nowMs);
+        return waitMs >= 0 && waitMs <= intervalMs + CLOCK_SKEW_MS;
+      }),
+    ),
+  );
+});

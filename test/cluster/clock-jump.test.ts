@@ -1,0 +1,67 @@
+/** Certificates, kubeconfigs and join tokens, while clocks jump forward and return. */
+import test from 'ava';
+import { createRecords } from '#src/cluster/records.ts';
+import { byHand } from '#test/support/hand-clock.ts';
+import { memoryReplica } from '#test/support/memory-replica.ts';
+import { Stage } from './stage.ts';
+
+const DAY_MS = 86_400_000;
+
+test('a withdrawn kubeconfig stays withdrawn, and a join token good, though they seemed expired for a moment', async (t) => {
+  const { clock, move, jump } = byHand();
+  const { access, tokens } = createRecords({ ...memoryReplica(), clock });
+  const addOthers = async (name: string): Promise<void> => {
+    await access.register(name, { name }, clock.wallMs());
+    await tokens.allow(name, {}, clock.wallMs());
+  };
+  await access.register('f1', { name: 'ann', expiresMs: 10 * DAY_MS }, 0);
+  await access.withdraw('ann', 0);
+  await tokens.allow('aaaaaaaa1', { expiresMs: 10 * DAY_MS }, 0);
+  move(DAY_MS);
+  jump(20 * DAY_MS);
+  await addOthers('bbbbbbbb1');
+  jump(-20 * DAY_MS);
+  await addOthers('cccccccc1');
+  t.true(access.isWithdrawn('f1'));
+  t.true(await tokens.isGood('aaaaaaaa1', clock.wallMs()));
+
+  move(10 * DAY_MS);
+  await addOthers('dddddddd1');
+  t.false(access.local().has('f1'));
+  t.false((await tokens.list()).some(({ id }) => id === 'aaaaaaaa'));
+});
+
+for (const [days, whose] of [
+  [25, 'leader'],
+  [400, 'leader'],
+  [3000, 'all'],
+  [20_000, 'all'],
+  [20_000, 'leader'],
+] as const)
+  test(`nodes link and serve after the clock of ${whose} was ${days} days ahead for a minute`, async (t) => {
+    const stage = new Stage({ seed: 51, nodes: 3 });
+    await stage.cluster.up();
+    const names = stage.cluster.nodes.map(({ name }) => name);
+    const jumping = whose === 'all' ? names : [stage.leader!.name];
+    const jump = (ms: number): void => {
+      for (const name of jumping) stage.cluster.node(name).process!.clock.jumpWall(ms);
+    };
+    const rootsOf = async (name: string): Promise<unknown> => {
+      const { status, body } = await stage.call(name, 'GET', '/cluster/v1/certificates');
+      t.is(status, 200);
+      return (body as { roots: object[] }).roots;
+    };
+    const before = await rootsOf('n1');
+    t.truthy(before);
+    jump(days * DAY_MS);
+    await stage.pass(70_000);
+    jump(-days * DAY_MS);
+    await stage.pass(10_000);
+    for (const name of names) t.deepEqual(await rootsOf(name), before, name);
+    // Links that were open before prove nothing about the certificates.
+    for (const name of names) stage.cluster.crash(name, 'process');
+    for (const name of names) stage.cluster.start(name);
+    await stage.until('a leader with both followers', () => stage.leader?.replica.voters.length === 3);
+    await stage.pass(20_000);
+    for (const name of names) t.deepEqual(await rootsOf(name), before, name);
+  });

@@ -1,0 +1,103 @@
+/** The histories of metrics, logs, objects and traces, while the clock jumps forward and returns. */
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import test, { type ExecutionContext } from 'ava';
+import { watchClock } from '#src/base/stored-time.ts';
+import { openHistory } from '#src/telemetry/logs/store/history.ts';
+import { openObjects } from '#src/telemetry/objects/objects.ts';
+import { openSeriesStore } from '#src/telemetry/series/store.ts';
+import { openSpans } from '#src/telemetry/traces/store.ts';
+import { byHand } from '#test/support/hand-clock.ts';
+import { memoryLog } from '#test/support/memory-log.ts';
+
+const MINUTE_MS = 60_000;
+const HOUR_MS = 60 * MINUTE_MS;
+const DAY_MS = 24 * HOUR_MS;
+const AHEAD_MS = 20 * DAY_MS;
+const LIMITS = { bytesMax: 1 << 30, ageMsMax: DAY_MS };
+
+/** A clock that has been right for a day. It begins at today's date, since files are born by the real one. */
+function machine(t: ExecutionContext) {
+  const directory = mkdtempSync(join(tmpdir(), 'kt-jump-'));
+  t.teardown(() => rmSync(directory, { recursive: true }));
+  const hand = byHand();
+  hand.jump(Math.floor(Date.now() / DAY_MS) * DAY_MS);
+  const now = watchClock(hand.clock);
+  hand.move(DAY_MS);
+  return { ...hand, directory, now };
+}
+
+for (const aheadMinutes of [1, 45, 100])
+  test(`metrics keep every sample from before a clock was ahead for ${aheadMinutes} min, and go on at once`, async (t) => {
+    const { directory, clock, move, jump, now } = machine(t);
+    const store = openSeriesStore({ path: join(directory, 'series.db'), log: memoryLog(), ...LIMITS });
+    t.teardown(() => store.close());
+    const scrape = (minutes: number): number[] =>
+      Array.from({ length: minutes * 4 }, () => {
+        move(15_000);
+        store.check(now());
+        store.append(clock.wallMs(), [{ labels: { __name__: 'up' }, value: 1 }]);
+        return clock.wallMs();
+      });
+    const before = scrape(70);
+    jump(AHEAD_MS);
+    scrape(aheadMinutes);
+    jump(-AHEAD_MS);
+    const after = scrape(15);
+    const { series } = await store.select([{ name: '__name__', type: '=', value: 'up' }], 0, clock.wallMs());
+    t.deepEqual([...series[0]!.times], [...before, ...after]);
+  });
+
+test('logs keep their files while the clock is ahead, and go on to new ones after it has returned', (t) => {
+  const { directory, move, jump, now } = machine(t);
+  const history = openHistory({ directory, limits: LIMITS, now, log: memoryLog() });
+  const filesAfterTidying = (): string[] => {
+    history.tidy();
+    return readdirSync(directory).filter((name) => name.endsWith('.db'));
+  };
+  move(4 * HOUR_MS);
+  const [first] = filesAfterTidying();
+  jump(AHEAD_MS);
+  const ahead = filesAfterTidying();
+  t.is(ahead[0], first);
+  jump(-AHEAD_MS);
+  t.is(filesAfterTidying().length, ahead.length + 1);
+  move(2 * DAY_MS);
+  t.false(filesAfterTidying().includes(first!));
+  history.close();
+});
+
+for (const beganAhead of [false, true])
+  test(`the object history keeps its changes through a jump, when it began ${beganAhead ? 'during' : 'before'} it`, (t) => {
+    const { directory, clock, move, jump, now } = machine(t);
+    const history = openObjects(join(directory, 'objects.db'), { ...LIMITS, now });
+    t.teardown(() => history.close());
+    const atMs = clock.wallMs();
+    history.begin({ sinceMs: atMs + (beganAhead ? AHEAD_MS : 0), revision: 0 });
+    move(1);
+    history.add({ changes: [{ revision: 1, atMs: clock.wallMs(), key: '/a', was: { text: '{}' } }] });
+    for (const byMs of [AHEAD_MS, -AHEAD_MS].filter(() => !beganAhead)) {
+      jump(byMs);
+      history.tidy();
+    }
+    history.tidy();
+    t.is(history.at({ atMs, from: '/', to: '0' }).changed.length, 1);
+  });
+
+test('traces stay while the clock is ahead, and are deleted a day later', (t) => {
+  const { directory, move, jump, now } = machine(t);
+  const spans = openSpans(join(directory, 'spans.db'), { ...LIMITS, now });
+  t.teardown(() => spans.close());
+  spans.add([{ traceId: 't', spanId: 's' } as never], { namespace: 'shop', pod: 'web' });
+  const countAfterTidying = (): number => {
+    spans.tidy();
+    return spans.find({ traceId: 't' }).length;
+  };
+  jump(AHEAD_MS);
+  t.is(countAfterTidying(), 1);
+  jump(-AHEAD_MS);
+  t.is(countAfterTidying(), 1);
+  move(DAY_MS + 1);
+  t.is(countAfterTidying(), 0);
+});
