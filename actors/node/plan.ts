@@ -58,7 +58,7 @@ export type NodeIntent =
   /** Removes terminating Pods that no kubelet is left to stop. */
   | { readonly kind: 'removePods'; readonly pods: readonly PodName[] };
 
-export type NodePlan = Plan<NodeIntent, NodeState>;
+export type NodePlan = Plan<NodeIntent, NodeState> & Waiting;
 
 type Readiness = 'True' | 'False' | 'Unknown';
 
@@ -128,6 +128,7 @@ export function planNode(input: NodeInput, { nowMs, failure }: Now): NodePlan {
     intents: conditions !== undefined || intent === undefined ? [] : [intent],
     status: conditions === undefined ? undefined : { ...node.status, conditions },
     notes: conditions === undefined ? [] : [{ type: 'Normal', reason: 'NodeNotReady', message }],
+    evictionMs: eviction.nextMs,
     wakeAfterMs: least([
       stale ? undefined : graceMs - silentMs,
       suspended || held ? Math.min(turn.waitMs ?? RECHECK_MS, RECHECK_MS) : undefined,
@@ -309,6 +310,8 @@ function nameOf({ metadata }: Pod): PodName {
 
 interface Waiting {
   readonly wakeAfterMs?: number | undefined;
+  /** The time until the next Pod is evicted; undefined if none is going to be. */
+  readonly evictionMs?: number | undefined;
 }
 
 /** The life of a Node, as far as its health goes: it may fall silent and come back at any time. */
@@ -360,7 +363,7 @@ function within(ms: number | undefined): string {
   return ms === undefined ? '' : ` within ${Math.ceil(ms / 1000)} s`;
 }
 
-function untilEviction({ wakeAfterMs }: Waiting): string {
-  if (wakeAfterMs === undefined) return 'the node to be ready';
-  return `the node to be ready; Pods are evicted in ${Math.ceil(wakeAfterMs / 1000)} s`;
+function untilEviction({ evictionMs }: Waiting): string {
+  if (evictionMs === undefined) return 'the node to be ready';
+  return `the node to be ready; Pods are evicted in ${Math.ceil(evictionMs / 1000)} s`;
 }

@@ -390,3 +390,19 @@ test('of a node that is out of service the Pods that should end are removed, and
   await t.throwsAsync(getPod(c, 'a'), { message: /not found/ });
   t.is((await getPod(c, 'stays')).metadata.deletionTimestamp, undefined);
 });
+
+test('a living node that is not ready counts down to the eviction of its Pods, and names none when none is to come', async (t) => {
+  const c = await cluster(['n1', 'n2', 'n3']);
+  c.controllers.start(1);
+  await c.run(c.admin.create(PODS, pod('a', 'n1')));
+  await c.pass(5_000);
+  const body = { status: { conditions: [{ type: 'Ready', status: 'False', reason: 'KubeletNotReady' }] } };
+  await c.run(c.admin.patch(NODES, 'n1', { type: 'strategic', body }, { subresource: 'status' }));
+  const waitsFor = (): string => c.controllers.listActors().find(({ name }) => name === 'n1')?.waitsFor ?? '';
+  await c.pass(2_500);
+  t.is(waitsFor(), `the node to be ready; Pods are evicted in ${EVICTION_MS / 1000 - 2} s`);
+  await c.pass(4_000);
+  t.is(waitsFor(), `the node to be ready; Pods are evicted in ${EVICTION_MS / 1000 - 6} s`);
+  await c.pass(EVICTION_MS);
+  t.is(waitsFor(), 'the node to be ready');
+});
