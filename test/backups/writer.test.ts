@@ -4,6 +4,7 @@ import type { Peers } from '#src/base/ports/peers.ts';
 import { describeBackups } from '#src/cli/local/backups.ts';
 import { unmountedIn } from '#src/host/backup-place.ts';
 import { serveBackups, WRITE_METHOD, type WriteRequest } from '#src/backups/writer.ts';
+import { byHand } from '#test/support/hand-clock.ts';
 
 const FSTAB = `# /etc/fstab
 UUID=1 / ext4 defaults 0 1
@@ -29,7 +30,11 @@ async function written(place: { isOnDataDisk: boolean; unmounted?: string }, was
     onRequest: (method: string, given: typeof handle) => void (method === WRITE_METHOD && (handle = given)),
   };
   const given = { wire: wire as unknown as Peers, placeOf: () => Promise.resolve(place) };
-  serveBackups({ ...given, openDirectory: () => ({}) } as never);
+  serveBackups({
+    clock: byHand().clock,
+    ...given,
+    openDirectory: () => ({}),
+  } as never);
   const settings = { schedule: '@daily', directory: '/mnt/backups' } as WriteRequest['settings'];
   return await handle?.('a', { settings, credentials: undefined, wasApart });
 }

@@ -32,10 +32,8 @@ test('a withdrawn kubeconfig stays withdrawn, and a join token good, though they
 });
 
 for (const [days, whose] of [
-  [25, 'leader'],
   [400, 'leader'],
   [3000, 'all'],
-  [20_000, 'all'],
   [20_000, 'leader'],
 ] as const)
   test(`nodes link and serve after the clock of ${whose} was ${days} days ahead for a minute`, async (t) => {

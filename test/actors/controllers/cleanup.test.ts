@@ -421,7 +421,7 @@ const eventNames = async (plane: ControlPlane): Promise<string[]> =>
 test('old Events are found behind any number of young ones', async (t) => {
   const plane = await running({ sweepMs: 60_000 });
   // Nothing expires until the clock has been watched for as long as Events are kept.
-  await plane.pass(3_600_000);
+  await plane.pass(3_600_000 - 30_000);
   const nowMs = plane.clock.wallMs();
   for (let at = 0; at < EVENTS_PER_SWEEP + 100; at += 100) {
     const lot = Array.from({ length: 100 }, (_, i) => plane.admin.create(EVENTS, event(`a-${at + i}`, nowMs)));
