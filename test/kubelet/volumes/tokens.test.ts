@@ -45,7 +45,7 @@ function bench() {
       requestToken: async (account, request) => {
         if (api.fails) throw new Error('no leader');
         asked.push({ account, spec: request.spec });
-        const lifeMs = (request.spec.expirationSeconds ?? 0) * 1000;
+        const lifeMs = (request.spec?.expirationSeconds ?? 0) * 1000;
         const expirationTimestamp = new Date(clock.wallMs() + api.aheadMs + lifeMs).toISOString();
         return { ...request, status: { token: `token ${asked.length}`, expirationTimestamp } };
       },
