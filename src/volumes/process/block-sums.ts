@@ -42,7 +42,12 @@ export class BlockSums {
     if (mark === 0) return false;
     if (this.#known !== region) {
       this.#known = -1;
-      if (this.#file.readSync(entry, region * ENTRY_BYTES) < ENTRY_BYTES) return false;
+      try {
+        if (this.#file.readSync(entry, region * ENTRY_BYTES) < ENTRY_BYTES) return false;
+      } catch {
+        // A bad sector here must not end the process. The scrub computes the checksums again.
+        return false;
+      }
       // A power cut may have torn it.
       if (entry.readUInt32LE(OWN_SUM_AT) !== crc32(entry.subarray(0, OWN_SUM_AT))) return false;
       this.#known = region;
@@ -83,8 +88,12 @@ export class BlockSums {
     entry.writeDoubleLE(mark);
     crcsOf(data).copy(entry, SUMS_AT);
     entry.writeUInt32LE(crc32(entry.subarray(0, OWN_SUM_AT)), OWN_SUM_AT);
-    this.#file.writeSync(entry, region * ENTRY_BYTES);
-    this.#known = region;
+    try {
+      this.#file.writeSync(entry, region * ENTRY_BYTES);
+      this.#known = region;
+    } catch {
+      // The disk is full or failing. The region has no checksums until a later step of the scrub.
+    }
   }
 }
 

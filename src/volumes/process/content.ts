@@ -125,10 +125,18 @@ async function takeLocally(process: VolumesProcess, served: ServedVolume, name: 
     const { nodes, mark } = await served.snapshot(Buffer.from(JSON.stringify(about)));
     if (nodes.length === 0) throw new Fault('VOLUME_CUT', `no copy of ${id} could keep the snapshot`, 'later');
     const made: VolumeSnapshot = { id: name, at, bytes: record.bytes, nodes, mark };
-    await process.change(id, (now) => ({ ...now, snapshots: [...others(now), made] }));
+    await process.change(id, (now) => {
+      // The next writer may have taken it again, and told its caller.
+      if (now.generation !== served.generation)
+        throw new Fault('VOLUME_CUT', `another writer has the volume ${id} by now`, 'later');
+      return { ...now, snapshots: [...others(now), made] };
+    });
     return made;
   } catch (error) {
-    await process.change(id, (now) => ({ ...now, snapshots: others(now) })).catch(() => undefined);
+    const isUnfinished = (now: VolumeRecord): boolean => findIn(now, name)?.nodes === undefined;
+    await process
+      .change(id, (now) => (isUnfinished(now) ? { ...now, snapshots: others(now) } : undefined))
+      .catch(() => undefined);
     throw error;
   }
 }
@@ -166,42 +174,61 @@ async function* read(process: VolumesProcess, asked: ContentQuestion): AsyncGene
   throw new Fault('VOLUME_CUT', `the snapshot ${name} of ${volume} cannot be read: ${why}`, 'later');
 }
 
-/** The record marks the volume as unfilled until the end, so an interrupted attempt is repeated. */
+/**
+ * The record marks the volume as unfilled until the end, so an interrupted attempt is repeated. An earlier attempt may still be running,
+ * here or on another node. So each checks and changes that mark only while it is the writer: otherwise it could clear a volume that a Pod
+ * has by now, or declare one filled that the other is just clearing.
+ */
 async function fill(process: VolumesProcess, volume: string, content: AsyncIterable<Piece>): Promise<object> {
-  if ((await process.newest(volume)).source === undefined)
+  const unfilled = async (): Promise<VolumeRecord> => {
+    const record = await process.newest(volume);
+    if (record.source !== undefined) return record;
     throw new Fault('VOLUME_FILLED', `the volume ${volume} is in use already: only a new one is filled`, 'never');
-  let [bytes, flushed] = [0, 0];
-  await process.lend(volume, async (served) => {
+  };
+  await unfilled();
+  return await process.lend(volume, async (served) => {
+    const { bytes: size, source: from } = await unfilled();
     // An earlier attempt may have left data where this content has none.
-    if (served.generation > 1) await clear(served, (await process.record(volume)).bytes);
-    const writing = new Set<Promise<void>>();
-    let failure: unknown;
-    for await (const piece of content) {
-      check(piece, volume);
-      for (let at = 0; at < piece.bytes.length; at += REGION_BYTES) {
-        const part = piece.bytes.subarray(at, at + REGION_BYTES);
-        const write = served.write(piece.offset + at, part).catch((error: unknown) => void (failure ??= error));
-        writing.add(write);
-        void write.then(() => writing.delete(write));
-        bytes += part.length;
-        if (writing.size >= WRITES_MAX) await Promise.race(writing);
-        // A write is acknowledged before the copies have it.
-        if (bytes - flushed < FLUSH_BYTES) continue;
-        flushed = bytes;
-        await served.flush();
-      }
-      if (failure !== undefined) throw failure;
-    }
-    await Promise.all(writing);
-    if (failure !== undefined) throw failure;
-    await served.flush();
+    if (served.generation > 1) await clear(served, size);
+    const bytes = await writeAll(served, content);
+    // Once the volume is filled, nothing says any more that this snapshot was taken for it.
+    if (from?.volume !== undefined && from.snapshot === undefined) await drop(process, from.volume, cloneName(volume));
+    await process.change(volume, ({ source: _filled, ...record }) => {
+      if (record.generation !== served.generation)
+        throw new Fault('VOLUME_IN_USE', `another attempt is filling the volume ${volume}`, 'later');
+      // From now on the volume has content, so a copy without files means data loss.
+      return { ...record, ...(bytes > 0 && { formatted: true }) };
+    });
+    return { bytes };
   });
-  // From now on the volume has content, so a copy without files means data loss.
-  await process.change(volume, ({ source: _filled, ...record }) => ({
-    ...record,
-    ...(bytes > 0 && { formatted: true }),
-  }));
-  return { bytes };
+}
+
+/** Returns the number of bytes, once they are flushed. */
+async function writeAll(served: ServedVolume, content: AsyncIterable<Piece>): Promise<number> {
+  let bytes = 0;
+  let flushed = 0;
+  const writing = new Set<Promise<void>>();
+  let failure: unknown;
+  for await (const piece of content) {
+    check(piece, served.id);
+    for (let at = 0; at < piece.bytes.length; at += REGION_BYTES) {
+      const part = piece.bytes.subarray(at, at + REGION_BYTES);
+      const write = served.write(piece.offset + at, part).catch((error: unknown) => void (failure ??= error));
+      writing.add(write);
+      void write.then(() => writing.delete(write));
+      bytes += part.length;
+      if (writing.size >= WRITES_MAX) await Promise.race(writing);
+      // A write is acknowledged before the copies have it.
+      if (bytes - flushed < FLUSH_BYTES) continue;
+      flushed = bytes;
+      await served.flush();
+    }
+    if (failure !== undefined) throw failure;
+  }
+  await Promise.all(writing);
+  if (failure !== undefined) throw failure;
+  await served.flush();
+  return bytes;
 }
 
 async function clear(served: ServedVolume, bytes: number): Promise<void> {
@@ -229,7 +256,6 @@ export async function copy(process: VolumesProcess, volume: string): Promise<obj
   const name = source.snapshot ?? cloneName(volume);
   if (source.snapshot === undefined) await snapshot(process, { volume: from, name, into: volume });
   await fill(process, volume, read(process, { read: { volume: from, name }, into: volume }));
-  if (source.snapshot === undefined) await drop(process, from, name);
   return {};
 }
 

@@ -7,10 +7,11 @@
  */
 import { dirname, join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { Fault } from '#src/base/fault.ts';
+import { assert, Fault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { OpenFile, SystemError, VolumeDisk } from '#src/base/ports/volume-disk.ts';
 import { type DiskError, REGION_BYTES, regionsOf } from '#src/volumes/replication/messages.ts';
+import { unlessMissing } from './folders.ts';
 import type { Storage } from './machine.ts';
 
 /** A new region is preallocated with zeros, so that later syncs need not wait for the host file system's metadata. */
@@ -79,6 +80,7 @@ export class CopyFiles<Head extends object = object> {
   readonly #data: OpenFile;
   readonly #marks: OpenFile;
   #sequence: number;
+  #isNoting = false;
   /** A second descriptor for the data, whose writes are durable when the call returns. */
   readonly #durable: OpenFile;
   /** Regions that are being zero-filled, with the writes that wait for them. */
@@ -122,9 +124,10 @@ export class CopyFiles<Head extends object = object> {
         flush: true,
       });
       await disk.rename(`${marks}.new`, marks);
-      // The directory entries must survive a power cut too, or the copy would be mistaken for a new one.
-      for (const path of [folder, dirname(folder), dirname(dirname(folder))]) await disk.syncFolder(path);
     } else if ((await disk.stat(data)).bytes < bytes) await disk.truncate(data, bytes);
+    // The directory entries must survive a power cut too, or the copy would be mistaken for a new one. An earlier process may have
+    // created or moved the files, and ended before it had synced them.
+    for (const path of [folder, dirname(folder), dirname(dirname(folder))]) await disk.syncFolder(path);
     const stored = content === undefined ? undefined : storedIn<Head>(content, folder);
     const files = {
       data: await disk.open(data, 'existing'),
@@ -260,8 +263,15 @@ export class CopyFiles<Head extends object = object> {
 
   /** Resolves when it is durable. */
   note(head: Head, marks: readonly (readonly [region: number, mark: number])[], finished: Finished): void {
+    assert(!this.#isNoting, 'invariant: one slot of the header is written at a time');
+    this.#isNoting = true;
+    const noted: Finished = (result) => {
+      this.#isNoting = false;
+      finished(result);
+    };
     const sequence = ++this.#sequence;
     const text = Buffer.from(JSON.stringify(head));
+    assert(SLOT_HEAD + text.length <= SLOT_BYTES, 'invariant: a header of % bytes fits its slot', text.length);
     const place = Buffer.alloc(SLOT_HEAD + text.length);
     place.writeDoubleLE(sequence, 0);
     place.writeUInt32LE(text.length, 8);
@@ -274,8 +284,8 @@ export class CopyFiles<Head extends object = object> {
       error ??= result.error;
       left -= 1;
       if (left > 0) return;
-      if (error !== undefined) finished({ error });
-      else this.#syncFile(this.#marks, 0, finished);
+      if (error !== undefined) noted({ error });
+      else this.#syncFile(this.#marks, 0, noted);
     };
     for (const [at, bytes] of parts) this.#writeShort(this.#marks, bytes, at, written);
   }
@@ -288,7 +298,7 @@ export class CopyFiles<Head extends object = object> {
   /** The size of the data, and its disk usage. `isGone`: the open file was deleted or replaced. */
   async measure(): Promise<{ bytes: number; usedBytes: number; isGone: boolean }> {
     const { bytes, usedBytes, identity } = await this.#data.stat();
-    const named = await this.disk.stat(join(this.folder, 'data')).catch(() => undefined);
+    const named = await unlessMissing(this.disk.stat(join(this.folder, 'data')));
     return { bytes, usedBytes, isGone: named?.identity !== identity };
   }
 

@@ -1,5 +1,5 @@
 /**
- * Resyncs and compares the copies of volumes that no Pod uses. Only a writer can do that, so a node with an in-sync copy becomes
+ * Resyncs and compares the copies of volumes that no Pod uses. Only a writer can do that, so a node with a copy becomes
  * the writer for that time. It yields to anyone who wants the volume meanwhile.
  */
 import { messageOf } from '#src/base/fault.ts';
@@ -99,7 +99,8 @@ export class IdleRepair {
       // A person waits for a new request, so it ends the pause after an attempt.
       if (verifyRequest !== this.#attempted.get(id)) polls = Math.max(0, polls);
       this.#polls.set(id, polls);
-      const rank = inSyncNodes(record).indexOf(node());
+      // The cluster lends no volume to an agent, so the nodes with the other copies try last.
+      const rank = [...new Set([...inSyncNodes(record), ...record.copies.map((copy) => copy.node)])].indexOf(node());
       if (this.#isRepairing || rank === -1 || polls < rank * POLLS_PER_RANK) continue;
       this.#polls.set(id, -POLLS_BETWEEN_ATTEMPTS);
       this.#attempted.set(id, verifyRequest);

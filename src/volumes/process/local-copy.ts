@@ -30,7 +30,8 @@ export class LocalCopy {
   readonly #progress: ProgressFile;
   readonly #fileId: string;
   #nextCheck = 0;
-  #checks = 1;
+  /** How often the scrub has passed all regions. */
+  #passes = 1;
   #isPumping = false;
   #working = 0;
   #idle: (() => void) | undefined;
@@ -149,10 +150,12 @@ export class LocalCopy {
     for (let count = 0; count < SCRUB_REGIONS && count < marks.length; count += 1) {
       const region = this.#nextCheck;
       this.#nextCheck = (region + 1) % marks.length;
+      if (region === 0) this.#passes += 1;
       if (!this.#copy.isSettled(region)) continue;
       const mark = marks[region]!;
       const isKnown = this.#sums.has(region, mark);
-      if (isKnown && this.#checks++ % CHECK_EVERY !== 0) continue;
+      // Each pass reads other regions, whatever their number is.
+      if (isKnown && (region + this.#passes) % CHECK_EVERY !== 0) continue;
       this.#working += 1;
       this.files.read(region * REGION_BYTES, REGION_BYTES, ({ data }) => {
         this.#working -= 1;

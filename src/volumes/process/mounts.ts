@@ -2,6 +2,7 @@
  * Where CSI calls have mounted volumes on this node. Stored in a file, so that after a crash the next process mounts them at
  * the same paths.
  */
+import { dirname } from 'node:path';
 import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
 import { volumeDisk } from '#src/drivers/volume-disk.ts';
 import { unlessMissing } from './folders.ts';
@@ -53,6 +54,8 @@ export class Mounts {
     const save = async (): Promise<void> => {
       await this.#disk.writeFile(`${this.#file}.new`, JSON.stringify(this.all), { flush: true });
       await this.#disk.rename(`${this.#file}.new`, this.#file);
+      // An older list would mount a volume again that the kubelet has unstaged, and nothing would ever release it.
+      await this.#disk.syncFolder(dirname(this.#file));
     };
     this.#saving = this.#saving.then(save, save);
     await this.#saving;

@@ -7,7 +7,7 @@
 import { join } from 'node:path';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
-import { isFault, messageOf } from '#src/base/fault.ts';
+import { assert, isFault, messageOf } from '#src/base/fault.ts';
 import { createSequences } from '#src/base/in-sequence.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import { isKnown, type CopyFacts } from '#src/volumes/records/lineage.ts';
@@ -197,6 +197,7 @@ export class OwnCopies {
     const { from, setAsideAt } = copies.find(({ node }) => node === this.#node)!;
     if (from !== undefined && this.#setAside.has(id, from)) {
       await this.#moveAside(id, 'another one was chosen');
+      assert(!this.#disk.exists(join(this.#folder, id)), 'invariant: a chosen copy of % replaces no files', id);
       await this.#setAside.takeBack(id, from);
     }
     let held = await this.#openFiles(record);
@@ -256,6 +257,7 @@ export class OwnCopies {
         this.#on.log(message),
       ),
     };
+    assert(!this.#held.has(id), 'invariant: the files of % are open once', id);
     this.#held.set(id, held);
     return held;
   }

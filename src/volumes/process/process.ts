@@ -12,7 +12,7 @@ import { pause } from '#src/base/loop.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Answerer } from '#src/base/ports/volume-network.ts';
 import type { Piece } from '#src/base/ports/volume-process.ts';
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { assert, Fault, isFault, messageOf } from '#src/base/fault.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import type { AgentRight } from '#src/volumes/records/messages.ts';
 import { isOfEarlierCluster } from '#src/volumes/records/lineage.ts';
@@ -77,6 +77,8 @@ export class VolumesProcess {
   readonly #snapshotRepair: SnapshotRepair;
   readonly #problems = new ProcessProblems();
   #isHandingOver = false;
+  /** Set while a successor starts. Resolves if this process has to continue. */
+  #failedHandover: Promise<void> | undefined;
   /** Callers that wait for the next records. */
   #learning = Promise.withResolvers<void>();
   readonly #shares: SharedVolumes;
@@ -220,6 +222,7 @@ export class VolumesProcess {
     const missing = kernel.missingHere();
     if (missing !== undefined) throw new Fault('VOLUME_MACHINE', missing, 'elsewhere');
     await disk.makeFolder(this.#folder);
+    await disk.syncFolder(dirname(this.#folder));
     await this.#writers.open();
     await this.#shares.open();
     if (inherited === undefined) {
@@ -275,8 +278,11 @@ export class VolumesProcess {
     // First finishes adopting the previous process's volumes, and all running calls.
     await this.#started.promise;
     this.#isHandingOver = true;
-    await Promise.all(this.#queues.values());
+    while (this.#queues.size > 0) await Promise.all(this.#queues.values());
     this.#isHandingOver = false;
+    // The successor inherits only what is mounted by now, so new calls wait. Their callers repeat them there.
+    const failed = Promise.withResolvers<void>();
+    this.#failedHandover = failed.promise;
     const held: Inherited[] = [
       ...[...this.#writers.served.values()].flatMap(({ volume, device: loop }) =>
         loop === undefined || volume.hasEnded
@@ -287,6 +293,13 @@ export class VolumesProcess {
     ];
     const letGo = async (): Promise<void> => {
       const volumes = [...this.#writers.served.values()].map(({ volume }) => volume);
+      const mounted = [...this.#writers.served].filter(([, { volume }]) => !volume.hasEnded);
+      for (const [id] of mounted)
+        assert(
+          held.some((one) => one.id === id),
+          'invariant: a successor inherits %',
+          id,
+        );
       await this.#shares.letGo(held);
       try {
         await Promise.all(volumes.map((volume) => volume.letGo()));
@@ -304,7 +317,13 @@ export class VolumesProcess {
       await this.#endCsi();
       await this.#copies.close();
     };
-    await this.#machine.handOver(program, dirname(this.#folder), { held: () => held, letGo });
+    try {
+      await this.#machine.handOver(program, dirname(this.#folder), { held: () => held, letGo });
+    } catch (error) {
+      this.#failedHandover = undefined;
+      failed.resolve();
+      throw error;
+    }
     this.#gone();
   }
 
@@ -440,7 +459,7 @@ export class VolumesProcess {
   }
 
   async #serialized<T>(id: string, work: () => Promise<T>): Promise<T> {
-    const before = this.#queues.get(id) ?? Promise.resolve();
+    const before = this.#queues.get(id) ?? this.#failedHandover ?? Promise.resolve();
     const turn = before.then(work, work);
     const settled = turn.catch(() => undefined);
     this.#queues.set(id, settled);
@@ -460,7 +479,8 @@ export class VolumesProcess {
   async #heard({ hello, records, cluster, peers, succeed, end, ping }: FromNode): Promise<void> {
     if (ping === true) {
       // The threads that read and write the copies may hang while this one still runs.
-      await this.#machine.disk.space(this.#folder);
+      // An error is an answer too: the node sends no more pings while it waits for several.
+      await this.#machine.disk.space(this.#folder).catch((error: unknown) => this.#log(messageOf(error)));
       this.#control.sendToNode({ problems: this.#problems.report });
     }
     if (succeed !== undefined) await this.#handOver(succeed.program);

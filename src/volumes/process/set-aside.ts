@@ -48,6 +48,8 @@ export class SetAsideCopies {
   async discard(id: string, name: string): Promise<void> {
     if (!this.has(id, name)) return;
     await deleteCopy(this.#disk, join(this.#folder, id, name));
+    // The record forgets the order once the copy is gone, so it must not come back.
+    await this.#disk.syncFolder(join(this.#folder, id));
     await this.#disk.removeEmptyFolder(join(this.#folder, id)).catch(() => undefined); // It has others.
   }
 

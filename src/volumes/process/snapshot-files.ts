@@ -8,7 +8,7 @@
  */
 import { join } from 'node:path';
 import type { OpenFile, VolumeDisk } from '#src/base/ports/volume-disk.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { assert, Fault, messageOf } from '#src/base/fault.ts';
 import type { Piece } from '#src/base/ports/volume-process.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import type { NewSnapshot } from '#src/volumes/replication/copy.ts';
@@ -146,6 +146,8 @@ export class SnapshotFiles {
 
   async #make({ mark, about }: NewSnapshot): Promise<void> {
     if (this.#chain.all.some((snapshot) => snapshot.mark === mark)) return;
+    const newest = this.#chain.all.at(-1)?.mark ?? 0;
+    assert(mark > newest, 'invariant: the mark % of a new snapshot is above %', mark, newest);
     const { name, revision } = JSON.parse(Buffer.from(about).toString()) as SnapshotAbout;
     const folder = join(this.#folder, String(mark));
     await this.#disk.makeFolder(folder);
@@ -241,9 +243,11 @@ export class SnapshotFiles {
   learn(record: VolumeRecord): void {
     const { snapshots, revision = 0 } = record;
     this.received.learn(record);
+    // An attempt that failed has left other content under the same name, with an older mark.
+    const isNamed = ({ name, mark }: Snapshot): boolean =>
+      snapshots.some((one) => one.id === name && (one.mark ?? 0) <= mark);
     const gone = this.#chain.all.filter(
-      (snapshot) =>
-        !snapshot.isDropped && revision >= snapshot.revision && !snapshots.some(({ id }) => id === snapshot.name),
+      (snapshot) => !snapshot.isDropped && revision >= snapshot.revision && !isNamed(snapshot),
     );
     if (gone.length === 0) return;
     for (const snapshot of gone) snapshot.isDropped = true;

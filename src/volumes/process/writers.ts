@@ -6,7 +6,7 @@
 import { join } from 'node:path';
 import { createLoop, pause, type Loop } from '#src/base/loop.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { assert, Fault, messageOf } from '#src/base/fault.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import type { ProcessProblems } from '#src/volumes/records/process-problems.ts';
 import type { Question } from './control.ts';
@@ -26,6 +26,8 @@ const GENERATIONS_MAX = 50;
 const TRIM_MS = 60 * 60 * 1000;
 /** How often file systems that have had errors are probed. */
 const PROBE_MS = 3000;
+/** A volume that is recorded as written here is released when nothing here has used it for this long. */
+const UNUSED_MS = 30_000;
 /** The timeout for a closing writer to reach its copies; otherwise they notice by themselves that it is gone. */
 export const CLOSE_MS = 5000;
 /** A file system's superblock lies within these first bytes. */
@@ -87,6 +89,8 @@ export class Writers {
   readonly #trimming: Loop;
   #probing: Timer | undefined;
   #doing = '';
+  /** Since when each volume is recorded as written here and is not used. */
+  #unusedSinceMs = new Map<string, number>();
 
   /** `folder`: `volumes` in the data directory. */
   constructor({ clock, disk, kernel }: Machine, folder: string, host: WritersHost) {
@@ -181,7 +185,7 @@ export class Writers {
       await this.#withdraw(id, false);
       await this.#kernel.unmount(path);
       await this.mounts.delete(id);
-      // If this fails, the volume is released when it is detached from this node.
+      // If this fails, the volume is released when it is detached from this node, or by `#releaseUnused`.
       await this.#host
         .release(id, this.#host.node())
         .catch((error: unknown) => this.#host.log(`${id} is still recorded as written here: ${messageOf(error)}`));
@@ -217,10 +221,31 @@ export class Writers {
 
   /** Unmounts file systems that refuse writes because their disks failed or were full. */
   async #probe(): Promise<void> {
+    this.#releaseUnused();
     for (const { id, path, type, flags } of this.mounts.all) {
       const served = this.served.get(id);
       if (served?.device === undefined || !served.volume.hasFailed || type === '' || flags.includes('ro')) continue;
       if (!(await this.#kernel.takesWrites(path))) this.#unmountFailed(served.volume, 'its file system refuses writes');
+    }
+  }
+
+  /**
+   * A release can fail, and a process can end before it has released a lent volume. The record would then keep other nodes from mounting
+   * or repairing that volume for good.
+   */
+  #releaseUnused(): void {
+    const [node, nowMs] = [this.#host.node(), this.#clock.monotonicMs()];
+    const isUnused = (id: string): boolean =>
+      this.#host.records.get(id)?.writer === node && !this.served.has(id) && this.mounts.of(id) === undefined;
+    const before = this.#unusedSinceMs;
+    this.#unusedSinceMs = new Map();
+    for (const id of [...this.#host.records.keys()].filter(isUnused)) {
+      const sinceMs = before.get(id) ?? nowMs;
+      if (nowMs - sinceMs < UNUSED_MS) this.#unusedSinceMs.set(id, sinceMs);
+      else
+        this.#host
+          .inTurn(id, async () => (isUnused(id) ? await this.#host.release(id, node) : undefined))
+          .catch((error: unknown) => this.#host.log(`${id} is still recorded as written here: ${messageOf(error)}`));
     }
   }
 
@@ -297,7 +322,10 @@ export class Writers {
         else await this.#kernel.growUnmounted(loop, type, Buffer.from(first), record.bytes);
       }
       // From now on a new, empty copy means data loss.
-      await this.#host.change(id, (now) => (now.formatted === true ? undefined : { ...now, formatted: true }));
+      const used = await this.#host.change(id, (now) =>
+        now.formatted === true ? undefined : { ...now, formatted: true },
+      );
+      assert(used.formatted === true, 'invariant: % is recorded as used before a Pod gets it', id);
       if (type !== '') await this.#kernel.mountDevice(loop, type, path, flags);
       served.device = loop;
       served.grownBytes = record.bytes;
@@ -338,6 +366,7 @@ export class Writers {
 
   #begin(descriptor: number, record: VolumeRecord): ServedVolume {
     const { id } = record;
+    assert(!this.served.has(id), 'invariant: a node has one writer of %', id);
     const newest = this.#host.records.get(id) ?? record;
     // Another node may have claimed the volume since this one did.
     const isReplaced = newest.writer !== record.writer || newest.generation !== record.generation;
@@ -420,14 +449,20 @@ export class Writers {
         .map(({ id, descriptor, device: loop }) =>
           this.#host
             .inTurn(id, async () => {
-              const volume = this.#begin(descriptor, await this.#claim(id, true));
+              const record = await this.#claim(id, true).catch(async (error: unknown) => {
+                // Pending requests fail. The dead mounts must go, or they would be taken for the new ones.
+                this.#kernel.closeFuse(descriptor);
+                await this.#withdraw(id, true);
+                throw error;
+              });
+              const volume = this.#begin(descriptor, record);
               this.served.set(id, { volume, device: loop });
               await volume.file.serve();
             })
             .catch((error: unknown) => {
               this.#host.log(`${id} is not taken over: ${messageOf(error)}`);
-              // Pending requests fail. It is mounted again below.
-              this.#kernel.closeFuse(descriptor);
+              // It is mounted again below.
+              this.served.get(id)?.volume.abandon();
             }),
         ),
     );

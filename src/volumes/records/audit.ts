@@ -5,7 +5,7 @@
  */
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import type { VolumeRecord } from '#src/volumes/record.ts';
+import { cloneName, type VolumeRecord } from '#src/volumes/record.ts';
 import { SAFEGUARDS, type Safeguards } from '#src/volumes/replication/safeguards.ts';
 import {
   audited,
@@ -59,7 +59,7 @@ export function createAudit(options: {
         // Nobody needs it yet, so it waits for the newest copy.
         const isAwaited = record.copies.some(({ node }) => !rooms.has(node) && awayMs(node) < REPLACE_MS);
         if (isAwaited && isOfEarlierCluster(record, cluster)) continue;
-        await store(record, corrected(record, rooms, cluster)).catch((error: unknown) =>
+        await store(record, corrected(withoutUnusedClones(record, all), rooms, cluster)).catch((error: unknown) =>
           log.debug('the record of a volume is not corrected yet', { volume: record.id, error: messageOf(error) }),
         );
       }
@@ -103,6 +103,13 @@ export function createAudit(options: {
       );
     },
   };
+}
+
+/** An attempt to clone a volume may take its snapshot after another attempt has finished, or after the clone was deleted. */
+function withoutUnusedClones(record: VolumeRecord, all: readonly VolumeRecord[]): VolumeRecord {
+  const isUnused = (name: string): boolean =>
+    name.startsWith(cloneName('')) && !all.some(({ id, source }) => source !== undefined && cloneName(id) === name);
+  return { ...record, snapshots: record.snapshots.filter(({ id }) => !isUnused(id)) };
 }
 
 function refuse(why: string): never {

@@ -249,7 +249,10 @@ export function createProcessClient(options: {
     if (link === undefined) return;
     if (lastSent.certificate !== options.certificates().cert) hello(options.port);
     if (lastSent.mark === mark) return;
+    const asking = link;
     const news = (await cluster.ask({ look: true })) as News;
+    // The process has ended meanwhile.
+    if (link !== asking) return;
     records = news.records;
     link.send({ peers: news.peers });
     link.send({ records: news.records, cluster: news.cluster });

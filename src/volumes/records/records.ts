@@ -10,7 +10,7 @@
 import type { Reader, StoreView } from '#src/base/store/view.ts';
 import { getRecord, putRecord, unchanged } from '#src/cluster/record-data.ts';
 import type { Proposer } from '#src/base/store/command.ts';
-import { Fault } from '#src/base/fault.ts';
+import { assert, Fault } from '#src/base/fault.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import { refusalOf } from './allowed-changes.ts';
 import type { VolumePlace } from './messages.ts';
@@ -66,6 +66,13 @@ export function createVolumeRecords({ proposer, reader }: { proposer: Proposer; 
 
   async function put(view: StoreView, record: VolumeRecord): Promise<VolumeRecord> {
     const key = VOLUMES + record.id;
+    const { id, copies } = record;
+    assert(
+      copies.some(({ state }) => state === 'whole'),
+      'invariant: the record of % has an in-sync copy',
+      id,
+    );
+    assert(new Set(copies.map(({ node }) => node)).size === copies.length, 'invariant: a node has one copy of %', id);
     const { revision: _read, ...stored } = record;
     const isOver = record.isDeleted === true && record.snapshots.length === 0;
     const operation = isOver ? ({ type: 'delete', key } as const) : putRecord(key, stored);

@@ -67,10 +67,14 @@ function hold(core: Core, operation: Operation, nowMs: number): void {
 function mayStart(core: Core, operation: Operation): boolean {
   if (operation.request !== undefined && core.state !== 'serving') return false;
   if (operation.type === 'write' && core.pendingSnapshot !== undefined && core.safe.mustWaitForSnapshot()) return false;
+  // A discard is answered before it starts, and a flush covers all that was answered.
+  if (operation.type === 'flush' && operation.request !== undefined) return !core.held.some(isAnswered);
   if (operation.length === 0) return true;
   for (const other of core.operations.values()) if (mustFollow(core, operation, other)) return false;
   return !core.held.some((other) => mustFollow(core, operation, other));
 }
+
+const isAnswered = (operation: Operation): boolean => operation.isAnswered;
 
 /** Reads wait too: a write in flight may be on one copy, and not on the next one that is read. */
 function mustFollow(core: Core, operation: Operation, other: Operation): boolean {
