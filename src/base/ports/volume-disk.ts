@@ -1,5 +1,5 @@
 /**
- * The files of the volume process. Real: `drivers/volume-disk.ts`.
+ * The files of the volume process. Real: `drivers/volume-disk.ts`; simulated: `lab/sim/volumes/process/disk.ts`.
  * It differs from the `Disk` port in what the path of each request needs: callbacks and blocking calls instead of promises, buffers of the
  * caller, and sparse files. Paths are absolute.
  *
@@ -72,3 +72,30 @@ export interface VolumeDisk {
   remove(path: string): Promise<void>;
   removeEmptyFolder(path: string): Promise<void>;
 }
+
+/**
+ * What the real driver fails with, as `operation CODE`. The blocking calls fail as the others do. Besides, every call with a path can fail
+ * with EIO, and every call that creates a name with ENOSPC.
+ */
+export const VOLUME_DISK_FAILURES = [
+  'open ENOENT',
+  'open EEXIST',
+  'open EISDIR',
+  'stat ENOENT',
+  'stat ENOTDIR',
+  'list ENOENT',
+  'list ENOTDIR',
+  'readFile ENOENT',
+  'readFile EIO',
+  'writeFile ENOSPC',
+  'syncFolder ENOENT',
+  'rename ENOENT',
+  'rename ENOTEMPTY',
+  'link EEXIST',
+  'removeEmptyFolder ENOTEMPTY',
+  'read EIO',
+  'read EBADF',
+  'write EIO',
+  'write ENOSPC',
+  'sync EIO',
+] as const;

@@ -1,5 +1,6 @@
 /**
- * The sockets of the volume process: to its node, and to the processes of other nodes. Real: `drivers/volume-network.ts`.
+ * The sockets of the volume process: to its node, and to the processes of other nodes. Real: `drivers/volume-network.ts`; simulated:
+ * `lab/sim/volumes/process/network.ts`.
  *
  * A connection delivers bytes in order, in chunks of any size, or it ends. It may also fall silent without ending.
  */

@@ -14,6 +14,8 @@ import { FEDERATION_MUTATIONS } from '#src/lab/sim/search/federation/mistakes.ts
 import { federationWorld } from '#src/lab/sim/search/federation/world.ts';
 import { replicasWorld } from '#src/lab/sim/search/replicas.ts';
 import { casesWithKinds, withKinds } from '#src/lab/sim/search/kinds.ts';
+import { processWorld } from '#src/lab/sim/volumes/process/run.ts';
+import { PROCESS_CASES } from '#src/lab/sim/volumes/process/setup.ts';
 import { SHARED_CASES, sharedVolumeWorld } from '#src/lab/sim/volumes/shared/search.ts';
 import { volumeWorld } from '#src/lab/sim/search/volume.ts';
 import type { World } from '#src/lab/sim/search/world.ts';
@@ -72,11 +74,14 @@ export const WORLDS: Readonly<Record<string, Known>> = {
   volume: {
     mutations: VOLUME_MUTATIONS,
     takes: [],
-    kinds: ['replication', 'shared'],
-    cases: casesWithKinds(VOLUME_CASES, { shared: SHARED_CASES }),
+    kinds: ['replication', 'process', 'shared'],
+    cases: casesWithKinds(VOLUME_CASES, { process: PROCESS_CASES, shared: SHARED_CASES }),
     load(code) {
       const [mutation] = planted(VOLUME_MUTATIONS, code);
-      const kinds = { shared: { world: sharedVolumeWorld(createSimHost), weight: 8 } };
+      const kinds = {
+        process: { world: processWorld(createSimHost), weight: 3 },
+        shared: { world: sharedVolumeWorld(createSimHost), weight: 8 },
+      };
       // Only the setups of replication have planted mistakes.
       return Promise.resolve(
         mutation === undefined ? withKinds('replication', volumeWorld(), kinds) : volumeWorld(mutation),

@@ -8,8 +8,10 @@ import { httpFailures } from './failures/http.ts';
 import { peerFailures } from './failures/peers.ts';
 import { runtimeFailures } from './failures/runtime.ts';
 import { transportFailures } from './failures/transport.ts';
+import { volumeDiskFailures } from './failures/volume-disk.ts';
 
 failuresContract(diskFailures);
+failuresContract(volumeDiskFailures);
 failuresContract(transportFailures);
 failuresContract(peerFailures);
 failuresContract(httpFailures);

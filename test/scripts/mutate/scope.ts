@@ -9,6 +9,8 @@ export const ROOT = fileURLToPath(new URL('../../../', import.meta.url));
 const WORLDS_BY_PREFIX: Readonly<Record<string, readonly string[]>> = {
   'src/consensus/raft/': ['core', 'replicas'],
   'src/consensus/': ['replicas'],
+  'src/volumes/process/': ['volume/process'],
+  'src/volumes/records/': ['volume/process'],
   'src/volumes/shared/': ['volume/shared'],
   'src/volumes/': ['volume/replication'],
 };
@@ -16,6 +18,9 @@ const WORLDS_BY_PREFIX: Readonly<Record<string, readonly string[]>> = {
 /** Files that no world is meant to run, with the reason. They are left out of the sample, and every report lists them. */
 export const OUTSIDE: Readonly<Record<string, string>> = {
   'src/volumes/process/fuse.ts': 'driver: FUSE',
+  'src/volumes/process/linux.ts': 'driver: puts the real drivers together',
+  'src/volumes/process/csi.ts': 'driver: gRPC',
+  'src/volumes/process/handover.ts': 'driver: starts the next process',
   'src/volumes/process/device.ts': 'driver: loop devices and mounts',
   'src/volumes/process/formats.ts': 'driver: mkfs',
   'src/volumes/process/mount-points.ts': 'driver: mounts',

@@ -23,8 +23,11 @@ export interface PortFailures<Failure extends string> {
   port: string;
   /** Each is `operation CODE`. */
   failures: readonly Failure[];
-  /** Patterns for the source files of the real driver. Every code in them that matches `codes` must be declared. */
-  sources: readonly string[];
+  /**
+   * Patterns for the source files of the real driver. Every code in them that matches `codes` must be declared.
+   * A driver that passes on the errors of the system has no codes of its own.
+   */
+  sources: readonly string[] | 'the system';
   codes: RegExp;
   real: Record<NoInfer<Failure>, Proof>;
   simulated: Record<NoInfer<Failure>, Proof>;
@@ -38,12 +41,15 @@ const codeOf = (failure: string): string => failure.split(' ').at(-1)!;
 export function failuresContract<Failure extends string>(declared: PortFailures<Failure>): void {
   const { port, failures, sources, codes } = declared;
 
-  test(`${port}: the declared fault codes are those in the driver's sources`, (t) => {
-    const quoted = globSync([...sources], { cwd: ROOT }).flatMap(
-      (path) => read(path).match(/(?<=')[A-Z]+(?:_[A-Z]+)+(?=')/g) ?? [],
-    );
-    t.deepEqual(distinct(quoted.filter((code) => codes.test(code))), distinct(failures.map(codeOf)));
-  });
+  const name = sources === 'the system' ? 'Error' : 'Fault';
+
+  if (sources !== 'the system')
+    test(`${port}: the declared fault codes are those in the driver's sources`, (t) => {
+      const quoted = globSync([...sources], { cwd: ROOT }).flatMap(
+        (path) => read(path).match(/(?<=')[A-Z]+(?:_[A-Z]+)+(?=')/g) ?? [],
+      );
+      t.deepEqual(distinct(quoted.filter((code) => codes.test(code))), distinct(failures.map(codeOf)));
+    });
 
   for (const side of ['real', 'simulated'] as const)
     for (const failure of failures) {
@@ -53,7 +59,7 @@ export function failuresContract<Failure extends string>(declared: PortFailures<
       const fails =
         (provoke: Provoke) =>
         async (t: ExecutionContext): Promise<void> =>
-          void (await t.throwsAsync(async () => provoke(t), { name: 'Fault', code }));
+          void (await t.throwsAsync(async () => provoke(t), { name, code }));
       if (typeof proof === 'function') test(title, fails(proof));
       else if ('provoke' in proof) needs(proof.needs, proof.isPresent)(title, fails(proof.provoke));
       else if ('shownIn' in proof)

@@ -1,0 +1,225 @@
+/** What users and administrators do with volumes. An action is repeated until it succeeds, so it ends once the faults have ended. */
+import { isFault } from '#src/base/fault.ts';
+import type { Piece } from '#src/base/ports/volume-process.ts';
+import { isForBackup } from '#src/volumes/record.ts';
+import { TOPOLOGY_KEY, type CsiRequest } from '#src/volumes/process/csi-calls.ts';
+import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
+import { Claim, type Sim } from './claim.ts';
+import { PAGE_BYTES } from './files.ts';
+import { pagesOf, type Contents } from './ledger.ts';
+import { REGION_PAGES } from './pod.ts';
+import type { Action } from './setup.ts';
+import { isLost, readSnapshot } from './snapshots.ts';
+
+const CLAIMS_MAX = 3;
+const SNAPSHOTS_MAX = 4;
+/** CSI makes no smaller volumes. Smaller ones, which are cheaper to simulate, are made and grown by the requests behind its calls. */
+const CSI_BYTES_MIN = 16 * REGION_BYTES;
+
+const rangeOf = (requiredBytes: number): CsiRequest['capacityRange'] => ({ requiredBytes, limitBytes: 0 });
+
+/** Creates a volume, and starts its Pod. */
+export async function create(sim: Sim): Promise<Claim> {
+  const bytes = sim.setup.regions * REGION_BYTES;
+  const claim = new Claim(sim, { id: `pvc-${sim.next()}`, isBlock: sim.prng.chance(0.3), bytes });
+  const { name: node } = sim.pick(sim.nodes);
+  const { copies } = sim.setup;
+  // A volume that is created before all processes run gets its other copies later.
+  if (sim.prng.chance(0.8)) await sim.sleep(1500);
+  const places = [...sim.records.local().places.values()].filter(({ address }) => address !== undefined).length;
+  await sim.retry(() =>
+    bytes >= CSI_BYTES_MIN
+      ? createByCsi(sim, claim, { accessibilityRequirements: { preferred: [{ segments: { [TOPOLOGY_KEY]: node } }] } })
+      : sim.controller.answer('n1', { create: { id: claim.id, bytes, copies, node } }),
+  );
+  const nodes = sim.record(claim.id)!.copies.map((copy) => copy.node);
+  if (sim.isCalm && places === sim.nodes.length) {
+    const zones = (all: string[]): number => new Set(all.map((one) => sim.zoneOf(one))).size;
+    sim.expectEqual('the first copy', nodes[0], node);
+    sim.expectEqual('the number of zones', zones(nodes), Math.min(copies, zones(sim.nodes.map(({ name }) => name))));
+  }
+  claim.isReady = true;
+  claim.wantedOn = sim.prng.chance(0.7) ? node : sim.pick(sim.nodes).name;
+  return claim;
+}
+
+async function createByCsi(sim: Sim, claim: Claim, more: Partial<CsiRequest>): Promise<void> {
+  const { volume } = await sim.server().call<{ volume: object }>('Controller/CreateVolume', {
+    name: claim.id,
+    capacityRange: rangeOf(claim.bytes),
+    parameters: { copies: String(sim.setup.copies) },
+    volumeCapabilities: [claim.capability],
+    ...more,
+  });
+  const contentSource = more.volumeContentSource;
+  sim.expectEqual('the new volume', volume, { volumeId: claim.id, capacityBytes: claim.bytes, contentSource });
+}
+
+export async function takeSnapshot(sim: Sim, claim: Claim, isBackup = sim.prng.chance(0.2)): Promise<void> {
+  const order = sim.next();
+  const name = isBackup ? `backup-${order}` : `snapshot-${order}`;
+  const close = claim.ledger.openWindow();
+  const { pod } = claim;
+  const writeBacks = pod?.writeBacks;
+  const take = async (): Promise<boolean> => {
+    if (isBackup) await sim.server().inNode(({ content }) => content.snapshot(claim.id, name));
+    else await sim.server().call('Controller/CreateSnapshot', { sourceVolumeId: claim.id, name });
+    return true;
+  };
+  const isRecordedAsLost = (): boolean =>
+    sim.record(claim.id)?.snapshots.find(({ id }) => id === name)?.nodes?.length === 0;
+  await sim.retry(take, () => !isRecordedAsLost());
+  const contents = close();
+  claim.snapshots.set(name, { contents, order: sim.next() });
+  if (sim.isCalm && pod !== undefined && pod === claim.pod)
+    sim.expect(pod.writeBacks !== writeBacks, `the snapshot ${name} was taken without a sync`);
+  // A repeated call returns the same snapshot.
+  if (sim.prng.chance(0.2)) await take().catch((error: unknown) => sim.failed(error));
+}
+
+export async function dropSnapshot(sim: Sim, claim: Claim, name: string): Promise<void> {
+  claim.snapshots.delete(name);
+  await sim.retry<unknown>(() =>
+    isForBackup(name)
+      ? sim.server().inNode(({ content }) => content.drop(claim.id, name))
+      : sim.server().call('Controller/DeleteSnapshot', { snapshotId: `${claim.id}@${name}` }),
+  );
+}
+
+export async function deleteClaim(sim: Sim, claim: Claim): Promise<void> {
+  claim.isDeleting = true;
+  claim.wantedOn = undefined;
+  while (!claim.isSettled) await sim.sleep(500);
+  claim.isReady = false;
+  await sim.retry(() => sim.server().call('Controller/DeleteVolume', { volumeId: claim.id }));
+  // The snapshots of users outlive their volume.
+  for (const name of [...claim.snapshots.keys()].filter((one) => !isForBackup(one))) {
+    const read = (): Promise<void> => readSnapshot(sim, { claim, name, node: sim.server() });
+    await sim.retry(read, () => !isLost(sim, claim, name));
+    await dropSnapshot(sim, claim, name);
+  }
+  sim.expectEqual(`the record of the deleted volume ${claim.id}`, sim.record(claim.id), undefined);
+  claim.end();
+}
+
+/** A new volume begins with a snapshot of this one, or with its present content. */
+async function clone(sim: Sim, from: Claim): Promise<void> {
+  const names = [...from.snapshots.keys()].filter((name) => !isForBackup(name));
+  const name = names.length > 0 && sim.prng.chance(0.6) ? sim.pick(names) : undefined;
+  const bytes = Math.max(CSI_BYTES_MIN, from.bytes);
+  const claim = new Claim(sim, { id: `pvc-${sim.next()}`, isBlock: from.isBlock, bytes });
+  const close = from.ledger.openWindow();
+  const volumeContentSource = {
+    snapshot: name === undefined ? null : { snapshotId: `${from.id}@${name}` },
+    volume: name === undefined ? { volumeId: from.id } : null,
+  };
+  const isWanted = (): boolean => {
+    if (name !== undefined) return !isLost(sim, from, name);
+    return sim.record(from.id)!.snapshots.every(({ id, nodes }) => !id.endsWith(claim.id) || nodes?.length !== 0);
+  };
+  const isMade = await sim.retry(
+    () => sim.impatient(createByCsi(sim, claim, { volumeContentSource })).then(() => true),
+    isWanted,
+  );
+  const window = close();
+  if (isMade === undefined) return await deleteClaim(sim, claim);
+  claim.ledger.contents = name === undefined ? window : from.snapshots.get(name)!.contents;
+  claim.isReady = true;
+  claim.wantedOn = sim.pick(sim.nodes).name;
+}
+
+/** A new volume is filled from a backup. An attempt may break off, and the next one has other content. */
+async function fill(sim: Sim): Promise<void> {
+  const regions = Math.min(sim.setup.regions, 4);
+  const claim = new Claim(sim, { id: `pvc-${sim.next()}`, isBlock: true, bytes: regions * REGION_BYTES });
+  let breaks = sim.prng.chance(0.5);
+  await sim.retry(async () => {
+    const contents: Contents = new Map();
+    const isBroken = breaks;
+    breaks = false;
+    async function* pieces(): AsyncGenerator<Piece> {
+      for (let page = 1 + sim.prng.below(100); page < regions * REGION_PAGES; page += 1 + sim.prng.below(150)) {
+        contents.set(page, [sim.next()]);
+        yield await Promise.resolve({ offset: page * PAGE_BYTES, bytes: pagesOf(page, 1, contents.get(page)![0]!) });
+      }
+      if (isBroken) yield { offset: 1, bytes: Buffer.alloc(PAGE_BYTES, 1) };
+    }
+    const volume = { id: claim.id, bytes: claim.bytes, copies: sim.setup.copies };
+    // An attempt whose answer was lost may have succeeded.
+    if (sim.record(claim.id)?.formatted === true) return;
+    try {
+      await sim.server().inNode(({ content }) => content.fill(volume, pieces()));
+      sim.expect(!isBroken, `${claim.id} has taken a piece that is not aligned`);
+    } finally {
+      await sim.sleep(sim.isCalm ? 0 : 40_000);
+      if (contents.size > 0) claim.ledger.contents = contents;
+    }
+  });
+  claim.isReady = true;
+  if (sim.prng.chance(0.7)) claim.wantedOn = sim.pick(sim.nodes).name;
+}
+
+export async function grow(sim: Sim, claim: Claim): Promise<void> {
+  const { id } = claim;
+  const bytes = claim.bytes + REGION_BYTES;
+  await sim.retry(async () => {
+    const record = sim.record(id)!;
+    if (bytes < CSI_BYTES_MIN)
+      return await sim.controller.answer('n1', {
+        change: { id, revision: record.revision!, to: { ...record, bytes } },
+      });
+    return await sim
+      .server()
+      .call('Controller/ControllerExpandVolume', { volumeId: id, capacityRange: rangeOf(bytes) });
+  });
+  claim.bytes = bytes;
+}
+
+/** The cluster refuses an order that is not safe. The administrator then gives up. */
+export async function order(sim: Sim, { id }: Claim, what: { add: string } | { remove: string }): Promise<void> {
+  await sim.controller.order(id, what).catch((error: unknown) => {
+    if (!isFault(error, 'VOLUME_COPIES')) sim.failed(error);
+  });
+}
+
+export function upgrade(sim: Sim): void {
+  const node = sim.pick(sim.nodes);
+  if (node.running === undefined) return;
+  node.stop();
+  node.release += 1;
+  node.start();
+}
+
+const snapshotOf = (sim: Sim, { snapshots }: Claim): string | undefined =>
+  snapshots.size === 0 ? undefined : sim.pick([...snapshots.keys()]);
+
+/** Those that change what a claim has wait for each other. */
+export const EXCLUSIVE: readonly Action[] = ['snapshot', 'drop-snapshot', 'clone', 'grow', 'delete'];
+
+export const ACT: Record<Action, (sim: Sim, claim: Claim) => Promise<void> | void> = {
+  'move-pod': (sim, claim) => void (claim.wantedOn = sim.pick(sim.nodes).name),
+  'stop-pod': (_sim, claim) => (claim.wantedOn = undefined),
+  burst: (_sim, { pod }) => pod?.burst(),
+  async discard(sim, { pod }) {
+    const pages = (pod?.device.bytes ?? 0) / PAGE_BYTES;
+    const first = sim.pick([1, REGION_PAGES]);
+    await pod?.write(first, Math.min(pages - first, sim.pick([1, 2]) * REGION_PAGES), 0);
+  },
+  snapshot: (sim, claim) => (claim.snapshots.size < SNAPSHOTS_MAX ? takeSnapshot(sim, claim) : undefined),
+  async 'drop-snapshot'(sim, claim) {
+    const name = snapshotOf(sim, claim);
+    if (name !== undefined) await dropSnapshot(sim, claim, name);
+  },
+  async 'read-snapshot'(sim, claim) {
+    const name = snapshotOf(sim, claim);
+    if (name !== undefined)
+      await readSnapshot(sim, { claim, name, node: sim.server() }).catch((error: unknown) => sim.failed(error));
+  },
+  clone: (sim, claim) => (sim.claims.size < CLAIMS_MAX ? clone(sim, claim) : undefined),
+  fill: (sim) => (sim.claims.size < CLAIMS_MAX ? fill(sim) : undefined),
+  grow,
+  'add-copy': (sim, claim) => order(sim, claim, { add: sim.prng.chance(0.5) ? '' : sim.pick(sim.nodes).name }),
+  'remove-copy': (sim, claim) => order(sim, claim, { remove: sim.pick(sim.record(claim.id)!.copies).node }),
+  delete: (sim, claim) => (sim.claims.size > 1 ? deleteClaim(sim, claim) : undefined),
+  upgrade,
+};

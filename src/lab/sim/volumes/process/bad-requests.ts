@@ -1,0 +1,163 @@
+/** Requests that must be refused, and must change nothing: from confused callers, and from an agent that exceeds its rights. */
+import { isFault, messageOf } from '#src/base/fault.ts';
+import type { CsiRequest } from '#src/volumes/process/csi-calls.ts';
+import { Links } from '#src/volumes/process/links.ts';
+import type { VolumeRecord } from '#src/volumes/record.ts';
+import type { Question } from '#src/volumes/records/messages.ts';
+import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
+import { takeSnapshot } from './actions.ts';
+import type { Claim, Sim } from './claim.ts';
+import { Life } from './network.ts';
+
+export async function refused(sim: Sim, what: string, code: string, work: Promise<unknown>): Promise<void> {
+  const outcome = await work.then(
+    () => 'success',
+    (error: unknown) => (isFault(error) ? error.code : messageOf(error)),
+  );
+  sim.expectEqual(`the outcome of ${what}`, outcome, code);
+}
+
+/** The claim's Pod runs on n1. */
+export async function badRequests(sim: Sim, claim: Claim): Promise<void> {
+  await badCalls(sim, claim);
+  await badChanges(sim, claim);
+  if (sim.setup.agents > 0) await exceedRights(sim, claim, sim.nodes.at(-1)!.name);
+}
+
+async function badCalls(sim: Sim, { id: volumeId, capability }: Claim): Promise<void> {
+  const mount = (fsType: string, mode = 1, mountFlags: string[] = []): Partial<CsiRequest> => ({
+    volumeCapabilities: [{ block: null, mount: { fsType, mountFlags }, accessMode: { mode } }],
+  });
+  const size = (requiredBytes: number, limitBytes = 0): Partial<CsiRequest> => ({
+    capacityRange: { requiredBytes, limitBytes },
+  });
+  const from = (id: string, snapshotId?: string): Partial<CsiRequest> => ({
+    volumeContentSource: snapshotId
+      ? { snapshot: { snapshotId }, volume: null }
+      : { snapshot: null, volume: { volumeId: id } },
+  });
+  const creations: [string, Partial<CsiRequest>][] = [
+    ...['0', '4', '1.5'].map((copies): [string, Partial<CsiRequest>] => [
+      'VOLUME_ARGUMENT',
+      { parameters: { copies } },
+    ]),
+    ['VOLUME_ARGUMENT', { parameters: { replicas: '2' } }],
+    ['VOLUME_ARGUMENT', mount('vfat')],
+    ['VOLUME_ARGUMENT', mount('xfs')],
+    ['VOLUME_ARGUMENT', { ...mount('xfs', 5), ...size(512 * REGION_BYTES) }],
+    ['VOLUME_ARGUMENT', mount('ext4', 5, ['discard'])],
+    ['VOLUME_ARGUMENT', { volumeCapabilities: [{ block: {}, mount: null, accessMode: { mode: 5 } }] }],
+    ['VOLUME_ARGUMENT', size(1, REGION_BYTES)],
+    ['VOLUME_ARGUMENT', { ...from(volumeId), ...size(1) }],
+    ['VOLUME_UNKNOWN', from('missing')],
+    ['VOLUME_UNKNOWN', from(volumeId, `${volumeId}@missing`)],
+    ['VOLUME_REFUSED', size(2 ** 40)],
+    ['VOLUME_REFUSED', { name: 'a/b' }],
+  ];
+  for (const [code, request] of creations) {
+    const call = sim.server().call('Controller/CreateVolume', { name: 'bad', ...size(REGION_BYTES), ...request });
+    await refused(sim, `CreateVolume ${JSON.stringify(request)}`, code, call);
+  }
+  const paths = { stagingTargetPath: '/staging/bad', targetPath: '/pods/bad', volumeCapability: capability };
+  const calls: [string, string, Partial<CsiRequest>][] = [
+    ['VOLUME_IN_USE', 'Controller/ControllerPublishVolume', { volumeId, nodeId: 'n2' }],
+    ['VOLUME_IN_USE', 'Node/NodeStageVolume', { volumeId, ...paths }],
+    ['VOLUME_UNSTAGED', 'Node/NodePublishVolume', { volumeId, ...paths }],
+    ['VOLUME_UNKNOWN', 'Node/NodeStageVolume', { volumeId: 'missing', ...paths }],
+    ['VOLUME_ARGUMENT', 'Controller/CreateSnapshot', { sourceVolumeId: volumeId, parameters: { fast: 'yes' } }],
+    ['VOLUME_UNKNOWN', 'Controller/CreateSnapshot', { sourceVolumeId: 'missing', name: 'bad' }],
+    // These are repeated calls, or come too late.
+    ['success', 'Controller/ControllerUnpublishVolume', { volumeId, nodeId: 'n2' }],
+    ['success', 'Controller/ControllerUnpublishVolume', { volumeId: 'missing', nodeId: 'n2' }],
+    ['success', 'Controller/DeleteVolume', { volumeId: 'missing' }],
+    ['success', 'Controller/DeleteSnapshot', { snapshotId: 'missing@missing' }],
+    ['success', 'Controller/DeleteSnapshot', { snapshotId: `${volumeId}@missing` }],
+  ];
+  for (const [code, name, request] of calls) await refused(sim, name, code, sim.node('n2').call(name, request));
+  async function* nothing(): AsyncGenerator<never> {}
+  const { bytes } = sim.record(volumeId)!;
+  const fill = sim.server().inNode(({ content }) => content.fill({ id: volumeId, bytes, copies: 1 }, nothing()));
+  await refused(sim, 'filling a volume that is in use', 'VOLUME_FILLED', fill);
+  const read = sim.server().inNode(({ content }) => Array.fromAsync(content.read({ volume: volumeId, name: 'none' })));
+  await refused(sim, 'reading a snapshot that does not exist', 'VOLUME_CUT', read);
+}
+
+type Change = (record: VolumeRecord) => Partial<VolumeRecord>;
+
+function changeOf(sim: Sim, id: string, change: Change): Question {
+  const record = sim.record(id)!;
+  return { change: { id, revision: record.revision!, to: { ...record, ...change(record) } } };
+}
+
+async function badChanges(sim: Sim, { id }: Claim): Promise<void> {
+  const changes: Change[] = [
+    () => ({ id: 'other' }),
+    ({ wanted }) => ({ wanted: wanted + 1 }),
+    () => ({ shared: true }),
+    () => ({ isFound: false }),
+    ({ bytes }) => ({ bytes: bytes - 1 }),
+    ({ bytes }) => ({ bytes: bytes + 0.5 }),
+    ({ generation }) => ({ generation: generation - 1 }),
+    ({ generation }) => ({ generation: generation + 2 }),
+    ({ generation }) => ({ generation: generation + 1, writer: 'n2' }),
+    () => ({ formatted: false }),
+    ({ copies }) => ({ copies: [...copies, { node: 'n9', state: 'whole' }] }),
+    ({ copies }) => ({ copies: copies.map((copy) => ({ ...copy, from: 'other' })) }),
+    ({ copies }) => ({ copies: copies.map((copy) => ({ ...copy, state: 'behind' })) }),
+  ];
+  for (const change of changes) {
+    const what = `the change ${JSON.stringify(change(sim.record(id)!))}`;
+    await refused(sim, what, 'VOLUME_CHANGE', sim.controller.answer('n1', changeOf(sim, id, change)));
+  }
+  const to = sim.record(id)!;
+  const stale = sim.controller.answer('n1', { change: { id, revision: to.revision! - 1, to } });
+  await refused(sim, 'a change of an older record', 'VOLUME_CHANGED', stale);
+  for (const wrong of [{ bytes: 0 }, { bytes: 0.5 }, { copies: 0 }, { copies: 4 }, { copies: 1.5 }]) {
+    const create = { id: 'bad', bytes: REGION_BYTES, copies: 1, ...wrong };
+    await refused(sim, `creating ${JSON.stringify(create)}`, 'VOLUME_CHANGE', sim.controller.answer('n1', { create }));
+  }
+}
+
+async function exceedRights(sim: Sim, claim: Claim, agent: string): Promise<void> {
+  const { id } = claim;
+  const questions: (() => Question)[] = [
+    () => ({ create: { id: 'bad', bytes: REGION_BYTES, copies: 1 } }),
+    () => ({ remove: id }),
+    () => ({ remove: 'unclaimed' }),
+    () => changeOf(sim, id, () => ({ isDeleted: true })),
+    () => changeOf(sim, id, () => ({ snapshots: [] })),
+    () => changeOf(sim, id, ({ generation }) => ({ generation: generation + 1, writer: agent })),
+  ];
+  for (const question of questions)
+    await refused(sim, `an agent's request`, 'VOLUME_RIGHTS', sim.controller.answer(agent, question()));
+  const { copies, generation } = sim.record(id)!;
+  if (copies.some(({ node }) => node === agent)) return;
+  await takeSnapshot(sim, claim, false);
+  const { node } = copies[0]!;
+  const life = new Life(agent, sim.world.clock());
+  const answers: string[] = [];
+  const ignore = (): void => undefined;
+  const links = new Links(
+    { clock: life.clock, network: sim.network.portFor(life) },
+    {
+      received: ignore,
+      answered: (_node, _id, { type }) => void answers.push(type),
+      opened: () => links.send(node, id, { type: 'hello', generation, session: 2 ** 50 }),
+      answererFor: () => async function* () {},
+      lost: ignore,
+      left: ignore,
+      asked: ignore,
+      filesAnswered: ignore,
+      log: ignore,
+    },
+  );
+  await links.listen({ ca: '', cert: agent, key: '' }, 0);
+  links.addresses = { [node]: sim.records.local().places.get(node)!.address! };
+  links.wanted = new Set([node]);
+  await sim.sleep(1000);
+  sim.expectEqual('the answers to an agent that opens the volume of another node', answers, ['refused']);
+  const of = { volume: id, name: [...claim.snapshots.keys()].at(-1) };
+  for (const asked of [{ read: of }, { make: of }, { look: of }, { fill: of }, { read: of, into: id }])
+    await refused(sim, `an agent's ${JSON.stringify(asked)}`, 'VOLUME_RIGHTS', links.askContent(node, asked).next());
+  life.end();
+}

@@ -1,0 +1,156 @@
+/** What must become true once the faults have ended, and what the disks must then hold. */
+import { awaitsVerification, isForBackup, snapshotsToKeep } from '#src/volumes/record.ts';
+import { lostWith } from '#src/volumes/records/reports.ts';
+import { dropSnapshot } from './actions.ts';
+import type { Claim, Sim } from './claim.ts';
+import { valueIn } from './ledger.ts';
+import { VOLUMES, type SimNode } from './node.ts';
+import { isLost, readSnapshot } from './snapshots.ts';
+
+/** Covers a writer's and a kubelet's timeouts, one after the other, and the pause between two repairs of an unused volume. */
+const HEAL_MS = 720_000;
+const CALM_MS = 90_000;
+const LOSSES = ['', 'the loss of', 'any node may be lost', 'any 2 nodes may be lost'];
+
+export const copyFolder = (id: string): string => `${VOLUMES}/copies/${id}`;
+
+/** Waits until `lacking` names nothing. */
+export async function until(sim: Sim, lacking: () => string | undefined, withinMs = CALM_MS): Promise<void> {
+  for (let waitedMs = 0, pauseMs = 100; ; waitedMs += pauseMs, pauseMs = Math.min(2 * pauseMs, 3000)) {
+    const what = lacking();
+    if (what === undefined) return;
+    if (waitedMs >= withinMs) sim.fail('liveness', `after ${withinMs / 1000} s ${what}`);
+    await sim.sleep(pauseMs);
+  }
+}
+
+/** Waits until all is in order, and checks it. No fault may be under way. */
+export async function settle(sim: Sim, isBusy = (): boolean => false): Promise<void> {
+  const claims = (): Claim[] => [...sim.claims.values()];
+  const lacking = (): string | undefined =>
+    claims()
+      .map((claim) => claim.isReady && lackingOf(sim, claim))
+      .find((what) => typeof what === 'string') ??
+    (isBusy() ? 'an action has not ended' : undefined) ??
+    sim.nodes.map((node) => lackingOn(sim, node)).find((what) => what !== undefined);
+  for (let isProven = false; !isProven;) {
+    await until(sim, lacking, sim.isCalm ? CALM_MS : HEAL_MS);
+    // A Pod may not have noticed yet that its writer has ended.
+    const pods = claims().map((claim) => claim.pod);
+    for (const claim of claims()) claim.isPaused = true;
+    await until(sim, () => (pods.some((pod) => pod?.isIdle === false) ? 'a Pod waits for a request' : undefined));
+    for (const pod of pods) await pod?.readAll();
+    for (const pod of pods) await pod?.device.writeBack?.();
+    isProven = claims().every(({ pod }, at) => pod === pods[at]) && lacking() === undefined;
+    if (isProven) for (const claim of claims()) checkCopies(sim, claim);
+    for (const claim of claims()) claim.isPaused = false;
+  }
+  for (const claim of claims()) await checkSnapshots(sim, claim);
+  sim.isCalm = true;
+  sim.isHarmed = false;
+  sim.mayLoseSnapshots = false;
+}
+
+function lackingOf(sim: Sim, claim: Claim): string | undefined {
+  const { id, wantedOn } = claim;
+  const [record, view] = [sim.record(id), sim.view(id)];
+  if (record === undefined || view === undefined) return `${id} has no record`;
+  const shown = (what: string): string => `${id} ${what}: ${JSON.stringify(view)}`;
+  if (!claim.isSettled) return shown(`is not mounted on ${wantedOn ?? 'no node'} alone`);
+  if (record.writer !== wantedOn) return shown(`has the writer ${record.writer}`);
+  if (record.cluster !== sim.clusterId) return shown('is not compared with its copies');
+  if (record.copies.length < Math.min(record.wanted, sim.nodes.length)) return shown('lacks a copy');
+  for (const copy of view.copies) {
+    const { node, state, isThere, lastSnapshots: _last, ...troubles } = copy;
+    if (state !== 'whole' || !isThere || Object.keys(troubles).length > 0) return shown(`is not in order on ${node}`);
+  }
+  if (record.copies.some(({ state, isEmpty }) => state !== 'whole' || isEmpty)) return shown('has an outdated record');
+  if (view.undecided !== undefined || view.isUnmounted !== undefined) return shown('is not in order');
+  if (view.mismatch !== undefined) sim.fail('diverged', shown('has copies that differ'));
+  if (awaitsVerification(record)) return shown('is not verified');
+  if (record.discarded !== undefined) return shown('still has a discarded copy');
+  const unknown = record.snapshots.find((one) => !claim.snapshots.has(one.id));
+  if (unknown !== undefined) return `${id} has the snapshot ${unknown.id}, which nobody wants`;
+  for (const { node } of record.copies) {
+    const { disk, running } = sim.node(node);
+    const held = running!.client.room().states[id]?.copy?.cuts ?? [];
+    const wanted = record.snapshots.flatMap((one) => (one.nodes?.includes(node) ? [one.id] : []));
+    if (held.toSorted().join() !== wanted.toSorted().join())
+      return shown(`has the snapshots ${held.join()} on ${node}`);
+    // The newest one stays while older ones need it.
+    const folders = ['cuts', 'snapshots'].flatMap((name) => disk.namesIn(`${copyFolder(id)}/${name}`));
+    const isLeak = folders.length > wanted.length + Math.min(1, wanted.length);
+    if (isLeak && !sim.hasHadDiskFault) return `${node} keeps the files of deleted snapshots of ${id}`;
+  }
+  return undefined;
+}
+
+function lackingOn(sim: Sim, { name, running, process, release, kernel }: SimNode): string | undefined {
+  if (sim.claims.size === 0) return undefined;
+  if (running === undefined || process?.csi === undefined) return `${name} has no volume process`;
+  if (running.client.room().reportsCopies !== true) return `the process of ${name} is not of release ${release}`;
+  const [problem] = running.log.problems.list().filter(({ cause }) => !cause.includes('has ended'));
+  if (problem !== undefined) return `${name} has the problem '${problem.cause}'`;
+  const written = [...sim.claims.values()].filter(({ wantedOn }) => wantedOn === name);
+  const devices = [...kernel.devices.values()];
+  if (devices.length > written.length) return `${name} has ${devices.length} FUSE mounts`;
+  const peers = new Set(written.flatMap(({ id }) => sim.record(id)?.copies.map(({ node }) => node) ?? []));
+  peers.delete(name);
+  const links = sim.network.linksOf(name).length;
+  return links === peers.size ? undefined : `${name} has ${links} links to ${peers.size} nodes with copies`;
+}
+
+/** In-sync copies are equal, and hold what was flushed. */
+function checkCopies(sim: Sim, claim: Claim): void {
+  const { id, ledger, pod } = claim;
+  const record = sim.record(id)!;
+  const files = record.copies.map(({ node }) => ({ node, file: sim.node(node).disk.fileAt(`${copyFolder(id)}/data`) }));
+  const pages = new Set([...ledger.pages, ...files.flatMap(({ file }) => [...(file?.pages.keys() ?? [])])]);
+  pages.delete(0);
+  for (const page of pages) {
+    const possible = ledger.possible(page);
+    const values = files.map(({ file }) => valueIn(page, file?.pages.get(page)));
+    const text = (): string => files.map(({ node }, at) => `${values[at]} on ${node}`).join(', ');
+    if (!values.every((value) => possible.includes(value)))
+      sim.fail('lost', `page ${page} of ${id} is ${text()}, and not ${possible.join(' or ')}`);
+    // After the crash of a writer, the next one makes the copies equal.
+    else if (pod !== undefined && values.some((value) => value !== values[0]))
+      sim.fail('diverged', `page ${page} of ${id} is ${text()}`);
+  }
+  const view = sim.view(id)!;
+  sim.expectEqual(`the size of ${id}`, view.bytes, claim.bytes);
+  sim.expectEqual(`the writer of ${id}`, view.writer, claim.wantedOn);
+  sim.expectEqual(`the number of snapshots of ${id}`, view.snapshots, record.snapshots.length || undefined);
+  sim.expect(view.loss.startsWith(LOSSES[files.length]!), `with ${files.length} copies of ${id}: '${view.loss}'`);
+  for (const { name } of sim.nodes) {
+    const isOnly = files.length === 1 && files[0]!.node === name;
+    const aside = view.setAside?.some(({ node }) => node === name) === true ? 1 : 0;
+    const losses = aside + (isOnly ? 1 + snapshotsToKeep(record).length : 0);
+    sim.expectEqual(`the number of losses without ${name}`, lostWith(name, view).length, losses);
+  }
+  if (sim.isCalm && pod !== undefined)
+    sim.expectEqual(`the number of writes to ${id} that hold memory`, pod.device.file?.lent.size, 0);
+}
+
+/** Each snapshot is read whole on one node, and as differences on another. */
+async function checkSnapshots(sim: Sim, claim: Claim): Promise<void> {
+  const lost = [...claim.snapshots.keys()].filter((name) => isLost(sim, claim, name));
+  const shown = lost.filter((name) => !isForBackup(name));
+  sim.expectEqual('the lost snapshots', (sim.view(claim.id)!.lostSnapshots ?? []).toSorted(), shown.toSorted());
+  for (const name of lost) await dropSnapshot(sim, claim, name);
+  const names = [...claim.snapshots].toSorted(([, a], [, b]) => a.order - b.order).map(([name]) => name);
+  const holders = sim.record(claim.id)!.copies.map(({ node }) => sim.node(node));
+  for (const [at, name] of names.entries()) {
+    for (const node of new Set([...holders, sim.server()])) {
+      if (sim.isAgent(node.name) && !holders.includes(node)) continue;
+      const isFirst = node === holders[0] || at === 0;
+      await readSnapshot(sim, { claim, name, node, since: isFirst ? undefined : sim.pick(names.slice(0, at)) });
+    }
+  }
+  const { entries } = await sim
+    .server()
+    .call<{ entries: { snapshot: { readyToUse: boolean } }[] }>('Controller/ListSnapshots', {
+      sourceVolumeId: claim.id,
+    });
+  sim.expectEqual('the ready snapshots', entries.filter(({ snapshot }) => snapshot.readyToUse).length, names.length);
+}

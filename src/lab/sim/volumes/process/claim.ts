@@ -1,0 +1,197 @@
+/** A volume as Kubernetes uses it: the attacher and the kubelets call CSI until its Pod runs where it is wanted. */
+import { createLoop } from '#src/base/loop.ts';
+import type { CsiRequest } from '#src/volumes/process/csi-calls.ts';
+import type { SimCluster } from './cluster.ts';
+import type { SimKernel } from './kernel.ts';
+import { Ledger, type Contents } from './ledger.ts';
+import type { SimNode } from './node.ts';
+import { Pod } from './pod.ts';
+
+const LOOK_MS = 400;
+/** The attacher detaches a volume from a node that does not answer after this time. */
+const FORCE_MS = 4000;
+
+export interface TakenSnapshot {
+  /** What it may hold. After its first read, exactly what it holds. */
+  contents: Contents;
+  /** Snapshots of one volume are taken in this order. */
+  order: number;
+}
+
+/** A kubelet's state for one volume. It is stored, so it outlives a power cut. */
+interface Kubelet {
+  /** What it last heard from the cluster. */
+  wants: boolean;
+  /** It has called NodeStageVolume, whatever the outcome, and no NodeUnstageVolume has succeeded since. */
+  mayBeStaged: boolean;
+  isBusy: boolean;
+  pod?: Pod | undefined;
+}
+
+export type Sim = SimCluster<Claim>;
+
+export class Claim {
+  readonly id: string;
+  readonly isBlock: boolean;
+  readonly ledger = new Ledger();
+  readonly snapshots = new Map<string, TakenSnapshot>();
+  /** The volume exists and has its first content. */
+  isReady = false;
+  /** The size that was asked for. */
+  bytes: number;
+  wantedOn: string | undefined;
+  attachedTo: string | undefined;
+  /** The Pod sends no requests. */
+  isPaused = false;
+  /** No kubelet calls the volume process. */
+  isKubeletAway = false;
+  /** An action is under way that must not overlap with others of its kind (actions.ts). */
+  isChanging = false;
+  isDeleting = false;
+  readonly #sim: Sim;
+  readonly #kubelets = new Map<SimNode, Kubelet>();
+  readonly #loop;
+  #newest: Pod | undefined;
+  #isPublished = false;
+  #isAttaching = false;
+  #unansweredMs = 0;
+
+  constructor(sim: Sim, { id, isBlock, bytes }: { id: string; isBlock: boolean; bytes: number }) {
+    this.#sim = sim;
+    this.id = id;
+    this.isBlock = isBlock;
+    this.bytes = bytes;
+    for (const node of sim.nodes) this.#kubelets.set(node, { wants: false, mayBeStaged: false, isBusy: false });
+    this.#loop = createLoop({ clock: sim.outside.clock, pauseMs: LOOK_MS, look: () => this.#look() });
+    this.#loop.start();
+    sim.claims.set(id, this);
+  }
+
+  end(): void {
+    this.#loop.stop();
+    this.#sim.claims.delete(this.id);
+  }
+
+  /** The kubelet's state went back with its machine, to a time when it may have had the volume. */
+  rollBack(node: SimNode): void {
+    this.#kubelets.get(node)!.mayBeStaged = true;
+  }
+
+  /** The Pod that runs where it is wanted. */
+  get pod(): Pod | undefined {
+    const pod = this.wantedOn === undefined ? undefined : this.#kubelets.get(this.#sim.node(this.wantedOn))!.pod;
+    return pod?.hasCrashed === false && !pod.isReplaced ? pod : undefined;
+  }
+
+  /** Nothing is left to attach, mount or unmount. */
+  get isSettled(): boolean {
+    const isDone = ([{ name }, { mayBeStaged, isBusy }]: [SimNode, Kubelet]): boolean =>
+      !isBusy && (name === this.wantedOn ? this.pod?.device.bytes === this.bytes : !mayBeStaged);
+    return this.attachedTo === this.wantedOn && !this.#isAttaching && [...this.#kubelets].every(isDone);
+  }
+
+  get capability(): NonNullable<CsiRequest['volumeCapability']> {
+    const mount = this.isBlock ? null : { fsType: '', mountFlags: [] };
+    return { block: this.isBlock ? {} : null, mount, accessMode: { mode: 1 } };
+  }
+
+  #look(): void {
+    if (!this.isReady || this.isKubeletAway) return;
+    if (!this.#isAttaching) this.#attach();
+    for (const [node, kubelet] of this.#kubelets) {
+      if (this.#sim.reaches(node.name))
+        kubelet.wants = this.wantedOn === node.name && this.attachedTo === node.name && this.#isPublished;
+      if (kubelet.isBusy || node.running === undefined) continue;
+      const work = this.#next(node, kubelet);
+      if (work === undefined) continue;
+      kubelet.isBusy = true;
+      this.#run(work, () => (kubelet.isBusy = false));
+    }
+  }
+
+  #run(work: Promise<unknown>, ended: () => void): void {
+    void work
+      .then(
+        () => this.#loop.soon(1),
+        (error: unknown) => (this.#sim.failed(error), this.#sim.sleep(1000)),
+      )
+      .then(ended);
+  }
+
+  #attach(): void {
+    const { id: volumeId, wantedOn, attachedTo } = this;
+    const sim = this.#sim;
+    let work: Promise<unknown>;
+    if (attachedTo !== undefined && attachedTo !== wantedOn) {
+      this.#isPublished = false;
+      this.#unansweredMs = sim.reaches(attachedTo) ? 0 : this.#unansweredMs + LOOK_MS;
+      const { mayBeStaged, wants } = this.#kubelets.get(sim.node(attachedTo))!;
+      if ((mayBeStaged || wants) && this.#unansweredMs < FORCE_MS) return;
+      const call = sim.server().call('Controller/ControllerUnpublishVolume', { volumeId, nodeId: attachedTo });
+      work = call.then(() => (this.attachedTo = undefined));
+    } else if (wantedOn !== undefined && !this.#isPublished) {
+      this.attachedTo = wantedOn;
+      const call = sim.server().call('Controller/ControllerPublishVolume', { volumeId, nodeId: wantedOn });
+      work = call.then(() => (this.#isPublished = true));
+    } else return;
+    this.#isAttaching = true;
+    this.#run(work, () => (this.#isAttaching = false));
+  }
+
+  /** Starts the kubelet's next piece of work, if it has one. */
+  #next(node: SimNode, kubelet: Kubelet): Promise<unknown> | undefined {
+    const { pod, wants, mayBeStaged } = kubelet;
+    if (!wants) return mayBeStaged ? this.#unmount(node, kubelet) : undefined;
+    if (pod === undefined) return this.#mount(node, kubelet);
+    const mount = node.kernel.mounts.get(this.#paths.targetPath);
+    // The volume process unmounts a file system that has failed. A Pod that got an error from a block device is replaced.
+    if (mount?.device !== pod.device || pod.device.isAborted) return this.#mount(node, kubelet);
+    if (pod.hasCrashed && this.isBlock) return this.#unmount(node, kubelet);
+    if (pod.device.bytes >= this.bytes) return undefined;
+    const capacityRange = { requiredBytes: this.bytes, limitBytes: 0 };
+    return node.call('Node/NodeExpandVolume', { volumeId: this.id, capacityRange });
+  }
+
+  get #paths(): Pick<CsiRequest, 'volumeId' | 'stagingTargetPath' | 'targetPath'> {
+    return { volumeId: this.id, stagingTargetPath: `/staging/${this.id}`, targetPath: `/pods/${this.id}` };
+  }
+
+  async #mount(node: SimNode, kubelet: Kubelet): Promise<void> {
+    const request = { ...this.#paths, volumeCapability: this.capability };
+    const { kernel } = node;
+    kubelet.pod?.stop();
+    kubelet.pod = undefined;
+    kubelet.mayBeStaged = true;
+    await node.call('Node/NodeStageVolume', request);
+    await node.call('Node/NodePublishVolume', request);
+    const mount = kernel.mounts.get(request.targetPath);
+    if (this.#sim.isCalm) this.#sim.expect(mount?.isReadOnly === false, `${this.id} is published, and not writable`);
+    if (mount === undefined || mount.device.isAborted || mount.device.hasFailed) return;
+    // The attacher may have given the volume to another node during these calls.
+    if (this.attachedTo !== node.name) return;
+    if (this.#newest !== undefined) this.#newest.isReplaced = true;
+    kubelet.pod = this.#newest = new Pod(this.#sim, this, { node: node.name, device: mount.device });
+    // A kubelet repeats these calls after its own restart. They must change nothing.
+    if (this.#sim.prng.chance(0.3)) await node.call('Node/NodeStageVolume', request);
+  }
+
+  async #unmount(node: SimNode, kubelet: Kubelet): Promise<void> {
+    const { pod } = kubelet;
+    const { kernel } = node;
+    pod?.stop();
+    while (pod?.isIdle === false) await this.#sim.sleep(100);
+    kubelet.pod = undefined;
+    const writeBacks = pod?.writeBacks;
+    await node.call('Node/NodeUnpublishVolume', this.#paths);
+    await node.call('Node/NodeUnstageVolume', this.#paths);
+    kubelet.mayBeStaged = false;
+    this.#checkUnmounted(kernel);
+    if (this.#sim.isCalm && pod !== undefined)
+      this.#sim.expect(pod.writeBacks !== writeBacks, `${this.id} was unmounted without a sync`);
+  }
+
+  #checkUnmounted({ mounts }: SimKernel): void {
+    const { stagingTargetPath, targetPath } = this.#paths;
+    this.#sim.expect(!mounts.has(stagingTargetPath) && !mounts.has(targetPath), `${this.id} is unstaged, and mounted`);
+  }
+}

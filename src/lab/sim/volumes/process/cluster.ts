@@ -1,0 +1,295 @@
+/**
+ * Machines with real volume processes (node.ts) around the real records and their controller. The store commits after a short delay:
+ * consensus has worlds of its own.
+ * Read next: claim.ts (a volume in use), actions.ts and stories.ts (what happens), checks.ts (what must hold).
+ */
+import { Fault, messageOf } from '#src/base/fault.ts';
+import { createLoop, pause } from '#src/base/loop.ts';
+import type { LogFields } from '#src/base/ports/log.ts';
+import type { VolumeRecord, VolumeView } from '#src/volumes/record.ts';
+import { createVolumesController, type VolumesController } from '#src/volumes/records/controller.ts';
+import { UNUSED, type Room, type VolumesCluster } from '#src/volumes/records/messages.ts';
+import { REPLACE_MS } from '#src/volumes/records/placement.ts';
+import { createVolumeRecords, type VolumeRecords } from '#src/volumes/records/records.ts';
+import { viewOf } from '#src/volumes/records/reports.ts';
+import { createWorld } from '../../clock.ts';
+import { HostedStage, type SimHost } from '../../engine.ts';
+import type { Violation } from '../../history.ts';
+import { createSimLog } from '../../log.ts';
+import { createPrng, type Prng } from '../../random.ts';
+import { CommittedLog, type Entry } from '../../search/federation/log.ts';
+import type { KernelEvents } from './kernel.ts';
+import type { Ledger } from './ledger.ts';
+import { Life, SimVolumeNetwork, viaJson } from './network.ts';
+import { SimNode } from './node.ts';
+import type { ProcessSetup } from './setup.ts';
+
+const MEND_MS = 10_000;
+/** A request to a cluster that cannot be reached fails after this time. */
+const UNREACHABLE_MS = 2000;
+/** The texts of errors that only a mistake in the code causes. Such an error may have been caught and logged. */
+const MISTAKE = /invariant:|Cannot (read|set|destructure)|is not (a function|iterable)|out of (range|bounds)/;
+
+/** What the cluster and a Pod know of a claim (claim.ts). */
+export interface ClaimState {
+  readonly id: string;
+  readonly ledger: Ledger;
+  readonly attachedTo: string | undefined;
+  readonly isPaused: boolean;
+}
+
+export class SimCluster<Claim extends ClaimState = ClaimState> extends HostedStage {
+  readonly world = createWorld();
+  readonly setup: ProcessSetup;
+  readonly prng: Prng;
+  readonly network: SimVolumeNetwork;
+  readonly nodes: SimNode[];
+  readonly claims = new Map<string, Claim>();
+  /** The process of the users and of Kubernetes' own parts. Nothing cuts it off. */
+  readonly outside = new Life('', this.world.clock());
+  /** Nodes that reach neither the cluster nor other nodes; only the cluster; only other nodes. */
+  readonly cutOff = { all: new Set<string>(), links: new Set<string>(), cluster: new Set<string>() };
+  /** Nodes that count as away for so long that their copies are replaced. */
+  readonly longAway = new Set<string>();
+  /** The chance that a change of a record is stored and its answer lost. */
+  lostAnswerChance = 0;
+  /** No fault has happened since everything was last found in order, so no request of a Pod may fail. */
+  isCalm = true;
+  /** Disks have failed or lost files since then, so snapshots may be lost. */
+  mayLoseSnapshots = false;
+  /** A copy was damaged behind the back of its process, and is not repaired yet. */
+  isHarmed = false;
+  /** A disk has failed in this run. Files that could not be deleted then stay until their copy is opened again. */
+  hasHadDiskFault = false;
+  clusterId = 'cluster-1';
+  records!: VolumeRecords;
+  controller!: VolumesController;
+  trace: ((line: string) => void) | undefined;
+  readonly kernelEvents: KernelEvents = {
+    formats: (id) => {
+      if (this.claims.get(id)?.ledger.hasFlushed === true) this.fail('lost', `${id} has data, and is formatted again`);
+    },
+    exposed: (path) => {
+      if (this.isCalm) this.fail('lost', `${path} is unmounted, and not blocked`);
+    },
+  };
+  #log!: CommittedLog;
+  #leader: Life | undefined;
+  #mark: { revision: number; text: string | undefined } | undefined;
+  #counter = 0;
+
+  constructor(host: SimHost, setup: ProcessSetup) {
+    super(host);
+    this.setup = setup;
+    this.prng = createPrng(setup.seed, 'volume process');
+    this.network = new SimVolumeNetwork(this.world, this.prng.fork('network'), (node) => this.isAgent(node));
+    const isCut = (node: string): boolean => this.cutOff.all.has(node) || this.cutOff.links.has(node);
+    this.network.isCut = (from, to) => from !== to && from !== '' && to !== '' && (isCut(from) || isCut(to));
+    this.nodes = Array.from({ length: setup.nodes }, (_, at) => {
+      const node = new SimNode(this, `n${at + 1}`, this.prng.fork(`n${at + 1}`));
+      node.disk.isQuick = this.prng.chance(0.6);
+      node.disk.canPunch = this.prng.chance(0.85);
+      return node;
+    });
+    this.#lead([]);
+    for (const node of this.nodes) node.start();
+  }
+
+  protected check(): void {}
+
+  fail(kind: Violation['kind'], message: string): void {
+    this.report({ kind, message });
+  }
+
+  expect(holds: boolean, message: string): void {
+    if (!holds) this.fail('answer', message);
+  }
+
+  expectEqual(what: string, found: unknown, wanted: unknown): void {
+    const [is, should] = [JSON.stringify(found), JSON.stringify(wanted)];
+    this.expect(is === should, `${what} is ${is}, and should be ${should}`);
+  }
+
+  logged(node: string, message: string, fields: LogFields = {}): void {
+    const line = `${node}: ${message} ${Object.values(fields).join(' ')}`;
+    this.trace?.(line);
+    if (MISTAKE.test(line)) this.fail('mistake', line);
+  }
+
+  /** A number that is used once in a run. */
+  next(): number {
+    return (this.#counter += 1);
+  }
+
+  pick<T>(values: readonly T[]): T {
+    return values[this.prng.below(values.length)]!;
+  }
+
+  node(name: string): SimNode {
+    return this.nodes.find((node) => node.name === name)!;
+  }
+
+  /** The last nodes are agents. */
+  isAgent(node: string): boolean {
+    return Number(node.slice(1)) > this.setup.nodes - this.setup.agents;
+  }
+
+  /** A node on which the cluster's own work on volumes runs; one that is up, if there is one. */
+  server(): SimNode {
+    const servers = this.nodes.filter(({ name }) => !this.isAgent(name));
+    const up = servers.filter((node) => node.process?.csi !== undefined && this.reaches(node.name));
+    return this.pick(up.length > 0 ? up : servers);
+  }
+
+  /** The node is running and reaches the cluster. */
+  reaches(name: string): boolean {
+    return this.node(name).running !== undefined && !this.cutOff.all.has(name) && !this.cutOff.cluster.has(name);
+  }
+
+  record(id: string): VolumeRecord | undefined {
+    return this.records.localRecord(id);
+  }
+
+  /** What `kontiki volume` shows. */
+  view(id: string): VolumeView | undefined {
+    const record = this.record(id);
+    const there = this.nodes.filter(({ name }) => this.reaches(name));
+    return record && viewOf(record, new Map(there.map((node) => [node.name, this.#room(node)])), this.clusterId);
+  }
+
+  sleep(ms: number): Promise<void> {
+    return pause(this.outside.clock, ms);
+  }
+
+  /** Repeats work until it succeeds, as Kubernetes' controllers do, or is no longer wanted. */
+  async retry<T>(work: () => Promise<T>, isWanted = (): boolean => true): Promise<T | undefined> {
+    for (let pauseMs = 100; isWanted(); pauseMs = Math.min(2 * pauseMs, 3000)) {
+      try {
+        return await work();
+      } catch (error) {
+        this.failed(error);
+      }
+      await this.sleep(pauseMs);
+    }
+    return undefined;
+  }
+
+  /** The caller of a slow call gives up, and the call continues. */
+  async impatient<T>(call: Promise<T>): Promise<T> {
+    const late = this.sleep(this.pick([30, 3000, 120_000])).then(() => {
+      throw new Fault('CSI_TIMEOUT', 'the call takes too long', 'later');
+    });
+    return await Promise.race([call, late]);
+  }
+
+  /** A call has failed. Only faults and the errors of the system may reach a caller. */
+  failed(error: unknown): void {
+    if (error instanceof Error && 'code' in error) this.logged('caller', error.message);
+    else this.fail('mistake', (error instanceof Error && error.stack) || messageOf(error));
+  }
+
+  /** The log of the store so far, for `restore`. */
+  backup(): Entry[] {
+    return [...this.#log.entries];
+  }
+
+  /** The cluster continues from an older state, under a new id. Running nodes restart; their volume processes continue. */
+  restore(entries: readonly Entry[]): void {
+    const running = this.nodes.filter((node) => node.running !== undefined);
+    for (const node of running) node.stop();
+    this.clusterId = `cluster-${this.next() + 1}`;
+    this.#lead(entries);
+    for (const node of running) node.start();
+  }
+
+  /** The cluster, as the node with this process asks it. */
+  clusterFor(life: Life): VolumesCluster {
+    const { node, clock } = life;
+    let mark: string | undefined;
+    const mustReach = async (): Promise<void> => {
+      if (this.reaches(node)) return;
+      await pause(clock, UNREACHABLE_MS);
+      throw new Fault('REPLICA_NO_LEADER', 'the cluster does not answer', 'later');
+    };
+    return {
+      mark: () => (mark = this.reaches(node) ? this.#markNow() : mark),
+      ask: async (question) => {
+        await mustReach();
+        const answer = await this.network.call(life, this.#leader, () => this.controller.answer(node, question));
+        await mustReach();
+        return viaJson(answer);
+      },
+    };
+  }
+
+  /** As src/node/volumes.ts has it. */
+  #markNow(): string | undefined {
+    const revision = 2 * this.#log.store.revision + Math.min(1, this.claims.size);
+    if (this.#mark?.revision !== revision) {
+      const { mark, records, places } = this.records.local();
+      const hasProcesses = [...places.values()].some(({ address }) => address !== undefined);
+      const text = records.length + this.claims.size > 0 ? mark : hasProcesses ? UNUSED : undefined;
+      this.#mark = { revision, text };
+    }
+    return this.#mark.text;
+  }
+
+  #room({ running }: SimNode): Room {
+    return viaJson(running!.client.room());
+  }
+
+  #lead(entries: readonly Entry[]): void {
+    this.#leader?.end();
+    this.#leader = new Life('', this.world.clock());
+    const { clock } = this.#leader;
+    const committed = (this.#log = new CommittedLog(entries));
+    const { store } = committed;
+    const delay = (): Promise<void> => pause(clock, this.network.delayMs() * 3);
+    const log = createSimLog(clock, ({ message, fields }) => this.logged('leader', message, fields));
+    this.#mark = undefined;
+    this.records = createVolumeRecords({
+      reader: { ageMs: () => 0, local: () => store, confirm: () => delay().then(() => store) },
+      proposer: {
+        propose: async (transactions) => {
+          await delay();
+          const results = committed.commit(transactions);
+          this.trace?.(`records: ${JSON.stringify(this.records.local().records)}`);
+          await delay();
+          if (this.prng.chance(this.lostAnswerChance)) throw new Fault('REPLICA_TIMEOUT', 'no answer', 'later');
+          return results;
+        },
+      },
+    });
+    const controller = (this.controller = createVolumesController({
+      records: this.records,
+      cluster: this.clusterId,
+      log,
+      peers: {
+        request: async (name, _method, _payload, { timeoutMs }) => {
+          await delay();
+          const room = this.reaches(name) ? this.#room(this.node(name)) : undefined;
+          await pause(clock, room === undefined ? timeoutMs : this.network.delayMs());
+          if (room === undefined) throw new Fault('WIRE_TIMEOUT', `${name} does not answer`, 'later');
+          return room;
+        },
+      },
+      zoneOf: (node) => this.zoneOf(node),
+      isAgent: (node) => this.isAgent(node),
+      isAttached: (id, node) => this.claims.get(id)?.attachedTo === node,
+      isClaimed: (id) => this.claims.has(id),
+    }));
+    const awayMs = (node: string): number => (this.reaches(node) ? 0 : this.longAway.has(node) ? REPLACE_MS : 1);
+    const look = async (): Promise<void> => {
+      if (this.#markNow() === undefined) return;
+      await controller.audit(awayMs);
+      await controller.mend(awayMs);
+    };
+    const problem = { part: 'volume-repair', effect: 'Replicated volumes do not get lost copies back.' } as const;
+    createLoop({ clock, look, pauseMs: MEND_MS, log, problem }).start();
+  }
+
+  /** The first two nodes share a zone. */
+  zoneOf(node: string): string {
+    return `zone-${Math.max(2, Number(node.slice(1)))}`;
+  }
+}

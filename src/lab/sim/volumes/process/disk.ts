@@ -1,0 +1,324 @@
+/** The disk of a simulated machine, behind the VolumeDisk port. It holds real bytes, and fails as real disks do. */
+import type { FileFacts, OpenFile, OpenMode, SystemError, VolumeDisk } from '#src/base/ports/volume-disk.ts';
+import type { NodeClock } from '../../clock.ts';
+import type { Prng } from '../../random.ts';
+import { cloneTree, File, Folder, inodesIn, Journal, PAGE_BYTES, type ImageKind, type Inode } from './files.ts';
+
+const TOTAL_BYTES = 1024 ** 3;
+/** How long a blocking call takes on a disk that is not quick. */
+const BLOCKED_MS = 1.5;
+
+/** `names` are all calls with a path. */
+export type DiskCall = 'read' | 'write' | 'sync' | 'names';
+
+const errorOf = (code: string, what: string): SystemError => Object.assign(new Error(`${code}: ${what}`), { code });
+
+export class SimVolumeDisk {
+  isFull = false;
+  /** Others use this much of the disk. */
+  takenBytes = 0;
+  /** These calls fail with EIO, with this chance. */
+  failing: { call: DiskCall; chance: number } | undefined;
+  /** Added to each call that does not block. */
+  slowMs = 0;
+  /** False: blocking calls take time. */
+  isQuick = true;
+  canPunch = true;
+  /** Called before each change of a name and each sync, when a crash does the most harm. */
+  beforeChange: (() => void) | undefined;
+  readonly #name: string;
+  readonly #prng: Prng;
+  readonly #root = new Folder();
+  readonly #journal = new Journal();
+  #identities = 0;
+  #boots = 0;
+
+  constructor(name: string, prng: Prng) {
+    this.#name = name;
+    this.#prng = prng;
+  }
+
+  find(path: string): Inode | undefined {
+    let inode: Inode | undefined = this.#root;
+    for (const name of path.split('/'))
+      if (name !== '') inode = inode instanceof Folder ? inode.entries.get(name) : undefined;
+    return inode;
+  }
+
+  fileAt(path: string): File | undefined {
+    const inode = this.find(path);
+    return inode instanceof File ? inode : undefined;
+  }
+
+  namesIn(path: string): string[] {
+    const inode = this.find(path);
+    return inode instanceof Folder ? [...inode.entries.keys()].sort() : [];
+  }
+
+  get freeBytes(): number {
+    let used = this.takenBytes;
+    for (const inode of inodesIn(this.#root)) if (inode instanceof File) used += inode.pages.size * PAGE_BYTES;
+    return this.isFull ? 0 : Math.max(0, TOTAL_BYTES - used);
+  }
+
+  /** All that is not synced is lost with this chance. No process may be running. */
+  losePower(chance: number): void {
+    this.#boots += 1;
+    this.#journal.losePower(this.#prng, chance);
+    const reset = (inode: Inode): void => {
+      if (inode instanceof File) return inode.losePower(this.#prng, chance);
+      inode.entries = new Map(inode.durable);
+      for (const child of inode.entries.values()) reset(child);
+    };
+    reset(this.#root);
+  }
+
+  /** A copy of a file or folder, for `putBack`. */
+  image(path: string, kind: ImageKind): Inode | undefined {
+    const inode = this.find(path);
+    return inode && cloneTree(inode, kind);
+  }
+
+  /** Replaces a file or folder with an image, or deletes it. Open files keep their content. */
+  putBack(path: string, image: Inode | undefined): void {
+    const [folder, name] = this.#parentOf(path);
+    this.#journal.change([folder, name, image && cloneTree(image, 'snapshot')]);
+    this.#journal.sync(folder);
+  }
+
+  /** The port of a process with this clock. Calls that have not finished when it ends have no effect. */
+  portFor(clock: NodeClock, opened = new Set<OpenFile>()): VolumeDisk {
+    let blockedMs = 0;
+    clock.charge(() => {
+      const ms = blockedMs;
+      blockedMs = 0;
+      return ms;
+    });
+    const block = (): void => void (blockedMs += this.isQuick ? 0 : BLOCKED_MS);
+    const later = (work: () => void): void => clock.outside(this.slowMs + 0.05 + this.#prng.below(100) / 100, work);
+    const call = <T>(path: string, work: () => T): Promise<T> =>
+      new Promise((resolve, reject) =>
+        later(() => {
+          try {
+            this.#mayFail('names', path);
+            resolve(work());
+          } catch (error) {
+            reject(error as Error);
+          }
+        }),
+      );
+    const change = (path: string, work: () => void): Promise<void> => {
+      this.beforeChange?.();
+      return call(path, work);
+    };
+    const open = (path: string, mode: OpenMode): OpenFile => {
+      const file = this.#open(path, mode);
+      const port = this.#openFile(file, { clock, isDurable: mode === 'durable', block, later, opened });
+      opened.add(port);
+      return port;
+    };
+    return {
+      bootId: () => `${this.#name}-${this.#boots}`,
+      open: (path, mode) => call(path, () => open(path, mode)),
+      exists: (path) => this.find(path) !== undefined,
+      stat: (path) => call(path, () => this.#factsOf(this.#get(path))),
+      space: (path) => call(path, () => this.#get(path) && { freeBytes: this.freeBytes, totalBytes: TOTAL_BYTES }),
+      list: (path) => call(path, () => [...this.#folder(path).entries.keys()].sort()),
+      readFile: (path) =>
+        call(path, () => {
+          const file = this.#open(path, 'existing');
+          this.#mayFail('read', path);
+          const content = Buffer.allocUnsafe(file.bytes);
+          file.read(content, 0);
+          return content;
+        }),
+      writeFile: (path, content, options) =>
+        change(path, () => {
+          const file = this.#open(path, 'any');
+          const data = typeof content === 'string' ? Buffer.from(content) : content;
+          file.truncate(0);
+          for (let at = 0; at < data.length;) at += this.#write(file, data.subarray(at), at, false);
+          file.modifiedMs = clock.wallMs();
+          if (options?.flush === true) this.#sync(file, file.beginSync());
+        }),
+      truncate: (path, bytes) => change(path, () => this.#open(path, 'existing').truncate(bytes)),
+      setModified: (path, ms) => change(path, () => void (this.#get(path).modifiedMs = ms)),
+      makeFolder: (path) => change(path, () => this.#makeFolder(path, clock.wallMs())),
+      syncFolder: (path) =>
+        change(path, () => {
+          const folder = this.#folder(path);
+          this.#mayFail('sync', path);
+          this.#journal.sync(folder);
+        }),
+      rename: (from, to) => change(from, () => this.#rename(from, to)),
+      link: (from, to) =>
+        change(to, () => {
+          const file = this.#open(from, 'existing');
+          if (this.find(to) !== undefined) throw errorOf('EEXIST', to);
+          this.#journal.change([...this.#parentOf(to), file]);
+        }),
+      remove: async (path) => {
+        // One call for each name, so that a crash can leave a part.
+        const remove = async (below: string): Promise<void> => {
+          for (const name of this.namesIn(below)) await remove(`${below}/${name}`);
+          await change(below, () => this.find(below) && this.#journal.change([...this.#parentOf(below), undefined]));
+        };
+        await remove(path);
+      },
+      removeEmptyFolder: (path) =>
+        change(path, () => {
+          if (this.#folder(path).entries.size > 0) throw errorOf('ENOTEMPTY', path);
+          this.#journal.change([...this.#parentOf(path), undefined]);
+        }),
+    };
+  }
+
+  #openFile(
+    file: File,
+    of: { clock: NodeClock; isDurable: boolean; block(): void; later(work: () => void): void; opened: Set<OpenFile> },
+  ): OpenFile {
+    const check = (): void => {
+      if (!of.opened.has(port)) throw errorOf('EBADF', 'the file is closed');
+    };
+    const read = (into: Uint8Array, at: number): number => {
+      this.#mayFail('read', 'read');
+      return file.read(into, at);
+    };
+    const write = (data: Uint8Array, at: number): number => {
+      file.modifiedMs = of.clock.wallMs();
+      return this.#write(file, data, at, of.isDurable);
+    };
+    const blocking = <T>(work: () => T): T => {
+      check();
+      of.block();
+      return work();
+    };
+    const inThread = (work: () => number, done: (error: SystemError | null, count: number) => void): void => {
+      const isOpen = of.opened.has(port);
+      of.later(() => {
+        let count: number;
+        try {
+          if (!isOpen) check();
+          count = work();
+        } catch (error) {
+          return done(error as SystemError, 0);
+        }
+        done(null, count);
+      });
+    };
+    const port: OpenFile = {
+      read: (into, at, done) => inThread(() => read(into, at), done),
+      readSync: (into, at) => blocking(() => read(into, at)),
+      write: (data, at, done) => inThread(() => write(data, at), done),
+      writeSync: (data, at) => blocking(() => write(data, at)),
+      sync: (done) => {
+        this.beforeChange?.();
+        const finish = file.beginSync();
+        inThread(() => (this.#sync(file, finish), 0), done);
+      },
+      syncSync: () => blocking(() => this.#sync(file, file.beginSync())),
+      punchHole: (at, length) => {
+        if (!this.canPunch || !of.opened.has(port) || this.#fails('write')) return false;
+        file.punch(at, length);
+        return true;
+      },
+      stat: () =>
+        new Promise((resolve, reject) =>
+          inThread(
+            () => 0,
+            (error) => (error === null ? resolve(this.#factsOf(file)) : reject(error)),
+          ),
+        ),
+      close: () => {
+        of.opened.delete(port);
+        return new Promise((resolve) => of.later(resolve));
+      },
+    };
+    return port;
+  }
+
+  #fails(call: DiskCall): boolean {
+    return this.failing?.call === call && this.#prng.chance(this.failing.chance);
+  }
+
+  #mayFail(call: DiskCall, what: string): void {
+    if (this.#fails(call)) throw errorOf('EIO', what);
+  }
+
+  #write(file: File, data: Uint8Array, at: number, isDurable: boolean): number {
+    const isFailing = this.#fails('write');
+    // A write that fails in the middle is first reported as a short one.
+    const pages = Math.floor(data.length / PAGE_BYTES);
+    const part = isFailing ? data.subarray(0, PAGE_BYTES * this.#prng.below(Math.max(1, pages))) : data;
+    const count = file.write(part, at, { isFull: this.isFull, isDurable });
+    if (count === 0 && data.length > 0) throw errorOf(isFailing ? 'EIO' : 'ENOSPC', 'write');
+    return count;
+  }
+
+  #sync(file: File, finish: () => void): void {
+    if (!this.#fails('sync')) return finish();
+    file.failSync(this.#prng);
+    throw errorOf('EIO', 'sync');
+  }
+
+  #get(path: string): Inode {
+    const [folder, name] = this.#parentOf(path);
+    const inode = name === '' ? folder : folder.entries.get(name);
+    if (inode === undefined) throw errorOf('ENOENT', path);
+    return inode;
+  }
+
+  #folder(path: string): Folder {
+    const inode = this.find(path) ?? this.#get(path);
+    if (inode instanceof File) throw errorOf('ENOTDIR', path);
+    return inode;
+  }
+
+  #parentOf(path: string): [Folder, string] {
+    const at = path.lastIndexOf('/');
+    return [this.#folder(path.slice(0, at)), path.slice(at + 1)];
+  }
+
+  #open(path: string, mode: OpenMode): File {
+    if (this.find(path) === undefined && (mode === 'new' || mode === 'any')) return this.#create(path, new File());
+    const inode = this.#get(path);
+    if (mode === 'new') throw errorOf('EEXIST', path);
+    if (inode instanceof Folder) throw errorOf('EISDIR', path);
+    return inode;
+  }
+
+  #create<T extends Inode>(path: string, inode: T): T {
+    const parent = this.#parentOf(path);
+    if (this.isFull) throw errorOf('ENOSPC', path);
+    this.#journal.change([...parent, inode]);
+    return inode;
+  }
+
+  #makeFolder(path: string, nowMs: number): void {
+    const known = this.find(path);
+    if (known instanceof File) throw errorOf('EEXIST', path);
+    if (known !== undefined) return;
+    this.#makeFolder(path.slice(0, path.lastIndexOf('/')), nowMs);
+    this.#create(path, new Folder()).modifiedMs = nowMs;
+  }
+
+  #rename(from: string, to: string): void {
+    const inode = this.#get(from);
+    const replaced = this.find(to);
+    if (replaced instanceof Folder && replaced.entries.size > 0) throw errorOf('ENOTEMPTY', to);
+    this.#journal.change([...this.#parentOf(from), undefined], [...this.#parentOf(to), inode]);
+  }
+
+  #factsOf(inode: Inode): FileFacts {
+    const { modifiedMs } = inode;
+    const identity = (inode.identity ??= `${this.#name}/${(this.#identities += 1)}`);
+    if (inode instanceof Folder) return { bytes: 0, usedBytes: 0, modifiedMs, identity, lastingIdentity: identity };
+    return {
+      bytes: inode.bytes,
+      usedBytes: inode.pages.size * PAGE_BYTES,
+      modifiedMs,
+      identity,
+      lastingIdentity: identity,
+    };
+  }
+}

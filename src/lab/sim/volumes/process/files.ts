@@ -1,0 +1,217 @@
+/** The files and folders of a simulated disk (disk.ts): what programs see of them, and what a power cut leaves. */
+import type { Prng } from '../../random.ts';
+
+export const PAGE_BYTES = 4096;
+/** A page that takes space and holds zeros. Pages never change, so files and images share them. */
+const ZERO_PAGE = Buffer.alloc(PAGE_BYTES);
+
+/** Undefined is a hole. */
+type Page = Buffer | undefined;
+export type Inode = File | Folder;
+
+export class File {
+  readonly pages = new Map<number, Buffer>();
+  bytes = 0;
+  modifiedMs = 0;
+  /** The disk gives it when the file is first asked for it. */
+  identity: string | undefined;
+  #durableBytes = 0;
+  /** What the disk holds of the pages that were changed since the last sync. */
+  readonly #unsynced = new Map<number, Page>();
+  /** The same for pages that a failed sync has marked as clean. Reads still find the new content in the cache. */
+  readonly #dropped = new Map<number, Page>();
+
+  durablePage(index: number): Page {
+    if (this.#dropped.has(index)) return this.#dropped.get(index);
+    return this.#unsynced.has(index) ? this.#unsynced.get(index) : this.pages.get(index);
+  }
+
+  read(into: Uint8Array, at: number): number {
+    const count = Math.max(0, Math.min(into.length, this.bytes - at));
+    into.fill(0, 0, count);
+    for (let index = Math.floor(at / PAGE_BYTES); index * PAGE_BYTES < at + count; index += 1) {
+      const page = this.pages.get(index);
+      if (page === undefined || page === ZERO_PAGE) continue;
+      const start = index * PAGE_BYTES - at;
+      page.copy(into, Math.max(0, start), Math.max(0, -start), Math.min(PAGE_BYTES, count - start));
+    }
+    return count;
+  }
+
+  /** Returns the number of bytes written. With `isFull` it stops at the first hole. */
+  write(data: Uint8Array, at: number, { isFull = false, isDurable = false } = {}): number {
+    let count = 0;
+    while (count < data.length) {
+      const index = Math.floor((at + count) / PAGE_BYTES);
+      const before = this.pages.get(index);
+      if (isFull && before === undefined) break;
+      const start = (at + count) % PAGE_BYTES;
+      const length = Math.min(PAGE_BYTES - start, data.length - count);
+      const part = data.subarray(count, count + length);
+      let page: Buffer = ZERO_PAGE;
+      if (length < PAGE_BYTES || part[0] !== 0 || !ZERO_PAGE.equals(part)) {
+        page = Buffer.from(length < PAGE_BYTES ? (before ?? ZERO_PAGE) : part);
+        if (length < PAGE_BYTES) page.set(part, start);
+      }
+      this.#change(index, page);
+      if (isDurable) this.#unsynced.delete(index);
+      count += length;
+    }
+    if (count > 0) this.bytes = Math.max(this.bytes, at + count);
+    return count;
+  }
+
+  /** Only whole pages become holes. */
+  punch(at: number, length: number): void {
+    for (let from = at; from < Math.min(at + length, this.bytes);) {
+      const index = Math.floor(from / PAGE_BYTES);
+      const to = Math.min((index + 1) * PAGE_BYTES, at + length, this.bytes);
+      if (to - from === PAGE_BYTES) this.#change(index, undefined);
+      else if (this.pages.has(index)) this.write(ZERO_PAGE.subarray(0, to - from), from);
+      from = to;
+    }
+  }
+
+  truncate(bytes: number): void {
+    if (bytes < this.bytes) this.punch(bytes, this.bytes - bytes);
+    for (const index of this.pages.keys()) if (index * PAGE_BYTES >= bytes) this.#change(index, undefined);
+    this.bytes = bytes;
+  }
+
+  /** Returns the function that finishes the sync. It covers only what is written by now. */
+  beginSync(): () => void {
+    const covered = [...this.#unsynced.keys()].map((index) => [index, this.pages.get(index)] as const);
+    const { bytes } = this;
+    return () => {
+      this.#durableBytes = this.bytes === bytes ? bytes : Math.max(bytes, this.#durableBytes);
+      for (const [index, page] of covered) {
+        if (this.pages.get(index) === page) this.#unsynced.delete(index);
+        else if (this.#unsynced.has(index)) this.#unsynced.set(index, page);
+      }
+    };
+  }
+
+  /** Linux marks the pages as clean, whether they have reached the disk or not, so no later sync writes them. */
+  failSync(prng: Prng): void {
+    for (const [index, page] of this.#unsynced) if (prng.chance(0.5)) this.#dropped.set(index, page);
+    this.#unsynced.clear();
+    if (prng.chance(0.3)) this.#evict();
+  }
+
+  #evict(): void {
+    for (const [index, page] of this.#dropped) this.#put(index, page);
+    this.#dropped.clear();
+  }
+
+  /** Each page that is not synced is lost with this chance. */
+  losePower(prng: Prng, chance: number): void {
+    this.#evict();
+    for (const [index, page] of this.#unsynced) if (prng.chance(chance)) this.#put(index, page);
+    this.#unsynced.clear();
+    if (this.bytes > this.#durableBytes && prng.chance(chance)) this.truncate(this.#durableBytes);
+    this.beginSync()();
+  }
+
+  /** Inverts a byte on the disk. */
+  rot(at: number): void {
+    const index = Math.floor(at / PAGE_BYTES);
+    const page = Buffer.from(this.pages.get(index) ?? ZERO_PAGE);
+    page[at % PAGE_BYTES]! ^= 0xff;
+    this.pages.set(index, page);
+  }
+
+  /** With `isDurable`, without what is not synced. */
+  clone(isDurable: boolean): File {
+    const file = new File();
+    for (const [index, page] of this.pages) file.pages.set(index, page);
+    if (isDurable) for (const [index, page] of [...this.#unsynced, ...this.#dropped]) file.#put(index, page);
+    file.bytes = file.#durableBytes = isDurable ? this.#durableBytes : this.bytes;
+    file.modifiedMs = this.modifiedMs;
+    return file;
+  }
+
+  #change(index: number, page: Page): void {
+    if (this.pages.get(index) === page && !this.#dropped.has(index)) return;
+    this.#unsynced.set(index, this.durablePage(index));
+    this.#dropped.delete(index);
+    this.#put(index, page);
+  }
+
+  #put(index: number, page: Page): void {
+    if (page === undefined) this.pages.delete(index);
+    else this.pages.set(index, page);
+  }
+}
+
+export class Folder {
+  entries = new Map<string, Inode>();
+  readonly durable = new Map<string, Inode>();
+  identity: string | undefined;
+  modifiedMs = 0;
+}
+
+/** A name gets this inode, or is removed. */
+export type NameChange = readonly [folder: Folder, name: string, inode: Inode | undefined];
+
+/** Changes of names reach the disk in order within each folder, and in any order otherwise. The two halves of a rename stay together. */
+export class Journal {
+  #pending: (readonly NameChange[])[] = [];
+
+  change(...changes: NameChange[]): void {
+    for (const [folder, name, inode] of changes) put(folder.entries, name, inode);
+    this.#pending.push(changes);
+  }
+
+  sync(folder: Folder): void {
+    this.#commit(new Set([folder]), () => false);
+  }
+
+  /** Each change is lost with this chance, unless a later one that is kept depends on it. The caller then resets the folders. */
+  losePower(prng: Prng, chance: number): void {
+    this.#commit(new Set(), () => !prng.chance(chance));
+    this.#pending = [];
+  }
+
+  #commit(needed: Set<Folder>, isKept: () => boolean): void {
+    const kept = new Set<readonly NameChange[]>();
+    for (const changes of this.#pending.toReversed()) {
+      if (!changes.some(([folder]) => needed.has(folder)) && !isKept()) continue;
+      kept.add(changes);
+      for (const [folder] of changes) needed.add(folder);
+    }
+    for (const changes of this.#pending)
+      if (kept.has(changes)) for (const [folder, name, inode] of changes) put(folder.durable, name, inode);
+    this.#pending = this.#pending.filter((changes) => !kept.has(changes));
+  }
+}
+
+function put(entries: Map<string, Inode>, name: string, inode: Inode | undefined): void {
+  if (inode === undefined) entries.delete(name);
+  else entries.set(name, inode);
+}
+
+/** The inode and all below it. A file with several names comes once. */
+export function inodesIn(inode: Inode, found = new Set<Inode>()): Set<Inode> {
+  found.add(inode);
+  if (inode instanceof Folder) for (const child of inode.entries.values()) inodesIn(child, found);
+  return found;
+}
+
+/** A `snapshot` of the disk lacks what is not synced. A `backup` has what programs see, in other files. */
+export type ImageKind = 'snapshot' | 'backup';
+
+export function cloneTree(inode: Inode, kind: ImageKind, clones = new Map<Inode, Inode>()): Inode {
+  const isDurable = kind === 'snapshot';
+  const known = clones.get(inode);
+  if (known !== undefined) return known;
+  const clone = inode instanceof File ? inode.clone(isDurable) : new Folder();
+  clones.set(inode, clone);
+  clone.modifiedMs = inode.modifiedMs;
+  if (isDurable) clone.identity = inode.identity;
+  if (inode instanceof Folder && clone instanceof Folder) {
+    for (const [name, child] of isDurable ? inode.durable : inode.entries)
+      clone.durable.set(name, cloneTree(child, kind, clones));
+    clone.entries = new Map(clone.durable);
+  }
+  return clone;
+}

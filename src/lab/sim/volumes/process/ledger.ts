@@ -1,0 +1,87 @@
+/**
+ * What each page of a volume may hold. A write fills its pages with its own number, so any page says which write it comes from. The first
+ * page belongs to the file system and is left out.
+ */
+import { PAGE_BYTES } from './files.ts';
+
+/** One write to one page. The value 0 is zeros. */
+export interface Version {
+  readonly page: number;
+  readonly value: number;
+}
+
+/** By page: the possible values. A page that is not listed holds zeros. */
+export type Contents = Map<number, number[]>;
+
+const ZEROS = Buffer.alloc(PAGE_BYTES);
+const GARBAGE = -1;
+
+export function pagesOf(first: number, count: number, value: number): Buffer {
+  const data = Buffer.alloc(count * PAGE_BYTES);
+  for (let at = 0; at < count && value !== 0; at += 1) {
+    const words = new Uint32Array(data.buffer, data.byteOffset + at * PAGE_BYTES, PAGE_BYTES / 4);
+    words.fill(value)[1] = first + at;
+  }
+  return data;
+}
+
+/** The number of the write whose bytes these are; -1 if no write had them for this page. */
+export function valueIn(page: number, bytes: Uint8Array | undefined): number {
+  if (bytes === undefined || ZEROS.equals(bytes)) return 0;
+  const data = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+  if (data.length !== PAGE_BYTES || data.readUInt32LE(4) !== page) return GARBAGE;
+  const value = data.readUInt32LE(0);
+  return data.readUInt32LE(8) === value && data.compare(data, 8, PAGE_BYTES - 4, 12) === 0 ? value : GARBAGE;
+}
+
+export class Ledger {
+  hasFlushed = false;
+  /** By page, the oldest first: the last flushed version, and those written since. */
+  #versions = new Map<number, Version[]>();
+  /** Snapshots that are being taken. Each may contain any write that begins meanwhile. */
+  readonly #windows = new Set<Contents>();
+
+  get pages(): number[] {
+    return [...this.#versions.keys()];
+  }
+
+  possible(page: number): number[] {
+    return this.#versions.get(page)?.map(({ value }) => value) ?? [0];
+  }
+
+  get contents(): Contents {
+    return new Map(this.pages.map((page) => [page, this.possible(page)]));
+  }
+
+  set contents(contents: Contents) {
+    this.#versions = new Map([...contents].map(([page, values]) => [page, values.map((value) => ({ page, value }))]));
+  }
+
+  begin(page: number, value: number): Version {
+    const version = { page, value };
+    this.#versions.set(page, [...(this.#versions.get(page) ?? [{ page, value: 0 }]), version]);
+    for (const window of this.#windows) window.set(page, [...(window.get(page) ?? [0]), value]);
+    return version;
+  }
+
+  flushed(version: Version): void {
+    const versions = this.#versions.get(version.page) ?? [];
+    this.#versions.set(version.page, versions.slice(Math.max(0, versions.indexOf(version))));
+    this.hasFlushed = true;
+  }
+
+  /** A new writer has found this value. The others never come back. */
+  found(page: number, value: number): void {
+    if (this.#versions.has(page)) this.#versions.set(page, [{ page, value }]);
+  }
+
+  /** Returns the function that closes the window, and gives what a snapshot taken within it may hold. */
+  openWindow(): () => Contents {
+    const window = this.contents;
+    this.#windows.add(window);
+    return () => {
+      this.#windows.delete(window);
+      return window;
+    };
+  }
+}

@@ -1,0 +1,273 @@
+/** The network between simulated volume processes and their nodes, behind the VolumeNetwork port. */
+import { Fault, messageOf } from '#src/base/fault.ts';
+import type { Answerer, Connection, NodeListener, VolumeNetwork } from '#src/base/ports/volume-network.ts';
+import type { Piece } from '#src/base/ports/volume-process.ts';
+import type { NodeClock, World } from '../../clock.ts';
+import type { Prng } from '../../random.ts';
+
+/** As in the real driver. */
+const CONNECT_MS = 5000;
+const SILENT_MS = 30_000;
+const RETRANSMIT_MS = 400;
+const FIRST_PORT = 7000;
+
+/** One process, from its start to its end. */
+export class Life {
+  readonly node: string;
+  readonly clock: NodeClock;
+  /** `isSilent`: the machine has lost power, so it closes no connection. */
+  readonly onEnd = new Set<(isSilent: boolean) => void>();
+
+  constructor(node: string, clock: NodeClock) {
+    this.node = node;
+    this.clock = clock;
+  }
+
+  get isOver(): boolean {
+    return this.clock.revoked;
+  }
+
+  end(isSilent = false): void {
+    if (this.isOver) return;
+    this.clock.revoke();
+    for (const handle of [...this.onEnd]) handle(isSilent);
+  }
+}
+
+interface Server {
+  life: Life;
+  listener: NodeListener;
+  accepted: Set<End>;
+}
+
+export class SimVolumeNetwork {
+  /** Packets between these two nodes are lost. */
+  isCut: (from: string, to: string) => boolean = () => false;
+  readonly world: World;
+  readonly prng: Prng;
+  readonly #isAgent: (node: string) => boolean;
+  /** By address. */
+  readonly #servers = new Map<string, Server>();
+  /** By node and path. */
+  readonly #local = new Map<string, { life: Life; accept?: (end: End) => void; answerer?: () => Answerer }>();
+  readonly #links = new Set<End>();
+  #nextPort = FIRST_PORT;
+
+  constructor(world: World, prng: Prng, isAgent: (node: string) => boolean) {
+    this.world = world;
+    this.prng = prng;
+    this.#isAgent = isAgent;
+  }
+
+  delayMs(): number {
+    return 0.1 + this.prng.below(100) / (this.prng.chance(0.02) ? 5 : 100);
+  }
+
+  /** The open links from this node to others. */
+  linksOf(node: string): End[] {
+    for (const end of this.#links) if (end.isClosed) this.#links.delete(end);
+    return [...this.#links].filter(({ life }) => life.node === node);
+  }
+
+  portFor(life: Life): VolumeNetwork {
+    const caller = { node: life.node, isAgent: this.#isAgent(life.node) };
+    const serverAt = (address: string): Server | undefined => {
+      const server = this.#servers.get(address);
+      return server?.life.isOver === false ? server : undefined;
+    };
+    const listenAt = (path: string, how: object): Promise<() => void> => {
+      const [key, entry] = [life.node + path, { life, ...how }];
+      this.#local.set(key, entry);
+      return Promise.resolve(() => void (this.#local.get(key) === entry && this.#local.delete(key)));
+    };
+    return {
+      listen: (_certificates, wanted, listener) => {
+        const port = wanted || (this.#nextPort += 1);
+        const address = `${life.node}:${port}`;
+        if (serverAt(address) !== undefined)
+          return Promise.reject(Object.assign(new Error(`EADDRINUSE: ${address}`), { code: 'EADDRINUSE' }));
+        const accepted = new Set<End>();
+        this.#servers.set(address, { life, listener, accepted });
+        return Promise.resolve({
+          port,
+          get connections() {
+            return accepted.size;
+          },
+          renew: () => undefined,
+          close: () => {
+            this.#servers.delete(address);
+            for (const end of accepted) end.close();
+          },
+        });
+      },
+      connect: ({ node, address }, opened) => {
+        const end = new End(this, life);
+        this.#links.add(end);
+        life.clock.outside(this.delayMs(), () => {
+          const server = serverAt(address);
+          if (this.isCut(life.node, node)) return void life.clock.after(CONNECT_MS, () => end.close());
+          if (server === undefined || end.isClosed) return end.close();
+          const other = end.pairWith(server.life);
+          server.accepted.add(other);
+          other.onClose(() => server.accepted.delete(other));
+          server.listener.linked(caller, other, true);
+          opened(true);
+        });
+        return end;
+      },
+      askContent: ({ address }, asked) => {
+        const server = serverAt(address);
+        return this.#exchange(life, server?.life, () => server!.listener.answererFor(caller), asked);
+      },
+      listenLocally: (path, accept) => listenAt(path, { accept }),
+      answerLocally: (path, answerer) => listenAt(path, { answerer }),
+    };
+  }
+
+  /** Undefined if nothing listens at this path of the caller's machine. */
+  dial(life: Life, path: string): Connection | undefined {
+    const entry = this.#local.get(life.node + path);
+    if (entry?.accept === undefined || entry.life.isOver) return undefined;
+    const end = new End(this, life);
+    entry.accept(end.pairWith(entry.life));
+    return end;
+  }
+
+  askLocally(life: Life, path: string, asked: object, given?: AsyncIterable<Piece>): ReturnType<Answerer> {
+    const entry = this.#local.get(life.node + path);
+    return this.#exchange(life, entry?.life, () => entry!.answerer!(), asked, given);
+  }
+
+  /** Runs work in another process. Faults: VOLUME_LINK if that process ends or cannot be reached, and those of the work. */
+  call<T>(from: Life, to: Life | undefined, work: () => Promise<T>): Promise<T> {
+    return new Promise((resolve, reject) => {
+      const lose = (isSilent: boolean): void =>
+        from.clock.outside(isSilent ? CONNECT_MS : this.delayMs(), () =>
+          reject(new Fault('VOLUME_LINK', 'the connection has ended', 'later')),
+        );
+      if (to === undefined || to.isOver) return lose(false);
+      if (this.isCut(from.node, to.node)) return lose(true);
+      to.onEnd.add(lose);
+      const reply = (settle: () => void): void => {
+        to.onEnd.delete(lose);
+        if (this.isCut(to.node, from.node)) lose(true);
+        else from.clock.outside(this.delayMs(), settle);
+      };
+      to.clock.outside(this.delayMs(), () => {
+        work().then(
+          (value) => reply(() => resolve(value)),
+          (error: unknown) => reply(() => reject(error as Error)),
+        );
+      });
+    });
+  }
+
+  async *#exchange(
+    from: Life,
+    to: Life | undefined,
+    answerer: () => Answerer,
+    asked: object,
+    given?: AsyncIterable<Piece>,
+  ): ReturnType<Answerer> {
+    const source = given?.[Symbol.asyncIterator]();
+    const pull = (): Promise<IteratorResult<Piece>> => this.call(to!, from, () => source!.next());
+    async function* received(): AsyncGenerator<Piece, void, void> {
+      if (source !== undefined) for (let next = await pull(); next.done !== true; next = await pull()) yield next.value;
+    }
+    let pieces: ReturnType<Answerer> | undefined;
+    const step = async (): Promise<IteratorResult<Piece, unknown>> => {
+      pieces ??= answerer()(viaJson(asked), received());
+      return await pieces.next().catch((error: unknown) => {
+        throw error instanceof Fault ? error : new Fault('VOLUME_FAILED', messageOf(error), 'later');
+      });
+    };
+    try {
+      for (;;) {
+        const next = await this.call(from, to, step);
+        if (next.done === true) return viaJson(next.value);
+        yield { offset: next.value.offset, bytes: Buffer.from(next.value.bytes) };
+      }
+    } finally {
+      to?.clock.soon(() => void pieces?.return(undefined).catch(() => undefined));
+    }
+  }
+}
+
+export const viaJson = <T>(value: T): T => (value === undefined ? value : (JSON.parse(JSON.stringify(value)) as T));
+
+/** One end of a connection. */
+class End implements Connection {
+  readonly life: Life;
+  isClosed = false;
+  readonly #network: SimVolumeNetwork;
+  #other: End | undefined;
+  #unsent: Uint8Array[] = [];
+  #isSending = false;
+  #take: ((chunk: Buffer) => void) | undefined;
+  readonly #handlers: (() => void)[] = [];
+  readonly #ended = (isSilent: boolean): void => this.#end(isSilent);
+
+  constructor(network: SimVolumeNetwork, life: Life) {
+    this.#network = network;
+    this.life = life;
+    life.onEnd.add(this.#ended);
+  }
+
+  pairWith(life: Life): End {
+    const other = new End(this.#network, life);
+    other.#other = this;
+    this.#other = other;
+    return other;
+  }
+
+  write(parts: readonly Uint8Array[]): void {
+    if (this.isClosed) return;
+    // The bytes are read only when they are sent, as a socket with a full buffer does.
+    this.#unsent.push(...parts);
+    if (!this.#isSending) this.#sendLater(this.#network.delayMs(), 0);
+  }
+
+  #sendLater(delayMs: number, waitedMs: number): void {
+    const network = this.#network;
+    this.#isSending = true;
+    network.world.after(delayMs, () => {
+      const other = this.#other;
+      if (other !== undefined && network.isCut(this.life.node, other.life.node)) {
+        if (waitedMs < SILENT_MS) this.#sendLater(RETRANSMIT_MS, waitedMs + RETRANSMIT_MS);
+        else this.close();
+        return;
+      }
+      const all = Buffer.concat(this.#unsent);
+      const length = all.length > 0 && network.prng.chance(0.1) ? 1 + network.prng.below(all.length) : all.length;
+      this.#unsent = length < all.length ? [Buffer.from(all.subarray(length))] : [];
+      this.#isSending = false;
+      if (length < all.length) this.#sendLater(network.delayMs(), 0);
+      if (length > 0) other?.life.clock.run(() => other.isClosed || other.#take?.(all.subarray(0, length)));
+    });
+  }
+
+  close(): void {
+    this.#end(false);
+  }
+
+  #end(isSilent: boolean): void {
+    if (this.isClosed) return;
+    this.isClosed = true;
+    this.life.onEnd.delete(this.#ended);
+    this.life.clock.soon(() => this.#handlers.forEach((handle) => handle()));
+    const [network, other] = [this.#network, this.#other];
+    if (other === undefined) return;
+    const isUnnoticed = isSilent || network.isCut(this.life.node, other.life.node);
+    const delayMs = isUnnoticed ? network.prng.below(SILENT_MS) : network.delayMs();
+    // Within a machine nothing that was written is lost.
+    other.life.clock.outside(other.life.node === this.life.node ? delayMs + 50 : delayMs, () => other.close());
+  }
+
+  onData(take: (chunk: Buffer) => void): void {
+    this.#take = take;
+  }
+
+  onClose(handle: () => void): void {
+    this.#handlers.push(handle);
+  }
+}

@@ -1,0 +1,203 @@
+/** A Pod that has a volume mounted: it reads, writes and flushes, and checks each answer against the ledger. */
+import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
+import type { ClaimState, SimCluster } from './cluster.ts';
+import { PAGE_BYTES } from './files.ts';
+import type { Device } from './kernel.ts';
+import { pagesOf, valueIn, type Version } from './ledger.ts';
+import { VOLUMES } from './node.ts';
+
+export const REGION_PAGES = REGION_BYTES / PAGE_BYTES;
+/** The largest request of the kernel. */
+const PAGES_MAX = 64;
+/** More than a writer takes at once. */
+const BURST = 300;
+
+export class Pod {
+  readonly node: string;
+  readonly device: Device;
+  /** A newer Pod has the volume. This one must change and read nothing any more. */
+  isReplaced = false;
+  flushes = 0;
+  /** How often the volume process had the kernel write back this Pod's data. */
+  writeBacks = 0;
+  readonly #sim: SimCluster;
+  readonly #claim: ClaimState;
+  /** What it has written or read, by page. */
+  readonly #known = new Map<number, number>();
+  readonly #unflushed = new Set<Version>();
+  /** Pages with a request in flight. */
+  readonly #busy = new Set<number>();
+  #isStopped = false;
+  #running = 0;
+
+  constructor(sim: SimCluster, claim: ClaimState, { node, device }: { node: string; device: Device }) {
+    this.#sim = sim;
+    this.#claim = claim;
+    this.node = node;
+    this.device = device;
+    device.writeBack = () => {
+      this.writeBacks += 1;
+      return this.#flush();
+    };
+    void this.#work();
+  }
+
+  /** It has had an error that ends a program. */
+  get hasCrashed(): boolean {
+    return this.device.hasFailed || this.device.isAborted;
+  }
+  get isIdle(): boolean {
+    return this.#running === 0;
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  async #work(): Promise<void> {
+    const sim = this.#sim;
+    const { load } = sim.setup;
+    await this.readAll();
+    for (let round = 0; !this.#isStopped && !this.hasCrashed; round += 1) {
+      // An idle Pod overwrites nothing, so a write that was lost stays lost.
+      if (!this.#claim.isPaused && (load !== 'idle' || round < 3)) await this.act(round === 0 || sim.prng.chance(0.5));
+      await sim.sleep(sim.prng.below(sim.prng.chance(0.6) ? 40 : 5000));
+    }
+  }
+
+  /** Some requests at once, and perhaps a flush. */
+  async act(flushes: boolean): Promise<void> {
+    const { prng } = this.#sim;
+    const requests = Array.from({ length: 1 + prng.below(3) }, (_, at) => {
+      const [first, count] = this.#drawRange();
+      if (at > 0 && prng.chance(0.4)) return this.#read(first, count);
+      return this.write(first, count, prng.chance(0.08) ? 0 : this.#sim.next());
+    });
+    if (prng.chance(0.7)) await Promise.all(requests);
+    if (flushes && !this.#isStopped) await this.#flush();
+    await Promise.all(requests);
+  }
+
+  async burst(): Promise<void> {
+    await Promise.all(Array.from({ length: BURST }, (_, at) => this.write(1 + at, 1, this.#sim.next())));
+  }
+
+  #drawRange(): [first: number, count: number] {
+    const { prng, setup } = this.#sim;
+    const pages = this.device.bytes / PAGE_BYTES;
+    const regions = pages / REGION_PAGES;
+    // Large volumes are used only at both ends, which keeps runs cheap.
+    const region = prng.chance(0.3) ? regions - 1 : prng.below(Math.min(regions, 3));
+    let first = region * REGION_PAGES + this.#sim.pick([1, 2, 17, 130]);
+    let count = 1 + prng.below(2);
+    if (setup.load === 'hot spot' && prng.chance(0.9)) first = 1;
+    else if (setup.load === 'borders' || prng.chance(0.1)) {
+      first = (region + 1) * REGION_PAGES - 1 - prng.below(2);
+      count = 1 + prng.below(4);
+    } else if (setup.load === 'large' && prng.chance(0.5)) count = this.#sim.pick([17, 20, PAGES_MAX]);
+    return [first, Math.min(count, pages - first)];
+  }
+
+  /** Runs a request, unless one of its pages has another in flight. */
+  async #request(first: number, count: number, work: (pages: number[]) => Promise<void>): Promise<void> {
+    const pages = Array.from({ length: count }, (_, at) => first + at);
+    if (this.#isStopped || this.hasCrashed || pages.some((page) => this.#busy.has(page))) return;
+    for (const page of pages) this.#busy.add(page);
+    this.#running += 1;
+    await work(pages);
+    this.#running -= 1;
+    for (const page of pages) this.#busy.delete(page);
+  }
+
+  /** The value 0 discards the pages. */
+  async write(first: number, count: number, value: number): Promise<void> {
+    await this.#request(first, count, async (pages) => {
+      const { ledger } = this.#claim;
+      const touched = pages.filter((page) => value !== 0 || ledger.possible(page).some((one) => one !== 0));
+      const versions = touched.map((page) => (this.isReplaced ? { page, value } : ledger.begin(page, value)));
+      const at = first * PAGE_BYTES;
+      const outcome = await this.device.ask(
+        value === 0
+          ? { type: 'discard', at, length: count * PAGE_BYTES }
+          : { type: 'write', at, data: pagesOf(first, count, value) },
+      );
+      this.#sim.trace?.(`${this.#name} writes ${value} to ${first}+${count}: ${outcome !== undefined}`);
+      if (outcome === undefined) return this.#failed('a write');
+      for (const version of versions) {
+        this.#known.set(version.page, value);
+        this.#unflushed.add(version);
+      }
+    });
+  }
+
+  async #read(first: number, count: number): Promise<void> {
+    await this.#request(first, count, async (pages) => {
+      const { ledger } = this.#claim;
+      const wasReplaced = this.isReplaced;
+      const data = await this.device.ask({ type: 'read', at: first * PAGE_BYTES, length: count * PAGE_BYTES });
+      if (data === undefined) return this.#failed('a read');
+      if (wasReplaced) this.#sim.fail('stale', `${this.#name} was replaced, and still reads`);
+      for (const [at, page] of this.isReplaced ? [] : pages.entries()) {
+        const value = valueIn(page, data.subarray(at * PAGE_BYTES, (at + 1) * PAGE_BYTES));
+        const known = this.#known.get(page);
+        const possible = known === undefined ? ledger.possible(page) : [known];
+        if (!possible.includes(value))
+          this.#sim.fail('lost', `${this.#name} reads ${value} in page ${page}, and not ${possible.join(' or ')}`);
+        if (known === undefined) ledger.found(page, value);
+        this.#known.set(page, value);
+      }
+    });
+  }
+
+  /** Reads all pages that were ever written. */
+  async readAll(): Promise<void> {
+    const pages = this.#claim.ledger.pages.toSorted((a, b) => a - b);
+    const reads: Promise<void>[] = [];
+    if ((pages.at(-1) ?? 0) * PAGE_BYTES >= this.device.bytes && this.#sim.isCalm)
+      this.#sim.fail('lost', `${this.#name} has only ${this.device.bytes} bytes`);
+    for (let from = 0, to = 1; from < pages.length; from = to, to += 1) {
+      while (to - from < PAGES_MAX && pages[to] === pages[from]! + to - from) to += 1;
+      if (pages[to - 1]! * PAGE_BYTES < this.device.bytes) reads.push(this.#read(pages[from]!, to - from));
+    }
+    await Promise.all(reads);
+  }
+
+  async #flush(): Promise<boolean> {
+    const versions = [...this.#unflushed];
+    const wasReplaced = this.isReplaced;
+    this.#running += 1;
+    const outcome = await this.device.ask({ type: 'flush' });
+    this.#running -= 1;
+    this.#sim.trace?.(`${this.#name} flushes: ${outcome !== undefined}`);
+    if (outcome === undefined) this.#failed('a flush');
+    if (outcome === undefined || this.device.hasFailed) return false;
+    if (wasReplaced) this.#sim.fail('stale', `${this.#name} was replaced, and its flush succeeds`);
+    this.flushes += 1;
+    for (const version of versions) if (this.#unflushed.delete(version)) this.#claim.ledger.flushed(version);
+    if (!this.isReplaced && !this.#sim.isHarmed) this.#checkDurable(versions);
+    return true;
+  }
+
+  /** A power cut at this moment would leave the flushed pages on every in-sync copy. */
+  #checkDurable(versions: readonly Version[]): void {
+    const { id, ledger } = this.#claim;
+    const record = this.#sim.record(id);
+    if (record?.writer !== this.node || record.cluster !== this.#sim.clusterId) return;
+    for (const { node } of record.copies.filter(({ state }) => state === 'whole')) {
+      const file = this.#sim.node(node).disk.fileAt(`${VOLUMES}/copies/${id}/data`);
+      for (const { page } of file === undefined ? [] : versions) {
+        const value = valueIn(page, file!.durablePage(page));
+        if (!ledger.possible(page).includes(value))
+          this.#sim.fail('lost', `${this.#name} has flushed page ${page}, and the disk of ${node} has ${value} there`);
+      }
+    }
+  }
+
+  #failed(what: string): void {
+    if (this.#sim.isCalm) this.#sim.fail('answer', `${what} of ${this.#name} fails without a fault`);
+  }
+
+  get #name(): string {
+    return `the Pod of ${this.#claim.id} on ${this.node}`;
+  }
+}

@@ -1,0 +1,190 @@
+/**
+ * The setups `process` of the search's world `volume`: the volume processes of some nodes, unchanged, with the controller of the records.
+ * A run costs too much to be played again for each situation, so each setup gets one walk.
+ * Read next: cluster.ts.
+ */
+import { Faults, type SimHost } from '../../engine.ts';
+import type { Prng } from '../../random.ts';
+import type { Broken, Run, World } from '../../search/world.ts';
+import { ACT, create, EXCLUSIVE } from './actions.ts';
+import { settle } from './checks.ts';
+import type { Claim, Sim } from './claim.ts';
+import { SimCluster } from './cluster.ts';
+import { BEGIN_FAULT } from './faults.ts';
+import { ACTIONS, LOADS, PROCESS_FAULTS, STORIES } from './setup.ts';
+import type { Action, ProcessFault, ProcessSetup, ProcessStep } from './setup.ts';
+import { tell } from './stories.ts';
+
+const LASTS_MS = [20, 300, 2000, 6000, 15_000, 30_000, 80_000];
+/** Longer than all the waits of a story together. */
+const STORY_MS = 7_200_000;
+
+type FaultStep = Extract<ProcessStep, { do: 'fault' }> & { atMs: number };
+
+const pick = <T>(prng: Prng, values: readonly T[]): T => values[prng.below(values.length)]!;
+const some = <T>(prng: Prng, values: readonly T[], count: number): T[] => [
+  ...new Set(Array.from({ length: count }, () => pick(prng, values))),
+];
+
+export function processWorld(
+  createHost: () => SimHost & { close(): void },
+  trace?: (line: string) => void,
+): World<ProcessSetup, ProcessStep> {
+  return {
+    name: 'volume',
+    marks: [],
+    stepsPerSetup: 1,
+    drawSetup: (prng) => ({
+      kind: 'process',
+      seed: prng.uint32(),
+      nodes: pick(prng, [2, 3, 3, 4]),
+      agents: pick(prng, [0, 0, 1]),
+      copies: pick(prng, [1, 2, 2, 2, 3]),
+      regions: pick(prng, [2, 2, 3, 3, 3, 4, 16]),
+      load: pick(prng, LOADS),
+      hasFixedPorts: prng.chance(0.5),
+      // Only a few kinds, so that they meet each other.
+      faults: [...new Set([...some(prng, PROCESS_FAULTS, 3), pick<ProcessFault>(prng, ['kill', 'power'])])],
+      actions: [...new Set<Action>([...some(prng, ACTIONS, 5), pick<Action>(prng, ['snapshot', 'move-pod'])])],
+    }),
+    describe: ({ seed, nodes, copies, load }) =>
+      `the volume processes of ${nodes} nodes, ${copies} copies, the load '${load}', seed ${seed}`,
+    begin: (setup) => new ProcessRun(createHost(), setup, trace),
+  };
+}
+
+class ProcessRun implements Run<ProcessStep> {
+  readonly #host: { close(): void };
+  readonly #sim: Sim;
+  readonly #faults: Faults<FaultStep>;
+  #actions = 0;
+  #hasBegun = false;
+
+  constructor(host: SimHost & { close(): void }, setup: ProcessSetup, trace?: (line: string) => void) {
+    this.#host = host;
+    const sim = (this.#sim = new SimCluster<Claim>(host, setup));
+    if (trace !== undefined) sim.trace = (line) => trace(`${sim.world.nowMs().toFixed(1)} ${line}`);
+    this.#faults = new Faults(sim.world, {
+      begin({ kind, node }) {
+        sim.trace?.(`fault: ${kind} ${node}`);
+        sim.isCalm = false;
+        return BEGIN_FAULT[kind](sim, sim.node(node));
+      },
+    });
+  }
+
+  get broken(): Broken | undefined {
+    const [first] = this.#sim.violations;
+    return first && { rule: first.kind, message: first.message };
+  }
+
+  *walk(prng: Prng): Generator<ProcessStep, void, void> {
+    const sim = this.#sim;
+    const { faults, actions } = sim.setup;
+    yield { do: 'pass', ms: prng.below(3000) };
+    for (let rounds = 1 + prng.below(3); rounds > 0; rounds -= 1) {
+      const faultChance = pick(prng, [0, 0.3, 0.6]);
+      for (let count = 3 + prng.below(10); count > 0; count -= 1) {
+        if (prng.chance(faultChance)) {
+          const used = sim.records.local().records.flatMap(({ writer, copies }) => [writer, pick(prng, copies).node]);
+          const node = pick(prng, [...used, undefined]) ?? pick(prng, sim.nodes).name;
+          const trigger = prng.chance(0.5) && { afterChanges: 1 + prng.below(pick(prng, [4, 20])) };
+          yield { do: 'fault', kind: pick(prng, faults), node, lastsMs: pick(prng, LASTS_MS), ...trigger };
+        }
+        if (prng.chance(0.8)) yield { do: 'act', action: pick(prng, actions) };
+        yield { do: 'pass', ms: prng.below(pick(prng, [30, 1000, 1000, 8000])) };
+      }
+      yield prng.chance(0.8) ? { do: 'story', story: pick(prng, STORIES) } : { do: 'heal' };
+    }
+  }
+
+  async take(step: ProcessStep): Promise<boolean> {
+    const sim = this.#sim;
+    if (step.do === 'fault' && sim.node(step.node) === undefined) return false;
+    let isPossible = true;
+    await sim.play(async () => {
+      if (!this.#hasBegun) await this.#run('the first volume', () => create(sim));
+      this.#hasBegun = true;
+      sim.trace?.(`step: ${JSON.stringify(step)}`);
+      if (step.do === 'pass') await sim.pass(step.ms);
+      else if (step.do === 'fault') this.#strike({ ...step, atMs: 0 });
+      else if (step.do === 'act') isPossible = this.#act(step.action);
+      else {
+        for (const { disk } of sim.nodes) disk.beforeChange = undefined;
+        this.#faults.endPresent();
+        await this.#run('the check', () => settle(sim, () => this.#actions > 0));
+        const claim = this.#drawClaim();
+        if (step.do === 'story' && claim !== undefined) await this.#run(step.story, () => tell(sim, step.story, claim));
+      }
+    });
+    return isPossible;
+  }
+
+  /** Begins the work in an event of the simulation, so that its promises settle in the same order in every run. */
+  async #run(what: string, work: () => Promise<unknown>): Promise<void> {
+    const sim = this.#sim;
+    await sim.settled(what, sim.sleep(0).then(work), STORY_MS);
+  }
+
+  #strike(fault: FaultStep): void {
+    const sim = this.#sim;
+    const { disk } = sim.node(fault.node);
+    const happen = (): void => void sim.world.after(0, () => this.#faults.happen(fault));
+    let left = fault.afterChanges;
+    if (left === undefined) return happen();
+    disk.beforeChange = () => {
+      left! -= 1;
+      if (left! > 0) return;
+      disk.beforeChange = undefined;
+      happen();
+    };
+  }
+
+  #drawClaim(isExclusive = false): Claim | undefined {
+    const ready = [...this.#sim.claims.values()].filter(
+      (claim) => claim.isReady && !claim.isDeleting && !(isExclusive && claim.isChanging),
+    );
+    return ready.length === 0 ? undefined : this.#sim.pick(ready);
+  }
+
+  #act(action: Action): boolean {
+    const sim = this.#sim;
+    const isExclusive = EXCLUSIVE.includes(action);
+    const claim = this.#drawClaim(isExclusive);
+    if (claim === undefined) return false;
+    if (isExclusive) claim.isChanging = true;
+    this.#actions += 1;
+    void sim.sleep(0).then(async () => {
+      if (!claim.isDeleting) await ACT[action](sim, claim);
+      if (isExclusive) claim.isChanging = false;
+      this.#actions -= 1;
+    });
+    return true;
+  }
+
+  situation(): undefined {
+    return undefined;
+  }
+
+  tell(step: ProcessStep): string {
+    const sim = this.#sim;
+    const at = `${sim.world.nowMs().toFixed(1)} ms:`;
+    if (step.do === 'act') return `${at} ${step.action} begins`;
+    if (step.do === 'fault') {
+      const trigger = step.afterChanges === undefined ? '' : `, after ${step.afterChanges} changes on its disk`;
+      return `${at} ${step.kind} ${step.node} for ${step.lastsMs} ms${trigger}`;
+    }
+    const volumes = sim.records.local().records.map(({ id, writer, copies }) => {
+      const states = copies.map(({ node, state }) => (state === 'whole' ? node : `${node} (behind)`));
+      return `${id} has ${writer === undefined ? 'no writer' : `the writer ${writer}`} and copies on ${states.join(', ')}`;
+    });
+    const event = { pass: [], heal: ['all faults have ended'], story: step.do === 'story' ? [step.story] : [] }[
+      step.do
+    ];
+    return `${at} ${[...event, ...volumes].join('; ')}`;
+  }
+
+  close(): void {
+    this.#host.close();
+  }
+}

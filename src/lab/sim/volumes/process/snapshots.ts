@@ -1,0 +1,52 @@
+/** Reads snapshots as backups do, and checks that each keeps the content that it had at first. */
+import { isForBackup } from '#src/volumes/record.ts';
+import type { Claim, Sim } from './claim.ts';
+import { PAGE_BYTES } from './files.ts';
+import { valueIn } from './ledger.ts';
+import type { SimNode } from './node.ts';
+
+interface Reading {
+  claim: Claim;
+  name: string;
+  /** The node that is asked. */
+  node: SimNode;
+  /** An older snapshot that was read before: only the differences are fetched. */
+  since?: string | undefined;
+}
+
+/** Faults: those of the read. */
+export async function readSnapshot(sim: Sim, { claim, name, node, since }: Reading): Promise<void> {
+  const taken = claim.snapshots.get(name);
+  const older = claim.snapshots.get(since ?? '');
+  if (taken === undefined || (since !== undefined && older === undefined)) return;
+  const found = new Map([...(older?.contents ?? [])].map(([page, [value]]) => [page, value!]));
+  await node.inNode(async ({ content }) => {
+    let end = 0;
+    for await (const { offset, bytes } of content.read({ volume: claim.id, name, ...(since && { since }) })) {
+      sim.expect(offset >= end, `the pieces of the snapshot ${name} are not in order`);
+      end = offset + bytes.length;
+      for (let at = offset === 0 ? PAGE_BYTES : 0; at < bytes.length; at += PAGE_BYTES) {
+        const page = (offset + at) / PAGE_BYTES;
+        const value = valueIn(page, bytes.subarray(at, at + PAGE_BYTES));
+        if (value !== 0 || found.has(page)) found.set(page, value);
+      }
+    }
+  });
+  for (const page of new Set([...found.keys(), ...taken.contents.keys()])) {
+    const value = found.get(page) ?? 0;
+    const possible = taken.contents.get(page) ?? [0];
+    if (!possible.includes(value)) {
+      const where = `the snapshot ${name} of ${claim.id}, read on ${node.name}${since ? ` since ${since}` : ''},`;
+      sim.fail('lost', `${where} has ${value} in page ${page}, and not ${possible.join(' or ')}`);
+    }
+    taken.contents.set(page, [value]);
+  }
+}
+
+/** Whether no copy has this snapshot any more. Only a failing disk may cause that, but those of backups go with their copies. */
+export function isLost(sim: Sim, { id }: Claim, name: string): boolean {
+  const snapshot = sim.record(id)?.snapshots.find((one) => one.id === name);
+  const isGone = snapshot === undefined || snapshot.nodes?.length === 0;
+  if (isGone && !sim.mayLoseSnapshots && !isForBackup(name)) sim.fail('lost', `the snapshot ${name} of ${id} is lost`);
+  return isGone;
+}

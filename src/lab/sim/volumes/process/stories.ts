@@ -1,0 +1,394 @@
+/**
+ * Events that would lose data by right if other faults came on top, or whose outcome is exactly known. Each begins when all is in order,
+ * checks its own course, and ends with all in order again.
+ */
+import { isForBackup } from '#src/volumes/record.ts';
+import { lostWith } from '#src/volumes/records/reports.ts';
+import type { Entry } from '../../search/federation/log.ts';
+import { create, deleteClaim, grow, takeSnapshot } from './actions.ts';
+import { badRequests, refused } from './bad-requests.ts';
+import { copyFolder, settle, until } from './checks.ts';
+import type { Claim, Sim } from './claim.ts';
+import { cutPower } from './faults.ts';
+import { PAGE_BYTES } from './files.ts';
+import { valueIn } from './ledger.ts';
+import { VOLUMES, type SimNode } from './node.ts';
+import type { Story } from './setup.ts';
+import { readSnapshot } from './snapshots.ts';
+
+/** A process has compared its copies with the records, and the leader has its report. */
+const NOTICED_MS = 25_000;
+/** A copy that no record names is removed. */
+const FORGOTTEN_MS = 85_000;
+/** A scrub has read every region of a small volume. */
+const SCRUBBED_MS = 1_000_000;
+
+const holdersOf = (sim: Sim, { id }: Claim): SimNode[] => sim.record(id)!.copies.map(({ node }) => sim.node(node));
+
+/** Moves the Pod, which then writes and flushes. Without a node, the Pod ends. */
+async function runOn(sim: Sim, claim: Claim, node: SimNode | undefined): Promise<void> {
+  claim.wantedOn = node?.name;
+  const isMoved = (): boolean => (node === undefined ? claim.isSettled : claim.pod?.device.bytes === claim.bytes);
+  await until(sim, () => (isMoved() ? undefined : `${claim.id} is not mounted on ${node?.name ?? 'no node'}`));
+  for (let count = 0; count < 3; count += 1) await claim.pod?.act(true);
+}
+
+async function stopPods(sim: Sim): Promise<void> {
+  for (const claim of sim.claims.values()) await runOn(sim, claim, undefined);
+}
+
+/** Afterwards the volume has data, and at least two copies. */
+async function replicate(sim: Sim, claim: Claim): Promise<void> {
+  await runOn(sim, claim, sim.node(claim.wantedOn ?? sim.pick(sim.nodes).name));
+  if (holdersOf(sim, claim).length === 1) await sim.retry(() => sim.controller.order(claim.id, { add: '' }));
+  await settle(sim);
+}
+
+function harm(sim: Sim): void {
+  sim.isCalm = false;
+  sim.isHarmed = true;
+}
+
+/** A copy that no record names would come back after a restore, as a volume that was found. So this waits until there is none. */
+async function backUp(sim: Sim): Promise<Entry[]> {
+  const hasUnnamed = ({ name, disk }: SimNode): boolean =>
+    disk.namesIn(`${VOLUMES}/copies`).some((id) => sim.record(id)?.copies.some(({ node }) => node === name) !== true);
+  await until(sim, () => (sim.nodes.some(hasUnnamed) ? 'a node keeps a copy that no record names' : undefined));
+  return sim.backup();
+}
+
+/** An administrator deletes the copies that are set aside. */
+async function discardAll(sim: Sim, { id }: Claim): Promise<void> {
+  for (const { node } of sim.view(id)!.setAside ?? [])
+    await sim.retry(() => sim.controller.choose(sim.record(id)!, { discard: node }));
+  sim.expectEqual('the copies that are still set aside', sim.view(id)!.setAside, undefined);
+  await settle(sim);
+  for (const { name, disk } of sim.nodes)
+    sim.expectEqual(`what is set aside on ${name}`, disk.namesIn(`${VOLUMES}/set-aside/${id}`), []);
+}
+
+async function loseFiles(sim: Sim, claim: Claim): Promise<void> {
+  if (sim.prng.chance(0.3)) return await loseAllFiles(sim, claim);
+  await replicate(sim, claim);
+  if (sim.prng.chance(0.4)) await runOn(sim, claim, undefined);
+  const victim = sim.pick(holdersOf(sim, claim));
+  const part = sim.pick(['', '', '/data']);
+  harm(sim);
+  const boot = sim.prng.chance(0.5) ? cutPower(sim, victim) : undefined;
+  victim.disk.putBack(copyFolder(claim.id) + part, undefined);
+  const shown = sim.view(claim.id)!.copies.find(({ node }) => node === victim.name)!;
+  sim.expect(!shown.isThere || shown.isUnconfirmed === true, `${victim.name} confirms a copy whose files are gone`);
+  await sim.sleep(sim.pick([0, 5000]));
+  boot?.();
+  await sim.sleep(NOTICED_MS);
+}
+
+/** The volume must not start again as an empty one. It continues when the files are put back. */
+async function loseAllFiles(sim: Sim, claim: Claim): Promise<void> {
+  const { id } = claim;
+  await runOn(sim, claim, sim.pick(sim.nodes));
+  await runOn(sim, claim, undefined);
+  const holders = holdersOf(sim, claim);
+  const kept = sim.pick(holders);
+  const image = kept.disk.image(copyFolder(id), 'backup');
+  harm(sim);
+  sim.mayLoseSnapshots = true;
+  const restarts = sim.prng.chance(0.5);
+  for (const node of holders) {
+    if (restarts) node.killProcess();
+    node.disk.putBack(copyFolder(id), undefined);
+  }
+  const waits = !restarts || sim.prng.chance(0.5);
+  await sim.sleep(waits ? NOTICED_MS : 0);
+  if (waits) {
+    const { loss, copies } = sim.view(id)!;
+    const isShown = loss.startsWith('its data is gone') && copies.some(({ isEmpty }) => isEmpty === true);
+    sim.expect(isShown, `all files of ${id} are gone, and the view says '${loss}'`);
+  }
+  claim.wantedOn = sim.pick(sim.nodes).name;
+  await sim.sleep(5000);
+  sim.expect(claim.pod === undefined, `${id} is mounted, though all its files are gone`);
+  await runOn(sim, claim, undefined);
+  for (const node of holders) node.disk.putBack(copyFolder(id), image);
+  await sim.sleep(NOTICED_MS);
+}
+
+async function rot(sim: Sim, claim: Claim): Promise<void> {
+  await replicate(sim, claim);
+  const victim = sim.pick(holdersOf(sim, claim));
+  // Regions get checksums when writes to them have stopped.
+  await runOn(sim, claim, undefined);
+  claim.isPaused = true;
+  claim.wantedOn = sim.prng.chance(0.7) ? victim.name : sim.pick(sim.nodes).name;
+  await sim.sleep(NOTICED_MS);
+  const written = claim.ledger.pages.filter((page) => claim.ledger.possible(page)[0] !== 0);
+  if (written.length === 0) return;
+  const page = sim.pick(written);
+  const file = victim.disk.fileAt(`${copyFolder(claim.id)}/data`)!;
+  sim.isHarmed = true;
+  file.rot(page * PAGE_BYTES + sim.prng.below(PAGE_BYTES));
+  // Otherwise the scrub finds it.
+  if (sim.prng.chance(0.6)) await claim.pod?.readAll();
+  const isRotten = (): boolean => valueIn(page, file.pages.get(page)) < 0;
+  await until(sim, () => (isRotten() ? `page ${page} on ${victim.name} is not repaired` : undefined), SCRUBBED_MS);
+  await sim.sleep(NOTICED_MS);
+}
+
+/** A machine goes back to a snapshot of its disk, or the folder of one copy to a backup. */
+async function rollBack(sim: Sim, claim: Claim): Promise<void> {
+  const kind = sim.pick(['snapshot', 'snapshot', 'backup'] as const);
+  await replicate(sim, claim);
+  const victim = sim.pick(holdersOf(sim, claim));
+  for (const other of sim.claims.values()) if (other !== claim && kind === 'snapshot') await replicate(sim, other);
+  const path = kind === 'snapshot' ? VOLUMES : copyFolder(claim.id);
+  await claim.pod?.act(false);
+  const image = victim.disk.image(path, kind);
+  await runOn(sim, claim, sim.pick(sim.nodes));
+  if (sim.prng.chance(0.3)) await takeSnapshot(sim, claim, false);
+  await sim.sleep(sim.pick([0, 12_000]));
+  if (sim.prng.chance(0.3)) await runOn(sim, claim, undefined);
+  harm(sim);
+  const boot = kind === 'snapshot' || sim.prng.chance(0.5) ? cutPower(sim, victim) : undefined;
+  // The volume goes on meanwhile, and records only these writes as missed.
+  if (boot !== undefined && sim.prng.chance(0.6))
+    await runOn(sim, claim, sim.pick(sim.nodes.filter((node) => node !== victim)));
+  victim.disk.putBack(path, image);
+  for (const other of sim.claims.values()) other.rollBack(victim);
+  boot?.();
+  await sim.sleep(NOTICED_MS);
+}
+
+/** `kontiki volume verify` compares the copies, also of a volume that is not in use. */
+async function verify(sim: Sim, claim: Claim): Promise<void> {
+  await replicate(sim, claim);
+  const holders = holdersOf(sim, claim);
+  if (sim.prng.chance(0.5)) await runOn(sim, claim, undefined);
+  await sim.retry(() => sim.controller.verify(sim.record(claim.id)!));
+  await settle(sim);
+  const { verified, verifyRequest } = sim.view(claim.id)!;
+  sim.expectEqual('the compared copies', verified?.nodes.toSorted(), holders.map(({ name }) => name).toSorted());
+  sim.expectEqual('the answered request', [verified?.request, verified?.unreadable], [verifyRequest ?? 1, 0]);
+}
+
+/** A copy that is behind and cannot be opened is set aside, and built again. */
+async function damageHead(sim: Sim, claim: Claim): Promise<void> {
+  await replicate(sim, claim);
+  const [victim, other] = holdersOf(sim, claim) as [SimNode, SimNode];
+  await runOn(sim, claim, other);
+  harm(sim);
+  const boot = cutPower(sim, victim);
+  await runOn(sim, claim, other);
+  const marks = victim.disk.fileAt(`${copyFolder(claim.id)}/marks`)!;
+  for (const slot of [0, PAGE_BYTES]) marks.rot(slot + 20);
+  boot();
+  await settle(sim);
+  const setAside = sim.view(claim.id)!.setAside?.map(({ node }) => node);
+  sim.expectEqual('the nodes with a copy that is set aside', setAside, [victim.name]);
+  const use = sim.controller.choose(sim.record(claim.id)!, { use: victim.name });
+  await refused(sim, 'the use of a damaged copy', 'VOLUME_COPIES', use);
+  await discardAll(sim, claim);
+}
+
+/** The cluster is restored from a backup while all nodes run. The volumes lose nothing, not even those that the backup lacks. */
+async function restore(sim: Sim, claim: Claim): Promise<void> {
+  const backup = await backUp(sim);
+  if (sim.prng.chance(0.5)) await grow(sim, claim);
+  if (sim.prng.chance(0.4)) await replicate(sim, claim);
+  const created = sim.prng.chance(0.4) ? await create(sim) : undefined;
+  if (created !== undefined) await runOn(sim, created, sim.pick(sim.nodes));
+  await runOn(sim, claim, sim.pick(sim.nodes));
+  if (sim.prng.chance(0.4)) await runOn(sim, claim, undefined);
+  await settle(sim);
+  harm(sim);
+  sim.restore(backup);
+  sim.expect(sim.view(claim.id)!.loss.startsWith('not known'), 'a record of the earlier cluster is believed');
+  await refused(sim, 'an order for such a record', 'VOLUME_COPIES', sim.controller.order(claim.id, { add: '' }));
+  await settle(sim);
+  if (created !== undefined) sim.expect(sim.view(created.id)!.isFound === true, `${created.id} is not shown as found`);
+  for (const { id } of sim.claims.values()) sim.expectEqual('what is set aside', sim.view(id)!.setAside, undefined);
+}
+
+/** The cluster is restored while the only node with the newest writes is away, so the volume gets two histories. Neither is lost. */
+async function fork(sim: Sim, claim: Claim): Promise<void> {
+  const { id, ledger } = claim;
+  await replicate(sim, claim);
+  await stopPods(sim);
+  const [ahead, ...others] = holdersOf(sim, claim).toSorted((a, b) => (a.name < b.name ? -1 : 1)) as [SimNode];
+  const rest = sim.nodes.filter((node) => node !== ahead);
+  if (rest.every(({ name }) => sim.isAgent(name))) return;
+  const backup = await backUp(sim);
+  const common = ledger.contents;
+  harm(sim);
+  const boots = (others as SimNode[]).map((node) => cutPower(sim, node));
+  await runOn(sim, claim, ahead);
+  await runOn(sim, claim, undefined);
+  const first = ledger.contents;
+  const boot = cutPower(sim, ahead);
+  sim.restore(backup);
+  ledger.contents = common;
+  for (const start of boots) start();
+  await sim.sleep(2000);
+  await runOn(sim, claim, sim.pick(rest));
+  await runOn(sim, claim, undefined);
+  boot();
+  await settle(sim);
+  const view = sim.view(id)!;
+  sim.expectEqual(
+    'the nodes with a copy that is set aside',
+    view.setAside?.map(({ node }) => node),
+    [ahead.name],
+  );
+  sim.expect(lostWith(ahead.name, view).length > 0, `${ahead.name} may leave with a copy that is set aside`);
+  if (sim.prng.chance(0.7)) {
+    harm(sim);
+    await sim.retry(() => sim.controller.choose(sim.record(id)!, { use: ahead.name }));
+    ledger.contents = first;
+    await runOn(sim, claim, sim.pick(sim.nodes));
+    await settle(sim);
+    sim.expect(sim.view(id)!.setAside !== undefined, 'the history that was in use is not set aside');
+  }
+  await discardAll(sim, claim);
+}
+
+/** A copy that comes later fetches the snapshots, and keeps them when the first copy is removed. */
+async function addLateCopy(sim: Sim, claim: Claim): Promise<void> {
+  const { id } = claim;
+  const order = (what: Parameters<typeof sim.controller.order>[1]): Promise<unknown> => sim.controller.order(id, what);
+  const [first, ...others] = holdersOf(sim, claim) as [SimNode, ...SimNode[]];
+  for (const { name } of others) await sim.retry(() => order({ remove: name }));
+  await refused(sim, 'the removal of the last copy', 'VOLUME_COPIES', order({ remove: first.name }));
+  await refused(sim, 'a second copy on one node', 'VOLUME_COPIES', order({ add: first.name }));
+  for (let count = 0; count < 2; count += 1) {
+    await runOn(sim, claim, first);
+    await takeSnapshot(sim, claim, false);
+  }
+  await runOn(sim, claim, first);
+  if (sim.prng.chance(0.3)) await runOn(sim, claim, undefined);
+  const late = sim.pick(sim.nodes.filter((node) => node !== first));
+  if (sim.prng.chance(0.5)) {
+    await sim.sleep(FORGOTTEN_MS);
+    sim.expect(late.disk.find(copyFolder(id)) === undefined, `${late.name} keeps a copy that no record names`);
+  }
+  late.disk.isFull = true;
+  if (late.disk.namesIn(`${VOLUMES}/removed`).length === 0)
+    await refused(sim, 'a copy on a full disk', 'VOLUME_COPIES', order({ add: late.name }));
+  late.disk.isFull = false;
+  await sim.retry(() => order({ add: late.name }));
+  await refused(sim, 'the removal of the only copy in sync', 'VOLUME_COPIES', order({ remove: first.name }));
+  await settle(sim);
+  await sim.retry(() => order({ remove: first.name }));
+  await settle(sim);
+  await rotSnapshot(sim, claim, late);
+}
+
+/** A damaged part of a fetched snapshot is an error, and is never returned. */
+async function rotSnapshot(sim: Sim, claim: Claim, node: SimNode): Promise<void> {
+  const snapshot = sim.record(claim.id)!.snapshots.findLast(({ id }) => !isForBackup(id))!;
+  const folder = `${copyFolder(claim.id)}/snapshots/${snapshot.mark}`;
+  const file = node.disk.fileAt(`${folder}/${node.disk.namesIn(folder).find((name) => name !== 'head')}`);
+  if (file === undefined) return;
+  file.rot(PAGE_BYTES);
+  const read = readSnapshot(sim, { claim, name: snapshot.id, node });
+  await refused(sim, 'the read of a damaged snapshot', 'VOLUME_DAMAGED', read);
+  file.rot(PAGE_BYTES);
+}
+
+/** The writer's node fails for long. Each case has its own way back. */
+async function outage(sim: Sim, claim: Claim): Promise<void> {
+  await replicate(sim, claim);
+  const node = sim.node(claim.wantedOn!);
+  const other = sim.pick(sim.nodes.filter((one) => one !== node));
+  const problems = (): string => JSON.stringify(node.running!.log.problems.list());
+  const kind = sim.pick(['isolated', 'killed', 'hung', 'bad release', 'full', 'unreadable'] as const);
+  sim.isCalm = kind === 'bad release';
+  if (kind === 'isolated' && !sim.nodes.every(({ name }) => name === node.name || sim.isAgent(name))) {
+    sim.cutOff.all.add(node.name);
+    claim.wantedOn = other.name;
+    await until(sim, () => (claim.pod === undefined ? `${claim.id} does not fail over` : undefined));
+    await sim.sleep(sim.pick([1000, 70_000]));
+    sim.cutOff.all.delete(node.name);
+  } else if (kind === 'killed') {
+    // The next process mounts the volume again by itself.
+    claim.isKubeletAway = true;
+    const { device } = claim.pod!;
+    node.killProcess();
+    const isBack = (): boolean => (node.kernel.mounts.get(`/pods/${claim.id}`)?.device ?? device) !== device;
+    await until(sim, () => (isBack() ? undefined : `${claim.id} is not mounted again`));
+    claim.isKubeletAway = false;
+  } else if (kind === 'hung') {
+    const { clock } = node.process!.life;
+    clock.pause();
+    await sim.sleep(30_000);
+    sim.expect(problems().includes('has not answered'), `a process hangs, and the problems are ${problems()}`);
+    sim.expectEqual('what a hung process confirms', node.running!.client.room().states, {});
+    clock.resume();
+  } else if (kind === 'bad release') {
+    for (const isBroken of [true, false]) {
+      node.isReleaseBroken = isBroken;
+      node.stop();
+      node.release += 1;
+      node.start();
+      await sim.sleep(3000);
+      await runOn(sim, claim, node);
+    }
+  } else if (kind === 'full') {
+    sim.mayLoseSnapshots = sim.hasHadDiskFault = true;
+    for (const { disk } of sim.nodes) disk.failing = { call: 'write', chance: 1 };
+    await claim.pod?.act(true);
+    await sim.sleep(10_000);
+    for (const { disk } of sim.nodes) disk.failing = undefined;
+  } else if (kind === 'unreadable') {
+    sim.mayLoseSnapshots = sim.hasHadDiskFault = true;
+    node.disk.failing = { call: 'names', chance: 0.3 };
+    await sim.sleep(NOTICED_MS);
+    node.disk.failing = undefined;
+  }
+}
+
+/** All space comes back, and in the end the processes exit. */
+async function deleteAll(sim: Sim): Promise<void> {
+  const claims = [...sim.claims.values()];
+  for (const claim of claims) await runOn(sim, claim, sim.pick(sim.nodes));
+  const held = claims.flatMap((claim) => holdersOf(sim, claim).map((node) => ({ node, id: claim.id })));
+  for (const claim of claims) await deleteClaim(sim, claim);
+  await sim.sleep(FORGOTTEN_MS);
+  for (const { node, id } of held)
+    sim.expect(node.disk.find(`${VOLUMES}/removed/${id}/data`) !== undefined, `${node.name} does not keep ${id} a day`);
+  for (const node of sim.nodes) {
+    sim.expectEqual(`the copies on ${node.name}`, node.disk.namesIn(`${VOLUMES}/copies`), []);
+    if (!sim.hasHadDiskFault) sim.expectEqual(`the open files on ${node.name}`, node.process?.openFiles.size, 0);
+    node.disk.takenBytes = node.disk.freeBytes * 0.99;
+  }
+  await sim.sleep(NOTICED_MS);
+  for (const { name, disk } of sim.nodes) {
+    sim.expectEqual(`the removed copies on ${name}`, disk.namesIn(`${VOLUMES}/removed`), []);
+    disk.takenBytes = 0;
+  }
+  const running = (): string | undefined => sim.nodes.find(({ process }) => process !== undefined)?.name;
+  await until(sim, () => running() && `${running()} still runs a volume process`, 400_000);
+  await create(sim);
+}
+
+const COURSES: Record<Story, (sim: Sim, claim: Claim) => Promise<void>> = {
+  'lost-files': loseFiles,
+  rot,
+  'roll-back': rollBack,
+  verify,
+  'damaged-head': damageHead,
+  restore,
+  fork,
+  'late-copy': addLateCopy,
+  outage,
+  'bad-requests': async (sim, claim) => {
+    await runOn(sim, claim, sim.node('n1'));
+    await settle(sim);
+    await sim.sleep(1000);
+    await badRequests(sim, claim);
+  },
+  'delete-all': deleteAll,
+};
+
+export async function tell(sim: Sim, story: Story, claim: Claim): Promise<void> {
+  await COURSES[story](sim, claim);
+  await settle(sim);
+}

@@ -1,0 +1,94 @@
+/** The real and the simulated VolumeDisk behave alike. failures/volume-disk.ts has their failures. */
+import test, { type ExecutionContext } from 'ava';
+import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
+import { syncFile, writeParts } from '#src/volumes/process/regions.ts';
+import { onRealDisk, onSimulatedDisk } from './volume-disks.ts';
+
+const MB = 1024 ** 2;
+const textOf = async (disk: VolumeDisk, path: string): Promise<string> => (await disk.readFile(path)).toString();
+
+const CONTRACT: Record<string, (t: ExecutionContext, disk: VolumeDisk, root: string) => Promise<void>> = {
+  async 'a read returns what was written, zeros in a hole, and less at the end of the file'(t, disk, root) {
+    const file = await disk.open(`${root}/a`, 'new');
+    await writeParts(file, [{ offset: 4094, bytes: Buffer.from('abcd') }]);
+    t.is(file.writeSync(Buffer.from('X'), 4096), 1);
+    await syncFile(file);
+    file.syncSync();
+    const into = Buffer.alloc(8, '.');
+    t.is(file.readSync(into, 4093), 5);
+    t.is(into.toString(), '\0abXd...');
+    t.is(await new Promise((resolve) => file.read(into, 5000, (_error, count) => resolve(count))), 0);
+    await file.close();
+  },
+  async 'a file that grows takes no space, and a punched hole gives space back'(t, disk, root) {
+    await disk.writeFile(`${root}/a`, '');
+    await disk.truncate(`${root}/a`, 4 * MB);
+    t.like(await disk.stat(`${root}/a`), { bytes: 4 * MB, usedBytes: 0 });
+    const file = await disk.open(`${root}/a`, 'durable');
+    await writeParts(file, [{ offset: MB, bytes: Buffer.alloc(MB, 1) }]);
+    t.true((await file.stat()).usedBytes >= MB);
+    if (file.punchHole(MB + 1, MB)) {
+      const into = Buffer.alloc(2);
+      file.readSync(into, MB);
+      t.deepEqual([...into], [1, 0]);
+      t.true((await file.stat()).usedBytes < MB / 2);
+    }
+    t.is((await file.stat()).bytes, 4 * MB);
+    await file.close();
+  },
+  async 'an open file keeps its content and identity when another takes its name'(t, disk, root) {
+    await disk.writeFile(`${root}/a`, 'old');
+    const file = await disk.open(`${root}/a`, 'any');
+    const { identity } = await disk.stat(`${root}/a`);
+    await disk.writeFile(`${root}/b`, 'longer', { flush: true });
+    await disk.rename(`${root}/b`, `${root}/a`);
+    t.like(await file.stat(), { identity, bytes: 3 });
+    t.not((await disk.stat(`${root}/a`)).identity, identity);
+    t.deepEqual([await disk.list(root), await textOf(disk, `${root}/a`)], [['a'], 'longer']);
+    await file.close();
+  },
+  async 'a linked file outlives the folder of its first name'(t, disk, root) {
+    await disk.makeFolder(`${root}/z/y`);
+    await disk.writeFile(`${root}/z/y/a`, 'longer');
+    await disk.writeFile(`${root}/z/y/a`, 'text');
+    await disk.link(`${root}/z/y/a`, `${root}/b`);
+    t.deepEqual(await disk.list(root), ['b', 'z']);
+    for (const path of ['z', 'missing/too']) await disk.remove(`${root}/${path}`);
+    t.deepEqual([disk.exists(`${root}/z`), await textOf(disk, `${root}/b`)], [false, 'text']);
+  },
+  async 'a folder keeps the time that it is given, and its file system has a size'(t, disk, root) {
+    await disk.setModified(root, 60_000);
+    t.is((await disk.stat(root)).modifiedMs, 60_000);
+    const { freeBytes, totalBytes } = await disk.space(root);
+    t.true(freeBytes > 0 && freeBytes <= totalBytes);
+  },
+};
+
+for (const [side, on] of Object.entries({ real: onRealDisk, simulated: onSimulatedDisk }))
+  for (const [title, check] of Object.entries(CONTRACT))
+    test(`${side} volume disk: ${title}`, async (t) => void (await on(t, (disk, root) => check(t, disk, root))));
+
+test('simulated volume disk: a power cut loses the bytes and names that were not synced', async (t) => {
+  await onSimulatedDisk(t, async (disk, root, simulated) => {
+    await disk.writeFile(`${root}/synced`, 'text', { flush: true });
+    await disk.writeFile(`${root}/empty`, 'text');
+    await disk.syncFolder(root);
+    await disk.writeFile(`${root}/unnamed`, 'text', { flush: true });
+    const bootId = disk.bootId();
+    simulated.losePower(1);
+    t.not(disk.bootId(), bootId);
+    t.deepEqual(await disk.list(root), ['empty', 'synced']);
+    t.deepEqual([await textOf(disk, `${root}/empty`), await textOf(disk, `${root}/synced`)], ['', 'text']);
+  });
+});
+
+test('simulated volume disk: an image that is put back has the files as they were', async (t) => {
+  await onSimulatedDisk(t, async (disk, root, simulated) => {
+    await disk.writeFile(`${root}/a`, 'old');
+    const image = simulated.image(root, 'backup');
+    await disk.writeFile(`${root}/a`, 'new');
+    await disk.writeFile(`${root}/b`, 'new');
+    simulated.putBack(root, image);
+    t.deepEqual([await disk.list(root), await textOf(disk, `${root}/a`)], [['a'], 'old']);
+  });
+});
