@@ -4,6 +4,8 @@ import fc from '#test/support/fast-check.ts';
 import { FileError } from '#src/base/ports/home-file-system.ts';
 import { GRACE_MS, Home, SESSION_MS } from '#src/volumes/shared/home.ts';
 import { END, LockTable, type Lock } from '#src/volumes/shared/locks.ts';
+import { Leases } from '#src/volumes/shared/leases.ts';
+import { OpenState } from '#src/volumes/shared/open-state.ts';
 import { Cache } from '#src/volumes/shared/cache.ts';
 import {
   ALONE_AT,
@@ -282,6 +284,50 @@ test('home: who writes a file alone is asked for it before others hear of it', (
 });
 
 // ── what a machine keeps ──────────────────────────────────────────────────────────────────────
+
+test('leases: two requests that wait for one file share a recall, so no late confirmation ends a newer lease', (t) => {
+  const recalls: string[] = [];
+  const leases = new Leases((client) => recalls.push(client));
+  leases.begin('n1', 0);
+  leases.grant('n1', [5n]);
+  for (const client of ['n2', 'n3']) t.true(leases.waits(client, [5n], [], () => undefined));
+  t.deepEqual(recalls, ['n1']);
+  leases.confirmed('n1', [5n]);
+  leases.tick(1000);
+  t.true(leases.grant('n1', [5n]));
+  leases.confirmed('n1', [5n]);
+  t.true(
+    leases.waits('n2', [5n], [], () => undefined),
+    'n1 still has its new lease',
+  );
+});
+
+test('home: the next one also waits for the writes of a machine that has said hello before anyone named it', (t) => {
+  const { home, ask, hello } = createHome(true);
+  const renew = (client: string): void => home.receive(client, frame(FRAME.TRUST, Buffer.alloc(8)), 0);
+  hello('n1', 's', { remembers: true });
+  hello('n2', 'other', { remembers: true, others: ['n1'] });
+  renew('n2');
+  t.deepEqual(ask('n2', 2, OP.OPEN), []);
+  renew('n1');
+  t.deepEqual(ask('n2', 2, OP.OPEN), [0]);
+});
+
+test('home: a lock that is taken again during the grace period does not make the locks of later machines lost', (t) => {
+  const { ask, hello } = createHome(true);
+  const lock = { owner: '1', node: '5', kind: 'fcntl', isExclusive: false, start: 0, pid: 1 };
+  hello('n1', 's', { locks: [lock] });
+  t.deepEqual(ask('n1', 2, OP.SETLK, lockOf(1, LOCK.SHARED)), [0]);
+  t.like(hello('n2', 'other', { locks: [{ ...lock, kind: 'flock', isExclusive: true }] }), { lost: [] });
+});
+
+test('a machine records a lock that is granted before the response to the downgrade that made way for it', (t) => {
+  const held = new OpenState();
+  held.locked(5n, lockOf(1, LOCK.EXCLUSIVE));
+  held.locked(5n, lockOf(2, LOCK.SHARED));
+  held.locked(5n, lockOf(1, LOCK.SHARED));
+  t.deepEqual(held.all.locks.map(({ owner }) => owner).toSorted(), ['1', '2']);
+});
 
 test('many changed files are synced at once; those that changed meanwhile are lost with their home, and it is said once', (t) => {
   const unsynced = new Unsynced();

@@ -28,7 +28,8 @@ export interface Verdict {
 }
 
 export const sourceOf = (file: string): string => readFileSync(join(ROOT, file), 'utf8');
-export const casePathOf = (name: string): string => join(CACHE, `${name.split('#').at(-1)}.case.json`);
+export const casePathOf = (name: string): string =>
+  join(CACHE, `${name.split('#').at(-1)!.replace('/', '-')}.case.json`);
 
 /** Throws when the finding does not need the mistake: the product or a world is at fault then, and no score means anything. */
 export function judge(mistake: Mistake, worlds: readonly string[], effort: Effort): Verdict {
