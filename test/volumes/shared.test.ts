@@ -4,6 +4,11 @@ import fc from '#test/support/fast-check.ts';
 import { FileError } from '#src/base/ports/home-file-system.ts';
 import { GRACE_MS, Home, SESSION_MS } from '#src/volumes/shared/home.ts';
 import { END, LockTable, type Lock } from '#src/volumes/shared/locks.ts';
+import { createWorld } from '#src/lab/sim/clock.ts';
+import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { FuseDevice } from '#src/lab/sim/volumes/shared/fuse-device.ts';
+import { SharedMount } from '#src/volumes/shared/mount.ts';
+import { LIMITS, type Limits } from '#src/volumes/shared/limits.ts';
 import { Leases } from '#src/volumes/shared/leases.ts';
 import { OpenState } from '#src/volumes/shared/open-state.ts';
 import { Cache } from '#src/volumes/shared/cache.ts';
@@ -103,7 +108,10 @@ test('locks: who would wait for somebody who waits for it hears of the deadlock;
 // ── the home ──────────────────────────────────────────────────────────────────────────────────
 
 /** A home whose files note what they are asked, with the machines that talk to it. */
-function createHome(hasGrace = false): {
+function createHome(
+  hasGrace = false,
+  limits: Limits = LIMITS,
+): {
   home: Home;
   done: string[];
   ask: (client: string, unique: number, operation: number, body?: Buffer, nowMs?: number) => number[];
@@ -127,7 +135,10 @@ function createHome(hasGrace = false): {
       attributes: () => Buffer.alloc(88),
       freeBytes: 2 ** 30,
     },
-    ...{ mounted: 'm', hasGrace, nowMs: 0 },
+    mounted: 'm',
+    hasGrace,
+    nowMs: 0,
+    limits,
     send: (client, bytes) => answers.push({ client, frame: bytes }),
   });
   return {
@@ -327,6 +338,32 @@ test('a machine records a lock that is granted before the response to the downgr
   held.locked(5n, lockOf(2, LOCK.SHARED));
   held.locked(5n, lockOf(1, LOCK.SHARED));
   t.deepEqual(held.all.locks.map(({ owner }) => owner).toSorted(), ['1', '2']);
+});
+
+test('a mount that has given up its link keeps looking for a home when a late welcome arrives', (t) => {
+  const clock = createWorld().clock();
+  const device = new FuseDevice({
+    forget: () => undefined,
+    forgetNames: () => true,
+    refused: (message) => t.fail(message),
+  });
+  const random = createSimRandom(createPrng(1));
+  const mount = new SharedMount({ connection: device.connection(clock, 9), clock, random, ended: () => undefined });
+  const welcome = frame(FRAME.WELCOME, { mounted: 'm', lost: [] });
+  mount.connect(() => undefined);
+  mount.disconnect(0);
+  mount.receive(welcome, 0);
+  t.false(mount.hasHome);
+  mount.connect(() => undefined);
+  mount.receive(welcome, 0);
+  t.true(mount.hasHome);
+});
+
+test('home: with too many leases, a recall follows the response that grants its lease', (t) => {
+  const { ask, hello, heard } = createHome(false, { ...LIMITS, leases: 0 });
+  hello('n1', 's', { remembers: true });
+  ask('n1', 2, OP.GETATTR);
+  t.deepEqual(heard('n1'), [FRAME.KNOWN, FRAME.RECALL]);
 });
 
 test('many changed files are synced at once; those that changed meanwhile are lost with their home, and it is said once', (t) => {

@@ -2,9 +2,10 @@
  * A machine's cache of a shared volume, valid until the home recalls it (leases.ts): names, attributes, and the content of
  * small files. Pure; mount.ts consults it before it asks the home.
  */
+import { assert } from '#src/base/fault.ts';
+import { LIMITS, type Limits } from './limits.ts';
 import { ATTRIBUTES, ENTRY, entriesIn } from './protocol.ts';
 
-const [FILES_MAX, NAMES_MAX, CONTENT_BYTES_MAX] = [100_000, 200_000, 32 * 1024 * 1024];
 const NAME_BYTES_MAX = 255;
 const BLOCK_PLACES = 1024;
 /** The most and the fewest files that are prefetched at once. */
@@ -55,6 +56,7 @@ export function dropOldest<K>(
   drop = (key: K): void => void map.delete(key),
 ): void {
   if (map.size > max) for (const key of [...map.keys().take(Math.ceil(max / 16))]) drop(key);
+  assert(map.size <= max, 'a map of at most % entries has %', max, map.size);
 }
 
 /**
@@ -136,6 +138,12 @@ export class Cache {
   /** Requests in flight that change a file. Responses about it meanwhile may be stale. */
   readonly #changing = new Map<bigint, number>();
 
+  readonly #limits: Limits;
+
+  constructor(limits: Limits = LIMITS) {
+    this.#limits = limits;
+  }
+
   /** The result must be read before the cache is changed. */
   attributes(node: bigint): Buffer | undefined {
     const file = this.#files.get(node);
@@ -171,7 +179,7 @@ export class Cache {
     attributes.copy(this.#attributes.at(place), 0, 0, ATTRIBUTES);
     this.#files.delete(node);
     this.#files.set(node, { place, isCurrent: true, folder });
-    dropOldest(this.#files, FILES_MAX, (oldest) => this.forgetFile(oldest));
+    dropOldest(this.#files, this.#limits.cachedFiles, (oldest) => this.forgetFile(oldest));
   }
 
   learnContent(node: bigint, data: Buffer): void {
@@ -179,7 +187,8 @@ export class Cache {
     this.dropContent(node);
     this.#contents.set(node, copyOf(data));
     this.#contentBytes += data.length;
-    while (this.#contentBytes > CONTENT_BYTES_MAX) this.dropContent(this.#contents.keys().next().value!);
+    while (this.#contentBytes > this.#limits.cachedBytes) this.dropContent(this.#contents.keys().next().value!);
+    assert(this.#contentBytes <= this.#limits.cachedBytes, 'the cache has % bytes', this.#contentBytes);
   }
 
   /** `node`: 0n if there is none. */
@@ -187,7 +196,8 @@ export class Cache {
     const { names } = this.#folder(folder);
     if (!names.has(name)) this.#names += 1;
     names.set(name, node);
-    while (this.#names > NAMES_MAX) this.forgetFolder(this.#folders.keys().next().value!);
+    while (this.#names > this.#limits.cachedNames) this.forgetFolder(this.#folders.keys().next().value!);
+    assert(this.#names >= names.size || !this.#folders.has(folder), 'the cache counts only % names', this.#names);
   }
 
   /** It was made here, and is empty. */

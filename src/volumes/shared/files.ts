@@ -7,6 +7,7 @@
  * FILEID_INO32_GEN).
  */
 import { FileError, type HomeFileSystem } from '#src/base/ports/home-file-system.ts';
+import { LIMITS, type Limits } from './limits.ts';
 import {
   ATTRIBUTES,
   ENTRY,
@@ -23,13 +24,7 @@ import {
 
 /** How long a kernel may cache a name or attributes. */
 const VALID_SECONDS = 1n;
-/** Folders that are kept open. */
-const FOLDERS_MAX = 256;
 const NAMES_BYTES = 64 * 1024;
-/** The content of a smaller file comes with the answer to OPEN. */
-const SMALL_BYTES_MAX = 128 * 1024;
-/** The size limit of one prefetch. */
-const PREFETCH_BYTES_MAX = 1024 * 1024;
 const COPY_BYTES_MAX = 16 * 1024 * 1024;
 const [AT_SYMLINK_NOFOLLOW, AT_EMPTY_PATH, AT_REMOVEDIR] = [0x100, 0x1000, 0x200];
 const STATX_ALL = 0xfff;
@@ -57,6 +52,9 @@ const [UTIME_NOW, UTIME_OMIT] = [0x3fffffffn, 0x3ffffffen];
 const UNCHANGED = 0xffffffff;
 /** Flags that ask to clear S_ISUID and S_ISGID: FUSE_WRITE_KILL_SUIDGID, FUSE_OPEN_KILL_SUIDGID. */
 const [WRITE_KILL_SUIDGID, OPEN_KILL_SUIDGID] = [4, 1];
+/** A file's time that is at most this far ahead of the kernel's clock was put there by `#modify`. */
+const AHEAD_NS_MAX = 1_000_000n;
+const SECOND_NS = 1_000_000_000n;
 const EMPTY = Buffer.from('\0');
 
 interface OpenNode {
@@ -77,6 +75,7 @@ const pathOf = (descriptor: number): Buffer => Buffer.from(`/proc/self/fd/${desc
 
 export class Files {
   readonly #libc: HomeFileSystem;
+  readonly #limits: Limits;
   readonly #root: number;
   readonly #rootNode: bigint;
   readonly #open = new Map<bigint, OpenNode>();
@@ -86,8 +85,11 @@ export class Files {
   readonly #mount = Buffer.alloc(8);
   readonly #status = Buffer.alloc(256);
   readonly #names = Buffer.allocUnsafeSlow(NAMES_BYTES);
+  /** Other machines have just read the file that the present request writes. */
+  #isDisputed = false;
 
-  constructor(fileSystem: HomeFileSystem) {
+  constructor(fileSystem: HomeFileSystem, limits: Limits = LIMITS) {
+    this.#limits = limits;
     this.#libc = fileSystem;
     this.#root = fileSystem.root;
     this.#rootNode = this.#nodeAt(this.#root, Buffer.from('.\0'));
@@ -134,7 +136,8 @@ export class Files {
   }
 
   /** Returns the content of the answer. Throws a FileError. */
-  answer(request: Request): Buffer | Promise<Buffer> {
+  answer(request: Request, isDisputed = false): Buffer | Promise<Buffer> {
+    this.#isDisputed = isDisputed;
     const { operation, node, body } = request;
     const libc = this.#libc;
     switch (operation) {
@@ -233,7 +236,9 @@ export class Files {
         });
       case OP.FALLOCATE:
         return this.#withData(node, (file) => {
-          libc.fallocate(file, body.readInt32LE(24), body.readBigInt64LE(8), body.readBigInt64LE(16));
+          this.#modify(file, () =>
+            libc.fallocate(file, body.readInt32LE(24), body.readBigInt64LE(8), body.readBigInt64LE(16)),
+          );
           return EMPTY.subarray(1);
         });
       case OP.LSEEK:
@@ -248,7 +253,10 @@ export class Files {
             const wanted = Math.min(Number(body.readBigUInt64LE(40)), COPY_BYTES_MAX);
             const [fromAt, toAt] = [Buffer.from(body.subarray(8, 16)), Buffer.from(body.subarray(32, 40))];
             const answer = Buffer.alloc(8);
-            answer.writeUInt32LE(libc.copy_file_range(from, fromAt, to, toAt, BigInt(wanted), 0), 0);
+            answer.writeUInt32LE(
+              this.#modify(to, () => libc.copy_file_range(from, fromAt, to, toAt, BigInt(wanted), 0)),
+              0,
+            );
             return answer;
           }),
         );
@@ -282,7 +290,7 @@ export class Files {
     }
     const descriptor = this.#openNode(node, READ);
     this.#folders.set(node, descriptor);
-    if (this.#folders.size > FOLDERS_MAX) {
+    if (this.#folders.size > this.#limits.openFolders) {
       const [oldest, old] = this.#folders.entries().next().value!;
       this.#folders.delete(oldest);
       this.#libc.close(old);
@@ -409,7 +417,7 @@ export class Files {
     const valid = body.readUInt32LE(0);
     const path = pathOf(at);
     if ((valid & SET.SIZE) !== 0) {
-      libc.truncate(path, body.readBigInt64LE(16));
+      this.#modify(at, () => libc.truncate(path, body.readBigInt64LE(16)));
       if ((valid & SET.KILL_MARKS) !== 0) this.#clearSetId(at);
     }
     if ((valid & (SET.UID | SET.GID)) !== 0) {
@@ -448,7 +456,7 @@ export class Files {
   #opened(node: bigint, flags: number, openFlags: number): Buffer {
     const { descriptor } = this.#open.get(node)!;
     if ((flags & O.TRUNC) !== 0) {
-      this.#libc.truncate(pathOf(descriptor), 0n);
+      this.#modify(descriptor, () => this.#libc.truncate(pathOf(descriptor), 0n));
       if ((openFlags & OPEN_KILL_SUIDGID) !== 0) this.#clearSetId(descriptor);
     }
     return Buffer.concat([Buffer.alloc(16), this.#attributesAnswer(descriptor).subarray(16)]);
@@ -458,7 +466,7 @@ export class Files {
   #withContent(node: bigint, body: Buffer, opened: Buffer): Buffer {
     const size = Number(opened.readBigUInt64LE(16 + 8));
     const isRead = (body.readUInt32LE(0) & (O.ACCMODE | O.TRUNC)) === 0;
-    if (!isRead || size === 0 || size > SMALL_BYTES_MAX) return opened;
+    if (!isRead || size === 0 || size > this.#limits.smallFileBytes) return opened;
     if (body.toString('latin1', OPEN_BYTES) === versionIn(opened.subarray(16))) return opened;
     const answer = Buffer.allocUnsafe(opened.length + size);
     opened.copy(answer);
@@ -472,12 +480,13 @@ export class Files {
     const found: { node: bigint; head: Buffer; size: number }[] = [];
     let bytes = 0;
     for (const node of nodes) {
-      if (bytes > PREFETCH_BYTES_MAX) break;
+      if (bytes > this.#limits.prefetchBytes) break;
       try {
         const head = Buffer.concat([Buffer.alloc(16), this.attributes(node)]);
         const size = Number(head.readBigUInt64LE(16 + 8));
         // Opening anything but a regular file may have side effects.
-        if ((head.readUInt32LE(16 + 60) & S_IFMT) !== S_IFREG || size === 0 || size > SMALL_BYTES_MAX) continue;
+        if ((head.readUInt32LE(16 + 60) & S_IFMT) !== S_IFREG || size === 0 || size > this.#limits.smallFileBytes)
+          continue;
         this.retain(node);
         found.push({ node, head, size });
         bytes += head.length + size;
@@ -501,6 +510,27 @@ export class Files {
       }
     });
     return Buffer.concat(parts);
+  }
+
+  /**
+   * Makes a change of the content, and sees to it that the time of a disputed file rises. Kernels keep their pages while a file's
+   * size and time are the same, and before Linux 6.13 the time moves only every few milliseconds. A program that takes a lock
+   * would then read what the file was before the last holder's write.
+   */
+  #modify(at: number, change: () => number): number {
+    if (!this.#isDisputed) return change();
+    const beforeNs = this.#modifiedNs(at);
+    const result = change();
+    const aheadNs = beforeNs - this.#modifiedNs(at);
+    if (aheadNs < 0n || aheadNs > AHEAD_NS_MAX) return result;
+    const times = BigInt64Array.of(0n, UTIME_OMIT, (beforeNs + 1n) / SECOND_NS, (beforeNs + 1n) % SECOND_NS);
+    this.#libc.utimensat(at, EMPTY, Buffer.from(times.buffer), AT_EMPTY_PATH);
+    return result;
+  }
+
+  #modifiedNs(at: number): bigint {
+    this.#libc.statx(at, EMPTY, AT_EMPTY_PATH, STATX_ALL, this.#status);
+    return this.#status.readBigInt64LE(112) * SECOND_NS + BigInt(this.#status.readUInt32LE(120));
   }
 
   #clearSetId(at: number): void {
@@ -527,7 +557,10 @@ export class Files {
         at = this.#status.readBigInt64LE(40);
       }
       if ((marks & WRITE_KILL_SUIDGID) !== 0) this.#clearSetId(file);
-      answer.writeUInt32LE(libc.pwrite(file, body.subarray(40, 40 + size), BigInt(size), at), 0);
+      answer.writeUInt32LE(
+        this.#modify(file, () => libc.pwrite(file, body.subarray(40, 40 + size), BigInt(size), at)),
+        0,
+      );
       return answer;
     });
     if ((flags & O.DSYNC) === 0) return answer;

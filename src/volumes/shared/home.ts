@@ -32,6 +32,7 @@ import {
   type Request,
   type Welcome,
 } from './protocol.ts';
+import type { Limits } from './limits.ts';
 import { Leases } from './leases.ts';
 import { isOnce, repeatable, writtenBy, foundIn } from './operations.ts';
 import { Session, type RetainedFiles } from './session.ts';
@@ -44,7 +45,8 @@ export const GRACE_MS = 10_000;
 const ERROR_DELAY_MS = 3000;
 
 export interface HomeFiles extends RetainedFiles {
-  answer(request: Request): Buffer | Promise<Buffer>;
+  /** `isDisputed`: other machines have just read the file that it writes, so its time must change. */
+  answer(request: Request, isDisputed: boolean): Buffer | Promise<Buffer>;
   /** The file with this name, which ends with a zero. */
   child(folder: bigint, name: Buffer): bigint | undefined;
   attributes(node: bigint): Buffer;
@@ -61,6 +63,7 @@ export interface HomeOptions {
   node?: string;
   /** Its programs have the volume, too. */
   isUsedHere?: boolean;
+  limits?: Limits;
   send(client: string, frame: Buffer): void;
   nowMs: number;
 }
@@ -77,7 +80,7 @@ export class Home {
   readonly #options: HomeOptions;
   readonly #sessions = new Map<string, Session>();
   readonly #locks: HomeLocks;
-  readonly #leases = new Leases((client, nodes) => this.#send(client, frame(FRAME.RECALL, bytesOf(nodes))));
+  readonly #leases: Leases;
   /** Until then, only reclaimed locks are granted. */
   readonly #graceUntilMs: number;
   /** Machines that had the volume before, and may still have writes for it. */
@@ -94,6 +97,8 @@ export class Home {
 
   constructor(options: HomeOptions) {
     this.#options = options;
+    const recall = (client: string, nodes: bigint[]): void => this.#send(client, frame(FRAME.RECALL, bytesOf(nodes)));
+    this.#leases = new Leases(recall, options.limits?.leases);
     this.#graceUntilMs = options.hasGrace ? options.nowMs + GRACE_MS : 0;
     if (options.hasGrace && options.isUsedHere === true) this.#awaited.add(options.node!);
     this.#locks = new HomeLocks(options.hasGrace, (session, request, errno, body) =>
@@ -263,6 +268,7 @@ export class Home {
     session.running.delete(unique);
     if (isOnce(operation)) session.keepAnswer(unique, repeatable(operation, answer));
     this.#send(session.client, frame(isKnown ? FRAME.KNOWN : FRAME.ANSWER, answer));
+    if (isKnown) this.#leases.shrink();
   }
 
   #request(session: Session, request: Request): void {
@@ -347,8 +353,12 @@ export class Home {
         '% changes a file on which another machine has a lease',
         client,
       );
-    const answer = this.#options.files.answer(request);
-    for (const written of writtenBy(request, changed)) this.#leases.wrote(client, written);
+    const written = writtenBy(request, changed);
+    const answer = this.#options.files.answer(
+      request,
+      written.some((file) => this.#leases.isDisputed(file)),
+    );
+    for (const file of written) this.#leases.wrote(client, file);
     if (answer instanceof Promise) {
       void this.#answerLater(session, request, answer);
       return;

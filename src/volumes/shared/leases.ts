@@ -10,10 +10,9 @@
  */
 import { assert } from '#src/base/fault.ts';
 import { dropOldest } from './cache.ts';
+import { LIMITS } from './limits.ts';
 import { TRUST_MS } from './protocol.ts';
 
-/** Beyond this many, the oldest are recalled. */
-const LEASES_MAX = 300_000;
 const RECALLED_AT_ONCE = 1000;
 /** Files of which the last writer is known. */
 const WRITERS_MAX = 100_000;
@@ -48,10 +47,16 @@ export class Leases {
    * arrive after a new lease was granted, and would end that without the machine knowing.
    */
   readonly #unconfirmed = new Map<string, Set<bigint>>();
+  /** The files that were recalled since the last tick, and those of the tick before. */
+  #recalled = new Set<bigint>();
+  #recalledBefore = new Set<bigint>();
   #waiting: Waiting[] = [];
   readonly #recall: (client: string, nodes: bigint[]) => void;
 
-  constructor(recall: (client: string, nodes: bigint[]) => void) {
+  readonly #leasesMax: number;
+
+  constructor(recall: (client: string, nodes: bigint[]) => void, leasesMax = LIMITS.leases) {
+    this.#leasesMax = leasesMax;
     this.#recall = recall;
   }
 
@@ -84,7 +89,6 @@ export class Leases {
       if (known === undefined) this.#holders.set(node, single);
       else if (!known.includes(client)) this.#holders.set(node, [...known, client]);
     }
-    if (this.#holders.size > LEASES_MAX) this.#shrink();
     return true;
   }
 
@@ -113,6 +117,11 @@ export class Leases {
   /** It has closed the file, and all its writes have arrived. */
   closed(client: string, node: bigint): void {
     if (this.#alone.get(node) === client) this.#alone.delete(node);
+  }
+
+  /** Several machines have used the file within the last moments. */
+  isDisputed(node: bigint): boolean {
+    return this.#recalled.has(node) || this.#recalledBefore.has(node);
   }
 
   isAloneElsewhere(client: string, node: bigint): boolean {
@@ -169,6 +178,8 @@ export class Leases {
   /** Called every second. The leases of a machine that has stopped renewing them expire. */
   tick(nowMs: number): void {
     this.#contended.clear();
+    this.#recalledBefore = this.#recalled;
+    this.#recalled = new Set();
     for (const [client, askedMs] of this.#renewedMs) if (nowMs - askedMs > SILENT_MS) this.forget(client);
   }
 
@@ -195,6 +206,7 @@ export class Leases {
       return false;
     });
     for (const { nodes: wanted, go } of ready) {
+      for (const node of wanted) this.#recalled.add(node);
       for (const node of wanted) {
         const count = this.#wanted.get(node)! - 1;
         assert(count >= 0, 'more requests have waited for a file than wanted it');
@@ -205,7 +217,9 @@ export class Leases {
     }
   }
 
-  #shrink(): void {
+  /** Recalls the oldest leases if there are too many. A recall must not pass the response that grants its lease. */
+  shrink(): void {
+    if (this.#holders.size <= this.#leasesMax) return;
     const oldest = [...this.#holders.keys().take(RECALLED_AT_ONCE)].filter((node) => !this.#wanted.has(node));
     if (oldest.length > 0) this.waits('', oldest, [], () => undefined);
   }

@@ -2,6 +2,7 @@
  * Answers this machine's kernel without the home, from the responses in cache.ts whose leases are not recalled. Also tracks
  * which file contents the kernel still has, so that they need not be sent again.
  */
+import type { Limits } from './limits.ts';
 import type { OpenState } from './open-state.ts';
 import { dropOldest, Cache } from './cache.ts';
 import {
@@ -18,8 +19,6 @@ import {
   type Request,
 } from './protocol.ts';
 
-/** How many files' last versions are remembered, so that the kernel can keep its cached pages. */
-const VERSIONS_MAX = 100_000;
 /** FOPEN_* of linux/fuse.h. */
 const [DIRECT_IO, KEEP_CACHE] = [1, 2];
 const RENAME_EXCHANGE = 2;
@@ -37,17 +36,19 @@ const NAME_AT: Partial<Record<number, number>> = {
 
 export interface LocalAnswersOptions {
   held: OpenState;
+  limits: Limits;
   /** Asks the home to prefetch these files of a folder. */
   bring(folder: bigint, files: Buffer): void;
 }
 
 export class LocalAnswers {
-  readonly memory = new Cache();
+  readonly memory: Cache;
   readonly #options: LocalAnswersOptions;
   readonly #versions = new Map<bigint, string>();
 
   constructor(options: LocalAnswersOptions) {
     this.#options = options;
+    this.memory = new Cache(options.limits);
   }
 
   /** The home has another file system than before. */
@@ -131,7 +132,7 @@ export class LocalAnswers {
   #keeps(node: bigint, version: string): void {
     this.#versions.delete(node);
     this.#versions.set(node, version);
-    dropOldest(this.#versions, VERSIONS_MAX);
+    dropOldest(this.#versions, this.#options.limits.versions);
   }
 
   // ── what the home says ──────────────────────────────────────────────────────────────────────

@@ -13,6 +13,7 @@ import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import { OpenState, ownerIn } from './open-state.ts';
 import { Kernel } from './kernel.ts';
+import { LIMITS, type Limits } from './limits.ts';
 import { LocalAnswers } from './local-answers.ts';
 import {
   ALONE_AT,
@@ -47,8 +48,6 @@ import { Unsynced } from './unsynced.ts';
 import { CHANGES_SESSION, changesOf, removesName, writtenBy } from './operations.ts';
 import { MAKES_NAMES, giveHandle, shortened, askAgain, writtenAll } from './kernel-answers.ts';
 
-/** The limits of requests in flight, and of their bytes; more wait in the kernel. Requests that wait for a lock do not count. */
-const [REQUESTS_MAX, REQUEST_BYTES_MAX] = [256, 16 * 1024 * 1024];
 /** Requests that nothing waits for are sent with the next one, or after this delay. */
 const [DELAY_MS, DELAYED_BYTES_MAX] = [2, 128 * 1024];
 const LOCK_WAITS_MAX = 10_000;
@@ -59,7 +58,6 @@ const ANSWER_MS = 180_000;
 /** How long the kernel keeps attributes, with a margin. */
 const KERNEL_CACHE_MS = 1100;
 const CAPABILITIES = 'security.capability\0';
-const MADE_MAX = 1000;
 /** This process numbers its own requests from here; the kernel's are even, and its interrupts odd. */
 const OWN_FROM = 2n ** 62n;
 
@@ -94,6 +92,7 @@ export interface MountOptions {
   connection: FuseConnection;
   clock: Clock;
   random: Random;
+  limits?: Limits;
   /** It was unmounted. */
   ended: () => void;
   /** What the previous process has passed on. */
@@ -102,6 +101,7 @@ export interface MountOptions {
 
 export class SharedMount {
   readonly #clock: Clock;
+  readonly #limits: Limits;
   readonly #kernel: Kernel;
   #isReleasing = false;
   readonly #session: string;
@@ -140,8 +140,9 @@ export class SharedMount {
   #mounted: string | undefined;
   #disconnectedSinceMs: number | undefined;
 
-  constructor({ connection, clock, random, ended, before }: MountOptions) {
+  constructor({ connection, clock, random, limits = LIMITS, ended, before }: MountOptions) {
     this.#clock = clock;
+    this.#limits = limits;
     this.#session = before?.session ?? random.uuid();
     this.#nextOwn = OWN_FROM + 2n ** 29n * BigInt(random.below(2 ** 32));
     this.#disconnectedSinceMs = clock.monotonicMs();
@@ -151,9 +152,11 @@ export class SharedMount {
     this.#unsynced = new Unsynced(
       before?.unsynced.map(BigInt),
       before?.lost?.map(([node, errno]) => [BigInt(node), errno]),
+      limits.unsyncedFiles,
     );
     this.#known = new LocalAnswers({
       held: this.#held,
+      limits,
       bring: (folder, files) => this.#ask(OP.BRING, folder, files),
     });
     if (before === undefined) return;
@@ -242,7 +245,8 @@ export class SharedMount {
     const content = bytes.subarray(1);
     switch (bytes[0]) {
       case FRAME.WELCOME:
-        this.#welcome(JSON.parse(content.toString()) as Welcome);
+        // It may answer a hello from before the link was given up. Nothing could be sent to this home.
+        if (this.#send !== undefined) this.#welcome(JSON.parse(content.toString()) as Welcome);
         return;
       case FRAME.MANY:
         for (const one of framesIn(content)) this.receive(one, nowMs);
@@ -522,8 +526,8 @@ export class SharedMount {
   #pace(): void {
     this.#kernel.isPaused =
       this.#isReleasing ||
-      this.#pending.size - this.#lockWaits >= REQUESTS_MAX ||
-      this.#pendingBytes >= REQUEST_BYTES_MAX ||
+      this.#pending.size - this.#lockWaits >= this.#limits.requests ||
+      this.#pendingBytes >= this.#limits.requestBytes ||
       this.#unsynced.mustWait;
   }
 
@@ -675,7 +679,7 @@ export class SharedMount {
     }
     const opened = this.#opened(node, flags, answer, OUT_HEAD + ENTRY);
     if (isNew && (isKnown || this.#alone.has(node))) this.#made.add(node);
-    if (this.#made.size > MADE_MAX) this.#made.delete(this.#made.values().next().value!);
+    if (this.#made.size > this.#limits.newFiles) this.#made.delete(this.#made.values().next().value!);
     return opened;
   }
 

@@ -15,6 +15,7 @@ import { pause } from '#src/base/loop.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { StagedVolume } from '#src/volumes/process/mounts.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
+import { LIMITS, type Limits } from './limits.ts';
 import { SharedMount, type MountState } from './mount.ts';
 import type { FuseConnection, HomeProcess, SharesMachine, StoredMounts } from './ports.ts';
 import { FRAME, frame } from './protocol.ts';
@@ -112,6 +113,7 @@ export class Shares {
   readonly #host: SharesHost;
   readonly #machine: SharesMachine;
   readonly #clock: Clock;
+  readonly #limits: Limits;
   #mounts!: StoredMounts;
   readonly #used = new Map<string, Used>();
   readonly #homes = new Map<string, Promise<RunningHome>>();
@@ -125,7 +127,8 @@ export class Shares {
   #ticking: Timer | undefined;
   #isStopped = false;
 
-  constructor(folder: string, host: SharesHost, machine: SharesMachine) {
+  constructor(folder: string, host: SharesHost, machine: SharesMachine, limits: Limits = LIMITS) {
+    this.#limits = limits;
     this.#machine = machine;
     this.#clock = machine.clock;
     this.#folder = folder;
@@ -303,6 +306,7 @@ export class Shares {
         connection,
         clock: this.#clock,
         random: this.#machine.random,
+        limits: this.#limits,
         ended: () => (used.hasEnded = true),
         before,
       }),

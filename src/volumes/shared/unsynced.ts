@@ -2,12 +2,11 @@
  * Files with changes that the home has acknowledged but not synced. If it dies first they may be lost, and the next sync or
  * close of such a file reports that. Pure; mount.ts reports the events.
  */
+import { LIMITS } from './limits.ts';
 import { ERRNO } from './protocol.ts';
 
-/** Above this many, the home syncs everything at once: a sync per file would take longer than writing it. */
-const FILES_MAX = 10_000;
-/** With this many more during a sync, programs wait for it. */
-const WAITING_MAX = 4 * FILES_MAX;
+/** With this many times the limit of files during a sync, programs wait for it. */
+const WAITING_FACTOR = 4;
 /** Changes are synced after this time, like ext4's journal commit interval. */
 const AGE_MS = 5000;
 /** The longest rest after a slow sync. One that took longer has probably waited for a link or a home, not for the disk. */
@@ -25,11 +24,14 @@ export class Unsynced {
   /** Errors of writes that were acknowledged locally, or lost with their home. */
   readonly #lost: Map<bigint, number>;
 
+  readonly #filesMax: number;
+
   /** The caller sets this before it reports an event. */
   nowMs = 0;
 
   /** It is unknown how old the changes of these files are, so they are due. */
-  constructor(files: Iterable<bigint> = [], lost: Iterable<[bigint, number]> = []) {
+  constructor(files: Iterable<bigint> = [], lost: Iterable<[bigint, number]> = [], filesMax = LIMITS.unsyncedFiles) {
+    this.#filesMax = filesMax;
     this.#lost = new Map(lost);
     for (const node of files) this.changed(node);
   }
@@ -44,7 +46,7 @@ export class Unsynced {
 
   /** The home should sync them. */
   get isFull(): boolean {
-    return this.#whole === undefined && this.#files.size > FILES_MAX;
+    return this.#whole === undefined && this.#files.size > this.#filesMax;
   }
 
   /** Whether some are old enough to sync. After a slow sync, the disk is left alone for as long as that took. */
@@ -54,7 +56,7 @@ export class Unsynced {
   }
 
   get mustWait(): boolean {
-    return this.#whole !== undefined && this.#files.size > WAITING_MAX;
+    return this.#whole !== undefined && this.#files.size > WAITING_FACTOR * this.#filesMax;
   }
 
   get oldest(): bigint {
