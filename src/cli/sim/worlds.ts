@@ -80,7 +80,7 @@ export const WORLDS: Readonly<Record<string, Known>> = {
       const [mutation] = planted(VOLUME_MUTATIONS, code);
       const kinds = {
         process: { world: processWorld(createSimHost), weight: 3 },
-        shared: { world: sharedVolumeWorld(createSimHost), weight: 8 },
+        shared: { world: sharedVolumeWorld(createSimHost), weight: 15 },
       };
       // Only the setups of replication have planted mistakes.
       return Promise.resolve(
