@@ -265,7 +265,7 @@ export class Home {
       session.client,
     );
     const answer = answerTo(unique, errno, body);
-    session.running.delete(unique);
+    if (session.running.size > 0) session.running.delete(unique);
     if (isOnce(operation)) session.keepAnswer(unique, repeatable(operation, answer));
     this.#send(session.client, frame(isKnown ? FRAME.KNOWN : FRAME.ANSWER, answer));
     if (isKnown) this.#leases.shrink();
@@ -273,7 +273,7 @@ export class Home {
 
   #request(session: Session, request: Request): void {
     const { operation, unique } = request;
-    if (session.running.has(unique)) return;
+    if (session.running.size > 0 && session.running.has(unique)) return;
     const known = session.answerTo(unique);
     if (known !== undefined) {
       this.#send(session.client, frame(FRAME.ANSWER, known));
@@ -347,16 +347,17 @@ export class Home {
   #perform(session: Session, request: Request, changed: readonly bigint[]): void {
     const { client } = session;
     const { operation, unique, node } = request;
+    const isShared = this.#sessions.size > 1;
     for (const file of changed)
       assert(
-        !this.#leases.isLeasedElsewhere(client, file),
+        !isShared || !this.#leases.isLeasedElsewhere(client, file),
         '% changes a file on which another machine has a lease',
         client,
       );
     const written = writtenBy(request, changed);
     const answer = this.#options.files.answer(
       request,
-      written.some((file) => this.#leases.isDisputed(file)),
+      isShared && written.some((file) => this.#leases.isDisputed(file)),
     );
     for (const file of written) this.#leases.wrote(client, file);
     if (answer instanceof Promise) {
@@ -364,7 +365,7 @@ export class Home {
       return;
     }
     // Only the answer says which files these are.
-    const others = this.#sessions.size > 1 ? foundIn(operation, answer) : [];
+    const others = isShared ? foundIn(operation, answer) : [];
     if (others.some((other) => this.#leases.isAloneElsewhere(client, other)))
       if (this.#waits(session, request, [], others)) return;
     if (operation === OP.OPEN) session.opened(unique, node);

@@ -494,8 +494,9 @@ export class SharedMount {
       isInterrupted: false,
       changes,
     };
-    assert(!this.#pending.has(unique), 'two pending requests have one number');
+    const count = this.#pending.size;
     this.#pending.set(unique, pending);
+    assert(this.#pending.size > count, 'two pending requests have one number');
     this.#pendingBytes += bytes.length;
     if (operation === OP.SETLKW) this.#lockWaits += 1;
     if (removesName(operation)) this.#removals += 1;

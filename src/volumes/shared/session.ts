@@ -31,6 +31,9 @@ export class Session {
   lost: Set<bigint> = new Set();
   #open = new Map<bigint, number>();
   readonly #answers = new Map<bigint, Buffer>();
+  /** Their numbers, as a ring: a Map finds its oldest entry only by passing all that were deleted. */
+  readonly #order: bigint[] = [];
+  #next = 0;
   readonly #effects = new Map<bigint, Effect>();
   readonly #files: RetainedFiles;
 
@@ -48,12 +51,15 @@ export class Session {
   }
 
   keepAnswer(unique: bigint, answer: Buffer): void {
-    assert(!this.#answers.has(unique), 'a request of % was executed twice', this.client);
+    const oldest = this.#order[this.#next];
+    if (oldest !== undefined) {
+      this.#answers.delete(oldest);
+      if (this.#effects.size > 0) this.#effects.delete(oldest);
+    }
+    this.#order[this.#next] = unique;
+    this.#next = (this.#next + 1) % ANSWERS_MAX;
     this.#answers.set(unique, answer);
-    if (this.#answers.size <= ANSWERS_MAX) return;
-    const oldest = this.#answers.keys().next().value!;
-    this.#answers.delete(oldest);
-    this.#effects.delete(oldest);
+    assert(this.#answers.size === this.#order.length, 'a request of % was executed twice', this.client);
   }
 
   /** The locks that these requests were granted. */
