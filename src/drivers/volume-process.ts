@@ -101,6 +101,8 @@ export function createVolumeProcess(directory: string, id: string): VolumeProces
 }
 
 async function dial(path: string): Promise<Socket | undefined> {
+  // A long path is shortened by opening its folder, which the first start has not made yet.
+  if (!existsSync(path)) return undefined;
   const socket = connect(await shortPath(path));
   return await new Promise((resolve) => {
     socket.once('connect', () => resolve(socket));

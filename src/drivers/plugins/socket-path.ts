@@ -10,6 +10,7 @@ export async function shortPath(path: string): Promise<string> {
   const folder = dirname(path);
   const handle = folders.get(folder) ?? open(folder);
   folders.set(folder, handle);
+  handle.catch(() => folders.delete(folder)); // The folder may exist at the next attempt.
   return `/proc/self/fd/${(await handle).fd}/${basename(path)}`;
 }
 const folders = new Map<string, ReturnType<typeof open>>();
