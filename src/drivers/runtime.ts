@@ -1,7 +1,7 @@
 /**
  * Chooses the runtime of a node: Docker if an engine answers, else plain processes of this host. The choice is kept with the
  * node's data, since its containers are.
- * The engine is found as Docker's own tools find it: DOCKER_HOST, then /var/run/docker.sock.
+ * The engine is the one that `docker` would use (docker/engine-address.ts).
  */
 import { hash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';

@@ -18,7 +18,7 @@ export interface EngineFinding {
 
 const ENGINE_TIMEOUT_MS = 3000;
 
-/** Returns true if a Docker engine answers on the usual socket (or DOCKER_HOST). */
+/** Asks the engine that `docker` would use for its version. */
 export async function findEngine(): Promise<EngineFinding> {
   try {
     const version = await engineVersion();
@@ -31,8 +31,9 @@ export async function findEngine(): Promise<EngineFinding> {
 
 /** One request to the socket needs no client. An engine elsewhere may want TLS or ssh, which dockerode knows. */
 async function engineVersion(): Promise<string> {
-  const { socketPath } = engineAddress();
-  if (socketPath === undefined) return (await createDocker({ timeout: ENGINE_TIMEOUT_MS }).version()).Version;
+  const { socketPath, remote } = engineAddress();
+  if (socketPath === undefined)
+    return (await createDocker({ ...remote, timeout: ENGINE_TIMEOUT_MS }).version()).Version;
   return await new Promise((resolve, reject) => {
     const signal = AbortSignal.timeout(ENGINE_TIMEOUT_MS);
     const request = get({ socketPath, path: '/version', agent: false, signal }, (response) => {
@@ -80,7 +81,8 @@ export function diskSyncP99(directory: string, rounds = 32): number {
   }
 }
 
-function answers(host: string, port: number): Promise<boolean> {
+/** Whether something listens there. */
+export function answers(host: string, port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect({ host, port, timeout: 500 });
     const finish = (result: boolean): void => {

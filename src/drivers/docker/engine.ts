@@ -1,5 +1,5 @@
 /**
- * Talking to a Docker engine: where it is, deadlines on calls, and its errors as faults.
+ * Talking to a Docker engine: its clients, deadlines on calls, and its errors as faults.
  * Codes: RUNTIME_UNAVAILABLE, RUNTIME_PERMISSION, RUNTIME_NOT_FOUND, and RUNTIME_REFUSED for what
  * the engine answered with another error (its own words are the message).
  */
@@ -9,6 +9,9 @@ import { Fault, messageOf } from '#src/base/fault.ts';
 import { createRequire } from 'node:module';
 import type Docker from 'dockerode';
 import type { DockerOptions } from 'dockerode';
+import { type EngineAddress, engineAddress } from './engine-address.ts';
+
+export { engineAddress };
 
 /** The time without a byte from the engine after which a call has failed. Removing under load takes seconds. */
 const CALL_IDLE_MS = 60_000;
@@ -36,17 +39,15 @@ class BriefAgent extends Agent {
   }
 }
 
-export function connectEngine({ where, socketPath }: ReturnType<typeof engineAddress> = engineAddress()): Engine {
+/** Faults: those of `engineAddress`. */
+export function connectEngine({ where, socketPath, remote }: EngineAddress = engineAddress()): Engine {
   // TLS and ssh engines need dockerode's own agents. No connection is kept: the engine closes idle ones.
-  const calls = socketPath === undefined ? {} : { socketPath, agent: new BriefAgent({ maxSockets: SOCKETS_MAX }) };
-  const streams = socketPath === undefined ? {} : { socketPath, agent: new BriefAgent() };
+  const options = (maxSockets = Infinity): DockerOptions =>
+    socketPath === undefined ? { ...remote } : ({ socketPath, agent: new BriefAgent({ maxSockets }) } as DockerOptions);
   return {
-    calls: createDocker({ ...calls, timeout: CALL_IDLE_MS }),
-    streams: createDocker(streams),
-    health: createDocker({
-      ...(socketPath === undefined ? {} : { socketPath, agent: new BriefAgent() }),
-      timeout: HEALTH_IDLE_MS,
-    }),
+    calls: createDocker({ ...options(SOCKETS_MAX), timeout: CALL_IDLE_MS }),
+    streams: createDocker(options()),
+    health: createDocker({ ...options(), timeout: HEALTH_IDLE_MS }),
     where,
   };
 }
@@ -153,15 +154,6 @@ export async function pingEngine(engine: Engine, timeoutMs: number): Promise<voi
   const answer = call(engine, 'ping', (engine.health ?? engine.calls).ping());
   answer.catch(() => undefined); // The answer may fail after the deadline, when there is no listener any more.
   await withDeadline(answer, timeoutMs, late);
-}
-
-/** The address that `docker` itself would use: the Unix socket, or the one in DOCKER_HOST. */
-export function engineAddress(): { where: string; socketPath?: string } {
-  const host = process.env['DOCKER_HOST'] ?? '';
-  if (host === '') return { where: 'unix:///var/run/docker.sock', socketPath: '/var/run/docker.sock' };
-  return host.startsWith('unix://')
-    ? { where: host, socketPath: host.slice('unix://'.length) || '/var/run/docker.sock' }
-    : { where: host };
 }
 
 type Exports = Record<string | symbol, unknown>;
