@@ -5,6 +5,7 @@ import { createRecorder, type Recorder } from '#src/dashboard/past/recorder.ts';
 import type { KnownPlaces } from '#src/kubelet/figures.ts';
 import type { Kubelet } from '#src/kubelet/kubelet.ts';
 import { createIngress, type Ingress } from '#src/network/ingress/ingress.ts';
+import { localIngressPorts } from '#src/network/ingress/local-ports.ts';
 import { usualWorkers } from '#src/network/ingress/runner.ts';
 import { parseYaml } from '#src/server/apiserver/body.ts';
 import { refuseOthers, serveAgents } from '#src/telemetry/between-nodes.ts';
@@ -16,6 +17,7 @@ import { createTelemetry, type Follower, type Telemetry } from '#src/telemetry/t
 import { apiAddressOf } from './config.ts';
 import type { Ground } from './shared-parts.ts';
 import { kubeletSettings } from './kubelet-settings.ts';
+import { isLoopback } from './network-address.ts';
 import { createOwnMetricApis, type OwnMetricApis } from './own-metric-apis.ts';
 import { versionInfo } from './version.ts';
 
@@ -39,7 +41,11 @@ export function ingressOf(
     host: hostIp,
     onPorts,
     pool: config.network.loadBalancer,
-    settings: { workers: usualWorkers(cpuMillis / 1000), ...config.ingress },
+    settings: {
+      workers: usualWorkers(cpuMillis / 1000),
+      localhost: isLoopback(config.api.host) ? localIngressPorts(config.api.sharedPort) : undefined,
+      ...config.ingress,
+    },
     onLeadership: (handle) => replica.members.onLeadership(handle),
   });
 }

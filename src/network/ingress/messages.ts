@@ -16,6 +16,8 @@ export interface ProxySettings {
   forwardedFrom?: readonly string[];
   /** The number of processes, with one thread each, that take clients at the same ports. */
   workers?: number;
+  /** In a local cluster: the ports on 127.0.0.1 that its nodes share, and that lead to their ports for Ingresses. */
+  localhost?: { http: number; https: number } | undefined;
 }
 
 /** The settings of a node for traffic from outside. */

@@ -9,6 +9,7 @@ import { changeTo, type Change } from '#src/network/ingress/parts.ts';
 import type { Crew } from './workers.ts';
 import { createDoors } from './listeners.ts';
 import type { Ports } from './listen.ts';
+import { type LocalhostRelay, relayFromLocalhost } from './localhost-relay.ts';
 import { createRates } from './rate-limits.ts';
 import { createServing } from './serving.ts';
 
@@ -25,6 +26,7 @@ export interface IngressProxy {
 export function createIngressProxy(send: (message: FromProxy) => void, ended: () => void): IngressProxy {
   const rates = createRates(() => performance.now());
   let crew: Crew | undefined;
+  let relay: LocalhostRelay | undefined;
   let ticks = 0;
   const serving = createServing({
     ...{ send, rates, ended },
@@ -40,6 +42,7 @@ export function createIngressProxy(send: (message: FromProxy) => void, ended: ()
       }),
     onTick() {
       ticks += 1;
+      relay?.check();
       if (ticks % METRICS_EVERY_TICKS !== 0 || !(serving.notes.hasNews() || crew?.hasNews() === true)) return;
       const own = serving.notes.text(serving.clients.size);
       send({ type: 'metrics', text: crew?.summedWith(own) ?? own });
@@ -54,7 +57,7 @@ export function createIngressProxy(send: (message: FromProxy) => void, ended: ()
     await others;
   }
 
-  async function listen({ host, workers = 1, isTableNext: _, ...settings }: Listen): Promise<void> {
+  async function listen({ host, workers = 1, localhost, isTableNext: _, ...settings }: Listen): Promise<void> {
     serving.heed(settings, true);
     const found = await doors.open(host);
     if (found === undefined) throw new Error(`no port for traffic from outside is free at ${host}`);
@@ -63,6 +66,7 @@ export function createIngressProxy(send: (message: FromProxy) => void, ended: ()
       crew = createCrew({ count: workers - 1, settings, ports: found, rates, send, held: serving.held });
       for (const door of doors.all()) crew.open(door);
     }
+    if (localhost !== undefined) relay = await relayFromLocalhost(localhost, { host, ports: found });
     send({ type: 'listening', ...found });
   }
 
@@ -74,6 +78,7 @@ export function createIngressProxy(send: (message: FromProxy) => void, ended: ()
   return {
     async take(message) {
       if (message.type === 'end') {
+        relay?.close();
         crew?.end();
         serving.end();
         return;
