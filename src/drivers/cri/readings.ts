@@ -3,7 +3,7 @@ import { messageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ContainerState, ContainerUsage } from '#src/base/ports/runtime.ts';
 import { cgroupUsage } from '../engines/cgroup.ts';
-import { isOfContainer } from '../engines/container-processes.ts';
+import { isInCgroupOf } from '../engines/container-processes.ts';
 import { openLog } from '../engines/log-files.ts';
 import { readMessageFile } from '../engines/message-files.ts';
 import { LABEL } from '../engines/security.ts';
@@ -25,7 +25,7 @@ interface Bytes {
 
 /** The usage of a container from its control group: the CRI does not report disks and processes. */
 export const countedOf = ({ id, pid = 0 }: ContainerState): ContainerUsage | undefined =>
-  isOfContainer(pid, id) ? cgroupUsage(pid, id) : undefined;
+  isInCgroupOf(pid, id) ? cgroupUsage(pid, id) : undefined;
 
 async function terminationMessageOf(status: CriStatus, state: ContainerState): Promise<{ message?: string }> {
   if (state.message !== undefined) return {};

@@ -1,6 +1,6 @@
 /**
  * The nftables table of a cluster as text: element maps plus one chain per endpoint count,
- * so that a change of endpoints is a change of elements. Pure.
+ * so that a change of endpoints is a change of elements. Pure, except that `loopbackChains` asks what the kernel allows.
  *
  *   prerouting/output ─ cnt: (ip, proto, port) → chain r<N> | h<N>t<seconds>
  *   r3: mark = random mod 3, dnat to ep[(ip, proto, port, mark)]
@@ -9,6 +9,7 @@
  * Read next: service-table.ts (what differs after a change), targets.ts (which endpoints a client gets).
  */
 import type { NodeNetwork, ServicePort, ServiceSurroundings } from '#src/base/ports/dataplane.ts';
+import { isInUserNamespace } from '../system/user-namespace.ts';
 import { devicePrefix } from './devices.ts';
 import { IPV4, isOfRange, type Family } from './family.ts';
 import { containersOf } from './service-elements.ts';
@@ -72,6 +73,8 @@ export function loopbackChains(
   { ip, loopback, localhost }: Family,
   ports: string,
 ): [head: string, lines: string[]][] {
+  // Recent kernels refuse rules that rewrite packets in a user namespace, and with them the whole table.
+  if (isInUserNamespace()) return [];
   return [
     [
       'chain fromloopback',

@@ -2,7 +2,7 @@
 import type { ContainerStats } from 'dockerode';
 import type { ContainerUsage } from '#src/base/ports/runtime.ts';
 import { cgroupUsage } from '../engines/cgroup.ts';
-import { isOfContainer } from '../engines/container-processes.ts';
+import { isInCgroupOf } from '../engines/container-processes.ts';
 import { callOr } from './engine.ts';
 import { type Host, inspectKnown } from './host.ts';
 
@@ -12,7 +12,7 @@ export async function usageOf(host: Host, containerId: string): Promise<Containe
   const pid = (await inspectKnown(host, containerId).catch(() => undefined))?.State.Pid ?? 0;
   // The kernel adds up a whole tree for some of these files: other things may run between two containers.
   await new Promise((resolve) => setImmediate(resolve));
-  const found = isOfContainer(pid, containerId) ? cgroupUsage(pid, containerId) : undefined;
+  const found = isInCgroupOf(pid, containerId) ? cgroupUsage(pid, containerId) : undefined;
   if (found !== undefined) return found;
   // Without `one-shot` the engine takes two samples, a second apart.
   const asked = engine.calls.getContainer(containerId).stats({ stream: false, 'one-shot': true });

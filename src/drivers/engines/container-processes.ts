@@ -15,12 +15,21 @@ function read(path: string): string {
   }
 }
 
+/** The control group of a container has its whole id, under every driver and version of cgroups. */
+export function isInCgroupOf(pid: number, containerId: string): boolean {
+  return pid > 1 && containerId.length === 64 && read(`/proc/${pid}/cgroup`).includes(containerId);
+}
+
 /**
- * Returns true if the process belongs to the container: its control group has the container's whole id, under every driver and
- * version of cgroups.
+ * Returns true if the process belongs to the container. A rootless engine without delegated cgroups gives containers no group;
+ * there the proof is that the engine's monitor for this container is the parent.
  */
 export function isOfContainer(pid: number, containerId: string): boolean {
-  return pid > 1 && containerId.length === 64 && read(`/proc/${pid}/cgroup`).includes(containerId);
+  if (isInCgroupOf(pid, containerId)) return true;
+  if (pid <= 1 || containerId.length !== 64) return false;
+  const parent = /^PPid:\s+(\d+)$/m.exec(read(`/proc/${pid}/status`))?.[1];
+  const [program = '', ...args] = parent === undefined ? [] : read(`/proc/${parent}/cmdline`).split('\0');
+  return /(^|\/)(containerd-shim[^/]*|conmon)$/.test(program) && args.includes(containerId);
 }
 
 /** The fault for an engine whose processes are elsewhere. `proof`: how that was seen. */
