@@ -38,6 +38,7 @@ const MAY_IMPORT = {
     'base',
     'volumes',
     'drivers/plugins',
+    'drivers/system/node-container.ts',
     'drivers/volume-disk.ts',
     'drivers/volume-network.ts',
     'pkg:*',
@@ -333,6 +334,8 @@ const STAYS_INSIDE = [
   'drivers/http/unix-socket-forward.ts',
   'drivers/volume-process.ts',
   'cli/local/preflight.ts',
+  'cli/container/tunnel.ts',
+  'network/ingress/process/localhost-relay.ts',
   // Programs that run in Pods.
   'cli/check/probe.js',
   'drivers/engines/demo-server.js',

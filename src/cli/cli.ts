@@ -7,6 +7,7 @@
  */
 import { isFault, messageOf } from '#src/base/fault.ts';
 import type { KeepCode } from '#src/host/compiled.ts';
+import { containerClusterOf } from './container/routing.ts';
 import { commandHelp, type Form, usageLine } from './help.ts';
 import { UsageError } from './usage.ts';
 import { asTyped } from './self.ts';
@@ -419,7 +420,11 @@ export async function main(args: string[], keepCode?: KeepCode): Promise<number>
       console.log(asTyped([help, calls.join('\n')].join('\n\n')));
       return 0;
     }
-    return await command.run(rest, keepCode);
+    const directory = containerClusterOf(name, rest);
+    if (directory === undefined) return await command.run(rest, keepCode);
+    const flags = Object.fromEntries((await formsOf(command)).flatMap((form) => Object.entries(form.flags)));
+    const { runInContainer } = await import('./commands/in-container.ts');
+    return await runInContainer(directory, { command: name, args: rest, flags });
   } catch (error) {
     if (error instanceof UsageError) {
       const usage = (await formsOf(command)).map((form) => usageLine(name, form));

@@ -11,11 +11,17 @@ const isInstalled = /[\\/]node_modules[\\/]/.test(ROOT);
 /** The executable file, where the program is one: its first lines set this variable (.ci/one-file.sh). */
 const file = process.env['KONTIKI_FILE'];
 
+/** The variables that give KONTIKI and START to a command in the nodes' container, whose reader is outside. */
+export const TYPED_AS = { kontiki: 'KONTIKI_TYPED_AS', start: 'KONTIKI_START_TYPED_AS' } as const;
+
+const own = file === undefined ? (isInstalled ? 'npx kontiki' : 'npm run -s kontiki --') : asCalled(file);
+
 /** The command that starts `kontiki` from the folder in which it was started. */
-export const KONTIKI = file === undefined ? (isInstalled ? 'npx kontiki' : 'npm run -s kontiki --') : asCalled(file);
+export const KONTIKI = process.env[TYPED_AS.kontiki] ?? own;
 
 /** The command that starts a local cluster. */
-export const START = file === undefined && !isInstalled ? 'npm start' : `${KONTIKI} up`;
+export const START =
+  process.env[TYPED_AS.start] ?? (file === undefined && !isInstalled ? 'npm start' : `${KONTIKI} up`);
 
 /** The name alone where the shell finds it, else a path. */
 function asCalled(path: string): string {

@@ -75,6 +75,8 @@ export function createDoors(of: {
   streams: ForwardTarget['streams'];
   /** Where the API listens. */
   host: string;
+  /** The ports to choose from; absent: any. */
+  ports?: readonly number[] | undefined;
   certificate: () => Promise<Pick<HttpServerIdentity, 'certificatePem' | 'privateKeyPem'>>;
 }): Doors {
   const { http, clock, random, registry, streams, host } = of;
@@ -226,13 +228,24 @@ export function createDoors(of: {
 
   async function listen(door: OpenDoor): Promise<HttpServer> {
     const own = await of.certificate();
-    return await http.serve({
-      ...own,
-      // No client certificate is by this authority, so that browsers ask their users for none.
-      clientAuthorityPem: own.certificatePem,
-      listen: [{ host, port: 0 }],
-      ...of.gate().port(routesOf(door)),
-    });
+    const serve = (port: number): Promise<HttpServer> =>
+      http.serve({
+        ...own,
+        // No client certificate is by this authority, so that browsers ask their users for none.
+        clientAuthorityPem: own.certificatePem,
+        listen: [{ host, port }],
+        ...of.gate().port(routesOf(door)),
+      });
+    if (of.ports === undefined) return await serve(0);
+    for (const port of of.ports) {
+      const server = await serve(port).catch(() => undefined); // This node or another has opened it.
+      if (server !== undefined) return server;
+    }
+    throw new ApiError(
+      429,
+      'TooManyRequests',
+      `${of.ports.length} ports are open in this cluster; close one, or use kubectl port-forward`,
+    );
   }
 
   return {

@@ -52,6 +52,9 @@ export function createPageFiles(): PageFiles {
   };
 }
 
+/** Builds the page unless that was done for the present sources, and returns its folder. Faults: DASHBOARD_UNBUILT. */
+export const dashboardOfCheckout = (): Promise<string> => builtFolder(new Map());
+
 async function builtFolder(own: Map<string, string>): Promise<string> {
   const state = await stateOfPage();
   const folder = own.get(state) ?? join(ROOT, CACHE, state);

@@ -40,6 +40,7 @@ import { hostDiskBytes, hostRoom } from './free-resources.ts';
 import { ignoreDirectory } from './git-ignore.ts';
 import { createImageDirectory } from './image-directory.ts';
 import { lockedKeys } from './locked-keys.ts';
+import { forwardedPodPorts } from '#src/drivers/system/node-container.ts';
 import { hostRoutes, ipsForEngine, systemFacts } from './machine.ts';
 import { isToJournal, journalLine } from './supervisor.ts';
 import { readManifestFile } from './user-files.ts';
@@ -134,6 +135,7 @@ function hostFacts({ data, ip }: HostOptions, imageDirectory: () => Promise<stri
     commit: commitOf(),
     ip,
     ...ipsForEngine(),
+    forwardedPorts: forwardedPodPorts(),
     usage: hostUsage,
     openDirectory: createDisk,
     compression: COMPRESSION,

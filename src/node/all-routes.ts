@@ -165,6 +165,7 @@ function dashboardOf(
     storage: createStorage({ registry, objects, copiesOf: (volume) => volumes.copiesOf(volume) }),
     doors: createDoors({
       ...{ clock, random, registry, gate, http: ports.http, streams: ground.peers, host: config.api.host },
+      ports: ground.options.host.forwardedPorts,
       certificate: () => ground.certificates.ready(),
     }),
     past:

@@ -33,6 +33,8 @@ export interface HostFacts {
   engineIp?: string;
   /** The machine's towards its own network, whatever the settings say; absent: it has none. */
   outsideIp?: string;
+  /** The only free ports that the user's browser reaches, for a node in a container; absent: it reaches all. */
+  forwardedPorts?: readonly number[] | undefined;
   /** Measures the host for metrics.k8s.io; absent: nodes have no numbers. */
   usage?: HostUsage;
   /** The free memory and disk space of the machine; absent: no Pod is evicted for a shortage. */

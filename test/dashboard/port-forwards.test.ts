@@ -10,6 +10,7 @@ import { createHttp } from '#src/drivers/http/http.ts';
 import { createLog } from '#src/drivers/log/log.ts';
 import { createRandom } from '#src/drivers/random.ts';
 import { gateOf } from '#test/support/gate.ts';
+import { freePort } from '#test/support/ingress-proxy.ts';
 
 /** A connection as the kubelet of a Pod makes it. */
 async function dial(port: number): Promise<ByteStream> {
@@ -31,7 +32,7 @@ async function portOf(t: ExecutionContext, server: Server | ReturnType<typeof cr
   return (server.address() as AddressInfo).port;
 }
 
-async function fixture() {
+async function fixture(ports?: number[]) {
   const http = createHttp();
   const crypto = createCrypto();
   const authority = await crypto.createAuthority({ commonName: 'test', validityDays: 1 });
@@ -54,6 +55,7 @@ async function fixture() {
   };
   const doors = createDoors({
     ...{ http, clock: createClock(), random: createRandom(), host: '127.0.0.1' },
+    ports,
     registry: registry as never,
     gate: () => gateOf({ registry: registry as never, clock: createClock(), log: createLog({ level: 'error' }) }),
     streams: streams as never,
@@ -107,4 +109,16 @@ test('a port that speaks something else is told', async (t) => {
   const other = createTcp((socket) => void socket.end('220 mail.example ESMTP\r\n'));
   await t.throwsAsync(f.open(await portOf(t, other)), { message: /does not speak HTTP; use kubectl port-forward/ });
   await t.throwsAsync(f.open(1), { message: /cannot be reached/ });
+});
+
+test('a node in a container opens only the ports that are forwarded to the browser', async (t) => {
+  const site = (): Promise<number> =>
+    portOf(
+      t,
+      createServer((_request, response) => response.end()),
+    );
+  const [taken, other, free] = [await site(), await site(), await freePort()];
+  const { open } = await fixture([taken, free]);
+  t.is((await open(taken)).port, free);
+  await t.throwsAsync(open(other), { message: /2 ports are open in this cluster/ });
 });

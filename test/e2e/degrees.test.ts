@@ -72,6 +72,8 @@ async function core(t: ExecutionContext, degree: Degree): Promise<void> {
     t.is(up.code, 0, up.stdout + up.stderr);
     const selfTests = [...up.stdout.matchAll(/^ +(\S) self-test +(.*)$/gm)].map(([, mark, text]) => `${mark} ${text}`);
     t.regex(selfTests.join('\n'), degree.selfTests);
+    const isToldToMove = /! limited +Pods reach no Service.*\n.*up --fresh'/.test(up.stdout);
+    t.is(isToldToMove, degree.lab.runtime === 'docker', up.stdout);
     t.is((await lab.kubectl('apply', '-f', 'cluster-config/examples/hello.yaml')).code, 0);
     const rolled = await lab.kubectl('rollout', 'status', 'deploy/hello', '--timeout=300s');
     t.is(rolled.code, 0, rolled.stdout + rolled.stderr + (await lab.kubectl('get', 'pods', '-o', 'wide')).stdout);

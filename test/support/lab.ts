@@ -33,6 +33,8 @@ export interface Output {
 export interface LabOptions {
   runtime: 'docker' | 'process';
   nodes?: number;
+  /** The flag of `up`; by default the nodes run on the machine, whoever the user is. */
+  nodesIn?: 'auto' | 'machine' | 'container';
   user?: 'root' | 'nobody';
   /** The engine's own bridge lies in the host's namespace: then the lab has to be there too. */
   hostNetwork?: boolean;
@@ -177,7 +179,7 @@ async function makeLab(options: LabOptions, turn: Pick<Ownership, 'release'>): P
   const { runtime, nodes = 3, times, telemetry = false } = options;
   const settings = join(directory, 'up.yaml');
   writeFileSync(settings, JSON.stringify({ nodes, port, runtime, times, ...(telemetry ? {} : { telemetry }) }));
-  const upCommand = ['up', '--detach', '--config', settings];
+  const upCommand = ['up', '--detach', '--nodes-in', options.nodesIn ?? 'machine', '--config', settings];
 
   const kontiki = (...args: string[]): Promise<Output> =>
     launch([...inNetns, ...hiding, ...asUser, process.execPath, MAIN, ...args, '--data', data]);
@@ -204,7 +206,7 @@ async function makeLab(options: LabOptions, turn: Pick<Ownership, 'release'>): P
       return JSON.parse(stdout) as ClusterStatus;
     },
     async close() {
-      if (existsSync(join(data, 'cluster.json'))) await kontiki('down');
+      if (['cluster.json', 'container.json'].some((name) => existsSync(join(data, name)))) await kontiki('down');
       killWhere((environment) => environment.includes(`KONTIKI_LAB=${id}\0`));
       await sleep(50);
       if (netns) execFileSync(findProgram('ip') ?? 'ip', ['netns', 'del', id]);

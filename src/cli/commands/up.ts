@@ -1,9 +1,10 @@
 /**
  * `kontiki up`: starts a cluster on this machine. The first node bootstraps it; the others join in the same way as nodes on other
- * machines. A second start on the same data starts the same cluster.
+ * machines. A second start on the same data starts the same cluster. Where nodes on the machine would lack the rights that Pods
+ * need, this command runs itself in a container (../container/).
  */
-import { existsSync, readdirSync, rmSync, statSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { existsSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { ASIDE } from '#src/base/ports/whole-file.ts';
 import { parseControllers, parseTelemetry, parseTimes, type NodeTimes } from '#src/node/config.ts';
@@ -15,6 +16,7 @@ import {
   writeClusterFile,
   writeNewClusterFile,
 } from '#src/host/cluster-files.ts';
+import { localIngressPorts } from '#src/network/ingress/local-ports.ts';
 import type { Form } from '../help.ts';
 import { untilEnded } from '../local/down-notice.ts';
 import { RANGE_FLAGS, rangeSettings, rangeSettingsHere } from '../local/range-flags.ts';
@@ -37,20 +39,24 @@ import {
   PEER_PORT_OFFSET,
   readFlags,
   RUNTIMES,
-  shellWord,
   textFlag,
   UsageError,
 } from '../usage.ts';
-import { layoutOf, readShape, type Layout, type Shape } from '../local/layout.ts';
+import { layoutOf, readContainerRecord, readShape, type Layout, type Shape } from '../local/layout.ts';
 import { diskSyncP99, findEngine, freePortFrom, requireFreePorts } from '../local/preflight.ts';
 import { isMachine } from '../machine/machine.ts';
 import { upMachine } from '../machine/up-machine.ts';
-import { asTyped, KONTIKI, ownFile } from '../self.ts';
+import { asTyped, ownFile } from '../self.ts';
 import { PLAIN_FLAGS } from './node-settings.ts';
 import { clusterStatus, removedText, type ClusterStatus } from './status.ts';
 import { GIT_IGNORE } from '#src/host/git-ignore.ts';
 import { readSettings } from '#src/host/user-files.ts';
 import { printHealth } from '../local/health-lines.ts';
+import { unlessInterrupted, untilSignal } from '../local/interruption.ts';
+import { line, printIngressPorts, printNextSteps, takenIngressPorts } from '../local/start-lines.ts';
+import { choosePlacement, type Placement, PLACEMENTS, requireLinux } from '../container/placement.ts';
+import { findTools } from '#src/drivers/dataplane/routed.ts';
+import { nodeContainerName } from '#src/drivers/system/node-container.ts';
 
 interface LocalDefaults {
   nodes: number;
@@ -117,6 +123,13 @@ const flagsOf = ({ nodes, port, runtime }: LocalDefaults): FlagTable => ({
     choices: RUNTIMES,
     meaning: 'what runs containers: docker, containerd, process, or auto (Docker if an engine answers)',
   },
+  'nodes-in': {
+    type: 'string',
+    value: 'PLACE',
+    default: 'auto',
+    choices: PLACEMENTS,
+    meaning: 'where the nodes run: machine, container, or auto (a container if Docker answers and you are not root)',
+  },
   config: {
     type: 'string',
     value: 'FILE',
@@ -157,6 +170,8 @@ const portsFrom = (port: number, count: number): { port: number; use: string }[]
 export function upForm(): Form {
   const defaults = defaultsIn(LOCAL);
   const ports = portsFrom(defaults.port, defaults.nodes).map(({ port, use }) => `  ${port}  ${use}`);
+  const ingress = localIngressPorts(defaults.port);
+  if (ingress !== undefined) ports.push(`  ${ingress.http}  Ingresses, HTTP`, `  ${ingress.https}  Ingresses, HTTPS`);
   return { names: '', flags: flagsOf(defaults), notes: [['ports, on 127.0.0.1:', ...ports].join('\n')] };
 }
 
@@ -187,7 +202,8 @@ function made({ directory }: Layout): string[] {
 /** The shape on disk wins; a flag that contradicts it is refused rather than ignored. */
 function settleShape(layout: Layout, flags: Flags, defaults: LocalDefaults): { shape: Shape; isNew: boolean } {
   const wanted = newShape(flags, defaults);
-  if (!isThere(layout.shapeFile)) {
+  const isInContainer = placementOf(layout) === 'container';
+  if (placementOf(layout) === undefined) {
     const left = isThere(layout.directory) ? made(layout) : [];
     if (left.length > 0) {
       throw new UsageError(
@@ -196,12 +212,12 @@ function settleShape(layout: Layout, flags: Flags, defaults: LocalDefaults): { s
     }
     return { shape: wanted, isNew: true };
   }
-  if (!isWritten(layout.shapeFile)) {
+  if (!isInContainer && !isWritten(layout.shapeFile)) {
     const note = `use the same flags as at the first start`;
     console.log(`  ! ${layout.shapeFile} was empty, probably after a power cut, and has been recreated; ${note}`);
     return { shape: wanted, isNew: false };
   }
-  const shape = readShape(layout);
+  const shape = isInContainer ? readContainerRecord(layout).shape : readShape(layout);
   const conflicts = [
     flags.values['nodes'] !== undefined &&
       wanted.nodes.length !== shape.nodes.length &&
@@ -212,14 +228,15 @@ function settleShape(layout: Layout, flags: Flags, defaults: LocalDefaults): { s
     flags.values['runtime'] !== undefined &&
       wanted.runtime !== shape.runtime &&
       `--runtime ${wanted.runtime} (it uses ${shape.runtime})`,
-  ].filter((conflict) => conflict !== false);
-  if (conflicts.length > 0) {
-    throw new UsageError(
-      `the cluster in ${layout.directory} was created with other flags: ${conflicts.join('; ')}; leave the flag out; --fresh removes this cluster with all its data, and creates a new one`,
-    );
-  }
+  ].filter((one) => one !== false);
+  if (conflicts.length > 0) throw conflict(layout, conflicts);
   return { shape, isNew: false };
 }
+
+const conflict = ({ directory }: Layout, flags: readonly string[]): UsageError =>
+  new UsageError(
+    `the cluster in ${directory} was created with other flags: ${flags.join('; ')}; leave the flag out; --fresh removes this cluster with all its data, and creates a new one`,
+  );
 
 interface Started {
   status: ClusterStatus;
@@ -266,10 +283,6 @@ async function startAll(
   });
 }
 
-function line(mark: string, name: string, text: string): void {
-  console.log(`  ${mark} ${name.padEnd(11)} ${text}`);
-}
-
 async function printSummary(
   layout: Layout,
   shape: Shape,
@@ -297,12 +310,23 @@ async function printSummary(
     'node grace',
     `${seconds(times.nodeGraceMs)} s + ${seconds(times.podEvictionMs)} s in a local cluster (Kubernetes: 40 s + 300 s)`,
   );
-  line(' ', 'kubeconfig', `export KUBECONFIG=${shellWord(layout.kubeconfig)}`);
-  line(' ', 'try', `kubectl apply -f ${ownFile('cluster-config/examples/hello.yaml')}`);
-  const where = layout.directory === resolve(DATA) ? '' : ` --data ${shellWord(layout.directory)}`;
-  line(' ', '', `${KONTIKI} status${where}        leader, nodes and problems`);
-  line(' ', '', `${KONTIKI} ui${where}            open the dashboard`);
-  if (running.length >= 3) line(' ', '', `${KONTIKI} kill-leader${where}   watch a failover`);
+}
+
+/** What a user should know about the place of the nodes. */
+async function printLimits(layout: Layout, shape: Shape): Promise<void> {
+  if (nodeContainerName() !== undefined) {
+    const { missingHere } = await import('#src/volumes/process/device.ts');
+    const missing = missingHere();
+    if (missing !== undefined) line('!', 'volumes', `only local volumes work: ${missing}`);
+    return;
+  }
+  const chosen = join(layout.data(shape.nodes[0]?.name ?? ''), 'runtime/chosen');
+  const usesDocker = isThere(chosen) && readFileSync(chosen, 'utf8').trim() === 'docker';
+  if (!usesDocker || (process.getuid?.() === 0 && findTools().tools !== undefined)) return;
+  const limit = 'Pods reach no Service, DNS or API, since the nodes run on this machine without root or network tools';
+  line('!', 'limited', limit);
+  const move = `'kontiki up --fresh' deletes this cluster and creates a complete one in a container; to keep its objects, see 'Moving to a container' in ${ownFile('docs/local-cluster.md')}`;
+  line(' ', '', asTyped(move));
 }
 
 async function preflight(layout: Layout, shape: Shape): Promise<void> {
@@ -340,35 +364,21 @@ function takenPorts(layout: Layout, shape: Shape): { port: number; use: string }
     : own;
 }
 
-/**
- * Aborted by the first Ctrl-C or SIGTERM. Later signals do nothing: users press Ctrl-C again, and npm may pass on a signal that
- * the terminal has sent already. The nodes do not belong to the terminal, so they would continue if this process ended before them.
- */
-function untilSignal(): AbortSignal {
-  const controller = new AbortController();
-  for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => controller.abort());
-  return controller.signal;
+interface Running {
+  signal: AbortSignal;
+  stop: (options: { keep: boolean }) => Promise<number>;
 }
 
-async function unlessInterrupted<T>(signal: AbortSignal, work: () => Promise<T>): Promise<T> {
-  const interrupted = new Promise<never>((_resolve, reject) => {
-    const message = 'interrupted while the nodes were starting; they were stopped';
-    signal.addEventListener('abort', () => reject(new Fault('CLI_INTERRUPTED', message, 'later')));
-  });
-  interrupted.catch(() => undefined); // An interruption after the start is no failure.
-  const working = work();
-  working.catch(() => undefined); // After an interruption nothing awaits the start.
-  return await Promise.race([working, interrupted]);
-}
-
-/** Stays in the foreground until Ctrl-C, then stops all nodes; or until another command has stopped them. */
-async function stayUntilInterrupted(layout: Layout, signal: AbortSignal, keep: boolean): Promise<number> {
+/** Without --detach, stays in the foreground until Ctrl-C, then stops all nodes; or until another command has stopped them. */
+async function stayUntilInterrupted(layout: Layout, flags: Flags, { signal, stop }: Running): Promise<number> {
+  if (flags.values['detach']) return 0;
+  const keep = flags.values['keep'] === true;
   console.log(`\n  Ctrl-C stops all nodes${keep ? '' : ' and their containers'}`);
   if (await untilEnded(layout, signal)) {
     console.log(asTyped("  this cluster was stopped from another terminal ('kontiki down')"));
     return 0;
   }
-  return await stopAll(layout, { keep });
+  return await stop({ keep });
 }
 
 export async function upCommand(args: string[]): Promise<number> {
@@ -380,13 +390,33 @@ export async function upCommand(args: string[]): Promise<number> {
   if (isThere(layout.directory) && !statSync(layout.directory).isDirectory())
     throw new UsageError(`--data is ${layout.directory}, which is a file; name a directory`);
   newShape(flags, defaults);
-  if (flags.values['host'] !== undefined || isMachine(layout.directory)) return await upMachine(layout, flags);
+  const wanted = choiceFlag(flags, 'nodes-in', 'auto', PLACEMENTS);
+  if (flags.values['host'] !== undefined || isMachine(layout.directory)) {
+    if (wanted === 'container' || isThere(layout.containerFile))
+      throw new UsageError('a node that other machines join runs on the machine, not in a container');
+    requireLinux('a node that other machines join');
+    return await upMachine(layout, flags);
+  }
   const lone = ['address-for-clients', 'name', 'peers'].find((name) => flags.values[name] !== undefined);
   if (lone !== undefined)
     throw new UsageError(`--${lone} is for a node that other machines join; add --host, the address of this machine`);
-  if (flags.values['fresh']) await removeData(layout);
-  const { shape, isNew } = settleShape(layout, flags, defaults);
-  await preflight(layout, shape);
+  const isFresh = flags.values['fresh'] === true;
+  const existing = isFresh ? undefined : placementOf(layout);
+  if (existing !== undefined && wanted !== 'auto' && wanted !== existing)
+    throw conflict(layout, [`--nodes-in ${wanted} (it uses ${existing})`]);
+  // Before --fresh deletes anything, since it may find that no cluster can start.
+  const placement = existing ?? (await choosePlacement(wanted, newShape(flags, defaults).runtime));
+  if (isFresh) await removeData(layout);
+  return await (placement === 'container' ? upInContainer : upOnMachine)(layout, flags, defaults);
+}
+
+/** Where the nodes of the cluster in the directory run; undefined if it has none. */
+function placementOf(layout: Layout): Placement | undefined {
+  if (isThere(layout.shapeFile)) return 'machine';
+  return isThere(layout.containerFile) ? 'container' : undefined;
+}
+
+async function requirePorts(layout: Layout, { shape, isNew }: { shape: Shape; isNew: boolean }): Promise<void> {
   const instead = async (): Promise<string> => {
     if (!isNew) return 'since a cluster keeps the ports of its first start';
     const count = shape.nodes.length;
@@ -394,11 +424,38 @@ export async function upCommand(args: string[]): Promise<number> {
     return free === undefined ? 'choose other ports with --port' : `or use --port ${free}, where all are free`;
   };
   await requireFreePorts(takenPorts(layout, shape), instead);
+}
+
+async function upInContainer(layout: Layout, flags: Flags, defaults: LocalDefaults): Promise<number> {
+  const settled = settleShape(layout, flags, defaults);
+  const { shape } = settled;
+  let taken: number[] = [];
+  const { startInContainer } = await import('../container/up.ts');
+  const started = await startInContainer({
+    layout,
+    shape,
+    flags,
+    async checkPorts() {
+      await requirePorts(layout, settled);
+      taken = await takenIngressPorts(shape);
+    },
+  });
+  if ('exitCode' in started) return started.exitCode;
+  printIngressPorts(shape, taken);
+  printNextSteps(layout, shape.nodes.length);
+  return await stayUntilInterrupted(layout, flags, started);
+}
+
+async function upOnMachine(layout: Layout, flags: Flags, defaults: LocalDefaults): Promise<number> {
+  const { shape, isNew } = settleShape(layout, flags, defaults);
+  await preflight(layout, shape);
+  await requirePorts(layout, { shape, isNew });
   await makeClusterDirectory(layout.directory);
   const started = performance.now();
   if (isNew || !isWritten(layout.shapeFile)) await writeShape(layout, shape);
   const signal = untilSignal();
   const before = shape.nodes.map(({ name }) => name).filter((name) => runningPid(layout, name) !== undefined);
+  const taken = before.length === 0 ? await takenIngressPorts(shape) : [];
   let outcome: Started;
   try {
     const first = { nodes: shape.nodes.length, data: layout.data(shape.nodes[0]?.name ?? '') };
@@ -419,8 +476,13 @@ export async function upCommand(args: string[]): Promise<number> {
     outcome,
     performance.now() - started,
   );
-  if (flags.values['detach']) return 0;
-  return await stayUntilInterrupted(layout, signal, flags.values['keep'] === true);
+  await printLimits(layout, shape);
+  // In a container, the command outside prints these.
+  if (nodeContainerName() === undefined) {
+    printIngressPorts(shape, taken);
+    printNextSteps(layout, shape.nodes.length - outcome.missing.size);
+  }
+  return await stayUntilInterrupted(layout, flags, { signal, stop: (options) => stopAll(layout, options) });
 }
 
 /** Faults: CLI_STARTING when another command has written the file meanwhile. */
@@ -436,12 +498,14 @@ async function writeShape(layout: Layout, shape: Shape): Promise<void> {
 
 async function removeData(layout: Layout): Promise<void> {
   if (!existsSync(layout.directory)) return;
-  if (!existsSync(layout.shapeFile) && readdirSync(layout.directory).some((name) => name !== GIT_IGNORE)) {
+  const placement = placementOf(layout);
+  if (placement === undefined && readdirSync(layout.directory).some((name) => name !== GIT_IGNORE)) {
     throw new UsageError(
       `--fresh would remove ${layout.directory}, which holds no cluster; remove it by hand if you are sure`,
     );
   }
   if (isWritten(layout.shapeFile)) await stopAll(layout, { keep: false });
+  if (placement === 'container') await (await import('../container/up.ts')).removeFromEngine(layout);
   // Removes the content and keeps the directory, which may be a link or a mount point.
   for (const name of readdirSync(layout.directory))
     rmSync(join(layout.directory, name), { recursive: true, force: true });

@@ -84,10 +84,13 @@ export class LocalCluster {
     await this.#preparing;
     await this.#unlessAbandoned();
     const shape = ['--nodes', `${nodes}`, '--port', `${port}`, '--config', join(this.layout.directory, CONFIG)];
-    const { child, done } = begin(['up', '--detach', ...shape, '--data', this.layout.directory], {
-      env: this.#environment,
-      timeout: UP_MS_MAX,
-    });
+    const { child, done } = begin(
+      ['up', '--detach', '--nodes-in', 'machine', ...shape, '--data', this.layout.directory],
+      {
+        env: this.#environment,
+        timeout: UP_MS_MAX,
+      },
+    );
     this.#starting = child;
     await done;
   }

@@ -18,8 +18,8 @@ export async function noteDown({ directory }: Layout): Promise<void> {
 }
 
 /** A text that changes with each `down`, with `up --fresh`, and when the directory is removed. */
-function lifeOf({ directory, shapeFile }: Layout): string {
-  return [join(directory, NOTE), shapeFile]
+function lifeOf({ directory, shapeFile, containerFile }: Layout): string {
+  return [join(directory, NOTE), shapeFile, containerFile]
     .map((path) => statSync(path, { throwIfNoEntry: false }))
     .map((found) => (found === undefined ? '-' : `${found.ino} ${found.mtimeMs}`))
     .join(' ');

@@ -8,6 +8,12 @@
  *   <data>/<node>/         its data directory (identity, pki, wal, snapshots, runtime)
  *   <data>/<node>.log      what it printed
  *   <data>/<node>.pid      pid and start time of its process
+ *
+ * If the nodes run in a container (../container/), all that is in its volume, and the user's directory has:
+ *
+ *   <data>/container.json  the container's name, and the shape
+ *   <data>/kubeconfig      a copy
+ *   <data>/forwarder.log   errors of the process that forwards the ports
  */
 import { readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -21,6 +27,8 @@ import { START } from '../self.ts';
 const IDENTITY = 'identity.json';
 /** A file in the data directory of each node, from its first start on. */
 const LOCK = 'lock';
+
+export const CONTAINER_FILE = 'container.json';
 
 export interface ShapeNode {
   name: string;
@@ -39,12 +47,22 @@ export interface Shape {
   partial?: true;
 }
 
+export interface ContainerRecord {
+  version: 1;
+  /** The name of the container, and of the volume with the nodes' data. */
+  name: string;
+  /** The address of the engine at the first start. */
+  engine: string;
+  shape: Shape;
+}
+
 /** HOST:PORT of a node's API. */
 export const addressOf = ({ host = '127.0.0.1', apiPort }: ShapeNode): string => `https://${host}:${apiPort}`;
 
 export interface Layout {
   directory: string;
   shapeFile: string;
+  containerFile: string;
   kubeconfig: string;
   settings: (node: string) => string;
   data: (node: string) => string;
@@ -57,6 +75,7 @@ export function layoutOf(directory: string): Layout {
   return {
     directory: root,
     shapeFile: join(root, 'cluster.json'),
+    containerFile: join(root, CONTAINER_FILE),
     kubeconfig: join(root, 'kubeconfig'),
     settings: (node) => join(root, `${node}.yaml`),
     data: (node) => join(root, node),
@@ -65,9 +84,16 @@ export function layoutOf(directory: string): Layout {
   };
 }
 
-/** Faults: CLI_NO_CLUSTER when nothing was started there, CLI_FORBIDDEN, CLI_SHAPE_BROKEN. */
+/**
+ * For commands that need the nodes' processes or files. Faults: CLI_NO_CLUSTER when nothing was started there, CLI_IN_CONTAINER,
+ * CLI_FORBIDDEN, CLI_SHAPE_BROKEN.
+ */
 export function readShape(layout: Layout): Shape {
   if (!isThere(layout.shapeFile)) {
+    if (isThere(layout.containerFile)) {
+      const message = `the nodes of the cluster in ${layout.directory} run in a container, and this command needs them on the machine`;
+      throw new Fault('CLI_IN_CONTAINER', `${message}; name another directory with --data`, 'never');
+    }
     const instead = isThere(join(layout.directory, IDENTITY))
       ? ", but the data of one node; 'kontiki server' starts it, 'kontiki down' stops it"
       : isThere(join(layout.directory, LOCK))
@@ -82,16 +108,33 @@ export function readShape(layout: Layout): Shape {
     throw new Fault('CLI_SHAPE_BROKEN', `${layout.shapeFile} is empty: ${why}; ${remedy}`, 'never');
   }
   try {
-    const shape = JSON.parse(readFileSync(layout.shapeFile, 'utf8')) as Partial<Shape> | null;
-    const isNode = (node: Partial<ShapeNode> | null): boolean =>
-      typeof node?.name === 'string' && Number.isInteger(node.apiPort) && Number.isInteger(node.peerPort);
-    const { nodes } = shape ?? {};
-    if (!Array.isArray(nodes) || nodes.length === 0 || !nodes.every(isNode))
-      throw new Error("'nodes' must be a list of name, apiPort and peerPort");
-    return shape as Shape;
+    return checkedShape(JSON.parse(readFileSync(layout.shapeFile, 'utf8')));
   } catch (error) {
     const remedy = 'restore it from a copy; the nodes and their data beside it do not need it';
     const message = `${layout.shapeFile}, which names the nodes and their ports, cannot be read: ${messageOf(error)}`;
+    throw new Fault('CLI_SHAPE_BROKEN', `${message}; ${remedy}`, 'never', error);
+  }
+}
+
+function checkedShape(shape: unknown): Shape {
+  const isNode = (node: Partial<ShapeNode> | null): boolean =>
+    typeof node?.name === 'string' && Number.isInteger(node.apiPort) && Number.isInteger(node.peerPort);
+  const { nodes } = (shape ?? {}) as Partial<Shape>;
+  if (!Array.isArray(nodes) || nodes.length === 0 || !nodes.every(isNode))
+    throw new Error("'nodes' must be a list of name, apiPort and peerPort");
+  return shape as Shape;
+}
+
+/** Faults: CLI_SHAPE_BROKEN. */
+export function readContainerRecord({ containerFile }: Layout): ContainerRecord {
+  try {
+    const record = JSON.parse(readFileSync(containerFile, 'utf8')) as Partial<ContainerRecord> | null;
+    if (typeof record?.name !== 'string' || !/^kontiki-[0-9a-f]+$/.test(record.name))
+      throw new Error("'name' must be kontiki- and hexadecimal digits");
+    return { version: 1, name: record.name, engine: String(record.engine), shape: checkedShape(record.shape) };
+  } catch (error) {
+    const message = `${containerFile}, which names the container of the nodes, cannot be read: ${messageOf(error)}`;
+    const remedy = "restore it from a copy; 'docker volume ls --filter label=kontiki.data' lists the data of clusters";
     throw new Fault('CLI_SHAPE_BROKEN', `${message}; ${remedy}`, 'never', error);
   }
 }
@@ -102,6 +145,7 @@ export function readShape(layout: Layout): Shape {
  * CLUSTER_IDENTITY_BROKEN, those of `readShape`.
  */
 export function readCluster(layout: Layout): Shape {
+  if (isThere(layout.containerFile)) return readContainerRecord(layout).shape;
   const identity = join(layout.directory, IDENTITY);
   if (isThere(layout.shapeFile) || !isThere(identity)) return readShape(layout);
   if (!isThere(layout.kubeconfig)) {

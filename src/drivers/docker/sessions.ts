@@ -91,17 +91,26 @@ async function killExec(engine: Engine, exec: Exec, at: { containerId: string; m
 export async function startExec(
   engine: Engine,
   id: string,
-  options: { command: string[]; tty: boolean; stdin: boolean; containerPid: number },
+  options: {
+    command: string[];
+    tty: boolean;
+    stdin: boolean;
+    containerPid: number;
+    env?: string[];
+    workingDir?: string;
+  },
 ): Promise<ExecSession> {
   const what = `exec in ${id.slice(0, 12)}`;
   const { tty, stdin } = options;
   const mark = isOfContainer(options.containerPid, id) ? undefined : randomBytes(8).toString('hex');
+  const env = [...(options.env ?? []), ...(mark === undefined ? [] : [`${MARK}=${mark}`])];
   const exec = await call(
     engine,
     what,
     engine.calls.getContainer(id).exec({
       Cmd: options.command,
-      ...(mark === undefined ? {} : { Env: [`${MARK}=${mark}`] }),
+      ...(env.length === 0 ? {} : { Env: env }),
+      ...(options.workingDir === undefined ? {} : { WorkingDir: options.workingDir }),
       AttachStdin: stdin,
       AttachStdout: true,
       AttachStderr: true,

@@ -4,6 +4,7 @@ import type { ContainerSpec, SandboxSpec } from '#src/base/ports/runtime.ts';
 import { LABEL } from '../engines/security.ts';
 import type { ImageCommand } from './images.ts';
 import { GATE_PATH } from './start-gate.ts';
+import { hostNetworkMode } from '../system/node-container.ts';
 
 /** The program and its arguments, as the engine would put them together. */
 export function commandOf({ command = [], args = [] }: ContainerSpec, image: ImageCommand): string[] {
@@ -36,7 +37,7 @@ export function loneBody(
     Labels: { ...body.Labels, ...(mate ? {} : { [LABEL.isFirst]: 'true' }) },
     HostConfig: {
       ...HostConfig,
-      NetworkMode: pod.hostNetwork ? 'host' : (joined ?? 'none'),
+      NetworkMode: pod.hostNetwork ? hostNetworkMode() : (joined ?? 'none'),
       IpcMode: pod.hostIpc ? 'host' : mate?.sharesMemory ? `container:${mate.id}` : 'shareable',
       Mounts: [
         ...(gate ? [{ Type: 'bind' as const, Source: gate.path, Target: GATE_PATH, ReadOnly: true }] : []),

@@ -6,6 +6,7 @@ import { isDemo } from '../engines/demo-name.ts';
 import { type BindMount, type MountedFiles, mountedFiles } from '../engines/mounts.ts';
 import { LABEL } from '../engines/security.ts';
 import { bindOptionsOf, PROPAGATION } from './read-only-mounts.ts';
+import { hostNetworkMode } from '../system/node-container.ts';
 
 /** Facts about the Pod of a new container, from the labels of its sandbox. */
 export interface SandboxFacts {
@@ -94,7 +95,7 @@ export function sandboxBody(
         : {}),
     },
     HostConfig: {
-      NetworkMode: spec.hostNetwork ? 'host' : options.networkMode,
+      NetworkMode: spec.hostNetwork ? hostNetworkMode() : options.networkMode,
       IpcMode: spec.hostIpc ? 'host' : 'shareable',
       ...usersOf(spec, options.remaps),
       ...(spec.sysctls ? { Sysctls: spec.sysctls } : {}),

@@ -5,6 +5,7 @@ import { isFault } from '#src/base/fault.ts';
 import type { VolumeName, Volumes } from '#src/base/ports/volumes.ts';
 import { referenceOf } from '../engines/demo-image.ts';
 import { diskSpace } from '../volumes/disk-space.ts';
+import { pathOnEngine } from '../system/node-container.ts';
 import { openHostPath } from '../volumes/host-path.ts';
 import { createSecretMemory } from '../volumes/secret-memory.ts';
 import { createMemoryVolumes } from '../volumes/tmpfs.ts';
@@ -67,7 +68,7 @@ export function createDockerVolumes(host: Host): Volumes {
     },
     emptyDirBytes: (volume) => files.bytes(volume),
     owners: () => files.owners(),
-    openHostPath: (volume) => Promise.resolve().then(() => openHostPath(volume)),
+    openHostPath: (volume) => Promise.resolve().then(() => openHostPath(volume, pathOnEngine(volume.path))),
     diskSpace,
     async remove(podUid) {
       await host.subPaths.clear(podUid);

@@ -12,9 +12,9 @@ const CHECKS: Record<string, [what: string, is: (stats: Stats) => boolean]> = {
   BlockDevice: ['a block device', (stats) => stats.isBlockDevice()],
 };
 
-/** Opens a path of the host. Without a type a missing path becomes a directory, as container engines do it. */
-export function openHostPath({ path, type }: { path: string; type: string }): void {
-  const stats = statSync(path, { throwIfNoEntry: false });
+/** Opens a path of the host. Without a type a missing path becomes a directory, as container engines do it. `found` is where this process finds it. */
+export function openHostPath({ path, type }: { path: string; type: string }, found = path): void {
+  const stats = statSync(found, { throwIfNoEntry: false });
   const check = CHECKS[type];
   if (stats) {
     if (check && !check[1](stats))
@@ -22,8 +22,8 @@ export function openHostPath({ path, type }: { path: string; type: string }): vo
     return;
   }
   try {
-    if (type === '' || type === 'DirectoryOrCreate') mkdirSync(path, { recursive: true, mode: 0o755 });
-    else if (type === 'FileOrCreate') closeSync(openSync(path, 'a', 0o644));
+    if (type === '' || type === 'DirectoryOrCreate') mkdirSync(found, { recursive: true, mode: 0o755 });
+    else if (type === 'FileOrCreate') closeSync(openSync(found, 'a', 0o644));
     else throw new Fault('RUNTIME_VOLUME', `hostPath type check failed: ${path} is not ${check?.[0]}`, 'later');
   } catch (error) {
     if (error instanceof Fault) throw error;

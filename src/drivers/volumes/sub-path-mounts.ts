@@ -10,6 +10,7 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { ContainerMount } from '#src/base/ports/runtime.ts';
 import { findProgram, run } from '../system/commands.ts';
+import { engineSeesMounts, pathOnEngine } from '../system/node-container.ts';
 import { openSubPath } from './sub-path.ts';
 import { mountsBelow } from './tmpfs.ts';
 
@@ -35,12 +36,14 @@ export function createSubPaths(directory: string, log: Log): SubPaths {
   const bound = new Map<string, string[]>();
   const keys = new Map<string, string>();
   const mount = findProgram('mount');
-  const canBind = process.platform === 'linux' && process.getuid?.() === 0 && mount !== undefined;
+  const canBind = process.platform === 'linux' && process.getuid?.() === 0 && mount !== undefined && engineSeesMounts();
 
   async function bind(one: ContainerMount, target: string): Promise<string> {
-    const opened = openSubPath(one.hostPath, one.subPath ?? '');
+    const root = pathOnEngine(one.hostPath);
+    const opened = openSubPath(root, one.subPath ?? '');
     try {
-      if (!canBind || opened.handle === undefined) return opened.path;
+      // What only the engine has mounted cannot be bound here. The kernel reports its path as the engine sees it.
+      if (!canBind || root !== one.hostPath || opened.handle === undefined) return opened.path;
       if (opened.isDirectory) mkdirSync(target, { mode: 0o700 });
       else closeSync(openSync(target, 'w'));
       await run(mount ?? 'mount', ['--no-canonicalize', '--bind', opened.handle, target]);

@@ -4,6 +4,7 @@ import { messageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import { findProgram, run } from '../system/commands.ts';
+import { engineSeesMounts } from '../system/node-container.ts';
 
 const NO_TMPFS: ExpiringProblemKind = {
   part: 'volumes',
@@ -34,6 +35,7 @@ export function createMemoryVolumes(log: Log): MemoryVolumes {
       const mount = findProgram('mount');
       const size = sizeBytes === undefined ? [] : [`size=${sizeBytes}`];
       try {
+        if (!engineSeesMounts()) throw new Error("the engine does not see the mounts of the nodes' container");
         await run(mount ?? 'mount', ['-t', 'tmpfs', '-o', ['mode=1777', ...size].join(','), 'tmpfs', path]);
       } catch (error) {
         log.warn(

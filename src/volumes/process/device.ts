@@ -7,6 +7,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { mkdir, readFile, rmdir, stat, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { Fault, messageOf } from '#src/base/fault.ts';
+import { NODE_CONTAINER } from '#src/drivers/system/node-container.ts';
 import { FORMATS } from './formats.ts';
 import { FILE_NAME } from './fuse.ts';
 
@@ -44,6 +45,8 @@ export function mountPoints(): MountPoint[] {
 export function missingHere(): string | undefined {
   if (process.platform !== 'linux') return 'replicated volumes need Linux';
   if (process.getuid?.() !== 0) return 'replicated volumes need root';
+  const refused = process.env[NODE_CONTAINER.noReplicatedVolumes];
+  if (refused !== undefined) return `replicated volumes need devices that the nodes' container lacks: ${refused}`;
   if (!existsSync('/dev/fuse')) return 'replicated volumes need /dev/fuse: load the kernel module fuse';
   if (!existsSync('/dev/loop-control')) return 'replicated volumes need loop devices: load the kernel module loop';
   return undefined;

@@ -1,0 +1,46 @@
+/** The engine that is to run the nodes' container, and the facts about it that decide how. */
+import { release } from 'node:os';
+import { DEFAULT_SOCKET, engineAddress } from '#src/drivers/docker/engine-address.ts';
+import { call, connectEngine, type Engine } from '#src/drivers/docker/engine.ts';
+
+const ARCHITECTURES: Readonly<Record<string, string>> = { x86_64: 'x64', amd64: 'x64', aarch64: 'arm64' };
+
+export interface EngineFacts {
+  /** The engine runs on this machine's kernel, not in a virtual machine or on another host. */
+  isLocal: boolean;
+  isRootless: boolean;
+  /** As `process.arch` names it. */
+  architecture: string;
+  /** The path of the engine's socket, as the engine itself sees it. */
+  socket: string;
+}
+
+export type KnownEngine = Engine & EngineFacts;
+
+export interface EngineInfo {
+  KernelVersion?: string;
+  OperatingSystem?: string;
+  Architecture?: string;
+  SecurityOptions?: string[] | null;
+}
+
+/** Faults: RUNTIME_UNAVAILABLE, RUNTIME_PERMISSION. */
+export async function openEngine(): Promise<KnownEngine> {
+  const address = engineAddress();
+  const engine = connectEngine(address);
+  const info = (await call(engine, 'info', engine.calls.info())) as EngineInfo;
+  return { ...engine, ...engineFacts(info, { kernel: release(), socketPath: address.socketPath }) };
+}
+
+export function engineFacts(info: EngineInfo, here: { kernel: string; socketPath: string | undefined }): EngineFacts {
+  // Under WSL 2, Docker Desktop has the same kernel as the user's distribution, and other files and processes.
+  const isSameSystem = info.KernelVersion === here.kernel && info.OperatingSystem !== 'Docker Desktop';
+  const socket = isSameSystem ? here.socketPath : undefined;
+  const { Architecture: architecture = '' } = info;
+  return {
+    isLocal: socket !== undefined,
+    isRootless: info.SecurityOptions?.includes('name=rootless') ?? false,
+    architecture: ARCHITECTURES[architecture] ?? architecture,
+    socket: socket ?? DEFAULT_SOCKET,
+  };
+}

@@ -1,0 +1,57 @@
+/** Runs programs in a container, and copies files into it and out of it. */
+import { Readable } from 'node:stream';
+import { Fault } from '#src/base/fault.ts';
+import type { ExecSession } from '#src/base/ports/runtime.ts';
+import { call, type Engine } from '#src/drivers/docker/engine.ts';
+import { startExec } from '#src/drivers/docker/sessions.ts';
+import { type TarEntry, tarStream } from '#src/drivers/engines/tar.ts';
+
+const PROXY_VARIABLE = /^(https?|no|all)_proxy$/i;
+const ERROR_LINES = 5;
+
+export interface Program {
+  command: string[];
+  /** NAME=VALUE, in addition to the container's. */
+  env?: string[];
+  workingDir?: string;
+  stdin?: boolean;
+}
+
+/** The user's proxy settings, as NAME=VALUE. */
+export const proxyEnvironment = (): string[] =>
+  Object.entries(process.env).flatMap(([name, value]) => (PROXY_VARIABLE.test(name) ? `${name}=${value}` : []));
+
+/** The session ends with the program or with the container. */
+export async function startProgram(engine: Engine, container: string, program: Program): Promise<ExecSession> {
+  const session = await startExec(engine, container, { stdin: false, ...program, tty: false, containerPid: 0 });
+  // Docker 20.10 leaves the stream open if a container with the host's process ids is killed.
+  const ended = new AbortController();
+  engine.streams
+    .getContainer(container)
+    .wait({ abortSignal: ended.signal })
+    .then(
+      () => session.cancel(),
+      () => undefined, // The program has ended, or its own stream breaks too.
+    );
+  const stopWaiting = (): void => ended.abort();
+  session.exited.then(stopWaiting, stopWaiting);
+  return session;
+}
+
+/** Returns the standard output. Faults: CLI_CONTAINER with the last lines of its error output, if the program fails. */
+export async function outputOf(engine: Engine, container: string, program: Program): Promise<Buffer> {
+  const session = await startProgram(engine, container, program);
+  const output = { stdout: [] as Uint8Array[], stderr: [] as Uint8Array[] };
+  await session.output.pump((chunk, stream) => void output[stream].push(Buffer.from(chunk)));
+  const { exitCode } = await session.exited;
+  if (exitCode === 0) return Buffer.concat(output.stdout);
+  const said = Buffer.concat(output.stderr.length > 0 ? output.stderr : output.stdout).toString();
+  const last = said.trim().split('\n').slice(-ERROR_LINES).join('; ');
+  throw new Fault('CLI_CONTAINER', `${program.command[0]} exited with code ${exitCode}: ${last}`, 'later');
+}
+
+/** The engine creates the folders above the entries. The container need not run. */
+export async function putFiles(engine: Engine, container: string, entries: TarEntry[]): Promise<void> {
+  const archive = Readable.from(tarStream(entries), { objectMode: false });
+  await call(engine, 'copy files', engine.streams.getContainer(container).putArchive(archive, { path: '/' }));
+}

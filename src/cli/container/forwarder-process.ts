@@ -1,0 +1,115 @@
+/**
+ * The background process of a cluster whose nodes run in a container: `node forwarder-process.ts DIR`. It listens on the cluster's
+ * ports of 127.0.0.1 and forwards them through a tunnel. It ends with the container, and stops the container if DIR is deleted.
+ */
+import { once } from 'node:events';
+import { existsSync } from 'node:fs';
+import { createServer, type Server } from 'node:net';
+import { posix } from 'node:path';
+import { PassThrough, Writable } from 'node:stream';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { messageOf } from '#src/base/fault.ts';
+import { localIngressPorts } from '#src/network/ingress/local-ports.ts';
+import { layoutOf, readContainerRecord } from '../local/layout.ts';
+import { openEngine } from './engine.ts';
+import { startProgram } from './exec.ts';
+import { updateKubeconfig } from './kubeconfig.ts';
+import { findContainer, type NodeContainer, runningImage, TUNNEL_COMMAND } from './node-container.ts';
+import { openTunnel, type Tunnel } from './tunnel.ts';
+
+const CONNECTIONS_MAX = 4096;
+const CHECK_MS = 1000;
+/** Attempts in a row to open the tunnel again, a second apart. */
+const ATTEMPTS_MAX = 5;
+
+const layout = layoutOf(process.argv[2] ?? '');
+let tunnel: Tunnel | undefined;
+/** Kubeconfigs are written one after the other. */
+let writing = Promise.resolve();
+
+try {
+  await forward();
+  process.exit(0);
+} catch (error) {
+  console.error(messageOf(error));
+  process.exit(1);
+}
+
+async function forward(): Promise<void> {
+  const record = readContainerRecord(layout);
+  const { sharedPort, nodes } = record.shape;
+  const container = await findContainer(await openEngine(), layout, record);
+  tunnel = await connect(container);
+  for (const port of [...nodes.map(({ apiPort }) => apiPort), sharedPort]) await listen(serverFor(port), port);
+  // Another program may have these. They are opened as soon as they are free; `up` warns of those for Ingresses.
+  const optional = [...Object.values(localIngressPorts(sharedPort) ?? {}), ...container.podPorts].map((port) => ({
+    port,
+    server: serverFor(port),
+  }));
+  const openOptional = (): Promise<unknown> =>
+    Promise.allSettled(
+      optional.filter(({ server }) => !server.listening).map(({ server, port }) => listen(server, port)),
+    );
+  await openOptional();
+  process.send?.('ready');
+  await Promise.race([keepConnected(container), untilDeleted(container, openOptional)]);
+}
+
+function serverFor(port: number): Server {
+  const server = createServer({ allowHalfOpen: true, noDelay: true }, (client) => tunnel?.forward(client, port));
+  server.maxConnections = CONNECTIONS_MAX;
+  // A failed accept loses one client. `listen` reports its own errors.
+  return server.on('error', () => undefined);
+}
+
+async function listen(server: Server, port: number): Promise<void> {
+  await once(server.listen(port, '127.0.0.1'), 'listening');
+}
+
+async function connect({ engine, name, directory }: NodeContainer): Promise<Tunnel> {
+  const command = [TUNNEL_COMMAND, posix.join(directory, 'kubeconfig')];
+  const session = await startProgram(engine, name, { command, stdin: true });
+  const readable = new PassThrough();
+  const writable = new Writable({
+    write: (chunk: Buffer, _encoding, done) => void session.write(chunk).then(() => done(), done),
+  });
+  void session.output
+    .pump(async (chunk, stream) => {
+      if (stream === 'stderr') process.stderr.write(chunk);
+      else if (!readable.write(Buffer.from(chunk))) await once(readable, 'drain');
+    })
+    .catch((error: unknown) => console.error(messageOf(error)))
+    .finally(() => readable.end());
+  const opened = await openTunnel({ readable, writable }, (text) => {
+    writing = writing
+      .then(() => updateKubeconfig(layout.kubeconfig, text))
+      .catch((error: unknown) => console.error(messageOf(error)));
+  });
+  void opened.closed.then(() => session.closeStdin());
+  return opened;
+}
+
+/** The connection to an engine can break while the container runs on, as when a laptop sleeps. */
+async function keepConnected(container: NodeContainer): Promise<void> {
+  for (let failures = 0; ;) {
+    await tunnel?.closed;
+    try {
+      if ((await runningImage(container)) === undefined) return;
+      tunnel = await connect(container);
+      failures = 0;
+    } catch (error) {
+      failures += 1;
+      if (failures === ATTEMPTS_MAX) throw error;
+      await sleep(failures === 1 ? 0 : CHECK_MS);
+    }
+  }
+}
+
+/** Without its directory no command could stop the cluster. Its volume stays, since the directory may only have been moved. */
+async function untilDeleted({ engine, name }: NodeContainer, everySecond: () => Promise<unknown>): Promise<void> {
+  while (existsSync(layout.containerFile)) {
+    await everySecond();
+    await sleep(CHECK_MS);
+  }
+  await engine.streams.getContainer(name).stop();
+}

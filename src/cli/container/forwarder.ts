@@ -1,0 +1,44 @@
+/** Starts the background process that forwards the cluster's ports from this machine into the nodes' container. */
+import { spawn } from 'node:child_process';
+import { closeSync, openSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
+import { Fault } from '#src/base/fault.ts';
+import { type Layout, readContainerRecord } from '../local/layout.ts';
+import { answers } from '../local/preflight.ts';
+import { AGENT_FLAGS, COMPILE_CACHE, logTail, waitFor } from '../local/processes.ts';
+
+const PROGRAM = fileURLToPath(new URL('./forwarder-process.ts', import.meta.url));
+const NAME = 'forwarder';
+const START_MS = 60_000;
+const END_MS = 10_000;
+
+const isForwarding = (layout: Layout): Promise<boolean> =>
+  answers('127.0.0.1', readContainerRecord(layout).shape.sharedPort);
+
+/** The container must run. Faults: CLI_FORWARDER. */
+export async function ensureForwarder(layout: Layout): Promise<void> {
+  if (await isForwarding(layout)) return;
+  const log = openSync(layout.log(NAME), 'w', 0o600);
+  const child = spawn(process.execPath, [...AGENT_FLAGS, PROGRAM, layout.directory], {
+    detached: true,
+    stdio: ['ignore', log, log, 'ipc'],
+    env: { NODE_COMPILE_CACHE: COMPILE_CACHE, ...process.env },
+  });
+  closeSync(log);
+  const timer = setTimeout(() => child.kill('SIGKILL'), START_MS);
+  const isReady = await new Promise<boolean>((resolve) => {
+    child.once('message', () => resolve(true));
+    for (const event of ['exit', 'error']) child.once(event, () => resolve(false));
+  });
+  clearTimeout(timer);
+  if (child.connected) child.disconnect();
+  child.unref();
+  if (isReady) return;
+  const why = logTail(layout, NAME, 1) || `it did not start within ${START_MS / 1000} s`;
+  throw new Fault('CLI_FORWARDER', `the cluster's ports cannot be forwarded to this machine: ${why}`, 'later');
+}
+
+/** The forwarder ends by itself after the container. */
+export async function untilForwarderEnds(layout: Layout): Promise<void> {
+  await waitFor('the end of the port forwarder', END_MS, async () => ((await isForwarding(layout)) ? undefined : true));
+}

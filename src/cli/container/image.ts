@@ -1,0 +1,143 @@
+/**
+ * Makes the image in which the nodes run: a base with Node and the network tools, and this program on top of it. Each has a tag
+ * that changes with its contents, so an image is reused until the sources change, and then only the upper one is made again.
+ */
+import { createHash } from 'node:crypto';
+import { Readable } from 'node:stream';
+import { Fault, messageOf } from '#src/base/fault.ts';
+import { call, callOr, opened } from '#src/drivers/docker/engine.ts';
+import { WORK_MS_MAX } from '#src/drivers/docker/engine-lock.ts';
+import { finishProgress, pullImage } from '#src/drivers/docker/pull.ts';
+import { type TarEntry, tarStream } from '#src/drivers/engines/tar.ts';
+import { commitOf } from '#src/host/commit.ts';
+import { joinedFolder, ROOT, seen } from '../joined.ts';
+import type { KnownEngine } from './engine.ts';
+import { outputOf, proxyEnvironment, putFiles } from './exec.ts';
+import { machinePrograms, missingPrograms, rootEntries } from './machine-programs.ts';
+import { builtEntries, programEntries } from './program-files.ts';
+
+const PUBLIC_BASE = `node:${process.versions.node}-slim`;
+const DEBIAN_PACKAGES = 'iproute2 nftables conntrack iputils-ping e2fsprogs xfsprogs busybox-static procps';
+const INSTALL = `apt-get update -qq && apt-get install -y -qq --no-install-recommends ${DEBIAN_PACKAGES} && rm -rf /var/lib/apt/lists`;
+/** The label with the folder of the program that made an image. */
+const MADE_BY = 'kontiki.program';
+
+interface Base {
+  image: string;
+  /** What the user waits for. */
+  doing: string;
+  make(): Promise<void>;
+}
+
+export interface NodesImage {
+  name: string;
+  /** Makes the image unless the engine has it. `say` is told before slow work. Faults: CLI_NO_IMAGE, RUNTIME_*. */
+  ensure(say: (doing: string) => void): Promise<void>;
+}
+
+export function nodesImage(engine: KnownEngine): NodesImage {
+  const base = baseFor(engine);
+  const entries = programEntries();
+  const sources = entries.map((entry) => (entry.type === 'copy' ? seen(entry.source) : entry));
+  const name = `kontiki/nodes:${tagOf([base.image, commitOf(), joinedFolder(), sources])}`;
+  const has = async (image: string): Promise<boolean> =>
+    (await callOr(engine, image, engine.calls.getImage(image).inspect(), undefined)) !== undefined;
+  return {
+    name,
+    async ensure(say) {
+      if (await has(name)) return;
+      const hasBase = await has(base.image);
+      say(`making ${name} from ${hasBase ? 'this program' : base.doing}`);
+      const [built] = await Promise.all([builtEntries(), hasBase ? undefined : base.make()]);
+      await derive(engine, { from: base.image, image: name }, (id) => putFiles(engine, id, [...entries, ...built]));
+      await removeOutdated(engine, [name, base.image]);
+    },
+  };
+}
+
+const tagOf = (contents: unknown): string =>
+  createHash('sha256').update(JSON.stringify(contents)).digest('hex').slice(0, 12);
+
+function baseFor(engine: KnownEngine): Base {
+  const missing = missingPrograms();
+  if (missing.length > 0)
+    return publicBase(engine, process.platform === 'linux' ? `lacks ${missing.join(', ')}` : 'is no Linux');
+  if (engine.architecture !== process.arch) return publicBase(engine, 'has another processor than the engine');
+  const programs = machinePrograms();
+  const image = `kontiki/base:${tagOf([...programs].map(([path, source]) => [path, seen(source)]))}`;
+  return { image, doing: "this machine's programs", make: () => importImage(engine, image, rootEntries(programs)) };
+}
+
+async function importImage(engine: KnownEngine, image: string, entries: TarEntry[]): Promise<void> {
+  const content = Readable.from(tarStream(entries), { objectMode: false });
+  const changes = [`LABEL ${MADE_BY}=${tagOf(ROOT)}`];
+  const importing = engine.streams.importImage(content, { repo: image, changes });
+  await finishProgress(await opened(engine, 'import', importing, WORK_MS_MAX), image);
+}
+
+/** `why` continues "this machine". */
+function publicBase(engine: KnownEngine, why: string): Base {
+  const image = `kontiki/base:${tagOf([PUBLIC_BASE, INSTALL])}`;
+  async function install(id: string): Promise<void> {
+    await call(engine, 'start', engine.calls.getContainer(id).start());
+    // Not in the container's settings, which become part of the image: the address of a proxy may hold a password.
+    const env = [...proxyEnvironment(), 'DEBIAN_FRONTEND=noninteractive'];
+    await outputOf(engine, id, { command: ['sh', '-c', INSTALL], env });
+  }
+  async function make(): Promise<void> {
+    try {
+      const present = await callOr(engine, PUBLIC_BASE, engine.calls.getImage(PUBLIC_BASE).inspect(), undefined);
+      if (present === undefined) await pullImage(engine, PUBLIC_BASE, undefined);
+      await derive(engine, { from: PUBLIC_BASE, image }, install);
+    } catch (error) {
+      const message = `this machine ${why}, so the nodes' image is made from ${PUBLIC_BASE} and Debian's packages, which failed: ${messageOf(error)}`;
+      const instead =
+        process.platform === 'linux'
+          ? "; or install the network tools ('apt install iproute2 nftables util-linux'), which needs no image; or start a limited cluster with --nodes-in machine"
+          : '';
+      throw new Fault('CLI_NO_IMAGE', `${message}; check the engine's connection${instead}`, 'later', error);
+    }
+  }
+  return { image, doing: `${PUBLIC_BASE}, which is downloaded once, since this machine ${why}`, make };
+}
+
+/** Saves what `change` does to a container of one image as another image. */
+async function derive(
+  engine: KnownEngine,
+  { from, image }: { from: string; image: string },
+  change: (containerId: string) => Promise<void>,
+): Promise<void> {
+  const { id } = await call(
+    engine,
+    `a container of ${from}`,
+    engine.calls.createContainer({
+      Image: from,
+      // It ends by itself if this command is killed.
+      Entrypoint: ['sleep', String(WORK_MS_MAX / 1000)],
+      Labels: { [MADE_BY]: tagOf(ROOT) },
+    }),
+  );
+  const container = engine.streams.getContainer(id);
+  try {
+    await change(id);
+    const [repo, tag] = image.split(':');
+    await call(engine, `commit ${image}`, container.commit({ repo, tag }));
+  } finally {
+    await callOr(engine, 'remove', container.remove({ force: true }), undefined);
+  }
+}
+
+/** Removes the images of this program's earlier sources. */
+async function removeOutdated(engine: KnownEngine, current: readonly string[]): Promise<void> {
+  const filters = { label: [`${MADE_BY}=${tagOf(ROOT)}`] };
+  const images = await call(engine, 'images', engine.calls.listImages({ filters }));
+  // Podman puts a registry before each name.
+  const outdated = images
+    .flatMap(({ RepoTags }) => RepoTags ?? [])
+    .filter((name) => !current.some((kept) => name.endsWith(kept)));
+  for (const name of outdated)
+    await engine.calls
+      .getImage(name)
+      .remove()
+      .catch(() => undefined); // Another cluster still uses it.
+}

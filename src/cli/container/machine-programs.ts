@@ -1,0 +1,74 @@
+/** The programs that nodes run, copied from this machine with their libraries: the contents of a base image without a registry. */
+import { existsSync, realpathSync } from 'node:fs';
+import { basename, dirname, join } from 'node:path';
+import { librariesOf, placeOf } from '#src/drivers/engines/demo-image.ts';
+import type { TarEntry } from '#src/drivers/engines/tar.ts';
+import { findProgram } from '#src/drivers/system/commands.ts';
+
+/** The place of Node in the public base image, too. */
+export const NODE_IN_IMAGE = '/usr/local/bin/node';
+
+/** Nodes make the image kontiki/demo with ldd, which is a script for bash. */
+const NEEDED = 'ip nft nsenter unshare mount umount flock sh bash ldd cat sleep ln rm mkdir tar'.split(' ');
+/** The image does without those that the machine lacks, as a node on the machine would. */
+const USEFUL = [
+  'conntrack bridge ping arping wg setpriv script stty',
+  // For replicated volumes.
+  'losetup mkfs.ext4 e2fsck resize2fs fstrim mkfs.xfs xfs_growfs mv sync touch',
+  // For kontiki/demo, and for users who look around with `docker exec`.
+  'busybox ls echo env date hostname ps wget curl grep tail',
+].flatMap((names) => names.split(' '));
+/** Before version 2.34, glibc loads these to resolve names, and ldd does not list them. */
+const RESOLVER_LIBRARIES = ['libnss_dns.so.2', 'libnss_files.so.2', 'libresolv.so.2'];
+const TABLES = ['/etc/protocols', '/etc/services'];
+
+export const missingPrograms = (): string[] => NEEDED.filter((name) => findProgram(name) === undefined);
+
+/** The files to copy, by their path in the image. */
+export function machinePrograms(): Map<string, string> {
+  const found = [...NEEDED, ...USEFUL].flatMap((name) => findProgram(name) ?? []);
+  return new Map([
+    [NODE_IN_IMAGE.slice(1), process.execPath],
+    ...found.map((path) => [`usr/bin/${basename(path)}`, realpathSync(path)] as const),
+  ]);
+}
+
+/** A root file system with a merged /usr, in which each program finds its libraries where it does on this machine. */
+export function rootEntries(programs: ReadonlyMap<string, string>): TarEntry[] {
+  const linked = [...new Set([...new Set(programs.values())].flatMap(librariesOf))];
+  const resolvers = linked
+    .filter((path) => basename(path) === 'libc.so.6')
+    .flatMap((libc) => RESOLVER_LIBRARIES.map((name) => join(dirname(libc), name)));
+  const libraries = [...linked, ...resolvers]
+    .filter((path) => existsSync(path))
+    .map((path) => [placeOf(path).replace(/^lib/, 'usr/lib'), realpathSync(path)] as const);
+  const tables = TABLES.filter((path) => existsSync(path)).map((path) => [path.slice(1), realpathSync(path)] as const);
+  const text = (path: string, content: string): TarEntry => ({
+    path,
+    type: 'file',
+    content: Buffer.from(content),
+    mode: 0o644,
+  });
+  const folders = ['etc', 'root', 'run', 'var', 'var/log', 'usr', 'usr/bin', 'usr/lib', 'usr/lib64'];
+  const links = { bin: 'usr/bin', sbin: 'usr/bin', 'usr/sbin': 'bin', lib: 'usr/lib', lib64: 'usr/lib64' };
+  return [
+    ...folders.map((path): TarEntry => ({ path, type: 'directory' })),
+    { path: 'tmp', type: 'directory', mode: 0o1777 },
+    ...Object.entries(links).map(([path, target]): TarEntry => ({ path, type: 'link', target })),
+    ...copiedOnce(new Map([...programs, ...libraries, ...tables])),
+    text('etc/passwd', 'root:x:0:0:root:/root:/bin/sh\nnobody:x:65534:65534:nobody:/:/bin/sh\n'),
+    text('etc/group', 'root:x:0:\nnogroup:x:65534:\n'),
+    text('etc/nsswitch.conf', 'hosts: files dns\n'),
+  ];
+}
+
+/** Some systems have one large program under many names. */
+function copiedOnce(files: ReadonlyMap<string, string>): TarEntry[] {
+  const copies = new Map<string, string>();
+  return [...files].map(([path, source]) => {
+    const first = copies.get(source);
+    if (first !== undefined) return { path, type: 'link', target: `/${first}` };
+    copies.set(source, path);
+    return { path, type: 'copy', source };
+  });
+}

@@ -1,0 +1,203 @@
+/**
+ * The container in which the nodes of a local cluster run, with their Pods as its siblings on the same engine. Their data is in
+ * a volume, which the container mounts at the path that the engine has for it, because the engine mounts parts of it into Pods.
+ * Owns: that container and that volume. Read next: up.ts, routing.ts (what runs inside), image.ts, forwarder.ts (the ports).
+ */
+import { posix } from 'node:path';
+import { getCACertificates } from 'node:tls';
+import type { ContainerCreateOptions, MountSettings } from 'dockerode';
+import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { call, callOr, statusOf } from '#src/drivers/docker/engine.ts';
+import { hasSysResource, LABEL } from '#src/drivers/engines/security.ts';
+import type { TarEntry } from '#src/drivers/engines/tar.ts';
+import { ENGINE_ROOT, NODE_CONTAINER } from '#src/drivers/system/node-container.ts';
+import { localIngressPorts } from '#src/network/ingress/local-ports.ts';
+import type { ContainerRecord, Layout, Shape } from '../local/layout.ts';
+import type { KnownEngine } from './engine.ts';
+import { outputOf, putFiles } from './exec.ts';
+
+/** The label with the user's data directory, on the container and the volume. */
+const DATA_LABEL = 'kontiki.data';
+/** The program in the image that is the far end of the tunnel. */
+export const TUNNEL_COMMAND = 'kontiki-tunnel';
+const AUTHORITIES = '/etc/kontiki/authorities.pem';
+const SOCKET = '/run/kontiki-engine.sock';
+/** Longer than `down` waits for a node. */
+const STOP_SECONDS = 60;
+/** The main process makes `docker stop` a `kontiki down`, and otherwise waits. Its parent belongs to the engine. */
+const MAIN = [
+  `ln -sfn /proc/$PPID/root ${ENGINE_ROOT}`,
+  `trap 'kontiki down --data "$1"; exit' TERM INT`,
+  'while :; do sleep 86400 & wait $!; done',
+].join('\n');
+/** They follow the two ports for Ingresses. The ports of the next cluster are ten higher. */
+const POD_PORTS = 8;
+const PORT_MAX = 65_535;
+/** /dev/fuse, /dev/loop-control and the loop devices. */
+const VOLUME_DEVICES = ['c 10:229 rwm', 'c 10:237 rwm', 'b 7:* rwm'];
+
+export interface NodeContainer {
+  engine: KnownEngine;
+  name: string;
+  /** The user's data directory. */
+  layout: Layout;
+  /** The path of the volume, for the engine and in the container. */
+  volume: string;
+  /** The cluster's data directory in the container. */
+  directory: string;
+  /** The forwarded ports at which the dashboard opens the ports of Pods. */
+  podPorts: number[];
+}
+
+/** What the container may do beyond networking, from most to least. */
+type Rights = 'devices' | 'mounts' | 'none';
+
+export async function createVolume(engine: KnownEngine, name: string, layout: Layout): Promise<void> {
+  const volume = { Name: name, Labels: { [DATA_LABEL]: layout.directory } };
+  await call(engine, `volume ${name}`, engine.calls.createVolume(volume));
+}
+
+/** Faults: CLI_NO_VOLUME. */
+export async function findContainer(
+  engine: KnownEngine,
+  layout: Layout,
+  { name, shape, engine: firstEngine }: ContainerRecord,
+): Promise<NodeContainer> {
+  const found = await callOr(engine, `volume ${name}`, engine.calls.getVolume(name).inspect(), undefined);
+  if (found !== undefined) {
+    const volume = found.Mountpoint;
+    return { engine, name, layout, volume, directory: posix.join(volume, 'cluster'), podPorts: podPortsOf(shape) };
+  }
+  const remedy =
+    firstEngine === engine.where
+      ? "it was removed; 'kontiki up --fresh' creates a new cluster"
+      : `the cluster was created on ${firstEngine}; select that engine with 'docker context use' or DOCKER_HOST, or delete ${layout.directory} if it is gone`;
+  const message = `the engine at ${engine.where} has no volume ${name}, which holds the data of this cluster`;
+  throw new Fault('CLI_NO_VOLUME', `${message}: ${remedy}`, 'never');
+}
+
+function podPortsOf({ sharedPort }: Shape): number[] {
+  const last = localIngressPorts(sharedPort)?.https;
+  if (last === undefined) return [];
+  return Array.from({ length: POD_PORTS }, (_, at) => last + 1 + at).filter((port) => port <= PORT_MAX);
+}
+
+/** The image of the container while it runs; undefined if it is stopped or missing. */
+export async function runningImage({
+  engine,
+  name,
+}: Pick<NodeContainer, 'engine' | 'name'>): Promise<string | undefined> {
+  const found = await callOr(engine, name, engine.calls.getContainer(name).inspect(), undefined);
+  return found?.State.Running === true ? found.Config.Image : undefined;
+}
+
+/** Replaces the stopped container, if there is one, with a running one that has as many rights as the engine gives. */
+export async function startContainer(container: NodeContainer, image: string): Promise<void> {
+  const { engine, name } = container;
+  let refusal = engine.isRootless ? 'the engine is rootless' : undefined;
+  const attempts: Rights[] = engine.isRootless ? ['mounts', 'none'] : ['devices', 'mounts', 'none'];
+  for (const rights of attempts) {
+    // Not by force: another command may just have started it.
+    await callOr(engine, `remove ${name}`, engine.calls.getContainer(name).remove(), undefined);
+    try {
+      const options = containerOptions(container, { image, rights, refusal });
+      const made = await call(engine, `create ${name}`, engine.calls.createContainer(options));
+      await putFiles(engine, made.id, [authoritiesOfMachine()]);
+      await call(engine, `start ${name}`, made.start());
+      return;
+    } catch (error) {
+      if (rights === 'none' || !isFault(error, 'RUNTIME_REFUSED') || statusOf(error.cause) === 409) throw error;
+      refusal ??= `the engine refused them (${messageOf(error)})`;
+    }
+  }
+}
+
+/** The nodes trust the certificate authorities that this machine trusts. */
+function authoritiesOfMachine(): TarEntry {
+  const all = [...getCACertificates('system'), ...getCACertificates('extra')];
+  return { path: AUTHORITIES.slice(1), type: 'file', content: Buffer.from(all.join('\n')), mode: 0o644 };
+}
+
+function containerOptions(
+  { engine, name, layout, volume, directory, podPorts }: NodeContainer,
+  { image, rights, refusal }: { image: string; rights: Rights; refusal: string | undefined },
+): ContainerCreateOptions {
+  const bind = (Source: string, Target = Source): MountSettings => ({ Type: 'bind', Source, Target });
+  const canRaiseLimits = !engine.isLocal || hasSysResource();
+  return {
+    name,
+    Image: image,
+    Hostname: name,
+    Entrypoint: ['/bin/sh', '-c', MAIN, 'sh', directory],
+    // For `docker exec NAME tail n1.log`.
+    WorkingDir: directory,
+    Env: [
+      'PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin',
+      'HOME=/root',
+      `SSL_CERT_FILE=${AUTHORITIES}`,
+      'NODE_COMPILE_CACHE=/tmp/node-compile-cache',
+      `DOCKER_HOST=unix://${SOCKET}`,
+      `${NODE_CONTAINER.name}=${name}`,
+      `${NODE_CONTAINER.podPorts}=${podPorts.join(',')}`,
+      ...(rights === 'none' ? [`${NODE_CONTAINER.privateMounts}=1`] : []),
+      ...(refusal === undefined ? [] : [`${NODE_CONTAINER.noReplicatedVolumes}=${refusal}`]),
+    ],
+    Labels: { [DATA_LABEL]: layout.directory },
+    StopTimeout: STOP_SECONDS,
+    HostConfig: {
+      // The nodes enter the network namespaces of their Pods, and read their control groups.
+      PidMode: 'host',
+      CgroupnsMode: 'host',
+      UsernsMode: 'host',
+      CapAdd: ['NET_ADMIN', 'NET_RAW', 'SYS_ADMIN', 'SYS_PTRACE', ...(canRaiseLimits ? ['SYS_RESOURCE'] : [])],
+      SecurityOpt: ['seccomp=unconfined', 'apparmor=unconfined', 'label=disable'],
+      // The nodes write to /proc/sys/net.
+      MaskedPaths: [],
+      ReadonlyPaths: [],
+      DeviceCgroupRules: rights === 'devices' ? VOLUME_DEVICES : [],
+      Mounts: [
+        bind(engine.socket, SOCKET),
+        { ...bind(volume), ...(rights === 'none' ? {} : { BindOptions: { Propagation: 'rshared' } }) },
+        // Also by its name, so that `docker volume prune` sees that it is in use.
+        { Type: 'volume', Source: name, Target: '/volume', ReadOnly: true },
+        // A user namespace may not mount /proc for the host's processes. Docker 20.10 does not bind it by itself.
+        ...(engine.isRootless ? [bind('/proc')] : []),
+        // Loop devices appear after the start.
+        ...(rights === 'devices' ? [bind('/dev')] : []),
+      ],
+    } as NonNullable<ContainerCreateOptions['HostConfig']>,
+  };
+}
+
+/** Whether the engine has containers of this cluster's Pods. */
+export async function hasPods({ engine, directory }: NodeContainer): Promise<boolean> {
+  const all = await call(
+    engine,
+    'list',
+    engine.calls.listContainers({ all: true, filters: { label: [LABEL.directory] } }),
+  );
+  return all.some(({ Labels }) => Labels[LABEL.directory]?.startsWith(`${directory}/`));
+}
+
+/** Stops the nodes and removes their Pods, without output. The container must run. */
+export async function removePods({ engine, name, directory }: NodeContainer): Promise<void> {
+  const command = ['sh', '-c', '[ ! -s "$1/cluster.json" ] || kontiki down --data "$1"', 'sh', directory];
+  await outputOf(engine, name, { command });
+}
+
+/** Ends the container at once, with all processes in it. It stays on the engine, and keeps its volume in use. */
+export async function killContainer({ engine, name }: NodeContainer): Promise<void> {
+  const container = engine.calls.getContainer(name);
+  try {
+    await call(engine, `kill ${name}`, container.kill());
+  } catch (error) {
+    if ((await runningImage({ engine, name })) !== undefined) throw error;
+  }
+  await callOr(engine, `wait for ${name}`, container.wait(), undefined);
+}
+
+/** Removes the container, and the volume with all data of the cluster. */
+export async function removeContainerAndVolume({ engine, name }: NodeContainer): Promise<void> {
+  await callOr(engine, `remove ${name}`, engine.calls.getContainer(name).remove({ force: true }), undefined);
+  await callOr(engine, `remove volume ${name}`, engine.streams.getVolume(name).remove(), undefined);
+}

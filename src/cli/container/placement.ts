@@ -1,0 +1,58 @@
+/** Decides whether the nodes of a new local cluster run on this machine or in a container. */
+import { Fault } from '#src/base/fault.ts';
+import type { Shape } from '../local/layout.ts';
+import { findEngine } from '../local/preflight.ts';
+import { UsageError } from '../usage.ts';
+
+export const PLACEMENTS = ['auto', 'machine', 'container'] as const;
+export type Placement = (typeof PLACEMENTS)[number];
+
+/** Each question costs time, so it is asked only when the answer matters. */
+export interface Machine {
+  isLinux: boolean;
+  engineAnswers(): Promise<boolean>;
+  /** Nodes on this machine could connect the engine's containers: root, the network tools, and the engine's processes in sight. */
+  canConnectPods(): Promise<boolean>;
+}
+
+const THIS_MACHINE: Machine = {
+  isLinux: process.platform === 'linux',
+  engineAnswers: async () => (await findEngine()).version !== undefined,
+  async canConnectPods() {
+    if (process.getuid?.() !== 0) return false;
+    const { whyNotRouted } = await import('#src/drivers/dataplane/dataplane.ts');
+    const { openEngine } = await import('./engine.ts');
+    const [reason, engine] = await Promise.all([whyNotRouted(), openEngine()]);
+    return reason === '' && engine.isLocal && !engine.isRootless;
+  },
+};
+
+/** Faults: CLI_NO_ENGINE, UsageError. */
+export async function choosePlacement(
+  wanted: Placement,
+  runtime: Shape['runtime'],
+  machine: Machine = THIS_MACHINE,
+): Promise<'machine' | 'container'> {
+  if (wanted === 'machine') {
+    requireLinux('--nodes-in machine', machine);
+    return 'machine';
+  }
+  if (wanted === 'auto' && machine.isLinux) {
+    const usesDocker = (runtime === 'auto' || runtime === 'docker') && (await machine.engineAnswers());
+    return usesDocker && !(await machine.canConnectPods()) ? 'container' : 'machine';
+  }
+  if (runtime === 'containerd')
+    throw new UsageError("--runtime is 'containerd'; nodes in a container use docker or process");
+  if (await machine.engineAnswers()) return 'container';
+  const message = machine.isLinux
+    ? "--nodes-in container needs a Docker engine, and none answers this user; 'docker version' shows why"
+    : "nodes need Linux, so here they run in a container, and no Docker engine answers; install and start Docker Desktop or Colima ('brew install colima docker', then 'colima start'). 'kontiki sim' and 'kontiki lab' need no engine";
+  throw new Fault('CLI_NO_ENGINE', message, 'never');
+}
+
+/** Faults: CLI_NOT_LINUX. */
+export function requireLinux(what: string, { isLinux }: Pick<Machine, 'isLinux'> = THIS_MACHINE): void {
+  if (isLinux) return;
+  const remedy = "on this system 'kontiki up' runs a local cluster in a container";
+  throw new Fault('CLI_NOT_LINUX', `${what} needs Linux; ${remedy}`, 'never');
+}

@@ -1,0 +1,109 @@
+/**
+ * The files of this program for the nodes' image: from a checkout, an npm package or a release. They keep their absolute paths,
+ * so that packages resolve as they do here, and the bundles of a checkout, which name its path, stay valid.
+ */
+import { existsSync, readdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
+import { dirname, join, relative } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import type { TarEntry } from '#src/drivers/engines/tar.ts';
+import { commitOf } from '#src/host/commit.ts';
+import { dashboardOfCheckout } from '#src/host/dashboard-files.ts';
+import { JOINED, joinedFolder, RELEASED, ROOT } from '../joined.ts';
+import { shellWord } from '../usage.ts';
+import { NODE_IN_IMAGE } from './machine-programs.ts';
+import { TUNNEL_COMMAND } from './node-container.ts';
+
+const isCheckout = (): boolean => existsSync(join(ROOT, 'src/main.ts'));
+const OF_CHECKOUT = ['src', 'actors', 'cluster-config', 'package.json', '.cache/descriptions.json', '.cache/manifests'];
+/** No node reads these. Names with a leading dot or a trailing tilde belong to editors. */
+const UNREAD = /(\.(map|md|d\.[mc]?ts|sw[op])|~|\/\.#[^/]*)$/;
+
+interface Manifest {
+  dependencies?: Record<string, string>;
+  peerDependencies?: Record<string, string>;
+  peerDependenciesMeta?: Record<string, { optional?: boolean }>;
+}
+
+/** The files whose change makes the image outdated. */
+export function programEntries(): TarEntry[] {
+  const own = isCheckout() ? OF_CHECKOUT.flatMap((name) => copies(join(ROOT, name))) : copies(ROOT);
+  // A release has its packages below its root. In an npm package the root is dist/, below the manifest.
+  const isRelease = !isCheckout() && existsSync(join(ROOT, 'node_modules'));
+  return [
+    ...own,
+    ...(isRelease ? [] : packageEntries(isCheckout() ? ROOT : dirname(ROOT))),
+    command('kontiki', new URL('../../main.ts', import.meta.url)),
+    command(TUNNEL_COMMAND, new URL('./tunnel-end.ts', import.meta.url)),
+  ];
+}
+
+function command(name: string, module: URL): TarEntry {
+  const script = `#!/bin/sh\nexec ${NODE_IN_IMAGE} ${shellWord(fileURLToPath(module))} "$@"\n`;
+  return { path: `usr/local/bin/${name}`, type: 'file', content: Buffer.from(script) };
+}
+
+/** What a package has built in, and a checkout makes from its sources. Faults: DASHBOARD_UNBUILT. */
+export async function builtEntries(): Promise<TarEntry[]> {
+  if (!isCheckout()) return [];
+  const joined = joinedFolder();
+  const commit = Buffer.from(`${commitOf() ?? ''}\n`);
+  return [
+    ...(joined === undefined ? [] : copies(joined, join(JOINED, RELEASED))),
+    ...copies(await dashboardOfCheckout(), join(ROOT, 'dashboard')),
+    { path: join(ROOT, 'src/commit.txt').slice(1), type: 'file', content: commit, mode: 0o644 },
+  ];
+}
+
+/** The packages that the one in `root` needs, directly or not. Optional ones are native, and may be for another system. */
+export function packageEntries(root: string): TarEntry[] {
+  const folders = new Set([realpathSync(root)]);
+  const links = new Map<string, string>();
+  for (const folder of folders)
+    for (const name of requiredBy(folder)) {
+      const found = findPackage(name, folder);
+      if (found === undefined) continue;
+      const real = realpathSync(found);
+      if (real !== found) links.set(found, real);
+      folders.add(real);
+    }
+  const [, ...packages] = folders;
+  const isOwn = (folder: string, { path }: TarEntry): boolean => !path.includes('/node_modules/', folder.length - 1);
+  return [
+    ...packages.flatMap((folder) => copies(folder).filter((entry) => isOwn(folder, entry))),
+    ...[...links].map(([path, target]): TarEntry => ({
+      path: path.slice(1),
+      type: 'link',
+      target: relative(dirname(path), target),
+    })),
+  ];
+}
+
+function requiredBy(folder: string): string[] {
+  const manifest = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as Manifest;
+  const peers = Object.keys(manifest.peerDependencies ?? {});
+  return [
+    ...Object.keys(manifest.dependencies ?? {}),
+    ...peers.filter((name) => manifest.peerDependenciesMeta?.[name]?.optional !== true),
+  ];
+}
+
+/** Looks in the folders above, as Node does. */
+function findPackage(name: string, from: string): string | undefined {
+  const here = join(from, 'node_modules', name);
+  if (existsSync(join(here, 'package.json'))) return here;
+  return from === dirname(from) ? undefined : findPackage(name, dirname(from));
+}
+
+/** A file, or all files below a folder; nothing if it does not exist. */
+function copies(source: string, target = source): TarEntry[] {
+  if (!existsSync(source)) return [];
+  const files = statSync(source).isFile()
+    ? [source]
+    : readdirSync(source, { recursive: true, withFileTypes: true })
+        .filter((entry) => entry.isFile())
+        .map((entry) => join(entry.parentPath, entry.name));
+  return files
+    .filter((file) => !UNREAD.test(file))
+    .toSorted()
+    .map((file) => ({ path: join(target, file.slice(source.length)).slice(1), type: 'copy', source: file }));
+}

@@ -1,0 +1,56 @@
+/**
+ * Finds the command lines that must run in the nodes' container, because they need the nodes' processes, files or network. All other
+ * commands only send requests, and run on this machine through the forwarded ports.
+ */
+import { existsSync } from 'node:fs';
+import { dirname, join, resolve } from 'node:path';
+import { CONTAINER_FILE } from '../local/layout.ts';
+import { DATA_FLAG } from '../usage.ts';
+
+/** These act on the cluster that --data names. */
+const OF_CLUSTER = ['down', 'start', 'stop', 'kill-leader', 'status', 'doctor', 'check', 'report'];
+/** These may name the directories of its nodes. */
+const OF_NODES = ['wal', 'recover', 'snapshot'];
+
+/** The data directory of the cluster in whose container the command must run; undefined if it runs here. */
+export function containerClusterOf(command: string, args: readonly string[]): string | undefined {
+  const words = splitFlags(args);
+  if (OF_CLUSTER.includes(command)) return [resolve(valueOf(words, '--data') ?? DATA_FLAG.default)].find(hasContainer);
+  if (!OF_NODES.includes(command)) return undefined;
+  const nodes = words.filter((_word, at) => isDirectoryArgument(command, words, at));
+  return nodes.map((path) => dirname(resolve(path))).find(hasContainer);
+}
+
+const hasContainer = (directory: string): boolean => existsSync(join(directory, CONTAINER_FILE));
+
+/** Writes `--flag=value` as two words, except where the value would then look like a flag. */
+const splitFlags = (args: readonly string[]): string[] =>
+  args.flatMap((word) => /^(--[\w-]+)=([^-].*)$/s.exec(word)?.slice(1) ?? word);
+
+const valueOf = (words: readonly string[], flag: string): string | undefined =>
+  words.includes(flag) ? words[words.indexOf(flag) + 1] : undefined;
+
+/** The arguments for the container: with its paths for the data directory and for the nodes in it. */
+export function argumentsInside(
+  command: string,
+  args: readonly string[],
+  directory: { outside: string; inside: string },
+): string[] {
+  const words = splitFlags(args);
+  const mapped = words.map((word, at) => {
+    const path = resolve(word);
+    const isWithin = path === directory.outside || dirname(path) === directory.outside;
+    return isWithin && isDirectoryArgument(command, words, at)
+      ? directory.inside + path.slice(directory.outside.length)
+      : word;
+  });
+  return OF_CLUSTER.includes(command) && !words.includes('--data') ? ['--data', directory.inside, ...mapped] : mapped;
+}
+
+function isDirectoryArgument(command: string, words: readonly string[], at: number): boolean {
+  const [before, word = ''] = [words[at - 1], words[at]];
+  if (word === '' || word.startsWith('-')) return false;
+  if (command === 'recover') return true;
+  if (command === 'wal') return at > 0 && before !== '--from' && before !== '--limit';
+  return before === (command === 'snapshot' ? '--from' : '--data');
+}

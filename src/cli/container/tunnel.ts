@@ -1,0 +1,108 @@
+/**
+ * Carries TCP connections into the nodes' container, over the input and output of one program that the engine runs there. Unlike
+ * published ports this works wherever the engine's API does, and the nodes listen on 127.0.0.1 only. The protocol is HTTP/2,
+ * which gives each connection its own flow control: CONNECT opens one to a port, and a GET follows the kubeconfig, which nodes
+ * renew.
+ */
+import { readFileSync, unwatchFile, watchFile } from 'node:fs';
+import {
+  type ClientHttp2Session,
+  connect as connectHttp2,
+  constants,
+  type Http2Session,
+  type Http2Stream,
+  performServerHandshake,
+} from 'node:http2';
+import { connect, type Socket } from 'node:net';
+import { createInterface } from 'node:readline';
+import { Duplex, type Readable, type Writable } from 'node:stream';
+
+const HOST = '127.0.0.1';
+const STREAM_WINDOW_BYTES = 1024 * 1024;
+const SESSION_WINDOW_BYTES = 16 * STREAM_WINDOW_BYTES;
+const OPTIONS = { settings: { initialWindowSize: STREAM_WINDOW_BYTES }, maxSessionMemory: 512 };
+/** Each aborted connection resets a stream. HTTP/2's defence against many resets would end all other connections. */
+const RESETS = { streamResetBurst: 1_000_000, streamResetRate: 1_000_000 };
+const KUBECONFIG_POLL_MS = 250;
+
+/** The bytes from and to the other end. */
+export interface Link {
+  readable: Readable;
+  writable: Writable;
+}
+
+export interface Tunnel {
+  /** Connects the client with that port of 127.0.0.1 at the other end. */
+  forward(client: Socket, port: number): void;
+  closed: Promise<void>;
+}
+
+/** The end on the user's machine. It resolves when the other end has answered. */
+export async function openTunnel(ends: Link, onKubeconfig: (text: string) => void): Promise<Tunnel> {
+  const link = duplexOf(ends);
+  const session: ClientHttp2Session = connectHttp2(`http://${HOST}`, { ...OPTIONS, createConnection: () => link });
+  session.once('connect', () => session.setLocalWindowSize(SESSION_WINDOW_BYTES));
+  const closed = closeOf(session, link);
+  const changes = session.request({ ':path': '/kubeconfig' });
+  const lines = createInterface({ input: changes }).on('error', () => session.destroy());
+  lines.on('line', (line) => onKubeconfig(JSON.parse(line) as string));
+  await new Promise<void>((resolve, reject) => {
+    changes.once('response', () => resolve());
+    void closed.then(() => reject(new Error('the other end of the tunnel did not answer')));
+  });
+  return {
+    closed,
+    forward(client, port) {
+      if (session.closed || session.destroyed) client.destroy();
+      else splice(client, session.request({ ':method': 'CONNECT', ':authority': `${HOST}:${port}` }));
+    },
+  };
+}
+
+/** The end in the container. It resolves when the link has ended. */
+export async function serveTunnel(ends: Link, kubeconfig: string): Promise<void> {
+  const link = duplexOf(ends);
+  const session = performServerHandshake(link, { ...OPTIONS, ...RESETS });
+  session.setLocalWindowSize(SESSION_WINDOW_BYTES);
+  session.on('stream', (stream, headers) => {
+    stream.respond({ ':status': 200 });
+    if (headers[':method'] !== 'CONNECT') return followFile(kubeconfig, stream);
+    const port = Number(headers[':authority']?.split(':')[1]);
+    splice(connect({ host: HOST, port, allowHalfOpen: true, noDelay: true }), stream);
+  });
+  await closeOf(session, link);
+}
+
+/** Node takes a pair of its own streams here; its types know only a pair of web streams. */
+const duplexOf = (ends: Link): Duplex => Duplex.from(ends as unknown as Duplex);
+
+function closeOf(session: Http2Session, link: Duplex): Promise<void> {
+  // Each error closes the session, and the caller acts on that.
+  session.on('error', () => undefined);
+  link.on('error', () => session.destroy()).on('end', () => session.destroy());
+  return new Promise((resolve) => session.once('close', resolve));
+}
+
+/** Either side may end its half alone. An error on one side aborts the other. */
+function splice(socket: Socket, stream: Http2Stream): void {
+  socket.on('error', () => stream.close(constants.NGHTTP2_CONNECT_ERROR));
+  stream.on('error', () => socket.destroy());
+  stream.on('close', () => {
+    if (stream.rstCode !== constants.NGHTTP2_NO_ERROR || !stream.readableEnded) socket.destroy();
+  });
+  socket.pipe(stream).pipe(socket);
+}
+
+/** Sends the file's text as a line of JSON, now and after each change. */
+function followFile(path: string, stream: Http2Stream): void {
+  const send = (): void => {
+    try {
+      stream.write(`${JSON.stringify(readFileSync(path, 'utf8'))}\n`);
+    } catch {
+      // The first start has not written it yet.
+    }
+  };
+  stream.on('error', () => undefined).on('close', () => unwatchFile(path, send));
+  watchFile(path, { interval: KUBECONFIG_POLL_MS }, send);
+  send();
+}

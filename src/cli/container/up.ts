@@ -1,0 +1,150 @@
+/** `kontiki up` for a cluster whose nodes run in a container: prepares that container, and runs `up` in it. */
+import { randomBytes } from 'node:crypto';
+import { readFileSync, rmSync } from 'node:fs';
+import { posix } from 'node:path';
+import { Fault, isFault } from '#src/base/fault.ts';
+import { isThere, isWritten, makeClusterDirectory, writeNewClusterFile } from '#src/host/cluster-files.ts';
+import { type ContainerRecord, type Layout, readContainerRecord, type Shape } from '../local/layout.ts';
+import { untilSignal } from '../local/interruption.ts';
+import { line } from '../local/start-lines.ts';
+import { asTyped } from '../self.ts';
+import type { Flags } from '../usage.ts';
+import { stopCluster } from '../commands/in-container.ts';
+import { type KnownEngine, openEngine } from './engine.ts';
+import { outputOf, putFiles } from './exec.ts';
+import { ensureForwarder } from './forwarder.ts';
+import { nodesImage } from './image.ts';
+import { updateKubeconfig } from './kubeconfig.ts';
+import {
+  createVolume,
+  findContainer,
+  hasPods,
+  killContainer,
+  type NodeContainer,
+  removeContainerAndVolume,
+  removePods,
+  runningImage,
+  startContainer,
+} from './node-container.ts';
+import { runInside } from './run-inside.ts';
+
+/** The flags that this side acts on. All others are passed to `up` in the container. */
+const OWN_FLAGS = ['data', 'config', 'fresh', 'detach', 'keep', 'nodes-in'];
+const CONFIG_INSIDE = '/tmp/up.yaml';
+
+export interface ContainerStart {
+  layout: Layout;
+  shape: Shape;
+  flags: Flags;
+  /** Throws if this machine cannot listen on the ports of the shape. */
+  checkPorts(): Promise<void>;
+}
+
+export type Started =
+  /** `up` in the container has printed why. */
+  { exitCode: number } | { signal: AbortSignal; stop: (options: { keep: boolean }) => Promise<number> };
+
+/** Faults: CLI_STARTING, CLI_NO_IMAGE, CLI_NO_VOLUME, CLI_FORWARDER, RUNTIME_*. */
+export async function startInContainer(start: ContainerStart): Promise<Started> {
+  const { layout, flags } = start;
+  const engine = await openEngine();
+  const isNew = !isThere(layout.containerFile);
+  const record = isNew ? newRecord(engine, start.shape) : readContainerRecord(layout);
+  // A first start may have been killed before it made the volume.
+  if (!isNew && !isWritten(layout.kubeconfig) && record.engine === engine.where)
+    await createVolume(engine, record.name, layout);
+  if (!isNew) await findContainer(engine, layout, record);
+  const running = await runningImage({ engine, name: record.name });
+  const image = nodesImage(engine);
+  if (running === undefined) {
+    await start.checkPorts();
+    await image.ensure((doing) => line(' ', 'image', doing));
+  }
+  // Until here, Ctrl-C can simply end the command.
+  const signal = untilSignal();
+  if (isNew) await createCluster(engine, layout, record);
+  const container = await findContainer(engine, layout, record);
+  let isStarted = false;
+  try {
+    if (running === undefined) await startContainer(container, image.name);
+    // The container was killed, and the network of these Pods has gone with it.
+    if (running === undefined && !isNew && (await hasPods(container))) await removePods(container);
+    line('✔', 'container', `the nodes run in ${record.name} on the engine at ${engine.where}`);
+    if (running !== undefined && !running.endsWith(image.name))
+      line('!', 'container', asTyped("it has an earlier version of the program until you stop it ('kontiki down')"));
+    const exitCode = await upInside(container, { shape: record.shape, flags, signal });
+    if (exitCode !== 0) return { exitCode };
+    await ensureForwarder(layout);
+    isStarted = true;
+    return { signal, stop: (options) => stopCluster(container, options) };
+  } finally {
+    if (!isStarted && running === undefined) await undoStart(container, isNew);
+  }
+}
+
+function newRecord({ where }: KnownEngine, shape: Shape): ContainerRecord {
+  return { version: 1, name: `kontiki-${randomBytes(4).toString('hex')}`, engine: where, shape };
+}
+
+async function createCluster(engine: KnownEngine, layout: Layout, record: ContainerRecord): Promise<void> {
+  await makeClusterDirectory(layout.directory);
+  if (!(await writeNewClusterFile(layout.containerFile, `${JSON.stringify(record, null, 2)}\n`))) {
+    const message = `another 'kontiki up' has just started a cluster in ${layout.directory}; wait for that one`;
+    throw new Fault('CLI_STARTING', message, 'later');
+  }
+  await createVolume(engine, record.name, layout);
+}
+
+async function upInside(
+  container: NodeContainer,
+  { shape, flags, signal }: { shape: Shape; flags: Flags; signal: AbortSignal },
+): Promise<number> {
+  const { engine, name, directory, layout } = container;
+  const { config } = flags.values;
+  const args = ['up', '--detach', '--nodes-in', 'machine', '--data', directory, ...flagsInside(shape, flags)];
+  if (typeof config === 'string') {
+    await putFiles(engine, name, [{ path: CONFIG_INSIDE.slice(1), type: 'file', content: readFileSync(config) }]);
+    args.push('--config', CONFIG_INSIDE);
+  }
+  const exitCode = await runInside(container, args, { signal });
+  if (exitCode !== 0) return exitCode;
+  const kubeconfig = await outputOf(engine, name, { command: ['cat', posix.join(directory, 'kubeconfig')] });
+  await updateKubeconfig(layout.kubeconfig, kubeconfig.toString());
+  return 0;
+}
+
+/** The user's flags, and the recorded shape where they leave it open. */
+export function flagsInside({ nodes, sharedPort, runtime }: Shape, { values }: Flags): string[] {
+  const all: Flags['values'] = { nodes: String(nodes.length), port: String(sharedPort), runtime, ...values };
+  // With `auto`, nodes that cannot reach the engine would silently run processes instead of images.
+  if (all['runtime'] === 'auto') all['runtime'] = 'docker';
+  return Object.entries(all)
+    .filter(([name]) => !OWN_FLAGS.includes(name))
+    .map(([name, value]) => (value === true ? `--${name}` : `--${name}=${value}`));
+}
+
+/** A failed first start leaves nothing behind, so that the next one may have other flags. */
+async function undoStart(container: NodeContainer, isNew: boolean): Promise<void> {
+  if ((await runningImage(container)) !== undefined) {
+    // The error of the start matters more, and the next `up` or `down` removes what is left.
+    await removePods(container).catch(() => undefined);
+    await killContainer(container);
+  }
+  if (!isNew) return;
+  await removeContainerAndVolume(container);
+  for (const file of [container.layout.kubeconfig, container.layout.containerFile]) rmSync(file, { force: true });
+}
+
+/** For `up --fresh`: stops the cluster, and removes its container and its data from the engine. */
+export async function removeFromEngine(layout: Layout): Promise<void> {
+  const engine = await openEngine();
+  const record = readContainerRecord(layout);
+  try {
+    const container = await findContainer(engine, layout, record);
+    await stopCluster(container, { keep: false });
+    await removeContainerAndVolume(container);
+  } catch (error) {
+    // On another engine the cluster may still run, and only this directory names it.
+    if (!isFault(error, 'CLI_NO_VOLUME') || record.engine !== engine.where) throw error;
+  }
+}

@@ -1,0 +1,64 @@
+/** What a process knows about the container in which `kontiki up` runs the nodes of a local cluster (src/cli/container/). */
+import { lstatSync, readlinkSync, statSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { Fault } from '#src/base/fault.ts';
+
+/** A link to the root of the engine's file system. */
+export const ENGINE_ROOT = '/run/engine-root';
+/** As in Linux. */
+const LINKS_MAX = 40;
+
+/** The variables that `up` gives to that container. */
+export const NODE_CONTAINER = {
+  name: 'KONTIKI_CONTAINER',
+  /** Ports of 127.0.0.1 that are forwarded from the user's machine for the dashboard, with commas. */
+  podPorts: 'KONTIKI_POD_PORTS',
+  /** Set if the engine does not see what the nodes mount. */
+  privateMounts: 'KONTIKI_PRIVATE_MOUNTS',
+  /** Why replicated volumes cannot work; unset if the engine allows them. */
+  noReplicatedVolumes: 'KONTIKI_NO_REPLICATED_VOLUMES',
+} as const;
+
+/** The container's name; undefined outside of it. */
+export const nodeContainerName = (): string | undefined => process.env[NODE_CONTAINER.name];
+
+/** False where a Pod would get the empty folder below a mount of the node. */
+export const engineSeesMounts = (): boolean => process.env[NODE_CONTAINER.privateMounts] === undefined;
+
+/** Docker's network mode for Pods with `hostNetwork`: the network of their node. */
+export function hostNetworkMode(): string {
+  const name = nodeContainerName();
+  return name === undefined ? 'host' : `container:${name}`;
+}
+
+/** Undefined outside of the container, where the browser reaches any port. */
+export const forwardedPodPorts = (): number[] | undefined =>
+  process.env[NODE_CONTAINER.podPorts]?.split(',').filter(Boolean).map(Number);
+
+/** The path by which this process reaches what the engine has at `path`. Faults: RUNTIME_VOLUME. */
+export function pathOnEngine(path: string): string {
+  if (nodeContainerName() === undefined) return path;
+  const there = resolveBelow(ENGINE_ROOT, path);
+  const [own, engines] = [path, there].map((one) => statSync(one, { throwIfNoEntry: false }));
+  return own !== undefined && own.dev === engines?.dev && own.ino === engines.ino ? path : there;
+}
+
+/** Follows links as if `root` were `/`. The kernel would resolve an absolute one from this process's root. */
+export function resolveBelow(root: string, path: string): string {
+  const parts = path.split('/');
+  let resolved = '/';
+  let links = 0;
+  for (let part = parts.shift(); part !== undefined; part = parts.shift()) {
+    const next = join(resolved, part);
+    if (next === '/' || lstatSync(root + next, { throwIfNoEntry: false })?.isSymbolicLink() !== true) {
+      resolved = next;
+      continue;
+    }
+    links += 1;
+    if (links > LINKS_MAX) throw new Fault('RUNTIME_VOLUME', `${path} leads through too many links`, 'later');
+    const target = readlinkSync(root + next);
+    resolved = target.startsWith('/') ? '/' : dirname(next);
+    parts.unshift(...target.split('/'));
+  }
+  return root + resolved;
+}

@@ -1,0 +1,58 @@
+/** Where the nodes of a new local cluster run. */
+import test from 'ava';
+import { engineFacts } from '#src/cli/container/engine.ts';
+import { choosePlacement, type Machine } from '#src/cli/container/placement.ts';
+
+const machine = (isLinux: boolean, hasEngine: boolean, canConnectPods: boolean): Machine => ({
+  isLinux,
+  engineAnswers: () => Promise.resolve(hasEngine),
+  canConnectPods: () => Promise.resolve(canConnectPods),
+});
+
+const MACHINES = {
+  'root with an engine': machine(true, true, true),
+  'a user with an engine': machine(true, true, false),
+  'Linux without an engine': machine(true, false, false),
+  'macOS with an engine': machine(false, true, false),
+  'macOS without an engine': machine(false, false, false),
+};
+
+for (const [name, wanted, runtime, expected] of [
+  ['root with an engine', 'auto', 'auto', 'machine'],
+  ['root with an engine', 'container', 'auto', 'container'],
+  ['a user with an engine', 'auto', 'auto', 'container'],
+  ['a user with an engine', 'auto', 'docker', 'container'],
+  ['a user with an engine', 'auto', 'process', 'machine'],
+  ['a user with an engine', 'machine', 'docker', 'machine'],
+  ['Linux without an engine', 'auto', 'auto', 'machine'],
+  ['macOS with an engine', 'auto', 'auto', 'container'],
+  ['macOS with an engine', 'auto', 'process', 'container'],
+] as const)
+  test(`${name}, --nodes-in ${wanted} --runtime ${runtime}: ${expected}`, async (t) => {
+    t.is(await choosePlacement(wanted, runtime, MACHINES[name]), expected);
+  });
+
+for (const [name, wanted, runtime, message] of [
+  ['macOS without an engine', 'auto', 'auto', /install and start Docker Desktop or Colima/],
+  ['macOS with an engine', 'machine', 'auto', /--nodes-in machine needs Linux/],
+  ['Linux without an engine', 'container', 'auto', /--nodes-in container needs a Docker engine/],
+  ['root with an engine', 'container', 'containerd', /--runtime is 'containerd'/],
+] as const)
+  test(`${name}, --nodes-in ${wanted} --runtime ${runtime}: refused with the reason`, async (t) => {
+    await t.throwsAsync(choosePlacement(wanted, runtime, MACHINES[name]), { message });
+  });
+
+test('only an engine on this system is mounted by the socket that the user has for it', (t) => {
+  const here = { kernel: '6.8.0', socketPath: '/run/user/1000/docker.sock' };
+  const info = { KernelVersion: '6.8.0', Architecture: 'aarch64', SecurityOptions: ['name=rootless'] };
+  t.deepEqual(engineFacts(info, here), {
+    isLocal: true,
+    isRootless: true,
+    architecture: 'arm64',
+    socket: here.socketPath,
+  });
+  const elsewhere = { isLocal: false, socket: '/var/run/docker.sock' };
+  t.like(engineFacts({ KernelVersion: '6.10.14-linuxkit' }, here), elsewhere);
+  t.like(engineFacts({ ...info, OperatingSystem: 'Docker Desktop' }, here), elsewhere);
+  t.like(engineFacts(info, { ...here, socketPath: undefined }), elsewhere);
+});

@@ -1,0 +1,59 @@
+/** Which commands run in the nodes' container, and with which paths. */
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import test, { type ExecutionContext } from 'ava';
+import { argumentsInside, containerClusterOf } from '#src/cli/container/routing.ts';
+import { withOutsidePaths } from '#src/cli/container/run-inside.ts';
+import { layoutOf, readCluster, readShape } from '#src/cli/local/layout.ts';
+
+const SHAPE = { version: 1, sharedPort: 6443, runtime: 'auto', nodes: [{ name: 'n1', apiPort: 6444, peerPort: 7444 }] };
+
+function dataWith(t: ExecutionContext, record: unknown): string {
+  const data = mkdtempSync(join(tmpdir(), 'kt-routing-'));
+  t.teardown(() => rmSync(data, { recursive: true }));
+  writeFileSync(join(data, 'container.json'), JSON.stringify(record));
+  return data;
+}
+
+const RECORD = { version: 1, name: 'kontiki-0a1b2c3d', engine: 'unix:///run/engine.sock', shape: SHAPE };
+
+test('commands that need processes or files of nodes run in the container, and requests on the host', (t) => {
+  const data = dataWith(t, RECORD);
+  t.is(containerClusterOf('down', ['--data', data]), data);
+  t.is(containerClusterOf('stop', ['n1', `--data=${data}/`]), data);
+  t.is(containerClusterOf('wal', ['verify', `${data}/n1`]), data);
+  t.is(containerClusterOf('snapshot', ['save', 'file', '--from', `${data}/n1`]), data);
+  t.is(containerClusterOf('snapshot', ['save', `${data}/file`, '--data', data]), undefined);
+  t.is(containerClusterOf('why', ['pod/web', '--data', data]), undefined);
+  t.is(containerClusterOf('down', ['--data', `${data}/other`]), undefined);
+});
+
+test('only the data directory and its nodes get the paths of the container', (t) => {
+  const directory = { outside: process.cwd(), inside: '/volume/cluster' };
+  const inside = (command: string, ...args: string[]): string => argumentsInside(command, args, directory).join(' ');
+  t.is(inside('stop', 'n1', '--data=.'), 'n1 --data /volume/cluster');
+  t.is(inside('status', '--json'), '--data /volume/cluster --json');
+  t.is(inside('wal', 'dump', 'n1', '--from', '7'), 'dump /volume/cluster/n1 --from 7');
+  t.is(inside('recover', 'n1', '/else/n2', '--use', 'n1'), '/volume/cluster/n1 /else/n2 --use /volume/cluster/n1');
+  t.is(inside('snapshot', 'save', 'file', '--from', 'n1'), 'save file --from /volume/cluster/n1');
+});
+
+test("messages name the user's data directory, and logs as docker cp takes them", (t) => {
+  const container = { name: 'kontiki-1', directory: '/volume/cluster', layout: { directory: '/home/ann/data' } };
+  t.is(
+    withOutsidePaths('/volume/cluster/n1 is in use; see /volume/cluster/n1.log', container),
+    '/home/ann/data/n1 is in use; see kontiki-1:/volume/cluster/n1.log',
+  );
+});
+
+test('requests find the ports in container.json; code that needs the processes is refused', (t) => {
+  const layout = layoutOf(dataWith(t, RECORD));
+  t.deepEqual(readCluster(layout), SHAPE);
+  t.throws(() => readShape(layout), { code: 'CLI_IN_CONTAINER' });
+});
+
+test("a container.json that names another program's container is refused", (t) => {
+  const layout = layoutOf(dataWith(t, { ...RECORD, name: 'postgres' }));
+  t.throws(() => readCluster(layout), { code: 'CLI_SHAPE_BROKEN', message: /'name' must be kontiki-/ });
+});

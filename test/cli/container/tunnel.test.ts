@@ -1,0 +1,92 @@
+/** The tunnel into the nodes' container, with its real far end as a child process. */
+import { spawn } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { buffer } from 'node:stream/consumers';
+import { fileURLToPath } from 'node:url';
+import test, { type ExecutionContext } from 'ava';
+import { openTunnel } from '#src/cli/container/tunnel.ts';
+
+const FAR_END = fileURLToPath(import.meta.resolve('#src/cli/container/tunnel-end.ts'));
+
+async function serve(t: ExecutionContext, handle: (socket: Socket) => void): Promise<number> {
+  const server = createServer({ allowHalfOpen: true }, handle).listen(0, '127.0.0.1');
+  t.teardown(() => void server.close());
+  await once(server, 'listening');
+  return (server.address() as AddressInfo).port;
+}
+
+async function fixture(t: ExecutionContext) {
+  const folder = mkdtempSync(join(tmpdir(), 'kt-tunnel-'));
+  const kubeconfig = join(folder, 'kubeconfig');
+  writeFileSync(kubeconfig, 'first\n');
+  const child = spawn(process.execPath, [FAR_END, kubeconfig], { stdio: ['pipe', 'pipe', 'inherit'] });
+  t.teardown(() => {
+    child.kill();
+    rmSync(folder, { recursive: true });
+  });
+  const kubeconfigs = new EventTarget();
+  const tunnel = await openTunnel({ readable: child.stdout, writable: child.stdin }, (text) =>
+    kubeconfigs.dispatchEvent(new Event(text)),
+  );
+  /** A client of `port`, through the tunnel. */
+  async function dial(port: number): Promise<Socket> {
+    const near = await serve(t, (client) => tunnel.forward(client, port));
+    const socket = connect({ host: '127.0.0.1', port: near, allowHalfOpen: true });
+    t.teardown(() => void socket.destroy());
+    return socket.on('error', () => undefined);
+  }
+  return { child, tunnel, dial, kubeconfig, kubeconfigs };
+}
+
+const ended = (socket: Socket): Promise<unknown> =>
+  new Promise((resolve) => void socket.resume().once('end', resolve).once('close', resolve));
+
+test('a large exchange passes whole after its client has half closed, while another client reads nothing', async (t) => {
+  const { dial } = await fixture(t);
+  const data = randomBytes(8 * 1024 * 1024);
+  const flood = await serve(t, (socket) => {
+    socket.on('error', () => undefined);
+    for (let i = 0; i < 5; i += 1) socket.write(data);
+  });
+  await once(await dial(flood), 'readable');
+  const client = await dial(
+    await serve(t, (socket) => {
+      const chunks: Buffer[] = [];
+      socket.on('data', (chunk: Buffer) => chunks.push(chunk)).on('end', () => socket.end(Buffer.concat(chunks)));
+    }),
+  );
+  client.end(data);
+  t.true((await buffer(client)).equals(data));
+});
+
+test('a port without a server ends its client, and a client that aborts ends its server', async (t) => {
+  const { dial } = await fixture(t);
+  const closed = createServer().listen(0, '127.0.0.1');
+  await once(closed, 'listening');
+  const { port } = closed.address() as AddressInfo;
+  closed.close();
+  await ended(await dial(port));
+
+  const accepted = Promise.withResolvers<Socket>();
+  const client = await dial(await serve(t, accepted.resolve));
+  const server = (await accepted.promise).on('error', () => undefined);
+  client.resetAndDestroy();
+  await t.notThrowsAsync(ended(server));
+  server.destroy();
+});
+
+test('a renewed kubeconfig arrives, and the end of the far side closes the tunnel and its clients', async (t) => {
+  const { child, tunnel, dial, kubeconfig, kubeconfigs } = await fixture(t);
+  const client = await dial(await serve(t, (socket) => socket.on('error', () => undefined).write('hello')));
+  await once(client, 'data');
+  writeFileSync(`${kubeconfig}.new`, 'second\n');
+  renameSync(`${kubeconfig}.new`, kubeconfig);
+  await once(kubeconfigs, 'second\n');
+  child.kill('SIGKILL');
+  await t.notThrowsAsync(Promise.all([tunnel.closed, ended(client)]));
+});

@@ -1,0 +1,18 @@
+/** Paths of the engine's machine, seen from the nodes' container. */
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import test from 'ava';
+import { resolveBelow } from '#src/drivers/system/node-container.ts';
+
+test("links in a hostPath are followed within the engine's root, and a loop is an error", (t) => {
+  const root = mkdtempSync(join(tmpdir(), 'kt-root-'));
+  t.teardown(() => rmSync(root, { recursive: true }));
+  mkdirSync(join(root, 'var'));
+  symlinkSync('/run', join(root, 'var/run'));
+  symlinkSync('../../../data', join(root, 'var/data'));
+  symlinkSync('loop', join(root, 'loop'));
+  t.is(resolveBelow(root, '/var/run/app.sock'), `${root}/run/app.sock`);
+  t.is(resolveBelow(root, '/var/data/new'), `${root}/data/new`);
+  t.throws(() => resolveBelow(root, '/loop'), { code: 'RUNTIME_VOLUME' });
+});
