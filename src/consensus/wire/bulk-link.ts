@@ -24,6 +24,8 @@ export type StreamHandler = (header: unknown, stream: ByteStream) => Promise<voi
 
 export interface BulkLink {
   open(method: string, header: unknown): Promise<ByteStream>;
+  /** Asks for a sign of life even if there is no stream, and closes the link if none comes. */
+  probe(): void;
   close(reason: string): void;
   onClose(handle: () => void): void;
 }
@@ -129,6 +131,9 @@ export function createBulkLink(options: BulkLinkOptions): BulkLink {
       send(['s', id, method, header]);
       return accepted.promise;
     },
+    probe() {
+      if (!closed) pings.probe();
+    },
     close: (reason) => link.close(reason),
     onClose(handle_) {
       if (closed) handle_();
@@ -175,6 +180,7 @@ class StreamPings {
   readonly #to: { ping: () => void; isNeeded: () => boolean; onSilence: (reason: string) => void };
   /** Pings sent since the last frame came. */
   #unanswered = 0;
+  #isProbing = false;
   #timer: Timer | undefined;
 
   constructor(clock: Clock, to: { ping: () => void; isNeeded: () => boolean; onSilence: (reason: string) => void }) {
@@ -188,7 +194,14 @@ class StreamPings {
     this.#arm();
   }
 
+  probe(): void {
+    this.#isProbing = true;
+    this.start();
+  }
+
   heard(): void {
+    // A frame that comes before the first ping may have been sent before the other side ended.
+    if (this.#unanswered > 0) this.#isProbing = false;
     this.#unanswered = 0;
   }
 
@@ -199,7 +212,7 @@ class StreamPings {
   #arm(): void {
     this.#timer = this.#clock.after(PING_INTERVAL_MS, () => {
       this.#timer = undefined;
-      if (!this.#to.isNeeded()) return;
+      if (!this.#isProbing && !this.#to.isNeeded()) return;
       if (this.#unanswered >= UNANSWERED_MAX) {
         this.#to.onSilence(`${SILENT} ${SILENCE_MAX_MS} ms`);
         return;

@@ -151,6 +151,7 @@ export class Links {
     peer.loggedReason = reason;
     // The connections of streams are as dead, and nothing would notify the parts that wait for a byte.
     if (reason.startsWith(SILENT)) this.#dropStreams(peer, reason);
+    else this.#probeBulkLinks(peer);
     handlers.disconnected(name, reason);
     this.dialer.dialAgain(peer);
   }
@@ -158,6 +159,18 @@ export class Links {
   #dropStreams(peer: Peer, reason: string): void {
     closeBulk(peer, reason);
     for (const [link, from] of [...this.#accepted]) if (from === peer.name) link.close(reason);
+  }
+
+  /**
+   * A machine that restarts before its silence is noticed has lost the bulk links, too. An idle one would stay here for ever: the next
+   * stream on it would fail, and those that the peer had dialed would add up to LINKS_PER_PEER_MAX.
+   */
+  #probeBulkLinks(peer: Peer): void {
+    void peer.bulk?.then(
+      (link) => link.probe(),
+      () => undefined, // The callers that wait for the link get the failure.
+    );
+    for (const [link, from] of this.#accepted) if (from === peer.name) link.probe();
   }
 
   #connect({ address, kind, name }: { address: string; kind: LinkKind; name: NodeName }): Promise<Link> {
@@ -200,7 +213,13 @@ export class Links {
     const { address, name } = peer;
     if (address === undefined)
       throw new Fault('WIRE_UNREACHABLE', `the address of node '${name}' is not known here`, 'later');
-    const opening = this.#connect({ address, kind: 'bulk', name }).then((link) => this.#bulkOf(link, true));
+    // Callers that come meanwhile wait for this promise, so it has to fail with the wire's fault, not the transport's.
+    const opening = this.#connect({ address, kind: 'bulk', name }).then(
+      (link) => this.#bulkOf(link, true),
+      (error: unknown) => {
+        throw new Fault('WIRE_UNREACHABLE', `no bulk link to ${name}: ${messageOf(error)}`, 'later', error);
+      },
+    );
     peer.bulk = opening;
     const forget = (): void => {
       if (peer.bulk === opening) peer.bulk = undefined;
@@ -211,7 +230,7 @@ export class Links {
       return bulk;
     } catch (error) {
       forget();
-      throw new Fault('WIRE_UNREACHABLE', `no bulk link to ${name}: ${messageOf(error)}`, 'later', error);
+      throw error;
     }
   }
 
