@@ -1,10 +1,11 @@
 /**
  * Judges `kontiki sim --search` by mistakes that a program makes: it drops a condition, flips a comparison or skips a call.
- *   node test/scripts/mutate.ts run PATH... [--seed 1] [--count 30] [--seconds 20] [--from 1] [--to N] [--again]
+ *   node test/scripts/mutate.ts run PATH... [--seed 1] [--count 30] [--seconds 20] [--from 1] [--to N] [--again] [--skip-coverage]
  *   node test/scripts/mutate.ts list PATH... [--seed 1] [--count 30]     the sample, without a search
  *   node test/scripts/mutate.ts one ID... [--seed 1] [--seconds 20]      searches for single mistakes
  *   node test/scripts/mutate.ts lines PATH... [--seed 1] [--seconds 20]  the lines that no world executes
  * The checkout is not changed. Verdicts are kept in .cache/mutate, so `run` continues where it stopped; `--again` repeats the survivors.
+ * `run` first measures which code the worlds execute, and spends no time on mistakes elsewhere. For a small sample `--skip-coverage` is quicker.
  * mutate/harmless.json has the survivors that break no guarantee, each with its reason (model-labelled).
  */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -26,6 +27,7 @@ const { positionals, values } = parseArgs({
     seconds: { type: 'string', default: '20' },
     from: { type: 'string', default: '1' },
     to: { type: 'string' },
+    'skip-coverage': { type: 'boolean', default: false },
     again: { type: 'boolean', default: false },
   },
 });
@@ -90,7 +92,7 @@ function run(): void {
     const { id, file, start, line } = mistake;
     const isOpen = values.again && verdicts[id]?.outcome !== 'found' && !(id in HARMLESS);
     if (id in verdicts && !isOpen) continue;
-    const worlds = execution.worldsAt(file, start);
+    const worlds = values['skip-coverage'] ? worldsOf(file) : execution.worldsAt(file, start);
     verdicts[id] = worlds.length === 0 ? { outcome: 'not executed', seconds: 0 } : judge(mistake, worlds, effort);
     writeFileSync(path, JSON.stringify(verdicts, undefined, 2));
     console.log(`${sample.indexOf(mistake) + 1}. ${file}:${line} ${summarize(verdicts[id])}`);

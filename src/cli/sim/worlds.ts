@@ -12,12 +12,15 @@ import type { CoreCode } from '#src/lab/sim/search/core/blueprints.ts';
 import { coreWorld } from '#src/lab/sim/search/core/world.ts';
 import { FEDERATION_MUTATIONS } from '#src/lab/sim/search/federation/mistakes.ts';
 import { federationWorld } from '#src/lab/sim/search/federation/world.ts';
+import { LOG_CASES, logWorld } from '#src/lab/sim/search/log/world.ts';
 import { replicasWorld } from '#src/lab/sim/search/replicas.ts';
 import { casesWithKinds, withKinds } from '#src/lab/sim/search/kinds.ts';
 import { processWorld } from '#src/lab/sim/volumes/process/run.ts';
 import { PROCESS_CASES } from '#src/lab/sim/volumes/process/setup.ts';
 import { SHARED_CASES, sharedVolumeWorld } from '#src/lab/sim/volumes/shared/search.ts';
+import { STORE_CASES, storeWorld } from '#src/lab/sim/search/store/world.ts';
 import { volumeWorld } from '#src/lab/sim/search/volume.ts';
+import { WIRE_CASES, wireWorld } from '#src/lab/sim/search/wire/world.ts';
 import type { World } from '#src/lab/sim/search/world.ts';
 import { VOLUME_MUTATIONS } from '#src/volumes/replication/safeguards.ts';
 import { UsageError } from '../usage.ts';
@@ -71,6 +74,9 @@ export const WORLDS: Readonly<Record<string, Known>> = {
       return replicasWorld({ createHost: createSimHost, mutations: planted(REPLICA_MUTATIONS, code), rules, core });
     },
   },
+  store: { mutations: [], takes: [], cases: STORE_CASES, load: () => Promise.resolve(storeWorld) },
+  log: { mutations: [], takes: [], cases: LOG_CASES, load: () => Promise.resolve(logWorld(createSimHost)) },
+  wire: { mutations: [], takes: [], cases: WIRE_CASES, load: () => Promise.resolve(wireWorld(createSimHost)) },
   volume: {
     mutations: VOLUME_MUTATIONS,
     takes: [],

@@ -8,7 +8,7 @@ import { SNAPSHOT_CHUNK_BYTES_MAX } from '#src/consensus/store/snapshot.ts';
 import { createStore, SnapshotReader } from '#src/consensus/store/store.ts';
 import type { Store, StoreMutation } from '#src/consensus/store/store.ts';
 import { WatchIndex } from '#src/consensus/store/watch-index.ts';
-import { Model } from './model.ts';
+import { Model } from '#src/lab/sim/search/store/model.ts';
 
 const QUEUE_BYTES = 1024 * 1024;
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
@@ -519,9 +519,7 @@ function compare(subject: Subject, model: Model): string[] {
       ['a/', 'b/', 2],
     ] as const) {
       const keys = model.keys(from, to, revision);
-      const want = keys
-        .slice(0, limit || keys.length)
-        .map((name) => [name, model.states[revision]!.get(name)!] as const);
+      const want = keys.slice(0, limit || keys.length).map((name) => [name, model.valueAt(name, revision)!] as const);
       const got = store.range({ from, to, limit, atRevision: revision });
       const wantText = want.map(([name, { text, modRevision, createRevision }]) =>
         [name, text, modRevision, createRevision].join(' '),

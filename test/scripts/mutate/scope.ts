@@ -8,6 +8,9 @@ export const ROOT = fileURLToPath(new URL('../../../', import.meta.url));
 /** The first matching prefix counts. */
 const WORLDS_BY_PREFIX: Readonly<Record<string, readonly string[]>> = {
   'src/consensus/raft/': ['core', 'replicas'],
+  'src/consensus/store/': ['store', 'replicas'],
+  'src/consensus/wal/': ['log', 'replicas'],
+  'src/consensus/wire/': ['wire'],
   'src/consensus/': ['replicas'],
   'src/volumes/process/': ['volume/process'],
   'src/volumes/records/': ['volume/process'],

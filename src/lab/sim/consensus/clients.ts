@@ -51,8 +51,11 @@ export class Client {
 
   /** Calls `next` after a time that the seed draws. */
   later(next: () => void): void {
-    const { thinkMs } = this.world.group.knobs.clients;
-    this.world.group.world.after(1 + this.prng.below(thinkMs * 2), next);
+    const { knobs, world } = this.world.group;
+    const { thinkMs, idleMs = 0 } = knobs.clients;
+    const phaseMs = idleMs === 0 ? 0 : world.nowMs() % (2 * idleMs);
+    const restMs = phaseMs > idleMs ? 2 * idleMs - phaseMs : 0;
+    world.after(restMs + 1 + this.prng.below(thinkMs * 2), next);
   }
 
   /** Proposes a transaction. `answer` is called once, at the latest when the client gives up. */

@@ -50,6 +50,14 @@ export interface Knobs {
     undone?: number;
     /** Now and then a client writes so fast that the session forgets an earlier request before it arrives (special-clients.ts). */
     hurried?: boolean;
+    /** Clients whose transactions fail after they have changed a counter and a key. */
+    failing?: number;
+    /** All clients of registers use the same one at a time. */
+    hotKey?: boolean;
+    /** The clients work for this long, and are then idle for as long: a constant load hides a lost write by overwriting it. */
+    idleMs?: number;
+    /** Watchers pause for up to this long between two reads. */
+    watchPauseMs?: number;
     thinkMs: number;
     padBytes: number;
   };

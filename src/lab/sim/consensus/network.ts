@@ -79,6 +79,9 @@ const replayAfterMs = 5000;
 const lateRequestMs = 12_000;
 /** The longest time until the other side notices a power cut or a cut link. */
 const silenceMs = 1000;
+/** The usual and the longest time until a broken link is there again. */
+const redialMs = 100;
+const redialMsMax = 4000;
 
 interface Place {
   readonly id: NodeId;
@@ -176,6 +179,23 @@ export class PlainNetwork {
   breakLink(a: NodeId, b: NodeId): void {
     this.#notify(this.place(a), b, 'the connection broke');
     this.#notify(this.place(b), a, 'the connection broke');
+  }
+
+  /** Breaks a link within a round trip: before a request has arrived, or after it. It stays down until it has been dialed again. */
+  breakSoon(a: NodeId, b: NodeId): void {
+    const { latecomers, world, quality } = this;
+    const downMs = latecomers.below(latecomers.chance(0.5) ? redialMs : redialMsMax);
+    world.after(((quality.minMs + quality.jitterMs) * latecomers.below(200)) / 100, () => {
+      // The faults have ended.
+      if (this.quality !== quality) return;
+      this.breakLink(a, b);
+      this.cut(a, b);
+      this.cut(b, a);
+      world.after(downMs, () => {
+        this.heal(a, b);
+        this.heal(b, a);
+      });
+    });
   }
 
   /** Refuses streams to this node, and breaks off present ones. */
@@ -371,7 +391,7 @@ class PlainPeers implements Peers {
     if (!this.alive || there.peers === undefined || !network.isOpen(from, there))
       return Promise.reject(unreachable(to));
     if (network.happens(network.quality.overloadChance)) return Promise.reject(overloaded(to));
-    if (to !== this.self && network.happens(network.quality.breakChance)) network.breakLink(this.self, to);
+    if (to !== this.self && network.happens(network.quality.breakChance)) network.breakSoon(this.self, to);
     return new Promise((resolve, reject) => {
       const fail = (fault: Fault): void => settle(() => reject(fault));
       const timer = this.clock.after(timeoutMs, () => fail(new Fault('WIRE_TIMEOUT', `${to} did not answer`, 'later')));

@@ -96,7 +96,7 @@ const comparedMs = 6000;
 /** The parts of a run that a protocol of one's own can have: members stay the same, and its disk loses nothing that it has acknowledged. */
 export function knobsForCore(knobs: Knobs): Knobs {
   const { rotten: _r, liar: _l, forgetful: _f, losesWrites: _w, workMs: _o, weights, clients, ...rest } = knobs;
-  const { undone: _u, hurried: _h, ...kinds } = clients;
+  const { undone: _u, hurried: _h, failing: _c, ...kinds } = clients;
   return {
     ...rest,
     ...{ rotten: undefined, liar: undefined, forgetful: undefined },

@@ -133,6 +133,7 @@ export class Locks {
 
 /** The id of a lease that is never granted. */
 const noLease = 'undo/never-granted';
+const neverWritten = 'undo/never-written';
 
 /** Sends transactions whose second part fails. No effect of their first part may ever be visible. */
 export class Undo {
@@ -166,6 +167,27 @@ export class Undo {
         },
       );
     });
+  }
+
+  /** The same with a counter, and without leases, so that it runs at every command version. */
+  loopWithCounter(client: Client): void {
+    if (!this.#running) return;
+    const key = `undo/${client.name}`;
+    const operations = [
+      { type: 'addBounded', key, delta: 1, max: 1 } as const,
+      { type: 'put', key, ...textOf('never') } as const,
+      { type: 'delete', key: neverWritten } as const,
+    ];
+    client.propose({ conditions: [], operations }, () =>
+      client.read(
+        (view) => view.counter(key) > 0 || view.get(key) !== undefined,
+        (read) => {
+          if (read.type === 'ok' && read.value)
+            this.#report(`${client.name} reads a part of a transaction that failed`);
+          client.later(() => this.loopWithCounter(client));
+        },
+      ),
+    );
   }
 
   #report(message: string): void {

@@ -6,6 +6,7 @@ import type { StoreEvent, Transaction } from '#src/base/store/command.ts';
 import type { StoreWatch } from '#src/base/store/view.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
 import { isFault, messageOf } from '#src/base/fault.ts';
+import { pause } from '#src/base/loop.ts';
 import { readText, type Client } from './clients.ts';
 import type { GroupProcess } from './group-state.ts';
 import type { SimGroup } from './group.ts';
@@ -102,9 +103,12 @@ export class WatchClient {
   }
 
   async #follow(watch: StoreWatch, segment: Segment, attempt: number): Promise<void> {
+    const { group } = this.#client.world;
+    const { watchPauseMs = 0 } = group.knobs.clients;
     const most = 1 + this.#client.prng.below(batchesMax);
     try {
       for (let batch = 0; batch < most; batch += 1) {
+        if (watchPauseMs > 0) await pause(group.world, this.#client.prng.below(watchPauseMs));
         const events = await watch.next();
         if (events === undefined || attempt !== this.#attempt) break;
         this.#take(events, segment);
@@ -211,6 +215,7 @@ export class Truth {
     const id = `${key} ${text}`;
     const known = this.#revisionOf.get(id);
     this.#revisionOf.set(id, revision);
+    this.#checkRefused(id);
     if (known === undefined || known === revision) return;
     this.#group.report({
       kind: 'doubled',
@@ -219,6 +224,22 @@ export class Truth {
   }
 
   readonly #revisionOf = new Map<string, number>();
+  readonly #refused = new Set<string>();
+
+  /** A client was told that this write certainly does not happen. No read has to see it before it is overwritten. */
+  refuse(key: string, text: string): void {
+    this.#refused.add(`${key} ${text}`);
+    this.#checkRefused(`${key} ${text}`);
+  }
+
+  #checkRefused(id: string): void {
+    const revision = this.#revisionOf.get(id);
+    if (revision !== undefined && this.#refused.has(id))
+      this.#group.report({
+        kind: 'answer',
+        message: `the write ${id} was refused, and took effect at revision ${revision}`,
+      });
+  }
 
   /** Checks that an acknowledged transaction has taken effect completely and at these revisions. */
   acknowledge(revisions: readonly number[], transaction: Transaction): void {

@@ -85,6 +85,7 @@ class Workload implements GroupWorkload {
     });
     each(clients.locks, 'lock', (client) => this.locks.start(client));
     each(clients.undone ?? 0, 'undone', (client) => this.#undo.loop(client));
+    each(clients.failing ?? 0, 'failing', (client) => this.#undo.loopWithCounter(client));
     if (clients.hurried === true) this.#hurry.start();
     this.#truth.start();
   }
@@ -130,7 +131,7 @@ class Workload implements GroupWorkload {
 
   #registerLoop(client: Client, known: { key: string; token: string | undefined; revision: number } | undefined): void {
     if (!this.#running) return;
-    const key = `d/r${client.prng.below(registersAtOnce)}-${this.#epoch()}`;
+    const key = `d/r${client.prng.below(this.#group.knobs.clients.hotKey === true ? 1 : registersAtOnce)}-${this.#epoch()}`;
     const again = (next?: typeof known): void => client.later(() => this.#registerLoop(client, next));
     const dice = client.prng.below(10);
     if (dice < 4) return this.#readRegister(client, key, again);
@@ -189,6 +190,7 @@ class Workload implements GroupWorkload {
       const completedAt = this.#end();
       // A refused request is left out of the history, so that any effect of it becomes a violation.
       if (got.type !== 'refused') this.#note(key, operation);
+      else if ('token' in input) this.#truth.refuse(key, input.token);
       if (got.type === 'ok') {
         input.outcome = got.value.ok ? 'ok' : 'refused';
         operation.completedAt = completedAt;
@@ -308,7 +310,11 @@ class Workload implements GroupWorkload {
           { type: 'addBounded', key: `account${to}`, delta, max: balanceMax },
         ],
       },
-      next,
+      (got) => {
+        if (got.type === 'ok' && !got.value.ok && got.value.failed.type === 'condition')
+          this.#group.report({ kind: 'bank', message: `${client.name} is told that the bank does not exist` });
+        next();
+      },
     );
   }
 

@@ -1,6 +1,7 @@
 /** The fields of a saved case, for each world. */
 import { DEFAULT_SETTINGS } from '#src/consensus/replica/settings.ts';
 import { FAULTS } from '#src/lab/faults.ts';
+import { DRILL_NAMES } from '../consensus/drills/drills.ts';
 import type { Knobs } from '../consensus/knobs.ts';
 import { VOLUME_LOADS } from '../volumes/pods.ts';
 import { VOLUME_FAULTS } from '../volumes/run.ts';
@@ -83,20 +84,29 @@ const knobs = fields({
   workMs: maybe(amount),
   clients: fields({
     ...each(['registers', 'lists', 'bank', 'watchers', 'locks', 'padBytes'], count),
-    undone: maybe(count),
-    hurried: maybe(flag),
+    ...each(['undone', 'failing', 'idleMs', 'watchPauseMs'], maybe(count)),
+    ...each(['hurried', 'hotKey'], maybe(flag)),
     thinkMs: amount,
   } satisfies Record<keyof Knobs['clients'], Rule>),
 } satisfies Record<keyof Knobs, Rule>);
 
 export const REPLICAS_CASES: CaseRules = {
-  setup: fields({ seed: count, knobs, completes: flag, walkMs: maybe(amount), atElections: maybe(flag) }),
+  setup: fields({
+    seed: count,
+    knobs,
+    completes: flag,
+    walkMs: maybe(amount),
+    atElections: maybe(flag),
+    drills: maybe(count),
+    checksRules: maybe(flag),
+  }),
   step: () =>
     steps<ReplicasStep>({
       pass: { changes: maybe(positive), ms: amount },
       ...each(['await', 'await-leader'], { ms: amount }),
       fault: { kind: oneOf(Object.keys(FAULTS)), nodes: listOf(text), lastsMs: amount, amount: number },
       mend: {},
+      drill: { name: oneOf(DRILL_NAMES), seed: count },
       heal: {},
     }),
 };

@@ -1,5 +1,6 @@
 /** The conditions of the world `replicas`, and how they are drawn. */
 import type { FaultKind } from '#src/lab/faults.ts';
+import { DRILL_NAMES } from '../consensus/drills/drills.ts';
 import { drawKnobs, type Knobs } from '../consensus/knobs.ts';
 import type { Prng } from '../random.ts';
 
@@ -12,6 +13,10 @@ export interface ReplicasSetup {
   walkMs?: number;
   /** The faults of that walk come when a leader has just been elected. */
   atElections?: boolean;
+  /** The number of drills after the faults of that walk have ended. */
+  drills?: number;
+  /** The members get the rules of this release as if an experiment gave them, so their answers are checked. */
+  checksRules?: boolean;
 }
 
 /** The faults of a disk that rots. The weights of the other broken parts are above those of the common faults. */
@@ -34,8 +39,71 @@ const pick = <T>(values: readonly T[], prng: Prng): T => values[prng.below(value
 
 /** A guided setup costs as much as several of the others. */
 const THEMES = [broad, broad, narrow, narrow, narrow, narrow, lagging, lagging, changing, failingDisks, guided];
+/** Their setups are short, so they get most of the draws and about a third of the time. */
+const SHORT_THEMES = [drilled, drilled, drilled, drilled, drilled, breakingLinks];
 
-export const drawSetup = (prng: Prng): ReplicasSetup => pick(THEMES, prng)(prng.uint32(), prng);
+export function drawSetup(prng: Prng): ReplicasSetup {
+  const other = prng.fork('variation');
+  const setup = pick(other.chance(0.27) ? THEMES : SHORT_THEMES, prng)(prng.uint32(), prng);
+  const { knobs, walkMs } = setup;
+  const quality = {
+    breakChance: pick([0, 0, 0.005], other),
+    overloadChance: pick([0, 0, 0.02], other),
+    ...knobs.quality,
+  };
+  const isSound = [knobs.rotten, knobs.liar, knobs.forgetful, knobs.workMs].every((flaw) => flaw === undefined);
+  return {
+    ...(isSound && walkMs !== undefined && { drills: 3 }),
+    ...setup,
+    knobs: { ...knobs, quality, clients: { ...knobs.clients, ...drawWorkload(other) } },
+  };
+}
+
+function drawWorkload(prng: Prng): Partial<Knobs['clients']> {
+  return {
+    ...(prng.chance(0.25) && { failing: 1 }),
+    ...(prng.chance(0.25) && { hotKey: true }),
+    ...(prng.chance(0.25) && { idleMs: pick([300, 3000], prng) }),
+    ...(prng.chance(0.25) && { watchPauseMs: pick([30, 1000], prng) }),
+  };
+}
+
+/** Hardly any fault or client, and then every drill. */
+function drilled(seed: number, prng: Prng): ReplicasSetup {
+  const knobs = drawKnobs({ seed, profile: 'calm', nodes: pick([1, 2, 3, 3, 3, 3, 4], prng) });
+  const early = { ...knobs, ...(prng.chance(0.5) && earlySnapshots(knobs, prng)) };
+  return {
+    seed,
+    knobs: {
+      ...early,
+      replica: { ...early.replica, ...(prng.chance(0.5) && { checkMs: 700, deepCheckMs: 700 }) },
+      weights: absences(1, prng),
+      clients: { ...NO_CLIENTS, registers: 1, thinkMs: 40 },
+      faultEveryMs: 500,
+    },
+    completes: false,
+    walkMs: 300,
+    drills: DRILL_NAMES.length,
+    checksRules: prng.chance(0.3),
+  };
+}
+
+/** Links break under forwarded writes and reads, so that their outcome is unknown. */
+function breakingLinks(seed: number, prng: Prng): ReplicasSetup {
+  const knobs = drawKnobs({ seed, profile: 'calm', nodes: 3 });
+  return {
+    seed,
+    knobs: {
+      ...knobs,
+      quality: { ...knobs.quality, breakChance: 0.1 },
+      weights: { 'broken-link': 2, ...absences(1, prng) },
+      clients: { ...NO_CLIENTS, registers: 3, thinkMs: 100 },
+      faultEveryMs: 5000,
+    },
+    completes: false,
+    walkMs: 15_000,
+  };
+}
 
 /** The world `core` cannot search the elections of a core of one's own, and its members never change. */
 export const drawSetupForCore = (prng: Prng): ReplicasSetup =>

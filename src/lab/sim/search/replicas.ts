@@ -5,8 +5,10 @@
  */
 import { COMPLETES_MARKS } from '#src/consensus/raft/marks.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
+import { TODAYS_RULES } from '#src/consensus/raft/rules.ts';
 import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
 import { FAULTS } from '#src/lab/faults.ts';
+import { drill, DRILL_NAMES, type Drill } from '../consensus/drills/drills.ts';
 import { FaultDraw } from '../consensus/fault-draw.ts';
 import { GroupFaults } from '../consensus/faults.ts';
 import type { SimGroup } from '../consensus/group.ts';
@@ -32,7 +34,9 @@ export type ReplicasStep =
   /** The faults that have begun end before their time. */
   | { do: 'mend' }
   /** All faults end, the group has to recover, and the answers that clients got are checked. */
-  | { do: 'heal' };
+  | { do: 'heal' }
+  /** Only after `heal`: calls that must succeed, or fail in one way. */
+  | { do: 'drill'; name: Drill; seed: number };
 
 export interface ReplicasCode {
   /** Each run gets a host of its own. */
@@ -109,14 +113,16 @@ class ReplicasRun implements Run<ReplicasStep> {
   readonly #mark: (name: string) => void;
   readonly #walkMs: number | undefined;
   readonly #isAtElections: boolean;
+  readonly #drills: number;
   #isHealed = false;
 
   constructor(
-    { seed, knobs, completes, walkMs, atElections }: ReplicasSetup,
+    { seed, knobs, completes, walkMs, atElections, drills = 0, checksRules }: ReplicasSetup,
     code: ReplicasCode,
     mark: (name: string) => void,
   ) {
-    const rules = completes ? { completes: () => true, ...code.rules } : code.rules;
+    const own = checksRules === true ? { ...TODAYS_RULES, ...code.rules } : code.rules;
+    const rules = completes ? { ...own, completes: () => true, ...code.rules } : own;
     this.#host = code.createHost();
     this.#group = groupOf({ seed, knobs, mutations: [...(code.mutations ?? [])] }, this.#host, {
       rules,
@@ -126,6 +132,8 @@ class ReplicasRun implements Run<ReplicasStep> {
     this.#workload = createGroupWorkload(this.#group);
     this.#mark = mark;
     this.#walkMs = walkMs;
+    // Rules of one's own may be slower than the drills allow, and are not wrong for that.
+    this.#drills = code.rules === undefined || Object.keys(code.rules).length === 0 ? drills : 0;
     this.#isAtElections = atElections === true;
   }
 
@@ -158,6 +166,9 @@ class ReplicasRun implements Run<ReplicasStep> {
       if (fault !== undefined) yield stepOf(fault, prng);
     }
     yield { do: 'heal' };
+    const names = [...DRILL_NAMES];
+    for (let left = Math.min(this.#drills, names.length); left > 0; left -= 1)
+      yield { do: 'drill', name: names.splice(prng.below(names.length), 1)[0]!, seed: prng.uint32() };
   }
 
   *#shortWalk(prng: Prng): Generator<ReplicasStep, void, void> {
@@ -174,8 +185,9 @@ class ReplicasRun implements Run<ReplicasStep> {
 
   async take(step: ReplicasStep): Promise<boolean> {
     const group = this.#group;
-    if (this.#isHealed) return false;
-    if (step.do === 'fault') {
+    if (this.#isHealed !== (step.do === 'drill')) return false;
+    if (step.do === 'drill') await group.play(() => drill(group, step.name, step.seed));
+    else if (step.do === 'fault') {
       if (step.kind !== 'join' && !step.nodes.every((id) => group.nodes.has(id))) return false;
       const { do: _do, ...fault } = step;
       await this.#asEvent(() => this.#faults.happen({ ...fault, atMs: group.world.nowMs() }));
@@ -247,6 +259,7 @@ class ReplicasRun implements Run<ReplicasStep> {
     const at = `${world.nowMs().toFixed(1)} ms:`;
     if (step.do === 'fault')
       return `${at} ${step.kind} ${step.nodes.join(', ')} for ${step.lastsMs} ms (${FAULTS[step.kind]})`;
+    if (step.do === 'drill') return `${at} the drill ${step.name} has ended; ${inWords(this.#group)}`;
     if (step.do === 'mend') return `${at} the faults that have begun end`;
     const { healed } = this.#faults;
     const ended =

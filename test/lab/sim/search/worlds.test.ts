@@ -30,6 +30,18 @@ for (const [name, setups, stepsPerSetup] of [
   });
 }
 
+for (const name of ['store', 'log', 'wire'])
+  test.serial(`a short search of the world ${name} breaks no guarantee`, async (t) => {
+    const { finding, searched } = await search([await WORLDS[name]!.load({})], {
+      seed: 1,
+      seconds: Infinity,
+      usedSeconds,
+      setups: 4,
+    });
+    t.is(finding?.broken, undefined);
+    t.true(searched[0]!.coverage.states > 200, 'it gets somewhere');
+  });
+
 test.serial('all states of a small group are sound, and one of them is not with a planted mistake', async (t) => {
   const setup = coreWorld().small!.setups.find(({ features }) => features.includes('slow disks'))!;
   const visit = (world: ReturnType<typeof coreWorld>): ReturnType<typeof visitAll<never>> =>

@@ -1,0 +1,122 @@
+/** Drills of what an operator does to a group: transfers, clean stops, changes of members and of the command version. */
+import { addressOf } from '../group.ts';
+import { deadlineMs, PROMPT_MS, type Operator } from './operator.ts';
+
+/** Long enough for a new member to start, and to get a snapshot. */
+const CATCH_UP_MS = 8000;
+
+/** The named voter leads at once, no write fails meanwhile, and both members tell their controllers. */
+export async function transfers(operator: Operator): Promise<void> {
+  const { group, leader, followers } = operator;
+  if (followers.length === 0) {
+    await operator.refused(leader, 'REPLICA_NO_SUCCESSOR', ({ members }) => members.transferLeadership());
+    return;
+  }
+  const heir = operator.pick(followers);
+  await operator.refused(heir, 'REPLICA_NOT_LEADER', ({ members }) => members.transferLeadership());
+  await operator.refused(leader, 'REPLICA_NO_SUCCESSOR', ({ members }) => members.transferLeadership('nobody'));
+  const told: string[] = [];
+  const ends = operator.members.map((id) =>
+    operator.replica(id).members.onLeadership((term) => told.push(`${id} ${term}`)),
+  );
+  const term = operator.replica(leader).raft.currentTerm;
+  const to = operator.prng.chance(0.5) ? heir : undefined;
+  const writing = operator.begin(operator.pick(operator.members), ({ writes }) =>
+    writes.propose([operator.put('drill/any')], { deadlineMs }),
+  );
+  const next = await operator.call(leader, 'a transfer', ({ members }) => members.transferLeadership(to));
+  await group.settled('a write during a transfer', writing, PROMPT_MS);
+  await operator.write(next);
+  for (const end of ends) end();
+  operator.expect(
+    next === operator.leader && next === (to ?? next),
+    `a transfer to ${to} answers ${next}, and ${operator.leader} leads`,
+  );
+  const wanted = [`${leader} ${term}`, `${leader} undefined`, `${next} ${term + 1}`];
+  operator.expect(told.join() === wanted.join(), `a transfer is announced as ${told.join()}, not as ${wanted.join()}`);
+}
+
+/** When a stop has ended, another member leads, and the stopped one refuses everything and has left nobody waiting. */
+export async function stops(operator: Operator): Promise<void> {
+  const { group, voters } = operator;
+  const id = operator.prng.chance(0.7) ? operator.leader : operator.pick(operator.members);
+  const { revision } = operator.replica(id).store;
+  const future = { type: 'atLeast', revision: revision + 1000 } as const;
+  const waiting = operator.begin(id, ({ reads }) => reads.confirm(future, { deadlineMs }));
+  await operator.call(id, 'a clean stop', (replica) => replica.stop({ transfer: true }));
+  const { role } = operator.replica(id).members.status();
+  operator.expect(
+    role === 'stopped' && (voters.length === 1 || operator.leader !== id),
+    `${id} has stopped without a successor`,
+  );
+  await operator.refused(id, 'REPLICA_STOPPED', () => waiting);
+  await operator.refused(id, 'REPLICA_STOPPED', ({ writes }) =>
+    writes.propose([operator.put('drill/lost')], { deadlineMs }),
+  );
+  await operator.refused(id, 'REPLICA_STOPPED', ({ reads }) => reads.confirm({ type: 'any' }, { deadlineMs }));
+  group.crash(id, 'process');
+  if (voters.length > 2) await operator.write(operator.leader);
+  group.start(id);
+  await operator.level(CATCH_UP_MS);
+}
+
+/** A node joins, votes and leaves. Each change is in force when it is reported as done, and a wrong one is refused. */
+export async function changesMembers(operator: Operator): Promise<void> {
+  const { group, leader } = operator;
+  const id = `n${group.nodes.size + 1}`;
+  const { members } = operator.replica(leader);
+  const change = async (what: string, call: () => Promise<void>, wanted: string): Promise<void> => {
+    await operator.call(leader, what, call, CATCH_UP_MS);
+    const { voters, learners, votersOutgoing, removed } = members.status();
+    const lists = Object.entries({ voters, learners, votersOutgoing, removed });
+    const found = lists.flatMap(([name, ids]) => (ids.includes(id) ? [name] : [])).join();
+    operator.expect(found === wanted, `after ${what} ${id} is among the ${found}, not the ${wanted}`);
+  };
+  const node = group.add(id, false);
+  await operator.refused(leader, 'REPLICA_NOT_A_LEARNER', () => members.promote(id, { deadlineMs }));
+  await change('its addition', () => members.addLearner(id, addressOf(id), 'a drill'), 'learners');
+  operator.expect(members.status().reason === 'a drill', 'the reason of a change is not kept');
+  await operator.refused(leader, 'REPLICA_LEARNER_BEHIND', () => members.promote(id, { deadlineMs: PROMPT_MS / 2 }));
+  group.start(id);
+  await change('its promotion', () => members.promote(id, { deadlineMs }), 'voters');
+  await change('a second promotion', () => members.promote(id, { deadlineMs }), 'voters');
+  await operator.level(CATCH_UP_MS);
+  await operator.refused(id, 'REPLICA_NOT_LEADER', (replica) => replica.members.demote(id));
+  await change('a new address', () => members.setAddress(id, `${id}:2`), 'voters');
+  const addressAtLeader = (): string | undefined =>
+    group.network
+      .place(leader)
+      .peers!.states()
+      .find(({ name }) => name === id)?.address;
+  operator.expect(addressAtLeader() === `${id}:2`, `the wire is not given the new address of ${id}`);
+  const demoting = change('its demotion', () => members.demote(id), 'learners');
+  const second = operator.begin(leader, () => members.remove(id));
+  await demoting;
+  await operator.refused(leader, 'REPLICA_CHANGE_IN_FLIGHT', () => second);
+  await change('its removal', () => members.remove(id), 'removed');
+  await group.demand(`the wire still has the address of ${id}`, PROMPT_MS, () => addressAtLeader() === undefined);
+  group.crash(id, 'process');
+  Object.assign(node, { retired: true, raft: undefined });
+}
+
+/** A lowered version stays down and refuses what needs a higher one, until it is raised again. */
+export async function changesVersion(operator: Operator): Promise<void> {
+  const { group, leader } = operator;
+  const { store, members } = operator.replica(leader);
+  const { max } = store.commands;
+  await operator.call(leader, 'a raise of the command version', () => members.changeCommandVersion(max));
+  await operator.refused(leader, 'REPLICA_VERSION', () => members.changeCommandVersion(max + 1));
+  await operator.call(leader, 'a return to the first command version', () => members.changeCommandVersion(1));
+  await group.pass(3 * PROMPT_MS);
+  const id = operator.pick(operator.members);
+  const operations = [{ type: 'keepAlive', lease: 'drill' } as const];
+  await operator.refused(id, 'REPLICA_VERSION', ({ writes }) =>
+    writes.propose([{ conditions: [], operations }], { deadlineMs }),
+  );
+  await operator.write(id);
+  await operator.call(leader, 'a raise of the command version', () => members.changeCommandVersion(max));
+  operator.expect(
+    store.commandVersion === max,
+    `the command version is ${store.commandVersion} after its raise to ${max}`,
+  );
+}

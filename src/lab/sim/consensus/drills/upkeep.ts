@@ -1,0 +1,185 @@
+/** Drills of what a group does by itself: it rests, gives up history, outlasts a full disk, and replaces a damaged state. */
+import { DEFAULT_SETTINGS, SAMPLE_INTERVAL_MS } from '#src/consensus/replica/settings.ts';
+import { readText } from '../clients.ts';
+import { NetworkFaults } from '../network-faults.ts';
+import { deadlineMs, PROMPT_MS, type Operator } from './operator.ts';
+
+const IDLE_MS = 3000;
+/** Heartbeats and their answers, and as many again for checkpoints and compactions. */
+const MESSAGES_PER_HEARTBEAT = 4;
+const RECOVERY_MS = 10_000;
+
+const settingsOf = ({ group }: Operator): typeof DEFAULT_SETTINGS => ({ ...DEFAULT_SETTINGS, ...group.knobs.replica });
+
+/** An idle group keeps its leader, sends little, warns of nothing, and all members report the same. */
+export async function rests(operator: Operator): Promise<void> {
+  const { group, members, leader } = operator;
+  const before = { status: operator.replica(leader).members.status(), sent: group.network.delivered };
+  await group.pass(IDLE_MS);
+  const sent = group.network.delivered - before.sent;
+  const sentMax = (MESSAGES_PER_HEARTBEAT * (members.length - 1) * IDLE_MS) / settingsOf(operator).heartbeatMs;
+  operator.expect(sent <= sentMax, `an idle group sends ${sent} messages in ${IDLE_MS} ms`);
+  await operator.level(PROMPT_MS);
+  const { learners, voters, term } = before.status;
+  for (const id of members) {
+    const status = operator.replica(id).members.status();
+    const role = id === leader ? 'leader' : learners.includes(id) ? 'learner' : 'follower';
+    const found = [
+      status.role,
+      status.term,
+      status.leader,
+      status.voters,
+      status.leaving,
+      status.hindered,
+      status.diverged,
+    ];
+    const isRight = found.join() === [role, term, leader, voters, [], undefined, false].join();
+    operator.expect(
+      isRight && (status.confirmedAgoMs ?? Infinity) < 2 * PROMPT_MS,
+      `in an idle group ${id} reports ${JSON.stringify(status)}`,
+    );
+    const { log, clock } = group.nodes.get(id)!.process!;
+    const sinceMs = clock.monotonicMs() - IDLE_MS / 2;
+    const warning = log.lines.find(({ level, atMs }) => atMs > sinceMs && (level === 'warn' || level === 'error'));
+    operator.expect(warning === undefined, `in an idle group ${id} warns: ${warning?.message}`);
+  }
+  const { progress } = operator.replica(leader).members.status();
+  operator.expect(
+    members.every((id) => id === leader || progress[id]?.caughtUp === true),
+    'an idle member has not caught up',
+  );
+}
+
+/** History is kept for its time and then given up. A watch of a kind without writes loses nothing by that. */
+export async function compacts(operator: Operator): Promise<void> {
+  const { group, leader } = operator;
+  const { retainMs, compactionIntervalMs } = settingsOf(operator);
+  const { store, state } = operator.replica(leader);
+  const first = await operator.write(leader, operator.put('/registry/drill/busy/a'));
+  const revision = await operator.write(leader);
+  const beganMs = group.world.nowMs();
+  const isForced = retainMs > RECOVERY_MS;
+  const dueMs = isForced ? 0 : retainMs + 2 * compactionIntervalMs + SAMPLE_INTERVAL_MS;
+  if (isForced) await operator.call(leader, 'a forced compaction', async () => state.forgetHistory(revision));
+  await group.demand('history is not given up', dueMs + 2 * PROMPT_MS, () => store.compactedRevision >= revision);
+  const keptMs = group.world.nowMs() - beganMs;
+  operator.expect(isForced || keptMs >= 0.99 * retainMs, `history is given up after ${keptMs} ms, not ${retainMs}`);
+  store
+    .watch({ from: '/registry/drill/quiet/', to: '/registry/drill/quiet0', afterRevision: first, queueBytesMax: 1 })
+    .cancel();
+}
+
+/** After a purge no file of the member has a value that was replaced and compacted before. */
+export async function purges(operator: Operator): Promise<void> {
+  const { group, leader } = operator;
+  const id = operator.pick(operator.members);
+  const { store, state } = operator.replica(leader);
+  await operator.write(leader, operator.put('drill/secret'));
+  const secret = `${readText(store.get('drill/secret'))}|`;
+  await operator.write(leader, operator.put('drill/secret'));
+  const revision = await operator.write(leader);
+  const isForgotten = (): boolean => {
+    state.forgetHistory(revision);
+    return operator.replica(id).store.compactedRevision >= revision;
+  };
+  for (let waitedMs = 0; !isForgotten() && waitedMs < RECOVERY_MS; waitedMs += PROMPT_MS) await group.pass(PROMPT_MS);
+  const purging = operator.begin(id, (replica) => replica.state.purge());
+  await group.pass(PROMPT_MS);
+  await operator.write(leader);
+  operator.expect(await group.settled('a purge', purging, RECOVERY_MS), `${id} does not purge`);
+  const { names } = group.nodes.get(id)!.process!.disk.afterPowerCut(operator.prng);
+  const decoder = new TextDecoder('latin1');
+  const holder = names.list('raft').find((name) => {
+    const file = names.file(`raft/${name}`);
+    return file !== undefined && decoder.decode(file.read(0, file.size)).includes(secret);
+  });
+  operator.expect(holder === undefined, `after a purge ${holder} of ${id} still has a replaced value`);
+}
+
+/** The others go on without a member whose disk is full. It says why it stalls, and resumes when there is space. */
+export async function fillsDisk(operator: Operator): Promise<void> {
+  if (operator.voters.length < 3) return;
+  const { group } = operator;
+  const id = operator.pick(operator.voters);
+  const writer = operator.pick(operator.voters.filter((other) => other !== id));
+  const { faults } = group.nodes.get(id)!.process!.disk;
+  const replica = operator.replica(id);
+  faults.full = true;
+  // No spare file can take an entry that is larger than a segment.
+  for (const padBytes of [group.knobs.walSegmentBytes, 0, 0])
+    await operator.write(writer, operator.put('drill/filling', padBytes), RECOVERY_MS);
+  const isStalled = (): boolean => replica.members.status().stalled?.startsWith('DISK_FULL') === true;
+  await group.demand(`${id} does not say that its disk is full`, RECOVERY_MS, isStalled);
+  await operator.refused(id, 'REPLICA_NOT_READY', ({ writes }) =>
+    writes.propose([operator.put('drill/lost')], { deadlineMs }),
+  );
+  await operator.refused(id, 'REPLICA_NOT_READY', ({ reads }) =>
+    reads.confirm({ type: 'linearizable' }, { deadlineMs }),
+  );
+  faults.full = false;
+  await operator.level(RECOVERY_MS);
+  operator.expect(operator.replica(id) === replica, `a full disk has ended ${id}`);
+  await operator.write(id, undefined, RECOVERY_MS);
+}
+
+/** A value that memory has changed is found by a comparison or by the next snapshot, and replaced from another voter. */
+export async function replacesRottenState(operator: Operator): Promise<void> {
+  const { group } = operator;
+  const id = operator.pick(operator.members);
+  const { deepCheckMs } = settingsOf(operator);
+  if (operator.voters.length < 3 || operator.replica(id).store.commandVersion < 2) return;
+  await operator.write(id, operator.put('drill/rot'));
+  const valueAt = (): string | undefined => readText(group.nodes.get(id)?.process?.replica?.store.get('drill/rot'));
+  const value = valueAt();
+  const isCompared = deepCheckMs < RECOVERY_MS;
+  operator.replica(id).store.corrupt('drill/rot', { sealed: isCompared && operator.prng.chance(0.5) });
+  if (!isCompared) void operator.begin(id, ({ state }) => state.purge());
+  const writer = operator.pick(operator.voters.filter((other) => other !== id));
+  for (
+    let waitedMs = 0;
+    waitedMs < RECOVERY_MS && (valueAt() !== value || waitedMs < 4 * PROMPT_MS);
+    waitedMs += PROMPT_MS
+  ) {
+    await operator.write(writer, undefined, RECOVERY_MS);
+    await group.pass(PROMPT_MS);
+  }
+  operator.expect(valueAt() === value, `${id} keeps a value that its memory has changed`);
+  await operator.level(RECOVERY_MS);
+  group.crash(id, 'power');
+  group.start(id);
+  await operator.level(RECOVERY_MS);
+  operator.expect(valueAt() === value, `a restart of ${id} brings back the value that its memory had changed`);
+}
+
+/** A follower that has missed the last entries gets them without another write. */
+export async function repeatsLostEntries(operator: Operator): Promise<void> {
+  const { group, leader, followers } = operator;
+  if (followers.length < 2) return;
+  const end = new NetworkFaults(group).filter(operator.pick(followers), 'append');
+  await operator.write(leader);
+  end();
+  await operator.level(PROMPT_MS);
+}
+
+/** A member whose disk fails ends, so that its supervisor starts it again. It does not take its state for damaged. */
+export async function endsWithItsDisk(operator: Operator): Promise<void> {
+  if (operator.voters.length < 3) return;
+  const { group } = operator;
+  const id = operator.pick(operator.voters);
+  const writer = operator.pick(operator.voters.filter((other) => other !== id));
+  const process = group.nodes.get(id)!.process!;
+  const { members, state } = operator.replica(id);
+  await operator.write(writer);
+  const purging = operator.begin(id, () => state.purge());
+  await group.pass(operator.prng.below(40) * group.knobs.syncMs);
+  const faults = [{ failOpens: Infinity }, { failWrites: Infinity }, { failSyncs: Infinity }, { readOnly: true }];
+  Object.assign(process.disk.faults, operator.pick(faults));
+  void purging.then(() => state.purge()).catch(() => undefined); // The member fails with its disk.
+  for (let waitedMs = 0; waitedMs < RECOVERY_MS && !process.dead; waitedMs += PROMPT_MS) {
+    await operator.write(writer, undefined, RECOVERY_MS);
+    await group.pass(PROMPT_MS, () => process.dead);
+  }
+  operator.expect(process.dead, `${id} goes on although its disk fails`);
+  operator.expect(!members.status().diverged, `${id} takes a failure of its disk for a damaged state`);
+  await operator.level(RECOVERY_MS);
+}

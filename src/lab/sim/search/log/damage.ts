@@ -1,0 +1,84 @@
+/** Damages one place in the files of a log at rest, and checks what the tools of `kontiki recover` make of it. */
+import { isSnapshot, segmentIdOf } from '#src/consensus/wal/names.ts';
+import { salvageLog } from '#src/consensus/wal/salvage.ts';
+import { measureSnapshotFile, salvageSnapshotFile } from '#src/consensus/wal/snapshot-file.ts';
+import type { DiskMedium } from '../../disk.ts';
+import { sectorBytes } from '../../inode.ts';
+import type { Prng } from '../../random.ts';
+import { demand, demandEqual, pick } from '../modelled.ts';
+import { isSameBytes, snapshotChunks } from './calls.ts';
+import { DIRECTORY, type LogMachine } from './machine.ts';
+import { describeLog, type LogState } from './model.ts';
+
+const RULE = 'Salvage';
+const BLOCK_HEADER_BYTES = 8;
+
+export interface Damage {
+  name: string;
+  kind: 'a flipped bit' | 'an unreadable sector' | 'a zeroed sector';
+  offset: number;
+  /** The checksums of a snapshot can put it right: one bit, and not in the length of a block. */
+  isMendable: boolean;
+}
+
+export function damage({ names }: DiskMedium, { snapshot }: LogState, prng: Prng): Damage {
+  const all = names.list(DIRECTORY).filter((name) => (names.file(`${DIRECTORY}/${name}`)?.size ?? 0) > 0);
+  const segments = all.filter((name) => segmentIdOf(name) !== undefined);
+  const name =
+    pick([segments.at(-1), pick(segments, prng), all.find(isSnapshot), pick(all, prng)], prng) ?? segments[0]!;
+  const file = names.file(`${DIRECTORY}/${name}`)!;
+  const written = file.read(0, file.size).findLastIndex((byte) => byte !== 0) + 1;
+  const offset = Math.min(
+    file.size - 1,
+    prng.below(pick([16, sectorBytes, written + 1, written + 1, written + 1], prng)),
+  );
+  const kind = pick(['a flipped bit', 'a flipped bit', 'an unreadable sector', 'a zeroed sector'] as const, prng);
+  const sector = offset - (offset % sectorBytes);
+  if (kind === 'a flipped bit') file.flipBit(offset, prng.below(8));
+  else if (kind === 'an unreadable sector') file.lose(offset);
+  else file.overwrite(sector, new Uint8Array(Math.min(sectorBytes, file.size - sector)));
+  const isMendable = kind === 'a flipped bit' && isSnapshot(name) && !isInLength(snapshotChunks(snapshot!), offset);
+  return { name, kind, offset, isMendable };
+}
+
+/** A wrong length is guessed only for blocks of the store's usual size, and for the last one. */
+function isInLength(chunks: readonly Uint8Array[], offset: number): boolean {
+  let start = 0;
+  for (const { length } of chunks.slice(0, -1)) {
+    if (offset >= start && offset < start + BLOCK_HEADER_BYTES / 2) return true;
+    start += BLOCK_HEADER_BYTES + length;
+  }
+  return false;
+}
+
+/** The last copy of a log is salvaged whole if it is sound. With one flipped bit its snapshot still has every byte. */
+export async function checkSalvage(machine: LogMachine, state: LogState, done: Damage | undefined): Promise<void> {
+  const { place, disk } = machine;
+  const names = await disk.list(DIRECTORY);
+  const found = await salvageLog(place, names, { distrustSnapshots: false, lastCopy: true });
+  if (done === undefined || isSnapshot(done.name))
+    demandEqual(RULE, 'the salvaged log', {
+      found: [
+        describeLog({ ...found, snapshot: found.snapshot?.meta }),
+        found.isVoteUncertain,
+        found.isSnapshotDamaged,
+      ],
+      wanted: [describeLog(state), false, done !== undefined && found.isSnapshotDamaged],
+    });
+  if (state.snapshot === undefined) return;
+  demand(found.snapshot?.meta.index === state.snapshot.index, RULE, 'the snapshot is not salvaged');
+  const path = `${DIRECTORY}/${found.snapshot.file}`;
+  const wanted = snapshotChunks(state.snapshot);
+  const isHit = done?.name === found.snapshot.file;
+  if (!isHit) {
+    const { bytes, sha256 } = await measureSnapshotFile(disk, path);
+    demand(bytes === found.snapshot.bytes && sha256 === found.snapshot.sha256, RULE, 'a sound snapshot is mismeasured');
+  }
+  if (isHit && !done.isMendable) return;
+  demand(found.isSnapshotDamaged === isHit, RULE, `the snapshot is called ${isHit ? 'sound' : 'damaged'}`);
+  const blocks = await Array.fromAsync(salvageSnapshotFile(disk, path, found.snapshot));
+  const isRight = blocks.every(({ bytes, isSound }, at) => !isSound || isSameBytes(bytes, wanted[at]!));
+  demand(isRight, RULE, 'a block with wrong bytes is called sound');
+  const soundCount = blocks.filter(({ isSound }) => isSound).length;
+  demand(soundCount >= wanted.length - (isHit ? 1 : 0), RULE, `${soundCount} of ${wanted.length} blocks are salvaged`);
+}

@@ -1,0 +1,97 @@
+/** The machine of the world `log`: a disk that outlives the processes that open the log on it. */
+import { openWal, type WalOptions } from '#src/consensus/wal/wal.ts';
+import { createWorld, type NodeClock } from '../../clock.ts';
+import { createSimDisk, type DiskMedium, type SimDisk } from '../../disk.ts';
+import { HostedStage, type SimHost } from '../../engine.ts';
+import { createSimLog } from '../../log.ts';
+import { createPrng } from '../../random.ts';
+import { demand } from '../modelled.ts';
+
+export const DIRECTORY = 'raft';
+export const CAPACITY_BYTES = 8 * 2 ** 20;
+/** No call of the log takes this long on a disk that answers. */
+const CALL_MS_MAX = 60_000;
+
+/** Undefined: the process died first. */
+export type Ending<T> = { value: T } | { error: unknown } | undefined;
+
+export class LogMachine extends HostedStage {
+  readonly world = createWorld();
+  disk!: SimDisk;
+  /** What the last process has left; undefined while one runs. */
+  medium: DiskMedium | undefined;
+  #clock!: NodeClock;
+  readonly #seed: number;
+  readonly #options: Pick<WalOptions, 'segmentBytes' | 'mark'>;
+  #boots = 0;
+
+  constructor(host: SimHost, { seed, ...options }: { seed: number } & Pick<WalOptions, 'segmentBytes' | 'mark'>) {
+    super(host);
+    this.#seed = seed;
+    this.#options = options;
+    this.boot();
+  }
+
+  protected check(): void {
+    // The checks are those of the steps.
+  }
+
+  /** Starts a process on what the last one has left, with a disk that has no faults. */
+  boot(medium = this.medium): void {
+    this.#boots += 1;
+    const prng = createPrng(this.#seed, `disk/${this.#boots}`);
+    this.#clock = this.world.clock();
+    this.disk = createSimDisk({
+      clock: this.#clock,
+      prng,
+      sha256: this.host.sha256,
+      capacityBytes: CAPACITY_BYTES,
+      onCrash: () => this.crash(prng.chance(0.7) ? 'power' : 'process'),
+      ...(medium && { medium }),
+    });
+    this.medium = undefined;
+  }
+
+  crash(kind: 'power' | 'process'): void {
+    this.medium ??= this.disk.crash(kind);
+    this.#clock.revoke();
+  }
+
+  /** The place of the log, for the tools that only read it. */
+  get place(): Pick<WalOptions, 'disk' | 'log' | 'directory' | 'clusterId' | 'nodeId'> {
+    return { disk: this.disk, log: createSimLog(this.#clock), directory: DIRECTORY, clusterId: 'sim', nodeId: 'n1' };
+  }
+
+  open(options: Partial<WalOptions> = {}): Promise<Ending<Awaited<ReturnType<typeof openWal>>>> {
+    return this.finish(openWal({ ...this.place, ...this.#options, clock: this.#clock, ...options }));
+  }
+
+  /** Lets time pass until the call or the process has ended. */
+  async finish<T>(call: Promise<T>): Promise<Ending<T>> {
+    let ending: Ending<T>;
+    call.then(
+      (value) => (ending = { value }),
+      (error: unknown) => (ending = { error }),
+    );
+    const hasEnded = await this.until(() => ending !== undefined || this.medium !== undefined, CALL_MS_MAX);
+    this.#checkCrashes();
+    demand(hasEnded, 'Liveness', `a call of the log has not ended after ${CALL_MS_MAX} ms`);
+    return ending;
+  }
+
+  /** The same for a call that has no reason to fail. */
+  async value<T>(call: Promise<T>): Promise<T> {
+    const ending = await this.finish(call);
+    if (ending === undefined || 'error' in ending) throw ending?.error ?? new Error('the process has died');
+    return ending.value;
+  }
+
+  async rest(ms: number): Promise<void> {
+    await this.until(() => false, ms);
+    this.#checkCrashes();
+  }
+
+  #checkCrashes(): void {
+    demand(this.violations.length === 0, 'No crash', () => this.violations[0]!.message);
+  }
+}

@@ -1,0 +1,39 @@
+/** The log again, without a disk: what each call means. */
+import type { Entry, HardState, SnapshotMeta } from '#src/consensus/raft/types.ts';
+import type { Recovered } from '#src/consensus/wal/wal.ts';
+
+export type LogState = Pick<Recovered, 'hardState' | 'snapshot' | 'entries'>;
+export type Append = { hardState?: HardState; entries: Entry[] };
+
+export const EMPTY_LOG: LogState = {
+  hardState: { currentTerm: 0, votedFor: undefined, commitIndex: 0 },
+  snapshot: undefined,
+  entries: [],
+};
+
+export const lastIndexOf = ({ entries, snapshot }: LogState): number => entries.at(-1)?.index ?? snapshot?.index ?? 0;
+
+export function afterAppend({ hardState, snapshot, entries }: LogState, append: Append): LogState {
+  const kept = entries.filter(({ index }) => index < (append.entries[0]?.index ?? Infinity));
+  return { hardState: append.hardState ?? hardState, snapshot, entries: [...kept, ...append.entries] };
+}
+
+export function afterSnapshot({ hardState, entries }: LogState, meta: SnapshotMeta): LogState {
+  const matches = entries.some(({ index, term }) => index === meta.index && term === meta.term);
+  return {
+    hardState: { ...hardState, commitIndex: Math.max(hardState.commitIndex, meta.index) },
+    snapshot: meta,
+    entries: matches ? entries.filter(({ index }) => index > meta.index) : [],
+  };
+}
+
+/** Everything but the bytes of the entries. */
+export function describeLog({
+  hardState: { currentTerm, votedFor, commitIndex },
+  snapshot,
+  entries,
+}: LogState): string {
+  const list = entries.map(({ index, term, type, data }) => `${index}/${term}${type[0]}${data.length}`).join(' ');
+  const taken = snapshot && `${snapshot.index}/${snapshot.term} of ${snapshot.configuration.voters.join()}`;
+  return `term ${currentTerm}, vote ${votedFor}, commit ${commitIndex}, snapshot ${taken}, entries [${list}]`;
+}

@@ -1,0 +1,133 @@
+/**
+ * Makes a world of one component and a simple model of it. Such a world runs far more operations a second than whole
+ * replicas do, and knows the exact answer to each. A setup gets one long walk, with a mix of steps of its own (swarm testing).
+ * Read next: store/world.ts, log/world.ts, wire/world.ts.
+ */
+import { messageOf } from '#src/base/fault.ts';
+import { drawKind } from '../engine.ts';
+import { createPrng, type Prng } from '../random.ts';
+import { amount, count, each, fields, mapOf, tagged, type CaseRules, type Rules } from './case-fields.ts';
+import type { Broken, Run, World } from './world.ts';
+
+/** The details of a step follow from its seed and from the state, so every step stays possible when earlier ones are left out. */
+export interface ModelledStep<Kind extends string> {
+  do: Kind | 'heal';
+  seed: number;
+}
+
+export type ModelledSetup<Sizes> = Sizes & {
+  seed: number;
+  /** How often each kind of step is drawn. */
+  weights: Record<string, number>;
+};
+
+export interface Subject<Kind extends string> {
+  /** Returns what happened, in words. `heal` ends all faults and checks everything. Throws when a guarantee is broken. */
+  perform(kind: Kind | 'heal', prng: Prng): Promise<string>;
+  close?(): void;
+}
+
+export interface Modelled<Kind extends string, Sizes> {
+  name: string;
+  marks: readonly string[];
+  /** The usual weight of each kind of step. */
+  weights: Readonly<Record<Kind, number>>;
+  stepsPerWalk: number;
+  drawSizes: (prng: Prng) => Sizes;
+  describe: (sizes: Sizes) => string;
+  open: (setup: ModelledSetup<Sizes>, mark: (name: string) => void) => Subject<Kind>;
+}
+
+export class BrokenGuarantee extends Error {
+  readonly rule: string;
+
+  constructor(rule: string, message: string) {
+    super(message);
+    this.rule = rule;
+  }
+}
+
+export function demand(holds: boolean, rule: string, message: string | (() => string)): asserts holds {
+  if (!holds) throw new BrokenGuarantee(rule, typeof message === 'string' ? message : message());
+}
+
+const SHOWN_CHARS = 300;
+
+/** Compares as JSON, so the order of fields counts. */
+export function demandEqual(rule: string, what: string, { found, wanted }: { found: unknown; wanted: unknown }): void {
+  const is = JSON.stringify(found) ?? 'nothing';
+  const should = JSON.stringify(wanted) ?? 'nothing';
+  demand(is === should, rule, () => `${what} is ${is.slice(0, SHOWN_CHARS)}, not ${should.slice(0, SHOWN_CHARS)}`);
+}
+
+export const pick = <T>(values: readonly T[], prng: Prng): T => values[prng.below(values.length)]!;
+
+export function modelledWorld<Kind extends string, Sizes>(
+  modelled: Modelled<Kind, Sizes>,
+): World<ModelledSetup<Sizes>, ModelledStep<Kind>> {
+  const { name, marks, weights, stepsPerWalk, drawSizes, describe, open } = modelled;
+  const drawWeights = (prng: Prng): Record<string, number> =>
+    Object.fromEntries(
+      Object.entries<number>(weights).map(([kind, usual]) => [kind, usual * pick([0, 1, 1, 4], prng)]),
+    );
+  return {
+    name,
+    marks,
+    stepsPerSetup: 1,
+    drawSetup: (prng) => ({ seed: prng.uint32(), weights: drawWeights(prng), ...drawSizes(prng) }),
+    describe,
+    begin: (setup, mark) => new ModelledRun(open(setup, mark), setup.weights, stepsPerWalk),
+  };
+}
+
+/** The fields of a saved case of such a world. */
+export const modelledCases = (weights: object, sizes: Rules): CaseRules => ({
+  setup: fields({ seed: count, weights: mapOf(amount), ...sizes }),
+  step: () => tagged('do', each([...Object.keys(weights), 'heal'], { seed: count })),
+});
+
+class ModelledRun<Kind extends string> implements Run<ModelledStep<Kind>> {
+  broken: Broken | undefined;
+  readonly #subject: Subject<Kind>;
+  readonly #weights: Record<string, number>;
+  readonly #stepsPerWalk: number;
+  #outcome = '';
+
+  constructor(subject: Subject<Kind>, weights: Record<string, number>, stepsPerWalk: number) {
+    this.#subject = subject;
+    this.#weights = weights;
+    this.#stepsPerWalk = stepsPerWalk;
+  }
+
+  *walk(prng: Prng): Generator<ModelledStep<Kind>, void, void> {
+    const isEmpty = Object.values(this.#weights).every((weight) => weight === 0);
+    for (let left = isEmpty ? 0 : this.#stepsPerWalk; left > 0; left -= 1)
+      yield { do: drawKind(prng, this.#weights) as Kind, seed: prng.uint32() };
+    yield { do: 'heal', seed: prng.uint32() };
+  }
+
+  async take(step: ModelledStep<Kind>): Promise<boolean> {
+    try {
+      this.#outcome = await this.#subject.perform(step.do, createPrng(step.seed));
+    } catch (error) {
+      this.#outcome = 'fails';
+      this.broken =
+        error instanceof BrokenGuarantee
+          ? { rule: error.rule, message: error.message }
+          : { rule: 'No crash', message: (error instanceof Error && error.stack) || messageOf(error) };
+    }
+    return true;
+  }
+
+  situation(): undefined {
+    return undefined;
+  }
+
+  tell(step: ModelledStep<Kind>): string {
+    return `${step.do}: ${this.#outcome}`;
+  }
+
+  close(): void {
+    this.#subject.close?.();
+  }
+}

@@ -1,0 +1,47 @@
+/** Encodes a batch on the way of a real proposal, and checks what the leader would check of it. */
+import type { BatchItem, CommandVersion, Transaction } from '#src/base/store/command.ts';
+import type { Arena } from '#src/consensus/store/bytes.ts';
+import {
+  assembleItem,
+  checkItem,
+  checkTransactions,
+  encodeTransactions,
+  joinItems,
+  versionNeeded,
+} from '#src/consensus/store/codec.ts';
+import { demand, demandEqual } from '../modelled.ts';
+
+const RULE = 'Encoding';
+
+const usesLeases = ({ conditions, operations }: Transaction): boolean =>
+  [...conditions, ...operations].some((part) => 'lease' in part);
+
+function throws(act: () => void): boolean {
+  try {
+    act();
+    return false;
+  } catch {
+    // The leader refuses a proposal for any error of its check.
+    return true;
+  }
+}
+
+export function encodeBatch(items: readonly BatchItem[], arena: Arena): Uint8Array {
+  const versionOf = (transactions: Transaction[]): CommandVersion => (transactions.some(usesLeases) ? 2 : 1);
+  const encoded = items.map(({ session, sequence, transactions }) => {
+    const version = versionOf(transactions);
+    demandEqual(RULE, 'the version of a proposal', { found: versionNeeded(transactions), wanted: version });
+    const bodies = transactions.map((one) => encodeTransactions([one], arena));
+    if (version === 1)
+      demandEqual(RULE, 'the number of operations', {
+        found: bodies.map((body) => checkTransactions(body, 1)),
+        wanted: transactions.map(({ operations }) => operations.length),
+      });
+    const item = assembleItem({ session, sequence, count: transactions.length, bodies });
+    checkItem(item, version);
+    demand(version === 1 || throws(() => checkItem(item, 1)), RULE, 'a proposal with leases passes as version 1');
+    demand(sequence % 8 > 0 || throws(() => checkItem(item.subarray(0, -1), version)), RULE, 'a cut proposal passes');
+    return item;
+  });
+  return joinItems(encoded, versionOf(items.flatMap(({ transactions }) => transactions)));
+}

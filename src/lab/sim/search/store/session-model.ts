@@ -1,0 +1,39 @@
+/** The sessions of proposers again, as simple as they can be. */
+import type { Outcome } from '#src/base/store/command.ts';
+import { SESSION_WINDOW_SEQUENCES, SESSIONS_MAX } from '#src/consensus/store/sessions.ts';
+
+export class SessionModel {
+  readonly #sessions = new Map<string, { usedAt: number; newest: number; outcomes: Map<number, Outcome> }>();
+
+  get size(): number {
+    return this.#sessions.size;
+  }
+
+  /** The highest sequence that the session has executed. */
+  newestOf(id: string): number {
+    return this.#sessions.get(id)?.newest ?? 0;
+  }
+
+  open(id: string, index: number): void {
+    const known = this.#sessions.get(id);
+    if (known === undefined && this.#sessions.size === SESSIONS_MAX) {
+      const [oldest] = [...this.#sessions].reduce((a, b) => (b[1].usedAt < a[1].usedAt ? b : a));
+      this.#sessions.delete(oldest);
+    }
+    this.#sessions.set(id, { newest: 0, outcomes: new Map(), ...known, usedAt: index });
+  }
+
+  /** Undefined: the sequence has yet to be executed. */
+  outcomeOf(id: string, sequence: number): Outcome | undefined {
+    const session = this.#sessions.get(id);
+    if (session === undefined || sequence <= session.newest - SESSION_WINDOW_SEQUENCES) return { type: 'unknown' };
+    return session.outcomes.get(sequence);
+  }
+
+  record({ session: id, sequence }: { session: string; sequence: number }, outcome: Outcome, index: number): void {
+    const session = this.#sessions.get(id)!;
+    session.usedAt = index;
+    session.newest = Math.max(session.newest, sequence);
+    session.outcomes.set(sequence, outcome);
+  }
+}

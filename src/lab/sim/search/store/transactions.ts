@@ -1,0 +1,104 @@
+/** Draws the keys, ranges and transactions of the world `store`. */
+import { SEALED_KEY, type Condition, type Operation, type Transaction } from '#src/base/store/command.ts';
+import { LEASE_ID_LENGTH_MAX, LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN } from '#src/consensus/store/leases.ts';
+import type { Prng } from '../../random.ts';
+import { pick } from '../modelled.ts';
+import type { Model } from './model.ts';
+
+export interface StoreSizes {
+  /** With 1 every write goes to one hot key. */
+  keys: number;
+  valueBytesMax: number;
+}
+
+export interface KeyRange {
+  from: string;
+  to: string;
+}
+
+/** The last of them is seldom written, so its watches outlive compactions. */
+export const KINDS = ['/registry/core/pods/', '/registry/apps/sets/', '/registry/core/quiet/'] as const;
+export const ALL_KEYS: KeyRange = { from: '', to: '\uffff' };
+export const COUNTERS = ['a', 'b', 'zähler'];
+const LEASES = ['l1', 'l2', 'l3'];
+const encoder = new TextEncoder();
+
+export const rangeOfKind = (prefix: string): KeyRange => ({ from: prefix, to: `${prefix.slice(0, -1)}0` });
+
+export class TransactionDraw {
+  readonly #sizes: StoreSizes;
+  readonly #model: Model;
+  readonly #prng: Prng;
+
+  constructor(sizes: StoreSizes, model: Model, prng: Prng) {
+    this.#sizes = sizes;
+    this.#model = model;
+    this.#prng = prng;
+  }
+
+  key(): string {
+    const prng = this.#prng;
+    const number = prng.below(this.#sizes.keys);
+    if (prng.chance(0.02)) return pick([`${KINDS[2]}a`, 'of no kind', '/größe/€', SEALED_KEY], prng);
+    return `${KINDS[number % 2]}${number}`;
+  }
+
+  range(): KeyRange {
+    const prng = this.#prng;
+    const [from = '', to = ''] = [this.key(), this.key()].sort();
+    return pick([ALL_KEYS, rangeOfKind(pick(KINDS, prng)), { from, to }, { from, to: `${from}\0` }], prng);
+  }
+
+  /** `hasLeases`: the command version allows them. */
+  transaction({ hasLeases, term }: { hasLeases: boolean; term: number }): Transaction {
+    const prng = this.#prng;
+    return {
+      conditions: Array.from({ length: pick([0, 0, 1, 2], prng) }, () => this.#condition(hasLeases, term)),
+      operations: Array.from({ length: pick([0, 1, 1, 2, 3, 6], prng) }, () => this.#operation(hasLeases)),
+    };
+  }
+
+  put(): Operation & { type: 'put' } {
+    const prng = this.#prng;
+    const head = encoder.encode(prng.chance(0.1) ? '' : `${prng.below(1000)}|`);
+    const tail = new Uint8Array(prng.below(this.#sizes.valueBytesMax + 1)).fill(97 + prng.below(26));
+    return { type: 'put', key: this.key(), head, tail };
+  }
+
+  #condition(hasLeases: boolean, term: number): Condition {
+    const prng = this.#prng;
+    const key = this.key();
+    const lease = pick(LEASES, prng);
+    const error = prng.chance(0.2) ? 1 : 0;
+    const conditions: Condition[] = [
+      { type: 'modRevision', key, revision: (this.#model.valueAt(key)?.modRevision ?? 0) + error },
+      { type: 'exists', key },
+      { type: 'absent', key },
+      { type: 'entryTerm', term: term + error },
+      { type: 'leaseRenewed', lease, index: (this.#model.leases.get(lease)?.renewedAt ?? 0) + error },
+    ];
+    return pick(hasLeases ? conditions : conditions.slice(0, -1), prng);
+  }
+
+  #operation(hasLeases: boolean): Operation {
+    const prng = this.#prng;
+    const dice = prng.below(hasLeases ? 16 : 10);
+    const lease = pick(LEASES, prng);
+    if (dice < 5) return this.put();
+    if (dice < 7) return { type: 'delete', key: this.key() };
+    if (dice < 8) return { type: 'deleteRange', ...this.range(), limit: pick([0, 1, 2, 3, 3, 700], prng) };
+    if (dice < 10) {
+      const scale = pick([1, 1, 1, 2 ** 33], prng);
+      return { type: 'addBounded', key: pick(COUNTERS, prng), delta: (prng.below(7) - 3) * scale, max: 5 * scale };
+    }
+    if (dice < 12) return { ...this.put(), lease };
+    if (dice < 13) return { type: 'keepAlive', lease };
+    if (dice < 14) return { type: 'revokeLease', lease };
+    if (prng.chance(0.8)) return { type: 'grantLease', lease, ttlMs: pick([LEASE_TTL_MS_MIN, LEASE_TTL_MS_MAX], prng) };
+    return {
+      type: 'grantLease',
+      lease: pick([lease, '', 'l'.repeat(LEASE_ID_LENGTH_MAX + 1)], prng),
+      ttlMs: pick([LEASE_TTL_MS_MIN - 1, LEASE_TTL_MS_MIN, LEASE_TTL_MS_MAX + 1], prng),
+    };
+  }
+}

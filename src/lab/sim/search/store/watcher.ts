@@ -1,0 +1,118 @@
+/** A reader of one watch in the world `store`, which knows from the model what it must get. It may be as slow as it likes. */
+import { isFault, messageOf } from '#src/base/fault.ts';
+import type { StoreEvent } from '#src/base/store/command.ts';
+import type { StoreWatch } from '#src/base/store/view.ts';
+import type { Store } from '#src/consensus/store/store.ts';
+import { eventBytes } from '#src/consensus/store/version.ts';
+import { demand } from '../modelled.ts';
+import type { Model, ModelEvent } from './model.ts';
+import { textOf } from './reads.ts';
+import type { KeyRange } from './transactions.ts';
+
+const RULE = 'Watches';
+const EVENT_OVERHEAD_BYTES = eventBytes({ key: '', value: { bytes: [] } } as unknown as StoreEvent);
+
+export const bytesOf = (events: readonly ModelEvent[]): number =>
+  events.reduce((sum, { key, text }) => sum + key.length + text.length + EVENT_OVERHEAD_BYTES, 0);
+
+/** The events of a range above `after`, up to `through`. */
+export const eventsIn = (model: Model, { from, to }: KeyRange, after: number, through = model.revision): ModelEvent[] =>
+  model.events.slice(after, through).filter(({ key }) => key >= from && key < to);
+
+type Answer = { events: StoreEvent[] | undefined } | { error: unknown };
+
+export class Watcher {
+  isEnded = false;
+  readonly store: Store;
+  readonly #model: Model;
+  readonly #options: Parameters<Store['watch']>[0];
+  readonly #watch: StoreWatch;
+  /** Every event up to this revision has been read. */
+  #through: number;
+  #isWaiting = false;
+  #isCancelled = false;
+  #answer: Answer | undefined;
+  /** The store's state was replaced by one that it does not continue. */
+  #isDoubted = false;
+
+  constructor(store: Store, model: Model, options: Parameters<Store['watch']>[0]) {
+    this.store = store;
+    this.#model = model;
+    this.#options = options;
+    this.#watch = store.watch(options);
+    this.#through = options.afterRevision;
+  }
+
+  read(): void {
+    if (this.#isWaiting) return;
+    this.#isWaiting = true;
+    this.#watch.next().then(
+      (events) => (this.#answer = { events }),
+      (error: unknown) => (this.#answer = { error }),
+    );
+  }
+
+  cancel(): void {
+    this.read();
+    this.#isCancelled = true;
+    this.#watch.cancel();
+  }
+
+  doubt(): void {
+    this.#isDoubted = true;
+    this.read();
+  }
+
+  /** Call it when the promises of a step have settled. */
+  check(): void {
+    const answer = this.#answer;
+    this.#answer = undefined;
+    if (answer !== undefined) {
+      this.#isWaiting = false;
+      if ('error' in answer) this.#failed(answer.error);
+      else if (answer.events !== undefined) this.#take(answer.events);
+      else demand(this.#isCancelled, RULE, 'a watch ends without a reason');
+    }
+    if (this.#isCancelled || this.#isDoubted) {
+      demand(!this.#isWaiting, RULE, 'the reader of a watch that has ended still waits');
+      this.isEnded = true;
+    }
+    const claimed = this.#isWaiting ? this.store.revision : this.#watch.progress();
+    const [missed] = eventsIn(this.#model, this.#options, this.#through, claimed);
+    demand(missed === undefined, RULE, `a watch has come to revision ${claimed} without that of ${missed?.revision}`);
+    if (this.#isWaiting) demand(this.#watch.progress() === claimed, RULE, `a waiting watch is behind ${claimed}`);
+  }
+
+  #take(events: readonly StoreEvent[]): void {
+    demand(events.length > 0, RULE, 'a watch delivers no event');
+    const last = events.at(-1)!.revision;
+    let end = last;
+    while (end < this.#model.revision && !this.#model.ends.has(end)) end += 1;
+    const wanted = eventsIn(this.#model, this.#options, this.#through, end);
+    const isSame = ({ type, key, revision, text, previous }: ModelEvent, event: StoreEvent): boolean =>
+      event.type === type &&
+      event.key === key &&
+      event.revision === revision &&
+      textOf(event.value) === text &&
+      (event.previous && textOf(event.previous)) === previous;
+    demand(
+      wanted.length === events.length && wanted.every((one, at) => isSame(one, events[at]!)),
+      RULE,
+      () =>
+        `after revision ${this.#through} a watch gets ${revisionsOf(events)}, not the events ${revisionsOf(wanted)}`,
+    );
+    this.#through = last;
+  }
+
+  #failed(error: unknown): void {
+    this.isEnded = true;
+    const { revision, compactedRevision } = this.store;
+    const unread = eventsIn(this.#model, this.#options, this.#through, revision);
+    const isJustified = isFault(error, 'STORE_COMPACTED')
+      ? this.#isDoubted || this.#watch.progress() < compactedRevision
+      : isFault(error, 'STORE_WATCH_OVERFLOW') && bytesOf(unread) > this.#options.queueBytesMax;
+    demand(isJustified, RULE, `a watch fails without need: ${messageOf(error)}`);
+  }
+}
+
+const revisionsOf = (events: readonly { revision: number }[]): string => events.map(({ revision }) => revision).join();

@@ -1,0 +1,93 @@
+/** The processes of the world `wire`: real wires on the simulated connections of the tier `nodes`. */
+import type { Authority, Crypto } from '#src/base/ports/crypto.ts';
+import type { LinkIdentity, Transport } from '#src/base/ports/transport.ts';
+import { createWire, type Wire, type WireOptions } from '#src/consensus/wire/wire.ts';
+import { createWorld, type NodeClock } from '../../clock.ts';
+import { createSimCrypto } from '../../crypto.ts';
+import { HostedStage, type SimHost } from '../../engine.ts';
+import { createSimLog } from '../../log.ts';
+import { createPrng, createSimRandom, type Prng } from '../../random.ts';
+import { createSimNetwork, type SimNetwork } from '../../transport.ts';
+
+export const CLUSTER_ID = 'sim';
+export const PORT = 7000;
+const WALL_OFFSET_MS_MAX = 5000;
+
+export const addressOf = (machine: string): string => `${machine}:${PORT}`;
+
+export interface WireProcess {
+  readonly machine: string;
+  readonly wire: Wire;
+  readonly clock: NodeClock;
+}
+
+export class WireNodes extends HostedStage {
+  readonly world = createWorld();
+  readonly network: SimNetwork;
+  readonly #prng: Prng;
+  readonly #crypto: Crypto;
+  #authority: Promise<Authority> | undefined;
+  #starts = 0;
+
+  constructor(host: SimHost, seed: number) {
+    super(host);
+    this.#prng = createPrng(seed);
+    this.network = createSimNetwork({ world: this.world, prng: this.#prng.fork('network') });
+    this.#crypto = createSimCrypto({ clock: this.world.clock(), prng: this.#prng.fork('crypto') });
+  }
+
+  protected check(): void {
+    // The callers check what they get.
+  }
+
+  async identityOf(commonName: string, organizations: string[] = []): Promise<LinkIdentity> {
+    const crypto = this.#crypto;
+    const authority = await (this.#authority ??= crypto.createAuthority({ commonName: 'peers', validityDays: 9 }));
+    const { publicKeyPem, privateKeyPem } = await crypto.generateKeyPair();
+    const spec = { publicKeyPem, commonName, organizations, validityDays: 9 };
+    const certificatePem = await crypto.issueCertificate(authority, { ...spec, usages: ['server', 'client'] });
+    return { certificatePem, privateKeyPem, authorityPem: authority.certificatePem };
+  }
+
+  /** The ports of a new process on this machine. */
+  boot(machine: string): { clock: NodeClock; transport: Transport; log: WireOptions['log']; incarnation: string } {
+    this.#starts += 1;
+    const clock = this.world.clock({ wallOffsetMs: this.#prng.below(WALL_OFFSET_MS_MAX) });
+    const transport = this.network.of(machine, clock, machine);
+    return { clock, transport, log: createSimLog(clock), incarnation: `start-${this.#starts}` };
+  }
+
+  /** By default the node has the name of its machine. */
+  async start(machine: string, options: Partial<WireOptions> = {}): Promise<WireProcess> {
+    const ports = this.boot(machine);
+    const { self = machine } = options;
+    const wire = await createWire({
+      ...ports,
+      random: createSimRandom(this.#prng.fork(ports.incarnation)),
+      self,
+      clusterId: CLUSTER_ID,
+      version: 'sim',
+      boots: this.#starts,
+      runs: [ports.incarnation],
+      identity: await this.identityOf(self),
+      listen: { host: machine, port: PORT },
+      ...options,
+    });
+    return { machine, wire, clock: ports.clock };
+  }
+
+  crash({ machine, clock }: WireProcess, kind: 'power' | 'process'): void {
+    this.network.crash(machine, kind);
+    clock.revoke();
+  }
+
+  /** For checks inside callbacks, which must not throw into the wire. */
+  expect(holds: boolean, message: string): void {
+    if (!holds) this.report({ kind: 'answer', message });
+  }
+
+  /** Lets time pass, until a check has failed at the latest. */
+  async rest(ms: number): Promise<void> {
+    await this.until(() => this.violations.length > 0, ms);
+  }
+}

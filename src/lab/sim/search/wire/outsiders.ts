@@ -1,0 +1,111 @@
+/** Processes with a valid certificate that are not servers of this cluster. Each gets what is open to its kind, and nothing else. */
+import { isFault } from '#src/base/fault.ts';
+import { AGENT_ORGANIZATION } from '#src/consensus/wire/agent-links.ts';
+import { CLIENT_ORGANIZATION, connectClient } from '#src/consensus/wire/client-links.ts';
+import type { WireOptions } from '#src/consensus/wire/wire.ts';
+import type { Prng } from '../../random.ts';
+import { demand, demandEqual, pick } from '../modelled.ts';
+import { addressOf, CLUSTER_ID, type WireNodes, type WireProcess } from './nodes.ts';
+import { STREAM_METHOD } from './streams.ts';
+import { CHANNEL, METHOD, ROUND_TRIP_MS_MAX } from './traffic.ts';
+
+const RULE = 'Admission';
+export const REMOVED = 'removed';
+const AGENT_METHOD = 'agent.report';
+const AGENT_STREAM = 'kubelet.dial';
+const CLIENT_METHOD = 'client.ask';
+const timeoutMs = ROUND_TRIP_MS_MAX;
+
+export function serveOutsiders({ wire }: WireProcess): void {
+  wire.onRequest(AGENT_METHOD, (from) => Promise.resolve(`hello ${from}`));
+  wire.onClientRequest(CLIENT_METHOD, (from) => Promise.resolve(`hello ${from}`));
+  wire.onStream(`${AGENT_STREAM}.for-agent`, (_from, _header, stream) => Promise.resolve(stream.end()));
+}
+
+/** The answers to some calls: a text, `opened` for a stream, or the code of a fault. */
+async function answersTo(nodes: WireNodes, calls: Promise<unknown>[]): Promise<string[]> {
+  const answers: string[] = [];
+  for (const [at, call] of calls.entries())
+    call.then(
+      (value) => (answers[at] = typeof value === 'string' ? value : 'opened'),
+      (error: unknown) => (answers[at] = isFault(error) ? error.code : String(error)),
+    );
+  await nodes.rest(2 * timeoutMs);
+  return answers;
+}
+
+/** Starts a node on a machine of its own, which dials the server and sends it a message that the server must not get. */
+async function visit(nodes: WireNodes, server: string, options: Partial<WireOptions>): Promise<WireProcess> {
+  const visitor = await nodes.start('outside', options);
+  visitor.wire.setAddress(server, addressOf(server));
+  visitor.wire.reachOut(true);
+  await nodes.rest(timeoutMs);
+  visitor.wire.send(server, CHANNEL, { number: 0, from: 'an outsider', bytes: new Uint8Array() });
+  return visitor;
+}
+
+export async function checkStranger(nodes: WireNodes, [server, other]: readonly string[], prng: Prng): Promise<string> {
+  const strangers: Record<string, Partial<WireOptions>> = {
+    'a node of another cluster': { self: 'stranger', clusterId: 'other' },
+    'a node with the certificate of another': { self: 'stranger', identity: await nodes.identityOf('somebody') },
+    'a removed member': { self: REMOVED },
+    'a second process of a member': { self: other! },
+  };
+  const who = pick(Object.keys(strangers), prng);
+  const visitor = await visit(nodes, server!, strangers[who]!);
+  const { wire } = visitor;
+  const calls = [
+    wire.request(server!, AGENT_METHOD, 0, { timeoutMs }),
+    wire.openStream(server!, `${AGENT_STREAM}.for-agent`, 0),
+  ];
+  const answers = await answersTo(nodes, calls);
+  nodes.crash(visitor, 'process');
+  const isRefused = answers.filter((answer) => answer === 'WIRE_UNREACHABLE' || answer === 'WIRE_LOST').length === 2;
+  demand(isRefused, RULE, `${who} gets ${answers.join(' and ')}`);
+  return `${who} is refused`;
+}
+
+export async function checkAgent(nodes: WireNodes, { wire: { self: server }, wire: own }: WireProcess): Promise<void> {
+  const visitor = await visit(nodes, server, {
+    self: 'agent',
+    identity: await nodes.identityOf('agent', [AGENT_ORGANIZATION]),
+  });
+  const { wire } = visitor;
+  const found = await answersTo(nodes, [
+    wire.request(server, AGENT_METHOD, 0, { timeoutMs }),
+    wire.request(server, METHOD, 0, { timeoutMs }),
+    wire.openStream(server, AGENT_STREAM, 0),
+    wire.openStream(server, STREAM_METHOD, 0),
+  ]);
+  demandEqual(RULE, 'what an agent gets', { found, wanted: ['hello agent', 'WIRE_REFUSED', 'opened', 'WIRE_REFUSED'] });
+  const stateOf = (): unknown => own.states().find(({ name }) => name === 'agent')?.isAgent;
+  demand(stateOf() === true, RULE, 'an agent is taken for a server');
+  nodes.crash(visitor, 'process');
+  await nodes.rest(timeoutMs);
+}
+
+/** `withdraw` makes the server refuse all clients' certificates, or accept them again. */
+export async function checkClient(
+  nodes: WireNodes,
+  server: string,
+  { prng, withdraw }: { prng: Prng; withdraw: (isWithdrawn: boolean) => void },
+): Promise<void> {
+  const flaw = pick(['none', 'none', 'cluster', 'name', 'withdrawn'], prng);
+  withdraw(flaw === 'withdrawn');
+  const connecting = connectClient({
+    ...nodes.boot('outside'),
+    identity: await nodes.identityOf('client', [CLIENT_ORGANIZATION]),
+    clusterId: flaw === 'cluster' ? 'other' : CLUSTER_ID,
+    name: flaw === 'name' ? 'somebody' : 'client',
+    address: addressOf(server),
+    node: server,
+  });
+  const client = await nodes.settled('the connection of a client', connecting, timeoutMs);
+  const found = await answersTo(
+    nodes,
+    [CLIENT_METHOD, METHOD].map((method) => client.request(method, 0, timeoutMs)),
+  );
+  const wanted = flaw === 'none' ? ['hello client', 'WIRE_NO_METHOD'] : ['WIRE_LOST', 'WIRE_LOST'];
+  demandEqual(RULE, `what a client gets whose flaw is ${flaw}`, { found, wanted });
+  client.close();
+}

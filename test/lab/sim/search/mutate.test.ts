@@ -1,0 +1,64 @@
+/** The script that judges the search (test/scripts/mutate.ts), and mistakes that the search once could not see. */
+import test from 'ava';
+import { judge, sourceOf } from '#test/scripts/mutate/judge.ts';
+import { edited, mistakesIn, shuffled, type Mistake } from '#test/scripts/mutate/mistakes.ts';
+import { filesIn, OUTSIDE } from '#test/scripts/mutate/scope.ts';
+import { isLong } from '../seeds.ts';
+
+const SOURCE = `export function f(a: number, b: number): void {
+  assert(a > 0, 'positive');
+  if (a < b && isOpen()) return;
+  if (b === 1) log.info('one');
+  save(a);
+}
+`;
+
+test('a file gives dropped conditions, flipped comparisons and skipped calls, but none in assertions or log lines', (t) => {
+  const lines = mistakesIn('f.ts', SOURCE).map((one) => edited(SOURCE, one).split('\n')[one.line - 1]!.trim());
+  t.deepEqual(lines.toSorted(), [
+    ';',
+    'if (a < b && true) return;',
+    'if (a >= b && isOpen()) return;',
+    'if (true && isOpen()) return;',
+  ]);
+});
+
+test('a sample follows from its seed, and stays the same when lines are added elsewhere', (t) => {
+  const sample = (source: string, seed: number): string[] =>
+    shuffled(mistakesIn('f.ts', source), seed).map(({ id }) => id);
+  t.deepEqual(sample(`const added = 1;\n${SOURCE}`, 1), sample(SOURCE, 1));
+  t.notDeepEqual(sample(SOURCE, 2), sample(SOURCE, 1));
+});
+
+test('every file that is listed as outside exists', (t) => {
+  const files = filesIn(['src/consensus', 'src/volumes']);
+  t.deepEqual(
+    Object.keys(OUTSIDE).filter((file) => !files.includes(file)),
+    [],
+  );
+});
+
+function replacing(name: string, file: string, [before, text]: [string, string]): Mistake {
+  const start = sourceOf(file).indexOf(before);
+  if (start < 0) throw new Error(`${file} no longer contains ${before}`);
+  return { id: `${file}#${name}`, file, line: 0, kind: 'drop-condition', start, end: start + before.length, text };
+}
+
+const keptCounter = (): Mistake =>
+  replacing('kept-counter', 'src/consensus/store/transaction.ts', ['(this.#counters ?? []).reverse()', '[]']);
+const lostLink = (): Mistake =>
+  replacing('lost-link', 'src/consensus/replica/writes/writes.ts', [
+    'CERTAIN_REFUSALS = new Set([',
+    "CERTAIN_REFUSALS = new Set(['WIRE_LOST', ",
+  ]);
+
+const UNSEEN = [
+  { world: 'store', what: 'a counter that a failed transaction keeps', mistake: keptCounter, rule: 'Transactions' },
+  { world: 'replicas', what: 'a counter that a failed transaction keeps', mistake: keptCounter, rule: 'transactions' },
+  { world: 'replicas', what: 'a write that is refused although its link was lost', mistake: lostLink, rule: 'answer' },
+];
+for (const { world, what, mistake, rule } of isLong ? UNSEEN : UNSEEN.slice(0, 1))
+  test.serial(`the world ${world} finds ${what}`, (t) => {
+    const { outcome, how = '' } = judge(mistake(), [world], { seed: 1, seconds: 60 });
+    t.deepEqual([outcome, how.split(':')[0]], ['found', rule]);
+  });
