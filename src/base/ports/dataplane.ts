@@ -243,4 +243,5 @@ export const DATAPLANE_FAILURES = [
   'acquire DATAPLANE_RELEASED',
   'attachPod DATAPLANE_NAMESPACE',
   'applyServices DATAPLANE_COMMAND',
+  'cross DATAPLANE_ATTACH',
 ] as const;

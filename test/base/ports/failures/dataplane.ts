@@ -22,6 +22,7 @@ export const dataplaneFailures: PortFailures<Failure> = {
     'acquire DATAPLANE_LOCK': OF_KERNEL,
     'acquire DATAPLANE_RELEASED': { gap: 'it needs two data planes in a network namespace' },
     'attachPod DATAPLANE_NAMESPACE': { gap: 'it needs a data plane in a network namespace' },
+    'cross DATAPLANE_ATTACH': OF_KERNEL,
     'applyServices DATAPLANE_COMMAND': { shownIn: 'test/base/ports/dataplane.test.ts' },
   },
   simulated: {
@@ -29,6 +30,7 @@ export const dataplaneFailures: PortFailures<Failure> = {
     'acquire DATAPLANE_LOCK': simulated('acquire DATAPLANE_LOCK', (one) => one.acquire()),
     'acquire DATAPLANE_RELEASED': simulated('acquire DATAPLANE_RELEASED', (one) => one.acquire()),
     'attachPod DATAPLANE_NAMESPACE': simulated('attachPod DATAPLANE_NAMESPACE', (one) => one.attachPod({} as never)),
+    'cross DATAPLANE_ATTACH': { gap: 'the simulated data plane has no `cross`' },
     'applyServices DATAPLANE_COMMAND': simulated('applyServices DATAPLANE_COMMAND', (one) => one.applyServices([])),
   },
 };
