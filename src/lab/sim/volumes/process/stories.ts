@@ -26,7 +26,7 @@ const SCRUBBED_MS = 1_000_000;
 const holdersOf = (sim: Sim, { id }: Claim): SimNode[] => sim.record(id)!.copies.map(({ node }) => sim.node(node));
 
 /** Moves the Pod, which then writes and flushes. Without a node, the Pod ends. */
-async function runOn(sim: Sim, claim: Claim, node: SimNode | undefined): Promise<void> {
+export async function runOn(sim: Sim, claim: Claim, node: SimNode | undefined): Promise<void> {
   claim.wantedOn = node?.name;
   const isMoved = (): boolean => (node === undefined ? claim.isSettled : claim.pod?.device.bytes === claim.bytes);
   await until(sim, () => (isMoved() ? undefined : `${claim.id} is not mounted on ${node?.name ?? 'no node'}`));

@@ -1,0 +1,205 @@
+/** Faults that the search has found in the volume process, each as its shortest story on the simulated machines. */
+import test from 'ava';
+import { createSimHost } from '#src/cli/sim/event-loop.ts';
+import { create, takeSnapshot } from '#src/lab/sim/volumes/process/actions.ts';
+import { refused } from '#src/lab/sim/volumes/process/bad-requests.ts';
+import { copyFolder, settle, until } from '#src/lab/sim/volumes/process/checks.ts';
+import type { Claim, Sim } from '#src/lab/sim/volumes/process/claim.ts';
+import { SimCluster } from '#src/lab/sim/volumes/process/cluster.ts';
+import { PAGE_BYTES } from '#src/lab/sim/volumes/process/files.ts';
+import { pagesOf, valueIn } from '#src/lab/sim/volumes/process/ledger.ts';
+import type { SimNode } from '#src/lab/sim/volumes/process/node.ts';
+import { REGION_PAGES } from '#src/lab/sim/volumes/process/pod.ts';
+import type { ProcessSetup } from '#src/lab/sim/volumes/process/setup.ts';
+import { runOn, tell } from '#src/lab/sim/volumes/process/stories.ts';
+
+const SETUP: ProcessSetup = { kind: 'process', seed: 1, nodes: 2, agents: 0, copies: 2, regions: 2, load: 'idle', hasFixedPorts: true, faults: [], actions: [] };
+
+interface Scene {
+  sim: Sim;
+  claim: Claim;
+  /** Both have a copy. The Pod runs on n1. */
+  n1: SimNode;
+  n2: SimNode;
+}
+
+/** The story begins with an idle Pod, and afterwards all must come in order again. */
+function story(title: string, play: (scene: Scene) => Promise<void>, agents = 0): void {
+  test.serial(title, async (t) => {
+    const host = createSimHost();
+    t.teardown(() => host.close());
+    const sim = new SimCluster<Claim>(host, { ...SETUP, agents });
+    const run = async (): Promise<void> => {
+      const claim = await create(sim);
+      const [n1, n2] = sim.nodes as [SimNode, SimNode];
+      await runOn(sim, claim, n1);
+      await settle(sim);
+      await sim.sleep(15_000);
+      sim.isCalm = false;
+      await play({ sim, claim, n1, n2 });
+      await settle(sim);
+    };
+    await sim.play(() => sim.settled('the story', sim.sleep(0).then(run), 3_600_000));
+    t.deepEqual(sim.violations, []);
+  });
+}
+
+/** Resolves in the first 0.1 ms in which this holds. */
+async function moment(sim: Sim, holds: () => boolean): Promise<void> {
+  while (!holds()) await sim.sleep(0.1);
+}
+
+function reboot(node: SimNode): void {
+  node.losePower(1);
+  node.start();
+}
+
+function upgrade(node: SimNode): void {
+  node.stop();
+  node.release += 1;
+  node.start();
+}
+
+story('a flush covers a discard that waits for an earlier write', async ({ sim, claim }) => {
+  const pod = claim.pod!;
+  for (const value of [sim.next(), sim.next(), 0]) await pod.write(1, 1, value);
+  await pod.device.writeBack!();
+});
+
+for (const call of ['read', 'write'] as const)
+  story(`a failed ${call} of the checksums does not end the process`, async ({ sim, claim, n2 }) => {
+    for (const page of [1, REGION_PAGES + 1]) await claim.pod!.write(page, 1, sim.next());
+    await runOn(sim, claim, undefined);
+    n2.disk.failing = { call, chance: 1 };
+    await sim.sleep(20_000);
+    n2.disk.failing = undefined;
+  });
+
+story('a process whose disk has failed for a while does not count as hung afterwards', async ({ sim, n2 }) => {
+  n2.disk.failing = { call: 'names', chance: 1 };
+  await sim.sleep(40_000);
+  n2.disk.failing = undefined;
+});
+
+story('a failed stat does not make a copy count as deleted', async ({ sim, n2 }) => {
+  sim.trace = (line) => sim.expect(!line.includes('deleted or replaced'), line);
+  n2.disk.failing = { call: 'names', chance: 0.2 };
+  await sim.sleep(120_000);
+  n2.disk.failing = undefined;
+});
+
+story('the copies outlive the first power cut of all machines', async ({ sim }) => {
+  sim.nodes.forEach(reboot);
+  await sim.sleep(1000);
+});
+
+story('a volume that was unstaged is not mounted again after a power cut', async ({ sim, claim, n1 }) => {
+  // The next process syncs the folder, with the list that has this volume.
+  n1.killProcess();
+  await settle(sim);
+  sim.isCalm = false;
+  await runOn(sim, claim, undefined);
+  reboot(n1);
+  await sim.sleep(5000);
+  sim.expectEqual('the mounts', [...n1.kernel.mounts.keys()], []);
+});
+
+story('a volume that was lent to a process is released after its crash', async ({ sim, claim, n1 }) => {
+  await runOn(sim, claim, undefined);
+  n1.process!.volumes.lend(claim.id, () => new Promise(() => undefined)).catch(() => undefined);
+  await sim.sleep(1000);
+  n1.killProcess();
+});
+
+story(
+  'a server repairs its copy of an unused volume from the one on an agent',
+  async ({ sim, claim, n1, n2 }) => {
+    await runOn(sim, claim, n2);
+    sim.cutOff.links.add(n1.name);
+    await runOn(sim, claim, n2);
+    await runOn(sim, claim, undefined);
+    sim.cutOff.links.clear();
+  },
+  1,
+);
+
+story('a volume that is staged while a successor starts is not lost in the handover', async ({ sim, claim, n1 }) => {
+  await runOn(sim, claim, undefined);
+  claim.isKubeletAway = true;
+  upgrade(n1);
+  await sim.sleep(40);
+  const request = { volumeId: claim.id, stagingTargetPath: '/early', volumeCapability: claim.capability };
+  await n1.call('Node/NodeStageVolume', request).catch((error: unknown) => sim.failed(error));
+  await sim.sleep(2000);
+  sim.expect(![...n1.kernel.devices.values()].some(({ isAborted }) => isAborted), 'a dead device is left');
+  await n1.call('Node/NodeUnstageVolume', request);
+  claim.isKubeletAway = false;
+});
+
+story('a volume that a successor cannot claim is mounted anew', async ({ sim, claim, n1 }) => {
+  const { process } = n1;
+  const { generation } = sim.record(claim.id)!;
+  upgrade(n1);
+  await moment(sim, () => n1.process !== process && n1.process?.csi !== undefined);
+  const answer = sim.controller.answer.bind(sim.controller);
+  sim.controller.answer = (node, question) =>
+    'change' in question ? Promise.reject(new Error('the store is full')) : answer(node, question);
+  await sim.sleep(3000);
+  sim.expectEqual('the generation', sim.record(claim.id)!.generation, generation);
+  sim.controller.answer = answer;
+});
+
+story('a snapshot that is taken again after a crash has one content', async ({ sim, claim, n1, n2 }) => {
+  const taking = takeSnapshot(sim, claim, false);
+  const cuts = `${copyFolder(claim.id)}/cuts`;
+  await moment(sim, () => n2.disk.namesIn(cuts).some((mark) => n2.disk.fileAt(`${cuts}/${mark}/head`)));
+  n1.killProcess();
+  await taking;
+});
+
+story('a second attempt to fill a volume does not clear what the first has finished', async ({ sim, n1 }) => {
+  const volume = { id: 'filled', bytes: 1024 ** 2, copies: 1, node: 'n1' };
+  const fill = (value: number): Promise<void> =>
+    n1.inNode(({ content }) =>
+      content.fill(
+        volume,
+        (async function* () {
+          await sim.sleep(2000);
+          yield { offset: PAGE_BYTES, bytes: pagesOf(1, 1, value) };
+        })(),
+      ),
+    );
+  const first = fill(7);
+  await sim.sleep(1000);
+  await refused(sim, 'the second attempt', 'VOLUME_FILLED', fill(8));
+  await first;
+  sim.expectEqual('the content', valueIn(1, n1.disk.fileAt(`${copyFolder('filled')}/data`)!.pages.get(1)), 7);
+});
+
+story('the snapshot for a clone that is not being filled is deleted', async ({ claim, n1 }) => {
+  await n1.inNode(({ content }) => content.snapshot(claim.id, 'clone-pvc-gone'));
+});
+
+story('the scrub reads each of two regions', async ({ sim, claim, n2 }) => {
+  for (const page of [1, REGION_PAGES + 1]) await claim.pod!.write(page, 1, sim.next());
+  await runOn(sim, claim, undefined);
+  // The next writer settles both regions, which then get their checksums.
+  await takeSnapshot(sim, claim, false);
+  await sim.sleep(25_000);
+  const file = n2.disk.fileAt(`${copyFolder(claim.id)}/data`)!;
+  const offsets = new Set<number>();
+  const read = file.read.bind(file);
+  file.read = (into, at) => {
+    offsets.add(at);
+    return read(into, at);
+  };
+  await until(sim, () => (offsets.size < 2 ? 'a region is not read' : undefined), 400_000);
+});
+
+story('a copy that was discarded does not come back after a power cut', async ({ sim, claim }) => {
+  await tell(sim, 'damaged-head', claim);
+  sim.isCalm = false;
+  sim.nodes.forEach(reboot);
+  await settle(sim);
+  sim.expectEqual('what is set aside', sim.view(claim.id)!.setAside, undefined);
+});
