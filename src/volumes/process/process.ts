@@ -359,8 +359,13 @@ export class VolumesProcess {
   /** Updates the current record, retrying on a conflict. `to` returns undefined if there is nothing to do. */
   async change(id: string, to: (record: VolumeRecord) => VolumeRecord | undefined): Promise<VolumeRecord> {
     for (let attempt = 1; ; attempt += 1) {
-      const record = await this.record(id);
-      const wished = to(record);
+      let record = await this.record(id);
+      let wished = to(record);
+      // The cluster refuses a change of an outdated record, but nothing would notice a change that is left out because of one.
+      if (wished === undefined) {
+        record = await this.newest(id);
+        wished = to(record);
+      }
       if (wished === undefined) return record;
       try {
         return (await this.ask({ change: { id, revision: record.revision ?? 0, to: wished } })) ?? wished;
