@@ -11,9 +11,20 @@ import { pagesOf, valueIn } from '#src/lab/sim/volumes/process/ledger.ts';
 import type { SimNode } from '#src/lab/sim/volumes/process/node.ts';
 import { REGION_PAGES } from '#src/lab/sim/volumes/process/pod.ts';
 import type { ProcessSetup } from '#src/lab/sim/volumes/process/setup.ts';
-import { runOn, tell } from '#src/lab/sim/volumes/process/stories.ts';
+import { damageHead, discardAll, runOn } from '#src/lab/sim/volumes/process/stories.ts';
 
-const SETUP: ProcessSetup = { kind: 'process', seed: 1, nodes: 2, agents: 0, copies: 2, regions: 2, load: 'idle', hasFixedPorts: true, faults: [], actions: [] };
+const SETUP: ProcessSetup = {
+  kind: 'process',
+  seed: 1,
+  nodes: 2,
+  agents: 0,
+  copies: 2,
+  regions: 2,
+  load: 'idle',
+  hasFixedPorts: true,
+  faults: [],
+  actions: [],
+};
 
 interface Scene {
   sim: Sim;
@@ -180,6 +191,11 @@ story('the snapshot for a clone that is not being filled is deleted', async ({ c
   await n1.inNode(({ content }) => content.snapshot(claim.id, 'clone-pvc-gone'));
 });
 
+story('a snapshot is deleted through a process that has not heard of it yet', async ({ claim, n1, n2 }) => {
+  await n1.call('Controller/CreateSnapshot', { sourceVolumeId: claim.id, name: 'brief' });
+  await n2.call('Controller/DeleteSnapshot', { snapshotId: `${claim.id}@brief` });
+});
+
 story('the scrub reads each of two regions', async ({ sim, claim, n2 }) => {
   for (const page of [1, REGION_PAGES + 1]) await claim.pod!.write(page, 1, sim.next());
   await runOn(sim, claim, undefined);
@@ -197,7 +213,8 @@ story('the scrub reads each of two regions', async ({ sim, claim, n2 }) => {
 });
 
 story('a copy that was discarded does not come back after a power cut', async ({ sim, claim }) => {
-  await tell(sim, 'damaged-head', claim);
+  await damageHead(sim, claim);
+  await discardAll(sim, claim);
   sim.isCalm = false;
   sim.nodes.forEach(reboot);
   await settle(sim);

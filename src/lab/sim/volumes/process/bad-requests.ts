@@ -5,7 +5,7 @@ import { Links } from '#src/volumes/process/links.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import type { Question } from '#src/volumes/records/messages.ts';
 import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
-import { takeSnapshot } from './actions.ts';
+import { order, takeSnapshot } from './actions.ts';
 import type { Claim, Sim } from './claim.ts';
 import { Life } from './network.ts';
 
@@ -75,6 +75,8 @@ async function badCalls(sim: Sim, { id: volumeId, capability }: Claim): Promise<
   ];
   for (const [code, name, request] of calls) await refused(sim, name, code, sim.node('n2').call(name, request));
   async function* nothing(): AsyncGenerator<never> {}
+  const unknown = sim.server().inNode(({ port }) => port.exchange({ unknown: true }).next());
+  await refused(sim, 'a request of a later release', 'VOLUME_QUESTION', unknown);
   const { bytes } = sim.record(volumeId)!;
   const fill = sim.server().inNode(({ content }) => content.fill({ id: volumeId, bytes, copies: 1 }, nothing()));
   await refused(sim, 'filling a volume that is in use', 'VOLUME_FILLED', fill);
@@ -130,6 +132,8 @@ async function exceedRights(sim: Sim, claim: Claim, agent: string): Promise<void
   ];
   for (const question of questions)
     await refused(sim, `an agent's request`, 'VOLUME_RIGHTS', sim.controller.answer(agent, question()));
+  await order(sim, claim, { remove: agent });
+  await sim.sleep(1500);
   const { copies, generation } = sim.record(id)!;
   if (copies.some(({ node }) => node === agent)) return;
   await takeSnapshot(sim, claim, false);

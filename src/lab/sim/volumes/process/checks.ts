@@ -152,5 +152,7 @@ async function checkSnapshots(sim: Sim, claim: Claim): Promise<void> {
     .call<{ entries: { snapshot: { readyToUse: boolean } }[] }>('Controller/ListSnapshots', {
       sourceVolumeId: claim.id,
     });
+  const listed = await sim.server().inNode(({ content }) => content.list(claim.id));
+  sim.expectEqual('the listed snapshots', listed.map(({ id }) => id).toSorted(), names.toSorted());
   sim.expectEqual('the ready snapshots', entries.filter(({ snapshot }) => snapshot.readyToUse).length, names.length);
 }

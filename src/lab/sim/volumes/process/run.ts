@@ -38,7 +38,7 @@ export function processWorld(
       kind: 'process',
       seed: prng.uint32(),
       nodes: pick(prng, [2, 3, 3, 4]),
-      agents: pick(prng, [0, 0, 1]),
+      agents: prng.below(2),
       copies: pick(prng, [1, 2, 2, 2, 3]),
       regions: pick(prng, [2, 2, 3, 3, 3, 4, 16]),
       load: pick(prng, LOADS),
@@ -82,6 +82,8 @@ class ProcessRun implements Run<ProcessStep> {
     const sim = this.#sim;
     const { faults, actions } = sim.setup;
     yield { do: 'pass', ms: prng.below(3000) };
+    // It is cheap, and nothing else reaches the code that refuses.
+    if (prng.chance(0.25)) yield { do: 'story', story: 'bad-requests' };
     for (let rounds = 1 + prng.below(3); rounds > 0; rounds -= 1) {
       const faultChance = pick(prng, [0, 0.3, 0.6]);
       for (let count = 3 + prng.below(10); count > 0; count -= 1) {

@@ -60,6 +60,7 @@ export type Action = (typeof ACTIONS)[number];
 /** What would lose data by right if other faults came on top. Each runs alone, and checks its own outcome. */
 export const STORIES = [
   'lost-files',
+  'all-files-lost',
   'rot',
   'roll-back',
   'verify',

@@ -58,7 +58,7 @@ async function backUp(sim: Sim): Promise<Entry[]> {
 }
 
 /** An administrator deletes the copies that are set aside. */
-async function discardAll(sim: Sim, { id }: Claim): Promise<void> {
+export async function discardAll(sim: Sim, { id }: Claim): Promise<void> {
   for (const { node } of sim.view(id)!.setAside ?? [])
     await sim.retry(() => sim.controller.choose(sim.record(id)!, { discard: node }));
   sim.expectEqual('the copies that are still set aside', sim.view(id)!.setAside, undefined);
@@ -68,7 +68,6 @@ async function discardAll(sim: Sim, { id }: Claim): Promise<void> {
 }
 
 async function loseFiles(sim: Sim, claim: Claim): Promise<void> {
-  if (sim.prng.chance(0.3)) return await loseAllFiles(sim, claim);
   await replicate(sim, claim);
   if (sim.prng.chance(0.4)) await runOn(sim, claim, undefined);
   const victim = sim.pick(holdersOf(sim, claim));
@@ -81,6 +80,22 @@ async function loseFiles(sim: Sim, claim: Claim): Promise<void> {
   await sim.sleep(sim.pick([0, 5000]));
   boot?.();
   await sim.sleep(NOTICED_MS);
+}
+
+/** The files of the only copy are deleted while they are open. The Pod continues, and a second copy saves the data. */
+async function loseOpenFiles(sim: Sim, claim: Claim): Promise<void> {
+  const { id } = claim;
+  const [holder, ...others] = holdersOf(sim, claim) as [SimNode, ...SimNode[]];
+  for (const { name } of others) await sim.retry(() => sim.controller.order(id, { remove: name }));
+  await runOn(sim, claim, sim.pick(sim.nodes));
+  const { pod } = claim;
+  harm(sim);
+  sim.mayLoseSnapshots = true;
+  holder.disk.putBack(copyFolder(id), undefined);
+  await sim.sleep(NOTICED_MS);
+  await pod!.readAll();
+  sim.expect(claim.pod === pod, `the Pod has lost ${id}, whose files were still open`);
+  await sim.retry(() => sim.controller.order(id, { add: '' }));
 }
 
 /** The volume must not start again as an empty one. It continues when the files are put back. */
@@ -100,6 +115,8 @@ async function loseAllFiles(sim: Sim, claim: Claim): Promise<void> {
   }
   const waits = !restarts || sim.prng.chance(0.5);
   await sim.sleep(waits ? NOTICED_MS : 0);
+  // A process that still had the files open may have saved the data. The check after the story compares it.
+  if (!restarts && holders.length > 1 && !sim.view(id)!.loss.startsWith('its data is gone')) return;
   if (waits) {
     const { loss, copies } = sim.view(id)!;
     const isShown = loss.startsWith('its data is gone') && copies.some(({ isEmpty }) => isEmpty === true);
@@ -171,7 +188,7 @@ async function verify(sim: Sim, claim: Claim): Promise<void> {
 }
 
 /** A copy that is behind and cannot be opened is set aside, and built again. */
-async function damageHead(sim: Sim, claim: Claim): Promise<void> {
+export async function damageHead(sim: Sim, claim: Claim): Promise<SimNode> {
   await replicate(sim, claim);
   const [victim, other] = holdersOf(sim, claim) as [SimNode, SimNode];
   await runOn(sim, claim, other);
@@ -179,14 +196,25 @@ async function damageHead(sim: Sim, claim: Claim): Promise<void> {
   const boot = cutPower(sim, victim);
   await runOn(sim, claim, other);
   const marks = victim.disk.fileAt(`${copyFolder(claim.id)}/marks`)!;
-  for (const slot of [0, PAGE_BYTES]) marks.rot(slot + 20);
+  if (sim.prng.chance(0.4)) victim.disk.fileAt(`${copyFolder(claim.id)}/label`)!.rot(0);
+  else for (const slot of [0, PAGE_BYTES]) marks.rot(slot + 20);
   boot();
   await settle(sim);
   const setAside = sim.view(claim.id)!.setAside?.map(({ node }) => node);
   sim.expectEqual('the nodes with a copy that is set aside', setAside, [victim.name]);
   const use = sim.controller.choose(sim.record(claim.id)!, { use: victim.name });
   await refused(sim, 'the use of a damaged copy', 'VOLUME_COPIES', use);
-  await discardAll(sim, claim);
+  return victim;
+}
+
+async function damageAndDiscard(sim: Sim, claim: Claim): Promise<void> {
+  const victim = await damageHead(sim, claim);
+  if (sim.prng.chance(0.6)) return await discardAll(sim, claim);
+  // It goes with its volume.
+  await create(sim);
+  await deleteClaim(sim, claim);
+  await sim.sleep(FORGOTTEN_MS);
+  sim.expectEqual('what is set aside of a deleted volume', victim.disk.namesIn(`${VOLUMES}/set-aside/${claim.id}`), []);
 }
 
 /** The cluster is restored from a backup while all nodes run. The volumes lose nothing, not even those that the backup lacks. */
@@ -275,10 +303,19 @@ async function addLateCopy(sim: Sim, claim: Claim): Promise<void> {
   late.disk.isFull = false;
   await sim.retry(() => order({ add: late.name }));
   await refused(sim, 'the removal of the only copy in sync', 'VOLUME_COPIES', order({ remove: first.name }));
+  if (sim.prng.chance(0.5)) await interruptFetch(sim, claim, late);
   await settle(sim);
   await sim.retry(() => order({ remove: first.name }));
   await settle(sim);
   await rotSnapshot(sim, claim, late);
+}
+
+/** The power fails while the node fetches a snapshot, or just after it has the first. */
+async function interruptFetch(sim: Sim, { id }: Claim, node: SimNode): Promise<void> {
+  const isFetching = (): string | undefined => node.disk.namesIn(`${copyFolder(id)}/snapshots`)[0];
+  for (let count = 0; count < 600 && isFetching() === undefined; count += 1) await sim.sleep(5);
+  await sim.sleep(sim.prng.below(20));
+  cutPower(sim, node)();
 }
 
 /** A damaged part of a fetched snapshot is an error, and is never returned. */
@@ -371,10 +408,11 @@ async function deleteAll(sim: Sim): Promise<void> {
 
 const COURSES: Record<Story, (sim: Sim, claim: Claim) => Promise<void>> = {
   'lost-files': loseFiles,
+  'all-files-lost': (sim, claim) => (sim.prng.chance(0.5) ? loseAllFiles(sim, claim) : loseOpenFiles(sim, claim)),
   rot,
   'roll-back': rollBack,
   verify,
-  'damaged-head': damageHead,
+  'damaged-head': damageAndDiscard,
   restore,
   fork,
   'late-copy': addLateCopy,
