@@ -96,7 +96,7 @@ function together([name, folders]) {
  * `npm run test:long` names it. A whole run has the second ring, which kills and stops nodes under clients, too, and a restart of all
  * nodes in e2e/members.
  */
-const ONLY_LONG = ['e2e/procedures', 'e2e/cluster-restore', 'e2e/durability', 'e2e/cgroups-v2'];
+const ONLY_LONG = ['e2e/procedures', 'e2e/rolled-back', 'e2e/cluster-restore', 'e2e/durability', 'e2e/cgroups-v2'];
 /** Of those that wait, and of those with a cluster, these take longest, and begin first. */
 const LONGEST = [
   'e2e/broken-machines',

@@ -28,7 +28,7 @@
  *   npm run bench -- agents [FILE] [--nodes 40] [--join-seconds 240]      real agents of that file outlive the leader and all servers;
  *     20 for each core, up to 200; needs root (agents.ts)
  *   npm run bench -- federation [--quick] [--only off,cut,alone]      three clusters lose one, and two; 10 minutes, needs root
- *   npm run bench -- volumes [--quick] [--only files|bytes|database] [--against FOLDER]      replicated and shared volumes beside a plain
+ *   npm run bench -- volumes [--quick] [--only files|bytes|database|comparison] [--against FOLDER]      replicated and shared volumes beside a plain
  *     directory, and files beside those in FOLDER, such as an NFS mount; needs root, FUSE and loop devices
  *   npm run bench -- volumes --only files --files 100000      so many files on shared volumes alone
  *   npm run bench -- volumes --second FOLDER      the second copy lies there: on another disk it is as on a machine of its own

@@ -59,46 +59,66 @@ export const hasPostgres = (): boolean => postgresFolder !== undefined && findPr
 /** The user postgres may not enter folders of others. */
 const AS_POSTGRES = ['--reuid=postgres', '--regid=postgres', '--clear-groups'];
 
+const asPostgres = async (program: string, ...args: string[]): Promise<string> =>
+  (await promisify(execFile)('setpriv', [...AS_POSTGRES, join(postgresFolder!, program), ...args], { cwd: '/' }))
+    .stdout;
+
+export interface Database {
+  /** Transactions a second under pgbench. */
+  rate(load: { clients: number; seconds: number }): Promise<number>;
+  stop(): Promise<void>;
+}
+
+/** Starts PostgreSQL in the folder `database` of this place, and first creates it with pgbench's tables if it is missing. */
+export async function startDatabase(place: string, port: number): Promise<Database> {
+  const folder = join(place, 'database');
+  const isNew = !existsSync(folder);
+  for (let above = place; above !== '/' && above !== '/tmp'; above = dirname(above)) chmodSync(above, 0o755);
+  if (isNew) {
+    mkdirSync(folder);
+    await promisify(execFile)('chown', ['postgres', folder]);
+    await asPostgres('initdb', '-D', join(folder, 'data'), '-A', 'trust', '-U', 'postgres', '-k');
+  }
+  const server = [`-cport=${port}`, '-clisten_addresses=', '-cunix_socket_directories=/tmp'];
+  const words = [...AS_POSTGRES, join(postgresFolder!, 'postgres'), '-D', join(folder, 'data'), ...server];
+  const child = spawn('setpriv', words, { cwd: '/', stdio: 'ignore' });
+  const ended = new Promise((resolve) => child.once('exit', resolve));
+  const stop = async (): Promise<void> => {
+    child.kill('SIGINT');
+    await ended;
+  };
+  const socket = ['-h', '/tmp', '-p', `${port}`, '-U', 'postgres'];
+  try {
+    await eventually('the database answers', 30_000, async () => (await asPostgres('pg_isready', ...socket)) !== '');
+    if (isNew) await asPostgres('pgbench', ...socket, '--initialize', '--quiet', '--scale', `${SCALE}`, 'postgres');
+  } catch (error) {
+    await stop();
+    throw error;
+  }
+  return {
+    stop,
+    async rate({ clients, seconds }) {
+      const output = await asPostgres('pgbench', ...socket, '-c', `${clients}`, '-T', `${seconds}`, 'postgres');
+      return Number(/^tps = ([\d.]+)/m.exec(output)![1]);
+    },
+  };
+}
+
 /** A PostgreSQL in each folder, under pgbench in turns: the median of transactions a second, for each number of clients. */
 export async function pgbenchRates(
   places: readonly string[],
   { clients, rounds, seconds }: { clients: readonly number[]; rounds: number; seconds: number },
 ): Promise<number[][]> {
-  const run = async (program: string, ...args: string[]): Promise<string> =>
-    (await promisify(execFile)('setpriv', [...AS_POSTGRES, join(postgresFolder!, program), ...args], { cwd: '/' }))
-      .stdout;
-  const databases: { socket: string[]; end: () => Promise<unknown> }[] = [];
+  const databases: Database[] = [];
   const rates = clients.map(() => places.map((): number[] => []));
   try {
-    for (const [index, place] of places.entries()) {
-      const folder = join(place, 'database');
-      mkdirSync(folder);
-      await promisify(execFile)('chown', ['postgres', folder]);
-      for (let above = place; above !== '/' && above !== '/tmp'; above = dirname(above)) chmodSync(above, 0o755);
-      await run('initdb', '-D', join(folder, 'data'), '-A', 'trust', '-U', 'postgres', '-k');
-      const server = [`-cport=${5440 + index}`, '-clisten_addresses=', '-cunix_socket_directories=/tmp'];
-      const child = spawn(
-        'setpriv',
-        [...AS_POSTGRES, join(postgresFolder!, 'postgres'), '-D', join(folder, 'data'), ...server],
-        {
-          cwd: '/',
-          stdio: 'ignore',
-        },
-      );
-      const ended = new Promise((resolve) => child.once('exit', resolve));
-      const socket = ['-h', '/tmp', '-p', `${5440 + index}`, '-U', 'postgres'];
-      databases.push({ socket, end: async () => (child.kill('SIGINT'), await ended) });
-      await eventually('the database answers', 30_000, async () => (await run('pg_isready', ...socket)) !== '');
-      await run('pgbench', ...socket, '--initialize', '--quiet', '--scale', `${SCALE}`, 'postgres');
-    }
+    for (const [index, place] of places.entries()) databases.push(await startDatabase(place, 5440 + index));
     for (let round = 0; round < rounds; round += 1)
       for (const [of, count] of clients.entries())
-        for (const [index, { socket }] of databases.entries()) {
-          const said = await run('pgbench', ...socket, '-c', `${count}`, '-T', `${seconds}`, 'postgres');
-          rates[of]![index]!.push(Number(/^tps = ([\d.]+)/m.exec(said)![1]));
-        }
+        for (const [index, database] of databases.entries())
+          rates[of]![index]!.push(await database.rate({ clients: count, seconds }));
   } finally {
-    await Promise.all(databases.map(({ end }) => end()));
+    await Promise.all(databases.map((database) => database.stop()));
     for (const place of places) rmSync(join(place, 'database'), { recursive: true, force: true });
   }
   return rates.map((seen) => seen.map(median));

@@ -22,6 +22,7 @@ import { promisify } from 'node:util';
 import { command, format, missingHere, mountDevice, unmount } from '#src/volumes/process/device.ts';
 import { VolumeWorld } from '../volumes/process-world.ts';
 import { hasPostgres, pgbenchRates } from './database.ts';
+import { comparisonRows } from './volumes-comparison.ts';
 import { sharedRows } from './volumes-shared.ts';
 import { cpuSeconds, median, memoryMb, row, titles } from './load.ts';
 
@@ -67,6 +68,7 @@ export async function volumesBench({
   const image = join(world.directory, 'image');
   let loop: string | undefined;
   try {
+    if (only === 'comparison') return await comparisonRows(world, quick ? 2 : 6);
     if (only === '' || only === 'files') await sharedRows(world, { quick, beside, files });
     if (only === 'files') return;
     const plain = join(world.directory, 'plain');

@@ -16,6 +16,9 @@ const MB = 2 ** 20;
 /** A volume with two copies and a snapshot, as the release 6e15595e has written it, with its record. */
 const FIXTURE = fileURLToPath(new URL('../fixtures/volume-copies-1.tgz', import.meta.url));
 
+/** A volume whose copies have a `progress` file, a `floor` and an `origin`, with its record. */
+const FIXTURE_WITH_PROOF = fileURLToPath(new URL('../fixtures/volume-copies-2.tgz', import.meta.url));
+
 const roomsOf = ({ nodes }: VolumeWorld): Rooms =>
   new Map(
     nodes
@@ -75,6 +78,34 @@ export const HISTORY_STORIES: Record<string, (t: ExecutionContext) => Promise<vo
       await until('the new copy', () => isWhole(world, 'pvc-old'));
       await n1!.withdraw('pvc-old');
       t.true(readFileSync(n1!.path('volumes/copies/pvc-old/data')).includes('Saturday'));
+    }),
+
+  'copies with a proof open from an archive, and one with old data under current marks is compared and corrected': (
+    t,
+  ) =>
+    inWorld(t, ['n1', 'n2'], async (n1, n2) => {
+      const { world } = n1!;
+      execFileSync('tar', ['-xzf', FIXTURE_WITH_PROOF, '-C', world.directory]);
+      const dataOn = (node: VolumeNode): string => node.path('volumes/copies/pvc-proof/data');
+      const old = readFileSync(dataOn(n2!));
+      store(world, JSON.parse(readFileSync(join(world.directory, 'record.json'), 'utf8')) as VolumeRecord);
+      const bothInSync = async (): Promise<void> => {
+        await n1!.publish('pvc-proof');
+        await until('both copies', () => isWhole(world, 'pvc-proof'));
+        await n1!.withdraw('pvc-proof');
+      };
+      await bothInSync();
+      t.is(await exchange(n1!, 'pvc-proof', 'Tuesday'), 'Monday');
+
+      await n2!.kill();
+      // A block that no mark vouches for, as when a backup reads the marks first.
+      old.write('stray', old.length - MB / 2);
+      rmSync(dataOn(n2!));
+      writeFileSync(dataOn(n2!), old);
+      await n2!.start();
+      await bothInSync();
+      t.true(readFileSync(dataOn(n1!)).equals(readFileSync(dataOn(n2!))));
+      t.is(await exchange(n2!, 'pvc-proof', ''), 'Tuesday');
     }),
 
   'after a recovery from a stale node the newer copy is set aside, and can be chosen with its larger size': (t) =>

@@ -115,7 +115,8 @@ export class IdleRepair {
     try {
       await lend(id, async (volume) => {
         if (isComparisonDue) volume.compareNow();
-        await this.#untilDone(volume);
+        // Only an attempt that failed is followed by a pause.
+        if (await this.#untilDone(volume)) this.#polls.delete(id);
       });
     } catch (error) {
       log(`the copies of ${id}, which is not in use, could not be resynced or compared: ${messageOf(error)}`);
@@ -124,13 +125,14 @@ export class IdleRepair {
     }
   }
 
-  async #untilDone(volume: ServedVolume): Promise<void> {
+  /** False if it gave up first. */
+  async #untilDone(volume: ServedVolume): Promise<boolean> {
     const { clock, records, isWanted } = this.#options;
     let progress = '';
     let changedMs = clock.monotonicMs();
     while (!isWanted(volume.id) && !volume.hasEnded && clock.monotonicMs() - changedMs < STALL_MS) {
       const record = records.get(volume.id);
-      if (record !== undefined && !lacksCopy(record) && !awaitsVerification(record) && !volume.isComparing) return;
+      if (record !== undefined && !lacksCopy(record) && !awaitsVerification(record) && !volume.isComparing) return true;
       const now = JSON.stringify([volume.missing, volume.comparedRegions]);
       if (now !== progress) {
         progress = now;
@@ -138,5 +140,6 @@ export class IdleRepair {
       }
       await pause(clock, POLL_MS);
     }
+    return false;
   }
 }

@@ -17,7 +17,7 @@ const REGIONS_PER_TICK = 2;
 /** How many regions are compared concurrently by a pass that does not pause. */
 const CONCURRENT_REGIONS = 2;
 /** The first pass leaves the first seconds to the Pod that is starting. */
-const FIRST_PASS_MS = 10_000;
+export const FIRST_PASS_MS = 10_000;
 const PASS_INTERVAL_MS = 24 * 60 * 60 * 1000;
 /** How often a region is tried before it counts as unreadable. It may be repaired in between. */
 const ATTEMPTS_MAX = 3;

@@ -1,0 +1,63 @@
+/**
+ * What the background comparison of copies costs PostgreSQL: the same volume with and without a pass, in turns. It is the worst case,
+ * since the regions were just written and have no stored checksums.
+ */
+import { FIRST_PASS_MS } from '#src/volumes/replication/verification.ts';
+import { until, type VolumeWorld } from '../volumes/process-world.ts';
+import { startDatabase } from './database.ts';
+import { cpuSeconds, median, row, titles } from './load.ts';
+
+const ID = 'pvc-compared';
+const LOAD = { clients: 4, seconds: 10 };
+const PORT = 5440;
+
+interface Turn {
+  rate: number;
+  /** Of both volume processes, for each transaction. */
+  processorMicroseconds: number;
+}
+
+export async function comparisonRows(world: VolumeWorld, rounds: number): Promise<void> {
+  const node = world.nodes[0]!;
+  await node.call('Controller/CreateVolume', { name: ID, capacityRange: { requiredBytes: 2 ** 30 } });
+  await (await startDatabase(await node.publish(ID), PORT)).stop();
+  await node.withdraw(ID);
+  const idle: Turn[] = [];
+  const comparing: Turn[] = [];
+  for (let round = 0; round < rounds; round += 1)
+    for (const isComparing of round % 2 === 0 ? [false, true] : [true, false])
+      (isComparing ? comparing : idle).push(await measureTurn(world, isComparing));
+  titles(['median, and of the ratios in each round', 'no comparison', 'comparison', 'ratio (least to most)']);
+  for (const [title, key] of [
+    [`pgbench, clients: ${LOAD.clients}, transactions a second`, 'rate'],
+    ['µs of the volume processes for a transaction', 'processorMicroseconds'],
+  ] as const) {
+    const ratios = comparing.map((turn, round) => turn[key] / idle[round]![key]);
+    const range = `${Math.min(...ratios).toFixed(2)} to ${Math.max(...ratios).toFixed(2)}`;
+    const medians = [idle, comparing].map((turns) => median(turns.map((turn) => turn[key])).toFixed(0));
+    row([title, ...medians, `${median(ratios).toFixed(3)} (${range})`]);
+  }
+}
+
+/** Each new writer begins a pass after FIRST_PASS_MS, unless it has just finished a requested one. */
+async function measureTurn(world: VolumeWorld, isComparing: boolean): Promise<Turn> {
+  const node = world.nodes[0]!;
+  const place = await node.publish(ID);
+  if (!isComparing) {
+    const record = world.records.get(ID)!;
+    const verifyRequest = (record.verifyRequest ?? 0) + 1;
+    world.answer({ change: { id: ID, revision: record.revision, to: { ...record, verifyRequest } } });
+    await until('the requested pass', () => world.records.get(ID)!.verified?.request === verifyRequest);
+  }
+  const database = await startDatabase(place, PORT);
+  try {
+    await database.rate({ ...LOAD, seconds: FIRST_PASS_MS / 1000 });
+    const used = (): number => world.nodes.reduce((sum, { pid }) => sum + cpuSeconds(pid), 0);
+    const before = used();
+    const rate = await database.rate(LOAD);
+    return { rate, processorMicroseconds: ((used() - before) * 1e6) / (rate * LOAD.seconds) };
+  } finally {
+    await database.stop();
+    await node.withdraw(ID);
+  }
+}

@@ -1,0 +1,38 @@
+/** The bytes between volume processes, which must stay readable by earlier releases. */
+import test from 'ava';
+
+import { decodeFromCopy, decodeToCopy, encodeFromCopy, encodeToCopy } from '#src/volumes/process/link-frames.ts';
+import type { FromCopy, ToCopy } from '#src/volumes/replication/messages.ts';
+
+/** Without the length. */
+const frameOf = (parts: Uint8Array[]): Buffer => Buffer.concat(parts).subarray(4);
+const SESSION = { generation: 3, session: 7 };
+const WELCOME = { type: 'welcome', session: 7, even: 5, busyMs: 0, lost: true, marks: Float64Array.of(4, 0) } as const;
+const PROOF = { acknowledged: 9, flushGeneration: 3, flushId: 8, isMoved: true, isRebooted: false };
+
+const TO_COPY: [kind: number, ToCopy][] = [
+  [0, { type: 'hello', ...SESSION, wantsProof: true }],
+  [5, { type: 'even', ...SESSION, id: 1, even: 5, hot: 0 }],
+  [8, { type: 'even', ...SESSION, id: 1, even: 5, hot: 0, floor: 4 }],
+  [9, { type: 'checksums', ...SESSION, id: 1, at: 0, length: 4096, isQuick: true }],
+];
+for (const [kind, message] of TO_COPY)
+  test(`a writer's ${message.type} is sent as kind ${kind} and read back`, (t) => {
+    const frame = frameOf(encodeToCopy('pvc-1', message));
+    t.is(frame[0], kind);
+    t.like(decodeToCopy(frame), { volume: 'pvc-1', message });
+  });
+
+const FROM_COPY: [kind: number, FromCopy][] = [
+  [0, WELCOME],
+  [1, { type: 'refused', generation: 3 }],
+  [6, { type: 'refused', ...SESSION }],
+  [7, { ...WELCOME, ...PROOF }],
+  [8, { ...WELCOME, ...PROOF, floor: 4 }],
+];
+for (const [kind, message] of FROM_COPY)
+  test(`a copy's ${message.type} is sent as kind ${kind} and read back`, (t) => {
+    const frame = frameOf(encodeFromCopy('pvc-1', message));
+    t.is(frame[0], kind);
+    t.like(decodeFromCopy(frame), { volume: 'pvc-1', message });
+  });

@@ -1,0 +1,48 @@
+/** What the leader and `kontiki volume` make of copies that cannot prove their state, or that differ. */
+import test from 'ava';
+
+import type { VolumeRecord } from '#src/volumes/record.ts';
+import { audited, type CopyFacts } from '#src/volumes/records/lineage.ts';
+import { costOfLoss, orderedCopies } from '#src/volumes/records/placement.ts';
+
+const RECORD: VolumeRecord = {
+  id: 'pvc-1',
+  bytes: 2 ** 20,
+  wanted: 2,
+  generation: 1,
+  formatted: true,
+  snapshots: [],
+  copies: [
+    { node: 'a', state: 'whole' },
+    { node: 'b', state: 'whole' },
+  ],
+};
+const NEWEST: CopyFacts = { bytes: 2 ** 20, generation: 1, even: 20, floor: 19, cuts: [] };
+
+for (const [condition, facts, wanted] of [
+  ['has the same mark', {}, { state: 'whole' }],
+  ['missed only the last mark', { even: 19, floor: 18 }, { state: 'behind', since: 19 }],
+  ['has an older mark', { even: 12, floor: 11 }, { state: 'behind', since: 1 }],
+  ['has the same mark in other files', { isMoved: true }, { state: 'behind', since: 1 }],
+] as const)
+  test(`an unused copy that ${condition} is recorded as ${JSON.stringify(wanted)}`, (t) => {
+    const reports = new Map([
+      ['a', { ...NEWEST, ...facts }],
+      ['b', NEWEST],
+    ]);
+    t.deepEqual(audited(RECORD, reports).copies, [{ node: 'a', ...wanted }, RECORD.copies[1]]);
+  });
+
+test('when all unused copies were moved, one stays in sync and the other is compared with it', (t) => {
+  const reports = new Map(['a', 'b'].map((node) => [node, { ...NEWEST, isMoved: true }]));
+  t.deepEqual(audited(RECORD, reports).copies, [RECORD.copies[0], { node: 'b', state: 'behind', since: 1 }]);
+});
+
+test('copies that differ promise no safe failover, and removing one of them ends the difference', (t) => {
+  const record = { ...RECORD, mismatch: { nodes: ['a', 'b'], regions: 3 } };
+  t.regex(
+    costOfLoss(record, () => true),
+    /^its copies differ/,
+  );
+  t.false('mismatch' in orderedCopies(record, { remove: 'b' }, [{ node: 'a', freeBytes: 0 }]));
+});
