@@ -1,6 +1,8 @@
 /** The Runtime contract on containerd, over the CRI. */
 import { hash } from 'node:crypto';
+import { once } from 'node:events';
 import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
@@ -9,12 +11,14 @@ import { createCriRuntime } from '#src/drivers/cri/cri.ts';
 import { prepareCri } from '#src/drivers/cri/prepare.ts';
 import { createLogRotation } from '#src/drivers/cri/log-rotation.ts';
 import { snapshotDirectory } from '#src/drivers/docker/image-directory.ts';
+import { ensureSelfTestImage } from '#src/drivers/engines/self-test-image.ts';
 import { tarBytes, type TarEntry, tarStream } from '#src/drivers/engines/tar.ts';
 import { hasContainerd, startContainerd } from '#test/support/containerd.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { needs } from '#test/support/needs.ts';
 import {
   containerSpec,
+  ended,
   logOptions,
   NODE,
   run,
@@ -175,4 +179,19 @@ test('without a containerd the fault names the socket and the remedy', async (t)
   const fault = await t.throwsAsync(prepareCri(nobody, memoryLog()), { code: 'RUNTIME_UNAVAILABLE' });
   t.regex(fault?.message ?? '', /no containerd answers at \/no\/such\/containerd.sock .* CONTAINER_RUNTIME_ENDPOINT/);
   nobody.close();
+});
+
+onContainerd("containerd: the self-test's image loads, and its program tells an open port from a closed one", async (t) => {
+  const { runtime } = open(t);
+  const server = createServer((socket) => socket.destroy()).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const port = String((server.address() as AddressInfo).port);
+  const { image, command } = await ensureSelfTestImage(runtime);
+  const connect = async (): Promise<[number | undefined, string]> => {
+    const { id } = await run(runtime, { image, command: [...command, '127.0.0.1', port] });
+    const { exitCode } = await ended(runtime, id);
+    return [exitCode, (await textOf(await runtime.logs(id, logOptions()))).stdout];
+  };
+  t.deepEqual(await connect().finally(() => server.close()), [0, '']);
+  t.deepEqual(await connect(), [1, 'Connection refused\n']);
 });
