@@ -36,13 +36,6 @@ export interface Wireguard {
 
 const hasDevice = (name: string): boolean => readFileSync('/proc/self/net/dev', 'utf8').includes(`${name}:`);
 
-/** The last line of an error of wireguard-go, whose output begins with a frame that advertises the kernel's own WireGuard. */
-function lastLineOf(error: unknown): string {
-  const { cause } = error as { cause?: unknown };
-  const lines = messageOf(cause ?? error).split('\n');
-  return lines.findLast((line) => /\w/.test(line) && !line.startsWith('│')) ?? '';
-}
-
 export function createWireguard(ip: string): Wireguard {
   const wg = findProgram('wg');
   const inUserSpace = findProgram('wireguard-go');
@@ -63,7 +56,7 @@ export function createWireguard(ip: string): Wireguard {
           },
         );
       await run(inUserSpace, [device]).catch((reason: unknown) => {
-        if (!hasDevice(device)) throw new Error(`wireguard-go cannot start: ${lastLineOf(reason)}`, { cause: reason });
+        if (!hasDevice(device)) throw new Error(`wireguard-go cannot start: ${messageOf(reason)}`, { cause: reason });
       });
     }
   }

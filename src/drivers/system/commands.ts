@@ -36,7 +36,11 @@ export function findProgram(name: string): string | undefined {
  * input line, and `^^^` below the wrong part. Its later errors mostly follow from the first.
  */
 export function causeIn(said: string): string {
-  const lines = said.trimEnd().split('\n');
+  // wireguard-go begins with a framed notice.
+  const lines = said
+    .trimEnd()
+    .split('\n')
+    .filter((line) => !/^[┌│└]/.test(line));
   const at = lines.findIndex((line) => /^[ ~]*\^[ ~^]*$/.test(line));
   if (at < 2) return lines.slice(0, 3).join('; ').trim().slice(0, SAID_MAX);
   const [message = '', input = '', marks = ''] = lines.slice(at - 2);

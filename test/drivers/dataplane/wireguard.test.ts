@@ -1,6 +1,7 @@
 import { execFile, execFileSync } from 'node:child_process';
 import { promisify } from 'node:util';
-import { findProgram } from '#src/drivers/system/commands.ts';
+import test from 'ava';
+import { causeIn, findProgram } from '#src/drivers/system/commands.ts';
 import { needs } from '#test/support/needs.ts';
 import { machine } from '#test/support/wireguard-lab.ts';
 
@@ -31,3 +32,9 @@ needs('root, and WireGuard (Debian: wireguard-tools, wireguard-go)', canEncrypt(
     t.deepEqual(seen as unknown, { port: 51_820, ipv4, ipv6: 'from fd00:1::101', madeAnew: ipv4, left: [] });
   },
 );
+
+test('the cause of a failure of wireguard-go is what follows its framed notice', (t) => {
+  const said =
+    '┌───┐\n│   │\n│ Running wireguard-go is not required │\n└───┘\nERROR: (kw0) UAPI listen error: unix socket in use\n';
+  t.is(causeIn(said), 'ERROR: (kw0) UAPI listen error: unix socket in use');
+});
