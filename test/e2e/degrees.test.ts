@@ -20,6 +20,8 @@ const canRun = isRoot && canMakeNetns() && kubectlPath !== undefined;
 
 interface Degree {
   lab: LabOptions;
+  /** Further flags of `up`. */
+  flags?: string[];
   /** Where Pods get their addresses. */
   podIp: RegExp;
   /** Where Pods are told that their node is. */
@@ -68,7 +70,7 @@ async function core(t: ExecutionContext, degree: Degree): Promise<void> {
   t.timeout(900_000);
   const lab = await createLab(degree.lab);
   try {
-    const up = await lab.up();
+    const up = await lab.up(...(degree.flags ?? []));
     t.is(up.code, 0, up.stdout + up.stderr);
     const selfTests = [...up.stdout.matchAll(/^ +(\S) self-test +(.*)$/gm)].map(([, mark, text]) => `${mark} ${text}`);
     t.regex(selfTests.join('\n'), degree.selfTests);
@@ -142,7 +144,8 @@ needs('root, network namespaces, nft and kubectl', canRun && findProgram('nft') 
   (t) =>
     core(t, {
       lab: { runtime: 'process', nodes: 1, hide: [findProgram('nft') ?? ''] },
-      podIp: /^127\./,
+      flags: ['--pod-range', '127.200.0.0/16'],
+      podIp: /^127\.200\./,
       nodeIp: /^127\.\d+\.\d+\.1$/,
       servicePort: 80,
       limit: /the programs nft are missing/,

@@ -4,8 +4,10 @@ import { isStateOfMember, type HealthReport } from '#src/node/health/health.ts';
 import type { SelfTest } from '#src/node/health/self-tests.ts';
 import { asTyped } from '../self.ts';
 
-/** The test between machines takes longest: about 12 s, when nothing answers. */
-const SETTLE_MS = 30_000;
+/** A failing test becomes a problem in 8 s. An agent whose servers are down would never end its tests. */
+const SETTLE_MS = 15_000;
+/** For the tests that follow a passed `services`. That between machines takes 12 s when nothing answers. */
+const LATER_TESTS_MS = 30_000;
 const POLL_MS = 100;
 /** The tests of every node. */
 const NAMES: Readonly<Record<string, string>> = { services: 'Services', dns: 'DNS' };
@@ -22,11 +24,15 @@ const isSettled = ({ selfTests = [], problems = [] }: NodeHealth): boolean =>
     result === 'failed' ? problems.some(({ cause }) => cause.startsWith(detail.slice(0, 40))) : result !== 'pending',
   );
 
+const reachesServices = ({ selfTests = [] }: NodeHealth): boolean =>
+  selfTests.some(({ name, result }) => name === 'services' && result === 'passed');
+
 /** Waits until each self-test has passed or has become a problem, and prints what the nodes say then. */
 export async function printHealth(ask: () => Promise<NodeHealth[]>, line: (...line: Line) => void): Promise<void> {
-  const endMs = performance.now() + SETTLE_MS;
+  const beganMs = performance.now();
   let nodes = await ask();
-  while (!nodes.every(isSettled) && performance.now() < endMs) {
+  const limitMs = (): number => (nodes.every(reachesServices) ? LATER_TESTS_MS : SETTLE_MS);
+  while (!nodes.every(isSettled) && performance.now() - beganMs < limitMs()) {
     await new Promise((resolve) => void setTimeout(resolve, POLL_MS));
     nodes = await ask();
   }

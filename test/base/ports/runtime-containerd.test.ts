@@ -181,17 +181,20 @@ test('without a containerd the fault names the socket and the remedy', async (t)
   nobody.close();
 });
 
-onContainerd("containerd: the self-test's image loads, and its program tells an open port from a closed one", async (t) => {
-  const { runtime } = open(t);
-  const server = createServer((socket) => socket.destroy()).listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const port = String((server.address() as AddressInfo).port);
-  const { image, command } = await ensureSelfTestImage(runtime);
-  const connect = async (): Promise<[number | undefined, string]> => {
-    const { id } = await run(runtime, { image, command: [...command, '127.0.0.1', port] });
-    const { exitCode } = await ended(runtime, id);
-    return [exitCode, (await textOf(await runtime.logs(id, logOptions()))).stdout];
-  };
-  t.deepEqual(await connect().finally(() => server.close()), [0, '']);
-  t.deepEqual(await connect(), [1, 'Connection refused\n']);
-});
+onContainerd(
+  "containerd: the self-test's image loads, and its program tells an open port from a closed one",
+  async (t) => {
+    const { runtime } = open(t);
+    const server = createServer((socket) => socket.destroy()).listen(0, '127.0.0.1');
+    await once(server, 'listening');
+    const port = String((server.address() as AddressInfo).port);
+    const { image, command } = await ensureSelfTestImage(runtime);
+    const connect = async (): Promise<[number | undefined, string]> => {
+      const { id } = await run(runtime, { image, command: [...command, '127.0.0.1', port] });
+      const { exitCode } = await ended(runtime, id);
+      return [exitCode, (await textOf(await runtime.logs(id, logOptions()))).stdout];
+    };
+    t.deepEqual(await connect().finally(() => server.close()), [0, '']);
+    t.deepEqual(await connect(), [1, 'Connection refused\n']);
+  },
+);
