@@ -27,12 +27,14 @@ const network: NodeNetwork = {
 };
 const prefix = devicePrefix(network.clusterId);
 
-withOld('nft 0.9.8, which has more keywords than 1.0.2, loads the rules of NetworkPolicies', async (t) => {
+withOld('nft 0.9.8 loads the rules of NetworkPolicies, and no name in them is a keyword of 1.0.2', async (t) => {
   const peers = { ips: ['10.1.0.3'], blocks: [{ cidr: '192.0.2.0/24', except: ['192.0.2.7/32'] }] };
   const rules = [{ policy: 'default/web', peers, ports: [{ protocol: 'TCP' as const, from: 80, to: 90 }] }];
   const policies: PodPolicy[] = [{ ip: '10.1.0.2', ingress: rules, egress: [] }];
   const script = `${oldNft} -f - && ${oldNft} list ruleset`;
   t.regex(await run(UNSHARE, ['--net', 'sh', '-c', script], policyRuleset(network, policies)), /10\.1\.0\.2 : jump/);
+  // 0.9.8 refuses only the first of the two.
+  t.notRegex(policyRuleset(network, policies), /\b(map|set|chain) (to|from) /);
 });
 
 /** Runs the shell commands, lets the node open the firewall twice, and returns the rules as `iptables-save` writes them. */
