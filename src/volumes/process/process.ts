@@ -509,7 +509,11 @@ export class VolumesProcess {
     if (peers !== undefined) this.#links.addresses = peers;
     if (records === undefined) return;
     // The records of a restored cluster have older revisions.
-    if (cluster !== undefined && (this.#cluster ?? cluster) !== cluster) this.#records.clear();
+    if (cluster !== undefined && (this.#cluster ?? cluster) !== cluster) {
+      this.#records.clear();
+      // No record will tell these writers that they are replaced.
+      for (const [id, { volume }] of this.#writers.served) if (!records.some((one) => one.id === id)) volume.abandon();
+    }
     this.#cluster = cluster ?? this.#cluster;
     const ids = new Set(records.map(({ id }) => id));
     for (const id of this.#records.keys()) if (!ids.has(id) && !this.#writers.served.has(id)) this.#records.delete(id);

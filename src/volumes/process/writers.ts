@@ -41,6 +41,8 @@ interface Served {
   device?: string;
   /** The size to which the device and its file system were grown. Unknown after a handover. */
   grownBytes?: number;
+  /** It was inherited and is not probed yet. Requests may have failed under the previous process. */
+  isUnprobed?: boolean;
 }
 
 const emptyFault = ({ id, copies }: VolumeRecord): Fault => {
@@ -224,7 +226,9 @@ export class Writers {
     this.#releaseUnused();
     for (const { id, path, type, flags } of this.mounts.all) {
       const served = this.served.get(id);
-      if (served?.device === undefined || !served.volume.hasFailed || type === '' || flags.includes('ro')) continue;
+      if (served?.device === undefined || type === '' || flags.includes('ro')) continue;
+      if (!served.volume.hasFailed && served.isUnprobed !== true) continue;
+      served.isUnprobed = false;
       if (!(await this.#kernel.takesWrites(path))) this.#unmountFailed(served.volume, 'its file system refuses writes');
     }
   }
@@ -456,7 +460,7 @@ export class Writers {
                 throw error;
               });
               const volume = this.#begin(descriptor, record);
-              this.served.set(id, { volume, device: loop });
+              this.served.set(id, { volume, device: loop, isUnprobed: true });
               await volume.file.serve();
             })
             .catch((error: unknown) => {
