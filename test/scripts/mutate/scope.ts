@@ -15,7 +15,7 @@ const WORLDS_BY_PREFIX: Readonly<Record<string, readonly string[]>> = {
   'src/volumes/process/': ['volume/process'],
   'src/volumes/records/': ['volume/process'],
   'src/volumes/shared/': ['volume/shared'],
-  'src/volumes/': ['volume/replication'],
+  'src/volumes/': ['volume/replication', 'volume/process'],
 };
 
 /** Files that no world is meant to run, with the reason. They are left out of the sample, and every report lists them. */

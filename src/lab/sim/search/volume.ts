@@ -46,13 +46,19 @@ const TRAITS = {
   'was replaced': 512,
   'fills a copy': 1024,
   'was rolled back': 2048,
+  'compares the copies': 4096,
 } as const;
 const WRITER_TRAITS = {
   greeting: TRAITS['greets the copies'],
   evening: TRAITS['evens out the copies'],
   serving: TRAITS.serves,
 };
-const RARE = [TRAITS['evens out the copies'], TRAITS['was replaced'], TRAITS['fills a copy']];
+const RARE = [
+  TRAITS['evens out the copies'],
+  TRAITS['was replaced'],
+  TRAITS['fills a copy'],
+  TRAITS['compares the copies'],
+];
 const markOf = (trait: string): string => `volume: a fault hits while a node ${trait}`;
 
 export function volumeWorld(mutation?: VolumeMutation): World<VolumeSetup, VolumeStep> {
@@ -183,6 +189,7 @@ function traitsOf({ record, cuts }: SimVolume, { name, process, disk, hasCluster
   const writer = process?.writer;
   if (writer === undefined || writer.state === 'ended') return traits;
   traits |= WRITER_TRAITS[writer.state];
+  if (writer.verifying !== undefined) traits |= TRAITS['compares the copies'];
   if (writer.generation < record.generation) traits |= TRAITS['was replaced'];
   const behind = writer.state === 'serving' ? record.copies.filter(({ state }) => state === 'behind') : [];
   if (behind.some(({ node }) => writer.missing[node] !== undefined)) traits |= TRAITS['fills a copy'];

@@ -183,6 +183,11 @@ export class Cuts {
     this.#rounds.stop();
   }
 
+  /** Asks for a cut, unless this writer still owes an answer. */
+  askUnlessPending(writing: { node: SimNode; process: Process }): void {
+    if ([...this.#asked.values()].every(({ writer }) => writer !== writing.process.writer)) this.#ask(writing);
+  }
+
   #ask({ node, process }: { node: SimNode; process: Process }): void {
     const request = this.#next--;
     const startMs = this.#sim.world.nowMs();

@@ -31,6 +31,7 @@ export class RollBacks {
     this.#sim = sim;
     this.#prng = prng;
     this.#checker = checker;
+    sim.writing = (name) => this.#checkOverwrite(name);
     this.#rounds = new Rounds(
       sim.world,
       () => prng.below(2 * IMAGE_EVERY_MS),
@@ -86,6 +87,15 @@ export class RollBacks {
       disk.clear();
       if (process !== undefined) sim.start(node);
     }
+  }
+
+  /** A copy with writes that the volume has lost must keep them. */
+  #checkOverwrite(name: string): void {
+    const { record, nodes } = this.#sim;
+    const { continuedFrom = Infinity } = record.copies.find(({ node }) => node === name) ?? {};
+    const { generation = 0, floor = 0 } = nodes.get(name)!.disk.stored?.head ?? {};
+    if (generation === record.generation && floor > continuedFrom)
+      this.#sim.report({ kind: 'lost', message: `the copy on ${name} is newer than the volume, and is overwritten` });
   }
 
   /** To be called whenever a disk or the record has changed. */

@@ -20,6 +20,7 @@ const FAULT_LASTS_MS = 9000;
 const HEAL_MS = 90_000;
 /** A writer that does not serve for this long is replaced by the cluster. */
 const REPLACED_MS = 8000;
+const CUT_RETRY_MS = 1000;
 
 export const VOLUME_FAULTS = [
   'power',
@@ -157,6 +158,16 @@ export function prepareVolume(options: VolumeOptions): PreparedVolume {
     await demand('no writer serves', () => sim.record.generation > old && isWhole());
     pods.all('read');
     await demand('a read is not answered', () => pods.isQuiet);
+    const { made } = cuts;
+    let askedMs = -Infinity;
+    await demand('an idle volume gets no cut', () => {
+      const current = pods.current();
+      if (current !== undefined && cuts.made === made && world.nowMs() - askedMs >= CUT_RETRY_MS) {
+        askedMs = world.nowMs();
+        cuts.askUnlessPending(current);
+      }
+      return cuts.made > made;
+    });
     cuts.check();
     if (!kinds.includes('verify')) return;
     mustBeEqual = false;

@@ -60,6 +60,8 @@ export class SimVolume extends Stage {
   /** The data of a write is not needed any more. */
   freed: (writer: Writer, request: number) => void = () => undefined;
   closed: (writer: Writer) => void = () => undefined;
+  /** The copy of this node is about to change its data. */
+  writing: (name: string) => void = () => undefined;
   /** The record has changed. */
   changed: () => void = () => undefined;
   readonly #prng: Prng;
@@ -277,6 +279,7 @@ export class SimVolume extends Stage {
     if (progress !== undefined) disk.progress = { ...progress };
     for (const { to: writer, message } of messages) this.#reply(to, writer, message);
     for (const one of work) {
+      if (one.type === 'write') this.writing(names[1]);
       const { ms, end } = disk.begin(one);
       this.world.after(ms, () => {
         const result = end();
