@@ -52,6 +52,14 @@ export interface NodeContainer {
 /** What the container may do beyond networking, from most to least. */
 type Rights = 'devices' | 'mounts' | 'none';
 
+interface Attempt {
+  image: string;
+  rights: Rights;
+  canRaiseLimits: boolean;
+  /** Why it has no devices. */
+  refusal: string | undefined;
+}
+
 export async function createVolume(engine: KnownEngine, name: string, layout: Layout): Promise<void> {
   const volume = { Name: name, Labels: { [DATA_LABEL]: layout.directory } };
   await call(engine, `volume ${name}`, engine.calls.createVolume(volume));
@@ -93,6 +101,23 @@ export async function runningImage({
 
 /** Replaces the stopped container, if there is one, with a running one that has as many rights as the engine gives. */
 export async function startContainer(container: NodeContainer, image: string): Promise<void> {
+  // Privileged Pods need SYS_RESOURCE. An engine that runs in a restricted container itself may not have it to give.
+  const canRaiseLimits = !container.engine.isLocal || hasSysResource();
+  try {
+    await startWithMostRights(container, { image, canRaiseLimits });
+  } catch (error) {
+    if (!canRaiseLimits || !isRefusal(error)) throw error;
+    await startWithMostRights(container, { image, canRaiseLimits: false });
+  }
+}
+
+/** A conflict is no refusal: another command is starting the same container. */
+const isRefusal = (error: unknown): boolean => isFault(error, 'RUNTIME_REFUSED') && statusOf(error.cause) !== 409;
+
+async function startWithMostRights(
+  container: NodeContainer,
+  wanted: Pick<Attempt, 'image' | 'canRaiseLimits'>,
+): Promise<void> {
   const { engine, name } = container;
   let refusal = engine.isRootless ? 'the engine is rootless' : undefined;
   const attempts: Rights[] = engine.isRootless ? ['mounts', 'none'] : ['devices', 'mounts', 'none'];
@@ -100,16 +125,30 @@ export async function startContainer(container: NodeContainer, image: string): P
     // Not by force: another command may just have started it.
     await callOr(engine, `remove ${name}`, engine.calls.getContainer(name).remove(), undefined);
     try {
-      const options = containerOptions(container, { image, rights, refusal });
+      const options = containerOptions(container, { ...wanted, rights, refusal });
       const made = await call(engine, `create ${name}`, engine.calls.createContainer(options));
       await putFiles(engine, made.id, [authoritiesOfMachine()]);
       await call(engine, `start ${name}`, made.start());
-      return;
+      if (rights === 'none' || (await mountsReachEngine(container))) return;
+      await killContainer(container);
+      refusal ??= "the engine does not see the container's mounts";
     } catch (error) {
-      if (rights === 'none' || !isFault(error, 'RUNTIME_REFUSED') || statusOf(error.cause) === 409) throw error;
+      if (rights === 'none' || !isRefusal(error)) throw error;
       refusal ??= `the engine refused them (${messageOf(error)})`;
     }
   }
+}
+
+/** Podman accepts a shared mount of a folder that is not shared. Pods would then get empty folders in place of volumes. */
+async function mountsReachEngine({ engine, name, volume }: NodeContainer): Promise<boolean> {
+  const script = [
+    `[ -L ${ENGINE_ROOT} ] || sleep 1`,
+    'mkdir -p "$0" && mount -t tmpfs tmpfs "$0" || exit 0',
+    `mkdir -p "$0/mark"; [ ! -d "${ENGINE_ROOT}$0/mark" ] || echo seen`,
+    'umount "$0"',
+  ].join('\n');
+  const said = await outputOf(engine, name, { command: ['sh', '-c', script, posix.join(volume, 'mount-probe')] });
+  return said.includes('seen');
 }
 
 /** The nodes trust the certificate authorities that this machine trusts. */
@@ -120,10 +159,9 @@ function authoritiesOfMachine(): TarEntry {
 
 function containerOptions(
   { engine, name, layout, volume, directory, podPorts }: NodeContainer,
-  { image, rights, refusal }: { image: string; rights: Rights; refusal: string | undefined },
+  { image, rights, canRaiseLimits, refusal }: Attempt,
 ): ContainerCreateOptions {
   const bind = (Source: string, Target = Source): MountSettings => ({ Type: 'bind', Source, Target });
-  const canRaiseLimits = !engine.isLocal || hasSysResource();
   return {
     name,
     Image: image,

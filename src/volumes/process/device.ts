@@ -46,7 +46,8 @@ export function missingHere(): string | undefined {
   if (process.platform !== 'linux') return 'replicated volumes need Linux';
   if (process.getuid?.() !== 0) return 'replicated volumes need root';
   const refused = process.env[NODE_CONTAINER.noReplicatedVolumes];
-  if (refused !== undefined) return `replicated volumes need devices that the nodes' container lacks: ${refused}`;
+  if (refused !== undefined)
+    return `replicated volumes need loop devices and shared mounts in the nodes' container: ${refused}`;
   if (!existsSync('/dev/fuse')) return 'replicated volumes need /dev/fuse: load the kernel module fuse';
   if (!existsSync('/dev/loop-control')) return 'replicated volumes need loop devices: load the kernel module loop';
   return undefined;
