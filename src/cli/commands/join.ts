@@ -2,6 +2,7 @@
 import type { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { isLoopbackAddress } from '#src/cluster/reach.ts';
+import { requireLinux } from '../container/placement.ts';
 import { layoutOf } from '../local/layout.ts';
 import { joinAnew } from '../machine/anew.ts';
 import { settingsFor, startMachine } from '../machine/machine.ts';
@@ -44,6 +45,7 @@ export const FLAGS = {
 
 export async function joinCommand(args: string[]): Promise<number> {
   const flags = readFlags(args, FLAGS, 1);
+  requireLinux('a node that joins other machines');
   const { token, host, port } = targetIn(await targetFrom(flags.positionals[0] ?? '', process.stdin));
   if (flags.values['anew'] === true) {
     const other = ['name', 'host', 'port', 'peer-port', 'runtime'].find((name) => flags.values[name] !== undefined);
