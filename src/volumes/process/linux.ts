@@ -10,7 +10,7 @@ import { FuseFile, openFuse } from './fuse.ts';
 import { handOver } from './handover.ts';
 import { MESSAGES } from './links.ts';
 import type { Machine } from './machine.ts';
-import * as mountPoints from './mount-points.ts';
+import { bind, isMounted, seal, takesWrites, unbind } from './mount-points.ts';
 
 export function linuxMachine(clock: Clock): Machine {
   return {
@@ -19,7 +19,11 @@ export function linuxMachine(clock: Clock): Machine {
     network: createVolumeNetwork(MESSAGES),
     kernel: {
       ...device,
-      ...mountPoints,
+      bind,
+      isMounted,
+      seal,
+      takesWrites,
+      unbind,
       openFuse,
       closeFuse: closeSync,
       fileOf: (descriptor, bytes, requests) => new FuseFile(descriptor, bytes, requests),
