@@ -51,7 +51,10 @@ export function drawSetup(prng: Prng): ReplicasSetup {
     overloadChance: pick([0, 0, 0.02], other),
     ...knobs.quality,
   };
-  const isSound = [knobs.rotten, knobs.liar, knobs.forgetful, knobs.workMs].every((flaw) => flaw === undefined);
+  // A session that expires within an election leaves the outcome of a write unknown, and no drill allows that.
+  const isSound = [knobs.rotten, knobs.liar, knobs.forgetful, knobs.workMs, knobs.replica.sessionIdleMs].every(
+    (flaw) => flaw === undefined,
+  );
   return {
     ...(isSound && walkMs !== undefined && { drills: 3 }),
     ...setup,
@@ -72,11 +75,12 @@ function drawWorkload(prng: Prng): Partial<Knobs['clients']> {
 function drilled(seed: number, prng: Prng): ReplicasSetup {
   const knobs = drawKnobs({ seed, profile: 'calm', nodes: pick([1, 2, 3, 3, 3, 3, 4], prng) });
   const early = { ...knobs, ...(prng.chance(0.5) && earlySnapshots(knobs, prng)) };
+  const { sessionIdleMs: _short, ...replica } = early.replica;
   return {
     seed,
     knobs: {
       ...early,
-      replica: { ...early.replica, ...(prng.chance(0.5) && { checkMs: 700, deepCheckMs: 700 }) },
+      replica: { ...replica, ...(prng.chance(0.5) && { checkMs: 700, deepCheckMs: 700 }) },
       weights: absences(1, prng),
       clients: { ...NO_CLIENTS, registers: 1, thinkMs: 40 },
       faultEveryMs: 500,
