@@ -85,8 +85,8 @@ export const WORLDS: Readonly<Record<string, Known>> = {
     load(code) {
       const [mutation] = planted(VOLUME_MUTATIONS, code);
       const kinds = {
-        process: { world: processWorld(createSimHost), weight: 3 },
-        shared: { world: sharedVolumeWorld(createSimHost), weight: 15 },
+        process: { world: processWorld(createSimHost), weight: 0.6 },
+        shared: { world: sharedVolumeWorld(createSimHost), weight: 4 },
       };
       // Only the setups of replication have planted mistakes.
       return Promise.resolve(

@@ -104,6 +104,14 @@ export class VolumeDisk {
     this.#durable.forEach((value, cell) => (this.cells[cell] = value));
   }
 
+  /** A cell that the `even` mark vouches for, and that a power cut would change; -1 if there is none. */
+  volatileCell(): number {
+    const { head, marks } = this.stored!;
+    return this.cells.findIndex(
+      (value, cell) => value !== this.#durable[cell] && marks[Math.floor(cell / CELLS_PER_REGION)]! < head.even,
+    );
+  }
+
   image(): DiskImage {
     return structuredClone({
       cells: this.cells,

@@ -392,9 +392,12 @@ function volumeFaults(
         sim.edit({ copies: copies.filter((copy) => copy.node !== name) });
         return () => sim.edit({ copies: [...sim.record.copies, { node: name, state: 'behind' }] });
       }
-      case 'failing-sync':
-        disk.isFailing = true;
-        return () => void (disk.isFailing = false);
+      case 'failing-sync': {
+        // Virtual machines may share their storage.
+        const disks = prng.chance(0.5) ? [disk] : [...sim.nodes.values()].map((one) => one.disk);
+        for (const one of disks) one.isFailing = true;
+        return () => disks.forEach((one) => (one.isFailing = false));
+      }
       case 'verify':
         sim.edit({ verifyRequest: (sim.record.verifyRequest ?? 0) + 1 });
         return () => undefined;

@@ -282,8 +282,15 @@ export class SimVolume extends Stage {
       if (one.type === 'write') this.writing(names[1]);
       const { ms, end } = disk.begin(one);
       this.world.after(ms, () => {
+        const even = disk.stored?.head.even;
         const result = end();
         if (result === undefined) return;
+        const cell = disk.stored?.head.even === even ? -1 : disk.volatileCell();
+        if (cell !== -1)
+          this.report({
+            kind: 'lost',
+            message: `${names[1]} stores a new even mark, but its cell ${cell} is not durable`,
+          });
         to.clock.run(() => {
           to.copy.finished(one.id, result, to.clock.monotonicMs());
           this.#serve(link);
