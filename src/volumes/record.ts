@@ -52,6 +52,8 @@ export interface Verified {
   /** Regions of 1 MiB that were compared, and those that some copy could not read. */
   regions: number;
   unreadable: number;
+  /** Regions that one copy could not read, and got from another. Absent if there were none. */
+  repaired?: number;
 }
 
 export interface Mismatch {
@@ -59,6 +61,8 @@ export interface Mismatch {
   nodes: string[];
   /** Regions of 1 MiB that are known to differ. */
   regions: number;
+  /** Of three copies, the one that differs in all these regions while the other two agree. */
+  odd?: string;
 }
 
 /** Which history a volume has (records/lineage.ts). */
@@ -115,10 +119,12 @@ export const awaitsVerification = ({
   verified,
 }: Pick<VolumeRecord, 'verifyRequest' | 'verified'>): boolean => verifyRequest > (verified?.request ?? 0);
 
-/** The difference between copies, unless those that were compared have been replaced since. */
+/** The difference between copies. One that was added since may have been filled from either side, so it is among them. */
 export function mismatchOf({ mismatch, copies }: Pick<VolumeRecord, 'mismatch' | 'copies'>): Mismatch | undefined {
-  const nodes = mismatch?.nodes.filter((node) => copies.some((copy) => copy.node === node)) ?? [];
-  return nodes.length < 2 ? undefined : { nodes, regions: mismatch!.regions };
+  if (mismatch === undefined || copies.length < 2) return undefined;
+  const { regions, odd } = mismatch;
+  const nodes = copies.map(({ node }) => node).toSorted();
+  return { nodes, regions, ...(odd !== undefined && nodes.join() === mismatch.nodes.join() && { odd }) };
 }
 
 /** Backups name their snapshots `backup-MS` (src/backups/volumes.ts). */

@@ -6,26 +6,54 @@ import { uniqueName, volumeNamed } from '#src/volumes/names.ts';
 import { awaitsVerification, type Mismatch, type VolumeView } from '#src/volumes/record.ts';
 import { asTyped } from '../self.ts';
 
+type Ask = (body?: object) => Promise<VolumesView>;
+
 const POLL_MS = 1000;
-/** The command stops waiting for a comparison that makes no progress for this long. */
+/** The command stops waiting after this long without progress. */
 const STALL_MS = 2 * 60_000;
 
-export const mismatchNote = (name: string, { nodes, regions }: Mismatch): string =>
-  `${name}: the copies on ${nodes.join(' and ')} differ in at least ${regions} ${regions === 1 ? 'region' : 'regions'} of 1 MiB. ` +
-  `Nothing is repaired until you choose; a node that was rolled back or restored from a backup has the wrong one. ` +
-  `'kontiki volume remove ${name} NODE' drops it, and 'kontiki volume add ${name}' replaces it`;
+const listOf = (nodes: readonly string[]): string => new Intl.ListFormat('en-GB').format(nodes);
+const regionsText = (count: number): string => `${count} ${count === 1 ? 'region' : 'regions'} of 1 MiB`;
 
-/** Returns the exit code: 0 only if at least two copies were read and found equal. */
-export async function verifyCopies(
+export function mismatchNote(name: string, { nodes, regions, odd }: Mismatch): string {
+  const agreement = odd === undefined ? '' : `; there ${listOf(nodes.filter((node) => node !== odd))} agree`;
+  return (
+    `${name}: the copies on ${listOf(nodes)} differ in at least ${regionsText(regions)}${agreement}. ` +
+    `Nothing is repaired until you choose; a node that was rolled back or restored from a backup has the wrong one. ` +
+    `'kontiki volume remove ${name} NODE' drops it, and 'kontiki volume add ${name}' replaces it`
+  );
+}
+
+/** Returns the exit code: 0 only if all copies were read and found equal. */
+export async function verifyCopies(claim: string, { ask, isJson }: { ask: Ask; isJson: boolean }): Promise<number> {
+  await follow(claim, ask, fillingOf);
+  await ask({ claim, verify: '' });
+  const view = await follow(claim, ask, comparingOf);
+  const volume = volumeNamed(claim, view.volumes);
+  const name = uniqueName(volume, view.volumes);
+  const failure = failureOf(name, volume);
+  const { nodes, regions, repaired } = volume.verified!;
+  if (repaired !== undefined)
+    console.error(
+      `${regionsText(repaired)} could not be read on one node, and came from another copy: check the disks`,
+    );
+  if (isJson) console.log(JSON.stringify(view, null, 2));
+  else console.log(asTyped(failure ?? `${name}: the copies on ${listOf(nodes)} are equal (${regions} MiB compared)`));
+  return failure === undefined ? 0 : 1;
+}
+
+/** Prints the progress until there is none to print. Faults: VOLUME_COPIES. */
+async function follow(
   claim: string,
-  { ask, isJson }: { ask: (body?: object) => Promise<VolumesView>; isJson: boolean },
-): Promise<number> {
-  let view = await ask({ claim, verify: '' });
-  let volume = volumeNamed(claim, view.volumes);
+  ask: Ask,
+  progressOf: (volume: VolumeView) => string | undefined,
+): Promise<VolumesView> {
   let shown = '';
   let shownMs = performance.now();
-  while (awaitsVerification(volume)) {
-    const text = progressOf(volume);
+  for (; ; await sleep(POLL_MS)) {
+    const view = await ask();
+    const text = progressOf(volumeNamed(claim, view.volumes));
+    if (text === undefined) return view;
     if (text !== shown) {
       console.error(text);
       shown = text;
@@ -33,33 +61,32 @@ export async function verifyCopies(
     } else if (performance.now() - shownMs > STALL_MS)
       throw new Fault(
         'VOLUME_COPIES',
-        `the comparison has made no progress for ${STALL_MS / 60_000} minutes. It continues when all nodes with in-sync copies answer and run this release: see 'kontiki status', and repeat the command`,
+        `no progress for ${STALL_MS / 60_000} minutes (${text}). All nodes with copies must answer and run this release: see 'kontiki status', and repeat the command`,
         'later',
       );
-    await sleep(POLL_MS);
-    view = await ask();
-    volume = volumeNamed(claim, view.volumes);
   }
-  const name = uniqueName(volume, view.volumes);
-  const failure = failureOf(name, volume);
-  const { nodes, regions } = volume.verified!;
-  if (isJson) console.log(JSON.stringify(view, null, 2));
-  else
-    console.log(
-      asTyped(failure ?? `${name}: the copies on ${nodes.join(' and ')} are equal (${regions} MiB compared)`),
-    );
-  return failure === undefined ? 0 : 1;
 }
 
-const progressOf = ({ verifying }: VolumeView): string =>
-  verifying === undefined
+function fillingOf({ copies }: VolumeView): string | undefined {
+  const copy = copies.find(({ state, isThere }) => state === 'behind' && isThere);
+  return copy && `waiting for the copy on ${copy.node}${copy.missingMiB ? `: ${copy.missingMiB} MiB are left` : ''}`;
+}
+
+function comparingOf(volume: VolumeView): string | undefined {
+  if (!awaitsVerification(volume)) return undefined;
+  const { verifying } = volume;
+  return verifying === undefined
     ? 'waiting for the comparison to begin'
     : `compared ${verifying.done} of ${verifying.total} MiB`;
+}
 
-function failureOf(name: string, { verified, mismatch }: VolumeView): string | undefined {
+function failureOf(name: string, { verified, mismatch, copies }: VolumeView): string | undefined {
   const { nodes, unreadable } = verified!;
   if (mismatch !== undefined) return mismatchNote(name, mismatch);
-  if (nodes.length < 2) return `${name}: only the copy on ${nodes[0]} is still in sync, so nothing was compared`;
-  if (unreadable === 0) return undefined;
-  return `${name}: ${unreadable} MiB could not be compared, because a copy cannot read them and could not be repaired: check the disks of ${nodes.join(' and ')}`;
+  if (unreadable > 0)
+    return `${name}: ${unreadable} MiB could not be compared, because a copy cannot read them and could not be repaired: check the disks of ${listOf(nodes)}`;
+  const omitted = copies.flatMap(({ node }) => (nodes.includes(node) ? [] : [node]));
+  if (omitted.length === 0) return undefined;
+  const others = nodes.length > 1 ? `; those on ${listOf(nodes)} are equal` : '';
+  return `${name}: the copy on ${listOf(omitted)} is not in sync and was not compared${others}`;
 }

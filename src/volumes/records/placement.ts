@@ -117,8 +117,14 @@ export function orderedCopies(record: VolumeRecord, order: CopiesOrder, places: 
     const kept = without.filter(({ id, nodes }) => nodes?.length !== 0 || !isForBackup(id));
     const { mismatch: _before, ...rest } = record;
     const mismatch = mismatchOf({ ...record, copies: left });
-    return { ...rest, ...(mismatch && { mismatch }), copies: left, wanted: left.length, snapshots: kept };
+    // The copies that are left may be equal.
+    const recheck = mismatch && { mismatch, verifyRequest: (record.verifyRequest ?? 0) + 1 };
+    return { ...rest, ...recheck, copies: left, wanted: left.length, snapshots: kept };
   }
+  if (mismatchOf(record) !== undefined)
+    refuse(
+      "its copies differ, so a new one might be filled from the wrong one: remove that first, and run 'kontiki volume verify'",
+    );
   if (copies.length >= COPIES_MAX) refuse(`it has ${copies.length} copies, which is the limit: remove one first`);
   const { add } = order;
   if (here.includes(add)) refuse(`${add} has a copy of it already`);

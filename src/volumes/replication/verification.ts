@@ -35,6 +35,9 @@ interface Pass {
   done: number;
   differing: number;
   unreadable: number;
+  repaired: number;
+  /** For each region that differs, the one copy that disagrees with the other two, or ''. */
+  readonly odd: Set<string>;
 }
 
 export class Verification {
@@ -46,6 +49,8 @@ export class Verification {
   /** How many more regions a pass in the background may begin before the next tick. */
   #allowance = 0;
   #inFlight = 0;
+  /** The number of in-sync copies at the last step. */
+  #inSync = Infinity;
   /** What the record should say. A `mismatch` that is present and undefined is to be removed. */
   #findings: { mismatch?: Mismatch | undefined; verified?: Verified } | undefined;
 
@@ -88,6 +93,9 @@ export class Verification {
     for (const comparison of core.compared.verification.splice(0)) this.#evaluate(comparison);
     if (core.state !== 'serving' || core.closing !== undefined) return;
     const peers = [...core.peers.values()].filter(({ isWhole }) => isWhole);
+    // A copy may have joined in place of one that differed.
+    if (peers.length > this.#inSync && core.record.mismatch !== undefined) this.hurry();
+    this.#inSync = peers.length;
     if (this.#pass !== undefined && !this.#isValid(this.#pass, peers)) {
       if (this.#inFlight > 0) return;
       this.#pass = undefined;
@@ -131,6 +139,8 @@ export class Verification {
       done: 0,
       differing: 0,
       unreadable: 0,
+      repaired: 0,
+      odd: new Set(),
     };
   }
 
@@ -180,30 +190,45 @@ export class Verification {
       return;
     }
     pass.done += 1;
+    if (pass.failures.has(region)) pass.repaired += 1;
     this.comparedRegions += 1;
     if (!isDifferent) return;
     pass.differing += 1;
+    const isAlone = (side: (typeof sides)[number]): boolean =>
+      sides.every((other) => other === side || Buffer.compare(other.checksums!, side.checksums!) !== 0);
+    const alone = sides.filter(isAlone);
+    pass.odd.add(alone.length === 1 ? alone[0]!.peer.node : '');
     // The pass may take hours, so the first difference is reported at once.
     if ({ ...core.record, ...this.#findings }.mismatch === undefined)
-      this.#findings = { ...this.#findings, mismatch: { nodes: namesOf(pass), regions: pass.differing } };
+      this.#findings = { ...this.#findings, mismatch: mismatchIn(pass) };
   }
 
   #finish(pass: Pass, nowMs: number): void {
-    const { request, total, differing, unreadable } = pass;
+    const { request, total, differing, unreadable, repaired } = pass;
     const nodes = namesOf(pass);
-    const { copies, mismatch } = { ...this.#core.record, ...this.#findings };
-    // A copy that is behind at the moment brings its difference back with it.
-    const isOmitted = ({ node }: { node: string }): boolean =>
-      mismatch?.nodes.includes(node) === true && !nodes.includes(node);
+    // A copy that is behind at the moment may bring a difference back with it.
+    const hasAll = this.#core.record.copies.every(({ node }) => nodes.includes(node));
     const findings = { ...this.#findings };
-    if (differing > 0) findings.mismatch = { nodes, regions: differing };
-    else if (unreadable === 0 && !copies.some(isOmitted)) findings.mismatch = undefined;
-    if (request !== undefined) findings.verified = { request, nodes, regions: total - unreadable, unreadable };
+    if (differing > 0) findings.mismatch = mismatchIn(pass);
+    else if (unreadable === 0 && hasAll) findings.mismatch = undefined;
+    if (request !== undefined)
+      findings.verified = {
+        request,
+        nodes,
+        regions: total - unreadable,
+        unreadable,
+        ...(repaired > 0 && { repaired }),
+      };
     this.#findings = findings;
     this.#pass = undefined;
     this.#isHurried = false;
     this.#nextPassMs = nowMs + PASS_INTERVAL_MS;
   }
+}
+
+function mismatchIn(pass: Pass): Mismatch {
+  const [odd = ''] = pass.odd.size === 1 ? pass.odd : [];
+  return { nodes: namesOf(pass), regions: pass.differing, ...(odd !== '' && { odd }) };
 }
 
 const namesOf = ({ peers }: Pass): string[] => peers.map(({ node }) => node).toSorted();

@@ -46,3 +46,12 @@ test('copies that differ promise no safe failover, and removing one of them ends
   );
   t.false('mismatch' in orderedCopies(record, { remove: 'b' }, [{ node: 'a', freeBytes: 0 }]));
 });
+
+test('while two copies may still differ, removing a third asks for a comparison, and no copy is added', (t) => {
+  const copies = [...RECORD.copies, { node: 'c', state: 'whole' as const }];
+  const record = { ...RECORD, copies, mismatch: { nodes: ['a', 'b', 'c'], regions: 1, odd: 'c' } };
+  const places = ['a', 'b', 'c'].map((node) => ({ node, freeBytes: 2 ** 30 }));
+  const left = orderedCopies(record, { remove: 'b' }, places);
+  t.like(left, { mismatch: { nodes: ['a', 'c'], odd: undefined }, verifyRequest: 1 });
+  t.throws(() => orderedCopies(left, { add: 'b' }, places), { message: /^its copies differ/ });
+});

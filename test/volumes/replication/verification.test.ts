@@ -7,8 +7,8 @@ import { REGIONS, Volume } from './volume.ts';
 const PASS_MS = 20_000;
 
 /** Region 3 differs on `b`, as after the fault of earlier releases. */
-function damagedVolume(): Volume {
-  const volume = new Volume('a', 'b');
+function damagedVolume(nodes = ['a', 'b']): Volume {
+  const volume = new Volume(...nodes);
   volume.open('a');
   for (let region = 0; region < REGIONS; region += 1) volume.ask('write', region * REGION_BYTES, [1]);
   volume.disks.get('b')!.data[3 * REGION_BYTES + 100_000] = 9;
@@ -67,7 +67,7 @@ test('a comparison repairs a region that one copy knows to be damaged', (t) => {
   disk.refuse = (work) =>
     work.type === 'checksums' && work.at === 3 * REGION_BYTES && disk.writtenBytes === 0 ? 'damaged' : undefined;
   volume.edit({ verifyRequest: 1 });
-  t.like(volume.record, { verified: { regions: REGIONS, unreadable: 0 }, mismatch: undefined });
+  t.like(volume.record, { verified: { regions: REGIONS, unreadable: 0, repaired: 1 }, mismatch: undefined });
   t.true(volume.areEqual('a', 'b'));
 });
 
@@ -77,4 +77,21 @@ test('a comparison counts a region that no copy can read as unreadable, and ends
     disk.refuse = (work) => (work.type === 'checksums' && work.at === 3 * REGION_BYTES ? 'damaged' : undefined);
   volume.edit({ verifyRequest: 1 });
   t.like(volume.record.verified, { regions: REGIONS - 1, unreadable: 1 });
+});
+
+test('of three copies, the one that disagrees with the other two is named', (t) => {
+  const volume = damagedVolume(['a', 'b', 'c']);
+  volume.edit({ verifyRequest: 1 });
+  t.deepEqual(volume.record.mismatch, { nodes: ['a', 'b', 'c'], regions: 1, odd: 'b' });
+});
+
+test('a difference is compared again as soon as a replacement for one of the copies is in sync', (t) => {
+  const volume = damagedVolume();
+  volume.edit({ verifyRequest: 1 });
+  volume.add('c');
+  volume.edit({ copies: [volume.record.copies[0]!, { node: 'c', state: 'behind' }] });
+  t.truthy(volume.record.mismatch);
+  volume.pass(4 * TICK_MS);
+  t.is(volume.states(), 'a whole, c whole');
+  t.false('mismatch' in volume.record);
 });
