@@ -69,7 +69,8 @@ export function volumeWorld(mutation?: VolumeMutation): World<VolumeSetup, Volum
     drawSetup(prng) {
       // Only a few kinds, so that they meet each other.
       const faults = Array.from({ length: pick(prng, FAULT_KINDS) }, () => pick(prng, VOLUME_FAULTS));
-      if (prng.chance(0.5)) faults.push(pick(prng, ['isolated', 'power', 'process'] as const));
+      if (prng.chance(0.5))
+        faults.push(pick(prng, ['isolated', 'power', 'process', 'failing-sync', 'rolled-back'] as const));
       return {
         seed: prng.uint32(),
         faults: [...new Set(faults)],

@@ -21,6 +21,8 @@ export interface Process {
   clock: NodeClock;
   copy: Copy;
   writer: Writer | undefined;
+  /** A sync has failed, and no handshake has followed yet. */
+  hasFailedSync?: boolean;
 }
 
 export interface SimNode {
@@ -277,7 +279,10 @@ export class SimVolume extends Stage {
     const { disk } = this.nodes.get(names[1])!;
     const { messages, work, progress } = to.copy.take();
     if (progress !== undefined) disk.progress = { ...progress };
-    for (const { to: writer, message } of messages) this.#reply(to, writer, message);
+    for (const { to: writer, message } of messages) {
+      if (to.hasFailedSync === true) this.#checkAfterFailedSync(link, message);
+      this.#reply(to, writer, message);
+    }
     for (const one of work) {
       if (one.type === 'write') this.writing(names[1]);
       const { ms, end } = disk.begin(one);
@@ -292,11 +297,20 @@ export class SimVolume extends Stage {
             message: `${names[1]} stores a new even mark, but its cell ${cell} is not durable`,
           });
         to.clock.run(() => {
+          if (one.type === 'sync' && result.error !== undefined) to.hasFailedSync = true;
           to.copy.finished(one.id, result, to.clock.monotonicMs());
           this.#serve(link);
         });
       });
     }
+  }
+
+  /** The error may never reach the writer, so the copy must return no data until a handshake has reported the loss. */
+  #checkAfterFailedSync({ to, names }: Link, message: FromCopy): void {
+    if (message.type === 'welcome') to.hasFailedSync = false;
+    const isRead = message.type === 'done' && message.data !== undefined && 'cells' in message.data;
+    if (isRead || (message.type === 'welcome' && !message.lost))
+      this.report({ kind: 'lost', message: `${names[1]} answers as if its sync had not failed` });
   }
 
   #reply(copy: Process, writer: string, message: FromCopy): void {
