@@ -115,8 +115,11 @@ export function returned(core: Core, peer: Peer, welcome: Welcome, nowMs: number
   }
   if (!peer.isWhole && (hasLost || todo === undefined)) planResync(core, peer, welcome);
   beat(core, peer, nowMs);
-  for (const operation of core.operations.values())
-    if ((operation.waiting & peer.bit) !== 0) sendOperation(core, peer, operation);
+  // A copy that was about to join must not get the `even` mark that is in flight: that mark would vouch for what it has lost.
+  if (hasLost && !peer.isWhole) forget(core, peer, nowMs);
+  else
+    for (const operation of core.operations.values())
+      if ((operation.waiting & peer.bit) !== 0) sendOperation(core, peer, operation);
 }
 
 /** Lists the regions that a copy may lack: those written since the state that it proves, or else all that were ever written. */
