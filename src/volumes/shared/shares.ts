@@ -124,6 +124,8 @@ export class Shares {
   readonly #renewed = new Map<string, RunningHome['clients']>();
   /** Volumes whose file system stayed mounted while this process took over from another one. */
   readonly #mountedBefore = new Map<string, string>();
+  /** Volumes that were in use when the previous process ended, so that other machines may still hold locks. */
+  #usedBefore = new Set<string>();
   #ticking: Timer | undefined;
   #isStopped = false;
 
@@ -137,6 +139,7 @@ export class Shares {
 
   async open(): Promise<void> {
     this.#mounts = await this.#machine.openMounts(`${this.#folder}/shared.json`);
+    this.#usedBefore = new Set(this.#mounts.all.map(({ id }) => id));
   }
 
   has(id: string): boolean {
@@ -205,6 +208,7 @@ export class Shares {
     if (used !== undefined) await settled(this.#clock, [used], RELEASE_MS);
     used?.mount.close();
     this.#used.delete(id);
+    this.#usedBefore.delete(id);
     await this.#mounts.delete(id);
     this.#host.wantLinks();
   }
@@ -483,7 +487,7 @@ export class Shares {
     const mounted = this.#mountedBefore.get(id) ?? this.#machine.random.uuid();
     this.#mountedBefore.delete(id);
     // There was an earlier home, so machines may hold locks. One that stopped cleanly is no longer the writer.
-    const hadHome = writer !== undefined || this.#used.get(id)?.mount.hadHome === true;
+    const hadHome = writer !== undefined || this.#used.get(id)?.mount.hadHome === true || this.#usedBefore.has(id);
     const { node } = this.#host;
     const child = this.#machine.startHome({ path, mounted, hasGrace: hadHome, node, isUsedHere: this.#used.has(id) });
     const running: RunningHome = { path, child, mounted, clients: new Map() };
