@@ -34,8 +34,14 @@ export async function downCommand(args: string[]): Promise<number> {
   return code;
 }
 
-/** Stop every running node but those excepted; without `keep` all containers end, also those of nodes that have died. */
-export async function stopAll(layout: Layout, options: { keep: boolean; except?: readonly string[] }): Promise<number> {
+/**
+ * Stop every running node but those excepted; without `keep` all containers end, also those of nodes that have died.
+ * `isQuiet`: says nothing unless it has stopped a node.
+ */
+export async function stopAll(
+  layout: Layout,
+  options: { keep: boolean; except?: readonly string[]; isQuiet?: boolean },
+): Promise<number> {
   const { nodes, runtime } = readShape(layout);
   const names = nodes.map(({ name }) => name).filter((name) => options.except?.includes(name) !== true);
   const running = names.filter((name) => runningPid(layout, name) !== undefined);
@@ -47,7 +53,7 @@ export async function stopAll(layout: Layout, options: { keep: boolean; except?:
     options.keep || (await removeRemains(names.map((name) => ({ directory: layout.data(name), runtime }))));
   const ended = running.length === 0 ? 'no node was running' : `stopped ${running.join(' ')}`;
   const left = options.keep || running.length > 0 ? '' : '; leftover containers were removed and the data is kept';
-  console.log(`  ${ended}${isClean ? left : ''}`);
+  if (running.length > 0 || options.isQuiet !== true) console.log(`  ${ended}${isClean ? left : ''}`);
   return isClean ? 0 : 1;
 }
 

@@ -1,6 +1,7 @@
 /** Runs a command of the user in the nodes' container (container/routing.ts says which), and starts that container if it must. */
 import { randomUUID } from 'node:crypto';
 import { basename, dirname, join, posix, resolve } from 'node:path';
+import { Writable } from 'node:stream';
 import { Fault } from '#src/base/fault.ts';
 import { isThere } from '#src/host/cluster-files.ts';
 import { outputTo } from '#src/host/output-file.ts';
@@ -64,15 +65,24 @@ async function ensureRunning(container: NodeContainer): Promise<boolean> {
   return false;
 }
 
-/** `kontiki down`. With `keep` the container runs on, because the network of the Pods is in it. Returns the exit code. */
-export async function stopCluster(container: NodeContainer, { keep }: { keep: boolean }): Promise<number> {
+/**
+ * `kontiki down`. With `keep` the container runs on, because the network of the Pods is in it. With `isQuiet` it prints only errors.
+ * Returns the exit code.
+ */
+export async function stopCluster(
+  container: NodeContainer,
+  { keep, isQuiet = false }: { keep: boolean; isQuiet?: boolean },
+): Promise<number> {
   const wasRunning = (await runningImage(container)) !== undefined;
   if (!wasRunning && (keep || !(await hasPods(container)))) {
-    console.log('  no node was running');
+    if (!isQuiet) console.log('  no node was running');
     return 0;
   }
   await ensureRunning(container);
-  const code = await runInside(container, ['down', '--data', container.directory, ...(keep ? ['--keep'] : [])]);
+  const stdout = isQuiet ? new Writable({ write: (_chunk, _encoding, done) => done() }) : process.stdout;
+  const code = await runInside(container, ['down', '--data', container.directory, ...(keep ? ['--keep'] : [])], {
+    stdout,
+  });
   if (keep) return code;
   await killContainer(container);
   if (wasRunning) await untilForwarderEnds(container.layout);

@@ -4,7 +4,7 @@
  * need, this command runs itself in a container (../container/).
  */
 import { existsSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, resolve, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { ASIDE } from '#src/base/ports/whole-file.ts';
 import { parseControllers, parseTelemetry, parseTimes, type NodeTimes } from '#src/node/config.ts';
@@ -19,7 +19,7 @@ import {
 import { localIngressPorts } from '#src/network/ingress/local-ports.ts';
 import type { Form } from '../help.ts';
 import { untilEnded } from '../local/down-notice.ts';
-import { RANGE_FLAGS, rangeSettings, rangeSettingsHere } from '../local/range-flags.ts';
+import { RANGE_FLAGS, rangeSettings, rangeSettingsHere, requireUsable } from '../local/range-flags.ts';
 import { hasData, prepareToJoin, timesOf } from '../local/rejoin.ts';
 import { STOP_GRACE_MS, stopAll } from './down.ts';
 import { endProcess, logTail, runningPid, spawnServer, waitFor } from '../local/processes.ts';
@@ -43,7 +43,7 @@ import {
   UsageError,
 } from '../usage.ts';
 import { layoutOf, readContainerRecord, readShape, type Layout, type Shape } from '../local/layout.ts';
-import { diskSyncP99, findEngine, freePortFrom, requireFreePorts } from '../local/preflight.ts';
+import { diskSyncP99, type EngineFinding, findEngine, freePortFrom, requireFreePorts } from '../local/preflight.ts';
 import { isMachine } from '../machine/machine.ts';
 import { upMachine } from '../machine/up-machine.ts';
 import { asTyped, ownFile } from '../self.ts';
@@ -329,7 +329,8 @@ async function printLimits(layout: Layout, shape: Shape): Promise<void> {
   line(' ', '', asTyped(move));
 }
 
-async function preflight(layout: Layout, shape: Shape): Promise<void> {
+/** Faults: CLI_NO_ENGINE. */
+async function engineFor(shape: Shape): Promise<EngineFinding> {
   const engine = await findEngine();
   if (shape.runtime === 'docker' && engine.version === undefined) {
     const why = engine.forbidden
@@ -341,6 +342,11 @@ async function preflight(layout: Layout, shape: Shape): Promise<void> {
       'never',
     );
   }
+  return engine;
+}
+
+async function preflight(layout: Layout, shape: Shape): Promise<void> {
+  const engine = await engineFor(shape);
   const runtime =
     shape.runtime === 'containerd'
       ? 'containerd'
@@ -406,6 +412,8 @@ export async function upCommand(args: string[]): Promise<number> {
     throw conflict(layout, [`--nodes-in ${wanted} (it uses ${existing})`]);
   // Before --fresh deletes anything, since it may find that no cluster can start.
   const placement = existing ?? (await choosePlacement(wanted, newShape(flags, defaults).runtime));
+  if (isFresh && placementOf(layout) !== undefined)
+    await requireReplaceable(layout, flags, { shape: newShape(flags, defaults), placement });
   if (isFresh) await removeData(layout);
   return await (placement === 'container' ? upInContainer : upOnMachine)(layout, flags, defaults);
 }
@@ -416,14 +424,55 @@ function placementOf(layout: Layout): Placement | undefined {
   return isThere(layout.containerFile) ? 'container' : undefined;
 }
 
-async function requirePorts(layout: Layout, { shape, isNew }: { shape: Shape; isNew: boolean }): Promise<void> {
+/** Refuses what the first start of the new cluster would refuse, while the old one is still untouched. */
+async function requireReplaceable(
+  layout: Layout,
+  flags: Flags,
+  { shape, placement }: { shape: Shape; placement: Placement },
+): Promise<void> {
+  const nodes = shape.nodes.length;
+  if (placement === 'container') {
+    requireUsable(rangeSettings(flags, { nodes }).ranges ?? {}, { isRouted: true });
+    const { config } = flags.values;
+    if (typeof config === 'string' && resolve(config).startsWith(layout.directory + sep))
+      throw new UsageError(`--config is ${config}, which --fresh would delete; move it out of ${layout.directory}`);
+  } else {
+    await rangeSettingsHere(flags, { nodes });
+    await engineFor(shape);
+  }
+  const held = await heldPorts(layout);
+  const needed = portsFrom(shape.sharedPort, nodes).filter(({ port }) => !held.includes(port));
+  await requirePorts(needed, { shape, isNew: true });
+}
+
+/** The ports that become free when the cluster in the directory stops. */
+async function heldPorts(layout: Layout): Promise<number[]> {
+  const portsOf = ({ sharedPort }: Shape, nodes: Shape['nodes']): number[] =>
+    nodes.length === 0 ? [] : [sharedPort, ...nodes.flatMap(({ apiPort, peerPort }) => [apiPort, peerPort])];
+  if (placementOf(layout) === 'container') {
+    const { shape } = readContainerRecord(layout);
+    const { isContainerRunning } = await import('../container/up.ts');
+    return portsOf(shape, (await isContainerRunning(layout)) ? shape.nodes : []);
+  }
+  if (!isWritten(layout.shapeFile)) return [];
+  const shape = readShape(layout);
+  return portsOf(
+    shape,
+    shape.nodes.filter(({ name }) => runningPid(layout, name) !== undefined),
+  );
+}
+
+async function requirePorts(
+  ports: { port: number; use: string }[],
+  { shape, isNew }: { shape: Shape; isNew: boolean },
+): Promise<void> {
   const instead = async (): Promise<string> => {
     if (!isNew) return 'since a cluster keeps the ports of its first start';
     const count = shape.nodes.length;
     const free = await freePortFrom(shape.sharedPort, PORTS.max, (port) => portsFrom(port, count));
     return free === undefined ? 'choose other ports with --port' : `or use --port ${free}, where all are free`;
   };
-  await requireFreePorts(takenPorts(layout, shape), instead);
+  await requireFreePorts(ports, instead);
 }
 
 async function upInContainer(layout: Layout, flags: Flags, defaults: LocalDefaults): Promise<number> {
@@ -436,7 +485,7 @@ async function upInContainer(layout: Layout, flags: Flags, defaults: LocalDefaul
     shape,
     flags,
     async checkPorts() {
-      await requirePorts(layout, settled);
+      await requirePorts(takenPorts(layout, shape), settled);
       taken = await takenIngressPorts(shape);
     },
   });
@@ -449,7 +498,7 @@ async function upInContainer(layout: Layout, flags: Flags, defaults: LocalDefaul
 async function upOnMachine(layout: Layout, flags: Flags, defaults: LocalDefaults): Promise<number> {
   const { shape, isNew } = settleShape(layout, flags, defaults);
   await preflight(layout, shape);
-  await requirePorts(layout, { shape, isNew });
+  await requirePorts(takenPorts(layout, shape), { shape, isNew });
   await makeClusterDirectory(layout.directory);
   const started = performance.now();
   if (isNew || !isWritten(layout.shapeFile)) await writeShape(layout, shape);
@@ -504,9 +553,10 @@ async function removeData(layout: Layout): Promise<void> {
       `--fresh would remove ${layout.directory}, which holds no cluster; remove it by hand if you are sure`,
     );
   }
-  if (isWritten(layout.shapeFile)) await stopAll(layout, { keep: false });
+  if (isWritten(layout.shapeFile)) await stopAll(layout, { keep: false, isQuiet: true });
   if (placement === 'container') await (await import('../container/up.ts')).removeFromEngine(layout);
   // Removes the content and keeps the directory, which may be a link or a mount point.
   for (const name of readdirSync(layout.directory))
     rmSync(join(layout.directory, name), { recursive: true, force: true });
+  if (placement !== undefined) console.log(`  deleted the old cluster in ${layout.directory}, with its data`);
 }

@@ -135,13 +135,17 @@ async function undoStart(container: NodeContainer, isNew: boolean): Promise<void
   for (const file of [container.layout.kubeconfig, container.layout.containerFile]) rmSync(file, { force: true });
 }
 
+export async function isContainerRunning(layout: Layout): Promise<boolean> {
+  return (await runningImage({ engine: await openEngine(), name: readContainerRecord(layout).name })) !== undefined;
+}
+
 /** For `up --fresh`: stops the cluster, and removes its container and its data from the engine. */
 export async function removeFromEngine(layout: Layout): Promise<void> {
   const engine = await openEngine();
   const record = readContainerRecord(layout);
   try {
     const container = await findContainer(engine, layout, record);
-    await stopCluster(container, { keep: false });
+    await stopCluster(container, { keep: false, isQuiet: true });
     await removeContainerAndVolume(container);
   } catch (error) {
     // On another engine the cluster may still run, and only this directory names it.

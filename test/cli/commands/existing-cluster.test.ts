@@ -1,0 +1,85 @@
+/** What commands say and leave of a cluster that does not run. It has only its files, and its engine only answers questions. */
+import { execFile } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import test, { type ExecutionContext } from 'ava';
+
+const MAIN = fileURLToPath(import.meta.resolve('#src/main.ts'));
+const NAME = 'kontiki-0a1b2c3d';
+
+/** Until the end of the test, the cluster's port is in use, so that no node can start. */
+async function clusterOf(t: ExecutionContext, placement: 'machine' | 'container') {
+  const folder = mkdtempSync(join(tmpdir(), 'kt-existing-'));
+  t.teardown(() => rmSync(folder, { recursive: true }));
+  const holder = createServer().listen(0, '127.0.0.1');
+  t.teardown(() => void holder.close());
+  await once(holder, 'listening');
+  const { port } = holder.address() as AddressInfo;
+  const [data, socket] = [join(folder, 'data'), join(folder, 'engine.sock')];
+  const engine = `unix://${socket}`;
+  const shape = {
+    version: 1,
+    sharedPort: port,
+    runtime: 'auto',
+    nodes: [{ name: 'n1', apiPort: port, peerPort: port }],
+  };
+  const file = join(data, placement === 'machine' ? 'cluster.json' : 'container.json');
+  mkdirSync(data);
+  writeFileSync(file, JSON.stringify(placement === 'machine' ? shape : { version: 1, name: NAME, engine, shape }));
+  return {
+    data,
+    file,
+    port,
+    engine,
+    /** The engine has no container. Returns the requests that would change something, as they come. */
+    startEngine: async ({ hasVolume }: { hasVolume: boolean }): Promise<string[]> => {
+      const changes: string[] = [];
+      const answers: Record<string, unknown> = {
+        '/version': { Version: '28.0.0' },
+        '/info': {},
+        '/containers/json': [],
+      };
+      if (hasVolume) answers[`/volumes/${NAME}`] = { Mountpoint: '/volume' };
+      const server = createServer(({ method, url = '' }, response) => {
+        if (method !== 'GET') changes.push(`${method} ${url}`);
+        const answer = method === 'GET' ? answers[url.replace(/\?.*/, '')] : undefined;
+        response.writeHead(answer === undefined ? 404 : 200, { 'content-type': 'application/json' });
+        response.end(JSON.stringify(answer ?? { message: 'not found' }));
+      }).listen(socket);
+      t.teardown(() => void server.close());
+      await once(server, 'listening');
+      return changes;
+    },
+    kontiki: (...args: string[]) =>
+      new Promise<{ code: unknown; text: string }>((resolve) => {
+        const env = { ...process.env, DOCKER_HOST: engine };
+        execFile(process.execPath, [MAIN, ...args, '--data', data], { env }, (error, stdout, stderr) =>
+          resolve({ code: error?.code ?? 0, text: stdout + stderr }),
+        );
+      }),
+  };
+}
+
+test('up --fresh with a range that nodes in a container cannot use deletes nothing', async (t) => {
+  const { kontiki, startEngine, file, port } = await clusterOf(t, 'container');
+  const changes = await startEngine({ hasVolume: true });
+  const flags = ['--nodes-in', 'container', '--port', String(port), '--pod-range', '127.0.0.0/16'];
+  t.regex((await kontiki('up', '--fresh', ...flags)).text, /--pod-range is 127.0.0.0\/16; .* outside 127.0.0.0\/8/);
+  t.deepEqual(changes, []);
+  t.true(existsSync(file));
+});
+
+for (const [what, runtime, message] of [
+  ['a port that is in use', 'process', /port \d+ \(API shared by all nodes\) is in use/],
+  ['a runtime that does not answer', 'docker', /--runtime docker: no engine answers/],
+] as const)
+  test(`up --fresh on the machine with ${what} deletes nothing`, async (t) => {
+    const { kontiki, file, port } = await clusterOf(t, 'machine');
+    t.regex((await kontiki('up', '--fresh', '--port', String(port), '--runtime', runtime)).text, message);
+    t.true(existsSync(file));
+  });
