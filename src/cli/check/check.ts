@@ -11,14 +11,16 @@ import { testClass } from './claim-tests.ts';
 import { abandonedNamespaces, createNamespace, PREFIX, removeNamespace, VOLUMES } from './namespace.ts';
 import { NODE_TESTS } from './node-tests.ts';
 import { countOf, notMeasured, type Report, type Result, type Results } from './results.ts';
-import { resultOf, type Run } from './run.ts';
+import { nextStep, resultOf, type Run } from './run.ts';
 import { siteOf, startSite, type LiveSite } from './sites.ts';
 
-/** Beyond the timeout: for steps that began late, and for the cleanup. */
+/** The longest chain: two Pods of a claim, each with the start of its container and the work of its program. */
+const STEPS_MAX = 4;
+/** Beyond the steps: for steps that began late, and for the cleanup. */
 const LIFE_SECONDS_MORE = 120;
 
 export interface CheckOptions {
-  /** For the tests, and once more for the cleanup. */
+  /** For each step, and once more for the cleanup. */
   timeoutSeconds: number;
   /** Ends the tests; the cleanup still happens. */
   signal: AbortSignal;
@@ -39,8 +41,9 @@ export async function checkCluster(api: Api, { timeoutSeconds, signal }: CheckOp
     signal,
     namespace: PREFIX + randomBytes(4).toString('hex'),
     key: randomBytes(16).toString('hex'),
+    timeoutMs,
     deadlineMs: beganMs + timeoutMs,
-    lifeSeconds: timeoutSeconds + LIFE_SECONDS_MORE,
+    lifeSeconds: STEPS_MAX * timeoutSeconds + LIFE_SECONDS_MORE,
   };
   const removals = abandoned.map((name) => removeNamespace(api, name, timeoutMs));
   const tested = testAll(run, { nodes, classes, volumes });
@@ -68,11 +71,14 @@ async function testAll(
   async function testNode(start: Promise<LiveSite>, index: number): Promise<Record<string, Result>> {
     const pods = await resultOf(async () => void (await start));
     const others = live.then((all) => [...all.slice(index + 1), ...all.slice(0, index)].flatMap((one) => one ?? []));
+    // Most tests ask a Pod on another node, so their time begins when all Pods have started.
+    await live;
+    const step = nextStep(run);
     const tests = Object.entries(NODE_TESTS).map(async ([name, test]): Promise<[string, Result]> => {
       if (pods.outcome !== 'passed') return [name, notMeasured('the node runs no Pods')];
       return [
         name,
-        await resultOf(async () => await test({ run, site: await start, others, isAlone: sites.length === 1 })),
+        await resultOf(async () => await test({ run: step, site: await start, others, isAlone: sites.length === 1 })),
       ];
     });
     return { pods, ...Object.fromEntries(await Promise.all(tests)) };

@@ -11,7 +11,7 @@ import {
 import type { VolumesView } from '#src/node/volumes.ts';
 import { runPod } from './pods.ts';
 import { notMeasured, PASSED, type Result } from './results.ts';
-import { create, pathOf, resultOf, until, type Run } from './run.ts';
+import { create, nextStep, pathOf, resultOf, until, type Run } from './run.ts';
 import type { Site } from './sites.ts';
 
 /** The smallest replicated volume. */
@@ -81,7 +81,7 @@ async function testClaim(run: Run, claim: Claim): Promise<{ result: Result; node
       },
     });
     node = (await runPod(own, { name: `${name}-write`, node, task: 'write', claim: name })).spec?.nodeName;
-    await runPod(own, { name: `${name}-read`, node, task: 'read', claim: name });
+    await runPod(nextStep(own), { name: `${name}-read`, node, task: 'read', claim: name });
     return PASSED;
   });
   const unable = storageClass.provisioner === REPLICATED ? untilUnable(own, node).catch(() => used) : used;

@@ -5,7 +5,7 @@ import { hasEnded } from '#src/api/pod-state.ts';
 import { DEMO_IMAGE } from '#src/drivers/engines/demo-name.ts';
 import type { Explanation } from '#src/node/health/why/read-objects.ts';
 import { reasonOf } from '../local/admin.ts';
-import { create, Hopeless, pathOf, until, type Run } from './run.ts';
+import { create, Hopeless, nextStep, pathOf, until, type Run } from './run.ts';
 
 export const OPEN_PORT = 8080;
 /** The NetworkPolicy closes this one. */
@@ -22,25 +22,48 @@ export interface PodWish {
   claim?: string;
 }
 
-/** Returns the Pod when it runs, or for a task with a volume when it has succeeded. @throws Error with what it waits for. */
+/** Returns the Pod when it listens, or for a task with a volume when it has succeeded. @throws Error with what it waits for. */
 export async function runPod(run: Run, wish: PodWish): Promise<Pod> {
-  const path = pathOf(run, 'pods');
-  await create(run, path, podOf(run, wish));
+  const { name, task } = wish;
+  await create(run, pathOf(run, 'pods'), podOf(run, wish));
+  let hasStarted = false;
   try {
-    return await until(run, async () => {
-      const pod = (await run.api.list<Pod>(path)).find(({ metadata }) => metadata.name === wish.name);
-      const { phase, podIP } = pod?.status ?? {};
-      if (pod && (wish.task === 'serve' ? phase === 'Running' && podIP : phase === 'Succeeded')) return pod;
-      throw pod && hasEnded(pod) ? new Hopeless('it has ended') : new Error(`it is ${phase ?? 'missing'}`);
+    await until(run, () => startedPod(run, wish));
+    hasStarted = true;
+    // On a busy machine, the program begins many seconds after its container.
+    return await until(nextStep(run), async () => {
+      const pod = await startedPod(run, wish);
+      if (task === 'serve') await requireListening(run, name);
+      else if (pod.status?.phase !== 'Succeeded') throw new Error('it still runs');
+      return pod;
     });
   } catch (error) {
     run.signal.throwIfAborted();
-    const what = { serve: 'a Pod did not start', write: 'a Pod did not write', read: 'a Pod did not read' }[wish.task];
-    const why = await causeOf(run, wish.name).catch(() => reasonOf(error));
-    const log = error instanceof Hopeless ? await logOf(run, wish.name).catch(() => '') : '';
-    const when = error instanceof Hopeless ? '' : ' within --timeout';
+    const what = { serve: 'a Pod did not start', write: 'a Pod did not write', read: 'a Pod did not read' }[task];
+    const when = error instanceof Hopeless ? '' : ` within ${run.timeoutMs / 1000} s`;
+    const state = task === 'serve' ? 'neither answers nor logs that it listens' : 'has not finished';
+    const why =
+      hasStarted && !(error instanceof Hopeless)
+        ? `its container has started, but its program ${state}; on a busy machine, give a larger --timeout`
+        : await causeOf(run, name).catch(() => reasonOf(error));
+    const log = error instanceof Hopeless ? await logOf(run, name).catch(() => '') : '';
     throw new Error(`${what}${when}: ${why}${log === '' ? '' : `; its log: ${log.trim()}`}`, { cause: error });
   }
+}
+
+/** @throws Error unless the Pod runs, or has done its task with a volume. */
+async function startedPod(run: Run, { name, task }: PodWish): Promise<Pod> {
+  const pod = (await run.api.list<Pod>(pathOf(run, 'pods'))).find(({ metadata }) => metadata.name === name);
+  const { phase, podIP } = pod?.status ?? {};
+  if (pod && (task === 'serve' ? phase === 'Running' && podIP : phase === 'Running' || phase === 'Succeeded'))
+    return pod;
+  throw pod && hasEnded(pod) ? new Hopeless('it has ended') : new Error(`it is ${phase ?? 'missing'}`);
+}
+
+/** Either sign is enough, so that broken logs or a broken network fail their own tests. */
+async function requireListening(run: Run, name: string): Promise<void> {
+  if ((await logOf(run, name).catch(() => '')).includes(`${name} serves`)) return;
+  await askFrom(run, name, []);
 }
 
 export const logOf = (run: Run, name: string): Promise<string> =>

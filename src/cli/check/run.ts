@@ -14,12 +14,17 @@ export interface Run {
   namespace: string;
   /** Random. The Pods of the check take orders only with it. */
   key: string;
-  /** Of `performance.now()`: a test that has not passed by then has failed. */
+  /** The time limit of each step: the start of a container, that of its program, and a test. */
+  timeoutMs: number;
+  /** Of `performance.now()`: a step that has not passed by then has failed. */
   deadlineMs: number;
   /** The kubelets end the Pods after this long, should the command be killed. */
   lifeSeconds: number;
   signal: AbortSignal;
 }
+
+/** The run with the whole time limit from now on, so that a slow step takes no time from the next. */
+export const nextStep = (run: Run): Run => ({ ...run, deadlineMs: performance.now() + run.timeoutMs });
 
 /** Ends the attempts of `until` at once: waiting would not help. */
 export class Hopeless extends Error {}

@@ -1,0 +1,39 @@
+/** How `kontiki check` waits for a Pod whose program begins later than its container. */
+import test from 'ava';
+import type { Api } from '#src/cli/check/api.ts';
+import { runPod } from '#src/cli/check/pods.ts';
+import type { Run } from '#src/cli/check/run.ts';
+
+/** The Pod is running from the beginning. `answer` gets the requests for its log and those through the proxy. */
+function runWith(timeoutMs: number, answer: (path: string) => string | undefined): Run {
+  const api = {
+    list: async () => [{ metadata: { name: 'slow' }, status: { phase: 'Running', podIP: '10.64.0.2' } }],
+    get: async () => ({ chain: [{ kind: 'Pod', state: 'ready' }] }),
+    async text(_method: string, path: string) {
+      const text = path.endsWith('/pods') ? '{}' : answer(path);
+      if (text === undefined) throw new Error('connection refused');
+      return text;
+    },
+  } as unknown as Api;
+  const { signal } = new AbortController();
+  return { api, namespace: 'check', key: 'key', timeoutMs, deadlineMs: 0, lifeSeconds: 1, signal };
+}
+
+for (const [sign, ending, text] of [
+  ['its log', '/log', 'slow serves'],
+  ['an answer', '/proxy/key', '[]'],
+] as const)
+  test(`a running Pod has started only when ${sign} shows that it listens`, async (t) => {
+    let asked = 0;
+    const run = runWith(60_000, (path) => (path.endsWith(ending) && ++asked === 2 ? text : undefined));
+    await runPod(run, { name: 'slow', task: 'serve' });
+    t.is(asked, 2);
+  });
+
+test('a running Pod that does not write in time is reported with the limit and the remedy', async (t) => {
+  const run = runWith(1000, () => undefined);
+  await t.throwsAsync(runPod(run, { name: 'slow', task: 'write' }), {
+    message:
+      /^a Pod did not write within 1 s: its container has started, but its program has not finished; .*--timeout$/,
+  });
+});
