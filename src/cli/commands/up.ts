@@ -330,23 +330,20 @@ async function printLimits(layout: Layout, shape: Shape): Promise<void> {
 }
 
 /** Faults: CLI_NO_ENGINE. */
-async function engineFor(shape: Shape): Promise<EngineFinding> {
+async function engineFor(shape: Shape, isNew: boolean): Promise<EngineFinding> {
   const engine = await findEngine();
   if (shape.runtime === 'docker' && engine.version === undefined) {
     const why = engine.forbidden
       ? 'this user cannot open its socket; add the user to the group docker'
       : 'no engine answers; start dockerd';
-    throw new Fault(
-      'CLI_NO_ENGINE',
-      `--runtime docker: ${why}, or leave --runtime out to use plain processes`,
-      'never',
-    );
+    const instead = isNew ? ', or leave --runtime out to use plain processes' : '';
+    throw new Fault('CLI_NO_ENGINE', `--runtime docker: ${why}${instead} (${engine.text})`, 'never');
   }
   return engine;
 }
 
-async function preflight(layout: Layout, shape: Shape): Promise<void> {
-  const engine = await engineFor(shape);
+async function preflight(layout: Layout, shape: Shape, isNew: boolean): Promise<void> {
+  const engine = await engineFor(shape, isNew);
   const runtime =
     shape.runtime === 'containerd'
       ? 'containerd'
@@ -438,7 +435,7 @@ async function requireReplaceable(
       throw new UsageError(`--config is ${config}, which --fresh would delete; move it out of ${layout.directory}`);
   } else {
     await rangeSettingsHere(flags, { nodes });
-    await engineFor(shape);
+    await engineFor(shape, true);
   }
   const held = await heldPorts(layout);
   const needed = portsFrom(shape.sharedPort, nodes).filter(({ port }) => !held.includes(port));
@@ -497,7 +494,7 @@ async function upInContainer(layout: Layout, flags: Flags, defaults: LocalDefaul
 
 async function upOnMachine(layout: Layout, flags: Flags, defaults: LocalDefaults): Promise<number> {
   const { shape, isNew } = settleShape(layout, flags, defaults);
-  await preflight(layout, shape);
+  await preflight(layout, shape, isNew);
   await requirePorts(takenPorts(layout, shape), { shape, isNew });
   await makeClusterDirectory(layout.directory);
   const started = performance.now();

@@ -27,7 +27,7 @@ export interface EngineInfo {
 /** Faults: RUNTIME_UNAVAILABLE, RUNTIME_PERMISSION. */
 export async function openEngine(): Promise<KnownEngine> {
   const address = engineAddress();
-  const engine = connectEngine(address);
+  const engine = { ...connectEngine(address), isRequired: true };
   const info = (await call(engine, 'info', engine.calls.info())) as EngineInfo;
   return { ...engine, ...engineFacts(info, { kernel: release(), socketPath: address.socketPath }) };
 }

@@ -20,12 +20,22 @@ const ENGINE_TIMEOUT_MS = 3000;
 
 /** Asks the engine that `docker` would use for its version. */
 export async function findEngine(): Promise<EngineFinding> {
+  let where: string | undefined;
   try {
+    ({ where } = engineAddress());
     const version = await engineVersion();
     return { text: `docker ${version}`, version, forbidden: false };
   } catch (error) {
     const forbidden = (error as NodeJS.ErrnoException).code === 'EACCES';
-    return { text: forbidden ? 'docker without permission' : 'no container engine', version: undefined, forbidden };
+    const place =
+      where === undefined
+        ? `(${messageOf(error)})`
+        : `at ${where}${process.env['DOCKER_HOST'] ? ' (DOCKER_HOST)' : ''}`;
+    return {
+      text: `${forbidden ? 'docker without permission' : 'no container engine'} ${place}`,
+      version: undefined,
+      forbidden,
+    };
   }
 }
 

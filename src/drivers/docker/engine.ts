@@ -27,6 +27,8 @@ export interface Engine {
   health?: Docker;
   /** The address of the engine, for messages. */
   where: string;
+  /** The caller cannot change to another runtime, so messages do not advise that. */
+  isRequired?: boolean;
 }
 
 /**
@@ -75,17 +77,19 @@ export function engineFault(engine: Engine, error: unknown, what: string): Fault
   if (status !== undefined)
     return new Fault('RUNTIME_REFUSED', `${what}: ${saidBy(error)}`, status < 500 ? 'never' : 'later', error);
   const { code } = error as NodeJS.ErrnoException;
+  const remedies = (first: string, second: string): string =>
+    engine.isRequired === true ? `${first}, or ${second}` : `${first}, ${second}, or use runtime: process`;
   if (code === 'EACCES' || code === 'EPERM') {
     return new Fault(
       'RUNTIME_PERMISSION',
-      `this user may not use the Docker engine at ${engine.where}; join its group (usually: sudo usermod -aG docker $USER, then log in again), run as root, or use runtime: process`,
+      `this user may not use the Docker engine at ${engine.where}; ${remedies('join its group (usually: sudo usermod -aG docker $USER, then log in again)', 'run as root')}`,
       'never',
       error,
     );
   }
   return new Fault(
     'RUNTIME_UNAVAILABLE',
-    `no Docker engine answers at ${engine.where} (${what}: ${messageOf(error)}); start it, set DOCKER_HOST to its address, or use runtime: process`,
+    `no Docker engine answers at ${engine.where} (${what}: ${messageOf(error)}); ${remedies('start it', 'set DOCKER_HOST to its address')}`,
     'later',
     error,
   );

@@ -83,3 +83,14 @@ for (const [what, runtime, message] of [
     t.regex((await kontiki('up', '--fresh', '--port', String(port), '--runtime', runtime)).text, message);
     t.true(existsSync(file));
   });
+
+test('up without an engine names the address that did not answer, and falls back to processes', async (t) => {
+  const { kontiki, engine } = await clusterOf(t, 'machine');
+  const { text } = await kontiki('up');
+  t.true(text.includes(`no container engine at ${engine} (DOCKER_HOST), using the process runtime`), text);
+});
+
+test('up of a cluster in a container without its engine does not advise another runtime', async (t) => {
+  const { kontiki } = await clusterOf(t, 'container');
+  t.regex((await kontiki('up')).text, /no Docker engine answers at .*; start it, or set DOCKER_HOST to its address \(/);
+});
