@@ -494,6 +494,8 @@ async function upInContainer(layout: Layout, flags: Flags, defaults: LocalDefaul
 
 async function upOnMachine(layout: Layout, flags: Flags, defaults: LocalDefaults): Promise<number> {
   const { shape, isNew } = settleShape(layout, flags, defaults);
+  const first = { nodes: shape.nodes.length, data: layout.data(shape.nodes[0]?.name ?? '') };
+  const common = { ...defaults.common, ...(await rangeSettingsHere(flags, first)) };
   await preflight(layout, shape, isNew);
   await requirePorts(takenPorts(layout, shape), { shape, isNew });
   await makeClusterDirectory(layout.directory);
@@ -504,12 +506,10 @@ async function upOnMachine(layout: Layout, flags: Flags, defaults: LocalDefaults
   const taken = before.length === 0 ? await takenIngressPorts(shape) : [];
   let outcome: Started;
   try {
-    const first = { nodes: shape.nodes.length, data: layout.data(shape.nodes[0]?.name ?? '') };
-    const common = { ...defaults.common, ...(await rangeSettingsHere(flags, first)) };
     outcome = await unlessInterrupted(signal, () => startAll(layout, shape, { isNew, common, signal }));
   } catch (error) {
     // Nodes that ran before, and existing containers, continue.
-    await stopAll(layout, { keep: !isNew, except: before });
+    await stopAll(layout, { keep: !isNew, except: before, isQuiet: true });
     // A failed first start removes its directory, which would otherwise make the next start fail.
     if (isNew && !isWritten(layout.kubeconfig))
       for (const name of made(layout)) rmSync(join(layout.directory, name), { recursive: true, force: true });

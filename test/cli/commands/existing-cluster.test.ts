@@ -94,3 +94,11 @@ test('up of a cluster in a container without its engine does not advise another 
   const { kontiki } = await clusterOf(t, 'container');
   t.regex((await kontiki('up')).text, /no Docker engine answers at .*; start it, or set DOCKER_HOST to its address \(/);
 });
+
+test('up with another range than the cluster has prints only the refusal', async (t) => {
+  const { kontiki, data } = await clusterOf(t, 'machine');
+  mkdirSync(join(data, 'n1'));
+  writeFileSync(join(data, 'n1/identity.json'), JSON.stringify({ ranges: { pods: '10.64.0.0/16' } }));
+  const { text } = await kontiki('up', '--pod-range', '10.60.0.0/16');
+  t.regex(text, /^kontiki up: --pod-range is 10.60.0.0\/16, but this cluster has 10.64.0.0\/16/);
+});
