@@ -8,6 +8,7 @@ import { outputTo } from '#src/host/output-file.ts';
 import { noteDown } from '../local/down-notice.ts';
 import { untilSignal } from '../local/interruption.ts';
 import { layoutOf, readContainerRecord } from '../local/layout.ts';
+import { asTyped } from '../self.ts';
 import { type FlagTable, readFlags } from '../usage.ts';
 import { openEngine } from '../container/engine.ts';
 import { outputOf, startProgram } from '../container/exec.ts';
@@ -25,6 +26,9 @@ import {
 import { argumentsInside } from '../container/routing.ts';
 import { runInside } from '../container/run-inside.ts';
 
+/** These wait for nodes that answer. */
+const NEED_NODES = ['status', 'check', 'kill-leader', 'start'];
+
 /** `flags` are those of all forms of the command. Returns the exit code. */
 export async function runInContainer(
   directory: string,
@@ -39,6 +43,12 @@ export async function runInContainer(
     return code;
   }
   const inside = [command, ...argumentsInside(command, args, { outside: directory, inside: container.directory })];
+  if (NEED_NODES.includes(command) && (await runningImage(container)) === undefined) {
+    const stopped = `no node runs, because their container ${container.name} is stopped; 'kontiki up' starts the cluster`;
+    // Scripts read the state of the nodes as JSON, and after a recovery one node is a whole cluster.
+    if (command !== 'start' && values['json'] !== true) throw new Fault('CLI_NO_ANSWER', stopped, 'later');
+    console.error(asTyped(`  ! ${stopped}`));
+  }
   const wasRunning = await ensureRunning(container);
   const staysRunning = wasRunning || command === 'start';
   try {

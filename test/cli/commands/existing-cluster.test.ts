@@ -102,3 +102,11 @@ test('up with another range than the cluster has prints only the refusal', async
   const { text } = await kontiki('up', '--pod-range', '10.60.0.0/16');
   t.regex(text, /^kontiki up: --pod-range is 10.60.0.0\/16, but this cluster has 10.64.0.0\/16/);
 });
+
+test("status while the nodes' container is stopped says so, and advises up", async (t) => {
+  const { kontiki, startEngine } = await clusterOf(t, 'container');
+  await startEngine({ hasVolume: true });
+  const { code, text } = await kontiki('status');
+  t.regex(text, /their container kontiki-0a1b2c3d is stopped; '.* up' starts the cluster/);
+  t.is(code, 1);
+});
