@@ -2,12 +2,12 @@
 import { randomUUID } from 'node:crypto';
 import { basename, dirname, join, posix, resolve } from 'node:path';
 import { Writable } from 'node:stream';
-import { Fault } from '#src/base/fault.ts';
+import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import { isThere } from '#src/host/cluster-files.ts';
 import { outputTo } from '#src/host/output-file.ts';
 import { noteDown } from '../local/down-notice.ts';
 import { untilSignal } from '../local/interruption.ts';
-import { layoutOf, readContainerRecord } from '../local/layout.ts';
+import { type Layout, layoutOf, readContainerRecord } from '../local/layout.ts';
 import { asTyped } from '../self.ts';
 import { type FlagTable, readFlags } from '../usage.ts';
 import { openEngine } from '../container/engine.ts';
@@ -36,12 +36,12 @@ export async function runInContainer(
 ): Promise<number> {
   const { values, positionals } = readFlags(args, flags, command === 'down' ? 0 : 'any');
   const layout = layoutOf(directory);
-  const container = await findContainer(await openEngine(), layout, readContainerRecord(layout));
   if (command === 'down') {
-    const code = await stopCluster(container, { keep: values['keep'] === true });
+    const code = await down(layout, { keep: values['keep'] === true });
     await noteDown(layout);
     return code;
   }
+  const container = await findContainer(await openEngine(), layout, readContainerRecord(layout));
   const inside = [command, ...argumentsInside(command, args, { outside: directory, inside: container.directory })];
   if (NEED_NODES.includes(command) && (await runningImage(container)) === undefined) {
     const stopped = `no node runs, because their container ${container.name} is stopped; 'kontiki up' starts the cluster`;
@@ -63,6 +63,19 @@ export async function runInContainer(
     return await runWithOutput(container, inside, file);
   } finally {
     if (!staysRunning) await killContainer(container);
+  }
+}
+
+async function down(layout: Layout, options: { keep: boolean }): Promise<number> {
+  const engine = await openEngine();
+  const record = readContainerRecord(layout);
+  try {
+    return await stopCluster(await findContainer(engine, layout, record), options);
+  } catch (error) {
+    // An engine removes no volume that a container uses. On another engine the cluster may still run.
+    if (!isFault(error, 'CLI_NO_VOLUME') || record.engine !== engine.where) throw error;
+    console.log(asTyped(`  no node was running\n  ! ${messageOf(error)}`));
+    return 0;
   }
 }
 

@@ -110,3 +110,11 @@ test("status while the nodes' container is stopped says so, and advises up", asy
   t.regex(text, /their container kontiki-0a1b2c3d is stopped; '.* up' starts the cluster/);
   t.is(code, 1);
 });
+
+test('down after the volume was removed succeeds, and says that the data is gone', async (t) => {
+  const { kontiki, startEngine } = await clusterOf(t, 'container');
+  await startEngine({ hasVolume: false });
+  const { code, text } = await kontiki('down');
+  t.regex(text, /no node was running\n.*has no volume .* it was removed/);
+  t.is(code, 0);
+});
