@@ -19,7 +19,7 @@ import {
 import { localIngressPorts } from '#src/network/ingress/local-ports.ts';
 import type { Form } from '../help.ts';
 import { untilEnded } from '../local/down-notice.ts';
-import { RANGE_FLAGS, rangeSettings, rangeSettingsHere, requireUsable } from '../local/range-flags.ts';
+import { RANGE_FLAGS, rangeSettings, rangeSettingsHere, requireApart, requireUsable } from '../local/range-flags.ts';
 import { hasData, prepareToJoin, timesOf } from '../local/rejoin.ts';
 import { STOP_GRACE_MS, stopAll } from './down.ts';
 import { endProcess, logTail, runningPid, spawnServer, waitFor } from '../local/processes.ts';
@@ -55,7 +55,7 @@ import { printHealth } from '../local/health-lines.ts';
 import { unlessInterrupted, untilSignal } from '../local/interruption.ts';
 import { line, printIngressPorts, printNextSteps, takenIngressPorts } from '../local/start-lines.ts';
 import { choosePlacement, type Placement, PLACEMENTS, requireLinux } from '../container/placement.ts';
-import { findTools } from '#src/drivers/dataplane/routed.ts';
+import { findTools, subnetsOfHost } from '#src/drivers/dataplane/routed.ts';
 import { nodeContainerName } from '#src/drivers/system/node-container.ts';
 
 interface LocalDefaults {
@@ -429,17 +429,35 @@ async function requireReplaceable(
 ): Promise<void> {
   const nodes = shape.nodes.length;
   if (placement === 'container') {
-    requireUsable(rangeSettings(flags, { nodes }).ranges ?? {}, { isRouted: true });
+    const { ranges } = rangeSettings(flags, { nodes });
+    if (ranges !== undefined) {
+      requireUsable(ranges, { isRouted: true });
+      requireApart(ranges, await (await import('../container/up.ts')).subnetsOfEngine());
+    }
     const { config } = flags.values;
     if (typeof config === 'string' && resolve(config).startsWith(layout.directory + sep))
       throw new UsageError(`--config is ${config}, which --fresh would delete; move it out of ${layout.directory}`);
   } else {
-    await rangeSettingsHere(flags, { nodes });
+    const { ranges = {} } = await rangeSettingsHere(flags, { nodes });
+    requireApart(ranges, subnetsOfHost(undefined));
+    if (shape.runtime === 'containerd') await requireContainerd();
     await engineFor(shape, true);
   }
   const held = await heldPorts(layout);
   const needed = portsFrom(shape.sharedPort, nodes).filter(({ port }) => !held.includes(port));
   await requirePorts(needed, { shape, isNew: true });
+}
+
+/** Faults: RUNTIME_*. */
+async function requireContainerd(): Promise<void> {
+  if (process.getuid?.() !== 0)
+    throw new Fault('RUNTIME_PERMISSION', '--runtime containerd needs root; use docker or process', 'never');
+  const engine = (await import('#src/drivers/cri/client.ts')).connectCri();
+  try {
+    await engine.call('Version', {});
+  } finally {
+    engine.close();
+  }
 }
 
 /** The ports that become free when the cluster in the directory stops. */

@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { readFileSync, rmSync } from 'node:fs';
 import { posix } from 'node:path';
 import { Fault, isFault } from '#src/base/fault.ts';
+import { callOr } from '#src/drivers/docker/engine.ts';
 import { isThere, isWritten, makeClusterDirectory, writeNewClusterFile } from '#src/host/cluster-files.ts';
 import { type ContainerRecord, type Layout, readContainerRecord, type Shape } from '../local/layout.ts';
 import { untilSignal } from '../local/interruption.ts';
@@ -133,6 +134,13 @@ async function undoStart(container: NodeContainer, isNew: boolean): Promise<void
   if (!isNew) return;
   await removeContainerAndVolume(container);
   for (const file of [container.layout.kubeconfig, container.layout.containerFile]) rmSync(file, { force: true });
+}
+
+/** The IPv4 subnets of the engine's default network, from whose beginning the nodes' container gets its address. */
+export async function subnetsOfEngine(): Promise<string[]> {
+  const engine = await openEngine();
+  const network = await callOr(engine, 'network bridge', engine.calls.getNetwork('bridge').inspect(), undefined);
+  return (network?.IPAM?.Config ?? []).flatMap(({ Subnet }) => (Subnet?.includes('.') === true ? [Subnet] : []));
 }
 
 export async function isContainerRunning(layout: Layout): Promise<boolean> {

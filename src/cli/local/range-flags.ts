@@ -59,6 +59,19 @@ export function requireUsable(ranges: GivenRanges, { isRouted }: { isRouted: boo
   }
 }
 
+/** The first node refuses a range that contains its own address. Each subnet is written with that address. Faults: UsageError. */
+export function requireApart(ranges: GivenRanges, subnets: readonly string[]): void {
+  for (const name of NAMES) {
+    const range = ranges[name];
+    if (range === undefined) continue;
+    const subnet = subnets.find((one) => overlaps(parseRange(range), parseRange(one.replace(/\/\d+$/, '/32'))));
+    if (subnet !== undefined)
+      throw new UsageError(
+        `--${FLAG_OF[name]} is ${range}, which overlaps the nodes' network ${subnet}; choose an unused range`,
+      );
+  }
+}
+
 /** `rangeSettings` for nodes that run on this machine. */
 export async function rangeSettingsHere(...args: Parameters<typeof rangeSettings>): Promise<{ ranges?: GivenRanges }> {
   const settings = rangeSettings(...args);

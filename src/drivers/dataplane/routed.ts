@@ -87,7 +87,7 @@ const SUBNETS_KEPT_MS = 15_000;
 let interfaces: { all: NodeJS.Dict<NetworkInterfaceInfo[]>; atMs: number } | undefined;
 
 /** The subnets of the host, without the links of Pods and tunnels, whose addresses stand alone. */
-function subnetsOfHost(hostIp: string | undefined): string[] {
+export function subnetsOfHost(hostIp: string | undefined): string[] {
   const nowMs = performance.now();
   if (interfaces === undefined || nowMs - interfaces.atMs > SUBNETS_KEPT_MS)
     interfaces = { all: networkInterfaces(), atMs: nowMs };

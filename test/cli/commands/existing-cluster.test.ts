@@ -43,6 +43,7 @@ async function clusterOf(t: ExecutionContext, placement: 'machine' | 'container'
         '/version': { Version: '28.0.0' },
         '/info': {},
         '/containers/json': [],
+        '/networks/bridge': { IPAM: { Config: [{ Subnet: '172.17.0.0/16' }] } },
       };
       if (hasVolume) answers[`/volumes/${NAME}`] = { Mountpoint: '/volume' };
       const server = createServer(({ method, url = '' }, response) => {
@@ -65,14 +66,18 @@ async function clusterOf(t: ExecutionContext, placement: 'machine' | 'container'
   };
 }
 
-test('up --fresh with a range that nodes in a container cannot use deletes nothing', async (t) => {
-  const { kontiki, startEngine, file, port } = await clusterOf(t, 'container');
-  const changes = await startEngine({ hasVolume: true });
-  const flags = ['--nodes-in', 'container', '--port', String(port), '--pod-range', '127.0.0.0/16'];
-  t.regex((await kontiki('up', '--fresh', ...flags)).text, /--pod-range is 127.0.0.0\/16; .* outside 127.0.0.0\/8/);
-  t.deepEqual(changes, []);
-  t.true(existsSync(file));
-});
+for (const [range, message] of [
+  ['127.0.0.0/16', /--pod-range is 127.0.0.0\/16; .* outside 127.0.0.0\/8/],
+  ['172.16.0.0/12', /--pod-range is 172.16.0.0\/12, which overlaps the nodes' network 172.17.0.0\/16/],
+] as const)
+  test(`up --fresh with the range ${range}, which nodes in a container cannot use, deletes nothing`, async (t) => {
+    const { kontiki, startEngine, file, port } = await clusterOf(t, 'container');
+    const changes = await startEngine({ hasVolume: true });
+    const flags = ['--nodes-in', 'container', '--port', String(port), '--pod-range', range];
+    t.regex((await kontiki('up', '--fresh', ...flags)).text, message);
+    t.deepEqual(changes, []);
+    t.true(existsSync(file));
+  });
 
 for (const [what, runtime, message] of [
   ['a port that is in use', 'process', /port \d+ \(API shared by all nodes\) is in use/],
