@@ -41,6 +41,8 @@ export interface CertificateReport {
 
 /** What depends on a rotation. */
 export interface RotationFacts extends ClockReading {
+  /** The clock has not jumped since this node started. */
+  isSteadySinceStart?: boolean;
   /** The names of all nodes that are members. */
   nodes: readonly string[];
   /** Those of agents, which have certificates for links only. */
@@ -141,8 +143,12 @@ export const renewalOfRoot = (root: { notBeforeMs: number; notAfterMs: number })
   root.notAfterMs - LIFE_LEFT * (root.notAfterMs - madeMsOf(root));
 
 /** A root that is made while the clock is years ahead would not be valid after its correction. */
-const isOld = (crypto: Crypto, trust: Trust, root: Root, now: ClockReading): boolean =>
-  hasSurelyPassed(renewalOfRoot(crypto.describeCertificate(trust[root].certificatePem)), now);
+/** A root that had expired when the node started cannot wait until the clock is believed: no client can connect meanwhile. */
+function isOld(crypto: Crypto, trust: Trust, root: Root, now: RotationFacts): boolean {
+  const certificate = crypto.describeCertificate(trust[root].certificatePem);
+  const hasExpired = now.isSteadySinceStart === true && certificate.notAfterMs <= now.nowMs;
+  return hasExpired || hasSurelyPassed(renewalOfRoot(certificate), now);
+}
 
 /** Whether anything is being replaced. */
 export const isRotating = ({ rotations }: Trust): boolean =>

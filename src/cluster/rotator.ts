@@ -30,7 +30,7 @@ import {
   type RotationFacts,
 } from './rotation.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
-import { watchClock } from '#src/base/stored-time.ts';
+import { type ClockReading, watchClock } from '#src/base/stored-time.ts';
 
 const NOT_ROTATED: ExpiringProblemKind = {
   part: 'trust-rotation',
@@ -99,7 +99,13 @@ export function createRotator(options: {
 
   const open = (sealed: string): Promise<Trust> => openOwnTrust(crypto, keys, sealed);
 
-  const readClock = watchClock(clock);
+  const watched = watchClock(clock);
+  const startMs = clock.monotonicMs();
+  const readClock = (): ClockReading & { isSteadySinceStart: boolean } => {
+    const runningMs = clock.monotonicMs() - startMs;
+    const reading = watched();
+    return { ...reading, isSteadySinceStart: reading.steadyMs >= runningMs };
+  };
 
   async function change(next: (trust: Trust) => Promise<Trust> | Trust): Promise<void> {
     await records.changeTrust(async (sealed) => {
