@@ -142,8 +142,10 @@ export const troubleOf = (node: string, report: CertificateReport | undefined): 
 export const renewalOfRoot = (root: { notBeforeMs: number; notAfterMs: number }): number =>
   root.notAfterMs - LIFE_LEFT * (root.notAfterMs - madeMsOf(root));
 
-/** A root that is made while the clock is years ahead would not be valid after its correction. */
-/** A root that had expired when the node started cannot wait until the clock is believed: no client can connect meanwhile. */
+/**
+ * A root that is made while the clock is years ahead would not be valid after its correction. But one that had expired when the
+ * node started cannot wait until the clock is believed: no client can connect meanwhile.
+ */
 function isOld(crypto: Crypto, trust: Trust, root: Root, now: RotationFacts): boolean {
   const certificate = crypto.describeCertificate(trust[root].certificatePem);
   const hasExpired = now.isSteadySinceStart === true && certificate.notAfterMs <= now.nowMs;
