@@ -50,12 +50,12 @@ const AWAITS = /^(?:(?:export )?const .* = )?await /m;
 /** .ci/results.ts knows them by it. */
 const TOGETHER = '.cache/together';
 
-/** None where the folder does not exist. */
+/** The files of `npm test`. `npm run test:long` runs these with more seeds, and also those named `*.long.test.ts`. */
 const testsIn = (folder) =>
   !existsSync(folder)
     ? []
     : readdirSync(folder, { recursive: true })
-        .filter((name) => name.endsWith('.test.ts'))
+        .filter((name) => name.endsWith('.test.ts') && !name.endsWith('.long.test.ts'))
         .toSorted((a, b) => (a < b ? -1 : 1))
         .map((name) => `${folder}/${name}`);
 
@@ -92,11 +92,6 @@ function together([name, folders]) {
 
 // Tests with a real cluster mostly wait (for elections, grace times, containers). There are turns for one more than there are
 // processors (test/support/turn.ts), and between them come files without one.
-/**
- * `npm run test:long` names it. A whole run has the second ring, which kills and stops nodes under clients, too, and a restart of all
- * nodes in e2e/members.
- */
-const ONLY_LONG = ['e2e/procedures', 'e2e/rolled-back', 'e2e/cluster-restore', 'e2e/durability', 'e2e/cgroups-v2'];
 /** Of those that wait, and of those with a cluster, these take longest, and begin first. */
 const LONGEST = [
   'e2e/broken-machines',
@@ -117,7 +112,7 @@ const LONGEST = [
 ];
 function inOrder() {
   const isOneOf = (names, path) => names.some((name) => path.endsWith(`/${name}.test.ts`));
-  const paths = testsIn(`${projectDir}test`).filter((path) => !sharesProcess(path) && !isOneOf(ONLY_LONG, path));
+  const paths = testsIn(`${projectDir}test`).filter((path) => !sharesProcess(path));
   const isLongest = (path) => Number(isOneOf(LONGEST, path));
   const clusters = paths.filter(hasCluster).toSorted((a, b) => isLongest(b) - isLongest(a));
   // One that waits leaves its processor to one that computes; if they came last, nobody would be left to take it.

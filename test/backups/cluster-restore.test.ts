@@ -1,4 +1,4 @@
-/** The restore of a whole cluster: the plan from a backup's state, and the run on the new cluster. Real nodes: test/e2e/cluster-restore.test.ts. */
+/** The restore of a whole cluster: the plan from a backup's state, and the run on the new cluster. Real nodes: test/e2e/cluster-restore.long.test.ts. */
 import test from 'ava';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Runs in the second kernel of cgroups-v2.test.ts: starts an engine and a node, runs Pods with limits, and writes what it sees to files
+# Runs in the second kernel of cgroups-v2.long.test.ts: starts an engine and a node, runs Pods with limits, and writes what it sees to files
 # in the current folder, which has the image box.tar. Arguments: docker or containerd, Node, src/main.ts, kubectl.
 set -eu
 runtime=$1 node=$2 main=$3 kubectl=$4

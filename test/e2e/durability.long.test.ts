@@ -1,4 +1,4 @@
-/** No acknowledged write is lost or doubled, whatever becomes of the leader. Only `npm run test:long` plays it (ava.config.js). */
+/** No acknowledged write is lost or doubled, whatever becomes of the leader. */
 import { spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
