@@ -6,7 +6,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 
 import { availableParallelism } from 'node:os';
 import { dirname, relative, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { realProgramsIn } from './.ci/near.ts';
+import { realProgramsIn } from './test/support/real-programs.ts';
 
 const projectDir = fileURLToPath(new URL('.', import.meta.url));
 const processors = availableParallelism();
@@ -126,7 +126,7 @@ function inOrder() {
   for (const [at, path] of computing.entries()) mixed.splice(Math.round(at * apart) + at, 0, path);
   return new Map(mixed.map((path, at) => [path, at]));
 }
-/** Files that are named run in the order in which they are (.ci/near.ts). */
+/** Files that are named run in the order in which they are (test/scripts/near.ts). */
 const named = process.argv.slice(2).map((name) => resolve(name));
 const order = isWhole ? inOrder() : new Map(named.map((path, at) => [path, at]));
 

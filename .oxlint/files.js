@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url';
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
 /** The folders whose files can use an export. */
-const USERS = ['src', 'actors', 'test', '.ci', 'cluster-config'];
+const USERS = ['src', 'actors', 'test', '.build', '.ci', 'cluster-config'];
 /** Modules that users import for their rules, policies, cores and controllers, and generated ones: their exports need no user here. */
 const PUBLIC =
   /^(src\/api\/(objects|facts)\/|src\/consensus\/raft\/|src\/lab\/(lab|sim\/cores\/core)\.ts|actors\/(scheduler\/(policy|scheduler)|controllers\/controllers)\.ts)/;

@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 /**
  * What npm installs as the command `kontiki`. Any Node from version 18 on can start it; it then continues with the Node that the
- * package contains. In a checkout it runs the sources, in an installed package the modules that .ci/package.mjs has made of them.
+ * package contains. In a checkout it runs the sources, in an installed package the modules that .build/package.mjs has made of them.
  */
 import module, { createRequire } from 'node:module';
 import { join } from 'node:path';
@@ -30,7 +30,7 @@ function ownNode() {
 
 /**
  * A Debian without a compiler lacks libatomic, which Node needs. The package contains the functions that Node uses
- * (.ci/atomic.c). They are used only where the system has no libatomic, because the programs that a node starts inherit the
+ * (.build/atomic.c). They are used only where the system has no libatomic, because the programs that a node starts inherit the
  * setting.
  */
 function environmentFor(node) {

@@ -28,7 +28,7 @@ export interface Program {
 async function loadProgram(command = ''): Promise<Program> {
   const quick = quickFile(command);
   if (quick !== undefined) return createRequire(import.meta.url)(quick) as Program;
-  // No node needs these commands, so .ci/join.ts leaves them out, and they run from the sources.
+  // No node needs these commands, so .build/join.ts leaves them out, and they run from the sources.
   const isApart = ['sim', 'lab'].includes(command);
   // These would throw errors that the joined part does not recognize: each copy of the program has classes of its own.
   const companions = ['ingress', 'telemetry', 'agent', 'api-worker', 'controller-process'];

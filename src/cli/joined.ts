@@ -1,6 +1,6 @@
 /**
  * The program in a few joined files, from which src/main.ts loads it: reading its modules one by one is a large part of what the start of a node costs.
- * .ci/join.ts makes them before `npm start` and `npm test`. They are used only while the sources are those that they were made
+ * .build/join.ts makes them before `npm start` and `npm test`. They are used only while the sources are those that they were made
  * of.
  */
 import { join } from 'node:path';
@@ -38,7 +38,7 @@ export const QUICK: Readonly<Record<string, readonly string[]>> = {
   volumes: ['volumes'],
 };
 
-/** A hash that changes as soon as a module is changed, added or removed. To make it takes 30 ms, so only .ci/join.ts does. */
+/** A hash that changes as soon as a module is changed, added or removed. To make it takes 30 ms, so only .build/join.ts does. */
 export function stateOfSources(): string {
   let text = '';
   const add = (path: string): void => {

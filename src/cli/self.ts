@@ -8,7 +8,7 @@ const ROOT = fileURLToPath(new URL('../../', import.meta.url));
 /** True when npm installed the program as a package; false in a checkout. */
 const isInstalled = /[\\/]node_modules[\\/]/.test(ROOT);
 
-/** The executable file, where the program is one: its first lines set this variable (.ci/one-file.sh). */
+/** The executable file, where the program is one: its first lines set this variable (.build/one-file.sh). */
 const file = process.env['KONTIKI_FILE'];
 
 /** The variables that give KONTIKI and START to a command in the nodes' container, whose reader is outside. */

@@ -6,7 +6,7 @@ import { existsSync, readFileSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-/** git writes the commit there when it makes an archive (.gitattributes), .ci/package.mjs when it makes a package. */
+/** git writes the commit there when it makes an archive (.gitattributes), .build/package.mjs when it makes a package. */
 const FILE = 'src/commit.txt';
 const COMMIT = /^[0-9a-f]{40}([0-9a-f]{24})?$/;
 const ROOT = fileURLToPath(new URL('../../', import.meta.url));

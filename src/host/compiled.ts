@@ -33,7 +33,7 @@ export interface Compiled<Exports> {
 }
 
 /**
- * `file` holds one expression: a function with the parameters of a CommonJS module (.ci/join.ts). Its content must never change,
+ * `file` holds one expression: a function with the parameters of a CommonJS module (.build/join.ts). Its content must never change,
  * because V8 would run saved code for another text of the same length.
  */
 export function runCompiled<Exports extends object>(file: string): Compiled<Exports> {

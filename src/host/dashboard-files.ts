@@ -1,6 +1,6 @@
 /**
  * Reads the dashboard's files. A package carries them. In a checkout another process builds them when a user opens the page and a
- * source has changed (.ci/page.ts); until then nothing is read or built.
+ * source has changed (.build/page.ts); until then nothing is read or built.
  */
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -13,11 +13,11 @@ import { Fault, messageOf } from '#src/base/fault.ts';
 import type { PageFiles } from '#src/dashboard/dashboard.ts';
 
 export const ROOT = fileURLToPath(new URL('../../', import.meta.url));
-/** .ci/package.mjs puts them there. */
+/** .build/package.mjs puts them there. */
 const PACKED = join(ROOT, 'dashboard');
 const CACHE = '.cache/dashboard';
 const SOURCES = ['src/page', 'src/base', 'src/dashboard', 'src/lab', 'actors'];
-const BUILDER = join(ROOT, '.ci/page.ts');
+const BUILDER = join(ROOT, '.build/page.ts');
 const BUILD_MS_MAX = 60_000;
 /** The interval between checks for changed sources. */
 const CHECK_MS = 2_000;

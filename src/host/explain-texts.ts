@@ -1,4 +1,4 @@
-/** The texts of `kubectl explain`, which `.ci/ensure-modules` has made. */
+/** The texts of `kubectl explain`, which `.build/ensure-modules` has made. */
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 

@@ -45,7 +45,7 @@ export function linesOf(yaml: string): string {
   return objects.flatMap((object) => (object === null ? [] : [`${JSON.stringify(object)}\n`])).join('');
 }
 
-/** Here .ci/join.ts keeps the lines of a manifest. The content gives the name, so lines of an older manifest are never read. */
+/** Here .build/join.ts keeps the lines of a manifest. The content gives the name, so lines of an older manifest are never read. */
 export const linesFileOf = (yaml: string): string =>
   join(ROOT, '.cache/manifests', `${createHash('sha256').update(yaml).digest('hex').slice(0, 16)}.jsonl`);
 

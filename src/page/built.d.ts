@@ -1,4 +1,4 @@
-/** Modules that the build adds to the page (.ci/page.ts). */
+/** Modules that the build adds to the page (.build/page.ts). */
 declare module '*.css';
 
 /** The state machines of the program as data. */

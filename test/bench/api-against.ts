@@ -4,7 +4,7 @@
  * disturbs both alike. Processor time is what to compare: rates on a busy machine say little.
  */
 import { execFile } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -59,7 +59,11 @@ export async function apiAgainst(checkout: string, { quick }: { quick: boolean }
   const directory = mkdtempSync(join(tmpdir(), 'kt-bench-against-'));
   const apis: ApiCluster[] = [];
   // A program of one file is faster than one of many modules: both sides get it, as with `npm start`.
-  for (const cwd of [checkout, own]) await promisify(execFile)(process.execPath, ['.ci/join.ts'], { cwd });
+  for (const cwd of [checkout, own]) {
+    // Releases before 0.3.0 have the script in the folder of CI.
+    const folder = existsSync(join(cwd, '.build')) ? '.build' : '.ci';
+    await promisify(execFile)(process.execPath, [join(folder, 'join.ts')], { cwd });
+  }
   try {
     apis.push(await startApiCluster(join(directory, 'other'), PORTS.other, { checkout, isProbed: false }));
     apis.push(await startApiCluster(join(directory, 'own'), PORTS.own, { isProbed: false }));

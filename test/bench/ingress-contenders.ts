@@ -84,7 +84,7 @@ export async function change({ child }: Contender, what: Change): Promise<void> 
 export async function startKontiki({ directory }: Pick<World, 'directory'>): Promise<Contender> {
   const main = fileURLToPath(new URL('../../src/main.ts', import.meta.url));
   // An installed package has its modules joined; this makes them so here, unless they are.
-  execFileSync(process.execPath, [fileURLToPath(new URL('../../.ci/join.ts', import.meta.url))]);
+  execFileSync(process.execPath, [fileURLToPath(new URL('../../.build/join.ts', import.meta.url))]);
   const joined = joinedFolder();
   const child = fork(main, ['ingress'], {
     execArgv: SMALL_FLAGS,

@@ -64,7 +64,7 @@ const PLANES: Record<string, (directory: string, load: Load) => Promise<Plane>> 
   },
   async Kontiki(directory, { controllerProcess, servers }) {
     // As `npm start` does: servers that run from the sources load modules in the middle of their work.
-    execFileSync(process.execPath, [fileURLToPath(new URL('../../.ci/join.ts', import.meta.url))]);
+    execFileSync(process.execPath, [fileURLToPath(new URL('../../.build/join.ts', import.meta.url))]);
     // A local cluster has shorter times than nodes on separate machines.
     const { leaseRenewMs, nodeGraceMs, podEvictionMs } = KUBERNETES_TIMES;
     const settings = join(directory, 'settings.yaml');

@@ -660,7 +660,7 @@ export async function summaryBench(options: { quick: boolean; keep: boolean; onl
   console.log(`\n${machine}${quick ? '; --quick has smaller sizes than the rows say: no figures to keep' : ''}\n`);
   const beganMs = performance.now();
   // As before `npm start`: else each command would load its modules one by one.
-  await run(process.execPath, ['.ci/join.ts'], { cwd: project });
+  await run(process.execPath, ['.build/join.ts'], { cwd: project });
   const directory = mkdtempSync(join(tmpdir(), 'kt-bench-summary-'));
   const ready: Ready[] = [];
   try {

@@ -3,8 +3,8 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { readImports, type Imports } from '../../.ci/imports.ts';
-import { choose } from '../../.ci/near.ts';
+import { readImports, type Imports } from '#test/scripts/imports.ts';
+import { choose } from '#test/scripts/near.ts';
 
 /** Written so that this file does not look like one that starts clusters. */
 const CREATE_LAB = ['create', 'Lab'].join('');
@@ -24,6 +24,7 @@ const FILES = {
   'docs/old/page.md': '',
   'actors/life.ts': '',
   'cluster-config/a.yaml': '',
+  '.build/build.ts': '',
   '.ci/run.ts': '',
 };
 

@@ -81,7 +81,7 @@ const FILES = {
 test('with the real AVA: each failed file runs once more, alone', async (t) => {
   const project = mkdtempSync(join(tmpdir(), 'kontiki-summary-'));
   t.teardown(() => rmSync(project, { recursive: true, force: true }));
-  for (const name of ['finish', 'together', 'serial'])
+  for (const name of ['finish', 'together', 'serial', 'real-programs'])
     cpSync(join(PROJECT, `test/support/${name}.ts`), join(project, `test/support/${name}.ts`));
   const config = readFileSync(join(PROJECT, 'ava.config.js'), 'utf8').replace(/(?<=timeout: )'\w+'/, TIMEOUT);
   writeFileSync(join(project, 'ava.config.js'), config);

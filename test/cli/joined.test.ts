@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { readImports } from '../../.ci/imports.ts';
+import { readImports } from '#test/scripts/imports.ts';
 import { main } from '#src/cli/cli.ts';
 import { NODE_FLAGS } from '#src/cli/local/processes.ts';
 import { commandFor, joinedFolder, QUICK, quickFile, ROOT, stateOfSources } from '#src/cli/joined.ts';

@@ -13,8 +13,8 @@ const page = ['docs/ARCHITECTURE.md', 'docs/CONTRIBUTING.md', 'docs/developers/i
   .join('\n');
 
 const FOLDER_ROW = /^\| `([\w/-]+)` +\| [^|]+ \| (?:`([\w./-]+)`)?/gm;
-/** A path in a code span: `src/consensus/raft/rules.ts`, `src/node/health/why/`, `.ci/package.mjs`. */
-const PATH = /`((?:src|actors|test|cluster-config|\.ci|\.oxlint)\/[\w./-]*)`/g;
+/** A path in a code span: `src/consensus/raft/rules.ts`, `src/node/health/why/`, `.build/package.mjs`. */
+const PATH = /`((?:src|actors|test|cluster-config|\.build|\.ci|\.oxlint)\/[\w./-]*)`/g;
 /** A file and, in brackets, the name to look for in it. */
 const NAMED = /`([\w./-]+\.\w+)` \(`(\w+)`\)/g;
 

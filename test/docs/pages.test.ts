@@ -3,7 +3,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
-import { UNIT } from '../../.ci/unit.ts';
+import { UNIT } from '../../.build/unit.ts';
 import { describeCommands } from '#src/cli/cli.ts';
 import { commandHelp } from '#src/cli/help.ts';
 import { AGENT_FLAGS, MEMORY_SETTINGS, NODE_FLAGS } from '#src/cli/local/processes.ts';
@@ -119,7 +119,7 @@ test('systemd and the executable file run a node as the local cluster does', (t)
   const page = read('docs/operations.md');
   t.true(page.includes(`/node ${flags} \\\n`));
   t.true(page.includes(`Environment=${settings.join(' ')}\n`));
-  const start = read('.ci/start.sh');
+  const start = read('.build/start.sh');
   t.true(start.includes(`/node" ${flags} "`));
   t.true(start.includes(`/node" ${AGENT_FLAGS.join(' ')} "`));
   t.true(start.includes(`export ${settings.join(' ')}\n`));

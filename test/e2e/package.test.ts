@@ -7,7 +7,7 @@ import { findEngine } from '#src/cli/local/preflight.ts';
 import { commitOf } from '#src/host/commit.ts';
 import { createLab, isRoot, PROJECT, type Output } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
-import { bringPackages } from '../../.ci/packages.ts';
+import { bringPackages } from '../../.build/packages.ts';
 import { isLong } from '../lab/sim/seeds.ts';
 
 /** As in a shell of the user: without the programs of this checkout. */
@@ -85,7 +85,7 @@ needs('npm on Linux', npmPath !== undefined && process.platform === 'linux', { s
     const typed = (line: string): Promise<Output> => lab.exec('sh', '-c', `cd ${lab.data} && ${line}`);
     try {
       // As it is released, npm brings the packages, and all is compressed: minutes.
-      const build = ['.ci/build.ts', process.arch, ...(isLong ? [] : ['--quick']), '--into', lab.data];
+      const build = ['.build/build.ts', process.arch, ...(isLong ? [] : ['--quick']), '--into', lab.data];
       await promisify(execFile)(process.execPath, build, { cwd: PROJECT, env: { ...process.env, MAKE: 'false' } });
       const version = await typed(`${bare} ./${file} --version`);
       t.regex(version.stdout, /^kontiki 0\.2\.0\+[0-9a-f]{7}, .*, node 26\./, version.stderr);

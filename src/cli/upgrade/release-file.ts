@@ -49,7 +49,7 @@ function headOf(path: string): string {
   }
 }
 
-/** The head of the file (.ci/one-file.sh) has the machine and the beginning of the hash of all that follows. */
+/** The head of the file (.build/one-file.sh) has the machine and the beginning of the hash of all that follows. */
 async function ofExecutable(path: string, head: string): Promise<string> {
   const [, machine] = /^# Kontiki \S+ for Linux on (\w+):/m.exec(head) ?? [];
   const [, hash = ''] = /^home="\$programs\/([0-9a-f]+)"$/m.exec(head) ?? [];

@@ -26,14 +26,14 @@ function makeRelease(name: string, { says, machine = MACHINE }: { says: string; 
   mkdirSync(join(program, 'app'));
   writeFileSync(join(program, 'bin/node'), `#!/bin/sh\n${says}\n`);
   chmodSync(join(program, 'bin/node'), 0o755);
-  writeFileSync(join(program, 'app/start.sh'), readFileSync(join(PROJECT, '.ci/start.sh')));
+  writeFileSync(join(program, 'app/start.sh'), readFileSync(join(PROJECT, '.build/start.sh')));
   const payload = execFileSync('tar', ['-C', program, '--mtime=@0', '-czf', '-', '.']);
   const told: Record<string, string> = {
     VERSION: '9.9.9',
     MACHINE: machine,
     HASH: createHash('sha256').update(payload).digest('hex').slice(0, 16),
   };
-  const head = readFileSync(join(PROJECT, '.ci/one-file.sh'), 'utf8').replaceAll(
+  const head = readFileSync(join(PROJECT, '.build/one-file.sh'), 'utf8').replaceAll(
     /@(\w+)@/g,
     (_, key) => told[key] ?? '',
   );

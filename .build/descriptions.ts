@@ -1,6 +1,6 @@
 /**
  * Makes .cache/descriptions.json, the texts of `kubectl explain`, from the type declarations of
- * @kubernetes/client-node; run once after installing (.ci/ensure-modules). Nothing of it is committed.
+ * @kubernetes/client-node; run once after installing (.build/ensure-modules). Nothing of it is committed.
  * Keys: the full type name, or type name and field joined by '.'.
  */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';

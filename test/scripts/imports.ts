@@ -5,7 +5,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, normalize, relative } from 'node:path';
 
-const FOLDERS = ['src', 'actors', 'test', 'cluster-config', 'docs', '.ci'];
+const FOLDERS = ['src', 'actors', 'test', 'cluster-config', 'docs', '.build', '.ci'];
 const IS_SOURCE = /\.(?:ts|tsx|js|mjs)$/;
 /** A part that starts the program as a process of its own does not load it. */
 const PROGRAM = 'src/main.ts';

@@ -43,7 +43,7 @@ async function keepManifests(): Promise<void> {
 async function compileAhead(file: string): Promise<void> {
   const { AHEAD_FLAGS } = await import('./compile-ahead.ts');
   const { NODE_FLAGS } = await import('../src/cli/local/processes.ts');
-  const command = [...NODE_FLAGS, ...AHEAD_FLAGS, '--no-warnings', join(ROOT, '.ci/compile-ahead.ts'), file];
+  const command = [...NODE_FLAGS, ...AHEAD_FLAGS, '--no-warnings', join(ROOT, '.build/compile-ahead.ts'), file];
   try {
     execFileSync(process.execPath, command, { stdio: 'ignore', env: { ...process.env, NODE_OPTIONS: '' } });
   } catch (error) {

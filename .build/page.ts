@@ -1,6 +1,6 @@
 /**
- * Builds the dashboard's page into a folder: `node .ci/page.ts FOLDER [--packed]`. A node in a checkout does so when somebody opens /ui
- * (src/host/dashboard-files.ts), .ci/package.mjs for a package. The names of the files change with their content.
+ * Builds the dashboard's page into a folder: `node .build/page.ts FOLDER [--packed]`. A node in a checkout does so when somebody opens /ui
+ * (src/host/dashboard-files.ts), .build/package.mjs for a package. The names of the files change with their content.
  */
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
@@ -87,6 +87,6 @@ function removeOld(folder: string): void {
 const madeMs = (path: string): number => statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0;
 
 const [, , target, flag] = process.argv;
-if (target === undefined) throw new Error('name the folder to build into: node .ci/page.ts FOLDER');
+if (target === undefined) throw new Error('name the folder to build into: node .build/page.ts FOLDER');
 await buildPage(target, flag === '--packed');
 if (basename(dirname(target)) === 'dashboard') removeOld(dirname(target));

@@ -14,7 +14,7 @@ const TARGET = 'dist';
 const PAGE = 'src/page';
 const MANIFEST = /^cluster-config\/manifests\/.*\.yaml$/;
 /** All that it is made of. */
-const SOURCES = ['src', 'actors', 'cluster-config', '.ci', 'package.json', 'package-lock.json'];
+const SOURCES = ['src', 'actors', 'cluster-config', '.build', 'package.json', 'package-lock.json'];
 /** Texts for 'kubectl explain', which ensure-modules makes where it can. */
 const TEXTS = '.cache/descriptions.json';
 /** Names the state of the sources that dist/ was made of. */
@@ -45,14 +45,14 @@ for (const folder of ['src', 'actors', 'cluster-config']) {
 writeFileSync(join(TARGET, 'src/commit.txt'), `${commitOf() ?? ''}\n`);
 // For a machine without libatomic (src/kontiki.js).
 for (const [file, folder] of [
-  ['.ci/atomic.b64', '.cache/lib'],
-  ['.ci/atomic-arm64.b64', '.cache/lib/arm64'],
+  ['.build/atomic.b64', '.cache/lib'],
+  ['.build/atomic-arm64.b64', '.cache/lib/arm64'],
 ]) {
   mkdirSync(join(TARGET, folder), { recursive: true });
   writeFileSync(join(TARGET, folder, 'libatomic.so.1'), Buffer.from(readFileSync(file, 'utf8'), 'base64'));
 }
-cpSync('.ci/start.sh', join(TARGET, 'start.sh'));
-execFileSync(process.execPath, ['.ci/page.ts', join(TARGET, 'dashboard'), '--packed'], { stdio: 'inherit' });
+cpSync('.build/start.sh', join(TARGET, 'start.sh'));
+execFileSync(process.execPath, ['.build/page.ts', join(TARGET, 'dashboard'), '--packed'], { stdio: 'inherit' });
 if (existsSync(TEXTS)) cpSync(TEXTS, join(TARGET, TEXTS));
 const { type, imports } = JSON.parse(readFileSync('package.json', 'utf8'));
 writeFileSync(join(TARGET, 'package.json'), `${JSON.stringify({ type, imports }, undefined, 2)}\n`);

@@ -1,6 +1,6 @@
 /*
  * What Node takes from libatomic.so.1, for machines that lack this library (Debian has it in libatomic1, which comes with
- * gcc and not by itself). .ci/atomic.b64 holds it compiled for x86-64, .ci/atomic-arm64.b64 for arm64 (by aarch64-linux-gnu-gcc
+ * gcc and not by itself). .build/atomic.b64 holds it compiled for x86-64, .build/atomic-arm64.b64 for arm64 (by aarch64-linux-gnu-gcc
  * with -mno-outline-atomics in place of -mcx16, and -Wl,-z,norelro):
  *
  *   printf 'LIBATOMIC_1.0 { global: __atomic_compare_exchange; local: *; };' > atomic.map

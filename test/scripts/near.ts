@@ -2,17 +2,18 @@
  * Judges a change in two minutes: the test files that can notice it, beside types, lint and format.
  *   npm run test:near             what differs from the merge base with main, with what is not committed
  *   npm run test:near -- COMMIT   what differs from that commit
- * It tells what it leaves out; `.ci/run` has time for that.
+ * It names the files that it leaves out. The exit code is 1 for a failure, and 2 if tests had to be stopped without a result.
  */
 import { execFileSync, spawn } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { realProgramsIn } from '#test/support/real-programs.ts';
 import { readImports, type Imports } from './imports.ts';
-import type { FileResult } from './results.ts';
+import type { FileResult } from '../../.ci/results.ts';
 
-const ROOT = fileURLToPath(new URL('../', import.meta.url));
+const ROOT = fileURLToPath(new URL('../../', import.meta.url));
 const RESULTS = join(ROOT, '.cache/near.json');
 /** The least that each test file took here: at other times the machine was busy. */
 const SECONDS = join(ROOT, '.cache/test-seconds.json');
@@ -40,18 +41,6 @@ const NEXT_STEPS = 2;
 const EVERYWHERE = ['package.json', 'package-lock.json', 'ava.config.js', 'test/support/finish.ts'];
 /** These look at all files: that paths and names in pages and comments are right. */
 const LOOKS_EVERYWHERE = 'test/docs/';
-
-/** How a test file says that it starts more than its own process. */
-const REAL_PROGRAMS: [string, RegExp][] = [
-  ['browsers', /playwright-core|launchBrowser|dashboardLab/],
-  ['clusters', /\bcreateLab(?:WithoutTurn)?\b[^;]*support\/lab\.ts|support\/(?:quick-commands|ring-run|machines)\.ts/],
-  ['container engines', /support\/(?:engine|dockerd|containerd|registry)\.ts/],
-  ['programs of others', /needs\(\s*['"`][^'"`]*(?:Docker|kubectl|prometheus|pebble|npm|nft|WireGuard)|clients\//],
-];
-
-/** What kind of programs a test file starts, if any. */
-export const realProgramsIn = (source: string): string | undefined =>
-  REAL_PROGRAMS.find(([, sign]) => sign.test(source))?.[0];
 
 export interface Choice {
   /** Those next to the change, then the others; of each the longest first. */
@@ -85,7 +74,8 @@ export function choose({ changed, imports, tests, secondsOf, read }: Change): Ch
   });
   for (const { test, seconds } of noticing.toSorted((a, b) => a.far - b.far || a.seconds - b.seconds)) {
     const kind = realProgramsIn(read(test));
-    if (kind !== undefined) leave(`they start ${kind}`, test);
+    if (test.endsWith('.long.test.ts')) leave('only test:long runs them', test);
+    else if (kind !== undefined) leave(`they start ${kind}`, test);
     else if (seconds > secondsLeft) leave('there is no time for them, and others are nearer to the change', test);
     else {
       run.push(test);
@@ -174,10 +164,10 @@ async function main(commit: string | undefined): Promise<void> {
   const all = imports.tests.length;
   console.log(`${count} of ${all} test files can notice that${count > all / 2 ? ', which is nearly everything' : ''}`);
   console.log(`${run.length} run now, the nearest to the change`);
-  for (const [why, files] of left) console.log(`left out, for ${why}:\n  ${files.toSorted().join('\n  ')}`);
+  for (const [why, files] of left) console.log(`left out, because ${why}:\n  ${files.toSorted().join('\n  ')}`);
 
   const present = changed.filter((file) => existsSync(join(ROOT, file)));
-  const sources = present.filter((file) => /\.(?:ts|js|mjs)$/.test(file));
+  const sources = present.filter((file) => /\.(?:tsx?|js|mjs)$/.test(file));
   const near = [...imports.noticing(sources)].flatMap(([file, steps]) => (steps <= 1 ? [file] : []));
   const checks = [
     check('tsc', ['--incremental', '--tsBuildInfoFile', '.cache/types.json']),
@@ -192,12 +182,13 @@ async function main(commit: string | undefined): Promise<void> {
   const ended = new Set(tests.results.map(({ file }) => file));
   const unfinished = run.filter((file) => !ended.has(file));
   if (unfinished.length > 0)
-    console.log(`without an end after ${STOP_AFTER_SECONDS} s or a failure of AVA:\n  ${unfinished.join('\n  ')}`);
+    console.log(`not judged (stopped after ${STOP_AFTER_SECONDS} s, or AVA failed):\n  ${unfinished.join('\n  ')}`);
   mkdirSync(join(ROOT, '.cache'), { recursive: true });
   for (const { file, seconds: took } of tests.results)
     seconds[file] = Math.min(Math.round(took * 10) / 10, seconds[file] ?? SECONDS_MAX);
   writeFileSync(SECONDS, JSON.stringify(seconds));
-  process.exitCode = tests.isGood && checked.every(({ isGood }) => isGood) ? 0 : 1;
+  if (!tests.isGood || checked.some(({ isGood }) => !isGood)) process.exitCode = 1;
+  else if (unfinished.length > 0) process.exitCode = 2;
 }
 
 if (import.meta.main) await main(process.argv[2]);

@@ -1,6 +1,6 @@
 /**
  * `npm run build [-- x64|arm64 …]`: writes to build/, for each platform, the whole program with its Node in one executable file, and
- * the same as a Debian package, and for the platform of this machine as a container image. .ci/one-file.sh is the head of the
+ * the same as a Debian package, and for the platform of this machine as a container image. .build/one-file.sh is the head of the
  * executable and says how it starts. `--quick` compresses nothing and takes the packages that are installed here, `--into DIR` names another
  * folder.
  */
@@ -69,7 +69,7 @@ async function stage(architecture: Architecture): Promise<string> {
   execFileSync('find', [packages, '-type', 'd', ...UNREAD_FOLDERS, '-prune', '-exec', 'rm', '-r', '{}', '+']);
   execFileSync('find', [packages, '-type', 'f', ...UNREAD_FILES, '-delete']);
   renameSync(packages, join(app, 'node_modules'));
-  // For a machine without libatomic (.ci/atomic.c).
+  // For a machine without libatomic (.build/atomic.c).
   const own = join(app, '.cache/lib', architecture === 'x64' ? '' : architecture, 'libatomic.so.1');
   cpSync(own, join(folder, 'lib/libatomic.so.1'));
   rmSync(join(app, '.cache/lib'), { recursive: true, force: true });
@@ -79,7 +79,7 @@ async function stage(architecture: Architecture): Promise<string> {
   if (isOwn)
     execFileSync(
       join(folder, 'bin/node'),
-      [...NODE_FLAGS, ...AHEAD_FLAGS, '--no-warnings', join(ROOT, '.ci/compile-ahead.ts'), join(joined, WHOLE)],
+      [...NODE_FLAGS, ...AHEAD_FLAGS, '--no-warnings', join(ROOT, '.build/compile-ahead.ts'), join(joined, WHOLE)],
       { stdio: 'ignore', env: { ...process.env, NODE_OPTIONS: '', LD_LIBRARY_PATH: join(folder, 'lib') } },
     );
   return folder;
@@ -105,7 +105,7 @@ async function executable(architecture: Architecture, folder: string): Promise<s
     MACHINE: ARCHITECTURES[architecture],
     HASH: hash.slice(0, 16),
   };
-  const head = readFileSync(join(ROOT, '.ci/one-file.sh'), 'utf8').replaceAll(
+  const head = readFileSync(join(ROOT, '.build/one-file.sh'), 'utf8').replaceAll(
     /@(\w+)@/g,
     (_, name) => told[name] ?? '',
   );
@@ -119,7 +119,10 @@ async function executable(architecture: Architecture, folder: string): Promise<s
 
 for (const name of wanted)
   if (!(name in ARCHITECTURES)) throw new Error(`'${name}' is no platform: x64 and arm64 are built`);
-execFileSync(process.execPath, ['--no-warnings', '.ci/package.mjs', '--unless-made'], { cwd: ROOT, stdio: 'inherit' });
+execFileSync(process.execPath, ['--no-warnings', '.build/package.mjs', '--unless-made'], {
+  cwd: ROOT,
+  stdio: 'inherit',
+});
 for (const architecture of (wanted.length > 0 ? wanted : Object.keys(ARCHITECTURES)) as Architecture[]) {
   const folder = await stage(architecture);
   const files = [
