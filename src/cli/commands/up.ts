@@ -18,6 +18,7 @@ import {
 } from '#src/host/cluster-files.ts';
 import { localIngressPorts } from '#src/network/ingress/local-ports.ts';
 import type { Form } from '../help.ts';
+import { reserveOutputForJson } from '../local/start-json.ts';
 import { untilEnded } from '../local/down-notice.ts';
 import { RANGE_FLAGS, rangeSettings, rangeSettingsHere, requireApart, requireUsable } from '../local/range-flags.ts';
 import { hasData, prepareToJoin, timesOf } from '../local/rejoin.ts';
@@ -42,8 +43,15 @@ import {
   textFlag,
   UsageError,
 } from '../usage.ts';
-import { layoutOf, readContainerRecord, readShape, type Layout, type Shape } from '../local/layout.ts';
-import { diskSyncP99, type EngineFinding, findEngine, freePortFrom, requireFreePorts } from '../local/preflight.ts';
+import { layoutOf, readCluster, readContainerRecord, readShape, type Layout, type Shape } from '../local/layout.ts';
+import {
+  anyFreePort,
+  diskSyncP99,
+  type EngineFinding,
+  findEngine,
+  freePortFrom,
+  requireFreePorts,
+} from '../local/preflight.ts';
 import { isMachine } from '../machine/machine.ts';
 import { upMachine } from '../machine/up-machine.ts';
 import { asTyped, ownFile } from '../self.ts';
@@ -114,7 +122,7 @@ const flagsOf = ({ nodes, port, runtime }: LocalDefaults): FlagTable => ({
     type: 'string',
     value: 'PORT',
     default: String(port),
-    meaning: 'the API port; the following ports are used too',
+    meaning: 'the API port; the following ports are used too; 0 chooses free ones',
   },
   runtime: {
     type: 'string',
@@ -139,6 +147,7 @@ const flagsOf = ({ nodes, port, runtime }: LocalDefaults): FlagTable => ({
   ...RANGE_FLAGS,
   fresh: { type: 'boolean', meaning: 'delete the existing cluster and create a new one' },
   detach: { type: 'boolean', meaning: "return when the cluster is ready; 'kontiki down' stops the cluster" },
+  json: { type: 'boolean', meaning: 'when ready, print the kubeconfig and addresses as JSON, and all else to stderr' },
   keep: { type: 'boolean', meaning: 'on exit, stop only the nodes; their containers keep running' },
   host: {
     type: 'string',
@@ -173,6 +182,17 @@ export function upForm(): Form {
   const ingress = localIngressPorts(defaults.port);
   if (ingress !== undefined) ports.push(`  ${ingress.http}  Ingresses, HTTP`, `  ${ingress.https}  Ingresses, HTTPS`);
   return { names: '', flags: flagsOf(defaults), notes: [['ports, on 127.0.0.1:', ...ports].join('\n')] };
+}
+
+/** Replaces `--port 0` with the port of the cluster that is resumed, or with one from which all needed ports are free. */
+async function choosePort(layout: Layout, flags: Flags, defaults: LocalDefaults): Promise<void> {
+  if (flags.values['port'] !== '0') return;
+  if (flags.values['host'] !== undefined || isMachine(layout.directory))
+    throw new UsageError('--port 0 is for a local cluster; other machines need a fixed port to join');
+  const isResumed = flags.values['fresh'] !== true && [layout.shapeFile, layout.containerFile].some(isWritten);
+  const count = integerFlag(flags, 'nodes', defaults.nodes, NODES);
+  const port = isResumed ? readCluster(layout).sharedPort : await anyFreePort((first) => portsFrom(first, count));
+  flags.values['port'] = String(port);
 }
 
 function newShape(flags: Flags, defaults: LocalDefaults): Shape {
@@ -392,17 +412,21 @@ export async function upCommand(args: string[]): Promise<number> {
   const layout = layoutOf(textFlag(flags, 'data', DATA));
   if (isThere(layout.directory) && !statSync(layout.directory).isDirectory())
     throw new UsageError(`--data is ${layout.directory}, which is a file; name a directory`);
+  await choosePort(layout, flags, defaults);
   newShape(flags, defaults);
   const wanted = choiceFlag(flags, 'nodes-in', 'auto', PLACEMENTS);
   if (flags.values['host'] !== undefined || isMachine(layout.directory)) {
     if (wanted === 'container' || isThere(layout.containerFile))
       throw new UsageError('a node that other machines join runs on the machine, not in a container');
+    if (flags.values['json'] === true)
+      throw new UsageError("--json is for a local cluster; 'kontiki status --json' describes this machine's node");
     requireLinux('a node that other machines join');
     return await upMachine(layout, flags);
   }
   const lone = ['address-for-clients', 'name', 'peers'].find((name) => flags.values[name] !== undefined);
   if (lone !== undefined)
     throw new UsageError(`--${lone} is for a node that other machines join; add --host, the address of this machine`);
+  const onReady = flags.values['json'] === true ? reserveOutputForJson(layout) : undefined;
   const isFresh = flags.values['fresh'] === true;
   const existing = isFresh ? undefined : placementOf(layout);
   if (existing !== undefined && wanted !== 'auto' && wanted !== existing)
@@ -412,7 +436,10 @@ export async function upCommand(args: string[]): Promise<number> {
   if (isFresh && placementOf(layout) !== undefined)
     await requireReplaceable(layout, flags, { shape: newShape(flags, defaults), placement });
   if (isFresh) await removeData(layout);
-  return await (placement === 'container' ? upInContainer : upOnMachine)(layout, flags, defaults);
+  const started = await (placement === 'container' ? upInContainer : upOnMachine)(layout, flags, defaults);
+  if ('exitCode' in started) return started.exitCode;
+  onReady?.();
+  return await stayUntilInterrupted(layout, flags, started);
 }
 
 /** Where the nodes of the cluster in the directory run; undefined if it has none. */
@@ -490,7 +517,11 @@ async function requirePorts(
   await requireFreePorts(ports, instead);
 }
 
-async function upInContainer(layout: Layout, flags: Flags, defaults: LocalDefaults): Promise<number> {
+async function upInContainer(
+  layout: Layout,
+  flags: Flags,
+  defaults: LocalDefaults,
+): Promise<Running | { exitCode: number }> {
   const settled = settleShape(layout, flags, defaults);
   const { shape } = settled;
   let taken: number[] = [];
@@ -504,13 +535,13 @@ async function upInContainer(layout: Layout, flags: Flags, defaults: LocalDefaul
       taken = await takenIngressPorts(shape);
     },
   });
-  if ('exitCode' in started) return started.exitCode;
+  if ('exitCode' in started) return started;
   printIngressPorts(shape, taken);
   printNextSteps(layout, shape.nodes.length);
-  return await stayUntilInterrupted(layout, flags, started);
+  return started;
 }
 
-async function upOnMachine(layout: Layout, flags: Flags, defaults: LocalDefaults): Promise<number> {
+async function upOnMachine(layout: Layout, flags: Flags, defaults: LocalDefaults): Promise<Running> {
   const { shape, isNew } = settleShape(layout, flags, defaults);
   const first = { nodes: shape.nodes.length, data: layout.data(shape.nodes[0]?.name ?? '') };
   const common = { ...defaults.common, ...(await rangeSettingsHere(flags, first)) };
@@ -546,7 +577,7 @@ async function upOnMachine(layout: Layout, flags: Flags, defaults: LocalDefaults
     printIngressPorts(shape, taken);
     printNextSteps(layout, shape.nodes.length - outcome.missing.size);
   }
-  return await stayUntilInterrupted(layout, flags, { signal, stop: (options) => stopAll(layout, options) });
+  return { signal, stop: (options) => stopAll(layout, options) };
 }
 
 /** Faults: CLI_STARTING when another command has written the file meanwhile. */

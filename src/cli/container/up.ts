@@ -30,7 +30,7 @@ import {
 import { runInside } from './run-inside.ts';
 
 /** The flags that this side acts on. All others are passed to `up` in the container. */
-const OWN_FLAGS = ['data', 'config', 'fresh', 'detach', 'keep', 'nodes-in'];
+const OWN_FLAGS = ['data', 'config', 'fresh', 'detach', 'keep', 'nodes-in', 'json'];
 const CONFIG_INSIDE = '/tmp/up.yaml';
 
 export interface ContainerStart {

@@ -1,4 +1,5 @@
 /** Checks this machine before a cluster is started: container engine, speed of the disk, free ports. */
+import { randomInt } from 'node:crypto';
 import { closeSync, fdatasyncSync, mkdirSync, openSync, rmSync, writeSync } from 'node:fs';
 import { get } from 'node:http';
 import { connect } from 'node:net';
@@ -124,6 +125,18 @@ export async function freePortFrom(
     if (free.every(Boolean)) return at;
   }
   return undefined;
+}
+
+/** With the ports above them, these stay below 32768, where Linux begins to choose the ports of outgoing connections. */
+const CHOSEN_PORTS = { from: 10_000, to: 28_000 };
+
+/** The search begins at a random port, since several clusters may start at the same moment. Faults: CLI_PORT_TAKEN. */
+export async function anyFreePort(needed: (port: number) => { port: number }[]): Promise<number> {
+  const from = PORT_STEP * randomInt(CHOSEN_PORTS.from / PORT_STEP, CHOSEN_PORTS.to / PORT_STEP);
+  const port = await freePortFrom(from, Infinity, needed);
+  if (port !== undefined) return port;
+  const message = `no free ports were found from ${from} to ${from + PORT_TRIES_MAX * PORT_STEP}; name one with --port`;
+  throw new Fault('CLI_PORT_TAKEN', message, 'later');
 }
 
 /**

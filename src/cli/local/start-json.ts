@@ -1,0 +1,20 @@
+/** `up --json`: one line of JSON on the standard output when the cluster is ready, for the script that has started it. */
+import { localIngressPorts } from '#src/network/ingress/local-ports.ts';
+import { addressOf, type Layout, readCluster } from './layout.ts';
+
+/** Sends all other output to the error output, also that of `up` in a container. Returns the function that prints the line. */
+export function reserveOutputForJson(layout: Layout): () => void {
+  const write = process.stdout.write.bind(process.stdout);
+  process.stdout.write = process.stderr.write.bind(process.stderr);
+  return () => {
+    const { sharedPort, nodes } = readCluster(layout);
+    const started = {
+      kubeconfig: layout.kubeconfig,
+      server: `https://127.0.0.1:${sharedPort}`,
+      data: layout.directory,
+      nodes: nodes.map((node) => ({ name: node.name, server: addressOf(node) })),
+      ingress: localIngressPorts(sharedPort),
+    };
+    write(`${JSON.stringify(started)}\n`);
+  };
+}
