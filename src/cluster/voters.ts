@@ -6,6 +6,7 @@
  * A change is made only when a majority of the present voters and a majority of the next ones answer: it can then
  * neither lose what is acknowledged nor stop the cluster half-way (Raft §6).
  */
+import { humanDuration } from '#src/api/human-duration.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { createLoop, pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -50,8 +51,8 @@ export interface VoterView {
 
 export type VoterDecision =
   | { type: 'change'; voters: string[]; reason: string }
-  /** A change is needed and cannot be made now. */
-  | { type: 'wait'; reason: string }
+  /** A change is needed and cannot be made now. `obstacle` stays the same while the times in `reason` grow. */
+  | { type: 'wait'; reason: string; obstacle: string }
   | { type: 'none' };
 
 /**
@@ -105,6 +106,7 @@ export function decideVoters(view: VoterView): VoterDecision {
       if (live.length * 2 <= group.length)
         return {
           type: 'wait',
+          obstacle: `no-majority ${name} ${live.join()}`,
           reason: `${reason}, but only ${live.length} of the ${group.length} ${name} voters answer`,
         };
     }
@@ -112,15 +114,20 @@ export function decideVoters(view: VoterView): VoterDecision {
   }
 
   if (lost.length > 0) {
-    const heirs = chosen(fit, kept, lost.length, view);
-    const seconds = Math.floor(Math.min(...lost.map(silentMs)) / 1000);
-    const since = Number.isFinite(seconds) ? ` since ${seconds} s` : '';
-    const who = `${listOf(lost)} ${lost.length === 1 ? 'is' : 'are'} lost${since}`;
-    if (heirs.length === lost.length) return propose([...kept, ...heirs], `${who}; ${listOf(heirs)} in place`);
+    const replacements = chosen(fit, kept, lost.length, view);
+    const shortestMs = Math.min(...lost.map(silentMs));
+    const duration = Number.isFinite(shortestMs) ? ` for ${humanDuration(shortestMs)}` : '';
+    const who = `${listOf(lost)} ${lost.length === 1 ? 'has' : 'have'} been unreachable${duration}`;
+    if (replacements.length === lost.length)
+      return propose([...kept, ...replacements], `${who}; promoting ${listOf(replacements)}`);
     // With three of five voters left no further loss is possible; three of three survive one more.
-    if (kept.length === 3 && voters.length > 3 && heirs.length === 0)
-      return propose(kept, `${who}; ${listOf(kept)} go on`);
-    return { type: 'wait', reason: `${who}; no standby is fit to replace ${lost.length === 1 ? 'it' : 'them'}` };
+    if (kept.length === 3 && voters.length > 3 && replacements.length === 0)
+      return propose(kept, `${who}; ${listOf(kept)} remain voters`);
+    return {
+      type: 'wait',
+      obstacle: `no-standby ${lost.join()}`,
+      reason: `${who}; no standby is fit to replace ${lost.length === 1 ? 'it' : 'them'}`,
+    };
   }
   const wanted = votersWanted(voters.length + standbys.filter((id) => !view.held.has(id) && !isLost(id)).length);
   if (voters.length < wanted) return grow(view, fit, wanted, propose);
@@ -139,8 +146,8 @@ type Propose = (next: readonly string[], reason: string) => VoterDecision;
 /** Grows at once to the wanted number of voters, or to the largest possible odd number; two of two members also vote. */
 function grow(view: VoterView, fit: readonly string[], wanted: number, propose: Propose): VoterDecision {
   const { voters } = view;
-  const heirs = chosen(fit, voters, wanted - voters.length, view);
-  let next = [...voters, ...heirs];
+  const replacements = chosen(fit, voters, wanted - voters.length, view);
+  let next = [...voters, ...replacements];
   if (next.length % 2 === 0 && next.length !== wanted) next = next.slice(0, -1);
   if (next.length <= voters.length) return { type: 'none' };
   return propose(next, `${listOf(next.slice(voters.length))} caught up; ${next.length} voters`);
@@ -151,15 +158,15 @@ function spread(view: VoterView, fit: readonly string[], propose: Propose): Vote
   const { voters, leader } = view;
   const zoneOf = (id: string): string => view.zones[id] ?? '';
   const used = new Set(voters.map(zoneOf));
-  const heir = fit.find((id) => zoneOf(id) !== '' && !used.has(zoneOf(id)));
-  if (heir === undefined) return { type: 'none' };
+  const replacement = fit.find((id) => zoneOf(id) !== '' && !used.has(zoneOf(id)));
+  if (replacement === undefined) return { type: 'none' };
   const crowded = voters.find(
     (id) => id !== leader && voters.some((other) => other !== id && zoneOf(other) === zoneOf(id)),
   );
   if (crowded === undefined) return { type: 'none' };
   return propose(
-    [...voters.filter((id) => id !== crowded), heir],
-    `${heir} votes instead of ${crowded}: its zone '${zoneOf(heir)}' had no voter`,
+    [...voters.filter((id) => id !== crowded), replacement],
+    `${replacement} votes instead of ${crowded}: its zone '${zoneOf(replacement)}' had no voter`,
   );
 }
 
@@ -224,6 +231,7 @@ export function createVoterManager(options: {
 }): VoterManager {
   const { membership, clock } = options;
   const log = options.log.scope('voters');
+  let loggedObstacle: string | undefined;
   let waiting: string | undefined;
   let leaderlessSinceMs: number | undefined;
   let isOutageReported = false;
@@ -262,10 +270,10 @@ export function createVoterManager(options: {
     const isAlone = status.voters.length + status.learners.length === 1;
     const decision: VoterDecision =
       status.role === 'leader' && !isAlone ? decideVoters(viewOf(status)) : { type: 'none' };
-    const wait = decision.type === 'wait' ? decision.reason : undefined;
-    // The reason contains a growing time; the same state is logged only once.
-    if (wait?.replace(/\d+ s/, '') !== waiting?.replace(/\d+ s/, '') && wait !== undefined) log.warn(wait);
-    waiting = wait;
+    const wait = decision.type === 'wait' ? decision : undefined;
+    if (wait !== undefined && wait.obstacle !== loggedObstacle) log.warn(wait.reason);
+    loggedObstacle = wait?.obstacle;
+    waiting = wait?.reason;
     if (decision.type === 'change') {
       try {
         await membership.setVoters(decision.voters, decision.reason);

@@ -56,7 +56,7 @@ test('a lost voter is replaced by the standby after the stated time, and stands 
   await stage.pass(4000);
   t.is(stage.members, before, 'a restart is no loss');
   await stage.until('replaced', () => stage.leader?.replica.voters.includes(standby) === true);
-  await stage.untilTold(new RegExp(`\n${lost} is lost since 5 s; ${standby} in place$`));
+  await stage.untilTold(new RegExp(`\n${lost} has been unreachable for 5s; promoting ${standby}$`));
   cluster.start(lost);
   await stage.until('standing by', () => stage.status(lost)?.replica.role === 'learner');
   await stage.pass(5000);
@@ -73,7 +73,10 @@ test('without a standby nothing is changed, and the leader says why; two of thre
   const leader = stage.leader?.name ?? '';
   cluster.crash(lost, 'power');
   await stage.until('told', () => stage.leader?.waiting !== undefined);
-  t.regex(stage.leader?.waiting ?? '', new RegExp(`^${lost} is lost since \\d+ s; no standby is fit to replace it$`));
+  t.regex(
+    stage.leader?.waiting ?? '',
+    new RegExp(`^${lost} has been unreachable for \\d+s; no standby is fit to replace it$`),
+  );
   t.is(stage.members, 'n1 n2 n3');
   const refused = await stage.ask(leader, 'demote', other);
   t.is(refused.status, 400);

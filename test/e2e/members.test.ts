@@ -92,7 +92,7 @@ test.serial('voters, standbys, lost and removed members, moved leadership, old c
     // Whoever restarts another one now stops all writes: the operator is told, on each machine, until the standby votes.
     const until = `survives no further loss until ${other} is back or ${standby} votes in its place`;
     // The leader takes it for lost after two seconds.
-    await says(new RegExp(`${until}|${standby} in place`));
+    await says(new RegExp(`${until}|promoting ${standby}`));
     const there = await lab.tool('status', '--data', data);
     t.is(there.code, 0, there.stderr);
     t.regex(
@@ -106,7 +106,10 @@ test.serial('voters, standbys, lost and removed members, moved leadership, old c
       ['n1', 'n2', 'n3', 'n4'].map((name) => `${name} ${name === other ? 'silent' : 'alive'}`),
     );
     await eventually('the standby votes instead', 40_000, async () => (await membersOf(lab))[standby] === 'voter');
-    t.regex((await lab.kontiki('status')).stdout, new RegExp(`${other} is lost since \\d+ s; ${standby} in place`));
+    t.regex(
+      (await lab.kontiki('status')).stdout,
+      new RegExp(`${other} has been unreachable for \\d+s; promoting ${standby}`),
+    );
     // With a life of a minute its certificates are renewed at once, while it runs.
     appendFileSync(join(lab.data, `${other}.yaml`), 'certificates: { lifeMinutes: 1 }\n');
     t.is((await lab.kontiki('start', other)).code, 0);

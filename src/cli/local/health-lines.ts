@@ -20,8 +20,8 @@ export type NodeHealth = { name: string } & Partial<HealthReport>;
 type Line = [mark: string, name: string, text: string];
 
 const isSettled = ({ selfTests = [], problems = [] }: NodeHealth): boolean =>
-  selfTests.every(({ result, detail }) =>
-    result === 'failed' ? problems.some(({ cause }) => cause.startsWith(detail.slice(0, 40))) : result !== 'pending',
+  selfTests.every(({ result, part }) =>
+    result === 'failed' ? problems.some((problem) => problem.part === part) : result !== 'pending',
   );
 
 const reachesServices = ({ selfTests = [] }: NodeHealth): boolean =>
