@@ -8,12 +8,11 @@
 import { once } from 'node:events';
 import type { Duplex } from 'node:stream';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
-import type { Answerer } from '#src/base/ports/volume-network.ts';
+import { PIECE_BYTES_MAX, type Answerer } from '#src/base/ports/volume-network.ts';
 import type { Piece } from '#src/base/ports/volume-process.ts';
 
 const HEAD_BYTES = 12;
 const [RESULT, FAULT] = [-1, -2];
-const FRAME_BYTES_MAX = 16 * 1024 * 1024;
 /** The other side is gone when it was silent for this long. Each tells that it continues while it has nothing to send. */
 const SILENT_MS = 60_000;
 const ALIVE_MS = 10_000;
@@ -139,8 +138,8 @@ async function* framesIn(socket: Duplex): AsyncGenerator<{ offset: number; bytes
       while (have >= wanted) {
         const all = chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks, have);
         const length = all.readUInt32LE(8);
-        if (length > FRAME_BYTES_MAX)
-          throw new Fault('VOLUME_FRAME', `a piece has ${length} bytes; at most ${FRAME_BYTES_MAX} are taken`, 'never');
+        if (length > PIECE_BYTES_MAX)
+          throw new Fault('VOLUME_FRAME', `a piece has ${length} bytes; at most ${PIECE_BYTES_MAX} are taken`, 'never');
         wanted = HEAD_BYTES + length;
         chunks = [all];
         if (have < wanted) break;

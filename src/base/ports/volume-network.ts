@@ -69,3 +69,14 @@ export interface VolumeNetwork {
   /** The same for requests about content. */
   answerLocally(path: string, answerer: () => Answerer): Promise<() => void>;
 }
+
+/** The largest piece that the receiver accepts. */
+export const PIECE_BYTES_MAX = 16 * 1024 * 1024;
+
+/** What the real driver can fail with, as `operation CODE`. test/base/ports/failures.test.ts holds driver and simulator to it. */
+export const VOLUME_NETWORK_FAILURES = [
+  'listen EADDRINUSE',
+  'askContent VOLUME_LINK',
+  'askContent VOLUME_FAILED',
+  'askContent VOLUME_FRAME',
+] as const;

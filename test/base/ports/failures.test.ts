@@ -9,9 +9,11 @@ import { peerFailures } from './failures/peers.ts';
 import { runtimeFailures } from './failures/runtime.ts';
 import { transportFailures } from './failures/transport.ts';
 import { volumeDiskFailures } from './failures/volume-disk.ts';
+import { volumeNetworkFailures } from './failures/volume-network.ts';
 
 failuresContract(diskFailures);
 failuresContract(volumeDiskFailures);
+failuresContract(volumeNetworkFailures);
 failuresContract(transportFailures);
 failuresContract(peerFailures);
 failuresContract(httpFailures);

@@ -37,24 +37,27 @@ const ROOT = join(import.meta.dirname, '../../../..');
 const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8');
 const distinct = (texts: readonly string[]): string[] => [...new Set(texts)].sort();
 const codeOf = (failure: string): string => failure.split(' ').at(-1)!;
+const isSystemError = (code: string): boolean => /^E[A-Z]+$/.test(code);
 
 export function failuresContract<Failure extends string>(declared: PortFailures<Failure>): void {
   const { port, failures, sources, codes } = declared;
-
-  const name = sources === 'the system' ? 'Error' : 'Fault';
 
   if (sources !== 'the system')
     test(`${port}: the declared fault codes are those in the driver's sources`, (t) => {
       const quoted = globSync([...sources], { cwd: ROOT }).flatMap(
         (path) => read(path).match(/(?<=')[A-Z]+(?:_[A-Z]+)+(?=')/g) ?? [],
       );
-      t.deepEqual(distinct(quoted.filter((code) => codes.test(code))), distinct(failures.map(codeOf)));
+      t.deepEqual(
+        distinct(quoted.filter((code) => codes.test(code))),
+        distinct(failures.map(codeOf).filter((code) => !isSystemError(code))),
+      );
     });
 
   for (const side of ['real', 'simulated'] as const)
     for (const failure of failures) {
       const proof: Proof = declared[side][failure];
       const code = codeOf(failure);
+      const name = sources === 'the system' || isSystemError(code) ? 'Error' : 'Fault';
       const title = `${side} ${port}: ${failure.replace(' ', ' fails with ')}`;
       const fails =
         (provoke: Provoke) =>

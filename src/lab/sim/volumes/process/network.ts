@@ -1,6 +1,12 @@
 /** The network between simulated volume processes and their nodes, behind the VolumeNetwork port. */
 import { Fault, messageOf } from '#src/base/fault.ts';
-import type { Answerer, Connection, NodeListener, VolumeNetwork } from '#src/base/ports/volume-network.ts';
+import {
+  PIECE_BYTES_MAX,
+  type Answerer,
+  type Connection,
+  type NodeListener,
+  type VolumeNetwork,
+} from '#src/base/ports/volume-network.ts';
 import type { Piece } from '#src/base/ports/volume-process.ts';
 import type { NodeClock, World } from '../../clock.ts';
 import type { Prng } from '../../random.ts';
@@ -71,9 +77,10 @@ export class SimVolumeNetwork {
 
   portFor(life: Life): VolumeNetwork {
     const caller = { node: life.node, isAgent: this.#isAgent(life.node) };
-    const serverAt = (address: string): Server | undefined => {
+    // The real driver refuses a server whose certificate names another node.
+    const serverAt = (address: string, node: string): Server | undefined => {
       const server = this.#servers.get(address);
-      return server?.life.isOver === false ? server : undefined;
+      return server?.life.isOver === false && server.life.node === node ? server : undefined;
     };
     const listenAt = (path: string, how: object): Promise<() => void> => {
       const [key, entry] = [life.node + path, { life, ...how }];
@@ -84,7 +91,7 @@ export class SimVolumeNetwork {
       listen: (_certificates, wanted, listener) => {
         const port = wanted || (this.#nextPort += 1);
         const address = `${life.node}:${port}`;
-        if (serverAt(address) !== undefined)
+        if (serverAt(address, life.node) !== undefined)
           return Promise.reject(Object.assign(new Error(`EADDRINUSE: ${address}`), { code: 'EADDRINUSE' }));
         const accepted = new Set<End>();
         this.#servers.set(address, { life, listener, accepted });
@@ -104,7 +111,7 @@ export class SimVolumeNetwork {
         const end = new End(this, life);
         this.#links.add(end);
         life.clock.outside(this.delayMs(), () => {
-          const server = serverAt(address);
+          const server = serverAt(address, node);
           if (this.isCut(life.node, node)) return void life.clock.after(CONNECT_MS, () => end.close());
           if (server === undefined || end.isClosed) return end.close();
           const other = end.pairWith(server.life);
@@ -115,8 +122,8 @@ export class SimVolumeNetwork {
         });
         return end;
       },
-      askContent: ({ address }, asked) => {
-        const server = serverAt(address);
+      askContent: ({ node, address }, asked) => {
+        const server = serverAt(address, node);
         return this.#exchange(life, server?.life, () => server!.listener.answererFor(caller), asked);
       },
       listenLocally: (path, accept) => listenAt(path, { accept }),
@@ -185,6 +192,8 @@ export class SimVolumeNetwork {
       for (;;) {
         const next = await this.call(from, to, step);
         if (next.done === true) return viaJson(next.value);
+        const { length } = next.value.bytes;
+        if (length > PIECE_BYTES_MAX) throw new Fault('VOLUME_FRAME', `a piece has ${length} bytes`, 'never');
         yield { offset: next.value.offset, bytes: Buffer.from(next.value.bytes) };
       }
     } finally {

@@ -1,0 +1,76 @@
+/** The contract of the port VolumeNetwork, on the real driver and on the simulated one. Its failures are in failures.test.ts. */
+import test from 'ava';
+import { Fault } from '#src/base/fault.ts';
+import type { Answerer, Caller, Connection } from '#src/base/ports/volume-network.ts';
+import { collect, realPair, simulatedPair } from './volume-networks.ts';
+
+const closeOf = (connection: Connection): Promise<void> => new Promise((resolve) => connection.onClose(resolve));
+
+for (const [side, makePair] of [
+  ['real', realPair],
+  ['simulated', simulatedPair],
+] as const) {
+  test(`${side} volume network: a connection names its caller, and delivers bytes in order in both directions`, async (t) => {
+    const pair = await makePair(t);
+    const callers: Caller[] = [];
+    const { port } = await pair.listen({
+      linked(caller, accepted) {
+        callers.push(caller);
+        accepted.onData((chunk) => accepted.write([chunk]));
+      },
+    });
+    const parts = Array.from({ length: 50 }, (_, at) => Buffer.alloc(4096, at));
+    const sent = Buffer.concat(parts);
+    const connection: Connection = pair.caller.connect(pair.destination(port), () => connection.write(parts));
+    let echoed = Buffer.alloc(0);
+    connection.onData((chunk) => {
+      echoed = Buffer.concat([echoed, chunk]);
+      if (echoed.length >= sent.length) connection.close();
+    });
+    await pair.run(closeOf(connection));
+    t.true(echoed.equals(sent));
+    t.deepEqual(callers, [{ node: 'a', isAgent: false }]);
+  });
+
+  test(`${side} volume network: closing a listener ends the connections that it accepted`, async (t) => {
+    const pair = await makePair(t);
+    const accepted = Promise.withResolvers<void>();
+    const listening = await pair.listen({ linked: () => accepted.resolve() });
+    const connection = pair.caller.connect(pair.destination(listening.port), () => undefined);
+    connection.onData(() => t.fail('nothing was sent'));
+    const closed = closeOf(connection);
+    await pair.run(accepted.promise);
+    t.is(listening.connections, 1);
+    listening.close();
+    await pair.run(closed);
+    t.true(connection.isClosed);
+  });
+
+  test(`${side} volume network: a connection closes unopened if another node listens at the address`, async (t) => {
+    const pair = await makePair(t);
+    const { port } = await pair.listen({ linked: () => undefined });
+    let wasOpened = false;
+    const connection: Connection = pair.caller.connect({ ...pair.destination(port), node: 'c' }, () => {
+      wasOpened = true;
+      connection.close();
+    });
+    await pair.run(closeOf(connection));
+    t.false(wasOpened);
+  });
+
+  test(`${side} volume network: a request about content yields the pieces, then the result or the fault`, async (t) => {
+    const pair = await makePair(t);
+    const piece = { offset: 4096, bytes: Buffer.alloc(4096, 7) };
+    const answerer: Answerer = async function* (request) {
+      yield await Promise.resolve(piece);
+      if ('shallFail' in request) throw new Fault('VOLUME_FULL', 'the disk is full', 'later');
+      return { request };
+    };
+    const to = pair.destination((await pair.listen({ answererFor: () => answerer })).port);
+    const ask = (request: object, node = to.node) =>
+      pair.run(collect(pair.caller.askContent({ ...to, node }, request)));
+    t.deepEqual(await ask({ id: 'v' }), { pieces: [piece], result: { request: { id: 'v' } } });
+    await t.throwsAsync(ask({ shallFail: true }), { code: 'VOLUME_FULL' });
+    await t.throwsAsync(ask({ id: 'v' }, 'c'), { code: 'VOLUME_LINK' }, 'another node listens at the address');
+  });
+}
