@@ -473,6 +473,7 @@ async function requireReplaceable(
   const held = await heldPorts(layout);
   const needed = portsFrom(shape.sharedPort, nodes).filter(({ port }) => !held.includes(port));
   await requirePorts(needed, { shape, isNew: true });
+  if (placement === 'container') await (await import('../container/up.ts')).prepareImage();
 }
 
 /** Faults: RUNTIME_*. */

@@ -83,6 +83,11 @@ export async function startInContainer(start: ContainerStart): Promise<Started> 
   }
 }
 
+/** For `up --fresh`, which deletes nothing until the new cluster's image exists. Faults: CLI_NO_IMAGE, RUNTIME_*. */
+export async function prepareImage(): Promise<void> {
+  await nodesImage(await openEngine()).ensure((doing) => line(' ', 'image', doing));
+}
+
 function newRecord({ where }: KnownEngine, shape: Shape): ContainerRecord {
   return { version: 1, name: `kontiki-${randomBytes(4).toString('hex')}`, engine: where, shape };
 }
