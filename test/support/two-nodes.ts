@@ -31,6 +31,8 @@ export interface Answer {
   status: number;
   headers: Record<string, string>;
   body: string;
+  /** False if the connection ended before the announced length or the last chunk. */
+  isComplete: boolean;
 }
 
 export interface SpdyClient {
@@ -258,8 +260,9 @@ function parseAnswer(bytes: Buffer): Answer {
     lines.map((line) => [line.slice(0, line.indexOf(':')).toLowerCase(), line.slice(line.indexOf(':') + 1).trim()]),
   );
   const raw = text.slice(end + 4);
-  const body = headers['transfer-encoding'] === 'chunked' ? unchunked(raw) : raw;
-  return { status: Number(first.split(' ')[1]), headers, body };
+  const isChunked = headers['transfer-encoding'] === 'chunked';
+  const isComplete = isChunked ? raw.endsWith('0\r\n\r\n') : raw.length >= Number(headers['content-length'] ?? 0);
+  return { status: Number(first.split(' ')[1]), headers, body: isChunked ? unchunked(raw) : raw, isComplete };
 }
 
 function unchunked(text: string): string {

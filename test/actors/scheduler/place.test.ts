@@ -198,23 +198,27 @@ const placements: [string, Pod, NodeInfo[], string][] = [
     [on(node('a'), pod()), on(node('b'), pod({ cpu: '3' }, {}, { labels: {} }))],
     'b',
   ],
-  ['what ended uses nothing of a host port range', pod({}, port), [on(node('a'))], 'a'],
+  ['a Pod with a host port fits on a node where that port is free', pod({}, port), [on(node('a'))], 'a'],
 ];
 for (const [title, candidate, nodes, name] of placements) {
   test(`placed: ${title}`, (t) => t.deepEqual(place(candidate, nodes), { node: name }));
 }
 
-test('a hundred Pods without requests spread evenly over three nodes, the same way each time', (t) => {
+test('99 Pods without requests spread evenly over three nodes, in the same order in two runs', (t) => {
   const run = () => {
     let infos = ['a', 'b', 'c'].map((name) => on(node(name)));
+    const order: (string | undefined)[] = [];
     for (let i = 0; i < 99; i += 1) {
       const next = pod({}, {}, sibling);
       const placement = place(next, infos);
+      order.push(placement.node);
       infos = infos.map((info) => (info.name === placement.node ? withPod(info, next) : info));
     }
-    return infos.map((info) => info.pods.length);
+    return { order, counts: infos.map((info) => info.pods.length) };
   };
-  t.deepEqual(run(), [33, 33, 33]);
+  const first = run();
+  t.deepEqual(first.counts, [33, 33, 33]);
+  t.deepEqual(run().order, first.order);
 });
 
 test('init containers ask for the largest of them, sidecars for themselves too (KEP-753)', (t) => {

@@ -72,6 +72,24 @@ test('Pods made together are bound by one proposal, spread over the nodes, with 
   t.regex(event?.message ?? '', /^Successfully assigned default\/p0 to n[12]$/);
 });
 
+test('a Pod that waits for a host port is bound once the Pod that holds the port has succeeded', async (t) => {
+  const f = await fixture();
+  await f.addNode('n1');
+  f.scheduler.start(1);
+  const spec = { containers: [{ name: 'c', image: 'i', ports: [{ containerPort: 80, hostPort: 80 }] }] };
+  for (const name of ['first', 'second']) {
+    const metadata = { name, namespace: 'default' };
+    await f.run(f.admin.create<Pod>(PODS, { apiVersion: 'v1', kind: 'Pod', metadata, spec }));
+    await f.pass(300);
+  }
+  const nodeNames = async () => (await f.pods()).map((pod) => pod.spec?.nodeName);
+  t.deepEqual(await nodeNames(), ['n1', undefined]);
+  const body = { status: { phase: 'Succeeded' } };
+  await f.run(f.admin.patch(PODS, 'first', { type: 'merge', body }, { namespace: 'default', subresource: 'status' }));
+  await f.pass(3000);
+  t.deepEqual(await nodeNames(), ['n1', 'n1']);
+});
+
 test('a mistake about one Pod loses no other of its batch, and takes no room', async (t) => {
   const metrics = createMetrics();
   let asked = 0;

@@ -354,7 +354,7 @@ export class Cluster {
     await drained();
     while (!holds()) {
       if (this.world.nowMs() > end || !this.world.runNext())
-        throw new Error(`still not so after ${withinMs} ms: ${holds.toString()}\n${this.tell()}`);
+        throw new Fault('CLUSTER_STUCK', `not true after ${withinMs} ms: ${holds.toString()}\n${this.tell()}`, 'never');
       await drained();
     }
   }

@@ -1,7 +1,7 @@
 import test from 'ava';
 import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
-import type { Fault } from '#src/base/fault.ts';
+import { isFault, type Fault } from '#src/base/fault.ts';
 import type { Transaction } from '#src/base/store/command.ts';
 import { drained } from '#test/support/virtual.ts';
 import { Cluster } from './cluster.ts';
@@ -140,10 +140,13 @@ const MUTANT_SEEDS_MAX = 10;
 for (const mutation of isLong ? (['no-dedup', 'ack-before-sync'] as const) : []) {
   test(`a few seeds find the mutant ${mutation}`, async (t) => {
     for (let seed = 11; seed < 11 + MUTANT_SEEDS_MAX; seed++) {
-      // A run that cannot end well, since a member is stuck or dead, has found it too.
+      // A member that is stuck or dead has found it too. Any other exception is a failure of the harness.
       const wrong = await simulate(seed, [mutation]).then(
         (findings) => findings.wrong,
-        (error: Error) => [error.message],
+        (error: unknown) => {
+          if (!isFault(error, 'CLUSTER_STUCK')) throw error;
+          return [error.message];
+        },
       );
       if (wrong.length === 0) continue;
       t.log(`seed ${seed}: ${wrong[0]!.split('\n')[0]}`);

@@ -271,6 +271,7 @@ async function channels(
 
 async function until(holds: () => boolean): Promise<void> {
   for (let looks = 0; looks < 6000 && !holds(); looks += 1) await new Promise((resolve) => setTimeout(resolve, 10));
+  if (!holds()) throw new Error(`not true after 60 s: ${holds.toString()}`);
 }
 
 test('port-forward in channels: two a port, each beginning with its port', async (t) => {
@@ -454,10 +455,9 @@ test('proxy: answers that are no HTTP, or break off, become 503 or a cut', async
     ),
   );
   t.deepEqual([whole.status, whole.body], [200, 'hello world']);
-  const short = await nodes
-    .ask(get(`${POD}:${await answering('HTTP/1.1 200 OK\r\nContent-Length: 10\r\n\r\nfour')}/proxy/`))
-    .catch(() => undefined);
-  t.not(short?.body.length, 10);
+  const port = await answering('HTTP/1.1 200 OK\r\nContent-Length: 10\r\n\r\nfour');
+  const cut = await nodes.ask(get(`${POD}:${port}/proxy/`));
+  t.like(cut, { status: 200, isComplete: false }, 'the client can see that the body was cut');
 });
 
 test('proxy: an upgrade is handed on, bytes both ways; a refused one with its answer', async (t) => {
