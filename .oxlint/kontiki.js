@@ -24,7 +24,14 @@ const MAY_IMPORT = {
   kubelet: ['base', 'api', 'client', 'actors/pod', 'actors/container', 'pkg:xstate'],
   network: ['base', 'api', 'client', 'pkg:dns-packet'],
   // Programs of their own: sockets are their work, and no simulator plays them.
-  'network/ingress/process': ['base', 'network/ingress', 'drivers/egress', 'drivers/trust.ts', 'node:*'],
+  'network/ingress/process': [
+    'base',
+    'network/ingress',
+    'drivers/egress',
+    'drivers/trust.ts',
+    'pkg:bcryptjs',
+    'node:*',
+  ],
   'federation/relay': ['base', 'federation', 'node:*'],
   // The core of a federation knows no objects; what runs in several clusters does.
   federation: ['base', 'consensus', 'cluster'],

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { findEngine } from '#src/cli/local/preflight.ts';
 import { commitOf } from '#src/host/commit.ts';
+import { VERSION } from '#src/node/version.ts';
 import { createLab, isRoot, PROJECT, type Output } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 import { bringPackages } from '../../.build/packages.ts';
@@ -40,11 +41,11 @@ needs('npm', npmPath !== undefined, { serial: true })(
       writeFileSync(join(app, 'package.json'), '{}');
       // What Kontiki does not name as its own npm removes from there, as it installs nothing else.
       bringPackages(app);
-      await npm(app, 'install', '--prefer-offline', '../kontiki-0.2.0.tgz');
+      await npm(app, 'install', '--prefer-offline', `../kontiki-${VERSION}.tgz`);
 
       const version = await typed('node node_modules/kontiki/src/kontiki.js --version');
       const commit = (commitOf(PROJECT) ?? '').slice(0, 7);
-      t.true(version.stdout.startsWith(`kontiki 0.2.0+${commit}, `), version.stdout + version.stderr);
+      t.true(version.stdout.startsWith(`kontiki ${VERSION}+${commit}, `), version.stdout + version.stderr);
       t.regex(version.stdout, /, node 26\./);
       if (isRoot && process.arch === 'x64') {
         // As on a Debian without a compiler.
@@ -88,7 +89,7 @@ needs('npm on Linux', npmPath !== undefined && process.platform === 'linux', { s
       const build = ['.build/build.ts', process.arch, ...(isLong ? [] : ['--quick']), '--into', lab.data];
       await promisify(execFile)(process.execPath, build, { cwd: PROJECT, env: { ...process.env, MAKE: 'false' } });
       const version = await typed(`${bare} ./${file} --version`);
-      t.regex(version.stdout, /^kontiki 0\.2\.0\+[0-9a-f]{7}, .*, node 26\./, version.stderr);
+      t.regex(version.stdout, /^kontiki [\d.]+\+[0-9a-f]{7}, .*, node 26\./, version.stderr);
       const up = await typed(`${bare} ./${file} up --detach --nodes 1 --runtime process --port ${lab.port} --data own`);
       t.is(up.code, 0, up.stdout + up.stderr);
       t.true(up.stdout.includes(`./${file} status --data `), up.stdout);
@@ -106,10 +107,10 @@ needs('npm on Linux', npmPath !== undefined && process.platform === 'linux', { s
       t.regex((await typed(`tar -tf ${image}`)).stdout, /^oci-layout\nindex\.json\nmanifest\.json$/m);
       if ((await findEngine()).version !== undefined) {
         const loaded = await typed(`docker load -i ${image}`);
-        t.regex(loaded.stdout, /^Loaded image: kontiki:0\.2\.0$/m, loaded.stderr);
-        const contained = await typed('docker run --rm --network none kontiki:0.2.0 version');
+        t.true(loaded.stdout.includes(`Loaded image: kontiki:${VERSION}\n`), loaded.stderr);
+        const contained = await typed(`docker run --rm --network none kontiki:${VERSION} version`);
         t.is(contained.stdout, version.stdout, contained.stderr);
-        await typed('docker rmi kontiki:0.2.0 kontiki:latest');
+        await typed(`docker rmi kontiki:${VERSION} kontiki:latest`);
       }
       if (existsSync('/usr/bin/dpkg-deb')) {
         const list = await typed('dpkg-deb --contents kontiki_*.deb');

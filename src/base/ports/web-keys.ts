@@ -1,4 +1,4 @@
-/** Signatures by the keys that other issuers of tokens publish (RFC 7517). A port, because the runtime verifies them. */
+/** Signatures by the keys that other issuers of tokens publish (RFC 7517). This is a port because WebCrypto completes in varying order. */
 
 /** The algorithms that kube-apiserver knows (--oidc-signing-algs). None is symmetric: the keys are public. */
 export const WEB_ALGORITHMS = [
@@ -18,6 +18,6 @@ export type WebAlgorithm = (typeof WEB_ALGORITHMS)[number];
 export type WebKey = Readonly<Record<string, unknown>>;
 
 export interface WebKeys {
-  /** False also for a key that does not fit the algorithm, or is none. */
-  verify(key: WebKey, algorithm: WebAlgorithm, bytes: Uint8Array, signature: Uint8Array): boolean;
+  /** Verifies the signature of a compact token, not its claims. A key that is malformed or does not fit the algorithm yields false. */
+  verify(key: WebKey, algorithm: WebAlgorithm, token: string): Promise<boolean>;
 }

@@ -1,29 +1,19 @@
-/** The WebKeys port with Node's own cryptography. */
-import { constants, createPublicKey, verify, type JsonWebKeyInput } from 'node:crypto';
-import type { WebAlgorithm, WebKeys } from '#src/base/ports/web-keys.ts';
+/** The WebKeys port with jose. The package is loaded with the first token, since most clusters have no OpenID issuer. */
+import type { WebKeys } from '#src/base/ports/web-keys.ts';
 
-const CURVES: Partial<Record<WebAlgorithm, string>> = { ES256: 'P-256', ES384: 'P-384', ES512: 'P-521' };
+/** The members that make up a public key (RFC 7518 §6). Like kube-apiserver, we ignore what else an issuer says about a key. */
+const KEY_MEMBERS = ['kty', 'n', 'e', 'crv', 'x', 'y'];
 
 export function createWebKeys(): WebKeys {
   return {
-    verify(key, algorithm, bytes, signature) {
-      // The key says what it is for; a token may not use it for something else.
-      const { kty, crv } = key;
-      const curve = CURVES[algorithm];
-      if (curve === undefined ? kty !== 'RSA' : kty !== 'EC' || crv !== curve) return false;
+    async verify(key, algorithm, token) {
+      const { compactVerify, importJWK } = await import('jose');
+      const publicKey = Object.fromEntries(Object.entries(key).filter(([member]) => KEY_MEMBERS.includes(member)));
       try {
-        const publicKey = createPublicKey({ key, format: 'jwk' } as JsonWebKeyInput);
-        const padding = algorithm.startsWith('PS')
-          ? { padding: constants.RSA_PKCS1_PSS_PADDING, saltLength: constants.RSA_PSS_SALTLEN_DIGEST }
-          : {};
-        const how = {
-          key: publicKey,
-          ...padding,
-          ...(curve === undefined ? {} : { dsaEncoding: 'ieee-p1363' as const }),
-        };
-        return verify(`sha${algorithm.slice(2)}`, bytes, how, signature);
+        await compactVerify(token, await importJWK(publicKey, algorithm), { algorithms: [algorithm] });
+        return true;
       } catch {
-        // The issuer has published a key that is none, or a client sent a signature of the wrong length.
+        // The signature is wrong, the header has an unknown critical member, or the key is malformed or of another type.
         return false;
       }
     },

@@ -24,6 +24,12 @@ const HASHES = [
   '{SSHA}yI6cZwQadOA1e+/f+T+H3eCQQhRzYWx0',
   '{PLAIN}password',
 ];
+test('bcrypt checks that run at the same time each get their own result', async (t) => {
+  const hash = '$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW';
+  const checks = [isPassword('U*U', `$2a${hash}`), isPassword('U*u', `$2a${hash}`), isPassword('U*U', `$2y${hash}`)];
+  t.deepEqual(await Promise.all(checks), [true, false, true]);
+});
+
 for (const hash of HASHES)
   test(`the password of ${hash}`, async (t) => {
     t.true(await isPassword('password', hash));

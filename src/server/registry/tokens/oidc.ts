@@ -26,10 +26,12 @@ export function createOidcJudge(
   return async (token, asked) => {
     const jwt = decodeJwt(token, settings.signingAlgorithms);
     if (jwt === undefined || jwt.claims['iss'] !== settings.issuerUrl) return { ok: false, why: INVALID_TOKEN };
-    const isSignedBy = (key: WebKey): boolean =>
-      webKeys.verify(key, jwt.algorithm as WebAlgorithm, jwt.signed, jwt.signature);
+    const isSignedByAny = async (candidates: readonly WebKey[]): Promise<boolean> => {
+      for (const key of candidates) if (await webKeys.verify(key, jwt.algorithm as WebAlgorithm, token)) return true;
+      return false;
+    };
     const isSigned =
-      (await keys.find(jwt.keyId)).some(isSignedBy) || (await keys.findAgain(jwt.keyId)).some(isSignedBy);
+      (await isSignedByAny(await keys.find(jwt.keyId))) || (await isSignedByAny(await keys.findAgain(jwt.keyId)));
     if (!isSigned) return refusedToken('oidc: no known key of the issuer has signed the token');
     const wrong = problemOf(settings, jwt.claims, clock.wallMs());
     if (wrong !== undefined) return refusedToken(`oidc: ${wrong}`);

@@ -1,5 +1,5 @@
 /** Tokens of an OpenID issuer, which is a server of this test on the loopback. */
-import { generateKeyPairSync, sign, type KeyObject } from 'node:crypto';
+import { constants, createPublicKey, generateKeyPairSync, sign, type KeyObject } from 'node:crypto';
 import test, { type ExecutionContext } from 'ava';
 import { createWebKeys } from '#src/drivers/crypto/web-keys.ts';
 import { createSimLog } from '#src/lab/sim/log.ts';
@@ -78,6 +78,22 @@ test('the user and the groups are those of the claims, with their prefixes', asy
   t.is(userOf(await plain.judge(signed(ONE, plain.claims()))), `${plain.issuer.url}#jane`);
 });
 
+for (const [alg, pair, options] of [
+  ['ES256', generateKeyPairSync('ec', { namedCurve: 'P-256' }), { dsaEncoding: 'ieee-p1363' }],
+  [
+    'PS256',
+    { privateKey: ONE.privateKey, publicKey: createPublicKey(ONE.privateKey) },
+    { padding: constants.RSA_PKCS1_PSS_PADDING, saltLength: 32 },
+  ],
+] as const)
+  test(`a token signed with ${alg} is accepted, also when the issuer lists a key of another type first`, async (t) => {
+    const b = await bench(t, { signingAlgorithms: [alg] });
+    b.published.keys = [{ kty: 'oct', k: 'c2VjcmV0' }, TWO.jwk, pair.publicKey.export({ format: 'jwk' })];
+    const text = `${part({ alg })}.${part(b.claims())}`;
+    const signature = sign('sha256', Buffer.from(text), { key: pair.privateKey, ...options });
+    t.is(userOf(await b.judge(`${text}.${signature.toString('base64url')}`)), `${b.issuer.url}#jane`);
+  });
+
 const refusals: [what: string, claims: object, head: object, why: RegExp, settings?: Partial<OidcSettings>][] = [
   ['for somebody else', { aud: 'other' }, {}, /not for "kontiki"/],
   ['an expired one', { exp: 1 }, {}, /has expired/],
@@ -87,6 +103,7 @@ const refusals: [what: string, claims: object, head: object, why: RegExp, settin
   ['no algorithm', {}, { alg: 'none' }, /^invalid bearer token$/],
   ['an algorithm that is not set', {}, { alg: 'RS512' }, /^invalid bearer token$/],
   ['a symmetric algorithm', {}, { alg: 'HS256' }, /^invalid bearer token$/],
+  ['a critical header that is unknown', {}, { crit: ['ttl'], ttl: 1 }, /no known key/],
   ['an unknown key', {}, { kid: 'three' }, /no known key/],
   ['without a user', { sub: '' }, {}, /names nobody/],
   ['a required claim that differs', { hd: 'b' }, {}, /"hd" is not "a"/, { requiredClaims: { hd: 'a' } }],
