@@ -1,12 +1,7 @@
 /*
  * What Node takes from libatomic.so.1, for machines that lack this library (Debian has it in libatomic1, which comes with
- * gcc and not by itself). .build/atomic.b64 holds it compiled for x86-64, .build/atomic-arm64.b64 for arm64 (by aarch64-linux-gnu-gcc
- * with -mno-outline-atomics in place of -mcx16, and -Wl,-z,norelro):
- *
- *   printf 'LIBATOMIC_1.0 { global: __atomic_compare_exchange; local: *; };' > atomic.map
- *   gcc -O2 -shared -fpic -nostdlib -ffreestanding -fno-stack-protector -fno-asynchronous-unwind-tables -mcx16 \
- *     -Wl,--version-script=atomic.map -Wl,-soname,libatomic.so.1 -Wl,--build-id=none -Wl,-z,noseparate-code -s \
- *     -o libatomic.so.1 atomic.c && base64 libatomic.so.1 > atomic.b64
+ * gcc and not by itself). .build/atomic.b64 holds it compiled for x86-64, .build/atomic-arm64.b64 for arm64.
+ * test/scripts/machine-code.ts rebuilds both.
  */
 typedef unsigned long size;
 

@@ -1,10 +1,6 @@
 /*
  * The first program of a container that is a Pod by itself: it waits until the Pod's network is connected, and becomes
- * the container's own program. start-gate.ts holds it compiled:
- *
- *   gcc -Os -static -nostdlib -ffreestanding -fno-pic -fno-stack-protector -fno-asynchronous-unwind-tables \
- *     -fcf-protection=none -mgeneral-regs-only -Wl,-Ttext=0x400078 -Wl,-e,begin -Wl,--build-id=none -o start-gate.elf start-gate.c
- *   objcopy -O binary -j .text start-gate.elf start-gate.bin && base64 -w0 start-gate.bin
+ * the container's own program. start-gate.ts holds it compiled; test/scripts/machine-code.ts rebuilds it.
  *
  * No program, no library and no writable memory but the stack is its own.
  */

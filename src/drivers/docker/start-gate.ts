@@ -1,7 +1,7 @@
 /**
  * Starts a container that has its own network namespace. The engine starts the container's program before that network can be
- * connected, so it starts this gate instead, which waits for the default route and then execs the program. Its source, and
- * how it is compiled: start-gate.c.
+ * connected, so it starts this gate instead, which waits for the default route and then execs the program. Its source is
+ * start-gate.c.
  */
 import { chmodSync, existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -6,7 +6,7 @@ import { hash } from 'node:crypto';
 import { type Architecture, ownArchitecture, staticProgram } from './elf.ts';
 import { tarBytes } from './tar.ts';
 
-/** x86-64, position-dependent: rt_sigprocmask, then rt_sigtimedwait and wait4 in a loop, exit(0). */
+/** pause-amd64.s: rt_sigprocmask, then rt_sigtimedwait and wait4 in a loop, exit(0). */
 const AMD64 = Buffer.from(
   'aAJAAQBIieYx/zHSaghBWmoOWA8FSI08JDH2MdJqCEFauIAAAAAPBYP4EXUZg8//SGP/MfZqAVpFMdJqPVgPBYXAf+nrz4XAeMsx/2o8WA8F',
   'base64',
