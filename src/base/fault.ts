@@ -1,11 +1,11 @@
 /**
- * The one base class of everything that can go wrong through no mistake of ours.
- * `code` is stable and documented; tests match it, never the message.
+ * The base class of expected failures: bad input, a full disk, a peer that is down. Any other exception is a bug.
+ * Code that handles a failure compares `code`. The message is for people, and may change in any release.
  */
 export class Fault extends Error {
   override readonly name = 'Fault';
   readonly code: string;
-  /** The way out for the caller: give up, try again later, or ask another node. */
+  /** What the caller should do: give up, try again later, or ask another node. */
   readonly retry: 'never' | 'later' | 'elsewhere';
 
   constructor(code: string, message: string, retry: Fault['retry'], cause?: unknown) {

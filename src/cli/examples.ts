@@ -428,14 +428,14 @@ n2 leads term 6 after 1.31 s
     about: 'For a supervisor such as [systemd](../operations.md#with-systemd).',
     text: `
 $ kontiki server --data /var/lib/kontiki --name a --host 192.0.2.1
-06:07:31.006 INFO  node: started node=a cluster=26a959e7-7dbd-4a85-b752-c081e60c49b8 version=0.2.0
+06:07:31.006 INFO  node: started node=a cluster=26a959e7-7dbd-4a85-b752-c081e60c49b8 version=0.3.0
 …`,
   },
   agent: {
     about: '`server` does the same where the settings say `role: agent` ([agents](../operations.md#agents)).',
     text: `
 $ kontiki agent --data /var/lib/kontiki --name w --host 192.0.2.4 --join-server https://192.0.2.1:6443 --join-token-file token
-12:00:57.135 INFO  node: started node=w cluster=26a959e7-7dbd-4a85-b752-c081e60c49b8 version=0.2.0 role=agent
+12:00:57.135 INFO  node: started node=w cluster=26a959e7-7dbd-4a85-b752-c081e60c49b8 version=0.3.0 role=agent
 …`,
   },
   'api-worker': {
@@ -523,17 +523,17 @@ no experiment runs in .kontiki-lab`,
       'FILE is the executable or the Debian package, whichever is installed. The exit code is 0 only when the cluster can again survive the loss of a voter. With `--plan` it is 1 if something must be fixed first ([upgrade](../repair.md#upgrade)).',
     text: `
 $ kontiki upgrade --plan kontiki-linux-x64
-to 0.3.0+1f0c2aa, in this order:
+to 0.4.0+1f0c2aa, in this order:
 
     NAME   ROLE     RELEASE
-1   b      voter    0.2.0+94ec2c3
-2   c      voter    0.2.0+94ec2c3
-3   a      leader   0.2.0+94ec2c3
+1   b      voter    0.3.0+94ec2c3
+2   c      voter    0.3.0+94ec2c3
+3   a      leader   0.3.0+94ec2c3
 …
 $ kontiki upgrade kontiki-linux-x64
-  ✔ 0.3.0+1f0c2aa is intact and runs here; the node has 0.2.0+94ec2c3
+  ✔ 0.4.0+1f0c2aa is intact and runs here; the node has 0.3.0+94ec2c3
   ✔ a hands over leadership: b leads now
-  ✔ the node is ready with 0.3.0+1f0c2aa after 4.1 s; the previous release is kept until the next upgrade
+  ✔ the node is ready with 0.4.0+1f0c2aa after 4.1 s; the previous release is kept until the next upgrade
   ✔ the cluster is healthy: continue with the next machine`,
   },
   completion: {
@@ -585,7 +585,7 @@ replicated volumes need root`,
     about: 'Include it in a bug report.',
     text: `
 $ kontiki version
-kontiki 0.2.0+94ec2c3, serves Kubernetes v1.36.0+kontiki.0.2.0.94ec2c3, command versions 1 to 3, node 26.14.0`,
+kontiki 0.3.0+94ec2c3, serves Kubernetes v1.36.0+kontiki.0.3.0.94ec2c3, command versions 1 to 3, node 26.14.0`,
   },
 };
 

@@ -70,7 +70,7 @@ async function machinesOf(layout: Layout, shape: Shape): Promise<{ name: string;
   }));
 }
 
-/** `v1.36.0+kontiki.0.2.0.abc1234` is the release `0.2.0+abc1234`. */
+/** `v1.36.0+kontiki.0.3.0.abc1234` is the release `0.3.0+abc1234`. */
 function releaseIn(kubeletVersion: string): string {
   const [, version = '', commit] = /kontiki\.(\d+\.\d+\.\d+)(?:\.(\w+))?$/.exec(kubeletVersion) ?? [];
   return commit === undefined ? version : `${version}+${commit}`;

@@ -24,7 +24,7 @@ import type { RemoteOpenApi } from './remote-openapi.ts';
 export interface VersionInfo {
   major: string;
   minor: string;
-  /** `v1.36.0+kontiki.0.2.0.abc1234` */
+  /** `v1.36.0+kontiki.0.3.0.abc1234` */
   gitVersion: string;
   gitCommit: string;
   gitTreeState: string;
