@@ -3,6 +3,7 @@
  * its errors. Callers always get an answer: undefined means that the default decides.
  */
 import type { PodDisruptionBudget } from '#src/api/objects/policy.ts';
+import { Backoff } from '#src/base/backoff.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -80,7 +81,7 @@ export class PolicySlot {
   readonly #log: Log;
   #running: Running | undefined;
   #loaded = '';
-  #retryMs = RETRY_MIN_MS;
+  readonly #backoff = new Backoff({ firstMs: RETRY_MIN_MS, maxMs: RETRY_MAX_MS });
   #notBeforeMs = 0;
   #look: Timer | undefined;
   #isStarted = false;
@@ -179,8 +180,7 @@ export class PolicySlot {
   }
 
   #backOff(): void {
-    this.#notBeforeMs = this.#setup.clock.monotonicMs() + this.#retryMs;
-    this.#retryMs = Math.min(2 * this.#retryMs, RETRY_MAX_MS);
+    this.#notBeforeMs = this.#setup.clock.monotonicMs() + this.#backoff.fail();
   }
 
   async #check(round: number): Promise<void> {
@@ -189,7 +189,7 @@ export class PolicySlot {
       const fingerprint = await policies.fingerprint(file);
       const isDue = this.#running === undefined && clock.monotonicMs() >= this.#notBeforeMs;
       if (round === this.#round && (fingerprint !== this.#loaded || (isDue && this.#status.state === 'failed'))) {
-        if (fingerprint !== this.#loaded) this.#retryMs = RETRY_MIN_MS;
+        if (fingerprint !== this.#loaded) this.#backoff.reset();
         this.#loaded = fingerprint;
         await this.#load(round);
       }

@@ -2,6 +2,7 @@
  * The queue of Pods that wait for a node: ready (the more important first), backing off, or unschedulable until a change may
  * help. The rules that refused a Pod say which changes may help (Plugin.mayHelp).
  */
+import { backoffMs } from '#src/base/backoff.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Change, Plugin } from './framework.ts';
 import type { PodInfo } from './pod-info.ts';
@@ -151,7 +152,7 @@ export class SchedulingQueue {
     const { key, priority } = pod;
     const isWanted = isAgain || this.#missed.some((change) => mayHelp({ pod, by }, change));
     this.remove(key);
-    const delayMs = Math.min(BACKOFF_MIN_MS * 2 ** attempts, BACKOFF_MAX_MS);
+    const delayMs = backoffMs({ firstMs: BACKOFF_MIN_MS, maxMs: BACKOFF_MAX_MS }, attempts + 1);
     const notBeforeMs = this.#clock.monotonicMs() + delayMs;
     const parked: Parked = {
       key,

@@ -3,6 +3,7 @@
  * and read `status.replicas` without a check. The type facts say which fields these are. The rule applies to every write,
  * like the defaults; reads pass stored bytes through.
  */
+import { isRecord } from '#src/base/is-record.ts';
 import { type FieldFacts, fieldsOf, findType } from './facts/facts.ts';
 import { deepCopy, deepEqual } from './object.ts';
 
@@ -80,7 +81,3 @@ const EMPTY_SCALARS: Record<string, unknown> = {
   Time: null,
   MicroTime: null,
 };
-
-function isRecord(value: unknown): value is Json {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
-}

@@ -3,6 +3,7 @@
  * annotations that Kubernetes uses, so that a client of v1 can write back what it read without loss.
  * Source: Kubernetes 1.36 pkg/apis/autoscaling/v1/conversion.go.
  */
+import { isRecord } from '#src/base/is-record.ts';
 import { isFault } from '#src/base/fault.ts';
 import { parseStrictJson } from '#src/base/strict-json.ts';
 import { ApiError } from './api-error.ts';
@@ -150,7 +151,7 @@ type Json = Record<string, unknown>;
 function part(value: unknown, key: string): Json | undefined {
   if (typeof value !== 'object' || value === null || !Object.hasOwn(value, key)) return undefined;
   const found = (value as Json)[key];
-  return typeof found === 'object' && found !== null && !Array.isArray(found) ? (found as Json) : undefined;
+  return isRecord(found) ? (found as Json) : undefined;
 }
 
 /** Without the members that are undefined. */

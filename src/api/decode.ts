@@ -3,6 +3,7 @@
  * are refused in the words of Go's decoder, which users know from Kubernetes. Nulls and empty values are dropped, and zeros
  * written, as the JSON tags say. Members have the order of the type, so that equal objects have equal bytes.
  */
+import { isRecord } from '#src/base/is-record.ts';
 import { ApiError } from './api-error.ts';
 import { findType, typeOf, type FieldFacts, type TypeFacts } from './facts/facts.ts';
 import { conversionProblem } from './patch/go-text.ts';
@@ -292,10 +293,6 @@ function zeroOf(field: FieldFacts): unknown {
   if (field.type === 'string') return '';
   if (field.type === 'boolean') return false;
   return field.type === 'int32' || field.type === 'int64' || field.type === 'IntOrString' ? 0 : undefined;
-}
-
-function isRecord(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
 function isNumeric(value: unknown): value is number | bigint {

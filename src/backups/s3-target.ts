@@ -2,6 +2,7 @@
  * A bucket as the destination of backups.
  * Read next: s3-signature.ts.
  */
+import { backoffMs } from '#src/base/backoff.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
@@ -83,7 +84,7 @@ export function s3Target(options: {
         const isFinal = (status < 500 && !BUSY.has(status)) || status === NOT_IMPLEMENTED;
         if (isFinal || attempt >= (BUSY.has(status) ? BUSY_TRIES : TRIES)) throw refused(what, answer, place);
       }
-      await pause(clock, Math.min(BUSY_MS_MAX, RETRY_MS * 2 ** (attempt - 1)));
+      await pause(clock, backoffMs({ firstMs: RETRY_MS, maxMs: BUSY_MS_MAX }, attempt));
     }
   }
 

@@ -1,7 +1,8 @@
 /**
- * Work that is done again and again: look, act, and after a pause once more. All loops of a node are of this kind, so that each
- * ends when it is stopped, never has two rounds at a time, continues after a failure, and reports a streak of failures as a problem.
+ * Periodic work on the clock port. A loop ends when it is stopped, never runs two rounds at a time, continues after a failure, and
+ * reports a streak of failures as a problem. Drivers and companion programs, which have real timers, may use `setInterval` instead.
  */
+import { backoffMs } from './backoff.ts';
 import { messageOf } from './fault.ts';
 import type { Clock, Timer } from './ports/clock.ts';
 import type { Log } from './ports/log.ts';
@@ -90,8 +91,8 @@ export function createLoop(options: LoopOptions): Loop {
     } catch (error) {
       if (problem === undefined && failed === undefined) throw error;
       if (ofRun !== run) return;
-      restMs = Math.min(retryMs * 2 ** failures, retryMsMax);
       failures += 1;
+      restMs = backoffMs({ firstMs: retryMs, maxMs: retryMsMax }, failures);
       log?.problems.failed(problem, messageOf(error));
       if (failed !== undefined) failed(error, restMs);
       else if (failures === 1) log?.warn(`${problem.part} failed; retrying`, { error: messageOf(error) });

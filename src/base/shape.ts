@@ -2,6 +2,7 @@
  * Checks data from another process: each field has a check, and the first field that fails is named. The caller makes the fault.
  * Unknown fields are ignored, because a newer release may send more.
  */
+import { isRecord } from './is-record.ts';
 
 export type Check = (value: unknown) => boolean;
 export type Shape = Readonly<Record<string, Check>>;
@@ -29,7 +30,7 @@ export function isListOf(check: Check, lengthMax: number): Check {
 
 export function isMapOf(check: Check, sizeMax: number): Check {
   return (value) => {
-    if (!isRecord(value)) return false;
+    if (!isMapping(value)) return false;
     const values = Object.values(value);
     return values.length <= sizeMax && values.every(check);
   };
@@ -41,13 +42,13 @@ export function isShaped(shape: Shape): Check {
 
 /** The first field that is missing or not what it must be; `(all)` when there are no fields. */
 export function misfit(value: unknown, shape: Shape): string | undefined {
-  if (!isRecord(value)) return '(all)';
+  if (!isMapping(value)) return '(all)';
   for (const field in shape) if (!shape[field]?.(value[field])) return field;
   return undefined;
 }
 
-function isRecord(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value) && !(value instanceof Uint8Array);
+function isMapping(value: unknown): value is Record<string, unknown> {
+  return isRecord(value) && !(value instanceof Uint8Array);
 }
 
 /**
@@ -63,7 +64,7 @@ const GIVEN_CHARS_MAX = 200;
 /** `place` prefixes the field names. @throws Error that names the field, its value and what is right. */
 export function requireFields(place: string, value: unknown, fields: Fields): void {
   const known = Object.keys(fields).join(', ');
-  if (!isRecord(value))
+  if (!isMapping(value))
     throw new Error(`${place === '' ? 'the settings' : `'${place}'`} must be a mapping with ${known}`);
   const path = place === '' ? '' : `${place}.`;
   // Where a name is misspelt, the field that is missing then is no help.

@@ -8,6 +8,7 @@
 import { isApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
+import { backoffMs } from '#src/base/backoff.ts';
 import { isFault, messageOf } from '#src/base/fault.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -101,7 +102,7 @@ class Reflector<T extends KubeObject> implements Informer<T> {
   #behind: { revision: number; resolve: () => void }[] = [];
   #watch: ObjectWatch<T> | undefined;
   #retry: Timer | undefined;
-  #retryMs = RETRY_MIN_MS;
+  #failures = 0;
   /** Counts starts and stops. A loop that belongs to an earlier run sees the new number and ends. */
   #run = 0;
   #running = false;
@@ -120,7 +121,7 @@ class Reflector<T extends KubeObject> implements Informer<T> {
     this.#run += 1;
     this.#revision = '';
     this.#synced = false;
-    this.#retryMs = RETRY_MIN_MS;
+    this.#failures = 0;
     this.#launch(this.#run);
   }
 
@@ -235,7 +236,7 @@ class Reflector<T extends KubeObject> implements Informer<T> {
       if (run !== this.#run) return;
     }
     this.#revision = revision;
-    this.#retryMs = RETRY_MIN_MS;
+    this.#failures = 0;
     if (this.#synced) return;
     this.#synced = true;
     this.#reached();
@@ -274,7 +275,7 @@ class Reflector<T extends KubeObject> implements Informer<T> {
         taken += 1;
         if (taken % CHANGES_A_SLICE === 0) await new Promise<void>((resolve) => clock.soon(resolve));
         if (run !== this.#run) return 'ended';
-        this.#retryMs = RETRY_MIN_MS;
+        this.#failures = 0;
         if (event.type === 'BOOKMARK') {
           this.#revision = event.resourceVersion;
           this.#reached();
@@ -310,10 +311,12 @@ class Reflector<T extends KubeObject> implements Informer<T> {
 
   #later(run: number, error: unknown): void {
     const isLeaderless = isFault(error, 'REPLICA_NO_LEADER') || isFault(error, 'AGENT_NO_SERVER');
-    const mostMs = isLeaderless ? LEADERLESS_RETRY_MAX_MS : RETRY_MAX_MS;
-    const baseMs = Math.min(this.#retryMs, mostMs);
+    const maxMs = isLeaderless ? LEADERLESS_RETRY_MAX_MS : RETRY_MAX_MS;
+    const baseMs = backoffMs({ firstMs: RETRY_MIN_MS, maxMs }, this.#failures + 1);
+    // At the limit the count rests, so that a long election does not lengthen the delay after the next other failure.
+    if (baseMs < maxMs) this.#failures += 1;
+    // Jitter as in client-go: up to as much again.
     const delayMs = baseMs + this.#setup.random.below(baseMs);
-    this.#retryMs = Math.min(baseMs * 2, mostMs);
     // Without a leader every informer of every node would log this several times a minute; the node itself logs it once.
     const level = isLeaderless ? 'debug' : 'warn';
     this.#log[level]('list or watch failed; trying again', {

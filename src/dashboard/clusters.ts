@@ -8,6 +8,7 @@ import { ApiError, isApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Secret } from '#src/api/objects/namespace.ts';
 import { SECRETS } from '#src/api/resources.ts';
+import { isRecord } from '#src/base/is-record.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Http, HttpHeaders, HttpOpenOptions, HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
 import type { Identity } from '#src/client/client.ts';
@@ -161,5 +162,4 @@ export function accessIn(name: string, bytes: Uint8Array): Access & { server: st
   };
 }
 
-const fieldsOf = (value: unknown): Fields =>
-  typeof value === 'object' && value !== null && !Array.isArray(value) ? (value as Fields) : {};
+const fieldsOf = (value: unknown): Fields => (isRecord(value) ? (value as Fields) : {});

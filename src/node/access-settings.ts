@@ -1,4 +1,5 @@
 /** The settings `authentication` and `authorization`: who else knows users and permissions. Files are read before (cli). Pure. */
+import { isRecord } from '#src/base/is-record.ts';
 import { WEB_ALGORITHMS, type WebAlgorithm } from '#src/base/ports/web-keys.ts';
 import type { ReviewServer, OidcSettings, OutsideSettings } from '#src/server/registry/config.ts';
 
@@ -95,7 +96,7 @@ type Reader = ReturnType<typeof readerOf>;
 function readerOf(fail: Fail) {
   return {
     fields(value: unknown, field: string, names?: readonly string[]): Fields {
-      if (typeof value !== 'object' || value === null || Array.isArray(value)) return fail(field, value, 'a mapping');
+      if (!isRecord(value)) return fail(field, value, 'a mapping');
       const unknown = names && Object.keys(value).find((name) => !names.includes(name));
       if (unknown !== undefined)
         return fail(

@@ -4,6 +4,7 @@
  */
 import { isInPool, parseAddressRange } from '#src/api/address-pool.ts';
 import { ipv6RangeFault, type Ipv6Ranges, overlap } from '#src/api/second-family.ts';
+import { isRecord } from '#src/base/is-record.ts';
 import type { IngressSettings } from '#src/network/ingress/messages.ts';
 import { AUDIT_LOG_DEFAULTS, type AuditLogSettings } from '#src/server/apiserver/audit/log-file.ts';
 import { parseAuditPolicy, type AuditPolicy } from '#src/server/apiserver/audit/policy.ts';
@@ -416,7 +417,7 @@ function auditOf(input: unknown): AuditSettings {
 /** False: a node without metrics, logs and traces of its own. Faults: CONFIG_INVALID. */
 export function parseTelemetry(input: unknown): TelemetrySettings | false {
   if (input === false) return false;
-  if (input !== undefined && (typeof input !== 'object' || input === null || Array.isArray(input)))
+  if (input !== undefined && !isRecord(input))
     fail('telemetry', input, 'false, or a mapping of maxSizeMb, maxAgeHours and maxObjectsMb');
   const given = record(input ?? {}, 'telemetry');
   known(given, 'telemetry', ['maxSizeMb', 'maxAgeHours', 'maxObjectsMb']);

@@ -1,4 +1,5 @@
 /** The settings `images`: whose login has to be good for images that are on this node already. Pure. */
+import { isRecord } from '#src/base/is-record.ts';
 import { readImageReference } from '#src/base/image-reference.ts';
 import type { ImageVerification } from '#src/base/ports/runtime.ts';
 import { wrongImageName } from '#src/kubelet/image-name.ts';
@@ -16,7 +17,7 @@ export function imageVerificationOf(
   input: unknown,
   fail: (field: string, value: unknown, want: string) => never,
 ): ImageVerification {
-  if (typeof input !== 'object' || input === null || Array.isArray(input)) return fail('images', input, 'a mapping');
+  if (!isRecord(input)) return fail('images', input, 'a mapping');
   const { verification = POLICIES[0], allowlist, ...others } = input as Record<string, unknown>;
   for (const [name, value] of Object.entries(others))
     fail(`images.${name}`, value, 'left out; known settings here: verification, allowlist');

@@ -1,5 +1,6 @@
 /** The settings `ingress`: how this node takes traffic from outside. Pure. */
 import { parseCidr } from '#src/api/cidr.ts';
+import { isRecord } from '#src/base/is-record.ts';
 import type { IngressSettings } from '#src/network/ingress/messages.ts';
 
 export type Fail = (field: string, value: unknown, want: string) => never;
@@ -22,7 +23,7 @@ export function ingressOf(
   input: unknown,
   fail: (field: string, value: unknown, want: string) => never,
 ): IngressSettings {
-  if (typeof input !== 'object' || input === null || Array.isArray(input)) return fail('ingress', input, 'a mapping');
+  if (!isRecord(input)) return fail('ingress', input, 'a mapping');
   const { proxyProtocolFrom, forwardedFrom, workers, defaultCertificate, strictTransport, ...others } = input as Record<
     string,
     unknown

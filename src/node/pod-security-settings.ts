@@ -1,5 +1,6 @@
 /** The settings `podSecurity`, in the form of Kubernetes' PodSecurityConfiguration. Pure. */
 import { type Mode, MODES, type PodSecuritySettings, type Policy } from '#src/api/pod-security.ts';
+import { isRecord } from '#src/base/is-record.ts';
 import {
   isLevel,
   isVersion,
@@ -12,7 +13,7 @@ const EXEMPTIONS = ['usernames', 'runtimeClasses', 'namespaces'] as const;
 
 export function podSecurityOf(input: unknown, fail: Fail): PodSecuritySettings {
   const fields = (value: unknown, field: string, names: readonly string[]): Record<string, unknown> => {
-    if (typeof value !== 'object' || value === null || Array.isArray(value)) return fail(field, value, 'a mapping');
+    if (!isRecord(value)) return fail(field, value, 'a mapping');
     const given = value as Record<string, unknown>;
     const unknown = Object.keys(given).find((name) => !names.includes(name));
     return unknown === undefined

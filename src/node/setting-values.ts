@@ -1,4 +1,5 @@
 /** Checks of single values of the settings. Each error names the field, the value and what is right. */
+import { isRecord } from '#src/base/is-record.ts';
 import { Fault } from '#src/base/fault.ts';
 
 export function fail(field: string, value: unknown, want: string): never {
@@ -10,7 +11,7 @@ export function fail(field: string, value: unknown, want: string): never {
 }
 
 export function record(value: unknown, field: string): Record<string, unknown> {
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) fail(field, value, 'a mapping');
+  if (!isRecord(value)) fail(field, value, 'a mapping');
   return value as Record<string, unknown>;
 }
 

@@ -1,13 +1,14 @@
 /** Rules for structural schemas (KEP-1693 and its successors): which keywords are allowed where. */
 import { deepCopy } from '#src/api/object.ts';
 import { Causes } from '#src/api/validation/causes.ts';
+import { isRecord } from '#src/base/is-record.ts';
 import { tryRegexp } from '#src/base/re2.ts';
 import { checkValue } from './check-value.ts';
 import { Patterns } from './patterns.ts';
 import { prune } from './prune.ts';
 import { checkRuleCosts } from './rule-costs.ts';
 import { compileRules } from './rules.ts';
-import { isEmbedded, isRecord, type JsonSchema, keepsUnknown } from './schema.ts';
+import { isEmbedded, type JsonSchema, keepsUnknown } from './schema.ts';
 
 const TYPES = ['array', 'boolean', 'integer', 'number', 'object', 'string'];
 /** Levels of nesting; deeper schemas are refused. */

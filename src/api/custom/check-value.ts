@@ -4,6 +4,7 @@
  */
 import { deepEqual } from '#src/api/object.ts';
 import { Causes } from '#src/api/validation/causes.ts';
+import { isRecord } from '#src/base/is-record.ts';
 import { isApiError } from '../api-error.ts';
 import { decodeObject } from '../decode.ts';
 import type { Patterns } from './patterns.ts';
@@ -11,7 +12,6 @@ import {
   additionalOf,
   childPath,
   isEmbedded,
-  isRecord,
   itemKey,
   type Json,
   type JsonSchema,

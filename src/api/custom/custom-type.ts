@@ -5,6 +5,7 @@ import { ageOf } from '#src/api/human-duration.ts';
 import type { CustomType } from '#src/api/kinds.ts';
 import { type Schema, schemaOfType } from '#src/api/managed-fields/schema.ts';
 import { deepCopy, type KubeObject } from '#src/api/object.ts';
+import { isRecord } from '#src/base/is-record.ts';
 import type { Cell } from '../kind.ts';
 import { checkValue } from './check-value.ts';
 import { Conversion } from './conversion.ts';
@@ -14,7 +15,7 @@ import { openApiOf } from './openapi.ts';
 import { Patterns } from './patterns.ts';
 import { dropNulls, fillDefaults, hasDefaults, prune } from './prune.ts';
 import { checkRules, compileRules, type RuleTree } from './rules.ts';
-import { additionalOf, isRecord, type Json, type JsonSchema, keepsUnknown } from './schema.ts';
+import { additionalOf, type Json, type JsonSchema, keepsUnknown } from './schema.ts';
 
 const OBJECT_META = 'io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta';
 

@@ -2,7 +2,7 @@
  * The JSONPaths of printer columns and selectable fields, as kubectl reads them: names, positions, slices, wildcards, descent and
  * filters (`.status.conditions[?(@.type=="Ready")].status`).
  */
-import { isRecord } from './schema.ts';
+import { isRecord } from '#src/base/is-record.ts';
 
 type Literal = string | number | boolean;
 

@@ -1,11 +1,11 @@
 /** Removes fields that the schema does not name, and fills in its defaults. Both change the value in place. */
 import { typeOf } from '#src/api/facts/facts.ts';
 import { deepCopy } from '#src/api/object.ts';
+import { isRecord } from '#src/base/is-record.ts';
 import {
   additionalOf,
   childPath,
   isEmbedded,
-  isRecord,
   type JsonSchema,
   keepsUnknown,
   memberOf,

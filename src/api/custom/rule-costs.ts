@@ -4,9 +4,10 @@
  */
 import { estimateCost, UNKNOWN, type Extent } from '#src/api/cel/estimate.ts';
 import type { Causes } from '#src/api/validation/causes.ts';
+import { isRecord } from '#src/base/is-record.ts';
 import { celName } from './cel-types.ts';
 import type { RuleTree } from './rules.ts';
-import { isRecord, type JsonSchema } from './schema.ts';
+import { type JsonSchema } from './schema.ts';
 
 const REQUEST_BYTES = 3 * 1024 * 1024;
 const RULE_COST_MAX = 10_000_000;

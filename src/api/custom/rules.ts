@@ -12,9 +12,10 @@ import {
 import { literalProblem } from '#src/api/cel/literals.ts';
 import { deepEqual } from '#src/api/object.ts';
 import type { Causes } from '#src/api/validation/causes.ts';
+import { isRecord } from '#src/base/is-record.ts';
 import { celTypeOf } from './cel-types.ts';
 import { correlateItems } from './check-value.ts';
-import { additionalOf, childPath, isRecord, type JsonSchema, type ValidationRule } from './schema.ts';
+import { additionalOf, childPath, type JsonSchema, type ValidationRule } from './schema.ts';
 
 interface CompiledRule {
   rule: ValidationRule;

@@ -1,4 +1,5 @@
 /** The schema of a custom resource as its definition has it, and common questions about it. */
+import { isRecord } from '#src/base/is-record.ts';
 
 export interface ValidationRule {
   rule: string;
@@ -49,10 +50,6 @@ export interface JsonSchema {
 }
 
 export type Json = Record<string, unknown>;
-
-export function isRecord(value: unknown): value is Json {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
-}
 
 /** The schema of members that `properties` does not name: a schema, any value (true), or not allowed (undefined). */
 export function additionalOf(schema: JsonSchema): JsonSchema | true | undefined {

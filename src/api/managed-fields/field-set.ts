@@ -4,6 +4,7 @@
  *   v:VALUE  an item of a set                            i:N     an item of a list, by position
  * A node belongs to the set when `member` is true; JSON writes that as `{}` for a leaf, or as '.' next to children.
  */
+import { isRecord } from '#src/base/is-record.ts';
 export interface FieldSet {
   member: boolean;
   children: ReadonlyMap<string, FieldSet>;
@@ -168,7 +169,7 @@ export function sharesMember(fields: FieldsV1, set: FieldSet): boolean {
 
 /** Undefined when the JSON is no field set. */
 export function fromFieldsV1(value: unknown, depth = 0): FieldSet | undefined {
-  if (typeof value !== 'object' || value === null || Array.isArray(value) || depth > FIELD_DEPTH_MAX) return undefined;
+  if (!isRecord(value) || depth > FIELD_DEPTH_MAX) return undefined;
   const set = emptySet();
   const elements = Object.keys(value);
   for (const element of elements) {

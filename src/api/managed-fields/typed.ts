@@ -2,6 +2,7 @@
  * Finds what does not fit the type in an apply configuration. Server-side apply checks this by the schema before it decodes
  * anything. So the messages are those of structured-merge-diff, whatever fieldValidation says. Pure.
  */
+import { isRecord } from '#src/base/is-record.ts';
 import { findType, typeOf, type FieldFacts, type TypeFacts } from '../facts/facts.ts';
 import { goText } from '../patch/go-text.ts';
 import { pathText } from './field-set.ts';
@@ -27,9 +28,6 @@ export function typedProblems(
 }
 
 type Note = (path: Path, problem: string) => void;
-
-const isRecord = (value: unknown): value is Record<string, unknown> =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);
 
 function ofStruct(type: TypeFacts, value: unknown, path: Path, note: Note): void {
   if (!isRecord(value)) return note(path, `expected map, got &{${goText(value)}}`);

@@ -1,4 +1,5 @@
 /** Walks over values along their schema: the fields of a value, the difference of two, a merge, a removal. Pure. */
+import { isRecord } from '#src/base/is-record.ts';
 import { ApiError } from '../api-error.ts';
 import { deepEqual } from '../object.ts';
 import { emptySet, insert, insertSet, isEmptySet, pathText, type FieldSet } from './field-set.ts';
@@ -9,10 +10,6 @@ type Part = { element: string; schema: Schema; value: unknown; always: boolean }
 
 /** Items with the same key. They count as one atomic value, which only a client that does not apply can write. */
 const DUPLICATES: Schema = { shape: 'leaf' };
-
-function isRecord(value: unknown): value is Json {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
-}
 
 /** The path element of an item; undefined for an item without its keys. */
 export function itemElement(schema: Schema, item: unknown): string | undefined {

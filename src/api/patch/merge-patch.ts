@@ -1,4 +1,5 @@
 /** RFC 7386: members replace, null removes, lists are replaced whole. */
+import { isRecord } from '#src/base/is-record.ts';
 import { deepCopy, deepEqual } from '../object.ts';
 
 /** Returns a new value and changes neither argument. It cannot fail. */
@@ -19,20 +20,12 @@ export function applyMergePatch(target: unknown, patch: unknown): unknown {
   return result;
 }
 
-function isRecord(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
-}
-
 type Fields = Record<string, unknown>;
-
-/** The merge patch (RFC 7386) that makes one value of another. */
-export const isFields = (value: unknown): value is Fields =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);
 
 /** Undefined if they are equal. Lists are replaced whole. */
 export function differenceOf(from: unknown, to: unknown): unknown {
   if (deepEqual(from, to)) return undefined;
-  if (!isFields(from) || !isFields(to)) return to;
+  if (!isRecord(from) || !isRecord(to)) return to;
   const changes: Fields = {};
   for (const key of new Set([...Object.keys(from), ...Object.keys(to)])) {
     if (to[key] === undefined) changes[key] = null;

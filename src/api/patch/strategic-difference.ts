@@ -1,11 +1,9 @@
 /** The strategic merge patch that makes one value of another: lists are compared item by item where the type table names a key. */
+import { isRecord } from '#src/base/is-record.ts';
 import { findType, type FieldFacts, type TypeFacts } from '../facts/facts.ts';
 import { deepEqual } from '../object.ts';
 
 type JsonValue = Record<string, unknown>;
-
-const isRecord = (value: unknown): value is JsonValue =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);
 
 /** A label may be called like something that every object inherits. */
 const own = (value: JsonValue, key: string): unknown => (Object.hasOwn(value, key) ? value[key] : undefined);

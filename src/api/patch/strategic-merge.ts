@@ -3,6 +3,7 @@
  * Directives: `$patch: merge|replace|delete`, `$retainKeys`, `$deleteFromPrimitiveList/F`, `$setElementOrder/F`.
  * Source: Kubernetes' strategic-merge-patch.md, behaviour of apimachinery/pkg/util/strategicpatch 1.36.
  */
+import { isRecord } from '#src/base/is-record.ts';
 import { ApiError } from '../api-error.ts';
 import { type FieldFacts, findType, type TypeFacts } from '../facts/facts.ts';
 import { deepCopy } from '../object.ts';
@@ -234,10 +235,6 @@ function cleanRecord(value: Json): Json {
 
 function emptyRecord(): Json {
   return { __proto__: null } as unknown as Json;
-}
-
-function isRecord(value: unknown): value is Json {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
 function malformed(text: string): ApiError {

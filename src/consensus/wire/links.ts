@@ -1,4 +1,5 @@
 /** The links of this node to others: taken in and dialed, one `peer` link for each pair and `bulk` links for streams. */
+import { backoffMs } from '#src/base/backoff.ts';
 import type { NodeName, Peers } from '#src/base/ports/peers.ts';
 import type { Link, LinkIdentity, LinkKind, Transport } from '#src/base/ports/transport.ts';
 import { Fault, messageOf, isFault } from '#src/base/fault.ts';
@@ -345,8 +346,7 @@ class Dialer {
 
   #backoffOf({ failures }: Peer): number {
     if (failures === 0) return BACKOFF_MIN_MS;
-    const backoff = Math.min(BACKOFF_MAX_MS, BACKOFF_MIN_MS * 2 ** Math.min(failures, 10));
-    return backoff / 2 + this.#options.random.below(Math.max(1, backoff / 2));
+    return backoffMs({ firstMs: 2 * BACKOFF_MIN_MS, maxMs: BACKOFF_MAX_MS }, failures, this.#options.random);
   }
 
   #dialIn(peer: Peer, delayMs: number): void {

@@ -3,6 +3,7 @@
  * archive is not uploaded. Source: helm.sh/helm/v4, pkg/chart/loader and pkg/chart/common/util.
  * Read next: render.ts.
  */
+import { isRecord } from '#src/base/is-record.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { readDocuments } from '#src/base/kubernetes-yaml.ts';
 import { stringOf } from './bytes.ts';
@@ -133,7 +134,7 @@ function metadataIn(chart: Fields = {}, requirements: Fields = {}): Fields {
 /** Helm first reads `appVersion: 1.10` as a number, and then makes the string "1.1" of it. */
 function asStrings(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(asStrings);
-  if (isFields(value))
+  if (isRecord(value))
     return Object.fromEntries(
       Object.entries(value).flatMap(([name, one]) => (one === null ? [] : [[name, asStrings(one)]])),
     );
@@ -172,14 +173,11 @@ export function readFields(text: string, name: string): Fields {
   } catch (error) {
     throw new ChartProblem(`${name} cannot be read: ${messageOf(error)}`, { cause: error });
   }
-  if (!documents.every(isFields)) throw new ChartProblem(`${name} is not a map of names and values`);
+  if (!documents.every(isRecord)) throw new ChartProblem(`${name} is not a map of names and values`);
   // Helm's numbers are floats.
   const plain = JSON.stringify(documents, (_, one: unknown) => (typeof one === 'bigint' ? Number(one) : one));
   return (JSON.parse(plain) as Fields[]).reduce((base, next) => over(next, base, true), {});
 }
-
-export const isFields = (value: unknown): value is Fields =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);
 
 /** Puts `own` over `base`, as a new map. A null removes a value of the base. */
 function over(own: Fields, base: Fields, keepsNull = false): Fields {
@@ -188,7 +186,7 @@ function over(own: Fields, base: Fields, keepsNull = false): Fields {
     const mine = own[name];
     if (!Object.hasOwn(own, name)) all[name] = value;
     else if (mine === null && !keepsNull && value !== null) delete all[name];
-    else if (isFields(mine) && isFields(value)) all[name] = over(mine, value, keepsNull);
+    else if (isRecord(mine) && isRecord(value)) all[name] = over(mine, value, keepsNull);
   }
   return all;
 }
@@ -208,12 +206,12 @@ function coalesced(chart: Chart, own: Fields, keepsNull: boolean): Fields {
     // A null also has to remove what the subchart itself sets.
     const isSubchart = chart.dependencies.some(({ metadata }) => metadata.name === name);
     if (mine === null && !keepsNull) delete values[name];
-    else if (isFields(mine) && isFields(its)) values[name] = over(mine, its, keepsNull || isSubchart);
+    else if (isRecord(mine) && isRecord(its)) values[name] = over(mine, its, keepsNull || isSubchart);
   }
   for (const part of chart.dependencies) {
     const { name } = part.metadata;
     const given = Object.hasOwn(values, name) ? values[name] : {};
-    if (!isFields(given)) throw new ChartProblem(`the value ${name} must be a map, because a subchart has that name`);
+    if (!isRecord(given)) throw new ChartProblem(`the value ${name} must be a map, because a subchart has that name`);
     values[name] = coalesced(part, withGlobals(given, values), keepsNull);
   }
   // No two charts share a map: templates can change them.
@@ -222,10 +220,10 @@ function coalesced(chart: Chart, own: Fields, keepsNull: boolean): Fields {
 
 function withGlobals(own: Fields, parent: Fields): Fields {
   const [{ [GLOBAL]: inner = {} }, { [GLOBAL]: outer = {} }] = [own, parent];
-  if (!isFields(inner) || !isFields(outer)) return own;
+  if (!isRecord(inner) || !isRecord(outer)) return own;
   // Where only one of the two is a map, Helm keeps the subchart's value.
   const fitting = Object.entries(outer).filter(
-    ([name, one]) => !Object.hasOwn(inner, name) || isFields(one) === isFields(inner[name]),
+    ([name, one]) => !Object.hasOwn(inner, name) || isRecord(one) === isRecord(inner[name]),
   );
   return { ...own, [GLOBAL]: over(Object.fromEntries(fitting), inner, true) };
 }
@@ -286,10 +284,10 @@ function isWanted({ condition = '', tags = [] }: Dependency, values: Fields, pat
   for (const one of condition.trim().split(',')) {
     const found = `${path}${one}`
       .split('.')
-      .reduce<unknown>((value, name) => (isFields(value) ? value[name] : undefined), values);
+      .reduce<unknown>((value, name) => (isRecord(value) ? value[name] : undefined), values);
     if (one !== '' && typeof found === 'boolean') return found;
   }
-  const set = isFields(values['tags']) ? values['tags'] : {};
+  const set = isRecord(values['tags']) ? values['tags'] : {};
   const switches = tags.flatMap((tag) => (typeof set[tag] === 'boolean' ? [set[tag]] : []));
   return switches.length === 0 || switches.includes(true);
 }

@@ -1,7 +1,8 @@
 /** The manifest of a release: the documents of all templates, in the order in which Helm creates objects, without the hooks. */
+import { isRecord } from '#src/base/is-record.ts';
 import { readDocuments } from '#src/base/kubernetes-yaml.ts';
 import { byBytes } from './arguments.ts';
-import { ChartProblem, isFields } from './chart.ts';
+import { ChartProblem } from './chart.ts';
 import { trimSpace } from './texts.ts';
 
 export interface Hook {
@@ -65,7 +66,7 @@ export function manifestOf(pages: ReadonlyMap<string, string>): Pick<Rendered, '
 function documentIn(text: string, path: string): Document {
   try {
     const [value] = readDocuments(text);
-    return isFields(value) ? (value as Document) : {};
+    return isRecord(value) ? (value as Document) : {};
   } catch (error) {
     throw new ChartProblem(
       `${path} does not render to valid YAML: ${error instanceof Error ? error.message : String(error)}`,

@@ -10,6 +10,7 @@ import { ApiError } from '#src/api/api-error.ts';
 import type { Kind } from '#src/api/kinds.ts';
 import { controllerOf, type KubeObject } from '#src/api/object.ts';
 import { tableOf, type Table } from '#src/api/table.ts';
+import { isRecord } from '#src/base/is-record.ts';
 import { parseExactJson } from '#src/base/exact-integers.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -318,7 +319,7 @@ export function fieldChanges(before: KubeObject, after: KubeObject, entries: rea
 }
 
 function compare(before: unknown, after: unknown, path: string, found: ChangedField[]): void {
-  if (isMap(before) && isMap(after)) {
+  if (isRecord(before) && isRecord(after)) {
     for (const name of new Set([...Object.keys(before), ...Object.keys(after)]))
       if (!COUNTERS.has(name)) compare(before[name], after[name], path === '' ? name : `${path}.${name}`, found);
     return;
@@ -335,7 +336,7 @@ function compare(before: unknown, after: unknown, path: string, found: ChangedFi
 /** Containers, variables, ports and conditions have names, by which users know them. */
 function compareLists(before: unknown[], after: unknown[], path: string, found: ChangedField[]): void {
   const names = ['name', 'type', 'key'].find((field) =>
-    [...before, ...after].every((one) => isMap(one) && typeof one[field] === 'string'),
+    [...before, ...after].every((one) => isRecord(one) && typeof one[field] === 'string'),
   );
   const byName = (list: unknown[]): Map<string, unknown> =>
     new Map(list.map((one, at) => [names === undefined ? String(at) : String((one as Fields)[names]), one]));
@@ -345,8 +346,6 @@ function compareLists(before: unknown[], after: unknown[], path: string, found: 
 }
 
 type Fields = Record<string, unknown>;
-
-const isMap = (value: unknown): value is Fields => typeof value === 'object' && value !== null && !Array.isArray(value);
 
 const textOf = (value: unknown): string | undefined =>
   value === undefined || value === null ? undefined : typeof value === 'string' ? value : JSON.stringify(value, plain);

@@ -12,8 +12,8 @@ import {
   STATUS_HERE_ANNOTATION,
   SERVICE_LABEL,
 } from '#src/api/well-known.ts';
+import { isRecord } from '#src/base/is-record.ts';
 import type { Federation } from '#src/federation/federation.ts';
-import { isFields } from '#src/api/patch/merge-patch.ts';
 import { SHARED_TAINTS_ANNOTATION, type ShownTaints } from './cluster-taints.ts';
 import { SHARED_LABELS_ANNOTATION, type ShownLabels } from './cluster-labels.ts';
 import type { LocalWriter } from './default-access.ts';
@@ -61,8 +61,8 @@ function covers(stored: unknown, sent: unknown): boolean {
   if (Array.isArray(sent)) {
     return Array.isArray(stored) && stored.length === sent.length && sent.every((one, i) => covers(stored[i], one));
   }
-  if (!isFields(sent)) return stored === sent;
-  return isFields(stored) && Object.entries(sent).every(([key, value]) => covers(stored[key], value));
+  if (!isRecord(sent)) return stored === sent;
+  return isRecord(stored) && Object.entries(sent).every(([key, value]) => covers(stored[key], value));
 }
 
 /** KEP-2149: the id of this cluster and the name of the set that it belongs to. */

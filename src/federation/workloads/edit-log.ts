@@ -11,10 +11,11 @@ import { changesAfter, changesOf, type CopyChange } from '#src/api/copy-changes.
 import { typeNameOf } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { withEmptied } from '#src/api/patch/emptied.ts';
-import { applyMergePatch, differenceOf, isFields } from '#src/api/patch/merge-patch.ts';
+import { applyMergePatch, differenceOf } from '#src/api/patch/merge-patch.ts';
 import { strategicDifference } from '#src/api/patch/strategic-difference.ts';
 import { applyStrategicMerge } from '#src/api/patch/strategic-merge.ts';
 import { TAKEN_ANNOTATION } from '#src/api/well-known.ts';
+import { isRecord } from '#src/base/is-record.ts';
 import { clusterOfAuthor, type Author } from '#src/federation/identities.ts';
 import type { ObjectRecord } from './records.ts';
 import { asSent } from './sent-form.ts';
@@ -87,8 +88,8 @@ export function withEdit(edits: readonly object[] = [], edit: object): object[] 
 /** Whether a merge patch completely overwrites an earlier one. */
 function isReplaced(earlier: unknown, later: unknown): boolean {
   if (later === undefined) return false;
-  if (!isFields(later)) return true;
-  return isFields(earlier) && Object.keys(earlier).every((key) => isReplaced(earlier[key], later[key]));
+  if (!isRecord(later)) return true;
+  return isRecord(earlier) && Object.keys(earlier).every((key) => isReplaced(earlier[key], later[key]));
 }
 
 /** The object with the edits that its home has not published yet. */
@@ -146,7 +147,7 @@ export function changeAtHome({ edit, before }: Untaken, atHome: KubeObject): obj
 /** Undefined: nothing is left. */
 function withoutLists(patch: unknown): unknown {
   if (Array.isArray(patch)) return undefined;
-  if (!isFields(patch) || Object.keys(patch).length === 0) return patch;
+  if (!isRecord(patch) || Object.keys(patch).length === 0) return patch;
   const left = Object.entries(patch)
     .map(([key, value]) => [key, withoutLists(value)] as const)
     .filter(([, value]) => value !== undefined);
@@ -169,7 +170,7 @@ export function takingOf(one: Untaken, atHome: KubeObject): object | undefined {
 function takenBy({ metadata }: KubeObject): Record<Author, unknown> {
   try {
     const taken: unknown = JSON.parse(metadata?.annotations?.[TAKEN_ANNOTATION] ?? '{}');
-    return isFields(taken) ? taken : {};
+    return isRecord(taken) ? taken : {};
   } catch {
     return {}; // The annotation is malformed.
   }

@@ -5,7 +5,7 @@
  * Read next: audience.ts (who may have an object), sealed-secrets.ts, known-clusters.ts (clusters that do not sign yet).
  */
 import type { KubeObject } from '#src/api/object.ts';
-import { isFields } from '#src/api/patch/merge-patch.ts';
+import { isRecord } from '#src/base/is-record.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Random } from '#src/base/ports/random.ts';
@@ -320,11 +320,11 @@ export const editStatement = (
 ): Statement => ['edit', key, uid, author, id, patch];
 
 function isWellFormed({ home, object, overrides, edits = [], heard = {}, sealed }: ObjectRecord): boolean {
-  const { apiVersion, kind, metadata } = (isFields(object) ? object : {}) as KubeObject;
+  const { apiVersion, kind, metadata } = (isRecord(object) ? object : {}) as KubeObject;
   const texts = [home, apiVersion, kind, ...(sealed === undefined ? [] : [sealed.key, sealed.text])];
   return (
     texts.every((text) => typeof text === 'string') &&
-    [metadata, heard].every(isFields) &&
-    [overrides, edits].every((list) => Array.isArray(list) && list.every(isFields))
+    [metadata, heard].every(isRecord) &&
+    [overrides, edits].every((list) => Array.isArray(list) && list.every(isRecord))
   );
 }

@@ -2,6 +2,7 @@
  * Runs the self-tests of a node: at its start, soon after changes, and again and again. A test that keeps failing is a problem.
  * Read next: probes.ts, container-probe.ts, machines-probe.ts (what is tested).
  */
+import { backoffMs } from '#src/base/backoff.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -19,6 +20,8 @@ const COSTLY_RETRY = { firstMs: 500, maxMs: EVERY_MS };
 
 export interface SelfTest extends TestResult {
   name: string;
+  /** Only for a failed test: the `part` of the problem that the failure becomes if it lasts. */
+  part?: string;
 }
 
 /** The last result of a test of this node. */
@@ -75,7 +78,13 @@ export function createSelfTests(options: { clock: Clock; log: Log; probes: reado
       await Promise.race([Promise.all(runners.map((runner) => runner.runNow())), late.promise]);
       timer.cancel();
     },
-    results: () => [...results].map(([name, result]) => ({ name, ...result })),
+    results: () =>
+      [...results].map(([name, found]) => {
+        const kind = options.probes.find(({ tests }) => name in tests)?.tests[name];
+        return found.result === 'failed' && kind !== undefined
+          ? { name, ...found, part: kind.part }
+          : { name, ...found };
+      }),
   };
 }
 
@@ -90,7 +99,8 @@ interface RunnerParts {
 function createRunner(probe: Probe, { clock, log, results, onResult }: RunnerParts) {
   const tests = Object.entries(probe.tests);
   const retry = probe.isCostly ? COSTLY_RETRY : RETRY;
-  let retryMs = retry.firstMs;
+  /** Runs in a row that failed or had to wait. */
+  let unsettledRuns = 0;
   let lastMs = -Infinity;
   let isStopped = false;
   let next: PromiseWithResolvers<void> | undefined;
@@ -125,14 +135,14 @@ function createRunner(probe: Probe, { clock, log, results, onResult }: RunnerPar
       asked?.resolve();
     }
     const isSettled = !has('failed') && !has('pending');
-    retryMs = isSettled ? retry.firstMs : Math.min(2 * retryMs, retry.maxMs);
-    if (!isSettled) return retryMs;
+    unsettledRuns = isSettled ? 0 : unsettledRuns + 1;
+    if (!isSettled) return backoffMs(retry, unsettledRuns + 1);
     return probe.isCostly ? Infinity : undefined;
   }
 
   function wake(): void {
     if (probe.isCostly && has('passed')) return;
-    retryMs = retry.firstMs;
+    unsettledRuns = 0;
     loop.soon();
   }
 
@@ -163,7 +173,7 @@ function createRunner(probe: Probe, { clock, log, results, onResult }: RunnerPar
     changed(): void {
       if (lastMs === -Infinity || probe.after !== undefined) return;
       // The change may be what a test was waiting for.
-      const isWaiting = retryMs > retry.firstMs;
+      const isWaiting = unsettledRuns > 0;
       loop.soon(isWaiting ? retry.firstMs : Math.max(0, lastMs + AFTER_CHANGE_MS - clock.monotonicMs()));
     },
     resultChanged(name: string): void {

@@ -2,6 +2,7 @@
  * A list of objects in the columns that the server defines, kept up to date by a watch. It continues by itself after a lost
  * connection, a change of leader or a new session.
  */
+import { Backoff } from '#src/base/backoff.ts';
 import { isReached, linesOf, Refusal, request, token, wordsOf } from './request.ts';
 
 export interface Column {
@@ -107,12 +108,15 @@ export class LiveTable {
   }
 
   async #run(signal: AbortSignal): Promise<void> {
-    let waitMs = RETRY_MS;
+    const backoff = new Backoff(
+      { firstMs: RETRY_MS, maxMs: RETRY_MS_MAX },
+      { below: (bound) => Math.random() * bound },
+    );
     let from: string | undefined;
     while (!signal.aborted) {
       try {
         from ??= await this.#list(signal);
-        waitMs = RETRY_MS;
+        backoff.reset();
         from = await this.#watch(from, signal);
       } catch (error) {
         if (signal.aborted) return;
@@ -126,8 +130,7 @@ export class LiveTable {
         this.state = status === 403 || status === 404 ? 'refused' : 'lost';
         this.#changed();
         if (this.state === 'refused') return;
-        await (status === 401 ? newSession(signal) : pause(waitMs, signal));
-        waitMs = Math.min(waitMs * 2, RETRY_MS_MAX);
+        await (status === 401 ? newSession(signal) : pause(backoff.fail(), signal));
       }
     }
   }

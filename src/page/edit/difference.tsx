@@ -1,10 +1,10 @@
 /** The lines of YAML in which two versions of an object differ. */
 import type { JSX } from 'preact';
+import { isRecord } from '#src/base/is-record.ts';
 import type { KubeObject } from '../cluster/live-object.ts';
 import { bytesText } from '../parts/amounts.ts';
 import { textIn } from './entries.ts';
 import { changedLines, type Line } from './lines.ts';
-import { isFields } from './merge.ts';
 import { readable, textOf } from './yaml-text.ts';
 
 /** Removes the fields that every write changes, and the status, which controllers change at any time. */
@@ -27,7 +27,7 @@ export function differenceOf(before: KubeObject, after: KubeObject): Line[] {
 /** The API's answers to reads and to writes have their fields in different orders, which is no change. */
 function inOrderOf(before: unknown, after: unknown): unknown {
   if (Array.isArray(before) && Array.isArray(after)) return after.map((item, at) => inOrderOf(before[at], item));
-  if (!isFields(before) || !isFields(after)) return after;
+  if (!isRecord(before) || !isRecord(after)) return after;
   const names = [...Object.keys(before).filter((name) => name in after), ...Object.keys(after)];
   return Object.fromEntries([...new Set(names)].map((name) => [name, inOrderOf(before[name], after[name])]));
 }

@@ -1,4 +1,5 @@
 /** Merges two concurrent changes to one object. Pure. */
+import { isRecord } from '#src/base/is-record.ts';
 
 type Fields = Record<string, unknown>;
 
@@ -11,7 +12,7 @@ export interface Merged<T> {
 export function merge<T>(base: T, mine: T, theirs: T, path = ''): Merged<T> {
   if (same(mine, theirs) || same(base, theirs)) return { object: mine, conflicts: [] };
   if (same(base, mine)) return { object: theirs, conflicts: [] };
-  if (isFields(base) && isFields(mine) && isFields(theirs)) return mergeFields(base, mine, theirs, path) as Merged<T>;
+  if (isRecord(base) && isRecord(mine) && isRecord(theirs)) return mergeFields(base, mine, theirs, path) as Merged<T>;
   const named = [base, mine, theirs].map(byName);
   const [were = {}, ours = {}, others = {}] = named as (Fields | undefined)[];
   if (named.includes(undefined)) return { object: mine, conflicts: [path] };
@@ -30,12 +31,9 @@ function mergeFields(base: Fields, mine: Fields, theirs: Fields, path: string): 
   return { object, conflicts };
 }
 
-export const isFields = (value: unknown): value is Fields =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);
-
 /** Returns the items of a list by name, as containers and volumes have them; undefined if the items have no unique names. */
 function byName(list: unknown): Fields | undefined {
-  if (!Array.isArray(list) || !list.every((item) => isFields(item) && typeof item['name'] === 'string'))
+  if (!Array.isArray(list) || !list.every((item) => isRecord(item) && typeof item['name'] === 'string'))
     return undefined;
   const fields = Object.fromEntries(list.map((item: Fields) => [String(item['name']), item]));
   return Object.keys(fields).length === list.length ? fields : undefined;
@@ -44,7 +42,7 @@ function byName(list: unknown): Fields | undefined {
 export function same(a: unknown, b: unknown): boolean {
   if (Object.is(a, b)) return true;
   if (Array.isArray(a) && Array.isArray(b)) return a.length === b.length && a.every((item, at) => same(item, b[at]));
-  if (!isFields(a) || !isFields(b)) return false;
+  if (!isRecord(a) || !isRecord(b)) return false;
   const names = Object.keys(a);
   return names.length === Object.keys(b).length && names.every((name) => name in b && same(a[name], b[name]));
 }

@@ -1,4 +1,5 @@
 /** The records that Helm keeps of its releases: one Secret for each revision, with JSON that is compressed and encoded twice. */
+import { isRecord } from '#src/base/is-record.ts';
 import type { Hook } from '#src/dashboard/helm/manifest.ts';
 import type { KubeObject } from '../cluster/object.ts';
 
@@ -67,14 +68,10 @@ export async function recordOf(release: Release, nowMs: number): Promise<KubeObj
 
 const recordName = (release: string, version: number): string => `${PREFIX}.${release}.v${version}`;
 
-type Fields = Record<string, unknown>;
-const isFields = (value: unknown): value is Fields =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);
-
 /** All values that a release has: those of its chart, with those of its user over them. A null takes a value away. */
 export function allValues({ chart, config }: Release): object {
   const over = (base: unknown, own: unknown): unknown => {
-    if (!isFields(base) || !isFields(own)) return own === undefined ? base : own;
+    if (!isRecord(base) || !isRecord(own)) return own === undefined ? base : own;
     const names = new Set([...Object.keys(base), ...Object.keys(own)]);
     return Object.fromEntries(
       [...names].flatMap((name) => (own[name] === null ? [] : [[name, over(base[name], own[name])]])),

@@ -5,6 +5,7 @@ import type { CustomType } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { decodeProtobuf } from '#src/api/protobuf.ts';
 import { REDACTED } from '#src/api/validation/causes.ts';
+import { isRecord } from '#src/base/is-record.ts';
 import { isFault } from '#src/base/fault.ts';
 import type { HttpRequest } from '#src/base/ports/http.ts';
 import { type ParsedJson, parseStrictJson } from '#src/base/strict-json.ts';
@@ -152,7 +153,7 @@ function withKind(object: KubeObject, expected: ExpectedBody): KubeObject {
 }
 
 function requireRecord(value: unknown, refuse: (given: string) => ApiError): void {
-  if (typeof value === 'object' && value !== null && !Array.isArray(value)) return;
+  if (isRecord(value)) return;
   throw refuse(
     Array.isArray(value) ? 'array' : typeof value === 'boolean' ? 'bool' : value === null ? 'null' : typeof value,
   );

@@ -7,6 +7,7 @@ import { applyJsonPatch } from '#src/api/patch/json-patch.ts';
 import { applyMergePatch } from '#src/api/patch/merge-patch.ts';
 import { applyStrategicMerge } from '#src/api/patch/strategic-merge.ts';
 import { REDACTED } from '#src/api/validation/causes.ts';
+import { isRecord } from '#src/base/is-record.ts';
 import type { Patch } from '#src/client/client.ts';
 import type { NamedObject } from './raw.ts';
 
@@ -24,7 +25,7 @@ export function applyPatch(
   patch: Patch,
 ): { object: NamedObject; warnings: string[] } {
   const patched = applyBody(type, current, patch);
-  if (typeof patched !== 'object' || patched === null || Array.isArray(patched)) {
+  if (!isRecord(patched)) {
     throw new ApiError(422, 'Invalid', 'the patch does not leave an object');
   }
   const decoded = decodeKind(patched, type, {

@@ -5,6 +5,7 @@ import type { KubeObject, ObjectMeta } from '#src/api/object.ts';
 import type { LabelSelector } from '#src/api/objects/reference.ts';
 import { formatLabelSelector } from '#src/api/selectors.ts';
 import { invalid } from '#src/api/validation.ts';
+import { isRecord } from '#src/base/is-record.ts';
 import { after, asksOthers } from './admission/admission.ts';
 import type { BodyKind } from './admission/attributes.ts';
 import { admitBody, type AdmittedBody } from './body-admission.ts';
@@ -75,7 +76,7 @@ function memberAt(value: unknown, path: readonly string[]): unknown {
 /** A copy with another value at the path; missing members on the way are created. */
 function withMember(value: unknown, [name, ...rest]: readonly string[], member: unknown): unknown {
   if (name === undefined) return member;
-  const record = typeof value === 'object' && value !== null && !Array.isArray(value) ? value : {};
+  const record = isRecord(value) ? value : {};
   return { ...record, [name]: withMember((record as Record<string, unknown>)[name], rest, member) };
 }
 

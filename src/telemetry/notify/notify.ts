@@ -2,6 +2,7 @@
  * Sends alerts to receivers: webhooks, mail and Alertmanagers. Only those in the settings are notified.
  * Read next: forms.ts (the payloads).
  */
+import { Backoff } from '#src/base/backoff.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -59,7 +60,7 @@ interface Post {
   timer: Timer | undefined;
   /** Only one message is sent at a time. */
   isSending: boolean;
-  retryMs: number;
+  readonly backoff: Backoff;
   sentMs: number;
   /** The alerts and states that were last sent to an Alertmanager. */
   news: string;
@@ -86,9 +87,9 @@ export function createNotifier(options: { clock: Clock; log: Log; sendMail?: Sen
       await deliver(receiver, message);
       recordNotified(notified, message, clock.wallMs());
       const { firing, resolved } = message;
-      Object.assign(post, {
-        ...{ retryMs: RETRY_MS, isFailing: false, sent: post.sent + firing.length + resolved.length },
-      });
+      post.backoff.reset();
+      post.isFailing = false;
+      post.sent += firing.length + resolved.length;
       log.problems.ended(NOT_DELIVERED, nameOf(receiver));
       log.info('alerts were told', {
         to: nameOf(receiver),
@@ -98,13 +99,13 @@ export function createNotifier(options: { clock: Clock; log: Log; sendMail?: Sen
     } catch (error) {
       post.isFailing = true;
       log.problems.failed(NOT_DELIVERED, messageOf(error), nameOf(receiver));
+      const retryMs = post.backoff.fail();
       log.warn('failed to send alerts; retrying', {
         to: nameOf(receiver),
         why: messageOf(error),
-        inMs: post.retryMs,
+        inMs: retryMs,
       });
-      if (posts.get(keyOf(receiver)) === post) post.timer = clock.after(post.retryMs, () => void send(post));
-      post.retryMs = Math.min(post.retryMs * 2, RETRY_MS_MAX);
+      if (posts.get(keyOf(receiver)) === post) post.timer = clock.after(retryMs, () => void send(post));
     } finally {
       post.isSending = false;
     }
@@ -164,7 +165,14 @@ export function createNotifier(options: { clock: Clock; log: Log; sendMail?: Sen
       const next = new Map<string, Post>();
       for (const receiver of receivers) {
         const fresh: Post = {
-          ...{ receiver, notified: new Map(), timer: undefined, isSending: false, retryMs: RETRY_MS, sentMs: 0 },
+          ...{
+            receiver,
+            notified: new Map(),
+            timer: undefined,
+            isSending: false,
+            backoff: new Backoff({ firstMs: RETRY_MS, maxMs: RETRY_MS_MAX }),
+            sentMs: 0,
+          },
           ...{ news: '', sent: 0, isFailing: false },
         };
         next.set(keyOf(receiver), posts.get(keyOf(receiver)) ?? fresh);

@@ -2,6 +2,7 @@
  * Notifies the receivers of AlertmanagerConfigs. A route's alerts are sent in groups, each with its own notification log.
  * Read next: routing.ts (who), notify.ts (when), destinations.ts (how).
  */
+import { Backoff } from '#src/base/backoff.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { messageOf } from '#src/base/fault.ts';
@@ -53,7 +54,7 @@ interface Group {
   notified: NotificationLog;
   timer: Timer | undefined;
   isSending: boolean;
-  retryMs: number;
+  readonly backoff: Backoff;
   /** When it was last sent. */
   sentMs: number | undefined;
   isFailing: boolean;
@@ -138,7 +139,8 @@ export function createRouter(options: {
           groupKey: hash(JSON.stringify([routing.name, route.matchers, alertKey(labels)])),
         });
       recordNotified(notified, message, clock.wallMs());
-      Object.assign(group, { retryMs: RETRY_MS, sentMs: clock.wallMs(), isFailing: false });
+      group.backoff.reset();
+      Object.assign(group, { sentMs: clock.wallMs(), isFailing: false });
       const name = nameOf(group);
       log.problems.ended(NOT_DELIVERED, name);
       sent.set(name, (sent.get(name) ?? 0) + shown.firing.length + shown.resolved.length);
@@ -147,9 +149,9 @@ export function createRouter(options: {
       group.isFailing = true;
       log.problems.failed(NOT_DELIVERED, messageOf(error), nameOf(group));
       const place = { to: `${routing.name}: ${route.receiver}, ${to.type}` };
-      log.warn('failed to send alerts; retrying', { ...place, why: messageOf(error), inMs: group.retryMs });
-      if (groups.get(group.key) === group) group.timer = clock.after(group.retryMs, () => void send(group));
-      group.retryMs = Math.min(group.retryMs * 2, RETRY_MS_MAX);
+      const retryMs = group.backoff.fail();
+      log.warn('failed to send alerts; retrying', { ...place, why: messageOf(error), inMs: retryMs });
+      if (groups.get(group.key) === group) group.timer = clock.after(retryMs, () => void send(group));
     } finally {
       group.isSending = false;
     }
@@ -176,7 +178,7 @@ export function createRouter(options: {
             notified: new Map(),
             timer: undefined,
             isSending: false,
-            retryMs: RETRY_MS,
+            backoff: new Backoff({ firstMs: RETRY_MS, maxMs: RETRY_MS_MAX }),
             sentMs: undefined,
             isFailing: false,
           };

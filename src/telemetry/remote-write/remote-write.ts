@@ -7,6 +7,8 @@ import { createHash } from 'node:crypto';
 import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import snappy from 'snappyjs';
+import { randomInt } from 'node:crypto';
+import { Backoff } from '#src/base/backoff.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -94,7 +96,7 @@ class Sink {
   #waiting: Written[] = [];
   #gather: Timer | undefined;
   #retry: Timer | undefined;
-  #retryMs = RETRY_MS;
+  readonly #backoff = new Backoff({ firstMs: RETRY_MS, maxMs: RETRY_MS_MAX }, { below: randomInt });
   #isSending = false;
   #isOver = false;
   #isFailing = false;
@@ -180,11 +182,11 @@ class Sink {
         waitMs = await this.#sendOne(next);
         if (this.#isOver || waitMs !== undefined) break;
         this.#queue.remove(next.name);
-        this.#retryMs = RETRY_MS;
+        this.#backoff.reset();
       }
     } catch (error) {
       this.#log.warn('waiting samples cannot be read', { store: this.#store.url, error: messageOf(error) }, STORE_DOWN);
-      waitMs = this.#retryMs;
+      waitMs = this.#backoff.fail();
     }
     // Nothing else runs between the last check of the queue and this line, so a request that is added later is sent at once.
     this.#isSending = false;
@@ -192,7 +194,6 @@ class Sink {
   }
 
   #sendAfter(waitMs: number): void {
-    this.#retryMs = Math.min(this.#retryMs * 2, RETRY_MS_MAX);
     this.#retry = this.#clock.after(waitMs, () => {
       this.#retry = undefined;
       void this.#send();
@@ -225,11 +226,12 @@ class Sink {
         return undefined;
       }
       this.#log.debug('a store takes no samples at present', { store: url, status, said }, STORE_DOWN);
-      return Math.min(retryAfterMs ?? this.#retryMs, RETRY_MS_MAX);
+      const ownMs = this.#backoff.fail();
+      return Math.min(retryAfterMs ?? ownMs, RETRY_MS_MAX);
     } catch (error) {
       this.#isFailing = true;
       this.#log.debug('a store does not answer', { store: url, error: messageOf(error) }, STORE_DOWN);
-      return this.#retryMs;
+      return this.#backoff.fail();
     }
   }
 }

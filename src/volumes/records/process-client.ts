@@ -2,6 +2,7 @@
  * A node's client for its volume process: starts it once the cluster has replicated volumes, sends it the records, and
  * forwards its requests to the cluster. The process outlives the node.
  */
+import { Backoff } from '#src/base/backoff.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -91,7 +92,7 @@ export function createProcessClient(options: {
   const log = options.log.scope('volumes');
   let link: VolumeProcessLink | undefined;
   let retryMs = 0;
-  let restMs = RETRY_MS;
+  const backoff = new Backoff({ firstMs: RETRY_MS, maxMs: RETRY_MS_MAX });
   /** What the process was told last. */
   let lastSent: { mark?: string | undefined; certificate?: string } = {};
   let portTimer: Timer | undefined;
@@ -201,14 +202,13 @@ export function createProcessClient(options: {
       log.problems.ended(NO_PROCESS);
       lastSent = {};
       place = '';
-      restMs = RETRY_MS;
+      backoff.reset();
       takeReport({});
       pingTimer ??= clock.after(PING_MS, ping);
       hello(options.port);
       if (options.port !== 0) portTimer = clock.after(PORT_MS, () => hello(0));
     } catch (error) {
-      retryMs = clock.monotonicMs() + restMs;
-      restMs = Math.min(2 * restMs, RETRY_MS_MAX);
+      retryMs = clock.monotonicMs() + backoff.fail();
       const missing = messageOf(error);
       log.problems.failed(NO_PROCESS, missing);
       if (!place.includes(JSON.stringify(missing)))

@@ -3,12 +3,13 @@
  * sizes and does not react to single changes, so a change that came during a mount or an upgrade is not missed.
  * Read next: src/volumes/process/process.ts (the caller), src/volumes/process/device.ts.
  */
+import { backoffMs } from '#src/base/backoff.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { ProcessProblems } from '#src/volumes/records/process-problems.ts';
 
 /** Each attempt may make programs wait for a remount, so the pause doubles. */
-const [RETRY_MS, RETRY_MS_MAX] = [2000, 600_000];
+const RETRY = { firstMs: 2000, maxMs: 600_000 };
 
 export interface GrowthHost {
   clock: Clock;
@@ -36,7 +37,7 @@ export class Growth {
     const waiting = this.#attempts.get(id);
     const isOver = waiting !== undefined && this.#host.missingSize(id) === undefined;
     if (isOver) waiting.cancel();
-    if (isOver || !this.#attempts.has(id)) void this.#attempt(id, RETRY_MS);
+    if (isOver || !this.#attempts.has(id)) void this.#attempt(id, 0);
   }
 
   stop(): void {
@@ -44,7 +45,7 @@ export class Growth {
     for (const timer of this.#attempts.values()) timer?.cancel();
   }
 
-  async #attempt(id: string, retryMs: number): Promise<void> {
+  async #attempt(id: string, failures: number): Promise<void> {
     const host = this.#host;
     this.#attempts.set(id, undefined);
     try {
@@ -56,8 +57,8 @@ export class Growth {
       const cause = `${id} has not grown: ${messageOf(error)}`;
       host.log(cause);
       host.problems.failed('growth', id, cause);
-      const retry = (): void => void this.#attempt(id, Math.min(2 * retryMs, RETRY_MS_MAX));
-      this.#attempts.set(id, host.clock.after(retryMs, retry));
+      const retry = (): void => void this.#attempt(id, failures + 1);
+      this.#attempts.set(id, host.clock.after(backoffMs(RETRY, failures + 1), retry));
     }
   }
 

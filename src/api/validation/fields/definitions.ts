@@ -1,10 +1,11 @@
 /** Rules of the fields of CustomResourceDefinitions. Those that make a schema structural are in src/api/custom/check-schema.ts. */
+import { isRecord } from '#src/base/is-record.ts';
 import { isApiError } from '../../api-error.ts';
 import { compile } from '../../cel/cel.ts';
 import type { Definition, DefinitionVersion } from '../../custom/definition.ts';
 import { fillDefaults } from '../../custom/prune.ts';
 import { checkRules, compileRules } from '../../custom/rules.ts';
-import { isRecord, type JsonSchema, memberOf, type ValidationRule } from '../../custom/schema.ts';
+import { type JsonSchema, memberOf, type ValidationRule } from '../../custom/schema.ts';
 import { decodeObject } from '../../decode.ts';
 import { Causes } from '../causes.ts';
 import { must, oneOf, type RuleTable } from './checks.ts';

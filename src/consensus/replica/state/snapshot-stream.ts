@@ -3,6 +3,7 @@
  * big endian). A snapshot file, whose length and SHA-256 were sent with the offer, begins where the receiver says that it was cut off
  * before (eight bytes, big endian). The receiver answers both with one byte when everything is installed.
  */
+import { backoffMs } from '#src/base/backoff.ts';
 import { crc32c } from '#src/base/crc32c.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -211,7 +212,7 @@ export class SnapshotGiver {
     const failures = (this.#failures.get(to) ?? 0) + 1;
     this.#failures.set(to, failures);
     if (failures > 1) {
-      const pauseMs = Math.min(SNAPSHOT_RETRY_MS_MAX, SNAPSHOT_RETRY_MS * 2 ** (failures - 2));
+      const pauseMs = backoffMs({ firstMs: SNAPSHOT_RETRY_MS, maxMs: SNAPSHOT_RETRY_MS_MAX }, failures - 1);
       await pause(this.#parts.clock, pauseMs);
     }
     return false;

@@ -1,4 +1,5 @@
 /** Checks a saved case before it is played. A world ignores a step that it does not know, so a damaged case would seem to pass. */
+import { isRecord } from '#src/base/is-record.ts';
 import { isCount, isFlag, requireFields, wrongField, type Check } from '#src/base/shape.ts';
 
 /** Checks a value at a place such as `steps[2].on`. @throws Error that names the place, the value and what is right. */
@@ -51,7 +52,7 @@ export const listOf =
     for (const [at, one] of value.entries()) item(one, `${place}[${at}]`);
   };
 
-const mapping = rule((value) => typeof value === 'object' && value !== null && !Array.isArray(value), 'a mapping');
+const mapping = rule((value) => isRecord(value), 'a mapping');
 
 export const mapOf =
   (item: Rule): Rule =>

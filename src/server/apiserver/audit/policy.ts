@@ -2,6 +2,7 @@
  * audit.k8s.io/v1 Policy: which requests are recorded, and in how much detail. The first matching rule decides; a request
  * without one is not recorded. Source: k8s.io/apiserver/pkg/audit/policy, 1.36. Pure.
  */
+import { isRecord } from '#src/base/is-record.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { RequestInfo } from '../request-info.ts';
@@ -183,7 +184,7 @@ function booleanOf(input: unknown, field: string): boolean | undefined {
 }
 
 function record(value: unknown, field: string): Record<string, unknown> {
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) return fail(field, value, 'a mapping');
+  if (!isRecord(value)) return fail(field, value, 'a mapping');
   return value as Record<string, unknown>;
 }
 

@@ -4,6 +4,7 @@
  */
 import { findKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
+import { isRecord } from '#src/base/is-record.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -173,7 +174,7 @@ function specOf(object: KubeObject): Loose {
 }
 
 function recordOf(value: unknown): Loose {
-  return typeof value === 'object' && value !== null && !Array.isArray(value) ? (value as Loose) : {};
+  return isRecord(value) ? (value as Loose) : {};
 }
 
 function listOf(value: unknown): Loose[] {

@@ -12,6 +12,7 @@ import type { ResourceRef } from '#src/api/resources.ts';
 import type { TokenRequest } from '#src/api/token-request.ts';
 import { DIRECTORY_FINALIZER, DIRECTORY_USED, NODE_ATTRIBUTE } from '#src/api/volume-binding.ts';
 import { API_ADDRESS_ANNOTATION, isNodesOwnLabel, MIRROR_ANNOTATION, SERVER_LABEL } from '#src/api/well-known.ts';
+import { isRecord } from '#src/base/is-record.ts';
 import { readSigningRequest } from '#src/base/signing-request.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { Identity } from '#src/client/client.ts';
@@ -178,8 +179,6 @@ function otherFields({ object, old }: Attributes, allowed: ReadonlySet<string>):
   return field === undefined ? undefined : `is not allowed to modify ${field}`;
 }
 
-const isRecord = (value: unknown): value is Record<string, unknown> =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);
 const isEmpty = (value: unknown): boolean =>
   value === undefined || value === null || value === '' || (Array.isArray(value) && value.length === 0);
 /** An empty field and an absent one mean the same, but a label without a value is still a label. */

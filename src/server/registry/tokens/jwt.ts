@@ -2,6 +2,7 @@
  * JSON Web Tokens in compact form (RFC 7515 §7.1), our own signed with ES256 only. This file reads and writes them and does not
  * validate their claims.
  */
+import { isRecord } from '#src/base/is-record.ts';
 import { utf8 } from '../bytes.ts';
 
 /** Our tokens have about 1,200 characters, and an HTTP header cannot hold more than this. */
@@ -61,7 +62,5 @@ export function decodeJwt(token: string, algorithms: readonly string[] = [ALGORI
 function recordOf(text: string): Record<string, unknown> | undefined {
   const bytes = Uint8Array.fromBase64(text, { alphabet: 'base64url' });
   const value: unknown = JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes));
-  return typeof value === 'object' && value !== null && !Array.isArray(value)
-    ? (value as Record<string, unknown>)
-    : undefined;
+  return isRecord(value) ? (value as Record<string, unknown>) : undefined;
 }

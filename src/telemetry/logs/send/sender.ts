@@ -2,6 +2,7 @@
  * Sends all lines to one destination, in the order of each run, from the position that it had before a restart. The history is its queue:
  * lines that are deleted there before they could be sent are lost, which is logged.
  */
+import { backoffMs } from '#src/base/backoff.ts';
 import { createLoop, pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -118,7 +119,9 @@ export function createSender(options: SenderOptions): Sender {
       failures += 1;
       if (!isStopped) log.problems.failed(DESTINATION_DOWN, outcome.why, name);
       left = outcome.lines;
-      const pauseMs = Math.min(RETRY_MS * 2 ** Math.min(failures - 1, 10), RETRY_MS_MAX) * (0.5 + random() / 2);
+      const pauseMs = backoffMs({ firstMs: RETRY_MS, maxMs: RETRY_MS_MAX }, failures, {
+        below: (bound) => bound * random(),
+      });
       await pause(clock, Math.max(pauseMs, outcome.afterMs ?? 0));
     }
     return 'done';

@@ -3,8 +3,9 @@
  * into what the wrong code would have written.
  */
 import type { KubeObject } from '#src/api/object.ts';
-import { applyMergePatch, isFields } from '#src/api/patch/merge-patch.ts';
+import { applyMergePatch } from '#src/api/patch/merge-patch.ts';
 import { CHANGES_ANNOTATION, TAKEN_ANNOTATION } from '#src/api/well-known.ts';
+import { isRecord } from '#src/base/is-record.ts';
 import type { Transaction } from '#src/base/store/command.ts';
 import { OBJECTS } from '#src/federation/shared-records.ts';
 import { patchOf } from '#src/federation/workloads/edit-log.ts';
@@ -59,7 +60,7 @@ const withMetadata = (body: KubeObject, metadata: object): KubeObject =>
 /** Both set the same fields. */
 function isAlike(a: object, b: object): boolean {
   const shape = (edit: object): string =>
-    JSON.stringify(patchOf(edit), (_key, one: unknown) => (isFields(one) ? one : 0));
+    JSON.stringify(patchOf(edit), (_key, one: unknown) => (isRecord(one) ? one : 0));
   return shape(a) === shape(b);
 }
 

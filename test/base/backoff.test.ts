@@ -1,0 +1,25 @@
+import test from 'ava';
+import { Backoff, backoffMs } from '#src/base/backoff.ts';
+import { createPrng } from '#src/lab/sim/random.ts';
+
+const POLICY = { firstMs: 100, maxMs: 500 };
+
+test('the delay doubles up to its limit, and begins again after a reset', (t) => {
+  const backoff = new Backoff(POLICY);
+  t.deepEqual(
+    Array.from({ length: 5 }, () => backoff.fail()),
+    [100, 200, 400, 500, 500],
+  );
+  backoff.reset();
+  t.is(backoff.fail(), 100);
+});
+
+test('the delay stays at its limit after more failures than a number can double', (t) => {
+  t.is(backoffMs(POLICY, 5000), 500);
+});
+
+test('with jitter, delays spread over the upper half of the full delay', (t) => {
+  const random = createPrng(1);
+  const delays = Array.from({ length: 2000 }, () => backoffMs(POLICY, 2, random));
+  t.deepEqual([Math.min(...delays), Math.max(...delays)], [100, 199]);
+});
