@@ -68,7 +68,11 @@ const waits = (path) =>
     ? programsOf(path) !== undefined
     : path.includes('/test/volumes/') && readFileSync(path, 'utf8').includes('one-world.ts');
 /** They look at what their process has loaded, or at its memory so often that a large one takes seconds. */
-const FRESH = ['/test/base/ports/docker-client.test.ts', '/test/network/dns/replies.test.ts'];
+const FRESH = [
+  '/test/base/bounded-cache.test.ts',
+  '/test/base/ports/docker-client.test.ts',
+  '/test/network/dns/replies.test.ts',
+];
 const isAlone = (path) =>
   AWAITS.test(readFileSync(path, 'utf8')) ||
   hasCluster(path) ||

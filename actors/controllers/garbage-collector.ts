@@ -6,6 +6,7 @@
  */
 import { isApiError } from '#src/api/api-error.ts';
 import type { KubeObject, OwnerReference } from '#src/api/object.ts';
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Informer } from '#src/client/informer.ts';
 import { isFenced } from './actor-host.ts';
 import type { ControllerContext } from './context.ts';
@@ -276,8 +277,6 @@ function differs(a: OwnerReference, b: OwnerReference | undefined): boolean {
   return a.uid !== b?.uid || a.blockOwnerDeletion !== b.blockOwnerDeletion;
 }
 
-/** Owners known not to exist, so that thousands of dependents ask once; the oldest are forgotten. */
-const ABSENT_OWNERS_MAX = 500;
 /** Finds out if the owner that a reference names exists: from the node's cache, or else by a request. */
 const FOREGROUND = 'foregroundDeletion';
 
@@ -297,7 +296,8 @@ function createOwnerStates(setup: {
   onForeign: (dependent: Known, reference: OwnerReference) => void;
 }): OwnerStates {
   const { client, graph, onForeign } = setup;
-  const absent = new Set<string>();
+  /** Owners known not to exist, so that thousands of dependents ask once. */
+  const absent = new BoundedCache<string, true>({ bytesMax: MIB / 2 });
   /** Being asked for, by thousands of dependents at once. */
   const asked = new Map<string, Promise<boolean>>();
 
@@ -315,7 +315,7 @@ function createOwnerStates(setup: {
     const namespace = dependent.object.metadata?.namespace;
     const { apiVersion, kind: ownerKind, name, uid } = reference;
     const place = [namespace ?? '', apiVersion, ownerKind, name, uid].join('/');
-    if (absent.has(place)) return 'absent';
+    if (absent.get(place)) return 'absent';
     const kind = client.kinds().find((known) => known.apiVersion === apiVersion && known.kind === ownerKind);
     // The kind is not served, so its object cannot be considered deleted.
     if (kind === undefined) return 'solid';
@@ -327,8 +327,7 @@ function createOwnerStates(setup: {
     const asking = asked.get(place) ?? isThere(kind, reference, namespace).finally(() => void asked.delete(place));
     asked.set(place, asking);
     if (await asking) return 'solid';
-    absent.add(place);
-    if (absent.size > ABSENT_OWNERS_MAX) absent.delete(absent.values().next().value ?? '');
+    absent.set(place, true);
     return 'absent';
   };
 

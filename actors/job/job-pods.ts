@@ -9,17 +9,16 @@ import { controllerOf, type OwnerReference } from '#src/api/object.ts';
 import type { Job } from '#src/api/objects/jobs.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { JOBS } from '#src/api/resources.ts';
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { objectKey } from '#src/client/object-copy.ts';
 import { release } from './jobs.ts';
-
-/** Jobs known not to exist, so that thousands of Pods ask once; the oldest are forgotten. */
-const ABSENT_JOBS_MAX = 500;
 
 /** Releases Pods whose Job is gone: their end will not be counted, so the finalizer that waits for that is removed. */
 export function releaseJobPods(context: ControllerContext): ControlLoop {
   const { informers, client, write } = context;
   const jobs = informers.whole<Job>(JOBS);
-  const absent = new Map<string, Promise<boolean>>();
+  /** Jobs known not to exist, so that thousands of Pods ask once. */
+  const absent = new BoundedCache<string, Promise<boolean>>({ bytesMax: MIB / 4 });
   /** The Pods whose release was written, and may not be seen yet. */
   const released = new Set<string>();
 
@@ -52,7 +51,6 @@ export function releaseJobPods(context: ControllerContext): ControlLoop {
     if (owner?.kind !== 'Job') return true;
     const asked = absent.get(owner.uid) ?? isAbsent(owner, pod.metadata.namespace ?? '');
     absent.set(owner.uid, asked);
-    if (absent.size > ABSENT_JOBS_MAX) absent.delete(absent.keys().next().value ?? '');
     const isGone = await asked.catch((error: unknown) => {
       absent.delete(owner.uid);
       throw error;

@@ -2,6 +2,7 @@
  * Caches the answers of rules about each node for Pods of one kind, until the node changes. Between two Pods usually one node
  * has changed, and only that one is asked again. Only rules that allow it are cached (Plugin.remembered).
  */
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { NodeFilter, NodeScore, Profile, Refusal } from './framework.ts';
 import type { NodeBoard, NodeInfo } from './node-info.ts';
 import { kindOf, type PodInfo } from './pod-info.ts';
@@ -33,6 +34,8 @@ interface Asked<T> {
 
 /** Kinds of Pods that are remembered by default; the one that was not asked for longest goes first. */
 const KINDS_MAX = 16;
+/** The numbers that a kind keeps for each node. */
+const NODE_BYTES = 64;
 /** Different refusals of one kind of Pod: which resources are lacking. */
 const ANSWERS_MAX = 4_096;
 
@@ -191,25 +194,20 @@ export class Search {
   /** The number of nodes asked so far, as a measure of the work. */
   asked = 0;
   readonly percentageOfNodesToScore: number;
-  readonly #kindsMax: number;
-  readonly #kinds = new Map<string, NodeAnswers>();
+  readonly #kinds: BoundedCache<string, NodeAnswers>;
 
   /** `kindsMax` is for workloads with many kinds of Pods: each costs some numbers for each node. */
   constructor({ percentageOfNodesToScore = 0, kindsMax = KINDS_MAX } = {}) {
     this.percentageOfNodesToScore = percentageOfNodesToScore;
-    this.#kindsMax = kindsMax;
+    this.#kinds = new BoundedCache({ bytesMax: 256 * MIB, entriesMax: 2 * kindsMax });
   }
 
   answersFor(pod: PodInfo, snapshot: Snapshot, profile: Profile): NodeAnswers {
     const key = `${profile.name} ${kindOf(pod)}`;
     const known = this.#kinds.get(key);
-    const made = known ?? new NodeAnswers(pod, snapshot, profile);
-    if (made.only !== undefined) return made;
-    if (known !== undefined && this.#kinds.size === 1) return known;
-    this.#kinds.delete(key);
-    const [oldest] = this.#kinds.size >= this.#kindsMax ? this.#kinds.keys() : [];
-    if (oldest !== undefined) this.#kinds.delete(oldest);
-    this.#kinds.set(key, made);
+    if (known !== undefined) return known;
+    const made = new NodeAnswers(pod, snapshot, profile);
+    if (made.only === undefined) this.#kinds.set(key, made, snapshot.nodes.length * NODE_BYTES);
     return made;
   }
 }

@@ -5,6 +5,7 @@
 import type { PodAffinityTerm } from '#src/api/objects/placement.ts';
 import type { LabelSelector } from '#src/api/objects/reference.ts';
 import { labelSelectorMatcher, storedSelectorMatcher } from '#src/api/selectors.ts';
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 
 export type Labels = Readonly<Record<string, string>>;
 
@@ -27,9 +28,10 @@ export interface AffinityTerm extends PodSelection {
   readonly topologyKey: string;
 }
 
-/** Compiled terms that are kept; those of all Pods of one template are one. */
-const TERMS_MAX = 4_096;
-const compiled = new Map<string, AffinityTerm>();
+/** The terms of all Pods of one template are one. */
+const compiled = new BoundedCache<string, AffinityTerm>({ bytesMax: 16 * MIB });
+/** A compiled term keeps its selectors and their matchers. */
+const BYTES_PER_CHARACTER = 12;
 
 /** A term of a Pod of this namespace, which is meant where the term names none. */
 export function affinityTerm(term: PodAffinityTerm, namespace: string): AffinityTerm {
@@ -48,8 +50,7 @@ export function affinityTerm(term: PodAffinityTerm, namespace: string): Affinity
     topologyKey,
     selects: (pod, labelsOf) => pods.matches(pod.labels) && isHere(pod.namespace, labelsOf),
   };
-  if (compiled.size >= TERMS_MAX) compiled.clear();
-  compiled.set(key, made);
+  compiled.set(key, made, key.length * BYTES_PER_CHARACTER);
   return made;
 }
 

@@ -7,6 +7,7 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { deepEqual } from '#src/api/object.ts';
 import { ZONE_LABEL } from '#src/api/well-known.ts';
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Devices } from './devices/devices.ts';
 import { type Counted, countedKey, DomainCounts } from './domain-counts.ts';
 import { NodeBoard, NodeInfo } from './node-info.ts';
@@ -417,26 +418,25 @@ class Siblings {
   }
 }
 
-/** Counts kept current; the one that was not asked for longest goes first. */
-export const COUNTS_MAX = 512;
+/** Counts kept current. Each costs time whenever a Pod changes. */
+const COUNTS_MAX = 1024;
+const DOMAIN_BYTES = 64;
 
 /** The counts by domain that some Pod has asked for lately. */
 class KeptCounts {
-  readonly #kept = new Map<string, DomainCounts>();
+  readonly #kept = new BoundedCache<string, DomainCounts>({ bytesMax: 256 * MIB, entriesMax: COUNTS_MAX });
 
   get(counted: Counted, nodes: Iterable<NodeInfo>, namespaces: NamespaceLabels): DomainCounts {
     const key = countedKey(counted);
     const known = this.#kept.get(key);
-    if (known !== undefined) this.#kept.delete(key);
-    const [oldest] = this.#kept.size >= COUNTS_MAX ? this.#kept.keys() : [];
-    if (oldest !== undefined) this.#kept.delete(oldest);
-    const counts = known ?? new DomainCounts(counted, nodes, namespaces);
-    this.#kept.set(key, counts);
+    if (known !== undefined) return known;
+    const counts = new DomainCounts(counted, nodes, namespaces);
+    this.#kept.set(key, counts, counts.domains * DOMAIN_BYTES);
     return counts;
   }
 
   podChanged(node: NodeInfo, pod: PodInfo, by: 1 | -1): void {
-    for (const counts of this.#kept.values()) counts.podChanged(node, pod, by);
+    this.#kept.visit((counts) => counts.podChanged(node, pod, by));
   }
 
   clear(): void {

@@ -2,6 +2,7 @@
  * How much a Pod asks for and a Node offers: CPU in millis, memory in bytes, Pods by number, others as written. The
  * scheduler places Pods by these numbers, and the kubelet admits them by the same.
  */
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { findCondition } from './object.ts';
 import type { Container } from './objects/container.ts';
 import type { Node } from './objects/node.ts';
@@ -20,8 +21,10 @@ export function amountsOf(quantities: Record<string, string> | undefined): Amoun
 }
 
 /** Texts that were read already: thousands of Pods ask for the same `100m`. */
-const known = { cpu: new Map<string, number>(), other: new Map<string, number>() };
-const KNOWN_QUANTITIES_MAX = 4_096;
+const known = {
+  cpu: new BoundedCache<string, number>({ bytesMax: MIB }),
+  other: new BoundedCache<string, number>({ bytesMax: MIB }),
+};
 
 function amountOf(isCpu: boolean, text: string): number {
   const texts = isCpu ? known.cpu : known.other;
@@ -29,7 +32,6 @@ function amountOf(isCpu: boolean, text: string): number {
   if (before !== undefined) return before;
   const quantity = parseQuantity(text);
   const amount = isCpu ? quantityMilliValue(quantity) : quantityValue(quantity);
-  if (texts.size >= KNOWN_QUANTITIES_MAX) texts.clear();
   texts.set(text, amount);
   return amount;
 }

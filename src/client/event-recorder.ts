@@ -7,6 +7,7 @@
 import { formatTime, type KubeObject } from '#src/api/object.ts';
 import type { Event } from '#src/api/objects/event.ts';
 import type { ObjectReference } from '#src/api/objects/reference.ts';
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
@@ -20,8 +21,8 @@ export const EVENT_FLUSH_MS = 200;
 export const EVENT_BATCH_MAX = 200;
 /** Events that may wait to be written; further ones are dropped. */
 export const EVENT_QUEUE_MAX = 1_000;
-/** Events that are remembered, so that a repetition is counted; the oldest are forgotten. */
-export const EVENT_MEMORY_MAX = 4_096;
+/** Memory for the Events that are remembered, so that a repetition is counted. */
+const EVENT_MEMORY_BYTES_MAX = 16 * MIB;
 /** An Event that is repeated within this time is counted; a later one is a new object. */
 export const EVENT_AGGREGATION_MS = 600_000;
 const NS_PER_MS = 1_000_000n;
@@ -73,8 +74,15 @@ export interface EventRecorderSetup {
 export function createEventRecorder(setup: EventRecorderSetup): EventRecorder {
   const { clock } = setup;
   const log = setup.log.scope('events');
-  const remembered = new Map<string, Remembered>();
-  const buckets = new Map<string, { tokens: number; atMs: number }>();
+  const remembered = new BoundedCache<string, Remembered>({
+    bytesMax: EVENT_MEMORY_BYTES_MAX,
+    idle: { clock, ms: EVENT_AGGREGATION_MS },
+  });
+  // A bucket that was idle for this long is full again, like a new one.
+  const buckets = new BoundedCache<string, { tokens: number; atMs: number }>({
+    bytesMax: 2 * MIB,
+    idle: { clock, ms: EVENT_BURST * EVENT_REFILL_MS },
+  });
   const queue = new Map<string, Remembered>();
   let timer: Timer | undefined;
   let dropped = 0;
@@ -83,9 +91,7 @@ export function createEventRecorder(setup: EventRecorderSetup): EventRecorder {
     const nowMs = clock.monotonicMs();
     const bucket = buckets.get(uid) ?? { tokens: EVENT_BURST, atMs: nowMs };
     const refilled = Math.min(EVENT_BURST, bucket.tokens + (nowMs - bucket.atMs) / EVENT_REFILL_MS);
-    buckets.delete(uid);
     buckets.set(uid, { tokens: refilled >= 1 ? refilled - 1 : refilled, atMs: nowMs });
-    forgetOldest(buckets);
     return refilled >= 1;
   };
 
@@ -159,9 +165,7 @@ export function createEventRecorder(setup: EventRecorderSetup): EventRecorder {
           ? newEntry(setup, subject, { ...note, message }, nextStamp())
           : repeated(known, clock.wallMs());
       entry.lastMs = nowMs;
-      remembered.delete(key);
-      remembered.set(key, entry);
-      forgetOldest(remembered);
+      if (entry !== known) remembered.set(key, entry);
       queue.set(key, entry);
       schedule();
     },
@@ -214,8 +218,4 @@ function newEntry(setup: EventRecorderSetup, subject: Subject, note: EventNote, 
 function repeated(entry: Remembered, wallMs: number): Remembered {
   entry.event = { ...entry.event, count: (entry.event.count ?? 1) + 1, lastTimestamp: formatTime(wallMs) };
   return entry;
-}
-
-function forgetOldest(map: Map<string, unknown>): void {
-  if (map.size > EVENT_MEMORY_MAX) map.delete(map.keys().next().value ?? '');
 }

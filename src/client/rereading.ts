@@ -6,22 +6,18 @@
 import { isApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Client } from './client.ts';
 
-/** Above it the oldest are forgotten, and confirmed once more. */
-const REMEMBERED_MAX = 1000;
-
 export function rereading(client: Client): Client {
-  /** For each object a revision that this node had applied when it was read. */
-  const seen = new Map<string, string>();
+  /** For each object a revision that this node had applied when it was read. Without one, the read is confirmed again. */
+  const seen = new BoundedCache<string, string>({ bytesMax: MIB });
 
   function note(key: string): void {
     const revision = client.revision();
     seen.delete(key);
     // An agent's client asks now this server and now that one, and knows none.
     if (revision > 0) seen.set(key, String(revision));
-    const [oldest = ''] = seen.keys();
-    if (seen.size > REMEMBERED_MAX) seen.delete(oldest);
   }
 
   return {

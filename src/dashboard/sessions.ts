@@ -4,6 +4,7 @@
  * is gone. What ends before its time, a used login or a session after a sign-out, is in the store, and so ends on all nodes.
  */
 import { ApiError } from '#src/api/api-error.ts';
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { HttpRequest } from '#src/base/ports/http.ts';
@@ -18,8 +19,8 @@ export const LOGIN_MS = 2 * 60_000;
 /** The length of a long working day. A session never outlives the certificate or ID token behind it. */
 export const SESSION_MS = 12 * 3_600_000;
 
-/** The last logins that this node remembers by itself. */
-const USED_MAX = 10_000;
+/** Enough for the last 10,000 logins, which this node remembers by itself. */
+const USED_BYTES_MAX = 8 * MIB;
 
 export interface Opened {
   token: string;
@@ -47,12 +48,11 @@ export function createSessions(of: {
   registry: Pick<Registry, 'spendToken' | 'spendTokensOf'>;
 }): Sessions {
   const { clock, random, registry } = of;
-  const usedHere = new Set<string>();
+  const usedHere = new BoundedCache<string, true>({ bytesMax: USED_BYTES_MAX });
   /** Without a leader nothing can be written, and users need the page most. Then a login can be used once at each node. */
   async function isFirstUse(login: Person): Promise<boolean> {
-    if (usedHere.has(login.id)) return false;
-    usedHere.add(login.id);
-    if (usedHere.size > USED_MAX) usedHere.delete(usedHere.values().next().value ?? '');
+    if (usedHere.get(login.id)) return false;
+    usedHere.set(login.id, true);
     return await registry.spendToken(login).catch(() => true);
   }
   const requireKeys = (): TokenKeys => {

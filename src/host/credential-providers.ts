@@ -6,6 +6,7 @@ import { spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { PullingAccount, RegistryLogins } from '#src/kubelet/config.ts';
 import { isForImage } from '#src/kubelet/pull-secrets.ts';
 import type { CredentialHolder, RegistryCredentials } from '#src/base/ports/runtime.ts';
@@ -16,7 +17,6 @@ import { readYamlFile } from './user-files.ts';
 /** The time that Kubernetes' kubelet gives such a program, too. */
 const ANSWER_MS = 60_000;
 const OUTPUT_CHARACTERS_MAX = 500;
-const KEPT_MAX = 1000;
 
 interface Provider {
   name: string;
@@ -63,7 +63,7 @@ export function durationMs(given: string): number {
 /** Faults: CLI_CREDENTIAL_PROVIDER, with the program and its error output. */
 export function createCredentialProviders(data: string): RegistryLogins {
   const file = join(data, 'credential-providers.yaml');
-  const kept = new Map<string, { untilMs: number; answer: Answer }>();
+  const kept = new BoundedCache<string, { untilMs: number; answer: Answer }>({ bytesMax: 8 * MIB });
 
   async function ask(provider: Provider, image: string, asking: Asking | undefined): Promise<Answer> {
     const { registry } = readImageReference(image);
@@ -76,7 +76,6 @@ export function createCredentialProviders(data: string): RegistryLogins {
     const ms = durationMs(answer.cacheDuration ?? provider.defaultCacheDuration ?? '0s');
     const what = { Image: image, Registry: registry, Global: '' }[answer.cacheKeyType ?? 'Image'];
     if (ms > 0) kept.set(keyOf(what), { untilMs: Date.now() + ms, answer });
-    if (kept.size > KEPT_MAX) kept.delete(kept.keys().next().value ?? '');
     return answer;
   }
 

@@ -64,7 +64,11 @@ export function telemetryOf(
   const settingsClient = rereading(client);
   const common = { clock: ports.clock, log: ports.log, nodeName: config.name };
   const pods = createPodAnswers({
-    ...{ cache, client, runtime: ports.runtime, nodeName: config.name },
+    cache,
+    client,
+    clock: ports.clock,
+    runtime: ports.runtime,
+    nodeName: config.name,
     settings: (secrets) => logSettingsWith(settingsClient, () => secrets),
   });
   let recorder: Recorder | undefined;

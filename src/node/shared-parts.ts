@@ -1,6 +1,7 @@
 /** The things that all parts of a node share: the API's registry, clients, the cache, metrics. Read next: parts.ts. */
 import { checkedReport, type MeasureNode, type UsageReport } from '#src/api/usage.ts';
 import { checkBackupSettings } from '#src/backups/settings.ts';
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { type Fault, messageOf } from '#src/base/fault.ts';
 import { createMetrics, type Metrics } from '#src/base/metrics.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -222,14 +223,16 @@ function otherNames(config: NodeConfig, identity: Identity, store: StoreView): s
 const REMEMBERED_MS = 2_000;
 /** A node takes a second for its first answer, and its engine may be slow. */
 const ANSWER_TIMEOUT_MS = 5_000;
-const NODES_MAX = 10_000;
 
 /**
  * The resource use that each node reports, asked over the peer links and remembered for a moment, since many clients may ask at
  * once.
  */
 function createNodeMeasure({ peers, clock, log }: { peers: Peers; clock: Clock; log: Log }): MeasureNode {
-  const asked = new Map<string, { untilMs: number; answer: Promise<UsageReport | undefined> }>();
+  const asked = new BoundedCache<string, { untilMs: number; answer: Promise<UsageReport | undefined> }>({
+    bytesMax: 64 * MIB,
+    idle: { clock, ms: ANSWER_TIMEOUT_MS },
+  });
 
   async function ask(node: string): Promise<UsageReport | undefined> {
     try {
@@ -243,11 +246,11 @@ function createNodeMeasure({ peers, clock, log }: { peers: Peers; clock: Clock; 
   return async (node) => {
     const known = asked.get(node);
     if (known !== undefined && clock.monotonicMs() < known.untilMs) return await known.answer;
-    if (asked.size >= NODES_MAX) asked.clear();
     const entry = { untilMs: Infinity, answer: ask(node) };
     asked.set(node, entry);
     const answer = await entry.answer;
     entry.untilMs = clock.monotonicMs() + REMEMBERED_MS;
+    asked.set(node, entry, answer);
     return answer;
   };
 }

@@ -2,14 +2,16 @@
 import type { ContainerStateTerminated, Pod } from '#src/api/objects/pod.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import { SERVICES } from '#src/api/resources.ts';
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
 import type { Runtime } from '#src/base/ports/runtime.ts';
 import type { NodeCache } from '#src/client/cache.ts';
 import { type Client, found } from '#src/client/client.ts';
 import { type AskedOutput, LEAVE_OUT_ANNOTATION, type PodFacts, type PodName } from './pod-facts.ts';
 import type { SettingsAnswer } from './settings.ts';
 
-/** The number of deleted Pods that are remembered: their last output may be read after they have gone from the API. */
-const DELETED_MAX = 500;
+/** The time for which deleted Pods are remembered: their last output may be read after they have gone from the API. */
+const DELETED_MS = 2 * 60_000;
 
 /** Docker divides only lines that are longer. */
 const PART_CHARS_MAX = 16 * 1024;
@@ -26,19 +28,21 @@ export interface PodAnswers {
 export function createPodAnswers({
   cache,
   client,
+  clock,
   runtime,
   nodeName,
   settings,
 }: {
   cache: Pick<NodeCache, 'podsOf'>;
   client: Pick<Client, 'get'>;
+  clock: Clock;
   /** Reads the settings of logs, with these Secrets. */
   settings: (secrets: readonly string[]) => Promise<SettingsAnswer>;
   runtime: Pick<Runtime, 'logs'>;
   nodeName: string;
 }): PodAnswers {
   const pods = cache.podsOf(nodeName);
-  const deleted = new Map<string, Pod>();
+  const deleted = new BoundedCache<string, Pod>({ bytesMax: 16 * MIB, idle: { clock, ms: DELETED_MS } });
   let remove: (() => void) | undefined;
 
   /** Finds a Pod by its name if need be: a static Pod has another uid than its mirror in the API. */
@@ -49,10 +53,7 @@ export function createPodAnswers({
     start() {
       pods.start();
       remove = pods.onChange((type, pod) => {
-        if (type !== 'DELETED') return;
-        deleted.set(pod.metadata.uid ?? '', pod);
-        const [oldest] = deleted.keys();
-        if (deleted.size > DELETED_MAX && oldest !== undefined) deleted.delete(oldest);
+        if (type === 'DELETED') deleted.set(pod.metadata.uid ?? '', pod);
       });
     },
     stop() {

@@ -157,3 +157,6 @@ export function lazyMap(names: readonly string[], resolve: (name: string) => Out
     throw new CelFailure(outcome.error.message, outcome.error.kind);
   });
 }
+
+/** An estimate of the memory that the compiled form of an expression takes, for caches. */
+export const compiledBytes = (expression: string): number => 2048 + 64 * expression.length;

@@ -4,7 +4,8 @@
  */
 import type { Device, DeviceAttribute } from '#src/api/objects/devices.ts';
 import { parseQuantity } from '#src/api/quantity.ts';
-import { compile, type Compiled, type Program } from './cel.ts';
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
+import { compile, compiledBytes, type Compiled, type Program } from './cel.ts';
 import { quantityValue, semverValue } from './functions/kubernetes.ts';
 import type { CelType } from './types.ts';
 import { CelMap, type CelValue, EntryMap } from './values.ts';
@@ -13,10 +14,8 @@ import { CelMap, type CelValue, EntryMap } from './values.ts';
 export const SELECTOR_LENGTH_MAX = 10 * 1024;
 /** Cost units for one device. */
 const COST_MAX = 1_000_000;
-/** Compiled expressions that are kept; the least recently used one is removed first. */
-const PROGRAMS_MAX = 1_000;
 /** Results that are kept for one device. */
-const ANSWERS_MAX = 64;
+const ANSWERS_MAX = 128;
 
 const byDomain = (type: CelType): CelType => ({ map: ['string', { map: ['string', type] }] });
 const DEVICE: CelType = {
@@ -29,15 +28,13 @@ const DEVICE: CelType = {
   ]),
 };
 
-const programs = new Map<string, Compiled>();
+const programs = new BoundedCache<string, Compiled>({ bytesMax: 32 * MIB });
 
 export function compileSelector(expression: string): Compiled {
   const known = programs.get(expression);
-  const compiled = known ?? compile(expression, { variables: { device: DEVICE }, result: 'bool' });
-  programs.delete(expression);
-  const [oldest] = programs.size >= PROGRAMS_MAX ? programs.keys() : [];
-  if (oldest !== undefined) programs.delete(oldest);
-  programs.set(expression, compiled);
+  if (known !== undefined) return known;
+  const compiled = compile(expression, { variables: { device: DEVICE }, result: 'bool' });
+  programs.set(expression, compiled, compiledBytes(expression));
   return compiled;
 }
 
@@ -45,17 +42,18 @@ export function compileSelector(expression: string): Compiled {
 export type Selected = { readonly matches: boolean; readonly error?: undefined } | { readonly error: string };
 
 /** Results for published devices, which never change: every Pod asks the same about the devices of thousands of nodes. */
-const answers = new WeakMap<Device, Map<Program, Selected>>();
+const answers = new WeakMap<Device, BoundedCache<Program, Selected>>();
 
 /** A device belongs to one driver. */
 export function selects(program: Program, device: Device, driver: string): Selected {
-  const own = answers.get(device) ?? new Map<Program, Selected>();
+  const own =
+    answers.get(device) ?? new BoundedCache<Program, Selected>({ bytesMax: MIB / 16, entriesMax: ANSWERS_MAX });
   const known = own.get(program);
   if (known !== undefined) return known;
   const outcome = program.evaluate({ device: valueOf(device, driver) }, { costLimit: COST_MAX });
   const selected: Selected = outcome.ok ? { matches: outcome.value === true } : { error: outcome.error.message };
-  if (own.size >= ANSWERS_MAX) own.clear();
-  answers.set(device, own.set(program, selected));
+  own.set(program, selected);
+  answers.set(device, own);
   return selected;
 }
 

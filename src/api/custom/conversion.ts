@@ -1,6 +1,7 @@
 /** Conversion of custom resources by a webhook: the question, the checks of its answer, and the results that are kept. */
 import type { KubeObject } from '#src/api/object.ts';
 import type { ReviewVersion } from '#src/api/review-versions.ts';
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { WebhookConversion } from './definition.ts';
 
 /** An object has another version and is not converted yet. The registry catches this and calls the webhook. */
@@ -20,7 +21,9 @@ export class ConversionNeeded extends Error {
 }
 
 /** Conversions that are kept for writes that are planned again. Each may be large, and one write may need a few. */
-export const CONVERTED_MAX = 64;
+export const CONVERTED_MAX = 128;
+/** Half of it must hold the few largest objects of one write, which cannot end while one of them is missing. */
+const CONVERTED_BYTES_MAX = 128 * MIB;
 
 /** The results of the webhook for one version of one definition. */
 export class Conversion {
@@ -28,7 +31,10 @@ export class Conversion {
   /** The target version of the conversion. */
   readonly apiVersion: string;
   readonly storedVersion: string;
-  readonly #converted = new Map<string, KubeObject>();
+  readonly #converted = new BoundedCache<string, KubeObject>({
+    bytesMax: CONVERTED_BYTES_MAX,
+    entriesMax: CONVERTED_MAX,
+  });
 
   constructor(of: { webhook: WebhookConversion; apiVersion: string; storedVersion: string }) {
     this.webhook = of.webhook;
@@ -65,8 +71,7 @@ export class Conversion {
   }
 
   note(asked: KubeObject, converted: KubeObject, key = keyOf(asked)): void {
-    this.#converted.set(key, converted);
-    if (this.#converted.size > CONVERTED_MAX) this.#converted.delete(this.#converted.keys().next().value ?? '');
+    this.#converted.set(key, converted, 2 * JSON.stringify(converted).length);
   }
 }
 

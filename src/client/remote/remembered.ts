@@ -3,16 +3,19 @@
  * and what watches changed in them are also on disk, for the next start of the process. Secrets are remembered in memory
  * only. Nothing is remembered as proof: the kubelet removes no container before a server has answered (kubelet/pod-sync.ts).
  */
+import { isApiError } from '#src/api/api-error.ts';
 import type { KubeObject, ObjectList } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import { isWithoutServer, type Client, type ListOptions, type ObjectWatch, type WatchEvent } from '../client.ts';
 import { objectKey } from '../object-copy.ts';
 
 /** Changes of this time are written together. */
 const SAVE_MS = 10_000;
-/** Single objects that are remembered, such as the ConfigMaps of Pods. */
-const OBJECTS_MAX = 2000;
+/** Memory for single objects that are remembered, such as the ConfigMaps of Pods. */
+const OBJECTS_BYTES_MAX = 64 * MIB;
+const OBJECTS_MAX = 4000;
 
 /** Where lists are kept across restarts of the process. */
 export interface ListStore {
@@ -46,7 +49,7 @@ export function rememberingClient(
   { store, clock }: { store: ListStore; clock: Clock },
 ): RememberingClient {
   const lists = new Map<string, Remembered>();
-  const single = new Map<string, KubeObject>();
+  const single = new BoundedCache<string, KubeObject>({ bytesMax: OBJECTS_BYTES_MAX, entriesMax: OBJECTS_MAX });
 
   async function save(name: string): Promise<void> {
     const known = lists.get(name);
@@ -122,12 +125,10 @@ export function rememberingClient(
         const key = `${nameOf(resource)} ${options.namespace ?? ''}/${object}`;
         try {
           const found = await client.get<T>(resource, object, options);
-          single.delete(key);
           single.set(key, found);
-          const [oldest] = single.keys();
-          if (single.size > OBJECTS_MAX && oldest !== undefined) single.delete(oldest);
           return found;
         } catch (error) {
+          if (isApiError(error, 'NotFound')) single.delete(key);
           const known = isWithoutServer(error) && options.resourceVersion === '0' ? single.get(key) : undefined;
           if (known === undefined) throw error;
           return known as T;

@@ -1,4 +1,5 @@
 /** When an authority wants a certificate to be renewed (RFC 9773): it may revoke it earlier than it ends, or spread the work of many. */
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { elementsOf, isSame, SEQUENCE } from '#src/base/der.ts';
 import type { AcmeRenewal } from '#src/base/ports/acme.ts';
 import type { Http, HttpFetchOptions } from '#src/base/ports/http.ts';
@@ -8,7 +9,6 @@ const TIMEOUT_MS = 30_000;
 const ANSWER_BYTES_MAX = 65_536;
 /** Authorities ask for six hours, mostly; they must be asked neither all the time nor only once. */
 const AGAIN_MS = { min: 60_000, usual: 6 * 3_600_000, max: 24 * 3_600_000 };
-const KNOWN_MAX = 10_000;
 const AUTHORITY_KEY = '551d23';
 
 /** Returns undefined if the certificate does not name the key of its authority. */
@@ -43,7 +43,7 @@ export function createRenewals(
     JSON.parse(new TextDecoder().decode(body)) as Record<string, unknown>;
   let place: string | null | undefined;
   /** The renewal information of each certificate, cached until it is due again: a running order reads it each second. */
-  const known = new Map<string, { window: AcmeRenewal; dueMs: number }>();
+  const known = new BoundedCache<string, { window: AcmeRenewal; dueMs: number }>({ bytesMax: 8 * MIB });
 
   return async (certificatePem) => {
     const id = certificateId(certificatePem);
@@ -61,7 +61,6 @@ export function createRenewals(
     if (!(fromMs < untilMs)) return undefined;
     const againMs = retryAfterMs(headers) ?? AGAIN_MS.usual;
     const window = { fromMs, untilMs, againMs: Math.min(Math.max(againMs, AGAIN_MS.min), AGAIN_MS.max) };
-    if (known.size >= KNOWN_MAX) known.clear();
     known.set(id, { window, dueMs: Date.now() + window.againMs });
     return window;
   };

@@ -18,6 +18,7 @@ import {
 } from 'node:crypto';
 import { promisify } from 'node:util';
 
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { pemsIn } from '#src/base/pem.ts';
 import type { CertificateFacts, Crypto, KeyPair, PublicKeyFacts } from '#src/base/ports/crypto.ts';
 import { assert, Fault, messageOf } from '#src/base/fault.ts';
@@ -73,15 +74,13 @@ async function makeToolKeyPair(): Promise<KeyPair> {
 }
 
 /** A node inspects only a few certificates repeatedly: its own, and the roots. */
-const DESCRIBED_MAX = 16;
-const described = new Map<string, CertificateFacts>();
+const DESCRIBED_MAX = 32;
+const described = new BoundedCache<string, CertificateFacts>({ bytesMax: MIB, entriesMax: DESCRIBED_MAX });
 
 function describeCertificate(pem: string): CertificateFacts {
   const known = described.get(pem);
   if (known !== undefined) return known;
   const facts = readCertificate(pem);
-  const [oldest] = described.keys();
-  if (oldest !== undefined && described.size >= DESCRIBED_MAX) described.delete(oldest);
   described.set(pem, facts);
   return facts;
 }

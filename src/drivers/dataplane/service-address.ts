@@ -1,17 +1,18 @@
 /** One address of a Service that this process listens on: it chooses the endpoint of each client. */
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { ServiceEndpoint, ServicePort } from '#src/base/ports/dataplane.ts';
 
 /** Kubernetes' default for a Service with affinity. */
 const AFFINITY_SECONDS = 10_800;
-/** Remembered for each address of a Service with affinity. */
-const CLIENTS_MAX = 10_000;
+/** Enough for 10,000 clients of each address of a Service with affinity. */
+const CLIENTS_BYTES_MAX = 8 * MIB;
 
 export class ServiceAddress {
   readonly host: string;
   service: ServicePort;
   #turn = 0;
-  /** The last endpoint of each client with ClientIP affinity, by the client's address; the longest absent comes first. */
-  readonly #clients = new Map<string, { endpoint: string; atMs: number }>();
+  /** The last endpoint of each client with ClientIP affinity, by the client's address. */
+  readonly #clients = new BoundedCache<string, { endpoint: string; atMs: number }>({ bytesMax: CLIENTS_BYTES_MAX });
 
   constructor(host: string, service: ServicePort) {
     this.host = host;
@@ -42,9 +43,6 @@ export class ServiceAddress {
   /** Remembers the endpoint of a client, if the Service has affinity. */
   remember(client: string | undefined, { ip, port }: ServiceEndpoint): void {
     if (!this.service.sessionAffinity || client === undefined) return;
-    this.#clients.delete(client);
     this.#clients.set(client, { endpoint: `${ip}:${port}`, atMs: performance.now() });
-    const [oldest] = this.#clients.keys();
-    if (this.#clients.size > CLIENTS_MAX && oldest !== undefined) this.#clients.delete(oldest);
   }
 }

@@ -7,6 +7,7 @@
  */
 import { join } from 'node:path';
 import type { ContainerInfo, ContainerInspectInfo } from 'dockerode';
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
@@ -177,7 +178,8 @@ function createHost(
     coming: new Map(),
     mounted: new Map(),
     gate: keptOnce(() => gateOf(host)),
-    known: new Map(),
+    // Removed containers are reported by an event, which a broken stream may have lost.
+    known: new BoundedCache({ bytesMax: 128 * MIB, entriesMax: 8192 }),
     inspecting: new Map(),
   };
   return host;
@@ -271,9 +273,6 @@ async function listedContainer(host: Host, listed: ContainerInfo): Promise<Conta
   }
 }
 
-/** Containers that a client has attached to; of older ones the output so far is sent again. */
-const ATTACHED_MAX = 1000;
-
 interface Attachments {
   attach: Runtime['attach'];
   /** The container was removed. */
@@ -284,18 +283,14 @@ interface Attachments {
 function createAttachments(host: Host): Attachments {
   const { engine } = host;
   /** Containers whose output so far was already sent to a client. */
-  const attached = new Set<string>();
+  const attached = new BoundedCache<string, true>({ bytesMax: MIB });
   return {
-    forget: (id) => void attached.delete(id),
+    forget: (id) => attached.delete(id),
     async attach(id, attachOptions) {
       const info = await inspectKnown(host, id);
       // The container was made for a client that attaches (`kubectl run -i`), and may end before it does.
-      const logs = info.Config.StdinOnce && !attached.has(info.Id);
-      if (logs) {
-        const [oldest = ''] = attached;
-        if (attached.size >= ATTACHED_MAX) attached.delete(oldest);
-        attached.add(info.Id);
-      }
+      const logs = info.Config.StdinOnce && !attached.get(info.Id);
+      if (logs) attached.set(info.Id, true);
       const { State } = logs ? await inspect(host, id) : info;
       if (logs && !State.Running)
         return await whatWasSaid(engine, id, { tty: info.Config.Tty, exitCode: State.ExitCode });

@@ -1,6 +1,7 @@
 /** The state that the parts of the driver share: the engine, what is known of its objects, and how they are inspected. */
 import { join } from 'node:path';
 import type { ContainerInfo, ContainerInspectInfo } from 'dockerode';
+import type { BoundedCache } from '#src/base/bounded-cache.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { LABEL } from '../engines/security.ts';
@@ -14,8 +15,6 @@ import type { RemappedRoot } from './user-namespace.ts';
 
 /** A container that cannot be inspected must not hold up a list (moby#44300), nor a list all Pods. */
 export const ANSWER_TIMEOUT_MS = 5000;
-/** Inspected and kept; more are asked for again. */
-const KNOWN_MAX = 4096;
 const INSPECTS_AT_ONCE = 8;
 
 export interface Host {
@@ -47,7 +46,7 @@ export interface Host {
   /** The network sandboxes get. */
   networkMode: string;
   /** Inspected objects that cannot have changed: ended ones, and running ones no event was seen for. */
-  known: Map<string, ContainerInspectInfo>;
+  known: BoundedCache<string, ContainerInspectInfo>;
   /** The inspections under way. An inspection that hangs is not repeated meanwhile. */
   inspecting: Map<string, Promise<ContainerInspectInfo>>;
   /** The time for one answer about containers. */
@@ -101,8 +100,6 @@ export async function inspect(host: Host, id: string): Promise<ContainerInspectI
   const info = await call(engine, `container ${id.slice(0, 12)}`, engine.calls.getContainer(id).inspect());
   if (!(info as Partial<ContainerInspectInfo>).State?.Status || !info.Id) throw nonsense(engine, 'one container');
   if (info.State.Running || info.State.Status === 'exited') known.set(info.Id, info);
-  // Removed containers are reported by an event, which a broken stream may have lost.
-  if (known.size > KNOWN_MAX) known.delete(known.keys().next().value ?? '');
   return info;
 }
 

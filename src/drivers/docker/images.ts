@@ -1,6 +1,7 @@
 /** Images: pulled by policy; kontiki/pause and kontiki/demo are made here when the engine has none. */
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { EnsuredImage, ImageVerification, Runtime } from '#src/base/ports/runtime.ts';
@@ -31,9 +32,6 @@ export interface Images {
   load: Runtime['loadImages'];
 }
 
-/** The number of images whose commands are kept; those of others are looked up again. */
-const COMMANDS_MAX = 1000;
-
 /**
  * `directory` remembers which images are there because of this node, and for whom: the others are the owner's of the engine.
  * Absent: that is forgotten with the process.
@@ -41,7 +39,7 @@ const COMMANDS_MAX = 1000;
 export function createImages(engine: Engine, log: Log, directory?: string, verification?: ImageVerification): Images {
   const { calls, streams } = engine;
   const pulled = createPulledImages(directory === undefined ? undefined : join(directory, 'pulled-images.json'));
-  const commands = new Map<string, ImageCommand>();
+  const commands = new BoundedCache<string, ImageCommand>({ bytesMax: 4 * MIB });
 
   async function look(image: string): Promise<EnsuredImage | undefined> {
     const reference = referenceOf(image);
@@ -50,7 +48,6 @@ export function createImages(engine: Engine, log: Log, directory?: string, verif
     // From API 1.50 on empty fields are left out.
     const { Config } = found as { Config?: { User?: string; Entrypoint?: string[] | null; Cmd?: string[] | null } };
     commands.set(reference, { entrypoint: Config?.Entrypoint ?? [], cmd: Config?.Cmd ?? [] });
-    if (commands.size > COMMANDS_MAX) commands.delete(commands.keys().next().value ?? '');
     return { imageId: found.Id, pulled: false, bytes: found.Size, user: Config?.User ?? '' };
   }
 

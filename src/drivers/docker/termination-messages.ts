@@ -3,6 +3,7 @@
  * asks for that.
  */
 import type { ContainerInspectInfo } from 'dockerode';
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { ContainerState } from '#src/base/ports/runtime.ts';
 import { readMessageFile } from '../engines/message-files.ts';
 import { LABEL } from '../engines/security.ts';
@@ -12,8 +13,6 @@ import { openLogs } from './sessions.ts';
 /** The limits of Kubernetes' kubelet. */
 const LOG_BYTES_MAX = 2048;
 const LOG_LINES_MAX = 80;
-/** Messages of ended containers that are kept, since each look asks for them. */
-const KEPT_MAX = 4096;
 
 export interface TerminationMessages {
   /** The state with its message, when it has ended and left one. */
@@ -21,7 +20,8 @@ export interface TerminationMessages {
 }
 
 export function createTerminationMessages(engine: Engine): TerminationMessages {
-  const kept = new Map<string, string>();
+  /** Messages of ended containers, since each listing asks for them. */
+  const kept = new BoundedCache<string, string>({ bytesMax: 8 * MIB, entriesMax: 8192 });
 
   async function endOfLog(info: ContainerInspectInfo): Promise<string> {
     const options = { follow: false, timestamps: false, tailLines: LOG_LINES_MAX, tty: info.Config.Tty };
@@ -45,7 +45,6 @@ export function createTerminationMessages(engine: Engine): TerminationMessages {
       if (message === undefined) {
         message = await find(info, state.exitCode ?? 0);
         kept.set(state.id, message);
-        if (kept.size > KEPT_MAX) kept.delete(kept.keys().next().value ?? '');
       }
       return message === '' ? state : { ...state, message };
     },

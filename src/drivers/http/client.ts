@@ -4,6 +4,7 @@ import type { Agent, ClientRequest, IncomingMessage } from 'node:http';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { createSecureContext, type SecureContext } from 'node:tls';
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { HttpAnswer, HttpFetchOptions, HttpFetchResult, HttpOpenOptions } from '#src/base/ports/http.ts';
 import { createAgents, type Route, sendRequest } from '../egress/egress.ts';
@@ -162,8 +163,8 @@ function faultOf(error: NodeJS.ErrnoException, url: string): Fault {
 }
 
 /** The most TLS contexts that are kept. Making one from certificates costs more than the request itself. */
-const CONTEXTS_MAX = 32;
-const contexts = new Map<string, SecureContext>();
+const CONTEXTS_MAX = 64;
+const contexts = new BoundedCache<string, SecureContext>({ bytesMax: 64 * MIB, entriesMax: CONTEXTS_MAX });
 
 function contextOf({ authorityPem, systemAuthorities, certificatePem, privateKeyPem }: Identified): SecureContext {
   const name = JSON.stringify([authorityPem, systemAuthorities, certificatePem, privateKeyPem]);
@@ -172,9 +173,8 @@ function contextOf({ authorityPem, systemAuthorities, certificatePem, privateKey
   const own = certificatePem === undefined ? {} : { cert: certificatePem, key: privateKeyPem };
   const isVerified = authorityPem !== undefined || systemAuthorities === true;
   const made = createSecureContext({ ...(isVerified ? trustIn({ authorityPem }) : {}), ...own });
-  const [oldest] = contexts.keys();
-  if (contexts.size >= CONTEXTS_MAX && oldest !== undefined) contexts.delete(oldest);
-  contexts.set(name, made);
+  // OpenSSL's parsed certificates take about four times their PEM.
+  contexts.set(name, made, 4 * name.length);
   return made;
 }
 

@@ -1,5 +1,6 @@
 /** Headers of node:http and node:http2 as the port has them: one text a name, no pseudo-headers. */
 import type { IncomingHttpHeaders } from 'node:http2';
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { type HttpHeaders, REPEATED } from '#src/base/ports/http.ts';
 
 /**
@@ -16,18 +17,13 @@ interface Received {
 }
 
 /** Names as clients write them, and in lower case. Clients send the same few again and again. */
-const lowered = new Map<string, string>();
-/** The most names that are kept, and the longest. */
-const LOWERED_MAX = 256;
-const LOWERED_CHARACTERS_MAX = 64;
+const lowered = new BoundedCache<string, string>({ bytesMax: MIB / 8 });
 
 function lowerCase(name: string): string {
   let found = lowered.get(name);
   if (found !== undefined) return found;
   found = name.toLowerCase();
-  // Made-up names must not crowd out the usual ones.
-  if (lowered.size >= LOWERED_MAX) lowered.clear();
-  if (name.length <= LOWERED_CHARACTERS_MAX) lowered.set(name, found);
+  lowered.set(name, found);
   return found;
 }
 

@@ -3,6 +3,7 @@
  * the next is tried in parallel, so that a cluster without power delays no client.
  */
 import { connect, createSecureContext, type SecureContext, type TLSSocket } from 'node:tls';
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Outlet, RelayTable } from '#src/federation/services/relay-table.ts';
 import type { Way } from './datagrams.ts';
 import { ACCEPTED, type Head, headOf } from './head.ts';
@@ -12,8 +13,7 @@ const CONNECT_MS = 5_000;
 const SLOW_MS = 1_000;
 /** An address that did not answer is tried last for this long. */
 const AVOID_MS = 30_000;
-const SESSIONS_MAX = 1_000;
-const CONTEXTS_MAX = 100;
+const CONTEXTS_MAX = 200;
 /** The TCP keep-alive delay: a machine that lost power does not close its connections. */
 const KEEP_ALIVE_MS = 60_000;
 
@@ -33,8 +33,8 @@ export class Dialer {
   #turn = 0;
   readonly #avoided = new Set<string>();
   /** TLS sessions by address and CA. A resumed session needs no certificates, and a third of the processor time. */
-  readonly #sessions = new Map<string, Buffer>();
-  readonly #contexts = new Map<string, SecureContext>();
+  readonly #sessions = new BoundedCache<string, Buffer>({ bytesMax: 8 * MIB });
+  readonly #contexts = new BoundedCache<string, SecureContext>({ bytesMax: 8 * MIB, entriesMax: CONTEXTS_MAX });
 
   constructor(options: DialerOptions) {
     this.#options = options;
@@ -108,8 +108,8 @@ export class Dialer {
       ...{ cert: certificatePem, key: privateKeyPem, ca: [authorityPem], minVersion: 'TLSv1.3' },
       ...(isContinued ? { ecdhCurve: 'X25519' } : {}),
     });
-    if (this.#contexts.size >= CONTEXTS_MAX) this.#contexts.clear();
-    this.#contexts.set(name, context);
+    // OpenSSL's parsed certificates take about four times their PEM.
+    this.#contexts.set(name, context, 4 * (name.length + certificatePem.length));
     return context;
   }
 
@@ -131,10 +131,7 @@ export class Dialer {
     });
     socket.setTimeout(CONNECT_MS, () => socket.destroy(new Error('timeout')));
     socket.setKeepAlive(true, KEEP_ALIVE_MS);
-    socket.on('session', (next) => {
-      if (this.#sessions.size >= SESSIONS_MAX) this.#sessions.clear();
-      this.#sessions.set(known, next);
-    });
+    socket.on('session', (next) => this.#sessions.set(known, next));
     let isReached = false;
     try {
       await new Promise<void>((resolve, reject) => socket.once('secureConnect', resolve).once('error', reject));

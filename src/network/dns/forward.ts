@@ -4,12 +4,12 @@
  * was sent went in a circle.
  */
 import { decode, type Answer, type Question, encode } from 'dns-packet';
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { Datagrams, DatagramTarget, DatagramWay } from '#src/base/ports/datagrams.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
-import { createBoundedCache } from './bounded-cache.ts';
 import { CODE, nothing, type Reply, UDP_BYTES_MAX } from './message.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
@@ -65,7 +65,11 @@ export function createForwarder(options: {
   upstreams: () => Upstreams;
 }): Forwarder {
   const { datagrams, clock, random, log, upstreams } = options;
-  const held = createBoundedCache<Held>(CACHED_MAX);
+  const held = new BoundedCache<string, Held>({
+    bytesMax: 16 * MIB,
+    entriesMax: CACHED_MAX,
+    idle: { clock, ms: 1000 * POSITIVE_SECONDS_MAX },
+  });
   const inFlight = new Map<string, Promise<Reply>>();
   /** The letters in which names are being asked for. */
   const spoken = new Set<string>();
@@ -188,7 +192,6 @@ const PLAIN_MS = 60 * 60_000;
 /** Packets get lost, so silence proves less than an error, and is remembered for a shorter time. */
 const PLAIN_AFTER_SILENCE_MS = 5 * 60_000;
 const TELLING_SILENCES = 2;
-const RESOLVERS_MAX = 256;
 /** Bytes of the header before it. */
 const QUESTION_AT = 12;
 
@@ -230,7 +233,7 @@ function createResolver(options: {
   spoken: Set<string>;
 }): Resolver {
   const { datagrams, clock, random, log, spoken } = options;
-  const memories = new Map<string, Memory>();
+  const memories = new BoundedCache<string, Memory>({ bytesMax: MIB / 4 });
 
   async function send(target: DatagramTarget, question: Question, { way, edns }: Way): Promise<Uint8Array> {
     const id = random.below(65_536);
@@ -311,7 +314,7 @@ function createResolver(options: {
   };
 }
 
-function memoryOf(memories: Map<string, Memory>, target: DatagramTarget): Memory {
+function memoryOf(memories: BoundedCache<string, Memory>, target: DatagramTarget): Memory {
   const name = nameOf(target);
   const known = memories.get(name) ?? {
     plainUntilMs: -Infinity,
@@ -320,7 +323,6 @@ function memoryOf(memories: Map<string, Memory>, target: DatagramTarget): Memory
     triesPlain: false,
   };
   memories.set(name, known);
-  if (memories.size > RESOLVERS_MAX) memories.delete(memories.keys().next().value ?? '');
   return known;
 }
 

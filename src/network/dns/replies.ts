@@ -2,17 +2,14 @@
  * Replies as they were sent, found by the bytes of the question, since most questions have been asked before. The code that adds a
  * reply has to forget it when it is no longer true.
  */
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { DatagramWay } from '#src/base/ports/datagrams.ts';
-import { createBoundedCache } from './bounded-cache.ts';
 
 const ENTRIES_MAX = { udp: 20_000, tcp: 1000 };
 /** A name with a thousand addresses has a long answer, for each way to write the name. */
-const BYTES_MAX = 32 * 1024 * 1024;
+const BYTES_MAX = 32 * MIB;
 /** Longer questions carry more than a question, and seldom the same again. */
 const QUESTION_BYTES_MAX = 300;
-/** The memory that an entry takes beside its bytes, and each of its parts. */
-const ENTRY_BYTES = 1100;
-const PART_BYTES = 120;
 
 interface Known {
   /** With the id of the first client that asked. */
@@ -35,17 +32,9 @@ interface Replies {
 export function createReplies(bytesMax = BYTES_MAX): Replies {
   // Entries by the number that `numberOf` gives the question.
   const kept = {
-    udp: createBoundedCache<Known, number>(ENTRIES_MAX.udp),
-    tcp: createBoundedCache<Known, number>(ENTRIES_MAX.tcp),
+    udp: new BoundedCache<number, Known>({ bytesMax: bytesMax * 0.75, entriesMax: ENTRIES_MAX.udp }),
+    tcp: new BoundedCache<number, Known>({ bytesMax: bytesMax * 0.25, entriesMax: ENTRIES_MAX.tcp }),
   };
-  /** With what a cache has dropped by itself: so all is forgotten a little early. */
-  let bytes = 0;
-
-  function clear(): void {
-    kept.udp.clear();
-    kept.tcp.clear();
-    bytes = 0;
-  }
 
   return {
     find(way, question) {
@@ -56,12 +45,12 @@ export function createReplies(bytesMax = BYTES_MAX): Replies {
     keep(way, known) {
       if (known.question.length > QUESTION_BYTES_MAX) return;
       const [question, ...replies] = inOnePiece([known.question, ...known.replies]);
-      const size = [question!, ...replies].reduce((sum, { length }) => sum + PART_BYTES + length, ENTRY_BYTES);
-      if (bytes + size > bytesMax) clear();
-      bytes += size;
       kept[way].set(numberOf(question!), { ...known, question: question!, replies });
     },
-    clear,
+    clear() {
+      kept.udp.clear();
+      kept.tcp.clear();
+    },
   };
 }
 

@@ -5,6 +5,7 @@
  * Imports: std, ports, api, the node's cache and a Client. Never: sockets; only process/ has them, and runs separately.
  * Read next: object-cache.ts (what is watched), table.ts (the pure part), gateway/gateway.ts, announce.ts, keeper.ts, process/proxy.ts.
  */
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Acme, AcmeAccount } from '#src/base/ports/acme.ts';
 import type { Cache, MetadataOnly } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
@@ -213,9 +214,6 @@ interface Certificates {
   stop(): void;
 }
 
-/** The number of Events that are remembered, so that none is repeated at each check. */
-const SAID_MAX = 10_000;
-
 /**
  * Automatic certificates: objects ask for them (wanted.ts), the cluster's administrator chooses the authority (settings.ts), and the
  * leader's node orders them and stores them in Secrets, which the proxies use like any others.
@@ -358,14 +356,12 @@ type RecordEvent = (about: Subject, note: EventNote, of?: string) => void;
 
 /** Reports each message once. `of` distinguishes the messages about several certificates of one object. */
 function createEventReporter(recorder: EventRecorder, log: Log): RecordEvent {
-  /** The text of the last Event, by object, reason and certificate. */
-  const said = new Map<string, string>();
+  /** The text of the last Event, by object, reason and certificate. When one is evicted, its Event is repeated. */
+  const said = new BoundedCache<string, string>({ bytesMax: 8 * MIB });
   return (about, note, of = '') => {
     const key = `${about.metadata?.uid} ${note.reason} ${of}`;
     if (said.get(key) === note.message) return;
     said.set(key, note.message);
-    // Objects go without a word, so the oldest messages are forgotten: at worst an Event is repeated.
-    if (said.size > SAID_MAX) said.delete(said.keys().next().value ?? '');
     recorder.record(about, note);
     if (note.type === 'Warning') log.warn(note.message);
     else log.info(note.message);

@@ -41,7 +41,11 @@ export function agentTelemetryOf(
     ...{ role: 'agent', nodeName: config.name, nodes: () => [config.name] },
     version: versionInfo(options.host.commit).gitVersion,
     pods: createPodAnswers({
-      ...{ cache, client, runtime: ports.runtime, nodeName: config.name },
+      cache,
+      client,
+      clock: ports.clock,
+      runtime: ports.runtime,
+      nodeName: config.name,
       settings: async () => (await ask('logs.settings')) as SettingsAnswer,
     }),
     async figures(known) {

@@ -1,6 +1,7 @@
 /** Requests for groups of other API servers: plain requests, watches, and their discovery. */
 import { groupEntry } from '#src/api/discovery.ts';
 import { findKind } from '#src/api/kinds.ts';
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { HttpAnswer, HttpRequest, HttpUpgrade, RawStream } from '#src/base/ports/http.ts';
 import type { Identity } from '#src/client/client.ts';
@@ -20,8 +21,6 @@ export interface RemoteGroup {
 }
 
 const REFUSAL_BYTES_MAX = 64 * 1024;
-/** Results of discovery that are kept beyond the number of present servers. */
-const KNOWN_SPARE = 100;
 const HOP_BY_HOP = new Set(['connection', 'keep-alive', 'te', 'trailer', 'transfer-encoding', 'upgrade']);
 const VERBS: Record<string, string> = { GET: 'get', POST: 'create', PUT: 'update', PATCH: 'patch', DELETE: 'delete' };
 
@@ -207,7 +206,7 @@ interface Discovered {
 /** A server that does not answer is shown as stale, with the resources of its last answer. */
 export function createRemoteDiscovery(registry: Registry, clock: Clock): RemoteDiscovery {
   const { aggregation, kinds } = registry;
-  const known = new Map<string, Discovered>();
+  const known = new BoundedCache<string, Discovered>({ bytesMax: 16 * MIB, idle: { clock, ms: 60 * 60_000 } });
   const asking = new Map<string, Promise<Discovered>>();
   const ask = async (key: string, service: ApiService): Promise<Discovered> => {
     const resources = await resourcesOf(aggregation, service);
@@ -234,7 +233,6 @@ export function createRemoteDiscovery(registry: Registry, clock: Clock): RemoteD
       const own = new Set(kinds.all().map(({ group }) => group));
       const remote = aggregation.all().filter(({ spec }) => !own.has(spec?.group ?? ''));
       const answers = await Promise.all(remote.map(async (service) => await discovered(service)));
-      if (known.size > remote.length * 2 + KNOWN_SPARE) known.clear();
       const groups = new Map<string, RemoteGroup>();
       remote.forEach(({ spec }, i) => {
         const { group = '', version = '' } = spec ?? {};

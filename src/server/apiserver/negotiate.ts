@@ -1,4 +1,5 @@
 /** Content negotiation: selects the form of an answer by the Accept header. */
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 
 export type Presentation =
   | { form: 'object' }
@@ -18,17 +19,14 @@ interface MediaRange {
   quality: number;
 }
 
-/** Clients send the same few headers again and again; beyond these limits the cache starts again, or leaves a header out. */
-const KNOWN_MAX = 100;
-const KNOWN_CHARACTERS_MAX = 1000;
-const known = new Map<string, readonly MediaRange[]>();
+/** Clients send the same few headers again and again. */
+const known = new BoundedCache<string, readonly MediaRange[]>({ bytesMax: MIB / 4 });
 
 function parseAccept(accept: string): readonly MediaRange[] {
   const found = known.get(accept);
   if (found !== undefined) return found;
   const ranges = rangesIn(accept);
-  if (known.size >= KNOWN_MAX) known.clear();
-  if (accept.length <= KNOWN_CHARACTERS_MAX) known.set(accept, ranges);
+  known.set(accept, ranges);
   return ranges;
 }
 

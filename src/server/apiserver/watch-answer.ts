@@ -3,6 +3,7 @@
  * form share a frame. A client that reads too slowly is cut off, and can resume the watch.
  */
 import type { Kind } from '#src/api/kinds.ts';
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import { utf8 } from '#src/server/registry/bytes.ts';
 import type { RawObject } from '#src/server/registry/raw.ts';
@@ -17,7 +18,7 @@ import { apiErrorOf, statusOf } from './status.ts';
 /** Bytes that the client has not read yet; beyond it the watch is cut. */
 export const WATCH_BUFFERED_BYTES_MAX = 16 * 1024 * 1024;
 /** Bytes of frames that are kept for other watches of the same event. */
-const FRAMES_BYTES_MAX = 16 * 1024 * 1024;
+const FRAMES_BYTES_MAX = 16 * MIB;
 
 const FRAME_END = utf8('}\n');
 const FRAME_START = {
@@ -42,8 +43,7 @@ interface Made {
  * that left the selection, with its old state.
  */
 export class FrameCache {
-  readonly #frames = new Map<RawObject['value'], Made[]>();
-  #bytes = 0;
+  readonly #frames = new BoundedCache<RawObject['value'], Made[]>({ bytesMax: FRAMES_BYTES_MAX });
   /** The number of frames made so far. */
   encodes = 0;
 
@@ -55,14 +55,12 @@ export class FrameCache {
     }
     const frame = make();
     this.encodes += 1;
-    if (known === undefined) this.#frames.set(object.value, [{ kind, type, form, frame }]);
-    else known.push({ kind, type, form, frame });
-    this.#bytes += frame.length;
-    for (const [oldest, dropped] of this.#frames) {
-      if (this.#bytes <= FRAMES_BYTES_MAX) break;
-      this.#frames.delete(oldest);
-      for (const one of dropped) this.#bytes -= one.frame.length;
-    }
+    const made = [...(known ?? []), { kind, type, form, frame }];
+    this.#frames.set(
+      object.value,
+      made,
+      made.map((one) => one.frame),
+    );
     return frame;
   }
 }

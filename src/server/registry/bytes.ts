@@ -3,6 +3,7 @@
  * found without a search.
  */
 import { deepEqual, type KubeObject, type ObjectMeta } from '#src/api/object.ts';
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { parseExactJson } from '#src/base/exact-integers.ts';
 import type { Value } from '#src/base/store/command.ts';
 import { skimManagedFields } from './skim-metadata.ts';
@@ -30,9 +31,7 @@ export function splitAroundRevision(object: KubeObject, content?: string): { hea
   };
 }
 
-/** Enough for every kind, those of custom resources included; beyond this limit the cache starts again. */
-const HEADS_MAX = 1000;
-const HEADS = new Map<string, Uint8Array>();
+const HEADS = new BoundedCache<string, Uint8Array>({ bytesMax: MIB });
 
 /** The bytes before the gap. All objects of a kind share them: never change them. */
 function headOf(apiVersion: string | undefined, kind: string | undefined): Uint8Array {
@@ -42,7 +41,6 @@ function headOf(apiVersion: string | undefined, kind: string | undefined): Uint8
     head = encoder.encode(
       `{"apiVersion":${JSON.stringify(apiVersion)},"kind":${JSON.stringify(kind)},"metadata":{"resourceVersion":"`,
     );
-    if (HEADS.size >= HEADS_MAX) HEADS.clear();
     HEADS.set(key, head);
   }
   return head;

@@ -8,6 +8,7 @@ import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/s
 import { PERSISTENT_VOLUMES, PODS, VOLUME_ATTACHMENTS, VOLUME_CLAIMS, type ResourceRef } from '#src/api/resources.ts';
 import { NODE_ATTRIBUTE } from '#src/api/volume-binding.ts';
 import { MIRROR_ANNOTATION } from '#src/api/well-known.ts';
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { assert } from '#src/base/fault.ts';
 import type { Key, Value } from '#src/base/store/command.ts';
 import type { Reader } from '#src/base/store/view.ts';
@@ -26,8 +27,8 @@ const PLACED: Record<string, ResourceRef> = {
   resourceslices: { group: 'resource.k8s.io', version: 'v1', resource: 'resourceslices' },
 };
 
-/** Relations whose Pod is remembered. Without one the Pods of a namespace are searched. */
-const WITNESSES_MAX = 20_000;
+/** Enough to remember the Pods of 20,000 relations. Without one, the Pods of a namespace are searched. */
+const WITNESS_BYTES_MAX = 16 * MIB;
 /** Pods that one step of a search takes from the store. */
 const SEARCH_STEP = 512;
 
@@ -40,7 +41,7 @@ function kindOf(resource: ResourceRef): Kind {
 export function createNodeRelations(reader: Reader, decoded: DecodedCache): IsRelated {
   const pods = kindOf(PODS);
   /** The key of the Pod that last showed a relation. It is read again each time, so a relation ends with its Pod. */
-  const witnesses = new Map<string, Key>();
+  const witnesses = new BoundedCache<string, Key>({ bytesMax: WITNESS_BYTES_MAX });
 
   function find<T>(resource: ResourceRef, namespace: string | undefined, name: string): (NamedObject & T) | undefined {
     const kind = kindOf(resource);
@@ -73,7 +74,6 @@ export function createNodeRelations(reader: Reader, decoded: DecodedCache): IsRe
       const found = items.find(({ value }) => shows(value));
       if (found !== undefined) {
         witnesses.set(id, found.key);
-        if (witnesses.size > WITNESSES_MAX) witnesses.delete(witnesses.keys().next().value ?? '');
         return true;
       }
       const last = items.at(-1);

@@ -1,11 +1,9 @@
 /** Keeps the compiled expressions of webhooks and policies, with the names that they may use and the types that they return. */
-import { compile, type CelType, type Compiled } from '#src/api/cel/cel.ts';
+import { compile, compiledBytes, type CelType, type Compiled } from '#src/api/cel/cel.ts';
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 
-/**
- * Characters of source text whose compiled form is kept (one expression may have 100,000); others are compiled again at each
- * use.
- */
-export const PROGRAMS_CHARACTERS_MAX = 2_000_000;
+/** Memory for compiled expressions; others are compiled again at each use. One expression may have 100,000 characters. */
+export const PROGRAMS_BYTES_MAX = 64 * MIB;
 
 /** Names that every expression may use; `params` and `variables` exist only in policies. */
 const VARIABLES: Record<string, CelType> = Object.fromEntries(
@@ -33,8 +31,7 @@ function isMutatingStruct(name: string): boolean {
 
 /** The registry has one of these for all its writes. */
 export class Programs {
-  readonly #compiled = new Map<string, Compiled>();
-  #characters = 0;
+  readonly #compiled = new BoundedCache<string, Compiled>({ bytesMax: PROGRAMS_BYTES_MAX, entriesMax: 8192 });
 
   compiled(expression: string, result: ResultType): Compiled {
     const key = `${result} ${expression}`;
@@ -46,13 +43,7 @@ export class Programs {
       result: RESULTS[result],
       ...(isMutating ? { isStruct: isMutatingStruct } : {}),
     });
-    this.#compiled.set(key, made);
-    this.#characters += key.length;
-    for (const oldest of this.#compiled.keys()) {
-      if (this.#characters <= PROGRAMS_CHARACTERS_MAX) break;
-      this.#compiled.delete(oldest);
-      this.#characters -= oldest.length;
-    }
+    this.#compiled.set(key, made, compiledBytes(expression));
     return made;
   }
 }

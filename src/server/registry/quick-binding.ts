@@ -5,6 +5,7 @@
  */
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Kind } from '#src/api/kinds.ts';
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Key, Value } from '#src/base/store/command.ts';
 import { utf8 } from './bytes.ts';
 import type { Plan } from './plan.ts';
@@ -65,11 +66,11 @@ interface Texts {
 }
 
 /** Managers whose texts are remembered; they are schedulers. */
-const MANAGERS_MAX = 16;
+const MANAGERS_MAX = 32;
 
 export class QuickBindings {
   /** Texts by manager and by the names of the labels, which managedFields list. */
-  readonly #texts = new Map<string, Texts>();
+  readonly #texts = new BoundedCache<string, Texts>({ bytesMax: 4 * MIB, entriesMax: MANAGERS_MAX });
   #newest: { texts: Texts; time: string; book: Uint8Array; status: Uint8Array } | undefined;
 
   /** Undefined: the binding must be planned as an update, from which `learn` then takes the texts. */
@@ -117,7 +118,6 @@ export class QuickBindings {
     if (texts.book.length !== 2 || texts.status.length !== 2) return;
     const tail = this.#join(pod, binding, places, texts);
     if (tail.length !== put.tail.length || indexOf.call(tail, put.tail) !== 0) return;
-    if (this.#texts.size >= MANAGERS_MAX) this.#texts.clear();
     this.#texts.set(writerKey(binding), texts);
   }
 

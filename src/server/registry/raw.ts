@@ -2,6 +2,7 @@
 import { convertTo } from '#src/api/convert.ts';
 import type { Kind } from '#src/api/kinds.ts';
 import type { KubeObject, ObjectMeta } from '#src/api/object.ts';
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { parseExactJson } from '#src/base/exact-integers.ts';
 import type { Value } from '#src/base/store/command.ts';
 import { decodeValue, utf8 } from './bytes.ts';
@@ -127,29 +128,27 @@ export class MadeRaw implements RawObject {
   }
 }
 
-/** Bytes of objects that stay decoded, since the selectors of many watchers read the same event. */
-export const DECODED_BYTES_MAX = 8 * 1024 * 1024;
+/** Memory for objects that stay decoded, since the selectors of many watchers read the same event. */
+export const DECODED_BYTES_MAX = 32 * MIB;
+/** A decoded object takes about this many times the bytes of its JSON. */
+const DECODED_FACTOR = 2;
 
-const SKIMMED_MAX = 256;
+const SKIMMED_MAX = 512;
 
 /** The most recent decoded values. They are shared: never change one. */
 export class DecodedCache {
   /** Decoded objects by value. Each is stored with its kind, since another version of a kind has other fields. */
-  readonly #objects = new Map<Value, { kind: Kind | 'stored'; object: NamedObject }[]>();
-  #bytes = 0;
+  readonly #objects = new BoundedCache<Value, { kind: Kind | 'stored'; object: NamedObject }[]>({
+    bytesMax: DECODED_BYTES_MAX,
+  });
   /** Labels of the most recently selected values, for the next selector. */
-  readonly #labels = new Map<Value, Skimmed>();
+  readonly #labels = new BoundedCache<Value, Skimmed>({ bytesMax: 4 * MIB, entriesMax: SKIMMED_MAX });
 
   skim(value: Value): Skimmed {
     const known = this.#labels.get(value);
     if (known !== undefined) return known;
     const labels = skimLabels(value);
     this.#labels.set(value, labels);
-    if (this.#labels.size > SKIMMED_MAX)
-      for (const oldest of this.#labels.keys()) {
-        this.#labels.delete(oldest);
-        break;
-      }
     return labels;
   }
 
@@ -159,14 +158,8 @@ export class DecodedCache {
     const found = known?.find((one) => one.kind === as);
     if (found !== undefined) return found.object;
     const object = objectOf(kind, value);
-    if (known === undefined) this.#objects.set(value, [{ kind: as, object }]);
-    else known.push({ kind: as, object });
-    this.#bytes += value.bytes.length;
-    for (const [oldest, forms] of this.#objects) {
-      if (this.#bytes <= DECODED_BYTES_MAX) break;
-      this.#objects.delete(oldest);
-      this.#bytes -= oldest.bytes.length * forms.length;
-    }
+    const forms = [...(known ?? []), { kind: as, object } as const];
+    this.#objects.set(value, forms, forms.length * value.bytes.length * DECODED_FACTOR);
     return object;
   }
 }

@@ -1,4 +1,5 @@
 /** A server outside of the cluster that answers reviews, as a kubeconfig names it: of permissions, or of tokens. */
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Http } from '#src/base/ports/http.ts';
 import { utf8 } from './bytes.ts';
@@ -41,13 +42,13 @@ export async function askReview(
   return status as Record<string, unknown>;
 }
 
-/** Answers by their question, each until its time. The oldest one leaves when there are too many. */
+/** Answers by their question, each until its time. */
 export class AnswerCache<Answer> {
-  readonly #known = new Map<string, { answer: Answer; endMs: number }>();
-  readonly #most: number;
+  readonly #known: BoundedCache<string, { answer: Answer; endMs: number }>;
 
+  /** `most`: the number of answers of ordinary size that always stay. */
   constructor(most: number) {
-    this.#most = most;
+    this.#known = new BoundedCache({ bytesMax: 32 * MIB, entriesMax: 2 * most });
   }
 
   get(question: string, nowMs: number): Answer | undefined {
@@ -58,10 +59,6 @@ export class AnswerCache<Answer> {
   }
 
   set(question: string, answer: Answer, endMs: number): void {
-    this.#known.delete(question);
     this.#known.set(question, { answer, endMs });
-    if (this.#known.size <= this.#most) return;
-    const [oldest] = this.#known.keys();
-    if (oldest !== undefined) this.#known.delete(oldest);
   }
 }

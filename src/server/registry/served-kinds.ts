@@ -13,9 +13,6 @@ import { decodeValue } from './bytes.ts';
 import { objectKey, objectRange } from './keys.ts';
 import { methodNotAllowed } from './refusals.ts';
 
-/** Definitions whose kinds are kept; others are computed again at each use. */
-const READY_DEFINITIONS_MAX = 1000;
-
 export const DEFINITIONS = findKind({
   group: 'apiextensions.k8s.io',
   version: 'v1',
@@ -42,6 +39,7 @@ interface Ready {
 export const CONFIRM_DEADLINE_MS = 10_000;
 
 export function servedKinds(reader: Reader): ServedKinds {
+  /** The kinds of each stored definition, by its key. */
   const ready = new Map<string, Ready>();
   let whole: { kinds: readonly Kind[]; values: readonly Value[] } = { kinds: KINDS, values: [] };
 
@@ -52,9 +50,7 @@ export function servedKinds(reader: Reader): ServedKinds {
     const kinds = kindsOfDefinition(decodeValue(value) as unknown as Definition).filter(
       (kind) => findKind(kind) === undefined,
     );
-    ready.delete(key);
     ready.set(key, { value, kinds });
-    if (ready.size > READY_DEFINITIONS_MAX) ready.delete(ready.keys().next().value ?? '');
     return kinds;
   };
 
@@ -70,6 +66,8 @@ export function servedKinds(reader: Reader): ServedKinds {
     const same = values.length === whole.values.length && values.every((value, i) => value === whole.values[i]);
     if (!same) {
       const custom = items.flatMap(({ key, value }) => kindsOf(key, value));
+      const stored = new Set(items.map(({ key }) => key));
+      for (const key of ready.keys()) if (!stored.has(key)) ready.delete(key);
       whole = { values, kinds: values.length === 0 ? KINDS : [...KINDS, ...custom] };
     }
     return whole.kinds;

@@ -2,6 +2,7 @@
  * Remembers the answers to range queries, up to a short time ago. A dashboard asks the same again every half minute, and then only the last
  * steps are evaluated. Each step is an evaluation of its own, so the parts fit together.
  */
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Point } from '../promql/answer.ts';
 import { type Answer, evaluate, type Expression, type QueryLimits } from '../promql/promql.ts';
@@ -12,10 +13,10 @@ import type { Labels, Source } from '../series/series.ts';
 const UNSURE_MS = 5 * 60_000;
 /** The time after which all steps are evaluated again: an agent that was cut off sends what it measured hours ago. */
 const REMEMBERED_MS_MAX = 10 * 60_000;
-/** The most points of all answers together: about 100 bytes each. */
-const POINTS_MAX = 100_000;
-/** The number of points that an answer counts for at least, so that the number of answers has a bound, too. */
-const POINTS_MIN = 100;
+const BYTES_MAX = 20 * MIB;
+const POINT_BYTES = 100;
+/** A series costs its key, its labels and the objects around them. */
+const seriesBytes = (key: string, points: number): number => 200 + 4 * key.length + points * POINT_BYTES;
 /** Longer queries are not remembered. */
 const QUERY_CHARS_MAX = 10_000;
 
@@ -32,7 +33,6 @@ interface Remembered {
   fromMs: number;
   toMs: number;
   series: ReadonlyMap<string, { metric: Labels; values: Point[] }>;
-  points: number;
 }
 
 export interface RangeMemory {
@@ -48,7 +48,7 @@ export interface RangeMemory {
 }
 
 export function createRangeMemory(clock: Clock): RangeMemory {
-  const all = new Map<string, Remembered>();
+  const all = new BoundedCache<string, Remembered>({ bytesMax: BYTES_MAX, idle: { clock, ms: REMEMBERED_MS_MAX } });
 
   function keep(key: string, answer: Answer, { startMs, stepMs }: RangeTime, evaluatedMs: number): void {
     all.delete(key);
@@ -57,23 +57,11 @@ export function createRangeMemory(clock: Clock): RangeMemory {
     // Without some nodes, the answer would stay wrong after they are back.
     if (answer.resultType !== 'matrix' || answer.missing.length > 0 || answer.warnings.length > 0 || toMs < startMs)
       return;
-    let points = 0;
-    const series: [string, { metric: Labels; values: Point[] }][] = answer.result.map(({ metric, values }) => {
-      const old = between(values, startMs, toMs);
-      points += old.length;
-      return [keyOf(metric), { metric, values: old }];
-    });
-    if (points > POINTS_MAX) return;
-    all.set(key, {
-      ...{ evaluatedMs, fromMs: startMs, toMs, series: new Map(series) },
-      points: Math.max(points, POINTS_MIN),
-    });
-    let sum = [...all.values()].reduce((before, one) => before + one.points, 0);
-    for (const [oldest, one] of all) {
-      if (sum <= POINTS_MAX) break;
-      all.delete(oldest);
-      sum -= one.points;
-    }
+    const series: Remembered['series'] = new Map(
+      answer.result.map(({ metric, values }) => [keyOf(metric), { metric, values: between(values, startMs, toMs) }]),
+    );
+    const bytes = series.entries().reduce((sum, [labels, { values }]) => sum + seriesBytes(labels, values.length), 0);
+    all.set(key, { evaluatedMs, fromMs: startMs, toMs, series }, bytes);
   }
 
   return {

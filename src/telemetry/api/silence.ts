@@ -2,6 +2,7 @@
  * Refuses answers that lack series because a node is silent. A dashboard shows such an answer with a warning, but an autoscaler would take
  * the smaller sum for less work and remove Pods.
  */
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Answers } from '#src/telemetry/telemetry.ts';
 import { QueryProblem } from '../promql/promql.ts';
@@ -9,8 +10,6 @@ import type { Matcher } from '../series/series.ts';
 
 /** The time after which a silent node is ignored: by then its Pods run on other nodes, and have their series there. */
 export const SILENT_MS_MAX = 10 * 60_000;
-/** The number of selectors for which the nodes with series are remembered. */
-const SELECTORS_MAX = 1000;
 
 export interface Silence {
   /** Takes the outcome of one selector; `found` has the number of series of each node that answered. @throws QueryProblem timeout. */
@@ -20,7 +19,10 @@ export interface Silence {
 export function createSilence(clock: Clock): Silence {
   const sinceMs = new Map<string, number>();
   /** The answers of each node to a selector: a node that had no such series before is not missed. */
-  const remembered = new Map<string, Map<string, number>>();
+  const remembered = new BoundedCache<string, Map<string, number>>({
+    bytesMax: 8 * MIB,
+    idle: { clock, ms: SILENT_MS_MAX },
+  });
   return {
     check(matchers, found, away) {
       const nowMs = clock.monotonicMs();
@@ -30,10 +32,7 @@ export function createSilence(clock: Clock): Silence {
         sinceMs.delete(node);
         before.set(node, count);
       }
-      remembered.delete(selector);
       remembered.set(selector, before);
-      const [oldest] = remembered.keys();
-      if (remembered.size > SELECTORS_MAX && oldest !== undefined) remembered.delete(oldest);
       const missed = away.filter(({ node, keepsNone }) => {
         const silentMs = nowMs - (sinceMs.get(node) ?? nowMs);
         sinceMs.set(node, nowMs - silentMs);

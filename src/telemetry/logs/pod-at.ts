@@ -1,4 +1,5 @@
 /** Finds the Pod behind an address, on whatever node it runs. */
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { PodFacts } from '#src/telemetry/pod-facts.ts';
 import type { PartOptions } from '#src/telemetry/telemetry.ts';
@@ -6,15 +7,17 @@ import { ASK_MS_MAX } from './settings-watch.ts';
 
 /** The time that an answer is kept, since another Pod may get the address. */
 const KEPT_MS = 10_000;
-
-const KEPT_MAX = 10_000;
+const POD_FACTS_BYTES = 2048;
 
 /** Creates the search. Every process that has this function's part answers the question. */
 export function createPodAt(
   { askNode, askOthers, clock }: { askNode: PartOptions['askNode']; askOthers: PartOptions['askOthers']; clock: Clock },
   question: string,
 ): (ip: string) => Promise<PodFacts | undefined> {
-  const known = new Map<string, { untilMs: number; pod: Promise<PodFacts | undefined> }>();
+  const known = new BoundedCache<string, { untilMs: number; pod: Promise<PodFacts | undefined> }>({
+    bytesMax: 16 * MIB,
+    idle: { clock, ms: KEPT_MS },
+  });
   const ask = async (ip: string): Promise<PodFacts | undefined> => {
     const own = (await askNode('logs.sender', { ip }, { timeoutMs: ASK_MS_MAX })) as PodFacts | null;
     if (own !== null) return own;
@@ -24,9 +27,8 @@ export function createPodAt(
   return (ip) => {
     const found = known.get(ip);
     if (found !== undefined && found.untilMs > clock.monotonicMs()) return found.pod;
-    if (known.size >= KEPT_MAX) known.clear();
     const pod = ask(ip);
-    known.set(ip, { untilMs: clock.monotonicMs() + KEPT_MS, pod });
+    known.set(ip, { untilMs: clock.monotonicMs() + KEPT_MS, pod }, POD_FACTS_BYTES);
     pod.catch(() => known.delete(ip));
     return pod;
   };

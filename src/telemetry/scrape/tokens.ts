@@ -3,12 +3,14 @@
  * Source: RFC 6749 §2.3.1, §4.4 and §5.
  */
 import type { IncomingMessage } from 'node:http';
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Requester } from './request.ts';
 import type { OAuth2Access } from './target.ts';
 
 /** A token is replaced this long before it expires, since a scrape takes time. */
 const EARLY_MS = 10_000;
-const TOKENS_MAX = 1000;
+/** An estimate, since an entry is made before its token arrives. */
+const TOKEN_BYTES = 4096;
 const ANSWER_BYTES_MAX = 1 << 20;
 
 interface Token {
@@ -29,7 +31,7 @@ export function createTokens(options: {
   nowMs: () => number;
 }): Tokens {
   const { nowMs } = options;
-  const known = new Map<string, Promise<Token>>();
+  const known = new BoundedCache<string, Promise<Token>>({ bytesMax: 16 * MIB });
 
   async function ask(access: OAuth2Access, timeoutMs: number): Promise<Token> {
     // Most servers read the client from the header; some only from the body.
@@ -82,15 +84,13 @@ export function createTokens(options: {
       }
       if (token === undefined) {
         token = ask(access, timeoutMs);
-        known.set(key, token);
+        known.set(key, token, TOKEN_BYTES);
         const asked = token;
         asked.catch(() => known.get(key) === asked && known.delete(key));
-        const [oldest] = known.keys();
-        if (known.size > TOKENS_MAX && oldest !== undefined) known.delete(oldest);
       }
       return (await token).authorization;
     },
-    forget: (access) => void known.delete(JSON.stringify(access)),
+    forget: (access) => known.delete(JSON.stringify(access)),
   };
 }
 

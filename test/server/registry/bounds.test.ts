@@ -1,17 +1,18 @@
 /** What is kept to be quick is bounded: the oldest goes, and what went is made again. */
 import test from 'ava';
+import { compiledBytes } from '#src/api/cel/cel.ts';
 import { Conversion, ConversionNeeded, CONVERTED_MAX } from '#src/api/custom/conversion.ts';
 import { findKind, type Kind } from '#src/api/kinds.ts';
 import { DECODED_BYTES_MAX, DecodedCache } from '#src/server/registry/raw.ts';
 import type { Value } from '#src/base/store/command.ts';
-import { Programs, PROGRAMS_CHARACTERS_MAX } from '#src/server/registry/programs.ts';
+import { Programs, PROGRAMS_BYTES_MAX } from '#src/server/registry/programs.ts';
 
-test('compiled expressions are kept up to a number of characters, however long each is', (t) => {
+test('compiled expressions are kept up to a number of bytes, however long each is', (t) => {
   const programs = new Programs();
   const first = programs.compiled('object.a == 1', 'bool');
   t.is(programs.compiled('object.a == 1', 'bool'), first);
   const literal = 'x'.repeat(90_000);
-  const count = Math.ceil(PROGRAMS_CHARACTERS_MAX / literal.length);
+  const count = Math.ceil(PROGRAMS_BYTES_MAX / compiledBytes(literal));
   const last = (): unknown => programs.compiled(`"${literal}${count - 1}" == object.a`, 'bool');
   for (let i = 0; i < count; i += 1) programs.compiled(`"${literal}${i}" == object.a`, 'bool');
   t.not(programs.compiled('object.a == 1', 'bool'), first, 'the oldest went');
@@ -47,6 +48,6 @@ test('converted objects are kept up to a number', (t) => {
   });
   for (let i = 0; i <= CONVERTED_MAX; i += 1)
     conversion.note(stored(i), { ...stored(i), apiVersion: 'example.com/v2' });
-  t.is(conversion.of(stored(1)).apiVersion, 'example.com/v2');
+  t.is(conversion.of(stored(CONVERTED_MAX / 2)).apiVersion, 'example.com/v2');
   t.throws(() => conversion.of(stored(0)), { instanceOf: ConversionNeeded });
 });

@@ -1,10 +1,9 @@
 /** Checks names and passwords of clients against those in a Secret. */
 import { createHash } from 'node:crypto';
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { type Request, valueOf } from './downstream.ts';
 import { isPassword } from './passwords.ts';
 
-/** The most logins that are remembered as valid, so that a page with many pictures does not cost a hash for each. */
-const KNOWN_MAX = 1000;
 /** The most password checks at once, since a single one keeps the processor busy for long. */
 const CHECKS_MAX = 8;
 
@@ -13,7 +12,8 @@ export interface Logins {
 }
 
 export function createLogins(): Logins {
-  const known = new Set<string>();
+  /** Valid logins, so that a page with many pictures does not cost a hash for each. */
+  const known = new BoundedCache<string, true>({ bytesMax: MIB / 2 });
   /** The checks under way. The many requests of one page share theirs: none of them may be refused for the others. */
   const checks = new Map<string, Promise<boolean>>();
 
@@ -26,7 +26,7 @@ export function createLogins(): Logins {
       const hash = Object.hasOwn(users, user) ? users[user] : undefined;
       if (colon < 0 || hash === undefined) return false;
       const mark = createHash('sha256').update(`${hash}\n${given}`).digest('base64');
-      if (known.has(mark)) return true;
+      if (known.get(mark)) return true;
       let check = checks.get(mark);
       if (check === undefined) {
         // A client that guesses passwords must not use up the processor.
@@ -35,8 +35,7 @@ export function createLogins(): Logins {
         checks.set(mark, check);
       }
       if (!(await check)) return false;
-      known.add(mark);
-      if (known.size > KNOWN_MAX) known.delete(known.values().next().value ?? '');
+      known.set(mark, true);
       return true;
     },
   };

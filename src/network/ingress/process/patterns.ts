@@ -1,10 +1,11 @@
 /** Compiles the regular expressions of the table. The engine is loaded with the first route that has one. */
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Regexp } from '#src/base/re2.ts';
 import type { Pattern } from '#src/network/ingress/match.ts';
 import type { Route } from '#src/network/ingress/route.ts';
 
-/** How many compiled expressions are cached. Those of deleted routes stay until the limit is reached. */
-const COMPILED_MAX = 10_000;
+/** An estimate of the memory of a compiled expression. */
+const compiledBytes = (pattern: string): number => 2048 + 128 * pattern.length;
 
 interface Patterns {
   /** Must be called with new routes before requests take them. */
@@ -13,7 +14,7 @@ interface Patterns {
 }
 
 export function createPatterns(): Patterns {
-  const known = new Map<string, Pattern>();
+  const known = new BoundedCache<string, Pattern>({ bytesMax: 128 * MIB, entriesMax: 20_000 });
   let tryRegexp: ((pattern: string) => Regexp | undefined) | undefined;
   return {
     async prepare(routes) {
@@ -35,8 +36,7 @@ export function createPatterns(): Patterns {
           return undefined; // The search would take too long, so the text counts as no match.
         }
       };
-      if (known.size >= COMPILED_MAX) known.clear();
-      known.set(pattern, made);
+      known.set(pattern, made, compiledBytes(pattern));
       return made;
     },
   };

@@ -1,8 +1,10 @@
 /** Limits how often a client may send requests: each has a token bucket, which allows a burst and refills with time. */
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Limits } from '#src/network/ingress/route.ts';
 
-/** The most clients that are remembered; the one that was silent longest is forgotten first. */
-const CLIENTS_MAX = 50_000;
+/** Enough for the 50,000 clients that were heard last. */
+const CLIENTS_BYTES_MAX = 32 * MIB;
+const BUCKET_BYTES = 64;
 
 interface Bucket {
   spent: number;
@@ -18,17 +20,18 @@ export interface Rates {
 }
 
 export function createRates(nowMs: () => number): Rates {
-  const buckets = new Map<string, Bucket>();
+  const buckets = new BoundedCache<string, Bucket>({ bytesMax: CLIENTS_BYTES_MAX });
   const under = new Map<string, number>();
 
   function spend(key: string, perMs: number, burst: number): boolean {
     const now = nowMs();
-    const known = buckets.get(key) ?? { spent: 0, atMs: now };
-    const spent = Math.max(0, known.spent - (now - known.atMs) * perMs);
+    const known = buckets.get(key);
+    const bucket = known ?? { spent: 0, atMs: now };
+    if (known === undefined) buckets.set(key, bucket, BUCKET_BYTES);
+    const spent = Math.max(0, bucket.spent - (now - bucket.atMs) * perMs);
     const mayPass = spent + 1 <= burst;
-    buckets.delete(key);
-    buckets.set(key, { spent: mayPass ? spent + 1 : spent, atMs: now });
-    if (buckets.size > CLIENTS_MAX) buckets.delete(buckets.keys().next().value ?? '');
+    bucket.spent = mayPass ? spent + 1 : spent;
+    bucket.atMs = now;
     return mayPass;
   }
 

@@ -9,6 +9,7 @@
  *
  * A record of a key is itself encrypted with the cluster's own key, which is in the data directory of each server and not in the store.
  */
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
@@ -21,8 +22,6 @@ export const SETTINGS = '/kontiki/sealing/settings';
 export const SEALING_KEY = '/kontiki/sealing/key/';
 export const OLD_KEYS = '/kontiki/sealing/old/';
 const KEY_BYTES = 32;
-/** Keys beyond this number are read from their records again. */
-const KNOWN_MAX = 64;
 
 /** The cluster's own way to name a resource: `secrets`, `example.com/widgets`. */
 export type ResourceName = string;
@@ -93,8 +92,8 @@ export function sameClusterKey(view: StoreView): Condition {
 export class Keyring {
   readonly #crypto: Crypto;
   readonly #clusterKeys: ClusterKeys;
-  /** Old keys stay for the life of the process: events that wait in a slow watch may need them longer than the store. */
-  readonly #known = new Map<string, SealKey>();
+  /** Old keys stay cached: events that wait in a slow watch may need them longer than the store. */
+  readonly #known = new BoundedCache<string, SealKey>({ bytesMax: MIB });
   #settings: { value: Value; settings: SealingSettings } | undefined;
 
   constructor(crypto: Crypto, clusterKeys: ClusterKeys) {
@@ -124,7 +123,6 @@ export class Keyring {
     if (value === undefined) return undefined;
     const sealed = Buffer.from(recordOf<KeyRecord>(value).secret, 'hex');
     const key = { id, secret: this.#open(view, sealed, contextOf(id)) };
-    if (this.#known.size >= KNOWN_MAX) this.#known.clear();
     this.#known.set(id, key);
     return key;
   }

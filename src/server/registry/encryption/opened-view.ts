@@ -3,11 +3,11 @@
  * is reported by name. It is left out of lists and watches, so that the other objects can still be read.
  */
 import { ApiError } from '#src/api/api-error.ts';
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Key, StoreEvent, Value } from '#src/base/store/command.ts';
-import { WeakCache } from '#src/base/weak-cache.ts';
 import { type Keyring, prefixesIn } from './keyring.ts';
 import { isSealed, keyIdOf, openValue } from './sealed-value.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
@@ -22,9 +22,7 @@ const UNREADABLE: ExpiringProblemKind = {
 };
 
 /** Decrypted values are cached up to this many bytes, since many readers read the same one. */
-export const OPENED_BYTES_MAX = 16 * 1024 * 1024;
-/** Values that were reported as unreadable; beyond this limit they are reported again. */
-const REPORTED_MAX = 1000;
+const OPENED_BYTES_MAX = 16 * MIB;
 
 /** `/registry/core/secrets/default/db` is `secrets/default/db`, and others are like `widgets.example.com/default/w`. */
 export function nameOfKey(key: Key): string {
@@ -36,8 +34,9 @@ export class Opener {
   readonly #crypto: Crypto;
   readonly #keyring: Keyring;
   readonly #log: Log;
-  readonly #opened = new WeakCache<Value, Value>(OPENED_BYTES_MAX);
-  readonly #reported = new Set<string>();
+  readonly #opened = new BoundedCache<Value, Value>({ bytesMax: OPENED_BYTES_MAX });
+  /** Values that were reported as unreadable. */
+  readonly #reported = new BoundedCache<string, true>({ bytesMax: MIB });
 
   constructor(of: { crypto: Crypto; keyring: Keyring; log: Log }) {
     this.#crypto = of.crypto;
@@ -66,15 +65,14 @@ export class Opener {
     } catch (error) {
       return this.#report(key, value, messageOf(error));
     }
-    this.#opened.set(value, opened, opened.bytes.buffer.byteLength);
+    this.#opened.set(value, opened);
     return opened;
   }
 
   #report(key: Key, { modRevision }: Value, why: string): string {
     const which = `${key}@${modRevision}`;
-    if (!this.#reported.has(which)) {
-      if (this.#reported.size >= REPORTED_MAX) this.#reported.clear();
-      this.#reported.add(which);
+    if (!this.#reported.get(which)) {
+      this.#reported.set(which, true);
       this.#log.error('an encrypted object cannot be read', { object: nameOfKey(key), why }, UNREADABLE);
     }
     return why;

@@ -2,6 +2,7 @@
  * Decides whether a token is valid. First it checks the signature and the times, and remembers the result. Then it looks up the
  * bound objects in the local state each time, so that the deletion of one ends the token at once.
  */
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { type RegistryCore, viewOf } from '../core.ts';
 import { lookUp } from './bound-objects.ts';
@@ -12,7 +13,8 @@ import { isSpent } from './spent-tokens.ts';
 import { acceptedKeys, API_AUDIENCES, ISSUER, type Judgement, type TokenJudge, type TokenKeys } from './tokens.ts';
 
 /** Verified tokens that are remembered. */
-export const VERIFIED_TOKENS_MAX = 4096;
+export const VERIFIED_TOKENS_MAX = 8192;
+const TOKEN_IDLE_MS = 10 * 60_000;
 /** Tolerance for clocks of other nodes, and time for an object that is being deleted to finish its work. */
 const LEEWAY_MS = 60_000;
 
@@ -23,8 +25,12 @@ const refused = (why: string): Judgement => ({ ok: false, why: `[${INVALID}, ${w
 type Verified = { person: Person } | { claims: Claims };
 
 export function createTokenJudge(core: RegistryCore, keys: TokenKeys): TokenJudge {
-  /** Verified tokens by their full text, the oldest first. */
-  const verified = new Map<string, { owner: Verified; keyId: string | undefined }>();
+  /** Verified tokens by their full text. */
+  const verified = new BoundedCache<string, { owner: Verified; keyId: string | undefined }>({
+    bytesMax: 32 * MIB,
+    entriesMax: VERIFIED_TOKENS_MAX,
+    idle: { clock: core.clock, ms: TOKEN_IDLE_MS },
+  });
   /** A key that is not accepted any more takes its tokens along, also verified ones. */
   const isAccepted = (keyId: string | undefined): boolean =>
     keyId === undefined || acceptedKeys(keys).some((one) => one.keyId === keyId);
@@ -49,12 +55,6 @@ export function createTokenJudge(core: RegistryCore, keys: TokenKeys): TokenJudg
     const found = await verify(jwt);
     if (found === undefined) return undefined;
     verified.set(token, { owner: found, keyId: jwt.keyId });
-    if (verified.size > VERIFIED_TOKENS_MAX) {
-      for (const oldest of verified.keys()) {
-        verified.delete(oldest);
-        break;
-      }
-    }
     return found;
   }
 

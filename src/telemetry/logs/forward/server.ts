@@ -5,6 +5,7 @@
 import { randomBytes } from 'node:crypto';
 import { createServer, type Socket } from 'node:net';
 import { gunzipSync, zstdDecompressSync } from 'node:zlib';
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
@@ -21,8 +22,8 @@ const SENDER_REFUSED: ExpiringProblemKind = {
 const CONNECTIONS_MAX = 1000;
 const MESSAGE_BYTES_MAX = 64 * 1024 * 1024;
 const IDLE_MS_MAX = 10 * 60_000;
-/** The number of chunk ids that are remembered: senders repeat the chunks for which they got no answer. */
-const CHUNKS_MAX = 10_000;
+/** Enough for 10,000 chunk ids: senders repeat the chunks for which they got no answer. */
+const CHUNK_IDS_BYTES_MAX = 8 * MIB;
 
 export interface ForwardServer {
   port: number;
@@ -45,7 +46,7 @@ export interface ForwardOptions {
 /** Listens at the port. Faults: those of listening. */
 export function createForwardServer(options: ForwardOptions): Promise<ForwardServer> {
   const { port, host, log } = options;
-  const chunks = new Set<string>();
+  const chunks = new BoundedCache<string, true>({ bytesMax: CHUNK_IDS_BYTES_MAX });
   const sockets = new Set<Socket>();
   const server = createServer((socket) => {
     sockets.add(socket);
@@ -73,7 +74,12 @@ export function createForwardServer(options: ForwardOptions): Promise<ForwardSer
   });
 }
 
-async function serve(socket: Socket, address: string, options: ForwardOptions, chunks: Set<string>): Promise<void> {
+async function serve(
+  socket: Socket,
+  address: string,
+  options: ForwardOptions,
+  chunks: BoundedCache<string, true>,
+): Promise<void> {
   const { sharedKey: key, nodeName, isKnown, take } = options;
   if (key === undefined && !(await isKnown(address)))
     throw new Error('its address is that of no Pod; other senders need a shared key (receive.forward.sharedKey)');
@@ -92,11 +98,9 @@ async function serve(socket: Socket, address: string, options: ForwardOptions, c
       continue;
     }
     const { events, chunk } = eventsOf(value);
-    if (chunk === undefined || !chunks.has(chunk)) await take(events, address);
+    if (chunk === undefined || !chunks.get(chunk)) await take(events, address);
     if (chunk === undefined) continue;
-    chunks.add(chunk);
-    const [oldest] = chunks;
-    if (chunks.size > CHUNKS_MAX && oldest !== undefined) chunks.delete(oldest);
+    chunks.set(chunk, true);
     socket.write(pack({ ack: chunk }));
   }
 }
