@@ -1,6 +1,7 @@
 /**
  * Counters, gauges and histograms with labels, shown in Prometheus' text format 0.0.4.
- * Cardinality is bounded: past `seriesMax` series of one metric, further label values fall together into one series.
+ * Cardinality is bounded: past `seriesMax` series of one metric, further label values fall together into one series. So a metric
+ * whose labels name objects must remove their series when they go (`Metric.remove`).
  */
 
 /** Series of one metric; kube-apiserver's largest histogram has a few thousand. */
@@ -19,6 +20,8 @@ export interface Metric {
   value(labels: Labels): number;
   /** The same metric for these labels alone, which are looked up once. For callers that write a series again and again. */
   of(labels: Labels): MetricSeries;
+  /** Removes the series of objects that have gone. What `of` returned for them no longer counts anywhere. */
+  remove(isGone: (labels: Labels) => boolean): void;
 }
 
 export interface MetricSeries {
@@ -39,8 +42,8 @@ export interface Metrics {
   collect(): void;
   text(): string;
   /**
-   * The same without text, for who asks often: each series keeps its place, and new ones come at the end. `from`: the places whose
-   * names the asker knows.
+   * The same without text, for callers that ask often: each series keeps its place, and new ones come at the end. `from` is the first
+   * place whose name the caller does not know. When a series is removed, all others get new places, above those used before.
    */
   figures(from: number): Figures;
   /**
@@ -61,6 +64,8 @@ export interface Counted extends Pick<Family, 'name' | 'help' | 'type' | 'labelN
 }
 
 export interface Figures {
+  /** The place of the first value. When it changes, the caller forgets the names that it knows. */
+  first: number;
   /** As in the text, up to the value. Of the places from `from` on. */
   names: string[];
   /** Of the families that have new names. */
@@ -85,6 +90,11 @@ interface Family {
   labelNames: readonly string[];
   bounds: readonly number[];
   series: Map<string, Series>;
+  places: Places;
+}
+
+interface Places {
+  first: number;
   /** All series of all families, in the order of their making. */
   order: { family: Family; series: Series }[];
 }
@@ -93,13 +103,13 @@ export function createMetrics(options: { seriesMax?: number } = {}): Metrics {
   const seriesMax = options.seriesMax ?? SERIES_MAX_DEFAULT;
   const families = new Map<string, Family>();
   const collectors: (() => void)[] = [];
-  const order: Family['order'] = [];
+  const places: Places = { first: 0, order: [] };
   /** The values that `counted` has already reported. */
-  const reported = new Map<Series, Pick<Series, 'value' | 'count' | 'buckets'>>();
+  const reported = new WeakMap<Series, Pick<Series, 'value' | 'count' | 'buckets'>>();
 
-  const register = (family: Omit<Family, 'series' | 'order'>): Metric => {
+  const register = (family: Omit<Family, 'series' | 'places'>): Metric => {
     const known = families.get(family.name);
-    const made: Family = known ?? { ...family, series: new Map(), order };
+    const made: Family = known ?? { ...family, series: new Map(), places };
     families.set(family.name, made);
     return metricOf(made, seriesMax);
   };
@@ -121,9 +131,9 @@ export function createMetrics(options: { seriesMax?: number } = {}): Metrics {
     },
     figures(from) {
       collectAll();
-      return figuresOf(order, from);
+      return figuresOf(places, from);
     },
-    counted: () => order.flatMap((one) => changeOf(one, reported) ?? []),
+    counted: () => places.order.flatMap((one) => changeOf(one, reported) ?? []),
     add(counted) {
       for (const { labels, value, count, buckets, ...family } of counted) {
         register(family);
@@ -152,13 +162,13 @@ function seriesOf(family: Family, labels: Labels, seriesMax: number): Series {
   const named = Object.fromEntries(family.labelNames.map((name) => [name, full ? OTHER : (labels[name] ?? '')]));
   const made: Series = { named, labels: labelText(Object.entries(named)), value: 0, buckets, count: 0 };
   family.series.set(shown, made);
-  family.order.push({ family, series: made });
+  family.places.order.push({ family, series: made });
   return made;
 }
 
 function changeOf(
-  { family, series }: Family['order'][number],
-  reported: Map<Series, Pick<Series, 'value' | 'count' | 'buckets'>>,
+  { family, series }: Places['order'][number],
+  reported: WeakMap<Series, Pick<Series, 'value' | 'count' | 'buckets'>>,
 ): Counted | undefined {
   const { value, count, buckets } = series;
   const before = reported.get(series) ?? { value: 0, count: 0, buckets: undefined };
@@ -184,6 +194,7 @@ function metricOf(family: Family, seriesMax: number): Metric {
     },
     observe: (labels, value) => observe(family, find(labels), value),
     value: (labels) => find(labels).value,
+    remove: (isGone) => removeSeries(family, isGone),
     of(labels) {
       const series = find(labels);
       return {
@@ -194,6 +205,18 @@ function metricOf(family: Family, seriesMax: number): Metric {
       };
     },
   };
+}
+
+function removeSeries({ series, places }: Family, isGone: (labels: Labels) => boolean): void {
+  const gone = new Set<Series>();
+  for (const [key, one] of series) {
+    if (!isGone(one.named)) continue;
+    series.delete(key);
+    gone.add(one);
+  }
+  if (gone.size === 0) return;
+  places.first += places.order.reduce((sum, one) => sum + placesOf(one.series), 0);
+  places.order = places.order.filter((one) => !gone.has(one.series));
 }
 
 function observe({ bounds }: Family, series: Series, value: number): void {
@@ -226,14 +249,16 @@ function textOf(family: Family): string {
 /** A histogram has a place for each bucket, then +Inf, sum and count. */
 const MORE_THAN_BUCKETS = 3;
 
-function figuresOf(order: Family['order'], from: number): Figures {
-  const sizes = order.map(({ series }) => (series.buckets ? series.buckets.length + MORE_THAN_BUCKETS : 1));
+const placesOf = ({ buckets }: Series): number => (buckets ? buckets.length + MORE_THAN_BUCKETS : 1);
+
+function figuresOf({ first, order }: Places, from: number): Figures {
+  const sizes = order.map(({ series }) => placesOf(series));
   const values = new Float64Array(sizes.reduce((sum, size) => sum + size, 0));
   const names: string[] = [];
   const named = new Set<Family>();
   let at = 0;
   for (const [i, { family, series }] of order.entries()) {
-    const isNew = at >= from;
+    const isNew = first + at >= from;
     if (isNew) {
       named.add(family);
       names.push(...namesOf(family, series));
@@ -242,7 +267,7 @@ function figuresOf(order: Family['order'], from: number): Figures {
     else fill(values, at, series, series.buckets);
     at += sizes[i] ?? 1;
   }
-  return { names, values, families: [...named].map(({ name, help, type }) => ({ name, help, type })) };
+  return { first, names, values, families: [...named].map(({ name, help, type }) => ({ name, help, type })) };
 }
 
 function fill(values: Float64Array, at: number, { count, value }: Series, buckets: readonly number[]): void {

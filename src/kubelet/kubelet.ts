@@ -195,6 +195,7 @@ class NodeKubelet implements Kubelet {
     });
     this.#workers.onGone((worker) => {
       this.#starts.forget(worker.uid);
+      this.#kubeletMetrics.keepPods(this.#workers.pods());
       this.#sync.gone(worker);
     });
     this.figures = serveKubelet({ kubelet: this.#parts, peers, workers: this.#workers, port: () => this.#port });

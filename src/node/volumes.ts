@@ -210,20 +210,18 @@ export function serverVolumesOf(ground: Ground): ServerVolumes {
     const labels = ['volume', 'namespace', 'persistentvolumeclaim'];
     const help = 'Copies of a replicated volume that are missing, behind, or on a node that is away';
     const gauge = ground.metrics.gauge('kontiki_volume_copies_missing', help, labels);
-    /** Volumes that once lacked a copy, and so have a series. */
-    const reported = new Map<string, Record<string, string>>();
     ground.metrics.onCollect(() => {
-      for (const series of reported.values()) gauge.set(series, 0);
+      const lacking = new Set<string>();
       const claimed = claimsOf(volumes.list());
       for (const record of records.local().records) {
         const { copies: known, wanted } = copiesNow(record);
         const [namespace = '', persistentvolumeclaim = ''] = claimed.get(record.id)?.split('/') ?? [];
         const missing = wanted - known.filter(({ state, isThere }) => state === 'whole' && isThere).length;
         if (missing <= 0) continue;
-        const series = { volume: record.id, namespace, persistentvolumeclaim };
-        reported.set(record.id, series);
-        gauge.set(series, missing);
+        lacking.add(`${record.id}/${namespace}/${persistentvolumeclaim}`);
+        gauge.set({ volume: record.id, namespace, persistentvolumeclaim }, missing);
       }
+      gauge.remove((series) => !lacking.has(labels.map((label) => series[label]).join('/')));
     });
   }
   exportMetrics();

@@ -57,3 +57,17 @@ test('what another process has counted is added once; its gauges may fall', (t) 
     'seconds_count{verb="get"} 4',
   ]);
 });
+
+test('removed series free their place, and a reader of figures gets all names again', (t) => {
+  const metrics = createMetrics({ seriesMax: 2 });
+  const probes = metrics.counter('probes_total', 'Probes', ['pod']);
+  for (const pod of ['gone', 'stays']) probes.add({ pod });
+  const before = metrics.figures(0);
+  probes.remove(({ pod }) => pod === 'gone');
+  probes.add({ pod: 'new' }, 5);
+  const after = metrics.figures(before.first + before.values.length);
+  t.not(after.first, before.first);
+  t.deepEqual(after.names, ['probes_total{pod="stays"}', 'probes_total{pod="new"}']);
+  t.deepEqual([...after.values], [1, 5]);
+  t.deepEqual(metrics.figures(after.first + after.values.length).names, []);
+});

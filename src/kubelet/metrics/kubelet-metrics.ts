@@ -3,6 +3,7 @@
  * are read only on request are in node-text.ts.
  * Source: Kubernetes 1.36 pkg/kubelet/metrics, pkg/volume/util/metrics.go.
  */
+import type { Pod } from '#src/api/objects/pod.ts';
 import { createMetrics, type Metrics } from '#src/base/metrics.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 
@@ -35,6 +36,8 @@ export interface KubeletMetrics {
   podStarted(seconds: { sinceSeen: number; sinceCreated: number }): void;
   evicted(signal: string): void;
   probed(probe: ProbeResult, seconds: number): void;
+  /** Removes the series of Pods that have left the node. */
+  keepPods(pods: readonly Pod[]): void;
 }
 
 export function createKubeletMetrics(clock: Clock): KubeletMetrics {
@@ -152,6 +155,12 @@ export function createKubeletMetrics(clock: Clock): KubeletMetrics {
     probed(probe, seconds) {
       results.add({ ...probe });
       answers.observe({ ...probe }, seconds);
+    },
+    keepPods(pods) {
+      const uids = new Set(pods.map(({ metadata }) => metadata.uid));
+      const names = new Set(pods.map(({ metadata }) => `${metadata.namespace}/${metadata.name}`));
+      results.remove(({ pod_uid: uid }) => !uids.has(uid));
+      answers.remove(({ namespace, pod }) => !names.has(`${namespace}/${pod}`));
     },
   };
 }

@@ -30,8 +30,7 @@ export function exportApiServiceMetrics(
       now.set(name, since);
       if (since !== '' && since !== known.get(name)) failures.add({ name, reason: condition?.reason ?? '' });
     }
-    // A removed APIService no longer counts as failed.
-    for (const name of known.keys()) if (!now.has(name)) unavailable.set({ name }, 0);
+    for (const metric of [unavailable, failures]) metric.remove(({ name = '' }) => !now.has(name));
     for (const [name, since] of now) unavailable.set({ name }, since === '' ? 0 : 1);
     known.clear();
     for (const [name, since] of now) known.set(name, since);

@@ -14,7 +14,7 @@ import { emitCadvisor } from '#src/kubelet/stats/text.ts';
 import { labelsOf, type Metadata, readPage, withNumbers } from '../scrape/exposition.ts';
 import { PageSeries } from '../scrape/page-series.ts';
 import { SCRAPE_LIMITS } from '../scrape/target.ts';
-import type { Labels, Sample, SeriesStore } from '../series/series.ts';
+import { type Labels, type Sample, type SeriesStore, STALE } from '../series/series.ts';
 import { aboutMachine } from './about-machine.ts';
 import { readLinks, readMachine, readSpaces, unameLabels } from './machine-files.ts';
 import { emitMachine, emitSpaces } from './machine.ts';
@@ -252,20 +252,33 @@ type Common = (name: string) => Labels | undefined;
 /** The program's own metrics, whose names are sent once, and whose values come in slot order (base/metrics.ts). */
 class Placed {
   readonly #common: Common;
-  readonly #samples: (Sample | undefined)[] = [];
+  #first = 0;
+  #names: string[] = [];
+  #samples: (Sample | undefined)[] = [];
 
   constructor(common: Common) {
     this.#common = common;
   }
 
-  /** The number of places whose names are known. */
+  /** The first place whose name is not known. */
   get places(): number {
-    return this.#samples.length;
+    return this.#first + this.#samples.length;
   }
 
-  take({ names, values }: Figures): Sample[] {
-    for (const name of names) this.#samples.push(this.#made(name));
-    const samples: Sample[] = [];
+  take({ first, names, values }: Figures): Sample[] {
+    // After a removal all names come again. Those that do not are the series that have ended.
+    const before = new Map(first === this.#first ? [] : this.#names.map((name, at) => [name, this.#samples[at]]));
+    if (first !== this.#first) {
+      this.#first = first;
+      this.#names = [];
+      this.#samples = [];
+    }
+    for (const name of names) {
+      this.#names.push(name);
+      this.#samples.push(before.get(name) ?? this.#made(name));
+      before.delete(name);
+    }
+    const samples = [...before.values()].flatMap((ended) => (ended ? { labels: ended.labels, value: STALE } : []));
     for (const [at, sample] of this.#samples.entries()) {
       if (sample === undefined) continue;
       sample.value = values[at] ?? 0;

@@ -157,3 +157,13 @@ test('what others write into the status of a Node stays: extended resources and 
     ['KernelDeadlock'],
   );
 });
+
+test('the series of probes go with their Pod', (t) => {
+  const metrics = createKubeletMetrics(createWorld().clock());
+  const probe = { probe_type: 'Readiness', container: 'c', namespace: 'shop', result: 'successful' } as const;
+  metrics.probed({ ...probe, pod: 'web-1', pod_uid: 'u1' }, 0.1);
+  const before = metrics.probes.text();
+  metrics.probed({ ...probe, pod: 'web-2', pod_uid: 'u2' }, 0.1);
+  metrics.keepPods([pod]);
+  t.is(metrics.probes.text(), before);
+});

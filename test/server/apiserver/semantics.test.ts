@@ -310,7 +310,7 @@ test('metrics: what alerts for the API server compute with', async (t) => {
     has(during, failures);
   }
   await f.ask({ method: 'DELETE', url: `${services}/v1.example.com` });
-  has(await metrics(), 'aggregator_unavailable_apiservice{name="v1.example.com"} 0');
+  t.false(String(await metrics()).includes('name="v1.example.com"'), 'the series go with the APIService');
 });
 
 test('a generated name that is taken each time is AlreadyExists with Retry-After', async (t) => {

@@ -45,7 +45,7 @@ export function createIngressProxy(send: (message: FromProxy) => void, ended: ()
       relay?.check();
       if (ticks % METRICS_EVERY_TICKS !== 0 || !(serving.notes.hasNews() || crew?.hasNews() === true)) return;
       const own = serving.notes.text(serving.clients.size);
-      send({ type: 'metrics', text: crew?.summedWith(own) ?? own });
+      send({ type: 'metrics', text: crew?.summedWith(own, (line) => serving.notes.isCurrent(line)) ?? own });
     },
   });
   const { doors } = serving;

@@ -2,6 +2,7 @@
  * Counts requests under the metric names of ingress-nginx, since existing dashboards use those. The numbers of each combination of labels
  * are in one object, so that a request needs no search by text.
  */
+import type { Held } from '#src/network/ingress/parts.ts';
 import type { Route } from '#src/network/ingress/route.ts';
 
 /** The upper bounds of the histogram's buckets. */
@@ -31,8 +32,16 @@ export interface Counted {
   durationMs: number;
 }
 
+type Routes = Pick<Held, 'routes' | 'pools'>;
+
 export interface Tallies {
   count(counted: Counted): void;
+  /** The routes or pools have changed. */
+  use(table: Routes): void;
+  /** Removes the counters of Ingresses that have gone, and of Services that their routes no longer use. False: there were none. */
+  prune(): boolean;
+  /** Whether a line of `text` is not about something that `prune` would have removed. */
+  isCurrent(line: string): boolean;
   /** Returns the metrics in Prometheus' text format. */
   text(connections: number): string;
 }
@@ -40,8 +49,11 @@ export interface Tallies {
 export function createTallies(): Tallies {
   const byLabels = new Map<string, Tally>();
   /** The map is weak, so that the routes of old tables can be collected. */
-  const byRoute = new WeakMap<Route, Map<string, Tally>>();
+  let byRoute = new WeakMap<Route, Map<string, Tally>>();
   const nowhere = new Map<string, Tally>();
+  /** The labels that the routes can have; undefined between a change and the next pruning. */
+  let current: ReadonlySet<string> | undefined;
+  let routes: Routes | undefined;
 
   function tallyOf(route: Route | undefined, pool: string): Tally {
     let byPool = route === undefined ? nowhere : byRoute.get(route);
@@ -49,12 +61,13 @@ export function createTallies(): Tallies {
     const known = byPool?.get(pool);
     if (known !== undefined) return known;
     const { namespace = '', name = '' } = route?.from ?? {};
-    const wanted = labelsOf(namespace, name, pool.split(':', 1)[0] ?? '');
-    const labels = byLabels.has(wanted) || byLabels.size < PLACES_MAX ? wanted : labelsOf('other', 'other', 'other');
+    const wanted = labelsOf(namespace, name, serviceOf(pool));
+    const labels = byLabels.has(wanted) || byLabels.size < PLACES_MAX ? wanted : OTHER;
     let tally = byLabels.get(labels);
     if (tally === undefined) {
       tally = { labels, requests: new Map(), buckets: SECONDS.map(() => 0), seconds: 0, count: 0, bytes: 0 };
-      byLabels.set(labels, tally);
+      // A request that outlasts its Ingress must not bring its counters back.
+      if (current?.has(labels) !== false) byLabels.set(labels, tally);
     }
     byPool?.set(pool, tally);
     return tally;
@@ -73,6 +86,22 @@ export function createTallies(): Tallies {
       tally.count += 1;
       tally.bytes += bytesOut;
     },
+    use(table) {
+      routes = table;
+      current = undefined;
+    },
+    prune() {
+      if (routes === undefined || current !== undefined) return false;
+      current = labelsIn(routes);
+      const before = byLabels.size;
+      for (const labels of byLabels.keys()) if (!current.has(labels)) byLabels.delete(labels);
+      byRoute = new WeakMap();
+      return byLabels.size < before;
+    },
+    isCurrent(line) {
+      const labels = /namespace=".*service="[^"]*"/.exec(line)?.[0];
+      return labels === undefined || current?.has(labels) !== false;
+    },
     text: (connections) => textOf([...byLabels.values()], connections),
   };
 }
@@ -80,6 +109,19 @@ export function createTallies(): Tallies {
 /** Kubernetes names contain no character that needs an escape. */
 const labelsOf = (namespace: string, ingress: string, service: string): string =>
   `namespace="${namespace}",ingress="${ingress}",service="${service}"`;
+
+const OTHER = labelsOf('other', 'other', 'other');
+const serviceOf = (pool: string): string => pool.split(':', 1)[0] ?? '';
+
+function labelsIn({ routes, pools }: Routes): Set<string> {
+  const all = new Set([OTHER, labelsOf('', '', '')]);
+  for (const { from, backends, handling } of routes.values()) {
+    // A request that the proxy answers itself has no pool.
+    for (const key of ['', handling.errorPages?.pool ?? '', ...backends.map(({ pool }) => pool)])
+      all.add(labelsOf(from.namespace, from.name, serviceOf(pools.get(key)?.name ?? '')));
+  }
+  return all;
+}
 
 function textOf(tallies: readonly Tally[], connections: number): string {
   const name = (what: string): string => `nginx_ingress_controller_${what}`;

@@ -2,7 +2,7 @@
 import { lineOf, type LogFile, openLogFile, passedLineOf } from './access-log.ts';
 import type { Note } from './handler.ts';
 import type { Passed } from './passthrough.ts';
-import { createTallies } from './request-metrics.ts';
+import { createTallies, type Tallies } from './request-metrics.ts';
 
 /**
  * Lines wait here as bytes. As strings they would outlive the young generation of V8's heap, and collecting them would cost more than
@@ -11,7 +11,7 @@ import { createTallies } from './request-metrics.ts';
 const WAITING_BYTES = 65_536;
 const FILE_BYTES_MAX = 64 * 1024 * 1024;
 
-export interface Notes {
+export interface Notes extends Pick<Tallies, 'use' | 'isCurrent'> {
   note(note: Note): void;
   /** A connection that was forwarded unopened is logged, but is no request that counts. */
   notePassed(passed: Passed): void;
@@ -20,7 +20,7 @@ export interface Notes {
   /** `mayMove` is false if another process moves the file when it is full. */
   openLog(file: string, mayMove: boolean): void;
   text(connections: number): string;
-  /** Whether there were requests since the last call of `text`. */
+  /** Whether the counters have changed since the last call of `text`. */
   hasNews: () => boolean;
 }
 
@@ -43,6 +43,8 @@ export function createNotes(): Notes {
   }
 
   return {
+    use: (table) => tallies.use(table),
+    isCurrent: (line) => tallies.isCurrent(line),
     note(note) {
       isNew = true;
       const { route, pool, status, bytesOut, durationMs } = note;
@@ -55,6 +57,7 @@ export function createNotes(): Notes {
     flush() {
       flush();
       log?.check();
+      if (tallies.prune()) isNew = true;
     },
     openLog(file, mayMove) {
       log = openLogFile(file, mayMove ? FILE_BYTES_MAX : undefined);

@@ -114,6 +114,7 @@ export function createServing<D extends Doors>(options: {
     }
     if (hasNames) names.check(held.pools.values(), performance.now());
     exchange(held.listeners, change.listeners);
+    notes.use(held);
     const listeners = inOrder(held.listeners);
     handler.use(listeners, held);
     certificates.serve(listeners);

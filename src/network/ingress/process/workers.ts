@@ -41,8 +41,8 @@ export interface Crew {
   open(door: OpenDoor): void;
   close(port: number): void;
   hasNews(): boolean;
-  /** Adds what the workers have counted to a text with metrics. */
-  summedWith(own: string): string;
+  /** Adds what the workers have counted to a text with metrics. Of workers that have ended, only current lines are kept. */
+  summedWith(own: string, isCurrent: (line: string) => boolean): string;
   /** The workers take no new clients, and end when their requests are answered. */
   end(): void;
 }
@@ -185,8 +185,9 @@ export function createCrew(options: {
       for (const helper of helpers) if (helper.doors.delete(port)) sendTo(helper, { type: 'close', port });
     },
     hasNews: () => isNew,
-    summedWith(own) {
+    summedWith(own, isCurrent) {
       isNew = false;
+      past = past.split('\n').filter(isCurrent).join('\n');
       return summed([own, past, ...[...helpers].map(({ metrics }) => metrics)]);
     },
     end() {

@@ -7,7 +7,7 @@
 import { ApiError } from '#src/api/api-error.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Identity } from '#src/client/client.ts';
-import type { Metrics, MetricSeries } from '#src/base/metrics.ts';
+import type { Metric, Metrics, MetricSeries } from '#src/base/metrics.ts';
 import type { RequestInfo } from '../request-info.ts';
 import { classify, type Flow, inOrder } from './classify.ts';
 import {
@@ -78,6 +78,7 @@ interface Level {
 }
 
 interface Meters {
+  remove: Metric['remove'];
   dispatched: ReturnType<Metrics['counter']>;
   rejected: ReturnType<Metrics['counter']>;
   waited: ReturnType<Metrics['histogram']>;
@@ -129,6 +130,12 @@ class Admission implements Fairness {
       }
     }
     this.#schemas = inOrder(configuration.flowSchemas.filter((schema) => this.#levels.has(schema.priorityLevel)));
+    const schemas = new Set(this.#schemas.map(({ name }) => name));
+    this.#meters.remove(
+      ({ priority_level: level = '', flow_schema: schema }) =>
+        !this.#levels.has(level) || (schema !== undefined && !schemas.has(schema)),
+    );
+    for (const level of this.#levels.values()) level.dispatched.clear();
     this.#serveAll();
   }
 
@@ -334,7 +341,7 @@ function metersOf(metrics: Metrics, levels: () => LevelView[]): Meters {
       nominal.set({ priority_level: level.name }, level.nominalSeats);
     }
   });
-  return {
+  const meters = {
     dispatched: metrics.counter(
       'apiserver_flowcontrol_dispatched_requests_total',
       'Requests that were given a seat',
@@ -357,6 +364,8 @@ function metersOf(metrics: Metrics, levels: () => LevelView[]): Meters {
       [1, 2, 4, 10],
     ),
   };
+  const all = [executing, waiting, nominal, ...Object.values(meters)];
+  return { ...meters, remove: (isGone) => all.forEach((metric) => metric.remove(isGone)) };
 }
 
 function tooMany(): ApiError {

@@ -4,7 +4,8 @@ import { lineOf, passedLineOf } from '#src/network/ingress/process/access-log.ts
 import { field } from '#src/network/ingress/process/downstream.ts';
 import type { Note } from '#src/network/ingress/process/handler.ts';
 import { createTallies } from '#src/network/ingress/process/request-metrics.ts';
-import { routeOf } from '#test/support/ingress-proxy.ts';
+import { poolOf, routeOf } from '#test/support/ingress-proxy.ts';
+import type { Route } from '#src/network/ingress/route.ts';
 
 const TRACE = '4bf92f3577b34da6a3ce929d0e0e4736';
 const noteOf = (fields: Record<string, string>, more: Partial<Note> = {}): Note => ({
@@ -78,4 +79,25 @@ test('counters have the names and labels of ingress-nginx', (t) => {
     'nginx_process_connections{state="active"} 3',
   ])
     t.true(lines.includes(`nginx_ingress_controller_${line}`), line);
+});
+
+test('after more than 1,000 Ingresses have come and gone, a new one has its own counters and the old ones have none', (t) => {
+  const tallies = createTallies();
+  const pools = new Map([['pods', poolOf([], { name: 'web:80' })]]);
+  const named = (name: string): Route => routeOf('/', 'pods', { from: { kind: 'Ingress', namespace: 'shop', name } });
+  const visit = (route: Route): void =>
+    tallies.count({ route, pool: 'web:80', method: 'GET', status: 200, bytesOut: 0, durationMs: 1 });
+  const stays = named('stays');
+  for (let index = 0; index <= 1100; index += 1) {
+    const preview = named(`preview-${index}`);
+    tallies.use({ routes: new Map(Object.entries({ stays, preview })), pools });
+    for (const route of [stays, preview]) visit(route);
+    tallies.prune();
+  }
+  // A request may end after its Ingress has gone.
+  visit(named('preview-7'));
+  t.deepEqual(tallies.text(0).match(/(?<=requests\{namespace="shop",).*/g), [
+    'ingress="stays",service="web",method="GET",status="200"} 1101',
+    'ingress="preview-1100",service="web",method="GET",status="200"} 1',
+  ]);
 });
