@@ -3,13 +3,15 @@
  * Behind it are the tables of routes (route.ts) and the Kubernetes API. No handler is reached in another way.
  */
 import { ApiError } from '#src/api/api-error.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
+import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import type { Metrics } from '#src/base/metrics.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { HttpRequest, HttpResponse, HttpUpgrade } from '#src/base/ports/http.ts';
 import type { Identity } from '#src/client/client.ts';
 import { NotPermitted } from '#src/server/registry/access-questions.ts';
+import { WebhookRefusal } from '#src/server/registry/admission/webhook-failures.ts';
 import { Waits } from '#src/server/registry/waits.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import { isRemote } from './aggregated.ts';
@@ -78,6 +80,8 @@ export interface Gate {
   settle(): Promise<void>;
 }
 
+const LOG_AGAIN_MS = 60_000;
+
 interface GateState {
   options: GateOptions;
   fairness: Fairness;
@@ -85,6 +89,8 @@ interface GateState {
   bodyReader: BodyReader;
   requests: RequestMetrics;
   audit: Audit | undefined;
+  /** When each failure was last logged. A dead server behind the API fails every request in the same way. */
+  loggedAtMs: BoundedCache<string, number>;
   longRunning: number;
   /** Requests under way that are no streams. */
   short: number;
@@ -108,6 +114,7 @@ export function createGate(options: GateOptions): Gate {
     bodyReader: new BodyReader(),
     requests: createRequestMetrics({ metrics, clock, countOf: (kind) => registry.countOf(kind) }),
     audit: options.audit === undefined ? undefined : createAudit({ ...options.audit, clock, metrics }),
+    loggedAtMs: new BoundedCache({ bytesMax: MIB, idle: { clock, ms: LOG_AGAIN_MS } }),
     longRunning: 0,
     short: 0,
   };
@@ -485,21 +492,24 @@ function identified(registry: Registry, handler: Handler, given: HttpRequest): K
 }
 
 /** Returns true if the error is a mistake in our code. */
-function refuse({ options }: GateState, exchange: Exchange, error: unknown): boolean {
+function refuse({ options, loggedAtMs }: GateState, exchange: Exchange, error: unknown): boolean {
   const refusal = apiErrorOf(error, options.outage);
-  if (refusal.status >= 500) {
+  const isMistake = !isFault(error);
+  const nowMs = options.clock.monotonicMs();
+  const isNews = (): boolean => nowMs - (loggedAtMs.get(refusal.message) ?? -Infinity) >= LOG_AGAIN_MS;
+  if (refusal.status >= 500 && !(error instanceof WebhookRefusal) && isNews()) {
+    loggedAtMs.set(refusal.message, nowMs);
     const { method, url } = exchange.request;
     options.log.warn('a request failed', { method, url, status: refusal.status, error: messageOf(error) });
-    if (refusal.reason === 'InternalError' && error instanceof Error)
-      options.log.error('this is a mistake of ours', { stack: error.stack });
+    if (isMistake && error instanceof Error) options.log.error('this is a mistake of ours', { stack: error.stack });
   }
   if (!exchange.answered) {
     exchange.sendError(refusal);
-    return refusal.reason === 'InternalError';
+    return isMistake;
   }
   // The head has been sent: only a cut connection tells the client that the answer is incomplete.
   if (!exchange.response.closed) exchange.response.abort(refusal.message);
-  return refusal.reason === 'InternalError';
+  return isMistake;
 }
 
 function tooMany(): ApiError {

@@ -16,6 +16,7 @@ import type { Alike } from './alike.ts';
 import type { RegistryConfig, SettingsChecks } from './config.ts';
 import type { Contention } from './contention.ts';
 import type { Programs } from './programs.ts';
+import type { WebhookFailures } from './admission/webhook-failures.ts';
 import type { QuickBindings } from './quick-binding.ts';
 import type { DecodedCache } from './raw.ts';
 import { badRequest, futureRevision } from './refusals.ts';
@@ -66,6 +67,7 @@ export interface RegistryCore extends RegistryPorts {
   kinds: ServedKinds;
   /** Compiled expressions of webhooks and policies. */
   programs: Programs;
+  webhookFailures: WebhookFailures;
   rbac: Rbac;
   /** Absent where no tokens are accepted. */
   judgeToken?: TokenJudge;
@@ -87,7 +89,9 @@ export type WebhookContext = Uses<'http' | 'random' | 'waits'> & { reader: Pick<
 
 /** What admission uses: its plugins, policies and webhooks. */
 export type AdmissionContext = WebhookContext &
-  Uses<'clock' | 'config' | 'decoded' | 'kinds' | 'log' | 'lookups' | 'programs' | 'rbac' | 'tokens'> &
+  Uses<
+    'clock' | 'config' | 'decoded' | 'kinds' | 'log' | 'lookups' | 'programs' | 'rbac' | 'tokens' | 'webhookFailures'
+  > &
   Uses<'cordonWarnings' | 'isFederated' | 'podCidrOf' | 'settingsChecks'>;
 
 /** What all stages of a write use together. None of them can propose. */

@@ -22,6 +22,7 @@ import { spend, spendAll } from './tokens/spent-tokens.ts';
 import { Turns } from '#src/base/turns.ts';
 import { WATCHES_A_TURN } from './watch.ts';
 import { Alike } from './alike.ts';
+import { WebhookFailures } from './admission/webhook-failures.ts';
 import { Programs } from './programs.ts';
 import { createQuotaKeeper, ROUND_QUOTAS_MAX, type QuotaKeeper } from './quota-keeper.ts';
 import { inProcessClient } from './in-process-client.ts';
@@ -118,6 +119,7 @@ export function createRegistry(from: RegistryPorts & { config: RegistryConfig })
     },
     kinds: servedKinds(from.reader),
     programs: new Programs(),
+    webhookFailures: new WebhookFailures(from.log.scope('registry')),
     turns: new Turns(from.clock, WATCHES_A_TURN),
   };
   const placeNow = () => ({ proposer: core.proposer, view: core.reader.local(), nowMs: core.clock.wallMs() });

@@ -25,13 +25,7 @@ import { converted, isExempt, matchedKind, shownAs } from './match.ts';
 import { bindingsOf, Budget, matchesConditions } from './expressions.ts';
 import { replaceBody, replaceContent } from './replace-object.ts';
 import { askWebhook, type ReviewResponse } from './webhook-call.ts';
-import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
-
-const IGNORED: ExpiringProblemKind = {
-  part: 'admission',
-  effect: 'Objects are stored without the check of that webhook.',
-  expiresMs: 120_000,
-};
+import { WebhookRefusal } from './webhook-failures.ts';
 
 /** Validating webhooks that one write calls at the same time. */
 const PARALLEL_CALLS_MAX = 16;
@@ -133,9 +127,8 @@ function patchedObject(
     const body = parseExactJson(Uint8Array.fromBase64(patch));
     return applyPatch(type, object, { type: 'json', body }).object;
   } catch (error) {
-    throw internal(
-      `admission webhook ${JSON.stringify(webhook.name)} sent a patch that cannot be applied: ${messageOf(error)}`,
-    );
+    const message = `admission webhook ${JSON.stringify(webhook.name)} sent a patch that cannot be applied: ${messageOf(error)}`;
+    throw new FinalRefusal(500, 'InternalError', `Internal error occurred: ${message}`);
   }
 }
 
@@ -186,6 +179,7 @@ async function ask(
     failed(attributes, webhook, messageOf(error));
     return undefined;
   }
+  attributes.core.webhookFailures.answered(webhook.name);
   for (const [key, value] of Object.entries(response.auditAnnotations ?? {})) {
     attributes.annotations[`${webhook.name}/${key}`] = String(value);
   }
@@ -242,11 +236,7 @@ function detailsOf({ causes, ...rest }: StatusDetails): StatusDetails {
 
 /** Handles a failed call as the failurePolicy says. @throws ApiError 500 unless failures are ignored. */
 function failed({ core }: Attributes, webhook: Webhook, why: string): void {
-  const message = `failed calling webhook ${JSON.stringify(webhook.name)}: ${why}`;
-  if (webhook.failurePolicy !== 'Ignore') throw internal(message);
-  core.log.warn('a webhook failed and is ignored, as its failurePolicy says', { error: message }, IGNORED);
-}
-
-function internal(message: string): ApiError {
-  return new FinalRefusal(500, 'InternalError', `Internal error occurred: ${message}`);
+  const isIgnored = webhook.failurePolicy === 'Ignore';
+  core.webhookFailures.failed(webhook.name, { why, isIgnored });
+  if (!isIgnored) throw new WebhookRefusal(`failed calling webhook ${JSON.stringify(webhook.name)}: ${why}`);
 }

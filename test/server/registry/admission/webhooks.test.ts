@@ -646,3 +646,19 @@ test('the causes of a refusal by a webhook reach the client', async (t) => {
   await register(h, VALIDATING, [{}]);
   t.like(await t.throwsAsync(h.f.admin.create(CONFIGMAPS, configMap('c'))), { details: { causes: [cause] } });
 });
+
+for (const failurePolicy of ['Fail', 'Ignore'])
+  test(`a failing webhook with the policy ${failurePolicy} is logged once, and again after it has answered`, async (t) => {
+    let isDead = true;
+    const h = await hooks(t, () => (isDead ? 'sorry' : { allowed: true }));
+    await register(h, VALIDATING, [{ failurePolicy, timeoutSeconds: 30 }]);
+    const logged = (): number => h.f.log.lines.filter(({ message }) => message.startsWith('a webhook failed')).length;
+    const write = (name: string) => Promise.allSettled([h.f.admin.create(CONFIGMAPS, configMap(name))]);
+    for (const name of ['a', 'b', 'c']) await write(name);
+    t.is(logged(), 1);
+    isDead = false;
+    await write('d');
+    isDead = true;
+    await write('e');
+    t.is(logged(), 2);
+  });
