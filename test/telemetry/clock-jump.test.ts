@@ -49,22 +49,22 @@ for (const aheadMinutes of [1, 45, 100])
     t.deepEqual([...series[0]!.times], [...before, ...after]);
   });
 
-test('logs keep their files while the clock is ahead, and go on to new ones after it has returned', (t) => {
+test('logs keep their files while the clock is ahead, and go on to new ones after it has returned', async (t) => {
   const { directory, move, jump, now } = machine(t);
   const history = openHistory({ directory, limits: LIMITS, now, log: memoryLog() });
-  const filesAfterTidying = (): string[] => {
-    history.tidy();
+  const filesAfterTidying = async (): Promise<string[]> => {
+    await history.tidy();
     return readdirSync(directory).filter((name) => name.endsWith('.db'));
   };
   move(4 * HOUR_MS);
-  const [first] = filesAfterTidying();
+  const [first] = await filesAfterTidying();
   jump(AHEAD_MS);
-  const ahead = filesAfterTidying();
+  const ahead = await filesAfterTidying();
   t.is(ahead[0], first);
   jump(-AHEAD_MS);
-  t.is(filesAfterTidying().length, ahead.length + 1);
+  t.is((await filesAfterTidying()).length, ahead.length + 1);
   move(2 * DAY_MS);
-  t.false(filesAfterTidying().includes(first!));
+  t.false((await filesAfterTidying()).includes(first!));
   history.close();
 });
 

@@ -1,5 +1,6 @@
-import test from 'ava';
-import { mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import test, { type ExecutionContext } from 'ava';
+import { createHash } from 'node:crypto';
+import { mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
@@ -179,7 +180,7 @@ test('the oldest file goes when there is no room or its time is over; every line
       `hour ${hour}`,
     );
     world.nowMs += HOUR_MS;
-    history.tidy();
+    await history.tidy();
   }
   t.true(readdirSync(world.directory).filter((name) => name.endsWith('.db')).length > 3);
   const kept = linesFrom(history, source, 0, 1);
@@ -195,7 +196,7 @@ test('the oldest file goes when there is no room or its time is over; every line
   history.close();
 });
 
-test('lines are read on in order over files in which their container was silent', (t) => {
+test('lines are read on in order over files in which their container was silent', async (t) => {
   const world = createWorld({ bytesMax: 1 << 30, ageMsMax: 80 * HOUR_MS });
   const history = world.open();
   const [source, other] = [sourceIn(history, 'a'), sourceIn(history, 'b')];
@@ -206,7 +207,7 @@ test('lines are read on in order over files in which their container was silent'
       '',
     );
     world.nowMs += 11 * HOUR_MS;
-    history.tidy();
+    await history.tidy();
   }
   t.is(readdirSync(world.directory).filter((name) => name.endsWith('.db')).length, 5);
   t.deepEqual(
@@ -233,7 +234,7 @@ test('a damaged file costs its lines, not those before, and reading goes on from
     'old',
   );
   world.nowMs += 2 * HOUR_MS;
-  history.tidy();
+  await history.tidy();
   history.append(
     source,
     lines(600, (at) => `new ${at}`, 600),
@@ -270,4 +271,81 @@ test('a file of the first format opens whole', async (t) => {
   t.deepEqual(await textsOf(history, { search: 'LINE 50' }), ['line 50 ü', 'line 500 ü']);
   t.is(history.current().sql("SELECT next FROM sent WHERE destination = 'x' AND source <> 0").get()?.['next'], 7);
   history.close();
+});
+
+const SMALL = { bytesMax: 2 * 1024 * 1024, ageMsMax: 24 * HOUR_MS };
+
+/** A small history, and a way to log lines that do not compress. */
+function smallHistory(t: ExecutionContext) {
+  const directory = mkdtempSync(join(tmpdir(), 'kontiki-logs-'));
+  const log = memoryLog();
+  const open = (): History => openHistory({ directory, limits: SMALL, now: () => steadyAt(Date.UTC(2030, 0, 1)), log });
+  const history = open();
+  t.teardown(() => rmSync(directory, { recursive: true }));
+  const write = (namespace: string, pod: string, count: number): Source => {
+    const run = { namespace, pod, podUid: `${namespace}-${pod}`, container: 'main', attempt: 0 };
+    const source = history.sourceOf(run, { uid: run.podUid, namespace, name: pod, labels: {} });
+    const textOf = (at: number): string =>
+      `${pod}-${at}-end ${createHash('sha512').update(`${pod}${at}`).digest('hex')}`;
+    history.append(source, lines(count, textOf, source.next), '');
+    return source;
+  };
+  const files = (): string[] => readdirSync(directory).filter((name) => name.endsWith('.db'));
+  const bytes = (): number => files().reduce((sum, name) => sum + statSync(join(directory, name)).size, 0);
+  return { directory, history, open, log, write, files, bytes };
+}
+
+test('a loud Pod loses its own oldest lines, other Pods keep all of theirs, and the problem names it', async (t) => {
+  const { history, log, write, files, bytes } = smallHistory(t);
+  const rounds = 24;
+  for (let round = 0; round < rounds; round += 1) {
+    write('quiet', 'shop', round === 0 ? 600 : 2);
+    write('loud', 'neighbour', 1);
+    write('loud', 'chatter', 2500);
+    await history.tidy();
+    t.true(bytes() <= SMALL.bytesMax, `${bytes()} bytes`);
+  }
+  const of = (pod: string) => textsOf(history, { isSought: (run) => run.pod === pod, linesMax: 1e6 });
+  t.is((await of('shop')).length, 600 + 2 * (rounds - 1));
+  t.is((await of('neighbour')).length, rounds);
+  t.is((await textsOf(history, { search: 'shop-17-end' })).length, 1, 'copied blocks are in the index');
+  t.is(linesFrom(history, write('quiet', 'shop', 0), 0, 1)[0]?.number, 0);
+  const chatter = await of('chatter');
+  t.notRegex(chatter[0] ?? '', /^chatter-0-/);
+  t.regex(chatter.at(-1) ?? '', /^chatter-59999-/);
+  t.true(files().length < rounds / 2, `the remaining lines are in ${files().length} files`);
+  t.regex(
+    log.problems.list()[0]?.cause ?? '',
+    /Pod chatter in namespace loud takes 2 of its 2 MB; 'kubectl logs -n loud chatter/,
+  );
+  t.deepEqual(log.lines, []);
+  history.close();
+});
+
+test('a namespace of many loud Pods loses its own lines only', async (t) => {
+  const { history, log, write } = smallHistory(t);
+  write('quiet', 'shop', 600);
+  for (let job = 0; job < 12; job += 1) {
+    write('batch', `job${job}`, 2500);
+    await history.tidy();
+  }
+  t.is((await textsOf(history, { isSought: (run) => run.pod === 'shop' })).length, 600);
+  t.deepEqual(await textsOf(history, { isSought: (run) => run.pod === 'job0' }), []);
+  t.regex(log.problems.list()[0]?.cause ?? '', /and namespace batch takes/);
+  history.close();
+});
+
+test('after a crash while two files were being joined, each line is there once', async (t) => {
+  const { directory, history, open, write } = smallHistory(t);
+  write('quiet', 'shop', 2500);
+  await history.tidy();
+  history.close();
+  // The state after the commit: both old files are still there.
+  const path = (name: string): string => join(directory, `lines-00000${name}`);
+  renameSync(path('2.db'), path('3.db'));
+  for (const name of ['2.db', '2.db.replaces-1', '2.db.new']) writeFileSync(path(name), readFileSync(path('1.db')));
+  const again = open();
+  t.is((await textsOf(again, { linesMax: 1e6 })).length, 2500);
+  again.close();
+  t.deepEqual(readdirSync(directory), ['lines-000002.db', 'lines-000003.db']);
 });

@@ -56,3 +56,22 @@ test('a file of the first format opens whole', (t) => {
   spans.tidy();
   t.is(spans.find({ traceId }).length, 4);
 });
+
+test('when the spans take too much space, the largest namespace loses its oldest', (t) => {
+  const directory = mkdtempSync(join(tmpdir(), 'kontiki-spans-'));
+  let nowMs = 1;
+  const spans = openSpans(join(directory, 'spans.db'), { bytesMax: 200_000, now: () => steadyAt(nowMs) });
+  t.teardown(() => {
+    spans.close();
+    rmSync(directory, { recursive: true });
+  });
+  const add = (namespace: string, traceId: string): void => {
+    nowMs += 1;
+    spans.add([{ traceId, spanId: 's', name: 'x'.repeat(500) } as Span], { namespace, pod: 'web' });
+  };
+  add('quiet', 'quiet');
+  for (let index = 0; index < 1000; index += 1) add('loud', `loud-${index}`);
+  spans.tidy();
+  const kept = ['quiet', 'loud-0', 'loud-500', 'loud-999'].filter((traceId) => spans.find({ traceId }).length > 0);
+  t.deepEqual(kept, ['quiet', 'loud-999']);
+});

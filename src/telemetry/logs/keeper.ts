@@ -100,8 +100,9 @@ export class Keeper {
     const { clock, directory, isReady } = this.#options;
     const { history, containers } = this.#opened();
     const now = clock.monotonicMs();
-    if (now - this.#tidiedMs >= TIDY_MS) {
-      history.tidy();
+    if (now - this.#tidiedMs >= TIDY_MS || history.isFileFull()) {
+      await history.tidy();
+      if (this.#open === undefined) return false;
       this.#tidiedMs = now;
     }
     if (!hasRoom(directory)) {
@@ -144,6 +145,7 @@ export class Keeper {
     this.#loop.stop();
     this.#open?.containers.close();
     this.#open?.history.close();
+    this.#open = undefined;
   }
 }
 

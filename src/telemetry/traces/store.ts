@@ -1,13 +1,14 @@
 /** Keeps the spans of one day in a database of their own. */
 import { rmSync } from 'node:fs';
 import { DatabaseSync } from 'node:sqlite';
+import { fairShare } from '#src/telemetry/fair-share.ts';
 import type { FoundSpan, Span, TraceQuestion } from './span.ts';
 import { expiredBeforeMs, type ClockReading } from '#src/base/stored-time.ts';
 
 const KEPT_MS = 24 * 3_600_000;
 const FOUND_MAX = 10_000;
-/** The part of the spans that is deleted when there are too many; the oldest are deleted first. */
-const PART_REMOVED = 0.1;
+/** The part of its limit that a full database is reduced to. The largest namespaces lose their oldest spans. */
+const PART_KEPT = 0.9;
 /** The version of the table. Raise it with every change; a file of an earlier release has the spans of one day only, and is removed. */
 const FORMAT = 1;
 
@@ -51,14 +52,24 @@ export function openSpans(path: string, { bytesMax, now }: { bytesMax: number; n
     tidy() {
       database.prepare('DELETE FROM spans WHERE at_ms < ?').run(expiredBeforeMs(KEPT_MS, now()));
       const pages = numberOf('PRAGMA page_count') - numberOf('PRAGMA freelist_count');
-      if (pages * numberOf('PRAGMA page_size') < bytesMax) return;
-      const count = Math.ceil(numberOf('SELECT count(*) FROM spans') * PART_REMOVED);
-      database
-        .prepare('DELETE FROM spans WHERE at_ms <= (SELECT at_ms FROM spans ORDER BY at_ms LIMIT 1 OFFSET ?)')
-        .run(count);
+      const usedBytes = pages * numberOf('PRAGMA page_size');
+      if (usedBytes >= bytesMax) shrink(database, (bytesMax * PART_KEPT) / usedBytes);
     },
     close: () => database.close(),
   };
+}
+
+function shrink(database: DatabaseSync, partKept: number): void {
+  const users = database
+    .prepare('SELECT namespace, count(*) AS spans, sum(octet_length(span)) AS bytes FROM spans GROUP BY namespace')
+    .all() as { namespace: string; spans: number; bytes: number }[];
+  const sizes = users.map(({ bytes }) => bytes);
+  const share = fairShare(sizes, sizes.reduce((sum, bytes) => sum + bytes, 0) * partKept);
+  const removeOldest = database.prepare(
+    'DELETE FROM spans WHERE (trace, id) IN (SELECT trace, id FROM spans WHERE namespace = ? ORDER BY at_ms LIMIT ?)',
+  );
+  for (const { namespace, spans, bytes } of users)
+    if (bytes > share) removeOldest.run(namespace, Math.ceil(spans * (1 - share / bytes)));
 }
 
 function opened(path: string): DatabaseSync {

@@ -3,11 +3,19 @@
  * last. A damaged file gets another name.
  */
 import { readdirSync, renameSync, rmSync, statSync, utimesSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { messageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { openSegment, type Segment } from './segment.ts';
 import { copySources } from './sources.ts';
+
+/** The usual number of files if lines come evenly. A file expires whole, which drops this fraction of the history. */
+export const FILES = 8;
+
+export interface Limits {
+  bytesMax: number;
+  ageMsMax: number;
+}
 
 /** Makes the next file, with the rows of the runs that continue. Faults: errors of SQLite. */
 export function nextSegment(before: Segment, directory: string, kept: ReadonlySet<number>): Segment {
@@ -43,7 +51,7 @@ const DAMAGED = /^lines-(\d{6,})\.db\.damaged$/;
 /** The endings of the files that SQLite keeps beside one that is being written. */
 const BESIDE = ['-wal', '-shm', '-journal'];
 
-interface StoredFile {
+export interface StoredFile {
   path: string;
   number: number;
   bytes: number;
@@ -52,10 +60,7 @@ interface StoredFile {
   isDamaged: boolean;
 }
 
-/**
- * The files of the history in their folder: `lines-000001.db` and so on, the newest last. A damaged file gets another name.
- * Lists the files, the oldest first.
- */
+/** Lists the files, the oldest first. */
 export function filesIn(directory: string): StoredFile[] {
   return readdirSync(directory)
     .flatMap((name) => {
@@ -75,6 +80,28 @@ export const fileOf = (directory: string, number: number): string =>
 
 export function removeFile(path: string): void {
   for (const end of ['', ...BESIDE]) rmSync(path + end, { force: true });
+}
+
+const REPLACEMENT = /^lines-(\d{6,})\.db\.replaces-(\d+)$/;
+const UNFINISHED = /^lines-\d{6,}\.db\.new$/;
+
+/** Puts `copy` in the place of `file`, with its time. If the copy also has the lines of `joined`, that file is removed. */
+export function replaceFiles(copy: string, file: StoredFile, joined: StoredFile | undefined): void {
+  utimesSync(copy, file.atMs / 1000, file.atMs / 1000);
+  // This name commits the change: after a crash `finishReplacing` does the rest, so no line is lost or doubled.
+  renameSync(copy, `${file.path}.replaces-${(joined ?? file).number}`);
+  finishReplacing(dirname(file.path));
+}
+
+/** Completes a committed replacement, and removes copies that were not finished. */
+export function finishReplacing(directory: string): void {
+  for (const name of readdirSync(directory)) {
+    if (UNFINISHED.test(name)) removeFile(join(directory, name));
+    const [, number, joined] = REPLACEMENT.exec(name) ?? [];
+    if (number === undefined) continue;
+    for (const replaced of [joined, number]) removeFile(fileOf(directory, Number(replaced)));
+    renameSync(join(directory, name), fileOf(directory, Number(number)));
+  }
 }
 
 /** Renames a damaged file. It stays until its age is over, for users who can repair it. */

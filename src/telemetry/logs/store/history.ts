@@ -2,16 +2,28 @@
  * The lines of a node's containers, on disk: written in batches, found again after restarts, and deleted by age and size.
  * Owns: the files of its folder; the numbers of lines. A run's lines and the position in its log are written together, so that a crash
  * neither loses nor doubles a line.
- * Read next: segment.ts (one file), search.ts, ranges.ts (all lines in order, for senders).
+ * Read next: segment.ts (one file), search.ts, ranges.ts (all lines in order, for senders), shrink.ts (the size limit).
  */
 import { statSync } from 'node:fs';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import { expiredBeforeMs, isDueAgain, type ClockReading } from '#src/base/stored-time.ts';
 import type { ContainerRun, Line, Micros } from '../line.ts';
-import { complete, fileOf, filesIn, nextSegment, removeFile, setAside } from './files.ts';
+import {
+  complete,
+  fileOf,
+  FILES,
+  filesIn,
+  finishReplacing,
+  type Limits,
+  nextSegment,
+  removeFile,
+  setAside,
+} from './files.ts';
 import { createGrams, type Grams } from './match.ts';
 import { openSegment, type Segment, troubleOf } from './segment.ts';
+import { shrinkHistory } from './shrink.ts';
 import { addSource, keyOf, type Run, type Source, sourcesIn } from './sources.ts';
 import { isEnough, writeLines } from './writing.ts';
 
@@ -25,18 +37,8 @@ const SET_ASIDE: ExpiringProblemKind = {
 
 export type { Run, Source };
 
-/**
- * The usual number of files if lines come evenly. Files are deleted whole, so each deletion drops this fraction of the
- * history.
- */
-const FILES = 8;
 /** The most runs without a log that are copied into a new file, since senders may still need them. */
 const GONE_MAX = 1000;
-
-export interface Limits {
-  bytesMax: number;
-  ageMsMax: number;
-}
 
 export interface PodFacts {
   uid: string;
@@ -61,8 +63,10 @@ export interface History {
   append(source: Source, lines: readonly Line[], position: string): void;
   /** Writes the pending lines. Faults: errors of SQLite. */
   flush(): void;
-  /** Deletes lines that are too old or too many, and begins a new file when it is time. */
-  tidy(): void;
+  /** Whether the current file has its share of the size limit, so that `tidy` is due. */
+  isFileFull(): boolean;
+  /** Begins a new file when it is time, and deletes lines that are too old or too many. One call at a time. */
+  tidy(): Promise<void>;
   /** Deletes all complete files, because others need the disk space. */
   makeRoom(): void;
   /** Call it when the newest file is damaged: nothing more is written, and the history must be opened again. */
@@ -70,7 +74,7 @@ export interface History {
   current(): Segment;
   /** Prevents a new file while a caller reads in slices. The caller ends this with the function that it gets. */
   hold(): () => void;
-  /** The complete files with lines since a time, the newest first. Each is open only while the caller reads it. */
+  /** The complete files with lines since a time, the newest first. They stay readable while `tidy` replaces them. */
   earlier(sinceUs?: Micros): Iterable<Segment>;
   close(): void;
 }
@@ -96,9 +100,11 @@ class StoredHistory implements History {
   #begunMs: number;
   #pendingChars = 0;
   #holders = 0;
+  #isClosed = false;
 
   constructor(options: HistoryOptions) {
     this.#options = options;
+    finishReplacing(options.directory);
     this.#segment = this.#openNewest();
     this.#begunMs = statSync(this.#segment.path).birthtimeMs || options.now().nowMs;
   }
@@ -207,25 +213,44 @@ class StoredHistory implements History {
     this.#pendingChars = 0;
   }
 
-  tidy(): void {
+  isFileFull(): boolean {
+    return this.#holders === 0 && this.#segment.bytes() >= this.#options.limits.bytesMax / FILES;
+  }
+
+  async tidy(): Promise<void> {
     this.flush();
-    const { directory, limits } = this.#options;
+    const { directory, limits, log } = this.#options;
     const now = this.#options.now();
-    const isFull =
-      this.#segment.bytes() >= limits.bytesMax / FILES || isDueAgain(this.#begunMs, limits.ageMsMax / FILES, now.nowMs);
-    if (isFull && this.#holders === 0) {
+    if (this.isFileFull() || (this.#holders === 0 && isDueAgain(this.#begunMs, limits.ageMsMax / FILES, now.nowMs))) {
       this.#segment = this.#successorOf(this.#segment);
       this.#begunMs = now.nowMs;
     }
-    forgetOld({ directory, limits, now, current: this.#segment.path });
+    this.#removeFilesBefore(expiredBeforeMs(limits.ageMsMax, now));
+    const steps = shrinkHistory({
+      directory,
+      limits,
+      current: this.#segment,
+      grams: this.grams,
+      nowMs: now.nowMs,
+      log,
+    });
+    for (const _ of steps) {
+      await nextTurn();
+      if (this.#isClosed) return;
+    }
   }
 
   makeRoom(): void {
-    const { directory, now } = this.#options;
-    forgetOld({ directory, limits: { bytesMax: 0, ageMsMax: 0 }, now: now(), current: this.#segment.path });
+    this.#removeFilesBefore(Infinity);
+  }
+
+  #removeFilesBefore(expiredMs: number): void {
+    for (const { path, atMs } of filesIn(this.#options.directory))
+      if (path !== this.#segment.path && atMs < expiredMs) removeFile(path);
   }
 
   abandon(): void {
+    this.#isClosed = true;
     const { path } = this.#segment;
     this.#segment.close();
     setAside(path, this.#options.now().nowMs);
@@ -243,18 +268,22 @@ class StoredHistory implements History {
   }
 
   *earlier(sinceUs: Micros = 0): Generator<Segment> {
-    for (const { path, atMs, isDamaged } of filesIn(this.#options.directory).toReversed()) {
-      if (isDamaged || path === this.#segment.path || atMs * 1000 < sinceUs) continue;
-      const found = openSegment(path, { isReadOnly: true });
-      try {
-        yield found;
-      } finally {
-        found.close();
+    const open: Segment[] = [];
+    try {
+      for (const { path, atMs, isDamaged } of filesIn(this.#options.directory))
+        if (!isDamaged && path !== this.#segment.path && atMs * 1000 >= sinceUs)
+          open.push(openSegment(path, { isReadOnly: true }));
+      for (let newest = open.at(-1); newest !== undefined; newest = open.at(-1)) {
+        yield newest;
+        open.pop()?.close();
       }
+    } finally {
+      for (const segment of open) segment.close();
     }
   }
 
   close(): void {
+    this.#isClosed = true;
     try {
       this.flush();
     } finally {
@@ -265,17 +294,3 @@ class StoredHistory implements History {
 
 /** The number of pending characters at which all are written at once, so that a container that writes a lot does not fill the memory. */
 const PENDING_CHARS_MAX = 2 * 1024 * 1024;
-
-/** Deletes old files, but never the one that is written now. */
-function forgetOld(options: { directory: string; limits: Limits; now: ClockReading; current: string }): void {
-  const { directory, limits, now, current } = options;
-  const expiredMs = expiredBeforeMs(limits.ageMsMax, now);
-  const files = filesIn(directory);
-  let bytes = files.reduce((sum, file) => sum + file.bytes, 0);
-  for (const file of files) {
-    if (file.path === current) continue;
-    if (bytes <= limits.bytesMax && file.atMs >= expiredMs) continue;
-    removeFile(file.path);
-    bytes -= file.bytes;
-  }
-}

@@ -1,0 +1,57 @@
+/** Copies some runs' lines from one file of the history to another. The index of terms cannot delete, so lines are removed this way. */
+import { unpackBlock } from './block.ts';
+import type { Grams } from './match.ts';
+import type { Segment } from './segment.ts';
+
+const BLOCKS_PER_STEP = 8;
+
+/** `to` is empty, or has the lines that precede those of `from`. Yields after each short step. Faults: errors of SQLite. */
+export function* copyLines(
+  { from, to }: { from: Segment; to: Segment },
+  sources: readonly number[],
+  grams: Grams,
+): Generator<void> {
+  to.transaction(() => copyRuns(from, to));
+  for (const source of sources) {
+    const rows = from.sql('SELECT * FROM recent WHERE source = ?').all(source);
+    const add = to.sql('INSERT INTO recent VALUES (:source, :number, :at_us, :is_error, :text)');
+    to.transaction(() => rows.forEach((row) => add.run(row)));
+    yield;
+    const blocks = from.sql('SELECT id FROM blocks WHERE source = ? ORDER BY first').all(source);
+    while (blocks.length > 0) {
+      const step = blocks.splice(0, BLOCKS_PER_STEP);
+      to.transaction(() => step.forEach(({ id }) => copyBlock({ from, to }, Number(id), grams)));
+      yield;
+    }
+  }
+}
+
+/** All runs are copied, also those without lines: if the next file gets damaged, reading continues from their positions. */
+function copyRuns(from: Segment, to: Segment): void {
+  // The ids of runs are the same in all files, but each file numbers its Pods itself.
+  const addPod = to.sql(
+    `INSERT INTO pods (uid, namespace, name, labels) VALUES (:uid, :namespace, :name, :labels)
+    ON CONFLICT (uid) DO UPDATE SET labels = excluded.labels`,
+  );
+  for (const row of from.sql('SELECT uid, namespace, name, labels FROM pods').all()) addPod.run(row);
+  const addRun = to.sql(
+    `INSERT INTO sources
+    VALUES (:id, (SELECT id FROM pods WHERE uid = :uid), :container, :attempt, :next, :position, :note, :began_us)
+    ON CONFLICT (id) DO UPDATE SET next = excluded.next, position = excluded.position, note = excluded.note`,
+  );
+  const runs = from.sql(
+    'SELECT sources.id, uid, container, attempt, next, position, note, began_us FROM sources JOIN pods ON pods.id = pod',
+  );
+  for (const row of runs.all()) addRun.run(row);
+  const addSent = to.sql('INSERT OR REPLACE INTO sent VALUES (:destination, :source, :next)');
+  for (const row of from.sql('SELECT * FROM sent').all()) addSent.run(row);
+}
+
+function copyBlock({ from, to }: { from: Segment; to: Segment }, id: number, grams: Grams): void {
+  const block = from.sql('SELECT source, first, lines, from_us, to_us, data FROM blocks WHERE id = ?').get(id)!;
+  const { lastInsertRowid } = to
+    .sql('INSERT INTO blocks VALUES (NULL, :source, :first, :lines, :from_us, :to_us, :data)')
+    .run(block);
+  const { texts } = unpackBlock(block['data'] as Uint8Array);
+  to.sql('INSERT INTO grams (rowid, terms) VALUES (?, ?)').run(lastInsertRowid, grams.document(Buffer.from(texts)));
+}

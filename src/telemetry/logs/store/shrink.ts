@@ -1,0 +1,120 @@
+/**
+ * Keeps the history within its size. The largest users lose their oldest lines, so that one loud Pod cannot erase the history of
+ * others. A complete file is never changed: a copy without those lines replaces it.
+ */
+import { copyFileSync } from 'node:fs';
+import { messageOf } from '#src/base/fault.ts';
+import type { Log } from '#src/base/ports/log.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+import { LEAVE_OUT_ANNOTATION } from '#src/telemetry/pod-facts.ts';
+import { copyLines } from './copy-lines.ts';
+import { FILES, filesIn, type Limits, removeFile, replaceFiles, type StoredFile } from './files.ts';
+import type { Grams } from './match.ts';
+import { openSegment, type Segment, troubleOf } from './segment.ts';
+import { belongsTo, type HeavyUser, heavyUsers, type RunUsage, usageOf } from './usage.ts';
+
+const FULL: ExpiringProblemKind = {
+  part: 'log-history',
+  effect: 'The largest users of the log history lose their lines early.',
+  remedy: `Log less, leave lines out with the Pod annotation ${LEAVE_OUT_ANNOTATION}, or raise the node setting telemetry.maxSizeMb.`,
+  afterMs: 0,
+  expiresMs: 15 * 60_000,
+};
+/** Losing lines is a problem if they are younger than this part of the age limit. */
+const EARLY_PART = 1 / 4;
+const MB = 1024 * 1024;
+
+interface ShrinkOptions {
+  directory: string;
+  limits: Limits;
+  current: Segment;
+  grams: Grams;
+  nowMs: number;
+  log: Log;
+}
+
+/** Yields after each short step. Faults: errors of SQLite on a full disk. */
+export function* shrinkHistory(options: ShrinkOptions): Generator<void> {
+  const { directory, limits, current, nowMs, log } = options;
+  const usage = new Map<string, RunUsage[]>();
+  for (;;) {
+    const files = filesIn(directory).filter(({ path }) => path !== current.path);
+    if (files.reduce((sum, { bytes }) => sum + bytes, current.bytes()) <= limits.bytesMax) return;
+    if (!usage.has(current.path)) usage.set(current.path, usageOf(current));
+    for (const file of files) {
+      if (usage.has(file.path)) continue;
+      usage.set(file.path, usageOfFile(file));
+      yield;
+    }
+    const runsIn = ({ path }: { path: string }): RunUsage[] => usage.get(path) ?? [];
+    // The budget leaves room for one more file. Otherwise each new line would cost a copy of a file.
+    const users = heavyUsers([...files, current].flatMap(runsIn), limits.bytesMax * (1 - 1 / FILES));
+    const isLost = (run: RunUsage): boolean => users.some((user) => belongsTo(run, user));
+    const index = files.findIndex((file) => runsIn(file).length === 0 || runsIn(file).some(isLost));
+    const file = files[index];
+    // The excess is in the current file, which a search keeps from being completed.
+    if (file === undefined) return;
+    const loser = users.find((user) => runsIn(file).some((run) => belongsTo(run, user)));
+    if (loser !== undefined && nowMs - file.atMs < limits.ageMsMax * EARLY_PART)
+      log.problems.failed(FULL, causeOf(loser, limits));
+    const kept = runsIn(file).flatMap((run) => (isLost(run) ? [] : run.source));
+    usage.delete(file.path);
+    if (kept.length === 0) removeFile(file.path);
+    else yield* keepOnly(kept, { file, before: files[index - 1] }, options);
+  }
+}
+
+/** A file that cannot be read has no lines that anybody could find. */
+function usageOfFile({ path, isDamaged }: StoredFile): RunUsage[] {
+  if (isDamaged) return [];
+  let segment: Segment | undefined;
+  try {
+    segment = openSegment(path, { isReadOnly: true });
+    return usageOf(segment);
+  } catch (error) {
+    if (troubleOf(error) === 'damaged') return [];
+    throw error;
+  } finally {
+    segment?.close();
+  }
+}
+
+/** The remaining lines join a small file before them: a loud Pod may fill a thousand files a day, and a search opens each. */
+function* keepOnly(
+  sources: readonly number[],
+  { file, before }: { file: StoredFile; before: StoredFile | undefined },
+  { limits, grams, log }: ShrinkOptions,
+): Generator<void> {
+  // A file expires with its last line, so only files of one period are joined.
+  const periodOf = ({ atMs }: StoredFile): number => Math.floor(atMs / (limits.ageMsMax / FILES));
+  const isSmall = before !== undefined && before.bytes < limits.bytesMax / FILES / 2;
+  const joined = isSmall && periodOf(before) === periodOf(file) ? before : undefined;
+  const copy = `${file.path}.new`;
+  const open: Segment[] = [];
+  try {
+    removeFile(copy);
+    if (joined !== undefined) copyFileSync(joined.path, copy);
+    const from = openSegment(file.path, { isReadOnly: true });
+    open.push(from);
+    const to = openSegment(copy, { isReadOnly: false });
+    open.push(to);
+    yield* copyLines({ from, to }, sources, grams);
+    to.complete();
+    for (const segment of open.splice(0)) segment.close();
+    replaceFiles(copy, file, joined);
+  } catch (error) {
+    if (troubleOf(error) === 'full') throw error;
+    log.warn('a part of the log history cannot be copied, and is deleted', { path: file.path, why: messageOf(error) });
+    removeFile(file.path);
+  } finally {
+    for (const segment of open) segment.close();
+    removeFile(copy);
+  }
+}
+
+function causeOf({ namespace, pod, bytes }: HeavyUser, { bytesMax }: Limits): string {
+  const user = pod === undefined ? `namespace ${namespace}` : `Pod ${pod} in namespace ${namespace}`;
+  const command = pod === undefined ? `kontiki logs -n ${namespace}` : `kubectl logs -n ${namespace} ${pod} --tail 20`;
+  const size = `${Math.round(Math.min(bytes, bytesMax) / MB)} of its ${Math.round(bytesMax / MB)} MB`;
+  return `the log history is full, and ${user} takes ${size}; '${command}' shows the lines`;
+}

@@ -1,0 +1,59 @@
+/** Who takes the space of the history, and whose lines must go when it is full. */
+import { fairShare } from '#src/telemetry/fair-share.ts';
+import type { Segment } from './segment.ts';
+
+/** The bytes of one run in one file. */
+export interface RunUsage {
+  source: number;
+  namespace: string;
+  pod: string;
+  bytes: number;
+}
+
+/** A namespace, or only its Pod that has most of the namespace's bytes. */
+export interface HeavyUser {
+  namespace: string;
+  pod: string | undefined;
+  bytes: number;
+}
+
+/** The runs that have lines in a file. They share its size, indexes included, in proportion to their lines' bytes. */
+export function usageOf(segment: Segment): RunUsage[] {
+  const rows = segment
+    .sql(
+      `SELECT source, namespace, name, sum(bytes) AS bytes
+      FROM (SELECT source, length(data) AS bytes FROM blocks UNION ALL SELECT source, 16 + octet_length(text) FROM recent)
+      JOIN sources ON sources.id = source JOIN pods ON pods.id = pod GROUP BY source`,
+    )
+    .all();
+  const scale = segment.bytes() / rows.reduce((sum, row) => sum + Number(row['bytes']), 0);
+  return rows.map((row) => ({
+    source: Number(row['source']),
+    namespace: String(row['namespace']),
+    pod: String(row['name']),
+    bytes: Number(row['bytes']) * scale,
+  }));
+}
+
+/** The users above their fair share of `budget`, the largest first. */
+export function heavyUsers(runs: readonly RunUsage[], budget: number): HeavyUser[] {
+  const namespaces = Map.groupBy(runs, ({ namespace }) => namespace);
+  const share = fairShare(namespaces.values().map(bytesOf), budget);
+  return [...namespaces]
+    .flatMap(([namespace, own]): HeavyUser[] => {
+      const bytes = bytesOf(own);
+      if (bytes <= share) return [];
+      for (const [pod, ofPod] of Map.groupBy(own, (run) => run.pod)) {
+        const podBytes = bytesOf(ofPod);
+        // The other Pods keep their lines only if those fit into the namespace's share.
+        if (podBytes > bytes / 2 && bytes - podBytes <= share) return [{ namespace, pod, bytes: podBytes }];
+      }
+      return [{ namespace, pod: undefined, bytes }];
+    })
+    .toSorted((a, b) => b.bytes - a.bytes);
+}
+
+export const belongsTo = (run: RunUsage, { namespace, pod = run.pod }: HeavyUser): boolean =>
+  run.namespace === namespace && run.pod === pod;
+
+const bytesOf = (runs: readonly RunUsage[]): number => runs.reduce((sum, { bytes }) => sum + bytes, 0);
