@@ -94,7 +94,24 @@ export type Value = {
   revisionLength: number;
   modRevision: number;
   createRevision: number;
+  /** Only an encrypted value has it: what is known without decrypting. Reading `bytes` of such a value decrypts it. */
+  readonly outline?: Outline;
 };
+
+export interface Outline {
+  byteLength: number;
+  /** The members that lists select by most often; undefined when the value is no object in the usual form. */
+  members: object | undefined;
+}
+
+/** The length of a value's bytes. It decrypts nothing. */
+export const byteLengthOf = (value: Value): number => value.outline?.byteLength ?? value.bytes.length;
+
+/** The objects and pointers that a key needs in memory. */
+const KEY_OVERHEAD_BYTES = 256;
+
+/** What a key with a value of this length adds to the size of the state. */
+export const storedBytesOf = (key: Key, valueBytes: number): number => key.length + valueBytes + KEY_OVERHEAD_BYTES;
 
 export type StoreEvent =
   | { type: 'put'; key: Key; revision: number; value: Value; previous: Value | undefined }

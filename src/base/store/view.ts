@@ -25,7 +25,23 @@ export interface Reader {
   ageMs(): number | undefined;
 }
 
-/** Reading the store: a synchronous view of one replica's applied state. */
+/** Keys in [from, to), in code-unit order. */
+export interface KeyRange {
+  from: Key;
+  to: Key;
+}
+
+export interface RangeOptions extends KeyRange {
+  /** The most items; 0: all. */
+  limit: number;
+  /** The result ends with the value that reaches this many bytes. Whoever decodes objects of users must give it. */
+  bytesMax?: number;
+  /** Reads history. */
+  atRevision?: number;
+  /** `count` is 0, and keys beyond the result cost nothing, also of the past. */
+  uncounted?: boolean;
+}
+
 export interface RangeResult {
   items: { key: Key; value: Value }[];
   /** True if there are more keys after the last item. */
@@ -56,11 +72,11 @@ export interface StoreView {
   /** Reads below this revision fail with STORE_COMPACTED, and so do watches of ranges in which something was written up to it. */
   readonly compactedRevision: number;
   get(key: Key): Value | undefined;
-  /**
-   * Keys in [from, to) in code-unit order. `atRevision` reads history. limit 0: all. `uncounted`: `count` is 0, and
-   * keys beyond the limit cost nothing, also of the past.
-   */
-  range(options: { from: Key; to: Key; limit: number; atRevision?: number; uncounted?: boolean }): RangeResult;
+  range(options: RangeOptions): RangeResult;
+  /** The size of the present keys and values (`storedBytesOf`), without history. It reads no value. */
+  readonly storedBytes: number;
+  /** The same for a range. */
+  storedBytesIn(range: KeyRange): number;
   /** The value at a revision (history within the retained window). */
   getAt(key: Key, revision: number): Value | undefined;
   counter(key: Key): number;

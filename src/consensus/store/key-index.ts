@@ -1,30 +1,36 @@
 /**
- * Keys in code-unit order: a list of sorted chunks, each counting its live keys, so that a count over
+ * Keys in code-unit order: a list of sorted chunks, each counting its live keys and their bytes, so that a sum over
  * a range costs one step a chunk. A separate Map answers single keys.
  */
 import { assert } from '#src/base/fault.ts';
-import type { Key } from '#src/base/store/command.ts';
-import type { KeyRecord } from './version.ts';
+import { type Key, storedBytesOf } from '#src/base/store/command.ts';
+import type { KeyRecord, Version } from './version.ts';
 
 /** A chunk is split in two above this; 100,000 keys make about 300 chunks. */
 const CHUNK_KEYS_MAX = 512;
 
-type Chunk = { records: KeyRecord[]; live: number };
+type Chunk = { records: KeyRecord[]; live: number; bytes: number };
 
-/**
- * Keys in code-unit order: a list of sorted chunks, each counting its live keys, so that a count over
- * a range costs one step a chunk. A separate Map answers single keys.
- */
+/** What a record adds to the sums of its chunk. A tombstone adds nothing. */
+const liveOf = ({ latest }: KeyRecord): number => (latest.deleted ? 0 : 1);
+const bytesOf = ({ key, latest }: KeyRecord): number => (latest.deleted ? 0 : storedBytesOf(key, latest.bytes.length));
+
 export class KeyIndex {
   /**
    * The keys that were written or looked up. Those of a snapshot are found by their place the first time: to hash them all takes a tenth of
    * the time in which a snapshot is read, and most are not asked for soon.
    */
   readonly #known = new Map<Key, KeyRecord>();
-  readonly #chunks: Chunk[] = [{ records: [], live: 0 }];
+  readonly #chunks: Chunk[] = [{ records: [], live: 0, bytes: 0 }];
   /** The chunk in which a key was looked for last. */
   #last = 0;
   #size = 0;
+  #bytes = 0;
+
+  /** The bytes of all live keys. */
+  get bytes(): number {
+    return this.#bytes;
+  }
 
   /** The number of keys, also of those that have only a tombstone. */
   get size(): number {
@@ -62,7 +68,7 @@ export class KeyIndex {
       chunk.records.splice(place, 0, record);
     }
     this.#size++;
-    if (!record.latest.deleted) chunk.live++;
+    this.#count(chunk, record, 1);
     if (chunk.records.length > CHUNK_KEYS_MAX) this.#split(at);
   }
 
@@ -75,33 +81,52 @@ export class KeyIndex {
     this.#known.delete(key);
     this.#size--;
     chunk.records.splice(place, 1);
-    if (!record.latest.deleted) chunk.live--;
+    this.#count(chunk, record, -1);
     if (chunk.records.length === 0 && this.#chunks.length > 1) this.#chunks.splice(at, 1);
   }
 
-  /** The key became live (+1) or a tombstone (-1) by a change of its `latest`. */
-  adjustLive(key: Key, by: 1 | -1): void {
-    this.#chunks[this.#chunkOf(key)]!.live += by;
+  /** Give a key another newest version. */
+  setLatest(record: KeyRecord, version: Version): void {
+    const chunk = this.#chunks[this.#chunkOf(record.key)]!;
+    this.#count(chunk, record, -1);
+    record.latest = version;
+    this.#count(chunk, record, 1);
+  }
+
+  #count(chunk: Chunk, record: KeyRecord, sign: 1 | -1): void {
+    const bytes = sign * bytesOf(record);
+    chunk.live += sign * liveOf(record);
+    chunk.bytes += bytes;
+    this.#bytes += bytes;
   }
 
   /** Live keys in [from, to). */
   countLive(from: Key, to: Key): number {
-    let count = 0;
+    return this.#sum('live', from, to);
+  }
+
+  /** The bytes of the live keys in [from, to). */
+  bytesIn(from: Key, to: Key): number {
+    return this.#sum('bytes', from, to);
+  }
+
+  #sum(what: 'live' | 'bytes', from: Key, to: Key): number {
+    const partOf = what === 'live' ? liveOf : bytesOf;
+    let sum = 0;
     for (let at = this.#chunkOf(from); at < this.#chunks.length; at++) {
-      const { records, live } = this.#chunks[at]!;
+      const chunk = this.#chunks[at]!;
+      const { records } = chunk;
       if (records.length === 0) continue;
       const first = records[0]!.key;
       if (first >= to) break;
       if (first >= from && records.at(-1)!.key < to) {
-        count += live;
+        sum += chunk[what];
         continue;
       }
       const end = lowerBound(records, to);
-      for (let place = lowerBound(records, from); place < end; place++) {
-        if (!records[place]!.latest.deleted) count++;
-      }
+      for (let place = lowerBound(records, from); place < end; place++) sum += partOf(records[place]!);
     }
-    return count;
+    return sum;
   }
 
   /** Visit keys in [from, to) in order, tombstones included, until `visit` returns false. It must not change the index. */
@@ -147,10 +172,12 @@ export class KeyIndex {
     // Keys often come in order (restore, generated names): then leave the full chunk nearly full.
     const ascending = at === this.#chunks.length - 1;
     const upper = chunk.records.splice(ascending ? Math.floor(CHUNK_KEYS_MAX * 0.8) : CHUNK_KEYS_MAX >>> 1);
-    let live = 0;
-    for (const record of upper) if (!record.latest.deleted) live++;
-    chunk.live -= live;
-    this.#chunks.splice(at + 1, 0, { records: upper, live });
+    const next: Chunk = { records: upper, live: 0, bytes: 0 };
+    for (const record of upper) {
+      this.#count(chunk, record, -1);
+      this.#count(next, record, 1);
+    }
+    this.#chunks.splice(at + 1, 0, next);
   }
 }
 

@@ -54,13 +54,8 @@ export function readEvent(reader: ByteReader, state: StoreState, slab: Slab | un
   const value = readVersion(reader, { deleted, older, slabs: state.slabs, slab });
   value.endsTransaction = endsTransaction;
   const previous = older === undefined || older.deleted ? undefined : older;
-  if (record === undefined) {
-    state.index.insert({ key, latest: value });
-  } else {
-    record.latest = value;
-    if (older?.deleted === true && !deleted) state.index.adjustLive(key, 1);
-    if (older?.deleted === false && deleted) state.index.adjustLive(key, -1);
-  }
+  if (record === undefined) state.index.insert({ key, latest: value });
+  else state.index.setLatest(record, value);
   const revision = value.modRevision;
   // The value that was deleted at the floor is below it and is gone. Watches begin above the floor, so none of them shows this event.
   const event: VersionEvent = deleted

@@ -43,12 +43,8 @@ export class StoreState {
     const previous = older === undefined || older.deleted ? undefined : older;
     const createRevision = previous === undefined ? revision : previous.createRevision;
     const value = putVersion(head, tail, { revision, createRevision, older, slabs: this.slabs });
-    if (record === undefined) {
-      this.index.insert({ key, latest: value });
-    } else {
-      record.latest = value;
-      if (previous === undefined) this.index.adjustLive(key, 1);
-    }
+    if (record === undefined) this.index.insert({ key, latest: value });
+    else this.index.setLatest(record, value);
     return this.#append({ type: 'put', key, revision, value, previous });
   }
 
@@ -59,8 +55,7 @@ export class StoreState {
     const previous = record.latest;
     const revision = ++this.revision;
     const value = tombstone(previous, { revision, slabs: this.slabs });
-    record.latest = value;
-    this.index.adjustLive(key, -1);
+    this.index.setLatest(record, value);
     return this.#append({ type: 'delete', key, revision, value, previous });
   }
 
@@ -77,15 +72,8 @@ export class StoreState {
     );
     const { older } = event.value;
     this.slabs.leave(event.value);
-    if (event.type === 'delete') {
-      record.latest = event.previous as typeof record.latest;
-      this.index.adjustLive(event.key, 1);
-    } else if (older === undefined) {
-      this.index.remove(event.key);
-    } else {
-      record.latest = older;
-      if (older.deleted) this.index.adjustLive(event.key, -1);
-    }
+    if (older === undefined) this.index.remove(event.key);
+    else this.index.setLatest(record, older);
   }
 
   /** Mix what a finished transaction wrote into the hash, from this revision on. */

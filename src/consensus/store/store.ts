@@ -18,7 +18,7 @@ import {
   type TransactionResult,
   type Value,
 } from '#src/base/store/command.ts';
-import type { RangeResult, StoreView, StoreWatch } from '#src/base/store/view.ts';
+import type { KeyRange, RangeOptions, RangeResult, StoreView, StoreWatch } from '#src/base/store/view.ts';
 import { floorsThrough, isQuietSince } from './floors.ts';
 import { DeepHash, mixNumber, mixString } from './hash.ts';
 import type { Lease } from './leases.ts';
@@ -283,8 +283,16 @@ class MemoryStore implements Store {
     return version === undefined || version.deleted ? undefined : version;
   }
 
-  range(options: { from: Key; to: Key; limit: number; atRevision?: number; uncounted?: boolean }): RangeResult {
-    const { from, to, limit, atRevision, uncounted = false } = options;
+  get storedBytes(): number {
+    return this.#state.index.bytes;
+  }
+
+  storedBytesIn({ from, to }: KeyRange): number {
+    return this.#state.index.bytesIn(from, to);
+  }
+
+  range(options: RangeOptions): RangeResult {
+    const { from, to, limit, bytesMax = Infinity, atRevision, uncounted = false } = options;
     if (atRevision !== undefined) this.#checkRevision('read', atRevision);
     const revision = atRevision ?? this.#state.revision;
     const past = revision !== this.#state.revision;
@@ -292,17 +300,21 @@ class MemoryStore implements Store {
     const counted = uncounted || limit === 0 ? undefined : this.#state.countAt(from, to, revision);
     const items: { key: Key; value: Value }[] = [];
     let seen = 0;
+    let bytes = 0;
+    let isFull = false;
     let more = false;
     this.#state.index.scan(from, to, (record) => {
       const version = past ? versionAt(record.latest, revision) : record.latest;
       if (version === undefined || version.deleted) return true;
       seen++;
-      if (uncounted && limit > 0 && items.length === limit) {
+      if (isFull) {
         more = true;
-        return false;
+        return !uncounted;
       }
-      if (limit === 0 || items.length < limit) items.push({ key: record.key, value: version });
-      return counted === undefined || items.length < limit;
+      items.push({ key: record.key, value: version });
+      bytes += version.bytes.length;
+      isFull = items.length === limit || bytes >= bytesMax;
+      return counted === undefined || !isFull;
     });
     if (uncounted) return { items, more, count: 0, revision };
     const count = counted ?? seen;

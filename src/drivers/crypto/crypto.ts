@@ -159,7 +159,10 @@ function unseal(key: Uint8Array, sealed: Uint8Array, context: string): Uint8Arra
     const decipher = createDecipheriv('aes-256-gcm', key, sealed.subarray(0, nonceBytes))
       .setAAD(new TextEncoder().encode(context))
       .setAuthTag(sealed.subarray(Math.max(end, 0)));
-    return new Uint8Array(Buffer.concat([decipher.update(sealed.subarray(nonceBytes, end)), decipher.final()]));
+    const plain = decipher.update(sealed.subarray(nonceBytes, end));
+    // GCM holds no bytes back: this only checks the tag.
+    decipher.final();
+    return new Uint8Array(plain.buffer, plain.byteOffset, plain.length);
   } catch (error) {
     const message = `the sealed bytes of ${context} do not open: another key, another context, or damage`;
     throw new Fault('SEAL_BROKEN', message, 'never', error);

@@ -8,6 +8,8 @@ import {
   encodeProtobufObject,
   protobufTypeOf,
 } from '#src/api/protobuf-encode.ts';
+import { SharedSlices } from '#src/base/shared-slices.ts';
+import { byteLengthOf } from '#src/base/store/command.ts';
 import type { RawList } from '#src/server/registry/read.ts';
 import type { Exchange } from './exchange.ts';
 import { prefersProtobuf, PROTOBUF_TYPE } from './negotiate.ts';
@@ -38,15 +40,12 @@ export async function sendProtobufList(
 ): Promise<boolean> {
   if (!wantsProtobuf(exchange, presenter)) return false;
   const { kind, clock } = presenter;
-  if (list.items.reduce((sum, { value }) => sum + value.bytes.length, 0) > PROTOBUF_LIST_BYTES_MAX) return false;
+  if (list.items.reduce((sum, { value }) => sum + byteLengthOf(value), 0) > PROTOBUF_LIST_BYTES_MAX) return false;
   const encoder = encodeProtobufList(kind, metadata);
-  let bytes = 0;
+  const slices = new SharedSlices(clock, SLICE_BYTES);
   for (const item of list.items) {
     encoder.add(item.object());
-    bytes += item.value.bytes.length;
-    if (bytes < SLICE_BYTES) continue;
-    bytes = 0;
-    await new Promise<void>((resolve) => clock.soon(resolve));
+    if (slices.isOver(byteLengthOf(item.value))) await slices.next();
   }
   exchange.sendBytes(200, PROTOBUF_TYPE, encoder.end());
   return true;

@@ -1,8 +1,12 @@
 /** Implements `Client` inside the process of the registry: the same verbs, with objects instead of bytes. */
 import type { KubeObject, ObjectList } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
+import { waitInLine } from '#src/base/shared-slices.ts';
+import { Slices } from '#src/base/slices.ts';
+import { byteLengthOf } from '#src/base/store/command.ts';
 import { writingVerbs, type Client, type ListOptions, type ObjectWatch, type WatchEvent } from '#src/client/client.ts';
 import type { RegistryCore } from './core.ts';
+import { LARGE_BYTES } from './large-writes.ts';
 import type { RawObject } from './raw.ts';
 import { requireKind } from './served-kinds.ts';
 import type { Verbs } from './verbs.ts';
@@ -40,7 +44,7 @@ export function inProcessClient(core: RegistryCore, verbs: Verbs): Client {
       } satisfies ObjectList<T>;
     },
     async watch<T extends KubeObject>(resource: ResourceRef, options: Parameters<Client['watch']>[1]) {
-      return objectWatch<T>(await verbs.watch(requireKind(core, resource), options), options.isLean);
+      return objectWatch<T>(core, await verbs.watch(requireKind(core, resource), options), options.isLean);
     },
     ...writingVerbs(async (write, options) => (await verbs.write(write, options)).object),
     async requestToken(account, request) {
@@ -52,8 +56,8 @@ export function inProcessClient(core: RegistryCore, verbs: Verbs): Client {
   };
 }
 
-/** Objects that are decoded before other work may run. */
-const DECODE_SLICE_OBJECTS = 256;
+/** Bytes of objects that are decoded before other work may run. */
+const DECODE_SLICE_BYTES = 1024 * 1024;
 
 async function decodeInSlices<T extends KubeObject>(
   core: RegistryCore,
@@ -61,20 +65,27 @@ async function decodeInSlices<T extends KubeObject>(
   isLean: boolean | undefined,
 ): Promise<T[]> {
   const objects: T[] = [];
+  const slices = new Slices(core.clock, DECODE_SLICE_BYTES);
   for (const raw of raws) {
     objects.push(raw.object(isLean) as KubeObject as T);
-    if (objects.length % DECODE_SLICE_OBJECTS === 0) await new Promise<void>((resolve) => core.clock.soon(resolve));
+    if (slices.isOver(byteLengthOf(raw.value))) await slices.next();
   }
   return objects;
 }
 
-function objectWatch<T extends KubeObject>(raw: RawWatch, isLean: boolean | undefined): ObjectWatch<T> {
+function objectWatch<T extends KubeObject>(
+  core: RegistryCore,
+  raw: RawWatch,
+  isLean: boolean | undefined,
+): ObjectWatch<T> {
   const waiting: RawWatchEvent[] = [];
   return {
     async next() {
       if (waiting.length === 0) waiting.push(...((await raw.next()) ?? []));
       const event = waiting.shift();
-      return event === undefined ? undefined : objectEvent<T>(event, isLean);
+      if (event === undefined) return undefined;
+      if (event.type !== 'BOOKMARK' && byteLengthOf(event.object.value) >= LARGE_BYTES) await waitInLine(core.clock);
+      return objectEvent<T>(event, isLean);
     },
     requestBookmark: () => {
       raw.requestBookmark();

@@ -6,7 +6,7 @@ import type { Pod, PodSpec } from '#src/api/objects/pod.ts';
 import { invalid } from '#src/api/validation.ts';
 import { Causes } from '#src/api/validation/causes.ts';
 import { resizedSpec } from '#src/api/validation/resize.ts';
-import type { Key, Value } from '#src/base/store/command.ts';
+import { byteLengthOf, type Key, type Value } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { after, optionsOf } from './admission/admission.ts';
 import { type Draft, isFromOutside } from './admission/attributes.ts';
@@ -67,7 +67,7 @@ export function planUpdate(core: RegistryCore, asked: Asked, change: Change): Pl
     // An object that an earlier release stored may lack them, which must not count as a change.
     if (kind.custom === undefined) writeAlways(kind.typeName, old);
     requireOwnBoundPod(kind, identity, old);
-    const bytes = Math.max(value.bytes.length, options.bodyBytes ?? 0);
+    const bytes = Math.max(byteLengthOf(value), options.bodyBytes ?? 0);
     return after(betweenStages(core.clock, bytes), () => {
       const produced = change.produce(old, view);
       return after(betweenStages(core.clock, bytes), () =>

@@ -24,6 +24,7 @@ export const MIRROR_MS = 1_000;
 export const RECOUNT_MS = 300_000;
 /** Objects that are decoded before other work may run. */
 const COUNT_SLICE_OBJECTS = 256;
+const COUNT_SLICE_BYTES = 512 * 1024;
 /** Quotas in one round; the next round continues after the last of them. */
 export const ROUND_QUOTAS_MAX = 5_000;
 
@@ -235,7 +236,13 @@ async function countKind(
   const range = objectRange(kind, quota.metadata.namespace);
   let { from } = range;
   for (;;) {
-    const page = view.range({ from, to: range.to, limit: COUNT_SLICE_OBJECTS, atRevision });
+    const page = view.range({
+      from,
+      to: range.to,
+      limit: COUNT_SLICE_OBJECTS,
+      bytesMax: COUNT_SLICE_BYTES,
+      atRevision,
+    });
     for (const { value } of page.items) {
       const object = objectOf(kind, value);
       if (!concerns(quota, kind, object)) continue;

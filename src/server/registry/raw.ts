@@ -81,8 +81,11 @@ class StoredRaw implements RawObject {
   }
 
   get bytes(): Uint8Array {
-    this.#bytes ??= isReady(this.#kind, this.value) ? this.value.bytes : utf8(JSON.stringify(this.object()));
-    return this.#bytes;
+    if (this.#bytes !== undefined) return this.#bytes;
+    const bytes = isReady(this.#kind, this.value) ? this.value.bytes : utf8(JSON.stringify(this.object()));
+    // A list holds all its objects until the last is sent, and would otherwise hold a decrypted copy of each.
+    if (this.value.outline === undefined) this.#bytes = bytes;
+    return bytes;
   }
 
   object(isLean = false): NamedObject {

@@ -4,8 +4,8 @@ import type { Kind } from '#src/api/kinds.ts';
 import { parseFieldSelector, parseLabelSelector } from '#src/api/selectors.ts';
 import { isFault } from '#src/base/fault.ts';
 import { SharedSlices } from '#src/base/shared-slices.ts';
-import type { Key, Value } from '#src/base/store/command.ts';
-import type { Freshness, RangeResult, StoreView } from '#src/base/store/view.ts';
+import { byteLengthOf, type Key, type Value } from '#src/base/store/command.ts';
+import type { Freshness, KeyRange, RangeResult, StoreView } from '#src/base/store/view.ts';
 import type { ListOptions } from '#src/client/client.ts';
 import { parseRevision, type RegistryCore, viewOf } from './core.ts';
 import { keyAfter, objectKey, objectRange } from './keys.ts';
@@ -13,7 +13,7 @@ import { checkListOptions } from './list-options.ts';
 import { decodeToken, encodeToken } from './list-token.ts';
 import { isStoredForm, type NamedObject, type RawObject, rawOf } from './raw.ts';
 import { badRequest, expired, notFound } from './refusals.ts';
-import { fieldSkimmer } from './skim-fields.ts';
+import { fieldSkimmer, OUTLINE_FIELDS } from './skim-fields.ts';
 import { skimLabels, type Skimmed } from './skim-metadata.ts';
 
 export interface RawList {
@@ -23,14 +23,23 @@ export interface RawList {
   items: RawObject[];
 }
 
+/**
+ * A page ends with the object that reaches this many bytes, even if its `limit` allows more: whoever reads in pages holds each of
+ * them in memory. The API allows that, and the answer has a `continue` token.
+ */
+export const PAGE_BYTES_MAX = 8 * 1024 * 1024;
+/** Bytes that one step takes from the store. Encrypted values that nobody has read yet are decrypted in it. */
+const READ_STEP_BYTES = 1024 * 1024;
 /** A selector reads the bytes of each object and at worst decodes them; the loop is released after this many bytes. */
 const SELECT_SLICE_BYTES = 256 * 1024;
+/** What the outline of an encrypted value counts for in such a slice. */
+const OUTLINE_BYTES = 256;
 /** Objects that one step of a filtered page takes from the store. */
 const SELECT_STEP_OBJECTS_MIN = 256;
 /** Objects that one step of any other read takes from the store. */
 const READ_STEP_OBJECTS = 2048;
-/** Objects that are prepared, or selected by their labels, before other work may run. */
-const READ_SLICE_OBJECTS = 4096;
+/** Objects that are taken from the store before other work may run. */
+const READ_SLICE_OBJECTS = 2048;
 
 export interface Selection {
   everything: boolean;
@@ -48,11 +57,15 @@ export function selectionOf(kind: Kind, options: { labelSelector?: string; field
   const isReady = kind.custom?.conversion === undefined;
   // The selector means fields of the requested version, which bytes in another version do not have.
   const skimFields = isReady && isStoredForm(kind) && !fields.everything ? fieldSkimmer(fields) : undefined;
+  const isOutlined = isReady && isStoredForm(kind) && fields.terms.every(({ path }) => OUTLINE_FIELDS.includes(path));
+  const matches = (object: NamedObject): boolean => labels.matches(object.metadata.labels) && fields.matches(object);
   return {
     everything: labels.everything && fields.everything,
     name: fields.exact('metadata.name'),
-    matches: (object) => labels.matches(object.metadata.labels) && fields.matches(object),
+    matches,
     selects: (raw, { decode, skim = skimLabels }) => {
+      const outline = raw.value.outline?.members as NamedObject | undefined;
+      if (outline !== undefined && isOutlined) return matches(outline);
       let labelsMatch: boolean | undefined = labels.everything ? true : undefined;
       if (labelsMatch === undefined && isReady) {
         const skimmed = skim(raw.value);
@@ -62,8 +75,7 @@ export function selectionOf(kind: Kind, options: { labelSelector?: string; field
       if (labelsMatch === true && fields.everything) return true;
       const fieldsMatch = skimFields?.(raw.value);
       if (fieldsMatch === false || (fieldsMatch === true && labelsMatch === true)) return fieldsMatch;
-      const object = decode();
-      return labels.matches(object.metadata.labels) && fields.matches(object);
+      return matches(decode());
     },
   };
 }
@@ -165,6 +177,7 @@ function rangeAt(
       from,
       to: page.range.to,
       limit,
+      bytesMax: READ_STEP_BYTES,
       uncounted,
       ...(revision === undefined ? {} : { atRevision: revision }),
     });
@@ -183,36 +196,49 @@ function tooOld({ plan }: Page): ApiError {
   );
 }
 
-/** Reads one revision in steps between which other work may run; in a single step when the history does not last that long. */
+/**
+ * Reads one revision in steps between which other work may run; in a single step when the history does not last that long. With a
+ * `limit` the result is a page, which also ends at PAGE_BYTES_MAX.
+ */
 export async function readRange(
   core: RegistryCore,
   view: StoreView,
-  range: { from: Key; to: Key; limit: number; atRevision?: number | undefined },
+  range: KeyRange & { limit: number; atRevision?: number | undefined },
 ): Promise<RangeResult> {
   const { from, to, limit, atRevision } = range;
+  const objectsMax = limit === 0 ? Infinity : limit;
+  const bytesMax = limit === 0 ? Infinity : PAGE_BYTES_MAX;
+  const slices = new SharedSlices(core.clock, READ_SLICE_OBJECTS);
   const first = view.range({
     from,
     to,
-    limit: limit === 0 ? READ_STEP_OBJECTS : Math.min(limit, READ_STEP_OBJECTS),
+    limit: Math.min(objectsMax, READ_STEP_OBJECTS),
+    bytesMax: READ_STEP_BYTES,
     uncounted: limit === 0,
     ...(atRevision === undefined ? {} : { atRevision }),
   });
   const { revision } = first;
-  const { items } = first;
-  const slices = new SharedSlices(core.clock, READ_SLICE_OBJECTS);
-  for (let more = first.more; more && (limit === 0 || items.length < limit);) {
-    if (slices.isOver(READ_STEP_OBJECTS)) await slices.next();
+  const items = [...first.items];
+  let bytes = 0;
+  for (let step = first; step.more && items.length < objectsMax;) {
+    for (const { value } of step.items) bytes += byteLengthOf(value);
     const last = items.at(-1);
-    if (last === undefined) break;
-    const left = limit === 0 ? READ_STEP_OBJECTS : Math.min(limit - items.length, READ_STEP_OBJECTS);
+    if (last === undefined || bytes >= bytesMax) break;
+    if (slices.isOver(step.items.length)) await slices.next();
     try {
-      const found = view.range({ from: keyAfter(last.key), to, limit: left, uncounted: true, atRevision: revision });
-      for (const item of found.items) items.push(item);
-      more = found.more;
+      step = view.range({
+        from: keyAfter(last.key),
+        to,
+        limit: Math.min(objectsMax - items.length, READ_STEP_OBJECTS),
+        bytesMax: Math.min(bytesMax - bytes, READ_STEP_BYTES),
+        uncounted: true,
+        atRevision: revision,
+      });
     } catch (error) {
       if (!isFault(error, 'STORE_COMPACTED') || atRevision !== undefined) throw error;
-      return view.range({ from, to, limit });
+      return view.range({ from, to, limit, bytesMax });
     }
+    for (const item of step.items) items.push(item);
   }
   const count = limit === 0 ? items.length : first.count;
   return { items, more: count > items.length, count, revision };
@@ -244,6 +270,7 @@ async function readSelected(core: RegistryCore, page: Page, selection: Selection
   const items: RawObject[] = [];
   const step = Math.max(limit, SELECT_STEP_OBJECTS_MIN);
   let from = page.range.from;
+  let bytes = 0;
   let found =
     limit === 0
       ? await rangeOf(core, page)
@@ -253,13 +280,15 @@ async function readSelected(core: RegistryCore, page: Page, selection: Selection
   for (;;) {
     for (const item of found.items) {
       const raw = rawOf(kind, item.value);
-      if (slices.isOver(item.value.bytes.length)) await slices.next();
+      const { outline } = item.value;
+      if (slices.isOver(outline === undefined ? item.value.bytes.length : OUTLINE_BYTES)) await slices.next();
       if (!selection.selects(raw, { decode: () => raw.object() })) continue;
-      if (limit > 0 && items.length === limit) {
+      if (limit > 0 && (items.length === limit || bytes >= PAGE_BYTES_MAX)) {
         // One more object matches than the page holds: the token names the last one of the page.
         return { revision, items, continue: encodeToken({ revision, after: from }), remainingItemCount: undefined };
       }
       items.push(raw);
+      bytes += byteLengthOf(item.value);
       from = item.key.slice(page.prefix.length);
     }
     const last = found.items.at(-1);

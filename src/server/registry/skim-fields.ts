@@ -1,4 +1,4 @@
-/** Matches stored bytes with a field selector without decoding the object. */
+/** Reads single members of stored bytes, and matches them with a field selector, without decoding the object. */
 import type { KubeObject } from '#src/api/object.ts';
 import { absentFieldValue, type FieldMatcher, fieldPaths, type FieldTerm } from '#src/api/selectors.ts';
 import type { Value } from '#src/base/store/command.ts';
@@ -43,6 +43,16 @@ export function fieldSkimmer(fields: FieldMatcher): FieldSkimmer {
     const found = project(walk, wanted);
     return found === undefined || walk.at !== bytes.length ? undefined : fields.matches(found as KubeObject);
   };
+}
+
+/** The fields that `skimOutline` reads beside the labels. A Secret can be selected by no others. */
+export const OUTLINE_FIELDS: readonly string[] = ['metadata.name', 'metadata.namespace', 'type'];
+const OUTLINE: Wanted = new Map();
+for (const path of [...OUTLINE_FIELDS, 'metadata.labels']) want(OUTLINE, path.split('.'));
+
+/** The object with only its labels and OUTLINE_FIELDS; undefined: the bytes have another form than we write. */
+export function skimOutline(bytes: Uint8Array): object | undefined {
+  return project({ bytes: Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length), at: 0 }, OUTLINE);
 }
 
 /** Every object whose field has this value contains one of these texts; undefined if there is no such text. */

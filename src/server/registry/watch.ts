@@ -6,7 +6,7 @@
 import type { Kind } from '#src/api/kinds.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
 import { isFault } from '#src/base/fault.ts';
-import type { StoreEvent } from '#src/base/store/command.ts';
+import { byteLengthOf, type StoreEvent } from '#src/base/store/command.ts';
 import type { StoreView, StoreWatch } from '#src/base/store/view.ts';
 import type { WatchOptions } from '#src/client/client.ts';
 import { viewOf, type RegistryCore } from './core.ts';
@@ -41,6 +41,7 @@ const INITIAL_LOT_BYTES = 256 * 1024;
 export const WATCHES_A_TURN = 96;
 /** Events that are decoded for a selection in one turn. */
 const SELECT_LOT_EVENTS = 256;
+const SELECT_LOT_BYTES = 1024 * 1024;
 
 interface WatchStart {
   /** Objects that the reader gets as ADDED first. */
@@ -260,7 +261,7 @@ class PulledWatch implements RawWatch {
     for (let isOver = false; !isOver && this.#given < initial.length;) {
       const object = initial[this.#given++];
       if (object === undefined) break;
-      isOver = slices.isOver(object.value.bytes.length);
+      isOver = slices.isOver(byteLengthOf(object.value));
       if (this.#selection.everything || this.#selection.selects(object, { decode: () => object.object() }))
         lot.push({ type: 'ADDED', object });
     }
@@ -273,7 +274,11 @@ class PulledWatch implements RawWatch {
   }
 
   #selectReady(): RawWatchEvent[] {
-    const lot = this.#ready.splice(0, SELECT_LOT_EVENTS);
+    const most = Math.min(this.#ready.length, SELECT_LOT_EVENTS);
+    let count = 0;
+    for (let bytes = 0; count < most && bytes < SELECT_LOT_BYTES; count++)
+      bytes += byteLengthOf(this.#ready[count]!.value);
+    const lot = this.#ready.splice(0, count);
     this.#processed = Math.max(this.#processed, lot.at(-1)?.revision ?? 0);
     const seen: RawWatchEvent[] = [];
     for (const stored of lot) {

@@ -7,7 +7,7 @@ import type { Parts } from './checks.ts';
 
 /** The clock is read after this many entries … */
 const ENTRIES_PER_LOOK = 8;
-/** … or this many bytes: under load one entry holds hundreds of transactions. */
+/** … or this many bytes: under load one entry holds hundreds of transactions, and a short one may delete large values. */
 const BYTES_PER_LOOK = 64 * 1024;
 /** A slice ends here whatever the clock says: in virtual time it does not advance during a turn. */
 const SLICE_ENTRIES_MAX = 512;
@@ -84,10 +84,11 @@ export class Applier {
     try {
       while (this.#at < this.#queue.length && this.#at - first < SLICE_ENTRIES_MAX) {
         const entry = this.#queue[this.#at]!;
+        const writtenBefore = this.#parts.store.writtenBytes;
         this.#apply(entry, items);
         this.#at++;
         unlooked++;
-        bytes += entry.data.length;
+        bytes += Math.max(entry.data.length, this.#parts.store.writtenBytes - writtenBefore);
         if (unlooked < ENTRIES_PER_LOOK && bytes < BYTES_PER_LOOK) continue;
         if (this.#parts.clock.monotonicMs() - started >= APPLY_SLICE_MS) break;
         [unlooked, bytes] = [0, 0];

@@ -1,17 +1,21 @@
 /**
  * The store as the registry reads it: encrypted values are opened, all others are given as they are. A value that cannot be opened
  * is reported by name. It is left out of lists and watches, so that the other objects can still be read.
+ *
+ * The first reader of a value, usually the node's cache, decrypts it and leaves its outline: length, name and labels. Later readers
+ * decrypt it only when they read its bytes. So a list that selects by label pays for what it returns, and holds nothing in clear.
  */
 import { ApiError } from '#src/api/api-error.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { messageOf } from '#src/base/fault.ts';
-import type { Key, StoreEvent, Value } from '#src/base/store/command.ts';
+import type { Key, Outline, StoreEvent, Value } from '#src/base/store/command.ts';
+import { skimOutline } from '../skim-fields.ts';
 import { type Keyring, prefixesIn } from './keyring.ts';
-import { isSealed, keyIdOf, openValue } from './sealed-value.ts';
+import { isSealed, keyIdOf, openValue, type SealKey } from './sealed-value.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
-import type { RangeResult, StoreView, StoreWatch } from '#src/base/store/view.ts';
+import type { KeyRange, RangeOptions, RangeResult, StoreView, StoreWatch } from '#src/base/store/view.ts';
 
 const UNREADABLE: ExpiringProblemKind = {
   part: 'encryption',
@@ -30,6 +34,30 @@ export function nameOfKey(key: Key): string {
   return [group === 'core' ? resource : `${resource}.${group}`, ...place].join('/');
 }
 
+/** An encrypted value that is known to open. */
+class OutlinedValue implements Value {
+  readonly revisionAt: number;
+  readonly revisionLength: number;
+  readonly modRevision: number;
+  readonly createRevision: number;
+  readonly outline: Outline;
+  readonly #decrypt: () => Value;
+
+  constructor(decrypt: () => Value) {
+    const { bytes, revisionAt, revisionLength, modRevision, createRevision } = decrypt();
+    this.revisionAt = revisionAt;
+    this.revisionLength = revisionLength;
+    this.modRevision = modRevision;
+    this.createRevision = createRevision;
+    this.outline = { byteLength: bytes.length, members: skimOutline(bytes) };
+    this.#decrypt = decrypt;
+  }
+
+  get bytes(): Uint8Array {
+    return this.#decrypt().bytes;
+  }
+}
+
 export class Opener {
   readonly #crypto: Crypto;
   readonly #keyring: Keyring;
@@ -37,6 +65,8 @@ export class Opener {
   readonly #opened = new BoundedCache<Value, Value>({ bytesMax: OPENED_BYTES_MAX });
   /** Values that were reported as unreadable. */
   readonly #reported = new BoundedCache<string, true>({ bytesMax: MIB });
+  /** By stored value, with which each goes. */
+  readonly #outlined = new WeakMap<Value, OutlinedValue>();
 
   constructor(of: { crypto: Crypto; keyring: Keyring; log: Log }) {
     this.#crypto = of.crypto;
@@ -54,17 +84,25 @@ export class Opener {
   /** The value in clear, or the reason why it cannot be read. */
   open(view: StoreView, key: Key, value: Value): Value | string {
     if (!isSealed(value)) return value;
-    const known = this.#opened.get(value);
+    const known = this.#outlined.get(value);
     if (known !== undefined) return known;
     const id = keyIdOf(value);
-    let opened: Value;
     try {
       const by = this.#keyring.find(view, id);
       if (by === undefined) return this.#report(key, value, `its key ${id} is not there`);
-      opened = openValue(this.#crypto, by, key, value);
+      const outlined = new OutlinedValue(() => this.#decrypted(by, key, value));
+      this.#outlined.set(value, outlined);
+      return outlined;
     } catch (error) {
       return this.#report(key, value, messageOf(error));
     }
+  }
+
+  /** Faults: SEAL_BROKEN. */
+  #decrypted(by: SealKey, key: Key, value: Value): Value {
+    const known = this.#opened.get(value);
+    if (known !== undefined) return known;
+    const opened = openValue(this.#crypto, by, key, value);
     this.#opened.set(value, opened);
     return opened;
   }
@@ -106,7 +144,15 @@ export class OpenedView implements StoreView {
     return this.#readable(key, this.#view.getAt(key, revision));
   }
 
-  range(options: Parameters<StoreView['range']>[0]): RangeResult {
+  get storedBytes(): number {
+    return this.#view.storedBytes;
+  }
+
+  storedBytesIn(range: KeyRange): number {
+    return this.#view.storedBytesIn(range);
+  }
+
+  range(options: RangeOptions): RangeResult {
     const found = this.#view.range(options);
     if (!this.#opener.mayConcern(this.#view, options)) return found;
     const first = found.items.findIndex(({ value }) => isSealed(value));

@@ -1,4 +1,5 @@
 /** Compares what a store answers with the model. */
+import { storedBytesOf } from '#src/base/store/command.ts';
 import { isFault } from '#src/base/fault.ts';
 import type { Value } from '#src/base/store/command.ts';
 import type { Store } from '#src/consensus/store/store.ts';
@@ -43,6 +44,11 @@ export function checkAllValues(store: Store, model: Model, revision = store.revi
   demandEqual(RULE, 'the number of keys', {
     found: store.range({ ...ALL_KEYS, limit: 1 }).count,
     wanted: wanted.length,
+  });
+  const bytes = items.reduce((sum, { key, value }) => sum + storedBytesOf(key, value.bytes.length), 0);
+  demandEqual(RULE, 'the size of the state', {
+    found: [store.storedBytes, store.storedBytesIn(ALL_KEYS)],
+    wanted: [bytes, bytes],
   });
 }
 
