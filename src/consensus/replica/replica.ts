@@ -19,6 +19,7 @@ import { Fault, messageOf } from '#src/base/fault.ts';
 import type { Store } from '#src/consensus/store/store.ts';
 import type { Wal } from '#src/consensus/wal/wal.ts';
 import { Consensus } from './consensus/consensus.ts';
+import type { LostLeader } from './consensus/lost-leaders.ts';
 import { plantMistakes } from './mutations.ts';
 import type { ReplicaMark, Shared } from './parts.ts';
 import { Members, type Membership } from './members/members.ts';
@@ -30,7 +31,8 @@ import type { Moment } from './state/retention.ts';
 import { State } from './state/state.ts';
 import { Writes } from './writes/writes.ts';
 
-export type { ReplicaSettings } from './settings.ts';
+export { type ReplicaSettings, settingsForMemory } from './settings.ts';
+export type { LostLeader } from './consensus/lost-leaders.ts';
 export type { Membership } from './members/members.ts';
 export type { ReplicaStatus } from './members/status.ts';
 export type { ReplicaOptions } from './recovery.ts';
@@ -57,6 +59,8 @@ export interface Replica {
   readonly isRunning: boolean;
   /** The revisions of this state at moments of the past, the oldest first: one a second in which something was written. */
   moments(): readonly Moment[];
+  /** The leaders that this process has seen lost and replaced, the oldest first. */
+  lostLeaders(): readonly LostLeader[];
   /** Begin to tick, vote and answer. */
   start(): void;
   /**
@@ -136,6 +140,10 @@ class Member implements Replica, Shared {
 
   moments(): readonly Moment[] {
     return this.state.moments;
+  }
+
+  lostLeaders(): readonly LostLeader[] {
+    return this.consensus.lostLeaders.all;
   }
 
   handOver(): Promise<void> {

@@ -87,6 +87,19 @@ export const DEFAULT_SETTINGS: ReplicaSettings = {
   appendBytesMax: 1024 * 1024,
 };
 
+/** The bounds on memory that a server with this much of it can afford. From 8 GiB on they are the defaults. */
+export function settingsForMemory(memoryBytes: number): Partial<ReplicaSettings> {
+  const within = (name: 'retainBytes' | 'trailingBytes' | 'snapshotBytes' | 'laggingBytes', part: number): number =>
+    Math.min(DEFAULT_SETTINGS[name], Math.floor(memoryBytes * part));
+  return {
+    retainBytes: within('retainBytes', 1 / 32),
+    trailingBytes: within('trailingBytes', 1 / 64),
+    // A start reads the whole log since the last snapshot.
+    snapshotBytes: within('snapshotBytes', 1 / 16),
+    laggingBytes: within('laggingBytes', 1 / 16),
+  };
+}
+
 /** The settings, as far as this clock allows them. */
 export function settingsFor(clock: Clock, given: Partial<ReplicaSettings> = {}): ReplicaSettings {
   const settings = { ...DEFAULT_SETTINGS, ...given };
@@ -110,6 +123,12 @@ export const QUEUE_CALLS_MAX = 20_000;
 export const QUEUE_BYTES_MAX = 64 * 1024 * 1024;
 /** The number of items in flight: far below the session's window of 1024 sequences, and few, so that waiting calls are joined. */
 export const IN_FLIGHT_ITEMS_MAX = 64;
+/**
+ * Calls whose transactions have this many bytes on average are large. They enter the log only while those of this node that are in
+ * flight stay within IN_FLIGHT_LARGE_BYTES_MAX, or alone. The log is applied in order, so that is all a small write may find before it.
+ */
+export const LARGE_TRANSACTION_BYTES = 32 * 1024;
+export const IN_FLIGHT_LARGE_BYTES_MAX = 1024 * 1024;
 /** Newest minus oldest sequence in flight; an item stuck in retries must not fall out of the session's window. */
 export const IN_FLIGHT_SPAN_MAX = 512;
 /** The number of transactions in flight: far below the results that a session remembers (SESSION_RESULTS_MAX). */

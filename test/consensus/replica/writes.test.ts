@@ -215,3 +215,28 @@ test('what was given up before it was sent takes no room', async (t) => {
   await runFor(world, 1);
   t.is(itemsOf(sent), rounds);
 });
+
+test('a small write overtakes large ones, which enter the log one after the other', async (t) => {
+  const { world, sent, proposals, applied } = await open();
+  applied(1);
+  sent.length = 0;
+  const sentBytes = (): number[] => sent.splice(0).flatMap(({ items }) => items.map(({ length }) => length));
+  for (const key of ['a', 'b', 'c']) void proposals.propose([put(key, 700_000)], WAIT);
+  await runFor(world, 1);
+  t.is(sentBytes().length, 1);
+
+  const small = proposals.propose([put('lease')], WAIT);
+  await runFor(world, 1);
+  t.deepEqual(
+    sentBytes().map((bytes) => bytes < 1000),
+    [true],
+  );
+  applied(2);
+  applied(3);
+  await settle(world, small);
+  await runFor(world, 1);
+  t.deepEqual(
+    sentBytes().map((bytes) => bytes > 700_000),
+    [true],
+  );
+});

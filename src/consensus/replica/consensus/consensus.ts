@@ -16,6 +16,7 @@ import { LeaderWait } from './leader-wait.ts';
 import { type Damage, LogRepair } from './log-repair.ts';
 import { LoadMeter } from './load-meter.ts';
 import { LogTail } from './log-tail.ts';
+import { type LostLeader, LostLeaders } from './lost-leaders.ts';
 import { Outgoing, RAFT_CHANNEL } from './outgoing.ts';
 import { StalledMembers } from './stalled-members.ts';
 import { Ticker } from './ticker.ts';
@@ -26,6 +27,9 @@ import { READ_INDEX_TIMEOUT_MS } from '../settings.ts';
 
 /** A read under a lease is asked again when this process was paused longer than this within one turn. */
 const LEASE_PAUSE_MS_MAX = 20;
+
+/** A leader whose load stretches the election timeout this many times works half of the time or more (load-meter.ts). */
+const BUSY_TIMEOUTS = 4;
 
 /** The position of an entry in the log of this leader. It is not committed yet. */
 export type EntryPlace = { index: number; term: number };
@@ -54,6 +58,7 @@ export class Consensus {
   readonly leaderWait: LeaderWait;
   readonly logTail: LogTail;
   readonly logRepair: LogRepair;
+  readonly lostLeaders = new LostLeaders();
   readonly ticker: Ticker;
   readonly #parts: Parts;
   readonly #raft: Raft;
@@ -66,6 +71,10 @@ export class Consensus {
   #isRoundDue = false;
   #isStopped = false;
   #isLeaderLinkLost = false;
+  /** When the leader was last heard. */
+  #leaderHeardMs = 0;
+  /** This leader has told another member to take over. */
+  #isHandingOver = false;
   /** When the core's time was last updated. */
   #reportedMs = -Infinity;
   /** The state that was last reported to the other parts. */
@@ -87,6 +96,7 @@ export class Consensus {
     this.#logWrites = new LogWrites(parts);
     this.#stalledMembers = new StalledMembers(raft);
     const deliver = (to: NodeId, message: Message): void => {
+      if (message.type === 'timeoutNow') this.#isHandingOver = true;
       const isStalled = message.type === 'heartbeatReply' && this.#logWrites.underWay && this.#diskHangs;
       peers.send(to, RAFT_CHANNEL, isStalled ? { ...message, stalled: true } : message);
     };
@@ -266,11 +276,31 @@ export class Consensus {
       log.info('consensus', { role, term, leader, why: this.#whyLeaderless() });
     // The leader that was asked leads no more. The readers ask again, under fresh ids.
     if (leader !== seen.leader || term !== seen.term) this.#readRounds.failAll('the leader changed');
+    if (leader !== seen.leader || term !== seen.term) this.#noteLoss();
     this.#seen = { role, term, leader };
     members.leadership.changed();
     this.leaderWait.changed(leader !== undefined);
     writes.leaderChanged();
     reads.leaderChanged();
+  }
+
+  /** The leader that was seen last leads no more, or another one is known. */
+  #noteLoss(): void {
+    const { leader, term } = this.#seen;
+    const atMs = this.#parts.clock.monotonicMs();
+    const cause = leader === undefined ? undefined : this.#causeOfLoss(leader, atMs);
+    if (leader !== undefined && cause !== undefined) this.lostLeaders.lost({ atMs, leader, cause }, term);
+    if (this.#raft.leader !== undefined) this.lostLeaders.found(this.#raft.currentTerm);
+    this.#isHandingOver = false;
+  }
+
+  /** Undefined for a handover, in which the leader is heard until its end. */
+  #causeOfLoss(leader: NodeId, nowMs: number): LostLeader['cause'] | undefined {
+    const { self, settings } = this.#parts;
+    const silence = this.#pace.loadTimeouts >= BUSY_TIMEOUTS ? 'busy' : 'silent';
+    if (leader === self) return this.#isHandingOver ? undefined : this.#diskHangs ? 'disk' : silence;
+    if (this.#isLeaderLinkLost) return 'link';
+    return nowMs - this.#leaderHeardMs >= settings.electionMs ? silence : undefined;
   }
 
   /** For the log, when this member has just given up its leader and asks for votes. */
@@ -292,6 +322,7 @@ export class Consensus {
     this.#advanceTime();
     this.ticker.catchUp();
     this.#guard(() => this.#raft.receive(from, received));
+    if (from === this.#raft.leader && from === this.#seen.leader) this.#leaderHeardMs = this.#parts.clock.monotonicMs();
     if (received.type === 'heartbeatReply') this.#answered(from, received);
     this.#roundLater();
   }

@@ -1,7 +1,13 @@
 /** The callers on this node that wait for the outcome of a write, and how many there may be. */
 import { Fault } from '#src/base/fault.ts';
 import type { CommandVersion, TransactionResult } from '#src/base/store/command.ts';
-import { ITEM_TRANSACTIONS_MAX, PROPOSAL_BYTES_MAX, QUEUE_BYTES_MAX, QUEUE_CALLS_MAX } from '../settings.ts';
+import {
+  ITEM_TRANSACTIONS_MAX,
+  LARGE_TRANSACTION_BYTES,
+  PROPOSAL_BYTES_MAX,
+  QUEUE_BYTES_MAX,
+  QUEUE_CALLS_MAX,
+} from '../settings.ts';
 
 /** A call up to this size, such as a node's Lease, is taken also while large ones fill the queue's bytes. */
 const SMALL_BYTES = 2048;
@@ -20,6 +26,8 @@ export type Call = {
   reject: (fault: Fault) => void;
   settled: boolean;
 };
+
+export const isLarge = ({ body, count }: Call): boolean => body.length >= LARGE_TRANSACTION_BYTES * Math.max(count, 1);
 
 export class Calls {
   #count = 0;

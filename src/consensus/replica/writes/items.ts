@@ -7,7 +7,7 @@ import type { NodeId } from '#src/consensus/raft/types.ts';
 import { assembleItem } from '#src/consensus/store/codec.ts';
 import type { ProposalMessage } from '../received.ts';
 import * as limits from '../settings.ts';
-import type { Call } from './calls.ts';
+import { type Call, isLarge } from './calls.ts';
 
 export type Item = {
   session: string;
@@ -58,6 +58,20 @@ export class ItemsInFlight {
       this.#add({ ...item, bytes: bytesOf(item), version: joined[0]!.version });
     }
     return calls.slice(taken);
+  }
+
+  /** The large calls among these that must wait for earlier ones. Small calls overtake them. */
+  heldBack(calls: readonly Call[]): Call[] {
+    const large = calls.filter(isLarge);
+    if (large.length === 0) return large;
+    let bytes = 0;
+    for (const item of this.#items.values())
+      for (const call of item.calls) if (isLarge(call)) bytes += call.body.length;
+    for (const [at, { body }] of large.entries()) {
+      if (bytes > 0 && bytes + body.length > limits.IN_FLIGHT_LARGE_BYTES_MAX) return large.slice(at);
+      bytes += body.length;
+    }
+    return [];
   }
 
   hasRoom(): boolean {

@@ -4,6 +4,8 @@
  *
  *   propose → waiting call → item: unsent ⇄ sent → accepted → applied here → answered
  *
+ * Calls are independent and keep no order: small ones overtake large ones.
+ *
  * Read next: items.ts (what is sent, how the leader puts items into its log).
  */
 import type { NodeId } from '#src/consensus/raft/types.ts';
@@ -219,13 +221,15 @@ export class Writes implements Proposer {
 
   /** Command versions are kept apart: the leader may refuse the higher one for a while, and everything that goes with it. */
   #joinCalls(session: string): void {
-    const version = this.#waiting[0]?.version;
-    if (version === undefined || !this.#items.hasRoom()) return;
-    const others = this.#waiting.filter((call) => call.version !== version);
-    const same = others.length === 0 ? this.#waiting : this.#waiting.filter((call) => call.version === version);
+    if (this.#waiting.length === 0 || !this.#items.hasRoom()) return;
+    const held = new Set(this.#items.heldBack(this.#waiting));
+    const due = held.size === 0 ? this.#waiting : this.#waiting.filter((call) => !held.has(call));
+    const version = due[0]?.version;
+    const others = due.filter((call) => call.version !== version);
+    const same = others.length === 0 ? due : due.filter((call) => call.version === version);
     const left = this.#items.join(session, same);
     // The version that comes last this time is first the next.
-    this.#waiting = [...this.#items.join(session, others), ...left];
+    this.#waiting = [...this.#items.join(session, others), ...left, ...held];
   }
 
   /** The cluster's version may have been lowered since the call: the leader would refuse the item until its deadline. */
