@@ -23,6 +23,8 @@ export type StatusReason =
   | 'TooManyRequests'
   | 'InternalError'
   | 'ServiceUnavailable'
+  /** Ours, with code 507: the store is at its quota. */
+  | 'InsufficientStorage'
   | 'Timeout'
   | 'ServerTimeout';
 

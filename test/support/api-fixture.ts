@@ -30,7 +30,7 @@ export interface ApiFixture {
 
 type Options = Pick<
   RegistryPorts,
-  'http' | 'tokens' | 'measureNode' | 'webKeys' | 'isFederated' | 'settingsChecks' | 'podCidrOf'
+  'http' | 'tokens' | 'measureNode' | 'webKeys' | 'isFederated' | 'settingsChecks' | 'podCidrOf' | 'storeLimit'
 >;
 
 export async function apiFixture(options: Options = {}, config: Partial<RegistryConfig> = {}): Promise<ApiFixture> {

@@ -10,6 +10,7 @@ import type { StoreView } from '#src/base/store/view.ts';
 import type { Client, Write } from '#src/client/client.ts';
 import { createSimLog } from '#src/lab/sim/log.ts';
 import { decodeValue, splitAroundRevision } from '#src/server/registry/bytes.ts';
+import { StoreQuota } from '#src/server/registry/store-quota.ts';
 import { commit, commitAll } from '#src/server/registry/commit.ts';
 import { listConverted, readConverted, watchConverted } from '#src/server/registry/conversion.ts';
 import { requireKind, type ServedKinds } from '#src/server/registry/served-kinds.ts';
@@ -58,7 +59,8 @@ export function objectsFixture(): ObjectsFixture {
   const replica = memoryReplica();
   const { proposer, reader } = replica;
   const parts = { decoded: new DecodedCache(), kinds: BUILT_IN, turns: new Turns(clock, WATCHES_A_TURN) };
-  const core = { clock, log, random, proposer, reader, ...parts } as unknown as RegistryCore;
+  const storeQuota = new StoreQuota({ clock, reader });
+  const core = { storeQuota, clock, log, random, proposer, reader, ...parts } as unknown as RegistryCore;
   const run = async <T>(promise: Promise<T>): Promise<T> => await settle(world, promise);
   return { world, clock, replica, log, run, admin: inProcessClient(core, verbsOf(core)) };
 }

@@ -12,6 +12,7 @@ import type { HttpRequest, HttpResponse, HttpUpgrade } from '#src/base/ports/htt
 import type { Identity } from '#src/client/client.ts';
 import { NotPermitted } from '#src/server/registry/access-questions.ts';
 import { WebhookRefusal } from '#src/server/registry/admission/webhook-failures.ts';
+import { betweenStages } from '#src/server/registry/large-writes.ts';
 import { Waits } from '#src/server/registry/waits.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import { isRemote } from './aggregated.ts';
@@ -26,11 +27,14 @@ import {
   type Caller,
 } from './authenticate.ts';
 import { withBearerInHeader } from './bearer-protocol.ts';
+import { BODY_BYTES_MAX } from './body.ts';
 import { consulting } from './consult.ts';
 import { Deadlines } from './deadlines.ts';
 import { Exchange } from './exchange.ts';
 import { createFairness, type Fairness, type Seat } from './fairness/fairness.ts';
-import { widthOf } from './fairness/width.ts';
+import { LARGE_WRITE_BYTES, LargeWrites } from './fairness/large-writes.ts';
+import { RequestLoad } from './fairness/request-load.ts';
+import { bytesOfRequest, widthOf, widthOfBytes } from './fairness/width.ts';
 import { BodyReader } from './intake.ts';
 import { durationMsOf } from './query.ts';
 import { type RequestInfo, requestInfoOf } from './request-info.ts';
@@ -71,6 +75,8 @@ export interface KubernetesApi {
 
 export interface Gate {
   readonly fairness: Fairness;
+  /** Names the user who causes most of the recent requests to the Kubernetes API, if one stands out. */
+  culprit(): string | undefined;
   /** The handlers of a port. `api` gets what no route matches; without it that is 404. */
   port(
     routes: readonly Route[],
@@ -85,6 +91,8 @@ const LOG_AGAIN_MS = 60_000;
 interface GateState {
   options: GateOptions;
   fairness: Fairness;
+  largeWrites: LargeWrites;
+  load: RequestLoad;
   deadlines: Deadlines;
   bodyReader: BodyReader;
   requests: RequestMetrics;
@@ -110,6 +118,8 @@ export function createGate(options: GateOptions): Gate {
   const state: GateState = {
     options,
     fairness: createFairness({ clock, metrics }),
+    largeWrites: new LargeWrites(clock),
+    load: new RequestLoad(clock),
     deadlines: new Deadlines(clock, REQUEST_DEADLINE_MS),
     bodyReader: new BodyReader(),
     requests: createRequestMetrics({ metrics, clock, countOf: (kind) => registry.countOf(kind) }),
@@ -120,6 +130,7 @@ export function createGate(options: GateOptions): Gate {
   };
   return {
     fairness: state.fairness,
+    culprit: () => state.load.culprit(),
     port(routes, api) {
       const handlerOf = (request: HttpRequest): Handler =>
         api !== undefined && isKubernetesPath(request.url) ? api : (findRoute(routes, request) ?? api ?? NO_ROUTE);
@@ -361,18 +372,28 @@ async function serveInTurn(
   const timer = info.longRunning ? undefined : armDeadline(state, exchange);
   state[info.longRunning ? 'longRunning' : 'short'] += 1;
   let seat: Seat | undefined;
+  let endLarge: (() => void) | undefined;
   try {
+    const isServedHere = info.isResource && info.subresource !== 'proxy' && !isRemote(options.registry, target.route);
+    const bytes = isServedHere ? bytesOf(options.registry, exchange, info) : 0;
+    if (isServedHere) state.load.note(exchange.identity.user, info, bytes);
+    const isLarge = bytes >= LARGE_WRITE_BYTES && WRITES.has(info.verb) && !info.longRunning;
+    if (isLarge) {
+      const admitted = state.largeWrites.admit(exchange.identity.user, bytes);
+      endLarge = await (exchange.waits?.during(admitted) ?? admitted);
+      if (exchange.answered || exchange.response.closed) return;
+    }
     // Administrators have seats of their own.
-    const isHeld = info.isResource && !exchange.identity.groups.includes('system:masters');
-    if (isHeld && info.subresource !== 'proxy' && !isRemote(options.registry, target.route))
+    if (isServedHere && !exchange.identity.groups.includes('system:masters'))
       exchange.request = await state.bodyReader.take(exchange.identity.user, exchange.request);
     // A watch occupies its seat only while it starts; other streams take none.
     if (!info.longRunning || info.verb === 'watch') {
-      const taken = state.fairness.exempt(exchange.identity, info) ?? (await queued(state, exchange, target, info));
+      const taken = state.fairness.exempt(exchange.identity, info) ?? (await queued(state, exchange, { info, bytes }));
       seat = taken;
       exchange.add(taken.headers);
       if (info.longRunning) exchange.onHead = () => taken.release();
     }
+    if (isLarge) await betweenStages(options.clock, bytes);
     if (exchange.answered) return;
     const { route } = target;
     if (route.type === 'path')
@@ -381,6 +402,7 @@ async function serveInTurn(
   } finally {
     timer?.cancel();
     seat?.release();
+    endLarge?.();
     state[info.longRunning ? 'longRunning' : 'short'] -= 1;
     notifyEnd(state);
   }
@@ -388,13 +410,27 @@ async function serveInTurn(
 
 const notifyEnd = ({ settling }: GateState): void => settling?.();
 
+const WRITES: ReadonlySet<string> = new Set(['create', 'update', 'patch', 'delete']);
+
+/** About the bytes that a request writes or reads. A body of unknown length is bounded when it is read (intake.ts). */
+function bytesOf(registry: Registry, { request, query }: Exchange, info: RequestInfo): number {
+  const announced = Number(request.headers['content-length'] ?? 0);
+  // A longer body is refused unread.
+  const bodyBytes = announced <= BODY_BYTES_MAX ? announced : 0;
+  return bytesOfRequest(info, { query, bodyBytes }, () => {
+    const kind = registry.kinds.find(info);
+    const place = { namespace: info.namespace || undefined, name: info.name || undefined };
+    return kind === undefined ? 0 : registry.bytesOf(kind, place);
+  });
+}
+
 async function queued(
   { options, fairness }: GateState,
-  { identity, waits }: Exchange,
-  target: Target,
-  info: RequestInfo,
+  { identity, waits, query }: Exchange,
+  { info, bytes }: { info: RequestInfo; bytes: number },
 ): Promise<Seat> {
-  const width = (): number => widthOf(info, target.query, () => storedCount(options.registry, info));
+  const count = (): number | undefined => storedCount(options.registry, info);
+  const width = (): number => Math.max(widthOf(info, query, count), widthOfBytes(bytes));
   const admitted = fairness.admit(identity, info, width);
   return await (waits?.during(admitted) ?? admitted);
 }
@@ -497,7 +533,9 @@ function refuse({ options, loggedAtMs }: GateState, exchange: Exchange, error: u
   const isMistake = !isFault(error);
   const nowMs = options.clock.monotonicMs();
   const isNews = (): boolean => nowMs - (loggedAtMs.get(refusal.message) ?? -Infinity) >= LOG_AGAIN_MS;
-  if (refusal.status >= 500 && !(error instanceof WebhookRefusal) && isNews()) {
+  // These are problems of the cluster, and logged as such.
+  const isReported = error instanceof WebhookRefusal || refusal.reason === 'InsufficientStorage';
+  if (refusal.status >= 500 && !isReported && isNews()) {
     loggedAtMs.set(refusal.message, nowMs);
     const { method, url } = exchange.request;
     options.log.warn('a request failed', { method, url, status: refusal.status, error: messageOf(error) });

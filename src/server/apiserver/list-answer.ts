@@ -1,18 +1,22 @@
 /** Answers a LIST: joins stored bytes with commas and sends them in chunks, with pauses for other work. */
-import type { KubeObject } from '#src/api/object.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
+import { byteLengthOf } from '#src/base/store/command.ts';
 import { utf8 } from '#src/server/registry/bytes.ts';
+import { LARGE_BYTES } from '#src/server/registry/large-writes.ts';
 import type { RawObject } from '#src/server/registry/raw.ts';
 import type { RawList } from '#src/server/registry/read.ts';
 import { SharedSlices, waitInLine } from '#src/base/shared-slices.ts';
 import type { Exchange } from './exchange.ts';
-import { PARTIAL_END, partialStart, presentMany, tableFor, type Presenter } from './present.ts';
+import { PARTIAL_END, partialStart, tableFor, type Presenter } from './present.ts';
 import { sendProtobufList } from './protobuf-answer.ts';
 
 /** Bytes that are sent before other work may run. */
 export const LIST_CHUNK_BYTES = 256 * 1024;
 /** A client that reads nothing for this long is cut off. */
 export const STALLED_READER_MS = 30_000;
+
+/** More objects than a list sends before it first waits in line. */
+const FIRST_OBJECTS = 1000;
 
 const COMMA = utf8(',');
 
@@ -32,6 +36,9 @@ function metaOf(list: RawList): ListMeta {
 
 export async function sendList(exchange: Exchange, presenter: Presenter, list: RawList): Promise<void> {
   const { presentation, kind, clock } = presenter;
+  // Lists that one round of the quorum has confirmed begin in the same turn, and none can pause within an object.
+  if (list.items.slice(0, FIRST_OBJECTS).some(({ value }) => byteLengthOf(value) >= LARGE_BYTES))
+    await waitInLine(clock);
   if (await sendProtobufList(exchange, presenter, list, metaOf(list))) return;
   if (presentation.form === 'table') {
     const { rows: _none, ...head } = tableFor(presenter, [], { listMeta: metaOf(list) });
@@ -47,26 +54,6 @@ export async function sendList(exchange: Exchange, presenter: Presenter, list: R
   const pieces = asMetadata === undefined ? bytesOf(list.items) : lazily(list.items, asMetadata);
   const start = `${JSON.stringify({ ...head, metadata: metaOf(list) }).slice(0, -1)},"items":[`;
   await sendJoined({ exchange, clock }, utf8(start), pieces, utf8(']}\n'));
-}
-
-/** Objects that are not stored are encoded while they are sent. */
-export async function sendObjects(
-  exchange: Exchange,
-  presenter: Presenter,
-  objects: KubeObject[],
-  metadata: object = {},
-): Promise<void> {
-  const { items: _none, rows: _nor, ...head } = presentMany(presenter, []) as Record<string, unknown>;
-  const member = presenter.presentation.form === 'table' ? 'rows' : 'items';
-  const start = `${JSON.stringify({ ...head, metadata }).slice(0, -1)},"${member}":[`;
-  await sendJoined({ exchange, clock: presenter.clock }, utf8(start), presentedOf(presenter, objects), utf8(']}\n'));
-}
-
-function* presentedOf(presenter: Presenter, objects: KubeObject[]): Generator<Uint8Array> {
-  for (const object of objects) {
-    const { items, rows } = presentMany(presenter, [object]) as { items?: unknown[]; rows?: unknown[] };
-    yield utf8(JSON.stringify((rows ?? items)?.[0]));
-  }
 }
 
 /** Stored bytes, or objects that are converted while they are sent. */

@@ -63,17 +63,6 @@ export function presentOne(presenter: Presenter, object: KubeObject): unknown {
   return presentation.form === 'metadata' ? partialOf(object, presentation.version) : object;
 }
 
-/** The answer with a list of objects that are already decoded. */
-export function presentMany(presenter: Presenter, objects: KubeObject[]): unknown {
-  const { presentation, kind } = presenter;
-  if (presentation.form === 'table') return tableFor(presenter, objects, {});
-  if (presentation.form !== 'metadataList')
-    return { kind: kind.listKind, apiVersion: kind.apiVersion, metadata: {}, items: objects };
-  const items = objects.map((object) => partialOf(object, presentation.version));
-  const apiVersion = `meta.k8s.io/${presentation.version}`;
-  return { kind: 'PartialObjectMetadataList', apiVersion, metadata: {}, items };
-}
-
 export function tableFor(
   presenter: Presenter,
   objects: KubeObject[],

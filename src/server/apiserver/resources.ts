@@ -8,18 +8,20 @@ import { scale as scaleTable } from '#src/api/tables/autoscaling.ts';
 import { type ExpectedBody, readDeleteBody, readObjectBody, readPatchBody } from './body.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
+import { waitInLine } from '#src/base/shared-slices.ts';
+import { byteLengthOf } from '#src/base/store/command.ts';
 import { utf8 } from '#src/server/registry/bytes.ts';
 import type { PatchType, Write } from '#src/client/client.ts';
 import type { Place, WriteAnswer } from '#src/server/registry/plan.ts';
 import { badRequest, methodNotAllowed } from '#src/server/registry/refusals.ts';
 import type { RawObject } from '#src/server/registry/raw.ts';
-import { betweenStages } from '#src/server/registry/large-writes.ts';
+import { betweenStages, LARGE_BYTES } from '#src/server/registry/large-writes.ts';
 import type { ServedKinds } from '#src/server/registry/served-kinds.ts';
 import type { Verbs } from '#src/server/registry/verbs.ts';
 import type { RawWatch } from '#src/server/registry/watch.ts';
 import type { Exchange } from './exchange.ts';
 import type { Binding, Eviction } from './intake.ts';
-import { joined, sendList, sendObjects } from './list-answer.ts';
+import { joined, sendList } from './list-answer.ts';
 import { sendPodLogs } from './pod-logs.ts';
 import { includeObjectOf, partialStart, presentationOf, presentOne, type Presenter } from './present.ts';
 import type { Presentation } from './negotiate.ts';
@@ -107,7 +109,7 @@ async function handleCollection(call: Call): Promise<void> {
       const selection = listOptions(exchange.query, route.namespace);
       const presenter = presenterOf(call, ['table', 'metadataList']);
       const { items, revision } = await verbs.deleteCollection(kind, selection, options);
-      await sendObjects(exchange, presenter, items, { resourceVersion: String(revision) });
+      await sendList(exchange, presenter, { items, revision, continue: undefined, remainingItemCount: undefined });
       return;
     }
     default:
@@ -126,6 +128,7 @@ async function handleNamed(call: Call): Promise<void> {
       const resourceVersion = exchange.query.get('resourceVersion') ?? undefined;
       const raw = await verbs.get(kind, { ...place, resourceVersion });
       markAge(exchange, verbs);
+      if (byteLengthOf(raw.value) >= LARGE_BYTES) await waitInLine(call.clock);
       sendOne(call, presenter, raw);
       return;
     }

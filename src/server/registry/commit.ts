@@ -7,10 +7,10 @@ import type { Kind } from '#src/api/kinds.ts';
 import { isFault } from '#src/base/fault.ts';
 import { Slices } from '#src/base/slices.ts';
 import type { Condition, Key, Transaction, TransactionResult } from '#src/base/store/command.ts';
-import type { WriteOptions } from '#src/client/client.ts';
+import type { Identity, WriteOptions } from '#src/client/client.ts';
 import { inStoredVersion, withConversions } from './conversion.ts';
 import { judged, type RegistryCore, viewOf, WRITE_DEADLINE_MS } from './core.ts';
-import { betweenStages } from './large-writes.ts';
+import { betweenStages, LARGE_BYTES } from './large-writes.ts';
 import type { Plan, Planner, WriteAnswer } from './plan.ts';
 import { isStoredForm } from './raw.ts';
 import { fenced, qualified } from './refusals.ts';
@@ -25,8 +25,18 @@ export const WRITE_ATTEMPTS_MAX = 1000;
 export const DELETIONS_AT_ONCE = 16;
 /** Writes of a batch that are planned before other work may run. */
 const PLAN_SLICE_WRITES = 64;
+/**
+ * A batch is planned and proposed in parts of about this many bytes, written or removed: every server applies a proposal in one turn
+ * of its event loop. A usual batch of Pods is one part.
+ */
+export const BATCH_BYTES_MAX = 1024 * 1024;
 
-export async function commit(core: RegistryCore, planner: Planner, options: WriteOptions): Promise<WriteAnswer> {
+export interface CommitOptions extends WriteOptions {
+  /** The writer, for the store's quota; absent: a user. */
+  identity?: Identity;
+}
+
+export async function commit(core: RegistryCore, planner: Planner, options: CommitOptions): Promise<WriteAnswer> {
   const [committed] = await commitAll(core, [planner], options);
   if (committed === undefined) throw new ApiError(500, 'InternalError', 'a write had no answer');
   if (!committed.ok) throw committed.error;
@@ -36,13 +46,14 @@ export async function commit(core: RegistryCore, planner: Planner, options: Writ
 export type Committed = ({ ok: true } & WriteAnswer) | { ok: false; error: Error };
 
 /**
- * Independent writes as one proposal; those that lost a race are planned and proposed again together. A write that was refused
- * before it could be planned is included with its refusal.
+ * Independent writes as one proposal, or several if they are large; those that lost a race are planned and proposed again together.
+ * A write that was refused before it could be planned is included with its refusal. Of a large object that one of several writes
+ * removes, only the metadata is returned.
  */
 export async function commitAll(
   core: RegistryCore,
   planners: readonly (Planner | ApiError)[],
-  options: WriteOptions,
+  options: CommitOptions,
   plansAtOnce = 1,
 ): Promise<Committed[]> {
   const done = planners.map((one): Committed | undefined =>
@@ -50,37 +61,30 @@ export async function commitAll(
   );
   let waiting = planners.flatMap((_, i) => (done[i] === undefined ? [i] : []));
   const endMs = core.clock.monotonicMs() + CONTENTION_MS_MAX;
-  let plans = new Map<number, Plan>();
+  /** The last plan of each write that has lost a race. */
+  const lost = new Map<number, Plan>();
   let endTurn: (() => void) | undefined;
   try {
     for (let attempt = 0; attempt < WRITE_ATTEMPTS_MAX && waiting.length > 0; attempt += 1) {
       if (attempt > 0 && core.clock.monotonicMs() >= endMs) break;
-      plans = new Map();
-      const note = (i: number, planned: Planned): void => {
-        if ('plan' in planned) plans.set(i, planned.plan);
-        else done[i] = planned.committed;
-      };
-      await planAll(core, { planners, waiting, plansAtOnce, options }, note);
-      if (plans.size === 0) break;
-      // The Map has the order in which planning ended; the log gets the order in which the writes were given.
-      const proposed = waiting.flatMap((i): [number, Plan][] => (plans.has(i) ? [[i, plans.get(i)!]] : []));
-      // Encoding a large proposal for log and peers is a stage of its own.
-      await betweenStages(core.clock, Math.max(...proposed.map(([, plan]) => putBytes(plan))));
-      const transactions = proposed.map(([, plan]) => transactionOf(plan, options));
-      const results = await propose(core, transactions);
-      waiting = [];
-      proposed.forEach(([i, plan], at) => {
-        const committed = interpretResult(plan, results[at], options);
-        if (committed === undefined) waiting.push(i);
-        else done[i] = committed;
-      });
-      const key = planners.length === 1 && endTurn === undefined ? lostKey(transactions[0], results[0]) : undefined;
-      if (key !== undefined && waiting.length > 0) endTurn = await core.contention.turn(key);
+      lost.clear();
+      const batch: Batch = { planners, waiting, plansAtOnce, options, done, next: 0, planned: [] };
+      while (batch.next < waiting.length || batch.planned.length > 0) {
+        const part = await planPart(core, batch);
+        const { transactions, results } = await proposePart(core, part, batch);
+        part.forEach(([i, plan], at) => {
+          done[i] = interpretResult(planners.length > 1 ? withoutRemoved(plan) : plan, results[at], options);
+          if (done[i] === undefined) lost.set(i, plan);
+        });
+        const key = planners.length === 1 && endTurn === undefined ? lostKey(transactions[0], results[0]) : undefined;
+        if (key !== undefined && lost.size > 0) endTurn = await core.contention.turn(key);
+      }
+      waiting = [...lost.keys()];
     }
   } finally {
     endTurn?.();
   }
-  return done.map((committed, i) => committed ?? lostRace(plans.get(i)));
+  return done.map((committed, i) => committed ?? lostRace(lost.get(i)));
 }
 
 /** The key whose condition has failed. */
@@ -90,35 +94,84 @@ function lostKey(transaction: Transaction | undefined, result: TransactionResult
   return condition !== undefined && 'key' in condition ? condition.key : undefined;
 }
 
-interface Waiting {
+/** One attempt at the writes of a batch that have no outcome yet. */
+interface Batch {
   planners: readonly (Planner | ApiError)[];
   /** Which of the planners have no outcome yet. */
   waiting: readonly number[];
   plansAtOnce: number;
-  options: WriteOptions;
+  options: CommitOptions;
+  done: (Committed | undefined)[];
+  /** The first place in `waiting` that is not planned yet. */
+  next: number;
+  /** Plans that are in no part yet, in the order in which the writes were given. */
+  planned: Part;
 }
 
-async function planAll(
-  core: RegistryCore,
-  { planners, waiting, plansAtOnce, options }: Waiting,
-  note: (i: number, planned: Planned) => void,
-): Promise<void> {
+/** Plans, each with the number of its write. */
+type Part = [number, Plan][];
+
+/** Plans writes until there are enough for a proposal, and takes those. */
+async function planPart(core: RegistryCore, batch: Batch): Promise<Part> {
+  const { planners, waiting, plansAtOnce, options, done, planned } = batch;
   const slices = new Slices(core.clock, PLAN_SLICE_WRITES);
-  for (let at = 0; at < waiting.length; at += plansAtOnce) {
-    const some = waiting.slice(at, at + plansAtOnce);
-    const later: Promise<void>[] = [];
-    for (const i of some) {
-      const planned = planAtOnce(core, planners[i] as Planner, options);
-      if (planned instanceof Promise) later.push(planned.then((one) => note(i, one)));
-      else note(i, planned);
+  let bytes = planned.reduce((sum, [, plan]) => sum + bytesMovedBy(plan), 0);
+  while (batch.next < waiting.length && bytes < BATCH_BYTES_MAX) {
+    const some = waiting.slice(batch.next, batch.next + plansAtOnce);
+    batch.next += some.length;
+    const begun = some.map((i) => planAtOnce(core, planners[i] as Planner, options));
+    const isReady = !begun.some((one) => one instanceof Promise);
+    const ended = isReady ? (begun as Planned[]) : await Promise.all(begun.map(async (one) => await one));
+    for (const [at, one] of ended.entries()) {
+      if ('committed' in one) done[some[at]!] = one.committed;
+      else {
+        planned.push([some[at]!, one.plan]);
+        bytes += bytesMovedBy(one.plan);
+      }
     }
-    if (later.length > 0) await Promise.all(later);
-    if (slices.isOver(some.length) && at + some.length < waiting.length) await slices.next();
+    if (slices.isOver(some.length) && batch.next < waiting.length) await slices.next();
   }
+  let count = 0;
+  for (bytes = 0; count < planned.length && bytes < BATCH_BYTES_MAX; count++) bytes += bytesMovedBy(planned[count]![1]);
+  return planned.splice(0, count);
 }
 
 function putBytes({ operations: [first] }: Plan): number {
   return first?.type === 'put' ? first.tail.length : 0;
+}
+
+const bytesMovedBy = (plan: Plan): number => plan.removedBytes ?? putBytes(plan);
+
+function withoutRemoved(plan: Plan): Plan {
+  if ((plan.removedBytes ?? 0) < LARGE_BYTES) return plan;
+  const { apiVersion = '', kind = '', metadata } = plan.object;
+  return { ...plan, object: { apiVersion, kind, metadata } };
+}
+
+/** Proposes the plans that the store has room for. The others are refused, and leave `part`. */
+async function proposePart(
+  core: RegistryCore,
+  part: Part,
+  { options, done }: Batch,
+): Promise<{ transactions: Transaction[]; results: TransactionResult[] }> {
+  if (part.length === 0) return { transactions: [], results: [] };
+  // Encoding a large proposal for log and peers is a stage of its own.
+  await betweenStages(core.clock, Math.max(...part.map(([, plan]) => putBytes(plan))));
+  const plans = part.map(([, plan]) => plan);
+  let room = core.storeQuota.reserve(plans, options);
+  if (room.refusals.size > 0) {
+    // The local state may lack a deletion that another server has acknowledged.
+    room.release();
+    await viewOf(core, { type: 'linearizable' });
+    room = core.storeQuota.reserve(plans, options);
+    for (const [at, error] of [...room.refusals].toReversed()) done[part.splice(at, 1)[0]![0]] = { ok: false, error };
+  }
+  try {
+    const transactions = part.map(([, plan]) => transactionOf(plan, options));
+    return { transactions, results: part.length === 0 ? [] : await propose(core, transactions) };
+  } finally {
+    room.release();
+  }
 }
 
 /** Proposes everything at once, or in as few parts as the byte limit of a log entry allows: the writes are independent. */

@@ -21,6 +21,7 @@ import type { QuickBindings } from './quick-binding.ts';
 import type { DecodedCache } from './raw.ts';
 import { badRequest, futureRevision } from './refusals.ts';
 import { CONFIRM_DEADLINE_MS, type ServedKinds } from './served-kinds.ts';
+import type { StoreLimit, StoreQuota } from './store-quota.ts';
 import type { Lookups } from './stored-objects.ts';
 import type { TokenJudge, TokenKeys } from './tokens/tokens.ts';
 import type { Turns } from '#src/base/turns.ts';
@@ -44,6 +45,8 @@ export interface RegistryPorts {
   isFederated?: (view: StoreView) => boolean;
   /** The Pod range that the cluster has given a node; undefined if it has no record of that node. */
   podCidrOf?: (view: StoreView, node: string) => string | undefined;
+  /** How large the state may become; absent or undefined: any size. */
+  storeLimit?: (view: StoreView) => StoreLimit | undefined;
   /** Warnings about the data that only this node has. */
   cordonWarnings?: (
     view: StoreView,
@@ -64,6 +67,7 @@ export interface RegistryCore extends RegistryPorts {
   alike: Alike;
   bindings: QuickBindings;
   contention: Contention;
+  storeQuota: StoreQuota;
   kinds: ServedKinds;
   /** Compiled expressions of webhooks and policies. */
   programs: Programs;

@@ -1,20 +1,24 @@
 /** DELETE of a collection: lists what is selected and deletes it in lots. */
 import { ApiError } from '#src/api/api-error.ts';
 import type { Kind } from '#src/api/kinds.ts';
+import type { ObjectMeta } from '#src/api/object.ts';
+import { parseExactJson } from '#src/base/exact-integers.ts';
 import { SharedSlices } from '#src/base/shared-slices.ts';
+import { byteLengthOf } from '#src/base/store/command.ts';
 import type { DeleteOptions, Identity, ListOptions } from '#src/client/client.ts';
 import { commitAll, DELETIONS_AT_ONCE } from './commit.ts';
 import { listConverted } from './conversion.ts';
 import type { RegistryCore } from './core.ts';
 import { planDelete } from './delete.ts';
-import type { NamedObject, RawObject } from './raw.ts';
+import type { RawObject } from './raw.ts';
 
 /** Objects that one proposal of a deletecollection deletes. */
 const DELETE_LOT_OBJECTS = 128;
+const DELETE_SLICE_BYTES = 256 * 1024;
 const DELETE_LOTS_AT_ONCE = 3;
 
 export interface Deleted {
-  items: NamedObject[];
+  items: RawObject[];
   /** Of the list that chose them. */
   revision: number;
 }
@@ -25,9 +29,9 @@ export async function deleteCollection(
 ): Promise<Deleted> {
   const { kind, identity, options } = what;
   const found = await listConverted(core, kind, what.selection);
-  const deleteLot = async (raws: readonly RawObject[]): Promise<NamedObject[]> => {
-    const lot = await objectsOf(core, raws);
-    const planners = lot.map(({ metadata: { namespace, name = '', uid } }) =>
+  const deleteLot = async (raws: readonly RawObject[]): Promise<RawObject[]> => {
+    const lot = await metadataOf(core, raws);
+    const planners = lot.map(({ namespace, name = '', uid }) =>
       // The uid protects a new object of the same name.
       planDelete(core, {
         kind,
@@ -37,14 +41,14 @@ export async function deleteCollection(
         options: { ...options, preconditions: { ...(uid === undefined ? {} : { uid }), ...options.preconditions } },
       }),
     );
-    const results = await commitAll(core, planners, options, DELETIONS_AT_ONCE);
-    return lot.filter((_, i) => {
+    const results = await commitAll(core, planners, { ...options, identity }, DELETIONS_AT_ONCE);
+    return raws.filter((_, i) => {
       const result = results[i];
       if (result?.ok === false && !isGone(result.error)) throw result.error;
       return result?.ok === true;
     });
   };
-  const deleted: NamedObject[] = [];
+  const deleted: RawObject[] = [];
   // While one lot is committed, others are planned.
   for (let at = 0; at < found.items.length; at += DELETE_LOT_OBJECTS * DELETE_LOTS_AT_ONCE) {
     const lots = Array.from({ length: DELETE_LOTS_AT_ONCE }, (_, i) => {
@@ -60,14 +64,14 @@ export async function deleteCollection(
   return { items: deleted, revision: found.revision };
 }
 
-async function objectsOf(core: RegistryCore, raws: readonly RawObject[]): Promise<NamedObject[]> {
-  const slices = new SharedSlices(core.clock, DELETE_LOT_OBJECTS);
-  const objects: NamedObject[] = [];
+async function metadataOf(core: RegistryCore, raws: readonly RawObject[]): Promise<ObjectMeta[]> {
+  const slices = new SharedSlices(core.clock, DELETE_SLICE_BYTES);
+  const found: ObjectMeta[] = [];
   for (const raw of raws) {
-    objects.push(raw.object());
-    if (slices.isOver(1)) await slices.next();
+    found.push(parseExactJson(raw.metadata()) as ObjectMeta);
+    if (slices.isOver(byteLengthOf(raw.value))) await slices.next();
   }
-  return objects;
+  return found;
 }
 
 function isGone(error: Error): boolean {

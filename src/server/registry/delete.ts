@@ -10,15 +10,16 @@ import { hasEnded } from '#src/api/pod-state.ts';
 import { invalid } from '#src/api/validation.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { DeleteOptions } from '#src/client/client.ts';
-import type { Key, Value } from '#src/base/store/command.ts';
-import { optionsOf } from './admission/admission.ts';
+import { byteLengthOf, type Key, type Value } from '#src/base/store/command.ts';
+import { after, optionsOf } from './admission/admission.ts';
 import { requireOwnBoundPod } from './admission/node-restriction.ts';
 import type { RegistryCore } from './core.ts';
 import { encode, isFinished, planUnchanged } from './encode-draft.ts';
 import { isNamespaceKind, refuseProtected } from './namespaces.ts';
 import { markTerminating } from './definitions.ts';
 import { objectKey } from './keys.ts';
-import type { Asked, Planner } from './plan.ts';
+import { betweenStages } from './large-writes.ts';
+import type { Asked, Plan, Planner } from './plan.ts';
 import { objectOf, type NamedObject } from './raw.ts';
 import { conflict, notFound } from './refusals.ts';
 import { planWrite } from './write.ts';
@@ -44,8 +45,7 @@ export function planDelete(core: RegistryCore, request: AskedDeletion): Planner 
   const { kind, namespace, name, options } = request;
   checkOptions(options);
   const key = objectKey(kind, namespace, name);
-  return (view) => {
-    refuseProtected(kind, name);
+  const planFrom = (view: StoreView): Plan | Promise<Plan> => {
     const value = view.get(key);
     if (value === undefined) throw notFound(kind, name);
     const current = objectOf(kind, value);
@@ -56,6 +56,11 @@ export function planDelete(core: RegistryCore, request: AskedDeletion): Planner 
     if (marked === undefined) return planUnchanged(kind, current, warnings);
     const draft = begin(core, view, request, { key, value, current, marked, warnings });
     return request.eviction === undefined ? planWrite(draft) : encode(draft);
+  };
+  return (view) => {
+    refuseProtected(kind, name);
+    const value = view.get(key);
+    return after(betweenStages(core.clock, value && byteLengthOf(value)), () => planFrom(view));
   };
 }
 
@@ -93,7 +98,7 @@ function begin(core: RegistryCore, view: StoreView, request: AskedDeletion, star
     key,
     result: marked,
     revision: value.modRevision,
-    bytes: value.bytes.length,
+    bytes: byteLengthOf(value),
     isApply: false,
     sentWarnings: warnings,
     conditions: [],

@@ -75,6 +75,7 @@ function planChanged(draft: Draft<Uses<'clock' | 'lookups'>>, old: NamedObject):
     return {
       ...unchanged,
       outcome: 'removed',
+      removedBytes: draft.bytes,
       object: draft.object ?? (isPodKind(kind) ? result : old),
       conditions: [...conditions, ...(endpoints?.conditions ?? [])],
       operations: [...removalOf(draft, old), ...(endpoints?.operations ?? [])],
@@ -87,6 +88,7 @@ function planChanged(draft: Draft<Uses<'clock' | 'lookups'>>, old: NamedObject):
   return {
     ...unchanged,
     outcome: 'updated',
+    isDeletion: draft.operation === 'DELETE',
     object: result,
     conditions: [...conditions, ...allocation.conditions, ...draft.conditions],
     operations: [put, ...marker, ...allocation.operations, ...draft.operations],

@@ -39,6 +39,10 @@ export interface WriteAnswer {
 export interface Plan extends Transaction, Omit<WriteAnswer, 'bytes'> {
   resource: ResourceRef;
   name: string;
+  /** It marks the object as being deleted. */
+  isDeletion?: boolean;
+  /** The length of the object that it removes, which the store copies for watches. */
+  removedBytes?: number;
 }
 
 /** Makes the plan of one write from a state of the store. @throws ApiError for a refusal. */

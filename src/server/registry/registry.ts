@@ -17,6 +17,7 @@ import { type RegistryCore, type RegistryPorts, type OfRequest, viewOf } from '.
 import type { RegistryConfig } from './config.ts';
 import { impersonate, type Impersonated } from './impersonate.ts';
 import { servedKinds, type ServedKinds } from './served-kinds.ts';
+import { StoreQuota } from './store-quota.ts';
 import { Lookups } from './stored-objects.ts';
 import { spend, spendAll } from './tokens/spent-tokens.ts';
 import { Turns } from '#src/base/turns.ts';
@@ -26,7 +27,7 @@ import { WebhookFailures } from './admission/webhook-failures.ts';
 import { Programs } from './programs.ts';
 import { createQuotaKeeper, ROUND_QUOTAS_MAX, type QuotaKeeper } from './quota-keeper.ts';
 import { inProcessClient } from './in-process-client.ts';
-import { objectRange } from './keys.ts';
+import { keyAfter, objectKey, objectRange } from './keys.ts';
 import { limitedNodeOf, requireAllowed } from './authorize.ts';
 import { createNodeRelations } from './node-relations.ts';
 import { withNodeView } from './node-view.ts';
@@ -67,6 +68,8 @@ export interface Registry {
   impersonate(identity: Identity, as: Impersonated): Identity;
   /** The number of objects of a kind in the local state, in one namespace or in all. */
   countOf(kind: Kind, namespace?: string): number;
+  /** The bytes that these objects take in the store, or the one with this name. */
+  bytesOf(kind: Kind, place: { namespace?: string | undefined; name?: string | undefined }): number;
   /** When the namespace of this name began, by the local state. */
   lifeOf(namespace: string): NamespaceLife;
   readonly config: Required<RegistryConfig>;
@@ -112,6 +115,7 @@ export function createRegistry(from: RegistryPorts & { config: RegistryConfig })
     alike: new Alike(),
     bindings: new QuickBindings(),
     contention: new Contention(),
+    storeQuota: new StoreQuota(from),
     rbac: {
       ...createRbac(from.reader, decoded),
       webhook: outside.access,
@@ -147,6 +151,11 @@ export function createRegistry(from: RegistryPorts & { config: RegistryConfig })
     impersonate: (identity, as) => impersonate(core.rbac, identity, as),
     countOf: (kind, namespace) =>
       core.reader.local().range({ ...objectRange(kind, kind.namespaced ? namespace : undefined), limit: 1 }).count,
+    bytesOf(kind, { namespace, name }) {
+      const from = name === undefined ? undefined : objectKey(kind, namespace, name);
+      const range = from === undefined ? objectRange(kind, namespace) : { from, to: keyAfter(from) };
+      return core.reader.local().storedBytesIn(range);
+    },
     clientFor: (identity): Client => inProcessClient(core, verbsOf(core, identity)),
   };
 }

@@ -116,13 +116,13 @@ export function verbsFor(core: RegistryCore, identity: Identity): Verbs {
     async write(write, options = {}) {
       if (write.verb === 'create' && isReview(requireKind(core, write.resource)))
         return await answered(core, identity, write, require);
-      const answer = await commit(core, plan(write, options), options);
+      const answer = await commit(core, plan(write, options), { ...options, identity });
       return 'subresource' in write && write.subresource === 'scale' ? asScale(core, write, answer) : answer;
     },
     async writeAll(writes, options = {}) {
       const planners = writes.map((write) => tryPlan(write, options));
       const isDeletion = writes.every(({ verb }) => verb === 'delete');
-      return await commitAll(core, planners, options, isDeletion ? DELETIONS_AT_ONCE : 1);
+      return await commitAll(core, planners, { ...options, identity }, isDeletion ? DELETIONS_AT_ONCE : 1);
     },
     connect: async (kind, place, options) =>
       await admitConnect(core, { kind, ...place, identity, options: {} }, options),

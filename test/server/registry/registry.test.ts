@@ -822,7 +822,7 @@ test('deletecollection takes what the selector names, and only that', async (t) 
   const verbs = f.registry.verbsFor(f.admin.identity);
   const deleted = await f.run(verbs.deleteCollection(kind, { namespace: 'default', labelSelector: 'keep=false' }, {}));
   t.deepEqual(
-    deleted.items.map((object) => object.metadata.name),
+    deleted.items.map((raw) => raw.object().metadata.name),
     ['a', 'c'],
   );
   t.deepEqual(

@@ -368,7 +368,7 @@ function metersOf(metrics: Metrics, levels: () => LevelView[]): Meters {
   return { ...meters, remove: (isGone) => all.forEach((metric) => metric.remove(isGone)) };
 }
 
-function tooMany(): ApiError {
+export function tooMany(): ApiError {
   return new ApiError(429, 'TooManyRequests', 'too many requests, please try again later', {
     details: { retryAfterSeconds: RETRY_AFTER_SECONDS },
   });

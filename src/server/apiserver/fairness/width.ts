@@ -1,13 +1,16 @@
 /**
  * The number of seats that a request needs (KEP-1040, "width of the request"). A LIST, and a watch that begins with the present
- * objects, need one for each hundred objects that they read; other requests need one.
+ * objects, need one for each hundred objects that they read. Unlike in Kubernetes, a request also needs one for each megabyte.
  */
+import { PAGE_BYTES_MAX } from '#src/server/registry/read.ts';
 import type { RequestInfo } from '../request-info.ts';
 
 /** The largest width, as in Kubernetes. */
 export const WIDTH_MAX = 10;
 /** Objects for each seat, as in the work estimator of Kubernetes. */
 export const OBJECTS_PER_SEAT = 100;
+/** Bytes for each seat: a hundred objects of 10 KB. */
+export const BYTES_PER_SEAT = 1024 * 1024;
 /** The part of its level's nominal seats that one request may use, so that it finds seats while others run. */
 export const WIDTH_PART_MAX = 0.15;
 
@@ -20,13 +23,37 @@ export function widthOf(info: RequestInfo, query: URLSearchParams, count: () => 
   const isWatch = info.verb === 'watch';
   if (isWatch ? !sendsInitialEvents(query) : info.verb !== 'list') return 1;
   const fields = query.get('fieldSelector') ?? '';
-  if (/(?:^|,)metadata\.name==?[^,=]/.test(fields)) return 1;
+  if (isByName(query)) return 1;
   const stored = count() ?? 0;
   const limit = isWatch ? 0 : Number(query.get('limit') ?? 0);
   const isSelected = fields !== '' || (query.get('labelSelector') ?? '') !== '';
   const looked = limit > 0 && !isSelected ? Math.min(limit, stored) : stored;
   return Math.min(WIDTH_MAX, Math.max(1, Math.ceil(looked / OBJECTS_PER_SEAT)));
 }
+
+/** The width of a request that writes or reads this many bytes. */
+export const widthOfBytes = (bytes: number): number => Math.min(WIDTH_MAX, Math.ceil(bytes / BYTES_PER_SEAT));
+
+/**
+ * About the bytes that a request writes or reads. `stored` returns those of its object, or without a name those of its collection.
+ * What a selector returns is not known beforehand, so it counts like a whole page or list.
+ */
+export function bytesOfRequest(
+  info: RequestInfo,
+  { query, bodyBytes }: { query: URLSearchParams; bodyBytes: number },
+  stored: () => number,
+): number {
+  if (!info.isResource || info.subresource === 'proxy') return 0;
+  if (info.name !== '') return Math.max(bodyBytes, stored());
+  const isWatch = info.verb === 'watch';
+  if (isWatch ? !sendsInitialEvents(query) : info.verb !== 'list') return bodyBytes;
+  if (isByName(query)) return 0;
+  const limit = isWatch ? 0 : Number(query.get('limit') ?? 0);
+  return limit > 0 ? Math.min(stored(), PAGE_BYTES_MAX, limit * BYTES_PER_SEAT) : stored();
+}
+
+const isByName = (query: URLSearchParams): boolean =>
+  /(?:^|,)metadata\.name==?[^,=]/.test(query.get('fieldSelector') ?? '');
 
 /** Returns true if a watch begins with the present objects: on request, or because it has no revision. */
 function sendsInitialEvents(query: URLSearchParams): boolean {

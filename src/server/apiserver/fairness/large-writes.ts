@@ -1,0 +1,86 @@
+/**
+ * Admits large writes by their bytes. Seats count requests, and several hundred writes of a megabyte, each of which is copied several
+ * times on its way, would take a small server's memory. A large write waits here before its body is read and before it asks for a
+ * seat, so small writes never wait behind it. Administrators are no exception.
+ */
+import type { Clock, Timer } from '#src/base/ports/clock.ts';
+import { QUEUE_WAIT_MS_MAX, tooMany } from './fairness.ts';
+
+const MIB = 1024 * 1024;
+/** A write is large when its body, or the object that it changes, has this many bytes. */
+export const LARGE_WRITE_BYTES = 32 * 1024;
+/** Bytes of one user's large writes that are being served. One write is always allowed. */
+export const SERVED_BYTES_PER_USER_MAX = 4 * MIB;
+/** The same for all users. A few whose clients or webhooks hang do not take all of it. */
+export const SERVED_BYTES_MAX = 32 * MIB;
+/** Bytes of waiting writes, of one user and of all. HTTP/2 receives the start of a body before anybody reads it. */
+export const WAITING_BYTES_PER_USER_MAX = 64 * MIB;
+const WAITING_BYTES_MAX = 128 * MIB;
+
+interface User {
+  servedBytes: number;
+  waitingBytes: number;
+  waiting: { bytes: number; timer: Timer; start: () => void }[];
+}
+
+export class LargeWrites {
+  readonly #clock: Clock;
+  /** Those with writes that wait or are served. The one that began a write last comes last. */
+  readonly #users = new Map<string, User>();
+  #servedBytes = 0;
+  #waitingBytes = 0;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Resolves with the function to call once when the write has been answered. @throws ApiError 429. */
+  admit(name: string, bytes: number): Promise<() => void> {
+    const user = this.#users.get(name) ?? { servedBytes: 0, waitingBytes: 0, waiting: [] };
+    if (user.waitingBytes + bytes > WAITING_BYTES_PER_USER_MAX || this.#waitingBytes + bytes > WAITING_BYTES_MAX)
+      return Promise.reject(tooMany());
+    this.#users.set(name, user);
+    return new Promise((resolve, reject) => {
+      const release = (): void => {
+        this.#count(user, { served: -bytes, waiting: 0 });
+        this.#serve();
+      };
+      const giveUp = (): void => {
+        user.waiting.splice(user.waiting.indexOf(write), 1);
+        this.#count(user, { served: 0, waiting: -bytes });
+        reject(tooMany());
+        this.#serve();
+      };
+      const write = { bytes, timer: this.#clock.after(QUEUE_WAIT_MS_MAX, giveUp), start: () => resolve(release) };
+      user.waiting.push(write);
+      this.#count(user, { served: 0, waiting: bytes });
+      this.#serve();
+    });
+  }
+
+  #count(user: User, { served, waiting }: { served: number; waiting: number }): void {
+    user.servedBytes += served;
+    user.waitingBytes += waiting;
+    this.#servedBytes += served;
+    this.#waitingBytes += waiting;
+  }
+
+  /** Starts writes while there is room. Users take turns: one that is served moves to the end, where this loop meets it again. */
+  #serve(): void {
+    for (const [name, user] of this.#users) {
+      const [write] = user.waiting;
+      if (write === undefined) {
+        if (user.servedBytes === 0) this.#users.delete(name);
+        continue;
+      }
+      const hasShare = user.servedBytes === 0 || user.servedBytes + write.bytes <= SERVED_BYTES_PER_USER_MAX;
+      if (!hasShare || this.#servedBytes >= SERVED_BYTES_MAX) continue;
+      user.waiting.shift();
+      write.timer.cancel();
+      this.#count(user, { served: write.bytes, waiting: -write.bytes });
+      this.#users.delete(name);
+      this.#users.set(name, user);
+      write.start();
+    }
+  }
+}

@@ -1,0 +1,62 @@
+/** Large writes wait for their bytes before they are read, and nobody else waits for them. */
+import test from 'ava';
+import { createWorld } from '#src/lab/sim/clock.ts';
+import { QUEUE_WAIT_MS_MAX } from '#src/server/apiserver/fairness/fairness.ts';
+import {
+  LargeWrites,
+  SERVED_BYTES_MAX,
+  SERVED_BYTES_PER_USER_MAX,
+  WAITING_BYTES_PER_USER_MAX,
+} from '#src/server/apiserver/fairness/large-writes.ts';
+import { serverFixture } from '#test/support/server-fixture.ts';
+import { runFor } from '#test/support/virtual.ts';
+
+const MIB = 1024 * 1024;
+const MAPS = '/api/v1/namespaces/default/configmaps';
+
+test('users take turns when all bytes are in use', async (t) => {
+  const world = createWorld();
+  const writes = new LargeWrites(world.clock());
+  const holders = Array.from({ length: SERVED_BYTES_MAX / MIB }, (_, at) => writes.admit(`holder-${at}`, MIB));
+  const started: string[] = [];
+  for (const user of ['a', 'a', 'a', 'b', 'b']) void writes.admit(user, MIB).then(() => started.push(user));
+  await runFor(world, 1);
+  t.deepEqual(started, []);
+  for (const release of await Promise.all(holders)) release();
+  await runFor(world, 1);
+  t.deepEqual(started, ['a', 'b', 'a', 'b', 'a']);
+});
+
+test('a write that waits too long or finds too many waiting is refused, and leaves no bytes taken', async (t) => {
+  const world = createWorld();
+  const writes = new LargeWrites(world.clock());
+  const release = await writes.admit('a', SERVED_BYTES_PER_USER_MAX);
+  const waiting = Promise.allSettled(
+    Array.from({ length: WAITING_BYTES_PER_USER_MAX / MIB }, () => writes.admit('a', MIB)),
+  );
+  await t.throwsAsync(writes.admit('a', MIB), { code: 'API_TooManyRequests' });
+  await runFor(world, QUEUE_WAIT_MS_MAX);
+  t.true((await waiting).every(({ status }) => status === 'rejected'));
+  release();
+  await t.notThrowsAsync(writes.admit('a', SERVED_BYTES_PER_USER_MAX));
+});
+
+test("a user's large writes that hang hold up only that user's large writes, also changes of a large object", async (t) => {
+  const f = await serverFixture();
+  const create = (name: string, bytes: number) => {
+    const body = JSON.stringify({ metadata: { name }, data: { a: 'x'.repeat(bytes) } });
+    return { method: 'POST', url: MAPS, body, headers: { 'content-length': String(body.length) } };
+  };
+  t.is((await f.ask(create('large', 100_000))).status, 201);
+  const hanging = { method: 'POST', url: MAPS, bodyless: true, headers: { 'content-length': String(MIB) } };
+  for (let at = 0; at < SERVED_BYTES_PER_USER_MAX / MIB; at += 1) f.open(hanging);
+  const headers = { 'content-type': 'application/merge-patch+json' };
+  const patch = f.open({ method: 'PATCH', url: `${MAPS}/large`, headers, body: { data: { b: '' } } });
+
+  t.is((await f.ask(create('small', 100))).status, 201);
+  const client = { commonName: 'other', organizations: ['system:masters'] };
+  t.is((await f.ask({ ...create('others', 100_000), client })).status, 201);
+  t.is(patch.status, 0);
+  await runFor(f.world, QUEUE_WAIT_MS_MAX);
+  t.is(patch.status, 429);
+});

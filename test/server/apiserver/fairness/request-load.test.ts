@@ -1,0 +1,54 @@
+/** Who is named for the load of a server. */
+import test from 'ava';
+import { LOAD_WINDOW_MS, RequestLoad } from '#src/server/apiserver/fairness/request-load.ts';
+import { requestInfoOf } from '#src/server/apiserver/request-info.ts';
+import { parseTarget } from '#src/server/apiserver/request-path.ts';
+import { serverFixture } from '#test/support/server-fixture.ts';
+
+const MAPS = '/api/v1/namespaces/shop/configmaps';
+
+function counted() {
+  const time = { nowMs: 0 };
+  const load = new RequestLoad({ monotonicMs: () => time.nowMs });
+  const note = (user: string, method: string, url: string): void =>
+    load.note(user, requestInfoOf({ method, url }, parseTarget(url)), 0);
+  return { time, load, note };
+}
+
+test('a hot loop is named with its account, its object and the command that finds its Pods, until it has ended', (t) => {
+  const { time, load, note } = counted();
+  for (let at = 0; at < 1000; at += 1) {
+    note('system:serviceaccount:shop:operator', 'PATCH', `${MAPS}/${at % 5 === 0 ? `other-${at}` : 'state'}`);
+    note(`user-${at % 10}`, 'GET', MAPS);
+  }
+  const text =
+    'the largest API load comes from user system:serviceaccount:shop:operator (patch configmaps/state in namespace shop); ' +
+    "its Pods: 'kubectl get pods -n shop --field-selector spec.serviceAccountName=operator'";
+  t.is(load.culprit(), text);
+  time.nowMs += LOAD_WINDOW_MS;
+  t.is(load.culprit(), text);
+  time.nowMs += LOAD_WINDOW_MS;
+  t.is(load.culprit(), undefined);
+});
+
+test('a user who changes many objects is named with their kind and no object', (t) => {
+  const { load, note } = counted();
+  for (let at = 0; at < 1000; at += 1) note('jane', 'PATCH', `${MAPS}/m${at % 50}`);
+  t.is(load.culprit(), 'the largest API load comes from user jane (patch configmaps in namespace shop)');
+});
+
+test('nobody is named when many share the load', (t) => {
+  const { load, note } = counted();
+  for (let at = 0; at < 10_000; at += 1) note(`user-${at % 10}`, 'GET', MAPS);
+  t.is(load.culprit(), undefined);
+});
+
+test('a few lists of large objects count for more than many small requests', async (t) => {
+  const f = await serverFixture();
+  const url = '/api/v1/namespaces/default/configmaps';
+  await f.ask({ method: 'POST', url, body: { metadata: { name: 'large' }, data: { a: 'x'.repeat(1_000_000) } } });
+  const client = { commonName: 'lister', organizations: ['system:masters'] };
+  for (let at = 0; at < 20; at += 1) await f.ask({ url, client });
+  for (let at = 0; at < 100; at += 1) await f.ask({ url: '/api/v1/namespaces/default' });
+  t.is(f.server.gate.culprit(), 'the largest API load comes from user lister (list configmaps in namespace default)');
+});

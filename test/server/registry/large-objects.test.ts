@@ -1,0 +1,98 @@
+/** What lists, pages and batches of large objects cost: bytes that are decrypted, held, and applied at once. */
+import test from 'ava';
+import { findKind } from '#src/api/kinds.ts';
+import type { KubeObject } from '#src/api/object.ts';
+import { SECRETS } from '#src/api/resources.ts';
+import type { ListOptions } from '#src/client/client.ts';
+import { createCrypto } from '#src/drivers/crypto/crypto.ts';
+import { BATCH_BYTES_MAX } from '#src/server/registry/commit.ts';
+import { PAGE_BYTES_MAX } from '#src/server/registry/read.ts';
+import { ADMIN } from '#test/support/api-fixture.ts';
+import { sealedFixture } from './encryption/fixture.ts';
+
+const HERE = { namespace: 'default' };
+const RELEASE_BYTES = 800_000;
+/** More than the cache of decrypted values holds. */
+const RELEASES = 24;
+
+async function withReleases() {
+  const real = createCrypto();
+  const decrypted = { count: 0 };
+  const openNow: typeof real.openNow = (key, sealed, context) => {
+    if (sealed.length > RELEASE_BYTES) decrypted.count += 1;
+    return real.openNow(key, sealed, context);
+  };
+  const f = sealedFixture({ crypto: { ...real, openNow } });
+  await f.begin();
+  const data = { release: 'A'.repeat(RELEASE_BYTES) };
+  for (let at = 0; at < RELEASES; at += 1) {
+    const metadata = { name: `r${at}`, ...HERE, labels: { owner: 'helm', version: `${at}` } };
+    await f.run(f.admin.create(SECRETS, { metadata, type: 'helm.sh/release.v1', data } as KubeObject));
+  }
+  return { ...f, decrypted };
+}
+
+const shared = withReleases();
+
+test.serial('a list of Secrets that were read before decrypts only those that it returns', async (t) => {
+  const { run, admin, decrypted } = await shared;
+  await run(admin.list(SECRETS, { ...HERE, labelSelector: 'none' }));
+  const selections: [ListOptions, string[]][] = [
+    [{ labelSelector: 'owner=helm,version=new' }, []],
+    [{ labelSelector: 'owner=other', limit: 500 }, []],
+    [{ fieldSelector: 'type=Opaque' }, []],
+    [{ fieldSelector: 'metadata.name=r1' }, ['r1']],
+    [{ labelSelector: 'version in (2,3)', fieldSelector: 'type=helm.sh/release.v1' }, ['r2', 'r3']],
+  ];
+  for (const [options, names] of selections) {
+    decrypted.count = 0;
+    const { items } = await run(admin.list(SECRETS, options));
+    t.deepEqual(
+      items.map(({ metadata }) => metadata?.name),
+      names,
+    );
+    t.true(decrypted.count <= names.length, `${decrypted.count} were decrypted for ${JSON.stringify(options)}`);
+  }
+});
+
+for (const labelSelector of ['', 'owner=helm'])
+  test.serial(
+    `pages end at their budget in bytes, and together have each object once (selector '${labelSelector}')`,
+    async (t) => {
+      const { run, admin } = await shared;
+      const names: unknown[] = [];
+      let next: string | undefined = '';
+      while (next !== undefined) {
+        const options: ListOptions = { ...HERE, labelSelector, limit: 500, continue: next };
+        const { items, metadata } = await run(admin.list(SECRETS, options));
+        t.true((items.length - 1) * RELEASE_BYTES < PAGE_BYTES_MAX);
+        names.push(...items.map((item) => item.metadata?.name));
+        next = metadata.continue;
+        if (next !== undefined && labelSelector === '') t.is(metadata.remainingItemCount, RELEASES - names.length);
+      }
+      t.deepEqual(names, Array.from({ length: RELEASES }, (_, at) => `r${at}`).toSorted());
+    },
+  );
+
+test.serial('a batch and a deletecollection remove large objects in proposals of about a megabyte', async (t) => {
+  const { run, admin, replica, sealing, registryOf } = await shared;
+  const sizes: number[] = [];
+  const propose = replica.proposer.propose.bind(replica.proposer);
+  replica.proposer.propose = (transactions, options) => {
+    sizes.push(transactions.length);
+    return propose(transactions, options);
+  };
+  const names = Array.from({ length: RELEASES / 2 }, (_, at) => `r${at}`);
+  const results = await run(admin.batch(names.map((name) => ({ verb: 'delete', resource: SECRETS, name, ...HERE }))));
+  t.deepEqual(
+    results.map((one) => one.ok && one.object.metadata?.name),
+    names,
+  );
+  t.true(results.every((one) => one.ok && !('data' in one.object)));
+
+  const verbs = registryOf(sealing).verbsFor(ADMIN);
+  const { items } = await run(verbs.deleteCollection(findKind(SECRETS)!, HERE, {}));
+  t.is(items.filter(({ bytes }) => bytes.length > RELEASE_BYTES).length, RELEASES / 2);
+  t.deepEqual((await run(admin.list(SECRETS, HERE))).items, []);
+  t.is(Math.max(...sizes), Math.ceil(BATCH_BYTES_MAX / RELEASE_BYTES));
+});
