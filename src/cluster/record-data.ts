@@ -58,6 +58,8 @@ export interface NodeRecord {
   boots?: number;
   /** The id of the last start. Another start with the same count runs on a copy of the directory. */
   run?: string;
+  /** How large a state this server can hold, and how large it was when the server first said so (store-limit.ts). */
+  store?: { quotaBytes: number; foundBytes: number };
 }
 
 /** A decided change of members. */

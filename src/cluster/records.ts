@@ -31,6 +31,7 @@ import {
   TRUST_KEY,
   unchanged,
 } from './record-data.ts';
+import { storeNoteOf } from './store-limit.ts';
 import type { CertificateReport } from './rotation.ts';
 import { createTokens, type Tokens } from './tokens.ts';
 import type { MemberFacts } from './voters.ts';
@@ -78,7 +79,10 @@ export interface Records {
   registerStart(
     name: string,
     start: Start & { incarnation: string; peerAddress: string; apiAddress: string; zone: string; run: string },
+    storeQuotaBytes?: number,
   ): Promise<void>;
+  /** The server of this run holds the state no more, so its quota does not count. */
+  forgetStoreNote(name: string, run: string | undefined): Promise<void>;
   /** Keeps a member as a standby, or allows the cluster to promote it again. */
   hold(name: string, held: boolean): Promise<void>;
   note(decision: Decision): Promise<void>;
@@ -187,11 +191,26 @@ export function createRecords(options: { proposer: Proposer; reader: Reader; clo
       return true;
     },
     admit: (joiner, podRanges) => admit({ confirm, proposer: options.proposer }, joiner, podRanges),
-    async registerStart(name, { incarnation, peerAddress, apiAddress, zone, boots, runs, run }) {
+    async registerStart(name, { incarnation, peerAddress, apiAddress, zone, boots, runs, run }, storeQuotaBytes) {
       await rewrite<NodeRecord>(NODES + name, (known) => {
         checkStart(name, known, { incarnation, boots, runs });
         const { isAwaited: _back, ...record } = known ?? {};
-        return { ...(record as NodeRecord), peerAddress, apiAddress, boots, run, ...(zone === '' ? {} : { zone }) };
+        const next = {
+          ...(record as NodeRecord),
+          peerAddress,
+          apiAddress,
+          boots,
+          run,
+          ...(zone === '' ? {} : { zone }),
+        };
+        if (storeQuotaBytes === undefined) return next;
+        return { ...next, store: storeNoteOf(known?.store, storeQuotaBytes, options.reader.local().storedBytes) };
+      });
+    },
+    async forgetStoreNote(name, run) {
+      await rewrite<NodeRecord>(NODES + name, (known) => {
+        const { store: _note, ...record } = known!;
+        return record.run === run ? record : known!;
       });
     },
     async hold(name, held) {

@@ -79,6 +79,19 @@ export function withDiskTime(status: ReplicaStatus, meter: Pick<PaceMeter, 'disk
   return status.usualSyncMs === undefined ? status : { ...status, usualSyncMs: meter.diskMs(status.usualSyncMs) };
 }
 
+/** The returned function describes the load since its last call, if the thread was busy. */
+export function createBusyMeter(clock: Clock): () => string | undefined {
+  let last: { atMs: number; busyMs: number } | undefined;
+  return () => {
+    const before = last;
+    last = { atMs: clock.monotonicMs(), busyMs: clock.busyMs?.() ?? 0 };
+    if (before === undefined) return undefined;
+    const share = (last.busyMs - before.busyMs) / (last.atMs - before.atMs);
+    // The text has no measured figure: each new text is a write to the Node object.
+    return share >= BUSY_SHARE ? `the main thread works more than ${BUSY_SHARE * 100} % of the time` : undefined;
+  };
+}
+
 export interface LeaderWatch {
   start(): void;
   stop(): void;
@@ -90,6 +103,8 @@ export function createLeaderWatch(options: {
   ask: (member: string) => Promise<ReplicaStatus>;
   /** Whether the disk of this node is full. */
   isDiskFull?: () => boolean;
+  /** Who causes most requests to this server. */
+  culprit?: () => string | undefined;
   meter: Pick<PaceMeter, 'diskMs' | 'linkMs'>;
   clock: Clock;
   log: Log;
@@ -102,10 +117,12 @@ export function createLeaderWatch(options: {
   let slowLooks = 0;
   /** No move is tried before this time. */
   let restsUntilMs = -Infinity;
-  let last: { atMs: number; busyMs: number } | undefined;
+  let busyCause = createBusyMeter(clock);
 
   async function look(): Promise<void> {
-    observe(log.problems, BUSY, busyCause());
+    const busy = busyCause();
+    const culprit = busy && options.culprit?.();
+    observe(log.problems, BUSY, culprit === undefined ? busy : `${busy}; ${culprit}`);
     if (clock.monotonicMs() < restsUntilMs) return;
     const isFull = options.isDiskFull?.() === true;
     const measured = withDiskTime(membership.status(), meter);
@@ -115,16 +132,6 @@ export function createLeaderWatch(options: {
     if (!isFull && slowLooks < SLOW_CHECKS) return;
     restsUntilMs = clock.monotonicMs() + PAUSE_MS;
     await moveAway(status);
-  }
-
-  /** Describes the load since the last look, if the thread was busy. */
-  function busyCause(): string | undefined {
-    const before = last;
-    last = { atMs: clock.monotonicMs(), busyMs: clock.busyMs?.() ?? 0 };
-    if (before === undefined) return undefined;
-    const share = (last.busyMs - before.busyMs) / (last.atMs - before.atMs);
-    // The text has no measured figure: each new text is a write to the Node object.
-    return share >= BUSY_SHARE ? `the main thread works more than ${BUSY_SHARE * 100} % of the time` : undefined;
   }
 
   async function moveAway(leader: ReplicaStatus): Promise<void> {
@@ -157,7 +164,7 @@ export function createLeaderWatch(options: {
     loop.stop();
     slowLooks = 0;
     restsUntilMs = -Infinity;
-    last = undefined;
+    busyCause = createBusyMeter(clock);
     log.problems.ended(BUSY);
   }
 

@@ -130,6 +130,8 @@ const machineResources = (): Resources => ({ cpuMillis: cpus().length * 1000, me
 function hostFacts({ data, ip }: HostOptions, imageDirectory: () => Promise<string | undefined>): HostFacts {
   return {
     ...machineResources(),
+    // Without a limit it is 0, or more than the machine has.
+    memoryLimitBytes: process.constrainedMemory() || totalmem(),
     diskBytes: hostDiskBytes(data),
     pid: process.pid,
     commit: commitOf(),

@@ -44,6 +44,10 @@ export const capacityOf = ({ hostShare: { count } }: Share, machine: Resources):
   memoryBytes: Math.floor(machine.memoryBytes / count),
 });
 
+/** The memory that the node's own process can count on. */
+export const ownMemoryOf = ({ hostShare }: Share, host: { memoryBytes: number; memoryLimitBytes?: number }): number =>
+  Math.min(host.memoryBytes, host.memoryLimitBytes ?? Infinity) / hostShare.count;
+
 /** Faults: CONFIG_INVALID when nothing would be left for Pods. */
 export function requireRoomForPods(settings: Share, machine: Resources): void {
   const capacity = capacityOf(settings, machine);

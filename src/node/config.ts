@@ -20,6 +20,7 @@ import { ingressOf } from './ingress-settings.ts';
 import { podSecurityOf } from './pod-security-settings.ts';
 import { type DnsSettings, serverAt } from './resolvers.ts';
 import { fail, integer, known, oneOf, record, text } from './setting-values.ts';
+import { storeSettingsOf, type StoreSettings } from './store-settings.ts';
 import { type NodeTimes, parseTimes } from './times.ts';
 import { TELEMETRY_DEFAULTS, type TelemetrySettings } from '#src/telemetry/settings.ts';
 import type { OutsideSettings } from '#src/server/registry/config.ts';
@@ -55,6 +56,7 @@ export interface NodeConfig {
   reserved?: Resources;
   /** Absent: 110. */
   maxPods?: number;
+  store?: StoreSettings;
   containers: ContainerDefaults;
   times: NodeTimes;
   /** Chosen at bootstrap when absent. */
@@ -154,6 +156,7 @@ export function parseNodeConfig(input: unknown): NodeConfig {
     'hostShare',
     'reserved',
     'maxPods',
+    'store',
     'containers',
     'times',
     'ranges',
@@ -229,6 +232,7 @@ export function parseNodeConfig(input: unknown): NodeConfig {
   if (role === 'agent') config.role = role;
   if (given['reserved'] !== undefined) config.reserved = reservedOf(given['reserved']);
   if (given['maxPods'] !== undefined) config.maxPods = maxPodsOf(given['maxPods']);
+  if (given['store'] !== undefined) config.store = storeSettingsOf(given['store']);
   if (given['controllers'] !== undefined) config.controllers = parseControllers(given['controllers']);
   if (given['scheduler'] !== undefined) config.scheduler = schedulerOf(given['scheduler']);
   if (given['images'] !== undefined) config.images = imageVerificationOf(given['images'], fail);

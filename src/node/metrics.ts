@@ -1,5 +1,6 @@
 /** The metrics of a node at /metrics beside those of its requests: the process, the build and consensus (kontiki_raft_*). */
 import type { Metrics } from '#src/base/metrics.ts';
+import { storeLimitOf } from '#src/cluster/store-limit.ts';
 import { lossesSurvived, troublesOf } from '#src/cluster/survival.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
 import type { VersionInfo } from '#src/server/apiserver/apiserver.ts';
@@ -102,7 +103,12 @@ function exportConsensusMetrics(metrics: Metrics, replica: Replica): void {
   };
   const revision = metrics.gauge('kontiki_store_revision', 'The newest revision applied here');
   const compacted = metrics.gauge('kontiki_store_compacted_revision', 'The revision below which history is gone');
+  const size = metrics.gauge('kontiki_store_size_bytes', 'The size of the state, as its quota counts it');
+  const quota = metrics.gauge('kontiki_store_quota_bytes', 'The size of the state at which new objects are refused');
   metrics.onCollect(() => {
+    const limit = storeLimitOf(replica.store);
+    size.set({}, replica.store.storedBytes);
+    if (limit !== undefined) quota.set({}, limit.quotaBytes);
     const status = replica.members.status();
     all.term.set({}, status.term);
     all.isLeader.set({}, status.role === 'leader' ? 1 : 0);

@@ -11,10 +11,16 @@ import { isOutdated as isCredentialOutdated, type Credentials } from '#src/clust
 import { nodeOf } from '#src/cluster/member-names.ts';
 import { requireReachable } from '#src/cluster/reach.ts';
 import type { Federation } from '#src/federation/federation.ts';
-import { createReplica, type Replica, type ReplicaSettings } from '#src/consensus/replica/replica.ts';
+import {
+  createReplica,
+  type Replica,
+  type ReplicaSettings,
+  settingsForMemory,
+} from '#src/consensus/replica/replica.ts';
 import { Fault } from '#src/base/fault.ts';
 import { openAgentApi } from './agents.ts';
 import { firstStartSucceeded, type NodeIdentity } from './bootstrap.ts';
+import { ownMemoryOf } from './capacity-settings.ts';
 import { openClientDoor } from './store-clients.ts';
 import { CLOSE_API_MS, CLOSE_LOG_MS, END_PODS_MS, endingOf, type EndStep, SETTLE_API_MS } from './shutdown-steps.ts';
 import { startKubeletServer } from './kubelet-serving.ts';
@@ -225,6 +231,7 @@ function sequenceOf(
     parts.clockWatch,
     parts.diskRoom,
     parts.leaderWatch,
+    parts.pressure,
     parts.unstarted,
     parts.sealing,
     certificates,
@@ -349,7 +356,11 @@ async function joinReplication(from: {
     self: memberNameOf(identity),
     peers: withKnownAddresses(wire, config.peers),
     config: {
-      settings: { ...paceOf(config.times), ...options.replica },
+      settings: {
+        ...paceOf(config.times),
+        ...settingsForMemory(ownMemoryOf(config, options.host)),
+        ...options.replica,
+      },
       rules: options.rules,
       ...(own.newCluster ? { bootstrap: { voters: [config.name], addresses: identity.peers } } : {}),
       ...(options.walSegmentBytes === undefined ? {} : { walSegmentBytes: options.walSegmentBytes }),

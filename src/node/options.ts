@@ -22,6 +22,8 @@ export type HostUsage = (options: { isAlone: boolean }) => OwnUsage;
 export interface HostFacts {
   cpuMillis: number;
   memoryBytes: number;
+  /** The limit of this process's control group; absent: it has none. */
+  memoryLimitBytes?: number;
   /** The size of the disk with the node's data; absent: unknown. */
   diskBytes?: number;
   pid: number;

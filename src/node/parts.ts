@@ -14,6 +14,7 @@ import { memberNameOf } from '#src/cluster/identity.ts';
 import { createOwnKeyRotation } from '#src/cluster/own-key-rotation.ts';
 import { createRotator, type Rotator } from '#src/cluster/rotator.ts';
 import { createLeaderWatch, type LeaderWatch } from '#src/cluster/slow-leader.ts';
+import { usualQuotaBytes } from '#src/cluster/store-limit.ts';
 import type { PaceMeter } from '#src/cluster/pace-meter.ts';
 import { createVoterManager, type VoterManager } from '#src/cluster/voters.ts';
 import type { Dns } from '#src/network/dns/dns.ts';
@@ -24,6 +25,8 @@ import type { Replica } from '#src/consensus/replica/replica.ts';
 import type { Telemetry } from '#src/telemetry/telemetry.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
 import type { NodeIdentity } from './bootstrap.ts';
+import { ownMemoryOf } from './capacity-settings.ts';
+import { createPressureWatch, type PressureWatch } from './pressure.ts';
 import type { NodeCertificates } from './certificates.ts';
 import { clockAheadMs, type ClockWatch, createClockWatch } from './clock-watch.ts';
 import { createDiskRoom, type DiskRoom } from './disk-space.ts';
@@ -86,6 +89,7 @@ export interface Parts {
   clockWatch: ClockWatch;
   diskRoom: DiskRoom;
   leaderWatch: LeaderWatch;
+  pressure: PressureWatch;
   meter: PaceMeter;
   unstarted: UnstartedSweep;
   federation: FederationPart;
@@ -211,11 +215,21 @@ export function createParts(beginning: Allied<Beginning>): Parts {
     leaderWatch: createLeaderWatch({
       meter: beginning.meter,
       membership: replica.members,
+      culprit: () => apiServer.gate.culprit(),
       isDiskFull: () => diskRoom.alarm() !== undefined,
       ask: async (member) => (await askStatus(wire, member)).replica,
       clock,
       log: ports.log,
       note: (reason) => records.note({ atMs: clock.wallMs(), reason }),
+    }),
+    pressure: createPressureWatch({
+      store: replica.store,
+      membership: replica.members,
+      lostLeaders: () => replica.lostLeaders(),
+      records,
+      culprit: () => apiServer.gate.culprit(),
+      clock,
+      log: ports.log,
     }),
     federation: ground.federation,
     certificates: ground.certificates,
@@ -321,6 +335,7 @@ function registrationOf({ options, own, wire, replica, records, begun, onFatal }
       zone: config.labels[ZONE_LABEL] ?? '',
       ...begun,
     },
+    storeQuotaBytes: config.store?.quotaBytes ?? usualQuotaBytes(ownMemoryOf(config, options.host)),
     onFatal,
   });
 }

@@ -47,6 +47,8 @@ interface RegistrationOptions {
     runs: string[];
     run: string;
   };
+  /** How large a state this server can hold. */
+  storeQuotaBytes?: number;
   onFatal: (fault: Fault) => void;
 }
 
@@ -100,7 +102,7 @@ export function createRegistration(options: RegistrationOptions): Registration {
       log.info('the cluster knows the new address of this node', { address: options.start.peerAddress });
       return false;
     }
-    if (!registered) await records.registerStart(name, options.start);
+    if (!registered) await records.registerStart(name, options.start, options.storeQuotaBytes);
     registered = true;
     return true;
   }

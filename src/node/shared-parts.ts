@@ -22,6 +22,7 @@ import { allKeys, keysAt } from '#src/cluster/own-key.ts';
 import type { PaceMeter } from '#src/cluster/pace-meter.ts';
 import { getRecord, listNodes, type NodeRecord, NODES } from '#src/cluster/record-data.ts';
 import { createRecords, type Records } from '#src/cluster/records.ts';
+import { storeLimitOf } from '#src/cluster/store-limit.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
 import { repositoriesIn } from '#src/dashboard/charts.ts';
@@ -170,6 +171,7 @@ export function registryOf({
       const record = getRecord<NodeRecord>(view, NODES + node);
       return record && podCidrOf(identity.ranges.pods, record.podIndex);
     },
+    storeLimit: storeLimitOf,
     settingsChecks: SETTINGS_CHECKS,
     cordonWarnings: (view, node, objects) => cordonWarnings(node, { ...objects, records: recordsIn(view) }),
     config: {

@@ -1,0 +1,155 @@
+/**
+ * Reports when a cluster is under pressure, and names the cause: a store near its quota, repeated elections, and a follower that
+ * one client keeps busy. A busy leader is reported by cluster/slow-leader.ts. What concerns the whole cluster is reported by the leader
+ * alone. The texts change seldom, since each new one is a write to the Node object.
+ */
+import { createLoop } from '#src/base/loop.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
+import type { ProblemKind } from '#src/base/ports/problems.ts';
+import { observe } from '#src/base/problems.ts';
+import type { StoreView } from '#src/base/store/view.ts';
+import { nodeOf } from '#src/cluster/member-names.ts';
+import { listNodes } from '#src/cluster/record-data.ts';
+import type { Records } from '#src/cluster/records.ts';
+import { createBusyMeter } from '#src/cluster/slow-leader.ts';
+import { QUOTA_BYTES_MIN, storeLimitOf } from '#src/cluster/store-limit.ts';
+import type { LostLeader, Membership } from '#src/consensus/replica/replica.ts';
+import { type StoreLimit, WARNING_PART } from '#src/server/registry/store-quota.ts';
+import { largestShare, mebibytes, type StoreShare } from '#src/server/registry/store-usage.ts';
+
+const LOOK_MS = 2000;
+/** The store counts as full from here on: the next large object is refused. */
+const FULL_PART = 0.95;
+/** While the size stays within one step, the search for the largest share is repeated only after this. */
+const SHARE_KEPT_MS = 60_000;
+const STEP_PERCENT = 5;
+/** This many lost leaders within this time are a problem. */
+export const ELECTIONS_MIN = 5;
+export const ELECTIONS_WINDOW_MS = 10 * 60_000;
+
+const MORE_ROOM =
+  "Delete what is not needed, or give the servers more memory and restart them; see 'A full store' in docs/repair.md.";
+const STORE_FILLS: ProblemKind = {
+  part: 'store',
+  effect: 'At the quota, new objects will be refused.',
+  remedy: MORE_ROOM,
+  afterMs: 0,
+};
+const STORE_FULL: ProblemKind = {
+  part: 'store',
+  effect: 'Objects that do not fit are refused. Deletions, small changes and running workloads go on.',
+  remedy: MORE_ROOM,
+  afterMs: 0,
+};
+const ELECTIONS: ProblemKind = {
+  part: 'elections',
+  effect: 'Requests wait or fail during each election.',
+  remedy: "See 'Repeated elections' in docs/repair.md.",
+  afterMs: 0,
+};
+const BUSY_SERVER: ProblemKind = {
+  part: 'busy-server',
+  effect: 'Requests to this server are slow.',
+  remedy: 'Stop that client, or give the servers more processor time.',
+  afterMs: 20_000,
+};
+
+export interface PressureWatch {
+  start(): void;
+  stop(): void;
+}
+
+export function createPressureWatch(options: {
+  store: StoreView;
+  membership: Pick<Membership, 'status'>;
+  lostLeaders: () => readonly LostLeader[];
+  records: Pick<Records, 'forgetStoreNote'>;
+  /** Who causes most requests to this server. */
+  culprit: () => string | undefined;
+  clock: Clock;
+  log: Log;
+}): PressureWatch {
+  const { store, membership, clock } = options;
+  const log = options.log.scope('pressure');
+  const { problems } = log;
+  const busyCause = createBusyMeter(clock);
+  let known: { level: string; untilMs: number; cause: string } | undefined;
+  let seenMembers = '';
+
+  async function look(): Promise<void> {
+    const { role, voters, votersOutgoing, learners } = membership.status();
+    const leads = role === 'leader';
+    const busy = busyCause();
+    const culprit = busy === undefined || leads ? undefined : options.culprit();
+    observe(problems, BUSY_SERVER, culprit && `${busy}; ${culprit}`);
+    observe(
+      problems,
+      ELECTIONS,
+      leads ? electionsCause(options.lostLeaders(), clock.monotonicMs(), options.culprit) : undefined,
+    );
+    const limit = leads && store.storedBytes >= QUOTA_BYTES_MIN * WARNING_PART ? storeLimitOf(store) : undefined;
+    const part = limit === undefined ? 0 : store.storedBytes / limit.quotaBytes;
+    const cause = limit !== undefined && part >= WARNING_PART ? await storeCause(limit) : undefined;
+    observe(problems, STORE_FILLS, part < FULL_PART ? cause : undefined);
+    observe(problems, STORE_FULL, part < FULL_PART ? undefined : cause);
+    if (leads) await forgetFormerServers([...voters, ...votersOutgoing, ...learners]);
+  }
+
+  async function storeCause({ quotaBytes, server }: StoreLimit): Promise<string> {
+    const percent = Math.floor((100 * store.storedBytes) / quotaBytes / STEP_PERCENT) * STEP_PERCENT;
+    const level = `the store has reached ${percent} % of its quota of ${mebibytes(quotaBytes)}, which is that of server ${server}`;
+    if (known?.level !== level || clock.monotonicMs() >= known.untilMs) {
+      const share = await largestShare(store, clock);
+      const cause = share === undefined ? level : `${level}; ${shareText(share)}`;
+      known = { level, untilMs: clock.monotonicMs() + SHARE_KEPT_MS, cause };
+    }
+    return known.cause;
+  }
+
+  /** The quota of a server that was removed must not limit the others. */
+  async function forgetFormerServers(members: readonly string[]): Promise<void> {
+    if (members.join() === seenMembers) return;
+    for (const [name, { member = name, store: note, run }] of listNodes(store))
+      if (note !== undefined && !members.includes(member)) await options.records.forgetStoreNote(name, run);
+    seenMembers = members.join();
+  }
+
+  const loop = createLoop({
+    clock,
+    look,
+    pauseMs: LOOK_MS,
+    log,
+    problem: { part: 'store', effect: "A removed server's quota may still limit the store.", needsLeader: true },
+  });
+  return { start: () => loop.start(), stop: () => loop.stop() };
+}
+
+function shareText({ resource, namespace, bytes }: StoreShare): string {
+  const where = namespace === undefined ? '' : ` in namespace ${namespace}`;
+  const command = `kubectl get ${resource}${namespace === undefined ? '' : ` -n ${namespace}`}`;
+  return `${resource}${where} take the most, ${mebibytes(bytes)}: '${command}' lists them`;
+}
+
+const CAUSES: Record<LostLeader['cause'], string> = {
+  link: "its process ended or its link closed; look at that server's log, and for kills in 'dmesg'",
+  disk: "its disk hung; 'kontiki doctor' measures it",
+  busy: 'it was too busy to send heartbeats',
+  silent: "it fell silent without load, as over a bad network or on a paused machine; 'kontiki doctor' tests the links",
+};
+
+/** Undefined while elections are rare. */
+function electionsCause(
+  losses: readonly LostLeader[],
+  nowMs: number,
+  culprit: () => string | undefined,
+): string | undefined {
+  const recent = losses.filter(({ atMs }) => nowMs - atMs < ELECTIONS_WINDOW_MS);
+  if (recent.length < ELECTIONS_MIN) return undefined;
+  const [usual] = [...Map.groupBy(recent, ({ cause }) => cause)].toSorted(([, a], [, b]) => b.length - a.length);
+  const [cause, those] = usual!;
+  const leaders = [...new Set(those.map(({ leader }) => nodeOf(leader)))].toSorted().join(', ');
+  const client = cause === 'busy' ? culprit() : undefined;
+  const count = `${recent.length} leaders were lost in ${ELECTIONS_WINDOW_MS / 60_000} minutes`;
+  return `${count}, ${those.length} of them (${leaders}) because ${CAUSES[cause]}${client === undefined ? '' : `; ${client}`}`;
+}

@@ -1,0 +1,24 @@
+/** The setting `store.quota`: how large a state this server can hold. Pure. */
+import { binaryQuantity, isQuantity, parseQuantity, quantityValue } from '#src/api/quantity.ts';
+import { QUOTA_BYTES_MAX, QUOTA_BYTES_MIN } from '#src/cluster/store-limit.ts';
+import { fail, known, record } from './setting-values.ts';
+
+export interface StoreSettings {
+  /** Absent: it follows from the server's memory. */
+  quotaBytes?: number;
+}
+
+/** Faults: CONFIG_INVALID. */
+export function storeSettingsOf(input: unknown): StoreSettings {
+  const given = record(input, 'store');
+  known(given, 'store', ['quota']);
+  const { quota } = given;
+  if (quota === undefined) return {};
+  const text = typeof quota === 'number' ? String(quota) : quota;
+  const quotaBytes = typeof text === 'string' && isQuantity(text) ? quantityValue(parseQuantity(text)) : NaN;
+  if (!(quotaBytes >= QUOTA_BYTES_MIN && quotaBytes <= QUOTA_BYTES_MAX)) {
+    const range = `${binaryQuantity(QUOTA_BYTES_MIN)} to ${binaryQuantity(QUOTA_BYTES_MAX)}`;
+    fail('store.quota', quota, `a size with its unit, from ${range}`);
+  }
+  return { quotaBytes };
+}

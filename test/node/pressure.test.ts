@@ -1,0 +1,92 @@
+/** Whole nodes in virtual time: a store near its quota and repeated elections are problems that name their cause. */
+import test from 'ava';
+import { storeLimitOf, storeNoteOf, usualQuotaBytes } from '#src/cluster/store-limit.ts';
+import { parseNodeConfig } from '#src/node/config.ts';
+import { ELECTIONS_MIN } from '#src/node/pressure.ts';
+import { Stage } from '#test/cluster/stage.ts';
+
+const MIB = 2 ** 20;
+const MAPS = '/api/v1/namespaces/default/configmaps';
+
+const problemsOf = (stage: Stage, wanted: string) =>
+  stage.cluster.nodes.flatMap(({ name }) => stage.status(name)?.problems ?? []).filter(({ part }) => part === wanted);
+
+test('the smallest server sets the quota; the problem names the largest share, and ends when that server is removed', async (t) => {
+  const stage = new Stage({ seed: 1, nodes: 4 });
+  stage.cluster.node('n4').config.store = { quotaBytes: 8 * MIB };
+  await stage.cluster.up();
+  await stage.pass(2000);
+  let count = 0;
+  const create = async (): Promise<number> => {
+    const map = { metadata: { name: `m${count++}` }, data: { a: 'x'.repeat(MIB - 50_000) } };
+    return (await stage.call('n2', 'POST', MAPS, map)).status;
+  };
+  while (count < 6) t.is(await create(), 201);
+  await stage.until('warned', () => problemsOf(stage, 'store').length > 0);
+  t.like(problemsOf(stage, 'store'), [
+    {
+      cause:
+        'the store has reached 70 % of its quota of 8 MiB, which is that of server n4; ' +
+        "configmaps in namespace default take the most, 6 MiB: 'kubectl get configmaps -n default' lists them",
+      effect: 'At the quota, new objects will be refused.',
+    },
+  ]);
+  t.deepEqual([await create(), await create(), await create()], [201, 201, 507]);
+
+  t.is((await stage.ask('n1', 'remove', 'n4', { force: true })).status, 200);
+  await stage.until('relieved', () => problemsOf(stage, 'store').length === 0);
+  t.is(storeLimitOf(stage.cluster.node('n1').process!.node.inspect()!.store)?.quotaBytes, 1024 * MIB);
+  await stage.pass(1000);
+  t.is(await create(), 201);
+});
+
+test('handovers are no problem, and leaders that fall silent again and again are', async (t) => {
+  const stage = new Stage({ seed: 2, nodes: 3 });
+  await stage.cluster.up();
+  await stage.pass(2000);
+  const replace = async (act: (name: string) => unknown): Promise<void> => {
+    const { name } = stage.leader!;
+    await act(name);
+    await stage.until('another leader', () => ![name, undefined].includes(stage.leader?.name));
+    stage.cluster.node(name).process!.clock.resume();
+    await stage.pass(2500);
+  };
+  for (let at = 0; at <= ELECTIONS_MIN; at += 1) await replace((name) => stage.ask(name, 'transfer', ''));
+  t.deepEqual(
+    stage.cluster.nodes.flatMap(({ process }) => process!.node.inspect()!.lostLeaders()),
+    [],
+  );
+
+  for (let at = 0; at < ELECTIONS_MIN; at += 1) {
+    t.deepEqual(problemsOf(stage, 'elections'), []);
+    await replace((name) => stage.cluster.node(name).process!.clock.pause());
+  }
+  const [problem, ...others] = problemsOf(stage, 'elections');
+  t.regex(
+    problem?.cause ?? '',
+    /^5 leaders were lost in 10 minutes, 5 of them \(n\d.*\) because it fell silent without load/,
+  );
+  t.deepEqual(others, []);
+});
+
+test('the usual quota is an eighth of the memory above 256 MiB, from 8 MiB to 1 GiB', (t) => {
+  const quotas = [128, 512, 2048, 65_536].map((mib) => usualQuotaBytes(mib * MIB) / MIB);
+  t.deepEqual(quotas, [8, 32, 224, 1024]);
+});
+
+test('a restart with the same quota never raises the size above which the reserve lies', (t) => {
+  const first = storeNoteOf(undefined, 100, 300);
+  t.is(storeNoteOf(first, 100, 320).foundBytes, 300);
+  t.is(storeNoteOf(first, 100, 200).foundBytes, 200);
+  t.is(storeNoteOf(first, 50, 320).foundBytes, 320);
+});
+
+test('store.quota is a size with its unit, and a wrong one is refused with the range', (t) => {
+  const parse = (quota: unknown) =>
+    parseNodeConfig({ name: 'a', api: { port: 1 }, peer: { port: 2 }, store: { quota } });
+  t.deepEqual(parse('2Gi').store, { quotaBytes: 2048 * MIB });
+  for (const quota of [512, '512m', '4Gi', 'much', null])
+    t.throws(() => parse(quota), {
+      message: /^setting 'store.quota' is .*; it must be a size with its unit, from 8Mi to 3Gi$/,
+    });
+});
