@@ -9,6 +9,8 @@
  *   npm run bench -- kubernetes [--quick] [--nodes 200 --pods 3000] [--only kubernetes,kontiki,run,replace,creates]      rollouts
  *     and creates beside a real control plane, which micromamba fetches if it is not on PATH; 5 minutes, quick 1 (kubernetes.ts);
  *     [--servers 3] [--controller-process auto|always|never] are for Kontiki
+ *   npm run bench -- neighbours [--quick] [--only kubernetes,kontiki,hot,releases,…]      what one tenant's mistakes cost another,
+ *     beside the same control plane; 10 minutes, quick 6 (neighbours.ts)
  *   npm run bench -- consensus [--quick] [--only writes,reads,api,failover,handover,memory,in-process,blocks] [--clients 1,10]
  *     [--bytes 256] [--rounds 3] [--trials 8] [--etcd-tls]      20 minutes, quick 3; needs etcd (consensus.ts)
  *   npm run bench -- api [--quick] [--only work,verbs,lists,watchers,large,deletes,workers]      6 minutes, quick 2 (api.ts)
@@ -63,6 +65,7 @@ import { footprintBench } from './footprint.ts';
 import { ingressBench } from './ingress.ts';
 import { kubernetesBench } from './kubernetes.ts';
 import { logsBench } from './logs.ts';
+import { neighboursBench } from './neighbours.ts';
 import { nodeBench } from './node.ts';
 import { proxyBench } from './proxy.ts';
 import { servicesBench } from './services.ts';
@@ -112,6 +115,10 @@ if (positionals[0] === 'kubernetes') {
     createsMs: quick ? 1000 : 4000,
     only: only.split(',').filter((part) => part !== ''),
   });
+  process.exit();
+}
+if (positionals[0] === 'neighbours') {
+  await neighboursBench({ quick: values.quick, only: values.only.split(',').filter((part) => part !== '') });
   process.exit();
 }
 if (positionals[0] === 'consensus') {

@@ -3,28 +3,18 @@
  * three servers of Kontiki, one after the other. Deployments of 100 Pods with a Service each start on fake nodes and are replaced,
  * while another client writes. Shows; asserts nothing.
  */
-import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { fileURLToPath } from 'node:url';
 import type { Node } from '#src/api/objects/node.ts';
-import { clusterStatus } from '#src/cli/commands/status.ts';
-import { KUBERNETES_TIMES } from '#src/node/times.ts';
 import { connect, type Connection } from '#test/kubernetes/connection.ts';
-import { findPrograms, startControlPlane } from '#test/kubernetes/control-plane.ts';
 import { CONFIG_MAPS } from './api-cluster.ts';
 import { credentialsOf } from './credentials.ts';
 import { FAKE_LABEL, startFakeNodes, type FakeNodes } from './fake-nodes.ts';
-import { startKontiki } from './kontiki.ts';
 import { closedLoop, percentile, row, titles } from './load.ts';
 import { startOtherWriter } from './other-writer.ts';
 import { patientSender, type Send } from './patient-sender.ts';
+import { onPlane, type Plane, SIDES } from './planes.ts';
 import { cpuOf, familyOf, memoryOf } from './processes.ts';
 
-/** Below the ports that the kernel gives to outgoing connections. */
-const PORT = 26_443;
 const NAMESPACE = 'density';
 const DEPLOYMENTS = `/apis/apps/v1/namespaces/${NAMESPACE}/deployments`;
 const PODS_A_DEPLOYMENT = 100;
@@ -45,37 +35,8 @@ interface Load {
   servers: number;
 }
 
-interface Plane {
-  kubeconfig: string;
-  port: number;
-  pids: number[];
-  /** Absent where it is not measured. */
-  term?: () => Promise<number>;
-  stop(): Promise<void>;
-}
-
 /** The cells of one column, by the titles of their rows. */
 type Figures = Map<string, string | number>;
-
-const PLANES: Record<string, (directory: string, load: Load) => Promise<Plane>> = {
-  async Kubernetes(directory) {
-    const plane = await startControlPlane(findPrograms(), directory, PORT, { isBenchmark: true });
-    return { ...plane, port: PORT, pids: plane.pids ?? [] };
-  },
-  async Kontiki(directory, { controllerProcess, servers }) {
-    // As `npm start` does: servers that run from the sources load modules in the middle of their work.
-    execFileSync(process.execPath, [fileURLToPath(new URL('../../.build/join.ts', import.meta.url))]);
-    // A local cluster has shorter times than nodes on separate machines.
-    const { leaseRenewMs, nodeGraceMs, podEvictionMs } = KUBERNETES_TIMES;
-    const settings = join(directory, 'settings.yaml');
-    const times = { leaseRenewMs, nodeGraceMs, podEvictionMs };
-    writeFileSync(settings, JSON.stringify({ times, controllers: { process: controllerProcess } }));
-    const cluster = await startKontiki(join(directory, 'data'), PORT + 100, undefined, servers, ['--config', settings]);
-    const { layout, shape } = cluster;
-    const term = async (): Promise<number> => (await clusterStatus(layout, shape)).term ?? NaN;
-    return { kubeconfig: layout.kubeconfig, port: shape.sharedPort, pids: cluster.pids(), term, stop: cluster.close };
-  },
-};
 
 /** `only` names sides and rows. Where it names no side, or no row, all are played. */
 export async function kubernetesBench({ only, ...size }: Omit<Load, 'rows'> & { only: string[] }): Promise<void> {
@@ -86,31 +47,18 @@ export async function kubernetesBench({ only, ...size }: Omit<Load, 'rows'> & { 
   const nodesMin = Math.ceil((1.25 * pods) / 110);
   if (!(Number.isInteger(nodes) && nodes >= nodesMin))
     throw new Error(`--nodes is ${nodes}; ${pods} Pods need at least ${nodesMin}`);
-  const sides = Object.keys(PLANES).map((name) => name.toLowerCase());
+  const sides = SIDES.map((name) => name.toLowerCase());
   const unknown = only.find((one) => ![...sides, ...ROWS].includes(one));
   if (unknown !== undefined) throw new Error(`--only has '${unknown}'; give some of ${[...sides, ...ROWS].join()}`);
   const chosen = (all: string[]): string[] => (all.some((one) => only.includes(one)) ? only : all);
-  const planes = Object.entries(PLANES).filter(([name]) => chosen(sides).includes(name.toLowerCase()));
+  const planes = SIDES.filter((name) => chosen(sides).includes(name.toLowerCase()));
   const load = { ...size, rows: chosen(ROWS) };
   const columns: Figures[] = [];
-  // The servers of Kontiki are detached, and would outlive this program.
-  const interrupted = new Promise<never>((_, reject) => {
-    for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => reject(new Error(`ended by ${signal}`)));
-  });
-  interrupted.catch(() => undefined); // A start is finished first, so that there is something to stop.
-  for (const [name, start] of planes) {
+  for (const name of planes) {
     console.error(`${name} starts`);
-    const directory = mkdtempSync(join(tmpdir(), 'kontiki-bench-'));
-    let plane: Plane | undefined;
-    try {
-      plane = await start(directory, load);
-      columns.push(await Promise.race([interrupted, measure(plane, load)]));
-    } finally {
-      await plane?.stop();
-      rmSync(directory, { recursive: true, force: true });
-    }
+    columns.push(await onPlane(name, load, (plane) => measure(plane, load)));
   }
-  titles([`${pods} Pods on ${nodes} nodes`, ...planes.map(([name]) => name)]);
+  titles([`${pods} Pods on ${nodes} nodes`, ...planes]);
   for (const title of new Set(columns.flatMap((column) => [...column.keys()])))
     row([title, ...columns.map((column) => column.get(title) ?? 'not measured')]);
 }
@@ -153,7 +101,7 @@ async function measure(plane: Plane, { nodes: count, pods, createsMs, rows }: Lo
     await send('POST', CONFIG_MAPS, { metadata: { name: 'probe' } });
     nodes = await startFakeNodes({ connection, send, count, namespace: NAMESPACE });
     await untilSettled(connection);
-    const termBefore = await plane.term?.();
+    const termBefore = await plane.term();
     if (rows.includes('run') || rows.includes('replace')) await rollOut('all run', '1', (app) => createApp(send, app));
     const patch = { spec: { template: { metadata: { labels: { version: '2' } } } } };
     if (rows.includes('replace'))
@@ -176,7 +124,7 @@ async function measure(plane: Plane, { nodes: count, pods, createsMs, rows }: Lo
     );
     note('nodes that became NotReady', String((body as { items: unknown[] }).items.length));
     note('requests that had to be repeated', String(repeated));
-    if (plane.term && termBefore !== undefined) note('elections', String((await plane.term()) - termBefore));
+    note('elections', String((await plane.term()) - termBefore));
     return figures;
   } finally {
     nodes?.stop();

@@ -1,0 +1,92 @@
+/** The two control planes that benchmarks compare: a real Kubernetes (three members of etcd, no rate limits), and servers of Kontiki. */
+import { execFileSync } from 'node:child_process';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { clusterStatus } from '#src/cli/commands/status.ts';
+import { KUBERNETES_TIMES } from '#src/node/times.ts';
+import { findPrograms, startControlPlane } from '#test/kubernetes/control-plane.ts';
+import { startKontiki } from './kontiki.ts';
+
+/** Below the ports that the kernel gives to outgoing connections. */
+const PORT = 26_443;
+
+export const SIDES = ['Kubernetes', 'Kontiki'] as const;
+
+export interface Plane {
+  kubeconfig: string;
+  port: number;
+  pids: number[];
+  /** The term of Raft. */
+  term(): Promise<number>;
+  /** The folder into which the servers write their longest turn (loop-probe.js); absent where that is not measured. */
+  probes?: string;
+  stop(): Promise<void>;
+}
+
+/** They concern Kontiki alone. */
+interface PlaneOptions {
+  /** The setting `controllers.process`. */
+  controllerProcess?: string;
+  /** One server has the machine to itself, as on separate machines, but replicates nothing. */
+  servers?: number;
+  isProbed?: boolean;
+}
+
+/** Starts a plane in a temporary directory, and ends both after `use`, also on a signal: the servers of Kontiki are detached. */
+export async function onPlane<T>(
+  side: (typeof SIDES)[number],
+  options: PlaneOptions,
+  use: (plane: Plane) => Promise<T>,
+): Promise<T> {
+  const interrupted = Promise.withResolvers<never>();
+  interrupted.promise.catch(() => undefined); // A start is finished first, so that there is something to stop.
+  const interrupt = (signal: string): void => interrupted.reject(new Error(`ended by ${signal}`));
+  process.on('SIGINT', interrupt).on('SIGTERM', interrupt);
+  const directory = mkdtempSync(join(tmpdir(), 'kontiki-bench-'));
+  let plane: Plane | undefined;
+  try {
+    plane = side === 'Kubernetes' ? await kubernetesPlane(directory) : await kontikiPlane(directory, options);
+    return await Promise.race([interrupted.promise, use(plane)]);
+  } finally {
+    await plane?.stop();
+    rmSync(directory, { recursive: true, force: true });
+    process.off('SIGINT', interrupt).off('SIGTERM', interrupt);
+  }
+}
+
+async function kubernetesPlane(directory: string): Promise<Plane> {
+  const plane = await startControlPlane(findPrograms(), directory, PORT, { isBenchmark: true });
+  async function term(): Promise<number> {
+    const answer = await fetch(`http://127.0.0.1:${PORT + 1}/v3/maintenance/status`, { method: 'POST', body: '{}' });
+    return Number(((await answer.json()) as { raftTerm?: string }).raftTerm);
+  }
+  return { ...plane, port: PORT, pids: plane.pids ?? [], term };
+}
+
+async function kontikiPlane(
+  directory: string,
+  { controllerProcess = 'auto', servers = 3, isProbed = false }: PlaneOptions,
+): Promise<Plane> {
+  // As `npm start` does: servers that run from the sources load modules in the middle of their work.
+  execFileSync(process.execPath, [fileURLToPath(new URL('../../.build/join.ts', import.meta.url))]);
+  // A local cluster has shorter times than nodes on separate machines.
+  const { leaseRenewMs, nodeGraceMs, podEvictionMs } = KUBERNETES_TIMES;
+  const settings = join(directory, 'settings.yaml');
+  const times = { leaseRenewMs, nodeGraceMs, podEvictionMs };
+  writeFileSync(settings, JSON.stringify({ times, controllers: { process: controllerProcess } }));
+  const probes = join(directory, 'probes');
+  const probing = { KT_LOOP_PROBE: probes, NODE_OPTIONS: `--import=${new URL('loop-probe.js', import.meta.url).href}` };
+  if (isProbed) Object.assign(process.env, probing);
+  const cluster = await startKontiki(join(directory, 'data'), PORT + 100, undefined, servers, ['--config', settings]);
+  const { layout, shape } = cluster;
+  return {
+    kubeconfig: layout.kubeconfig,
+    port: shape.sharedPort,
+    pids: cluster.pids(),
+    term: async () => (await clusterStatus(layout, shape)).term ?? NaN,
+    ...(isProbed && { probes }),
+    stop: cluster.close,
+  };
+}
