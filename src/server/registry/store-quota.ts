@@ -10,10 +10,10 @@
  * Read next: store-usage.ts (who takes the room), cluster/store-limit.ts (where the quota comes from).
  */
 import { ApiError } from '#src/api/api-error.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
 import { byteLengthOf, storedBytesOf } from '#src/base/store/command.ts';
-import type { StoreView } from '#src/base/store/view.ts';
+import type { Reader, StoreView } from '#src/base/store/view.ts';
 import type { Identity } from '#src/client/client.ts';
-import type { RegistryPorts } from './core.ts';
 import type { Plan } from './plan.ts';
 import { qualified } from './refusals.ts';
 import { mebibytes } from './store-usage.ts';
@@ -40,6 +40,12 @@ const USER_SMALL_BYTES = 4 * 1024;
 /** The limit is derived from the records of all nodes, and changes only when a server starts or leaves. */
 const LIMIT_KEPT_MS = 1000;
 
+interface QuotaPorts {
+  clock: Clock;
+  reader: Reader;
+  storeLimit?: (view: StoreView) => StoreLimit | undefined;
+}
+
 interface Writer {
   identity?: Identity;
   isRestored?: boolean;
@@ -55,12 +61,12 @@ export interface Reservation {
 const NO_REFUSALS: Reservation['refusals'] = new Map();
 
 export class StoreQuota {
-  readonly #ports: Pick<RegistryPorts, 'clock' | 'reader' | 'storeLimit'>;
+  readonly #ports: QuotaPorts;
   #known: { limit: StoreLimit | undefined; untilMs: number } = { limit: undefined, untilMs: -Infinity };
   /** What the writes under way on this server may add. */
   #pendingBytes = 0;
 
-  constructor(ports: Pick<RegistryPorts, 'clock' | 'reader' | 'storeLimit'>) {
+  constructor(ports: QuotaPorts) {
     this.#ports = ports;
   }
 
