@@ -14,7 +14,7 @@ import {
   type PodName,
 } from '#actors/node/plan.ts';
 import { findCondition, formatTime, isConditionTrue, withCondition } from '#src/api/object.ts';
-import type { Lease } from '#src/api/objects/namespace.ts';
+import { promisedGraceMs } from '#src/api/node-grace.ts';
 import type { Node, Taint } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
@@ -37,9 +37,12 @@ export const nodes: Controller = {
   host(context) {
     const { informers, clock, config } = context;
     const graceMs = (name: string): number =>
-      graceOf(informers.leases.get(LEASE_NAMESPACE, name), config.nodeMonitorGraceMs);
+      promisedGraceMs(
+        informers.leases.get(LEASE_NAMESPACE, name)?.spec?.leaseDurationSeconds,
+        config.nodeMonitorGraceMs,
+      );
     const silence = createSilenceMeter({ ...context, graceMs });
-    const health = createNodeHealth({ clock, graceMs, silence, nodes: informers.nodes });
+    const health = createNodeHealth({ clock, config, graceMs, silence, nodes: informers.nodes });
     const { host, keys } = controllerOf(context, health, graceMs).host(context);
     const start = host.start.bind(host);
     const stop = host.stop.bind(host);
@@ -77,15 +80,6 @@ export const nodes: Controller = {
     return { host, keys };
   },
 };
-
-/** A Lease counts in whole seconds. */
-const LEASE_UNIT_MS = 1000;
-
-/** A node that joined with other times renews as it says in its Lease, and is not silent before that has run out. */
-function graceOf(lease: Lease | undefined, graceMs: number): number {
-  const promisedMs = (lease?.spec?.leaseDurationSeconds ?? 0) * LEASE_UNIT_MS;
-  return promisedMs - graceMs < LEASE_UNIT_MS ? graceMs : promisedMs;
-}
 
 function controllerOf(context: ControllerContext, health: NodeHealth, graceMs: (name: string) => number): Controller {
   const { clock, config, informers } = context;
@@ -190,6 +184,8 @@ function wakesOf(health: NodeHealth, graceMs: (name: string) => number): Wake {
     informers.leases.onChange((type, lease, previous) => {
       if (lease.metadata.namespace !== LEASE_NAMESPACE || type === 'DELETED') return;
       if (lease.spec?.renewTime !== previous?.spec?.renewTime) heardFrom(lease.metadata.name ?? '');
+      // The next look was planned for the end of the grace time before.
+      if (lease.spec?.leaseDurationSeconds !== previous?.spec?.leaseDurationSeconds) wake(lease.metadata.name ?? '');
     });
     informers.nodes.onChange((type, node, previous) => {
       const name = node.metadata.name ?? '';
@@ -276,27 +272,35 @@ interface NodeHealth {
  */
 function createNodeHealth(setup: {
   clock: Clock;
+  config: { readonly nodeMonitorGraceMs: number };
   graceMs: (name: string) => number;
   silence: SilenceMeter;
   nodes: { list: () => Node[] };
 }): NodeHealth {
-  const { clock, graceMs, silence, nodes } = setup;
+  const { clock, config, graceMs, silence, nodes } = setup;
   /** When this leader first saw each taint, by node. */
   const seen = new Map<string, Map<string, number>>();
   const turns = new Map<string, number>();
   const unwell = new Set<string>();
   const nextTurnMs = new Map<string, number>();
-  let judged: { atMs: number; zones: Map<string, Zone> } | undefined;
+  let judged: { atMs: number; graceMsMax: number; zones: Map<string, Zone> } | undefined;
 
   const silentMs = (name: string): number => silence.silentMs(name);
 
-  const zones = (): Map<string, Zone> => {
+  /** A node with a short grace time is judged when those that fell silent with it still have much of theirs, so they get its time. */
+  const zones = (judgedName: string): Map<string, Zone> => {
     const nowMs = clock.monotonicMs();
-    if (judged !== undefined && nowMs - judged.atMs < ZONES_MS) return judged.zones;
+    const graceMsMax = graceMs(judgedName) < config.nodeMonitorGraceMs ? graceMs(judgedName) : Infinity;
+    if (judged?.graceMsMax === graceMsMax && nowMs - judged.atMs < ZONES_MS) return judged.zones;
     const byZone = Map.groupBy(nodes.list(), zoneNameOf);
     const isWell = ({ metadata: { name = '' }, status }: Node): boolean =>
-      isConditionTrue(status?.conditions, 'Ready') && silentMs(name) < graceMs(name) * DOUBTFUL_SHARE;
-    judged = { atMs: nowMs, zones: new Map([...byZone].map(([name, all]) => [name, zoneOf(all.map(isWell))])) };
+      isConditionTrue(status?.conditions, 'Ready') &&
+      silentMs(name) < Math.min(graceMs(name), graceMsMax) * DOUBTFUL_SHARE;
+    judged = {
+      atMs: nowMs,
+      graceMsMax,
+      zones: new Map([...byZone].map(([name, all]) => [name, zoneOf(all.map(isWell))])),
+    };
     return judged.zones;
   };
 
@@ -331,7 +335,7 @@ function createNodeHealth(setup: {
     turnOf(node) {
       const name = node.metadata.name ?? '';
       const zoneName = zoneNameOf(node);
-      const all = zones();
+      const all = zones(name);
       const isAloneSilent = [...all.values()].every(({ state }) => state === 'full');
       const intervalMs = evictionIntervalMs(all.get(zoneName) ?? { state: 'normal', nodes: 1 });
       if (isAloneSilent || intervalMs === undefined) return { isAloneSilent, waitMs: undefined };

@@ -231,10 +231,21 @@ function isMarkedReady(pod: Pod): boolean {
   return findCondition(pod.status?.conditions, 'Ready')?.status === 'True';
 }
 
-/** Admission gave the Pod this toleration of a silent node; nobody chose it for this Pod. */
-const isGiven = ({ key, tolerationSeconds }: Toleration, podEvictionMs: number): boolean =>
-  key === UNREACHABLE_TAINT &&
-  [DEFAULT_TOLERATION_SECONDS, Math.round(podEvictionMs / 1000)].includes(Number(tolerationSeconds));
+/** A node's report that it is not ready comes up to a renewal late. With this share of its grace time, Pods move as after a crash. */
+const NOT_READY_SHARE = 0.75;
+
+/**
+ * The tolerations of a Pod that can move with its volumes. Those that admission gave it, which nobody chose, are shortened: it leaves a
+ * silent node at once, and one that is not ready after a time in which its container engine can restart.
+ */
+function tolerationsOfMovable(all: readonly Toleration[], podEvictionMs: number, graceMs: number): Toleration[] {
+  const givenSeconds = [DEFAULT_TOLERATION_SECONDS, Math.round(podEvictionMs / 1000)];
+  return all.flatMap((one) => {
+    if (!givenSeconds.includes(Number(one.tolerationSeconds))) return [one];
+    if (one.key !== NOT_READY_TAINT) return one.key === UNREACHABLE_TAINT ? [] : [one];
+    return [{ ...one, tolerationSeconds: Math.min(graceMs * NOT_READY_SHARE, podEvictionMs) / 1000 }];
+  });
+}
 
 interface Evictions {
   readonly due: Pod[];
@@ -242,7 +253,7 @@ interface Evictions {
 }
 
 function evictions(
-  { node, taintedMs, podEvictionMs, isMovable }: NodeInput,
+  { node, taintedMs, podEvictionMs, graceMs, isMovable }: NodeInput,
   pods: readonly Pod[],
   nowMs: number,
 ): Evictions {
@@ -258,7 +269,7 @@ function evictions(
     const startMs = Date.parse(pod.status?.startTime ?? pod.metadata.creationTimestamp ?? '') || 0;
     const podAgeMs = isInFuture(startMs, nowMs) ? Infinity : nowMs - startMs;
     const all = pod.spec?.tolerations ?? [];
-    const tolerations = isMovable?.(pod) === true ? all.filter((one) => !isGiven(one, podEvictionMs)) : all;
+    const tolerations = isMovable?.(pod) === true ? tolerationsOfMovable(all, podEvictionMs, graceMs) : all;
     const leftMs = least(
       aged.map(({ taint, ageMs }) => {
         const staysMs = toleratedMs(tolerations, [taint], podEvictionMs);

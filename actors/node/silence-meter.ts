@@ -1,11 +1,12 @@
 /**
  * Measures how long each node has been silent, so that the leader never takes its own delay for silence. Time alone is not enough:
- * while the leader is paused, is overloaded or reads old copies, heartbeats wait. So in the second half of a node's grace time the
+ * while the leader is paused, is overloaded or reads old copies, heartbeats wait. So towards the end of a node's grace time the
  * leader makes rounds: a read that a quorum confirms, and then its copies catch up. The grace ends only after enough of them.
  * A leader that keeps up has made them in time; a slow one finds a dead node later, but finds it. No rounds run while all nodes renew.
  */
 import type { Informers } from '#actors/controllers/informers.ts';
 import { isApiError } from '#src/api/api-error.ts';
+import { shortGraceMs } from '#src/api/node-grace.ts';
 import { NODES } from '#src/api/resources.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
@@ -15,7 +16,7 @@ import type { Client } from '#src/client/client.ts';
 
 /** A node needs up to five round trips to renew: a failed attempt, a new link, a read and a write. */
 const ROUNDS = 8;
-/** The pause between rounds, as a share of the grace time. Ten fit into its second half. */
+/** The pause between rounds, as a share of the shortest grace time. Ten fit into its second half. */
 const PAUSE_SHARE = 1 / 20;
 
 export interface SilenceMeter {
@@ -49,7 +50,7 @@ export function createSilenceMeter(setup: {
   const { client, clock, log, config, graceMs } = setup;
   const { nodes, leases } = setup.informers;
   const heard = new Map<string, Contact>();
-  const pauseMs = (): number => config.nodeMonitorGraceMs * PAUSE_SHARE;
+  const pauseMs = (): number => shortGraceMs(config.nodeMonitorGraceMs) * PAUSE_SHARE;
 
   function contactOf(name: string): Contact {
     const known = heard.get(name) ?? { atMs: clock.monotonicMs(), rounds: 0 };
@@ -59,7 +60,7 @@ export function createSilenceMeter(setup: {
   }
 
   async function look(): Promise<number> {
-    const halfMs = config.nodeMonitorGraceMs / 2;
+    const halfMs = shortGraceMs(config.nodeMonitorGraceMs) / 2;
     const nowMs = clock.monotonicMs();
     const open = [...heard]
       .filter(([, { rounds }]) => rounds < ROUNDS)

@@ -29,7 +29,15 @@ export async function controlPlane(
   config: Partial<ControllerConfig> = {},
   extra: Pick<
     ControllersSetup,
-    'askApi' | 'callDriver' | 'checkApiService' | 'metrics' | 'readApi' | 'more' | 'onTransition' | 'signRequest'
+    | 'askApi'
+    | 'callDriver'
+    | 'checkApiService'
+    | 'metrics'
+    | 'readApi'
+    | 'more'
+    | 'onTransition'
+    | 'signRequest'
+    | 'wholeCopies'
   > = {},
   ports: Parameters<typeof apiFixture>[0] = {},
 ): Promise<ControlPlane> {

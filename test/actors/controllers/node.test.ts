@@ -1,18 +1,22 @@
 /** Node health, eviction and their limits against the real registry, in virtual time (health by the leader's clock). */
 import test from 'ava';
-import { findCondition, formatMicroTime, formatTime, isConditionTrue } from '#src/api/object.ts';
+import { findCondition, formatMicroTime, formatTime, isConditionTrue, type KubeObject } from '#src/api/object.ts';
 import type { Event } from '#src/api/objects/event.ts';
 import type { Lease } from '#src/api/objects/namespace.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { EVENTS, LEASES, NODES, PODS } from '#src/api/resources.ts';
+import { EVENTS, LEASES, NODES, PERSISTENT_VOLUMES, PODS, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import { controlPlane, type ControlPlane } from '#test/support/control-plane.ts';
 
 const GRACE_MS = 10_000;
 const EVICTION_MS = 10_000;
 
-async function cluster(names: string[], zoneOf?: (name: string) => string) {
-  const plane = await controlPlane({ nodeMonitorGraceMs: GRACE_MS, podEvictionMs: EVICTION_MS, sweepMs: 5_000 });
+/** The default times. */
+const USUAL = { nodeMonitorGraceMs: 40_000, podEvictionMs: 300_000 };
+
+async function cluster(names: string[], zoneOf?: (name: string) => string, times?: typeof USUAL) {
+  const config = { nodeMonitorGraceMs: GRACE_MS, podEvictionMs: EVICTION_MS, sweepMs: 5_000, ...times };
+  const plane = await controlPlane(config, { wholeCopies: () => names });
   const silent = new Set<string>();
   const dead = new Set<string>();
   const beat = async (name: string) => {
@@ -153,6 +157,68 @@ test('a node that joined with longer times is not silent before its own Lease ha
   await c.pass(5_000);
   t.deepEqual(taintsOf(await c.node('n1')), UNREACHABLE);
 });
+
+async function promise(plane: ControlPlane, name: string, leaseDurationSeconds: number): Promise<void> {
+  const body = { spec: { leaseDurationSeconds } };
+  await plane.run(plane.admin.patch(LEASES, name, { type: 'merge', body }, { namespace: 'kube-node-lease' }));
+}
+
+test('a silent node whose Lease has the short grace time is given up after that time, and never earlier', async (t) => {
+  const c = await cluster(['n1', 'n2', 'n3', 'n4', 'n5', 'n6', 'n7'], (name) => name, USUAL);
+  c.controllers.start(1);
+  await c.pass(3000);
+  await promise(c, 'n1', 20);
+  await promise(c, 'n2', 1);
+  for (const name of ['n1', 'n2', 'n3']) c.silent.add(name);
+  const tainted = async (): Promise<string[][]> =>
+    [await c.node('n1'), await c.node('n2'), await c.node('n3')].map(taintsOf);
+  await c.pass(17_000);
+  t.deepEqual(await tainted(), [[], [], []]);
+  await c.pass(4000);
+  t.deepEqual(await tainted(), [UNREACHABLE, UNREACHABLE, []]);
+});
+
+test('a node with the short grace time keeps its Pods if most nodes fell silent with it', async (t) => {
+  const c = await cluster(['n1', 'n2', 'n3', 'n4', 'n5'], undefined, USUAL);
+  c.controllers.start(1);
+  await promise(c, 'n1', 20);
+  await c.pass(3000);
+  for (const name of ['n1', 'n2', 'n3', 'n4']) c.silent.add(name);
+  await c.pass(22_000);
+  t.deepEqual(taintsOf(await c.node('n1')), ['node.kubernetes.io/unreachable:NoSchedule']);
+});
+
+for (const [names, isEvicted] of [
+  [['n1', 'n2'], true],
+  [['n1'], false],
+] as const)
+  test(`a Pod with a replicated volume ${isEvicted ? 'leaves a node that is not ready after 15 s' : 'stays on the only node'}`, async (t) => {
+    const c = await cluster([...names], undefined, USUAL);
+    c.controllers.start(1);
+    await promise(c, 'n1', 20);
+    const size = { storage: '1Gi' };
+    const common = { accessModes: ['ReadWriteOnce'], storageClassName: '' };
+    const volume = { ...common, capacity: size, csi: { driver: 'replicated.kontiki', volumeHandle: 'v' } };
+    await c.run(c.admin.create(PERSISTENT_VOLUMES, { metadata: { name: 'v' }, spec: volume } as KubeObject));
+    const claim = { ...common, volumeName: 'v', resources: { requests: size } };
+    await c.run(
+      c.admin.create(VOLUME_CLAIMS, { metadata: { name: 'v', namespace: 'default' }, spec: claim } as KubeObject),
+    );
+    const volumes = [{ name: 'v', persistentVolumeClaim: { claimName: 'v' } }];
+    const tolerations = [{ key: 'node.kubernetes.io/not-ready', operator: 'Exists', tolerationSeconds: 100 }].map(
+      (one) => ({ ...one, effect: 'NoExecute' }),
+    );
+    for (const one of [pod('db', 'n1', { volumes }), pod('patient', 'n1', { volumes, tolerations }), pod('web', 'n1')])
+      await c.run(c.admin.create(PODS, one));
+    await c.pass(3000);
+    const body = { status: { conditions: [{ type: 'Ready', status: 'False', reason: 'KubeletNotReady' }] } };
+    await c.run(c.admin.patch(NODES, 'n1', { type: 'strategic', body }, { subresource: 'status' }));
+    const left = async () => (await c.run(c.admin.list<Pod>(PODS))).items.map(({ metadata }) => metadata.name);
+    await c.pass(14_000);
+    t.deepEqual(await left(), ['db', 'patient', 'web']);
+    await c.pass(2000);
+    t.deepEqual(await left(), isEvicted ? ['patient', 'web'] : ['db', 'patient', 'web']);
+  });
 
 test('while the copy of the Leases is behind no node counts as silent; a dead one is found after that', async (t) => {
   const c = await cluster(['n1', 'n2']);
