@@ -339,6 +339,7 @@ const STAYS_INSIDE = [
   'drivers/cri',
   'drivers/process',
   'drivers/http/unix-socket-forward.ts',
+  'drivers/socket-handover.ts',
   'drivers/volume-process.ts',
   'cli/local/preflight.ts',
   'cli/container/tunnel.ts',

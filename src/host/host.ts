@@ -25,6 +25,7 @@ import { manifestsVersion, readFederationKinds, readManifests } from './manifest
 import { keepProblemsFile } from './problems-file.ts';
 import { runToEnd } from './running.ts';
 import { spareMemory } from './spare-memory.ts';
+import { announceSuccessor } from './waiting-proxy.ts';
 import { type HostOptions, worldOf, writerOf } from './world.ts';
 
 /** A leader that has run for this long has executed all its code at least once. */
@@ -44,6 +45,7 @@ export async function runNode(options: HostOptions): Promise<never> {
   const { data, config, logFile, keepCode } = options;
   const log = createLog({ level: config.logLevel, ...writerOf(logFile) }, config.name);
   return await runToEnd(log, async (onFatal) => {
+    await announceSuccessor(data);
     const { ports, host, ...experiment } = await worldOf(options, log);
     const node = createNode({
       ...experiment,

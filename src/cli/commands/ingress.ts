@@ -4,7 +4,9 @@ import type { ToProxy } from '#src/network/ingress/messages.ts';
 import type { ToHelper } from '#src/network/ingress/process/workers.ts';
 import { createHelper, type Helper } from '#src/network/ingress/process/worker.ts';
 import { createIngressProxy, type IngressProxy } from '#src/network/ingress/process/proxy.ts';
+import { socketHandover } from '#src/drivers/socket-handover.ts';
 import { spareMemory } from '#src/host/spare-memory.ts';
+import { untilOtherHolder } from '#src/host/waiting-proxy.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { UsageError } from '../usage.ts';
 
@@ -22,19 +24,34 @@ export async function ingressCommand(): Promise<number> {
   };
   let proxy: IngressProxy | undefined;
   let helper: Helper | undefined;
+  let handoverPath: string | undefined;
+  const nodePid = process.ppid;
   process.on('message', (message: ToProxy | ToHelper, server?: Server) => {
+    if (message.type === 'listen') handoverPath = message.handoverPath;
     // The first message tells whether a node has started this process, or a proxy that wants a further worker.
     if (message.type === 'help') helper = createHelper(message, send, ended);
     else if (helper !== undefined) helper.take(message as ToHelper, server).catch(fail);
-    else (proxy ??= createIngressProxy(send, ended)).take(message as ToProxy).catch(fail);
+    else (proxy ??= createIngressProxy(send, ended, socketHandover)).take(message as ToProxy).catch(fail);
   });
-  // The node has exited. This process follows that, not signals, which a terminal sends to both.
+  // A terminal, or a supervisor that ends all processes of the node, signals both. The proxy then ends when its node has.
+  let isSignalled = false;
+  const followNode = async (): Promise<void> => {
+    if (proxy === undefined) return ended();
+    if (!isSignalled && handoverPath !== undefined) {
+      proxy.nodeExited();
+      await untilOtherHolder(handoverPath, nodePid);
+    }
+    await proxy.take({ type: 'end' });
+  };
   process.on('disconnect', () => {
-    if (helper !== undefined) helper.end();
-    else if (proxy === undefined) ended();
-    else void proxy.take({ type: 'end' });
+    if (helper === undefined) followNode().catch(fail);
+    else helper.end();
   });
-  for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => undefined);
+  for (const signal of ['SIGINT', 'SIGTERM'] as const)
+    process.on(signal, () => {
+      isSignalled = true;
+      if (!process.connected && helper === undefined) followNode().catch(fail);
+    });
   spareMemory();
   process.exit(await finished.promise);
 }

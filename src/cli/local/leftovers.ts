@@ -18,6 +18,7 @@ import { createDisk } from '#src/drivers/disk/disk.ts';
 import { createLog } from '#src/drivers/log/log.ts';
 import { chooseRuntime } from '#src/drivers/runtime.ts';
 import { HOLDER_FILE, RELAY_FOLDER } from '#src/federation/services/relay-keeper.ts';
+import { dismissProxy } from '#src/host/waiting-proxy.ts';
 import { endVolumeProcess } from '#src/drivers/volume-process.ts';
 import { cleanUp } from '#src/volumes/process/device.ts';
 import { isFault, messageOf } from '#src/base/fault.ts';
@@ -62,6 +63,7 @@ export async function removeRemains(nodes: readonly EndedNode[], { isHeld = fals
     remains.set(clusterId, left);
     const alone = isHeld ? async (_: string, work: () => Promise<void>) => await work() : whileLocked;
     await alone(node.directory, async () => {
+      await dismissProxy(node.directory);
       try {
         left.podUids.push(...(await removeContainers(node, nodeName)));
       } finally {

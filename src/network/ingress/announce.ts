@@ -56,11 +56,13 @@ export function createAnnouncer(options: {
 }): Announcer {
   const { client, clock, log, nodes, nodeName, annotation, what } = options;
   let said: string | undefined;
+  /** Until then the annotation of the node's previous process stays, whose proxy may still be serving. */
+  let hasSaid = false;
   const applier = createApplier({
     ...{ clock, log, what, repairMs: REPAIR_MS },
     async apply() {
       const own = nodes.get(undefined, nodeName);
-      if (own === undefined || own.metadata.annotations?.[annotation] === said) return;
+      if (!hasSaid || own === undefined || own.metadata.annotations?.[annotation] === said) return;
       const body = { metadata: { annotations: { [annotation]: said ?? null } } };
       await client.patch(NODES, nodeName, { type: 'merge', body });
     },
@@ -73,6 +75,7 @@ export function createAnnouncer(options: {
   return {
     say(text) {
       said = text;
+      hasSaid = true;
       applier.changed();
     },
     look: () => applier.changed(),

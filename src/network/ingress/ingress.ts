@@ -41,13 +41,16 @@ import { SELF_TEST_HOST } from './route.ts';
 
 /** The time between two checks, the same as for the rules of Services; nothing is sent when nothing has changed. */
 const REPAIR_MS = 60_000;
+/** The longest that the first table waits for the Gateways, while the proxy of the node's previous process serves them. */
+const GATEWAYS_MS_MAX = 10_000;
 const FALLBACK_DAYS = 3650;
 /** The key of the certificate that is shown where there is no other one; it sorts behind those of Ingresses. */
 const SELF_SIGNED = '~';
 
 export interface Ingress {
   start(): void;
-  stop(): void;
+  /** `isRestart`: the proxy serves on, until the node's next process has one. */
+  stop(isRestart?: boolean): void;
   /** The metrics of the proxy, for /metrics. */
   metricsText(): string;
   /** A request that the proxy of this node must answer; undefined: none is meant to listen. */
@@ -87,6 +90,9 @@ export function createIngress(options: IngressOptions): Ingress {
   const { services, slices, nodes, secrets, sites } = stock;
   let fallback: Certificate | undefined;
   let ports: string | undefined;
+  /** The ports of the node's previous process. The first table has the Gateways there, or the handover would close their ports. */
+  let formerPorts: string | undefined;
+  let gatewaysWait: Timer | undefined;
   let leaveNodes: (() => void) | undefined;
 
   const keeper = createKeeper({ ...options, log, nodes: () => nodes.list() });
@@ -108,6 +114,7 @@ export function createIngress(options: IngressOptions): Ingress {
     ...{ companions: options.companions, clock, log, ledger, host: options.host, settings },
     onPorts(found) {
       ports = found;
+      formerPorts = undefined;
       announcer.say(ports);
       options.onPorts?.();
       // Listeners of Gateways may use the same ports.
@@ -135,7 +142,8 @@ export function createIngress(options: IngressOptions): Ingress {
 
   async function apply(): Promise<void> {
     keeper.keep(await stock.advance());
-    const hasGateways = await gateways.advance(ports);
+    const hasGateways = await gateways.advance(ports ?? formerPorts);
+    if (gatewaysWait !== undefined && !gateways.isKnown()) return;
     // While the Gateways are not known yet, their certificate orders must stay.
     if (gateways.isKnown())
       certificates?.want(() => wantedOf([...Array.from(sites.ingresses(), ingressAsker), ...gateways.askers()]));
@@ -143,9 +151,20 @@ export function createIngress(options: IngressOptions): Ingress {
     if (isNeeded && fallback === undefined)
       ledger.put('ingresses', 'certificates', SELF_SIGNED, (fallback = await selfSigned(crypto)));
     runner.use(isNeeded);
+    if (isNeeded) return;
+    formerPorts = undefined;
+    announcer.say(undefined);
   }
 
   function follow(): void {
+    formerPorts = nodes.get(undefined, nodeName)?.metadata.annotations?.[PORTS_ANNOTATION];
+    // If no proxy has opened its ports by then, they are no longer announced.
+    if (formerPorts !== undefined)
+      gatewaysWait = clock.after(GATEWAYS_MS_MAX, () => {
+        gatewaysWait = undefined;
+        announcer.say(ports);
+        applier.changed();
+      });
     stock.follow({ tableChanged: () => applier.changed(), statusChanged: (ingress) => keeper.saw(ingress) });
     leaveNodes = nodes.onChange((_, { metadata }) => {
       keeper.look();
@@ -160,14 +179,15 @@ export function createIngress(options: IngressOptions): Ingress {
       keeper.start();
       void stock.start().then(follow);
     },
-    stop() {
+    stop(isRestart) {
+      gatewaysWait?.cancel();
       leaveNodes?.();
       gateways.stop();
       applier.stop();
       announcer.stop();
       keeper.stop();
       certificates?.stop();
-      runner.stop();
+      runner.stop(isRestart);
       stock.stop();
     },
     metricsText: () => runner.metricsText(),

@@ -39,6 +39,8 @@ export type ToProxy =
       logFile?: string;
       /** The table follows, and the ports open when it is there: until then all sites would answer 404. */
       isTableNext?: boolean;
+      /** Where it takes the ports of the proxy before it, and offers its own. Absent: it ends with its node. */
+      handoverPath?: string;
     } & ProxySettings)
   /** What differs from the table so far, which is empty at first. It is answered by `used`; requests that are under way finish as they began. */
   | { type: 'change'; change: Change }

@@ -4,6 +4,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Companions } from '#src/base/ports/companions.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
+import { HANDOVER_SOCKET, PROXY_FOLDER } from '#src/base/ports/socket-handover.ts';
 import type { Ledger } from './pending-changes.ts';
 import { END_MS_MAX, type FromProxy, type ProxySettings } from './messages.ts';
 
@@ -32,7 +33,8 @@ export const usualWorkers = (cores: number): number =>
 export interface Runner {
   /** Call this when the ledger may have news. The proxy runs while it is needed, and ends when there is no traffic to serve. */
   use(isNeeded: boolean): void;
-  stop(): void;
+  /** `isRestart`: the proxy keeps its ports open for that of the node's next process. */
+  stop(isRestart?: boolean): void;
   /** The metrics in Prometheus' text format; '' if no proxy runs. */
   metricsText(): string;
 }
@@ -87,7 +89,14 @@ export function createRunner(options: {
     ...{ companions, clock, log, command: COMMAND, what: 'the proxy for Ingresses' },
     ...{ needs: { isSmall: true, endMsMax: KILL_MS }, retryMs: RETRY_MS, retryMsMax: RETRY_MS_MAX },
     first: () => [
-      { type: 'listen', host, logFile: companions.logFile(LOG), isTableNext: true, ...settings },
+      {
+        type: 'listen',
+        host,
+        logFile: companions.logFile(LOG),
+        isTableNext: true,
+        handoverPath: `${companions.folder(PROXY_FOLDER)}/${HANDOVER_SOCKET}`,
+        ...settings,
+      },
       ...changes(true),
     ],
     message: (message) => take(message as FromProxy),
@@ -101,9 +110,10 @@ export function createRunner(options: {
     if (proxy.state === 'running') for (const change of changes(false)) proxy.send(change);
   }
 
-  function stop(): void {
+  function stop(isRestart = false): void {
     // The ports of a proxy that died are still announced while it waits for its next start.
     if (proxy.state !== 'stopped') options.onPorts(undefined);
+    if (!isRestart) proxy.send({ type: 'end' });
     proxy.stop();
     log.problems.ended(PORT_CLOSED);
     metrics = '';

@@ -68,18 +68,26 @@ async function lab() {
   };
   await run(admin.create<KubeObject>(NODES, node));
   await run(admin.patch(NODES, 'n1', { type: 'merge', body: { status: node.status } }, { subresource: 'status' }));
-  const ingress = createIngress({
-    ...{ clock, log, random, companions, nodeName: 'n1', host: '192.0.2.1' },
-    client: registry.clientFor({ user: 'system:ingress', groups: ['system:authenticated'] }),
-    cache: createCache({ client: admin, clock, log, random }),
-    crypto,
-    onLeadership(handle) {
-      handle(1);
-      return () => undefined;
-    },
-  });
+  const make = () =>
+    createIngress({
+      ...{ clock, log, random, companions, nodeName: 'n1', host: '192.0.2.1' },
+      client: registry.clientFor({ user: 'system:ingress', groups: ['system:authenticated'] }),
+      cache: createCache({ client: admin, clock, log, random }),
+      crypto,
+      onLeadership(handle) {
+        handle(1);
+        return () => undefined;
+      },
+    });
+  let ingress = make();
   ingress.start();
   await plane.pass(500);
+  const restart = async (isRestart: boolean): Promise<void> => {
+    ingress.stop(isRestart);
+    ingress = make();
+    ingress.start();
+    await plane.pass(500);
+  };
   const create = (spec: object, name = 'web') =>
     run(
       admin.create<KubeObject>(INGRESSES, {
@@ -89,7 +97,7 @@ async function lab() {
         spec,
       } as KubeObject),
     );
-  return { ...plane, crypto, played, create };
+  return { ...plane, crypto, played, create, restart };
 }
 
 const rules = (host: string): object => ({
@@ -128,6 +136,23 @@ test('no proxy runs until there is an Ingress for it, and none when the last one
   t.true(c.played[0]?.isEnded);
   t.true((c.played[0]?.endMsMax ?? 0) > END_MS_MAX, 'requests under way are not cut before their time is over');
   t.is(c.played.length, 1);
+});
+
+test('a node that restarts leaves its proxy running and its ports announced; one that shuts down ends the proxy', async (t) => {
+  const c = await lab();
+  await c.create(rules('web.example'));
+  await c.pass(500);
+  c.played[0]?.say({ type: 'listening', http: 80, https: 443 });
+  await c.pass(500);
+  const announced = async (): Promise<string | undefined> =>
+    (await c.run(c.admin.get<Node>(NODES, 'n1'))).metadata.annotations?.['kontiki/ingress-ports'];
+  await c.restart(true);
+  t.not(c.played[0]?.told.at(-1)?.type, 'end');
+  t.is(await announced(), '80,443');
+  await c.pass(10_000);
+  t.is(await announced(), undefined, 'the new proxy never listened');
+  await c.restart(false);
+  t.is(c.played[1]?.told.at(-1)?.type, 'end');
 });
 
 test('a proxy that dies is started again with the newest table', async (t) => {

@@ -61,6 +61,7 @@ export class Client implements Asker, Member {
   #body = new Body(0, () => undefined);
   #exchange: Exchange | undefined;
   #isLast = false;
+  #isDraining = false;
   #hasBegun = false;
   /** Whether the answer ends with the connection, since a client of HTTP/1.0 knows no chunks. */
   #isOpenEnded = false;
@@ -104,6 +105,11 @@ export class Client implements Asker, Member {
     if (this.#exchange === undefined && this.#rest.length === 0) this.#socket.end();
   }
 
+  /** Closes the connection after the next answer, which says so. Unlike with `finish`, no request can cross the close. */
+  drain(): void {
+    this.#isDraining = true;
+  }
+
   get isBusy(): boolean {
     return this.#exchange !== undefined;
   }
@@ -125,7 +131,7 @@ export class Client implements Asker, Member {
     if (isChunked) text += 'Transfer-Encoding: chunked\r\n';
     // The client may take long to finish its request body, and only then could it send the next request.
     this.#isOpenEnded = typeof length !== 'number' && !isChunked && !isBare;
-    if (this.#state === 'body' || this.#isOpenEnded) this.#isLast = true;
+    if (this.#state === 'body' || this.#isOpenEnded || this.#isDraining) this.#isLast = true;
     if (this.#isLast) text += 'Connection: close\r\n';
     this.#outbox.begin(`${text}\r\n`, isChunked);
   }

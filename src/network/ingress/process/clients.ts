@@ -14,6 +14,8 @@ export interface Clients {
   check(nowMs: number): void;
   /** Closes the connections of one port, or all, after the requests that are under way. */
   finish(door?: number): void;
+  /** Tells each client of HTTP/1, with its next answer, to connect again. */
+  drain(): void;
   readonly isBusy: boolean;
   readonly size: number;
 }
@@ -58,6 +60,9 @@ export function createClients(handle: Handle, forwarders: Forwarders): Clients {
         if (door === undefined || client.origin.door === door) client.finish();
       });
       http2?.finish(door);
+    },
+    drain() {
+      clients.each((client) => client.drain());
     },
     get isBusy() {
       let isBusy = http2?.isBusy === true;

@@ -17,12 +17,21 @@ export interface Ports {
   https: number;
 }
 
+/** The descriptors of sockets that listen already, by `socketName`. One that is used is removed. */
+export type Inherited = Map<string, number>;
+
+export const socketName = (host: string, port: number): string => `${host}:${port}`;
+
 /** Returns undefined if all ports are taken. */
-export async function listen(servers: Record<keyof Ports, Server>, host: string): Promise<Ports | undefined> {
+export async function listen(
+  servers: Record<keyof Ports, Server>,
+  host: string,
+  inherited?: Inherited,
+): Promise<Ports | undefined> {
   for (let i = -1; i < PAIRS_MAX; i += 1) {
     const ports = i < 0 ? USUAL : { http: HIGH.http + i, https: HIGH.https + i };
-    if ((await open(servers.http, host, ports.http)) !== undefined) continue;
-    if ((await open(servers.https, host, ports.https)) === undefined) return ports;
+    if ((await open(servers.http, host, ports.http, inherited)) !== undefined) continue;
+    if ((await open(servers.https, host, ports.https, inherited)) === undefined) return ports;
     await new Promise((resolve) => servers.http.close(resolve));
   }
   return undefined;
@@ -35,11 +44,18 @@ const REASONS: Readonly<Record<string, string>> = {
 };
 
 /** Returns the reason if the port could not be opened. Port 0 means any free port. */
-export async function open(server: Server, host: string, port: number): Promise<string | undefined> {
+export async function open(
+  server: Server,
+  host: string,
+  port: number,
+  inherited?: Inherited,
+): Promise<string | undefined> {
+  const fd = inherited?.get(socketName(host, port));
+  inherited?.delete(socketName(host, port));
   return await new Promise((resolve) => {
     const refused = (error: NodeJS.ErrnoException): void => resolve(REASONS[error.code ?? ''] ?? error.message);
     server.once('error', refused);
-    server.listen({ host, port }, () => {
+    server.listen(fd === undefined ? { host, port } : { fd }, () => {
       server.off('error', refused);
       resolve(undefined);
     });

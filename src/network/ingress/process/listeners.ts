@@ -1,8 +1,9 @@
 /** The ports of the proxy: two for Ingresses, and those of the table's listeners, which open and close while connections continue. */
+import { closeSync } from 'node:fs';
 import type { Listener } from '#src/network/ingress/route.ts';
 import { createDatagrams } from './datagrams.ts';
 import { Door, type DoorOptions } from './listener.ts';
-import { listen, open, type OpenDoor, type Ports } from './listen.ts';
+import { type Inherited, listen, open, type OpenDoor, type Ports } from './listen.ts';
 
 export interface Doors {
   /** Opens the ports for Ingresses; the result is undefined if none is free. `wanted` is for tests; port 0 there means any free port. */
@@ -27,9 +28,12 @@ export function createDoors(
     onOpened: (door: OpenDoor) => void;
     /** Called when a port accepts no more clients; the requests of connected clients may finish. */
     onClosed: (port: number) => void;
+    /** Filled before `open`, which closes the sockets that the table has no use for. */
+    inherited: Inherited;
   },
 ): Doors {
   const own = { http: new Door({ ...options, isSecure: false }), https: new Door({ ...options, isSecure: true }) };
+  const { inherited } = options;
   const others = new Map<number, Door>();
   const datagrams = createDatagrams(options.podFor);
   let ports: Ports = { http: 0, https: 0 };
@@ -67,7 +71,7 @@ export function createDoors(
     for (const [port, isSecure] of byPort) {
       if (others.has(port)) continue;
       const door = new Door({ ...options, isSecure });
-      const problem = await open(door.server, host, port);
+      const problem = await open(door.server, host, port, inherited);
       if (problem !== undefined) found[port] = problem;
       else {
         others.set(port, door);
@@ -90,12 +94,14 @@ export function createDoors(
     },
     async open(at, exact) {
       if (exact === undefined) {
-        const found = await listen({ http: own.http.server, https: own.https.server }, at);
+        const found = await listen({ http: own.http.server, https: own.https.server }, at, inherited);
         if (found === undefined) return undefined;
       } else for (const name of ['http', 'https'] as const) await open(own[name].server, at, exact[name]);
       ports = { http: own.http.port, https: own.https.port };
       host = at;
       await change(settle);
+      for (const descriptor of inherited.values()) closeSync(descriptor);
+      inherited.clear();
       return ports;
     },
     async follow(listeners) {

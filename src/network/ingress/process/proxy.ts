@@ -1,14 +1,18 @@
 /**
- * The proxy for traffic from outside. It is a companion process, which the node restarts if it dies.
+ * The proxy for traffic from outside. It is a companion process, which the node restarts if it dies. While the node itself
+ * restarts, as in an upgrade, the proxy serves its last table, and then hands its listening sockets to the new node's proxy.
  * Owns: its ports, and the further workers that share them. All it knows of the cluster is the table that it was given.
  * Imports: std, Node. Never: the API, the node's ports.
  * Read next: ../announce.ts (the node's messages), serving.ts (what a worker does), workers.ts (several workers).
  */
+import type { Server } from 'node:net';
+import { messageOf } from '#src/base/fault.ts';
+import type { SocketHandover, SocketOffer } from '#src/base/ports/socket-handover.ts';
 import type { FromProxy, ProxySettings, ToProxy } from '#src/network/ingress/messages.ts';
 import { changeTo, type Change } from '#src/network/ingress/parts.ts';
 import type { Crew } from './workers.ts';
 import { createDoors } from './listeners.ts';
-import type { Ports } from './listen.ts';
+import { type Inherited, type Ports, socketName } from './listen.ts';
 import { type LocalhostRelay, relayFromLocalhost } from './localhost-relay.ts';
 import { createRates } from './rate-limits.ts';
 import { createServing } from './serving.ts';
@@ -16,23 +20,36 @@ import { createServing } from './serving.ts';
 type Listen = Extract<ToProxy, { type: 'listen' }>;
 
 const METRICS_EVERY_TICKS = 5;
+/** A proxy without a node learns of no change, so it ends after this many seconds. `kontiki upgrade` waits as long for a node. */
+const ALONE_TICKS_MAX = 120;
 
 export interface IngressProxy {
   take(message: ToProxy): Promise<void>;
+  /** The node has exited without ending this proxy, and will probably be started again. */
+  nodeExited(): void;
   /** For tests: port 0 means any free port. */
   listenOn(ports: Ports, host: string, settings?: ProxySettings & { logFile?: string }): Promise<Ports>;
 }
 
-export function createIngressProxy(send: (message: FromProxy) => void, ended: () => void): IngressProxy {
+export function createIngressProxy(
+  send: (message: FromProxy) => void,
+  ended: () => void,
+  handover?: SocketHandover<Server>,
+): IngressProxy {
   const rates = createRates(() => performance.now());
   let crew: Crew | undefined;
   let relay: LocalhostRelay | undefined;
+  let offer: SocketOffer | undefined;
+  const inherited: Inherited = new Map();
   let ticks = 0;
+  let aloneSinceTick: number | undefined;
+  let hasEnded = false;
   const serving = createServing({
     ...{ send, rates, ended },
     doorsWith: (options, clients) =>
       createDoors({
         ...options,
+        inherited,
         onProblems: (problems) => send({ type: 'listeners', problems }),
         onOpened: (door) => crew?.open(door),
         onClosed(port) {
@@ -43,6 +60,7 @@ export function createIngressProxy(send: (message: FromProxy) => void, ended: ()
     onTick() {
       ticks += 1;
       relay?.check();
+      if (aloneSinceTick !== undefined && (ticks - aloneSinceTick > ALONE_TICKS_MAX || offer?.isOpen() !== true)) end();
       if (ticks % METRICS_EVERY_TICKS !== 0 || !(serving.notes.hasNews() || crew?.hasNews() === true)) return;
       const own = serving.notes.text(serving.clients.size);
       send({ type: 'metrics', text: crew?.summedWith(own, (line) => serving.notes.isCurrent(line)) ?? own });
@@ -57,8 +75,32 @@ export function createIngressProxy(send: (message: FromProxy) => void, ended: ()
     await others;
   }
 
-  async function listen({ host, workers = 1, localhost, isTableNext: _, ...settings }: Listen): Promise<void> {
+  function end(isHandedOver = false): void {
+    if (hasEnded) return;
+    hasEnded = true;
+    offer?.close();
+    relay?.close();
+    crew?.end(isHandedOver);
+    serving.end(isHandedOver);
+  }
+
+  /** Without a handover clients are refused for a moment, which is no reason to refuse them for good. */
+  const warn = (error: unknown): undefined => {
+    send({ type: 'log', level: 'warn', message: `the ports are closed during a restart: ${messageOf(error)}` });
+  };
+
+  async function listen({
+    host,
+    workers = 1,
+    localhost,
+    isTableNext: _,
+    handoverPath,
+    ...settings
+  }: Listen): Promise<void> {
     serving.heed(settings, true);
+    if (handoverPath !== undefined)
+      for (const [name, descriptor] of (await handover?.take(handoverPath).catch(warn)) ?? [])
+        inherited.set(name, descriptor);
     const found = await doors.open(host);
     if (found === undefined) throw new Error(`no port for traffic from outside is free at ${host}`);
     if (workers > 1) {
@@ -67,6 +109,9 @@ export function createIngressProxy(send: (message: FromProxy) => void, ended: ()
       for (const door of doors.all()) crew.open(door);
     }
     if (localhost !== undefined) relay = await relayFromLocalhost(localhost, { host, ports: found });
+    const sockets = () => new Map(doors.all().map(({ port, server }) => [socketName(host, port), server]));
+    if (handoverPath !== undefined && !hasEnded)
+      offer = await handover?.offer(handoverPath, { sockets, taken: () => end(true) }).catch(warn);
     send({ type: 'listening', ...found });
   }
 
@@ -77,12 +122,7 @@ export function createIngressProxy(send: (message: FromProxy) => void, ended: ()
 
   return {
     async take(message) {
-      if (message.type === 'end') {
-        relay?.close();
-        crew?.end();
-        serving.end();
-        return;
-      }
+      if (message.type === 'end') return end();
       const done = last.then(async () => {
         if (message.type === 'listen') {
           if (message.isTableNext === true) waiting = message;
@@ -97,6 +137,12 @@ export function createIngressProxy(send: (message: FromProxy) => void, ended: ()
       });
       last = done.catch(() => undefined); // The caller gets the error from `done`.
       await done;
+    },
+    nodeExited() {
+      if (offer?.isOpen() !== true) return end();
+      aloneSinceTick = ticks;
+      // The other nodes of a local cluster share these ports, and have a current table.
+      relay?.close();
     },
     async listenOn(wanted, host, settings = {}) {
       serving.heed(settings, true);

@@ -20,6 +20,8 @@ import { Pods } from './pods.ts';
 import type { Rates } from './rate-limits.ts';
 
 const DOUBTS_EVERY_TICKS = 600;
+/** After a handover, idle connections stay open for this long: their clients may be sending a request just now. */
+const DRAIN_MS = 5000;
 
 export interface Serving<D extends Doors> {
   readonly doors: D;
@@ -31,8 +33,8 @@ export interface Serving<D extends Doors> {
   use(change: Change): Promise<void>;
   /** `mayMoveLog` is false if another process moves the log file when it is full. */
   heed(settings: ProxySettings & { logFile?: string | undefined }, mayMoveLog: boolean): void;
-  /** Takes no new clients, and calls `ended` when all requests are answered. */
-  end(): void;
+  /** Takes no new clients, and calls `ended` when all requests are answered. `isHandedOver`: another proxy has the ports. */
+  end(isHandedOver?: boolean): void;
 }
 
 export function createServing<D extends Doors>(options: {
@@ -147,10 +149,11 @@ export function createServing<D extends Doors>(options: {
         send({ type: 'log', level: 'warn', message: `requests from outside are not logged: ${messageOf(error)}` });
       }
     },
-    end() {
+    end(isHandedOver = false) {
       doors.close();
       const began = performance.now();
       const wait = setInterval(() => {
+        if (isHandedOver && performance.now() - began < DRAIN_MS) return clients.drain();
         clients.finish();
         const isBusy = clients.isBusy || handler.isPassingThrough;
         if (isBusy && performance.now() - began < END_MS_MAX) return;

@@ -23,6 +23,7 @@ export function createHelper(
 ): Helper {
   const rates = createAskedRates(send);
   let ticks = 0;
+  let isHandedOver = false;
   const serving = createServing({
     ...{ rates, ended },
     send(message) {
@@ -42,6 +43,7 @@ export function createHelper(
   return {
     async take(message, server) {
       if (message.type === 'may') rates.answer(message.id, message.may);
+      else if (message.type === 'handedOver') isHandedOver = true;
       else if (message.type === 'open' && server !== undefined) doors.adopt(message.port, message.isSecure, server);
       else if (message.type === 'close') {
         doors.drop(message.port);
@@ -53,7 +55,7 @@ export function createHelper(
     },
     end() {
       rates.giveUp();
-      serving.end();
+      serving.end(isHandedOver);
     },
   };
 }

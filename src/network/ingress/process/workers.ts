@@ -26,6 +26,8 @@ export type ToHelper =
   /** The server that belongs to this port comes with the message. */
   | { type: 'open'; port: number; isSecure: boolean }
   | { type: 'close'; port: number }
+  /** Another proxy has the ports. The end follows. */
+  | { type: 'handedOver' }
   | { type: 'may'; id: number; may: boolean };
 
 export type FromHelper =
@@ -44,7 +46,7 @@ export interface Crew {
   /** Adds what the workers have counted to a text with metrics. Of workers that have ended, only current lines are kept. */
   summedWith(own: string, isCurrent: (line: string) => boolean): string;
   /** The workers take no new clients, and end when their requests are answered. */
-  end(): void;
+  end(isHandedOver: boolean): void;
 }
 
 interface Helper {
@@ -190,8 +192,9 @@ export function createCrew(options: {
       past = past.split('\n').filter(isCurrent).join('\n');
       return summed([own, past, ...[...helpers].map(({ metrics }) => metrics)]);
     },
-    end() {
+    end(isHandedOver) {
       isOver = true;
+      if (isHandedOver) for (const helper of helpers) sendTo(helper, { type: 'handedOver' });
       for (const { child } of helpers) if (child.connected) child.disconnect();
     },
   };

@@ -55,18 +55,26 @@ async function lab(pool: string[] = []) {
   };
   await run(admin.create<KubeObject>(NODES, { apiVersion: 'v1', kind: 'Node', metadata: { name: 'n1' } }));
   await run(admin.patch(NODES, 'n1', { type: 'merge', body: { status } }, { subresource: 'status' }));
-  const ingress = createIngress({
-    ...{ clock, log, random, companions, pool, nodeName: 'n1', host: '192.0.2.1' },
-    client: registry.clientFor({ user: 'system:ingress', groups: ['system:authenticated'] }),
-    cache: createCache({ client: admin, clock, log, random }),
-    crypto: createSimCrypto({ clock, prng: createPrng(4) }),
-    onLeadership(handle) {
-      handle(1);
-      return () => undefined;
-    },
-  });
+  const make = () =>
+    createIngress({
+      ...{ clock, log, random, companions, pool, nodeName: 'n1', host: '192.0.2.1' },
+      client: registry.clientFor({ user: 'system:ingress', groups: ['system:authenticated'] }),
+      cache: createCache({ client: admin, clock, log, random }),
+      crypto: createSimCrypto({ clock, prng: createPrng(4) }),
+      onLeadership(handle) {
+        handle(1);
+        return () => undefined;
+      },
+    });
+  let ingress = make();
   ingress.start();
   await plane.pass(500);
+  const restart = (): void => {
+    ingress.stop(true);
+    proxy.table = undefined;
+    ingress = make();
+    ingress.start();
+  };
   const give = async (): Promise<void> => {
     await run(applyFirstObjects(admin, definitions(), { isChecked: true }));
     const metadata = { name: 'kontiki' };
@@ -85,7 +93,7 @@ async function lab(pool: string[] = []) {
   };
   const gateway = (name: string, gatewayClassName = 'kontiki', more: object = {}) =>
     create('Gateway', name, { gatewayClassName, listeners: [{ name: 'web', port: 80, protocol: 'HTTP' }], ...more });
-  return { ...plane, proxy, give, create, gateway };
+  return { ...plane, proxy, give, create, gateway, restart };
 }
 
 const brief = (conditions: { type: string; status: string; reason: string }[] | undefined): string =>
@@ -126,6 +134,18 @@ test('classes of ours are accepted; Gateways of others start no proxy, and ours 
   await c.run(c.admin.delete(GATEWAYS, 'web', { namespace }));
   await c.pass(500);
   t.false(c.proxy.isRunning);
+});
+
+test('after a restart of the node the first table has the Gateways at their former ports, which the new proxy takes over', async (t) => {
+  const c = await lab();
+  await c.give();
+  await c.gateway('web');
+  await c.pass(500);
+  c.proxy.say({ type: 'listening', http: 10_080, https: 10_443 });
+  await c.pass(2000);
+  c.restart();
+  for (let ms = 0; ms < 2000 && c.proxy.table === undefined; ms += 1) await c.pass(1);
+  t.like(c.proxy.table?.listeners?.[0], { id: 'default/web/web', port: 10_080 });
 });
 
 test('with a pool each Gateway has a Service of its own, which leads to ports that the proxies have open', async (t) => {

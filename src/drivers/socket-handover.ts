@@ -1,0 +1,148 @@
+/**
+ * Passes listening sockets from one process to its successor over a Unix socket (SCM_RIGHTS, unix(7)). The sockets never close, so clients
+ * that connect meanwhile wait in their queues. Node passes descriptors only between a parent and its child, hence the calls of libc.
+ */
+import { once } from 'node:events';
+import { existsSync, rmSync } from 'node:fs';
+import { connect, createServer, type Server, type Socket } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { SocketHandover } from '#src/base/ports/socket-handover.ts';
+import { shortPath } from './plugins/socket-path.ts';
+import { loadFfi } from './system/ffi.ts';
+
+/** SCM_MAX_FD. The successor opens further sockets anew. */
+const SOCKETS_MAX = 253;
+/** A predecessor that does not answer within this time hangs. */
+const ANSWER_MS = 10_000;
+const POLL_MS = 2;
+
+const SOL_SOCKET = 1;
+const SCM_RIGHTS = 1;
+const MSG_DONTWAIT = 0x40;
+const MSG_NOSIGNAL = 0x4000;
+const MSG_CMSG_CLOEXEC = 0x4000_0000;
+
+/** One block of memory holds struct msghdr, iovec and cmsghdr as they are with 64-bit pointers, the descriptors, and their names. */
+const HEADER = { parts: 16, partCount: 24, control: 32, controlBytes: 40 };
+const PART = { start: 56, bytes: 64 };
+const CONTROL = { bytes: 72, level: 80, type: 84, descriptors: 88 };
+const CONTROL_HEAD_BYTES = CONTROL.descriptors - CONTROL.bytes;
+const TEXT_AT = 2048;
+const TEXT_BYTES_MAX = 16_384;
+
+/** Node does not document this member. */
+const descriptorOf = (socket: Server | Socket): number | undefined =>
+  (socket as unknown as { _handle?: { fd?: number } | null })._handle?.fd;
+
+export const socketHandover: SocketHandover<Server> = {
+  async offer(path, { sockets, taken }) {
+    rmSync(path, { force: true });
+    const server = createServer({ pauseOnConnect: true }, (successor) => {
+      successor.on('error', () => undefined); // It has gone, and these sockets are given up all the same.
+      try {
+        send(successor, sockets());
+      } catch {
+        // This Node cannot call libc. The successor opens the ports anew, once they are closed here.
+      }
+      server.close();
+      taken();
+      successor.destroy();
+    });
+    server.listen(await shortPath(path));
+    await once(server, 'listening');
+    // A failed accept loses one successor, and must not end this process.
+    server.on('error', () => undefined).unref();
+    return { isOpen: () => server.listening && existsSync(path), close: () => void server.close() };
+  },
+
+  async take(path) {
+    const found = new Map<string, number>();
+    const predecessor = await dial(path);
+    if (predecessor === undefined) return found;
+    try {
+      // The end of the connection says that the predecessor has closed its ports.
+      for (const endMs = performance.now() + ANSWER_MS; performance.now() < endMs; await sleep(POLL_MS))
+        if (receive(predecessor, found) === 'ended') break;
+    } finally {
+      predecessor.destroy();
+    }
+    return found;
+  },
+};
+
+/** Makes the process that offers its sockets there close them. Resolves when it has, or at once if there is none. */
+export async function dismissOffer(path: string): Promise<void> {
+  const holder = await dial(path);
+  if (holder === undefined) return;
+  holder.setTimeout(ANSWER_MS, () => holder.destroy());
+  await new Promise((resolve) => holder.resume().once('close', resolve));
+}
+
+/** The connection is paused: a plain read would drop the descriptors. */
+async function dial(path: string): Promise<Socket | undefined> {
+  if (!existsSync(path)) return undefined;
+  const socket = connect(await shortPath(path)).pause();
+  return await new Promise((resolve) => {
+    socket.once('connect', () => resolve(socket));
+    socket.on('error', () => resolve(undefined));
+  });
+}
+
+function send(to: Socket, sockets: ReadonlyMap<string, Server>): void {
+  const open = [...sockets].filter(([, server]) => server.listening).slice(0, SOCKETS_MAX);
+  if (open.length === 0) return;
+  const text = open.map(([name]) => name).join(' ');
+  const { memory, call } = createMessage(open.length, Buffer.byteLength(text));
+  memory.write(text, TEXT_AT);
+  for (const [at, [, server]] of open.entries())
+    memory.writeInt32LE(descriptorOf(server) ?? -1, CONTROL.descriptors + 4 * at);
+  call('sendmsg', to, MSG_NOSIGNAL);
+}
+
+/** Adds the descriptors that have arrived. */
+function receive(from: Socket, found: Map<string, number>): 'ended' | 'open' {
+  const { memory, call } = createMessage(SOCKETS_MAX, TEXT_BYTES_MAX);
+  const bytes = call('recvmsg', from, MSG_DONTWAIT | MSG_CMSG_CLOEXEC);
+  if (bytes <= 0) return bytes === 0 ? 'ended' : 'open';
+  if (memory.readBigUInt64LE(HEADER.controlBytes) === 0n) return 'open';
+  const count = (Number(memory.readBigUInt64LE(CONTROL.bytes)) - CONTROL_HEAD_BYTES) / 4;
+  const names = memory.toString('utf8', TEXT_AT, TEXT_AT + bytes).split(' ');
+  for (let at = 0; at < count; at += 1) found.set(names[at] ?? '', memory.readInt32LE(CONTROL.descriptors + 4 * at));
+  return 'open';
+}
+
+interface Message {
+  memory: Buffer;
+  call: (name: 'sendmsg' | 'recvmsg', socket: Socket, flags: number) => number;
+}
+
+let libc: ReturnType<typeof openLibc> | undefined;
+
+function openLibc() {
+  const ffi = loadFfi();
+  const signature = { arguments: ['i32', 'pointer', 'i32'], return: 'i64' };
+  return { ffi, library: ffi.dlopen(null, { sendmsg: signature, recvmsg: signature }) };
+}
+
+/** A message with room for this many descriptors and bytes of text. */
+function createMessage(count: number, textBytes: number): Message {
+  const { ffi, library } = (libc ??= openLibc());
+  const block = new ArrayBuffer(TEXT_AT + textBytes);
+  const start = ffi.getRawPointer(block);
+  const memory = Buffer.from(block);
+  const controlBytes = CONTROL_HEAD_BYTES + 4 * count;
+  memory.writeBigUInt64LE(start + BigInt(PART.start), HEADER.parts);
+  memory.writeBigUInt64LE(1n, HEADER.partCount);
+  memory.writeBigUInt64LE(start + BigInt(CONTROL.bytes), HEADER.control);
+  memory.writeBigUInt64LE(BigInt(Math.ceil(controlBytes / 8) * 8), HEADER.controlBytes);
+  memory.writeBigUInt64LE(start + BigInt(TEXT_AT), PART.start);
+  memory.writeBigUInt64LE(BigInt(textBytes), PART.bytes);
+  memory.writeBigUInt64LE(BigInt(controlBytes), CONTROL.bytes);
+  memory.writeInt32LE(SOL_SOCKET, CONTROL.level);
+  memory.writeInt32LE(SCM_RIGHTS, CONTROL.type);
+  return {
+    memory,
+    call: (name, socket, flags) =>
+      Number(library.functions[name]!(descriptorOf(socket) ?? -1, ffi.getRawPointer(block), flags)),
+  };
+}

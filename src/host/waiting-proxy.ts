@@ -1,0 +1,40 @@
+/**
+ * The Ingress proxy outlives its node, and waits for the next one to take its ports. Only a server of this release or a later one does
+ * that. An earlier release would find the ports in use and move to others, and so would an agent. So such a server announces itself in a
+ * file, and the proxy ends when any other process has the data directory.
+ */
+import { readFile } from 'node:fs/promises';
+import { dirname, join, resolve } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { HANDOVER_SOCKET, PROXY_FOLDER } from '#src/base/ports/socket-handover.ts';
+import { holderPidOf } from '#src/drivers/disk/lock.ts';
+import { dismissOffer } from '#src/drivers/socket-handover.ts';
+import { isThere, writeClusterFile } from './cluster-files.ts';
+
+const SUCCESSOR_FILE = 'successor';
+/** A node needs longer from its lock to its ports. */
+const LOOK_MS = 100;
+
+/** To be called before the server locks its data directory. */
+export async function announceSuccessor(data: string): Promise<void> {
+  if (!isThere(join(data, PROXY_FOLDER, HANDOVER_SOCKET))) return;
+  // Without the file the proxy ends, and the ports are opened anew.
+  await writeClusterFile(join(data, PROXY_FOLDER, SUCCESSOR_FILE), String(process.pid)).catch(() => undefined);
+}
+
+/** Resolves when a waiting proxy has closed its ports, or at once if there is none. */
+export async function dismissProxy(data: string): Promise<void> {
+  await dismissOffer(resolve(data, PROXY_FOLDER, HANDOVER_SOCKET));
+}
+
+/** Runs in the proxy. Resolves when the data directory is held by neither the proxy's own node nor a successor. */
+export async function untilOtherHolder(handoverPath: string, ownNodePid: number): Promise<void> {
+  const folder = dirname(handoverPath);
+  for (;;) {
+    // A lock that cannot be read names no holder.
+    const holder = await holderPidOf(dirname(folder)).catch(() => undefined);
+    const successor = Number(await readFile(join(folder, SUCCESSOR_FILE), 'utf8').catch(() => ''));
+    if (holder !== undefined && holder !== ownNodePid && holder !== successor) return;
+    await sleep(LOOK_MS);
+  }
+}

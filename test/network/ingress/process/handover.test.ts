@@ -1,0 +1,118 @@
+/** Real proxy processes across a restart of their node: the old one serves on, and the new one takes its listening sockets. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { Agent, get } from 'node:http';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import test, { type ExecutionContext } from 'ava';
+import { HANDOVER_SOCKET, PROXY_FOLDER } from '#src/base/ports/socket-handover.ts';
+import { createCompanions } from '#src/drivers/companions.ts';
+import { announceSuccessor, dismissProxy } from '#src/host/waiting-proxy.ts';
+import type { FromProxy, ToProxy } from '#src/network/ingress/messages.ts';
+import { listenerOf, pod, poolOf, routeOf } from '#test/support/ingress-proxy.ts';
+import { eventually } from '#test/support/lab.ts';
+
+const GATEWAY_PORT = 18_090;
+let hosts = 0;
+
+function machine(t: ExecutionContext) {
+  t.timeout(120_000);
+  hosts += 1;
+  // An address that no other test has, so that its ports are free.
+  const host = `127.${1 + (process.pid % 250)}.${1 + ((process.pid >> 8) % 250)}.${20 + hosts}`;
+  const directory = mkdtempSync(join(tmpdir(), 'kt-handover-'));
+  const handoverPath = join(directory, PROXY_FOLDER, HANDOVER_SOCKET);
+  mkdirSync(join(directory, PROXY_FOLDER));
+  t.teardown(() => rmSync(directory, { recursive: true }));
+
+  /** A proxy whose Pod answers with `name`. `nodeExits` leaves it alone. */
+  async function startProxy(name: string, { workers = 1, hasGateway = false } = {}) {
+    const listening = Promise.withResolvers<number>();
+    const proxy = createCompanions({ directory }).start(
+      'ingress',
+      {
+        message(message) {
+          const said = message as FromProxy;
+          if (said.type === 'listening') listening.resolve(said.http);
+          if (said.type === 'log' && said.level !== 'info') t.fail(said.message);
+        },
+        ended: (why) => listening.reject(new Error(why)),
+      },
+      { endMsMax: 120_000 },
+    );
+    t.teardown(() => proxy.end());
+    const listener = listenerOf(GATEWAY_PORT);
+    const table = {
+      certificates: [],
+      pools: { pods: poolOf([await pod(t, (_, response) => response.end(name))]) },
+      routes: [routeOf('/', 'pods'), ...(hasGateway ? [routeOf('/', 'pods', { listener: listener.id })] : [])],
+      listeners: hasGateway ? [listener] : [],
+    };
+    proxy.send({ type: 'listen', host, workers, handoverPath, isTableNext: true } satisfies ToProxy);
+    proxy.send({ type: 'table', table } satisfies ToProxy);
+    return { port: await listening.promise, nodeExits: () => proxy.end() };
+  }
+
+  /** The body of the answer, or the code of the error. */
+  const fetchFrom = (port: number, agent = new Agent()): Promise<string> =>
+    new Promise((resolve) => {
+      get({ host, port, agent }, (response) => {
+        let text = '';
+        response.on('data', (part: Buffer) => (text += part.toString())).on('end', () => resolve(text));
+      }).on('error', (error: NodeJS.ErrnoException) => resolve(error.code ?? error.message));
+    });
+  return { directory, startProxy, fetchFrom };
+}
+
+test('no request fails while a new proxy takes the ports of one whose node has exited', async (t) => {
+  const { startProxy, fetchFrom } = machine(t);
+  const old = await startProxy('old', { workers: 2, hasGateway: true });
+  old.nodeExits();
+  const answers = new Set<string>();
+  const client = async (port: number, keepAlive: boolean): Promise<void> => {
+    const agent = new Agent({ keepAlive });
+    t.teardown(() => agent.destroy());
+    for (let fresh = 0; fresh < 20 && answers.size < 3;) {
+      const answer = await fetchFrom(port, agent);
+      answers.add(answer);
+      fresh = answer === 'new' ? fresh + 1 : 0;
+    }
+  };
+  const clients = [old.port, GATEWAY_PORT].flatMap((port) => [client(port, true), client(port, false)]);
+  const next = await startProxy('new', { hasGateway: true });
+  t.is(next.port, old.port);
+  await Promise.all(clients);
+  t.deepEqual([...answers], ['old', 'new']);
+});
+
+test('a port that the new table does not have is closed by the handover', async (t) => {
+  const { startProxy, fetchFrom } = machine(t);
+  (await startProxy('old', { hasGateway: true })).nodeExits();
+  await startProxy('new');
+  t.is(await fetchFrom(GATEWAY_PORT), 'ECONNREFUSED');
+});
+
+/** As a node of an earlier release does. */
+async function lockAsOther(directory: string, t: ExecutionContext): Promise<void> {
+  await announceSuccessor(directory);
+  const lock = JSON.stringify(import.meta.resolve('#src/drivers/disk/lock.ts'));
+  const program = `await (await import(${lock})).holdDirectory(process.argv[1]); console.log(); process.stdin.resume();`;
+  const holder = spawn(process.execPath, ['--input-type=module', '-e', program, directory]);
+  t.teardown(() => holder.kill());
+  await once(holder.stdout, 'data');
+}
+
+for (const [how, end] of [
+  ['it is dismissed', dismissProxy],
+  ['its folder is removed', (directory: string) => rmSync(join(directory, PROXY_FOLDER), { recursive: true })],
+  ['a process that is no successor locks the data directory', lockAsOther],
+] as const)
+  test(`a proxy whose node has exited closes its ports when ${how}`, async (t) => {
+    const { directory, startProxy, fetchFrom } = machine(t);
+    const { port, nodeExits } = await startProxy('old');
+    nodeExits();
+    t.is(await fetchFrom(port), 'old');
+    await end(directory, t);
+    await eventually('the port is closed', 30_000, async () => (await fetchFrom(port)) === 'ECONNREFUSED');
+  });
