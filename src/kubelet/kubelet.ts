@@ -7,6 +7,7 @@
  */
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Service } from '#src/api/objects/service.ts';
+import { REPLICATED } from '#src/api/volume-binding.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Metrics } from '#src/base/metrics.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -23,6 +24,7 @@ import { createCache, type NodeCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { createEventRecorder } from '#src/client/event-recorder.ts';
 import type { Informer } from '#src/client/informer.ts';
+import { createAbandonment, type Abandonment } from './abandonment.ts';
 import { createAddresses } from './addresses.ts';
 import { createAdmission } from './admission.ts';
 import { createApiObjects } from './api-objects.ts';
@@ -48,7 +50,7 @@ import type { WorkerView } from './pod/resize.ts';
 import { lookAtRuntime } from './runtime-view.ts';
 import { serveKubelet } from './serving.ts';
 import { sharedCall } from './shared-call.ts';
-import { endPods } from './shutdown.ts';
+import { shutDown } from './shutdown.ts';
 import { createStartLimit } from './start-limit.ts';
 import { createStaticPods, isStatic, type StaticPods } from './static-pods.ts';
 import { createStatusWriter, type StatusWriter } from './status-writer.ts';
@@ -89,8 +91,10 @@ export interface Kubelet {
   problemsChanged(): void;
   runTestContainer: TestContainer['run'];
   listActors(): WorkerView[];
-  /** The machine is going down: Pods end in order of their priority, and no others begin. Takes up to a minute. */
+  /** The machine is going down: traffic, Pods and volumes go to other nodes (shutdown.ts). Takes up to `SHUTDOWN_MS_MAX`. */
   endPods(): Promise<void>;
+  /** Only this process is about to stop: the node gets the whole grace time to return. */
+  extendLease(): Promise<void>;
   /** Containers continue. */
   stop(): void;
   /** Stop, and remove every container of this node: the operator takes the cluster down. */
@@ -139,6 +143,7 @@ class NodeKubelet implements Kubelet {
   readonly #volumeRemover: VolumeRemover;
   readonly #parts: KubeletParts;
   readonly #leftovers: Leftovers;
+  readonly #abandonment: Abandonment;
   readonly #sync: PodSync;
   readonly #services: Informer<Service>;
   readonly #testContainer: TestContainer;
@@ -184,6 +189,12 @@ class NodeKubelet implements Kubelet {
     });
     this.#parts = this.#createParts();
     this.#leftovers = new Leftovers(this.#parts, this.#workers);
+    this.#abandonment = createAbandonment({
+      kubelet: this.#parts,
+      workers: this.#workers,
+      stored: () => this.#stored.list(),
+      hasListed: () => this.#sync.hasListedContainers,
+    });
     this.#sync = new PodSync({
       kubelet: this.#parts,
       workers: this.#workers,
@@ -242,6 +253,8 @@ class NodeKubelet implements Kubelet {
       isGoingDown: () => this.#sync.isGoingDown,
       pluginResources: () => this.#devicePlugins?.resources(),
       volumesInUse: () => (this.#csi === undefined ? [] : this.#csi.inUse()),
+      hasReplicatedVolumes: () => this.#csi?.mounts().some(({ driver }) => driver === REPLICATED) === true,
+      engineChecked: (isUp) => this.#abandonment.engineChecked(isUp),
       images: this.#nodeImages,
       port: () => this.#port,
     });
@@ -349,9 +362,11 @@ class NodeKubelet implements Kubelet {
   }
 
   async endPods(): Promise<void> {
-    this.#sync.goDown();
-    this.#keeper.requestUpdate();
-    await endPods({ clock: this.#options.clock, workers: () => this.#workers.all() });
+    await shutDown({ kubelet: this.#parts, workers: this.#workers, sync: this.#sync, keeper: this.#keeper });
+  }
+
+  async extendLease(): Promise<void> {
+    await this.#keeper.extendLease();
   }
 
   listActors(): WorkerView[] {
@@ -363,6 +378,7 @@ class NodeKubelet implements Kubelet {
     void this.#testContainer.stop();
     for (const worker of this.#workers.values()) worker.close();
     this.#keeper.stop();
+    this.#abandonment.stop();
     this.#evictor.stop();
     this.#staticPods.stop();
     this.#volumeRemover.stop();

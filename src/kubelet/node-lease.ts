@@ -3,6 +3,7 @@
  * that it never waits for the node's status, the container engine or an earlier request.
  */
 import { isApiError } from '#src/api/api-error.ts';
+import { shortGraceMs } from '#src/api/node-grace.ts';
 import { formatMicroTime } from '#src/api/object.ts';
 import type { Lease } from '#src/api/objects/namespace.ts';
 import { LEASES } from '#src/api/resources.ts';
@@ -17,6 +18,13 @@ const LEASE_NAMESPACE = 'kube-node-lease';
 const RETRY_MS = 300;
 /** The longest pause after failures, as a share of the interval. Hundreds of nodes that retry at once add to an overload. */
 const RETRY_SHARE_MAX = 1 / 4;
+/** The renewal before a stop may conflict with one that is under way. */
+const LAST_ATTEMPTS_MAX = 3;
+
+export interface LeaseLoop extends Loop {
+  /** This process is about to stop, and the next one needs time to start: the Lease gets the whole grace time again. */
+  extend(): Promise<void>;
+}
 
 /** Renews the Lease at its interval, and calls `renewed` after each success. */
 export function createLeaseLoop(options: {
@@ -24,28 +32,38 @@ export function createLeaseLoop(options: {
   clock: Clock;
   log: Log;
   config: KubeletConfig;
+  /** While this holds, the node promises the short grace time, and renews more often. */
+  hasReplicatedVolumes: () => boolean;
   renewed: () => void;
-}): Loop {
+}): LeaseLoop {
   const { client, clock, log, config } = options;
-  const { leaseRenewMs } = config;
-  const renew = createLeaseRenewal(client, clock, config);
-  return createLoop({
+  const { leaseRenewMs, leaseDurationSeconds: wholeSeconds } = config;
+  const shortSeconds = Math.ceil(shortGraceMs(wholeSeconds * 1000) / 1000);
+  const renew = createLeaseRenewal(client, clock, config.nodeName);
+  let isExtended = false;
+  /** The stored Lease may have the short time. */
+  let mayBeShort = false;
+  const loop = createLoop({
     ...{ clock, pauseMs: leaseRenewMs, retryMs: RETRY_MS },
     log,
     retryMsMax: Math.max(RETRY_MS, leaseRenewMs * RETRY_SHARE_MAX),
     async look() {
+      const seconds = !isExtended && options.hasReplicatedVolumes() ? shortSeconds : wholeSeconds;
+      const intervalMs = Math.round((leaseRenewMs * seconds) / wholeSeconds);
+      mayBeShort ||= seconds < wholeSeconds;
       // A request may hang at a server for longer than the grace time. It keeps running, but the next one does not wait for it.
       const late = Promise.withResolvers<never>();
-      const timer = clock.after(leaseRenewMs, () =>
-        late.reject(new Fault('KUBELET_LEASE_LATE', `the Lease was not renewed within ${leaseRenewMs} ms`, 'later')),
+      const timer = clock.after(intervalMs, () =>
+        late.reject(new Fault('KUBELET_LEASE_LATE', `the Lease was not renewed within ${intervalMs} ms`, 'later')),
       );
       try {
-        await Promise.race([renew(), late.promise]);
+        await Promise.race([renew(seconds), late.promise]);
       } finally {
         timer.cancel();
       }
+      mayBeShort = seconds < wholeSeconds;
       options.renewed();
-      return pauseOf(config, clock.wallMs());
+      return pauseOf({ ...config, leaseRenewMs: intervalMs }, clock.wallMs());
     },
     failed: (error: unknown) => log.debug('the Lease waits for the API', { error: messageOf(error) }),
     problem: {
@@ -54,6 +72,20 @@ export function createLeaseLoop(options: {
       needsLeader: true,
     },
   });
+  return {
+    ...loop,
+    async extend() {
+      isExtended = true;
+      for (let attempt = 1; mayBeShort; attempt += 1) {
+        try {
+          await renew(wholeSeconds);
+          mayBeShort = false;
+        } catch (error) {
+          if (!isApiError(error, 'Conflict') || attempt === LAST_ATTEMPTS_MAX) throw error;
+        }
+      }
+    },
+  };
 }
 
 /**
@@ -71,15 +103,11 @@ export function pauseOf(
 }
 
 /** Returns the function that renews the Lease. It makes the Lease if there is none. */
-export function createLeaseRenewal(
-  client: Client,
-  clock: Clock,
-  { nodeName, leaseDurationSeconds }: Pick<KubeletConfig, 'nodeName' | 'leaseDurationSeconds'>,
-): () => Promise<void> {
+function createLeaseRenewal(client: Client, clock: Clock, nodeName: string): (seconds: number) => Promise<void> {
   const within = { namespace: LEASE_NAMESPACE };
   /** As it was written last. Undefined while a renewal is under way and after one has failed: it may have changed. */
   let written: Lease | undefined;
-  return async () => {
+  return async (leaseDurationSeconds) => {
     let lease = written;
     written = undefined;
     lease ??= await client.get<Lease>(LEASES, nodeName, within).catch((error: unknown) => {

@@ -48,6 +48,10 @@ export interface NodeKeeper {
   isReady(): boolean;
   /** Writes the status now, since a part of it has changed. */
   requestUpdate(): void;
+  /** Resolves when the API has a status that was made after this call. Never resolves if the keeper stops before that. */
+  update(): Promise<void>;
+  /** See `LeaseLoop.extend`. */
+  extendLease(): Promise<void>;
   stop(): void;
 }
 
@@ -61,6 +65,9 @@ export interface NodeKeeperOptions {
   isGoingDown: () => boolean;
   /** The volumes of CSI drivers for `status.volumesInUse`. Undefined: not known yet. */
   volumesInUse: () => string[] | undefined;
+  hasReplicatedVolumes: () => boolean;
+  /** Called after each check of the container engine. */
+  engineChecked: (isUp: boolean) => void;
   images: NodeImageList;
   /** The port of the kubelet's own HTTP server; undefined if it has none. */
   port: () => number | undefined;
@@ -69,22 +76,26 @@ export interface NodeKeeperOptions {
 }
 
 export function createNodeKeeper(options: NodeKeeperOptions): NodeKeeper {
-  const { client, clock, log, config } = options;
+  const { clock, log, config } = options;
   const report = createReport(options);
   let ready = false;
   let isWriting = false;
   // The status is looked at after each renewal, so that an idle node wakes once for both.
-  const lease = createLeaseLoop({ client, clock, log, config, renewed: () => loop.soon() });
+  const lease = createLeaseLoop({ ...options, renewed: () => loop.soon() });
   let isStopped = true;
+  /** The callers of `update`. */
+  const waiting: (() => void)[] = [];
   const loop = createLoop({
     ...{ clock, pauseMs: 2 * config.leaseRenewMs, retryMs: RETRY_MS },
     async look() {
       isWriting = true;
+      const served = waiting.length;
       try {
         ready = await report();
       } finally {
         isWriting = false;
       }
+      for (const resolve of waiting.splice(0, served)) resolve();
       // A node whose status was never accepted sends no heartbeats.
       if (!isStopped) lease.start(0);
     },
@@ -103,6 +114,12 @@ export function createNodeKeeper(options: NodeKeeperOptions): NodeKeeper {
     },
     isReady: () => ready,
     requestUpdate: () => loop.soon(isWriting ? RETRY_MS : 0),
+    update: () =>
+      new Promise((resolve) => {
+        waiting.push(resolve);
+        loop.soon();
+      }),
+    extendLease: () => lease.extend(),
     stop() {
       isStopped = true;
       loop.stop();
@@ -167,6 +184,7 @@ async function findFacts(options: NodeKeeperOptions, engine: EngineFacts): Promi
     (error: unknown) => `container runtime is down: ${messageOf(error)}`,
   );
   observe(log.problems, RUNTIME_DOWN, notReady);
+  options.engineChecked(notReady === undefined);
   const pressures = options.pressures();
   observe(log.problems, PRESSURE, pressures.map(({ message }) => message).join('; ') || undefined);
   if (notReady === undefined || engine.info === undefined) engine.info = await runtime.info();

@@ -100,6 +100,10 @@ export class PodSync {
     return this.#addressesKnown.promise;
   }
 
+  get hasListedContainers(): boolean {
+    return this.#hasAddresses;
+  }
+
   get isGoingDown(): boolean {
     return this.#isGoingDown;
   }

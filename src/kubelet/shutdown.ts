@@ -1,47 +1,135 @@
-/** The machine is going down: its Pods end in order, the critical ones last, while there is time (KEP-2000). */
+/**
+ * The machine is going down, and its kubelet hands over: first the traffic, then the Pods, then their volumes. Critical Pods follow
+ * when the others are done (KEP-2000), since a CSI driver among them has to unmount those volumes. Each step waits until the API has its
+ * result: other nodes would otherwise learn it only from this node's silence.
+ */
 import { controllerOf } from '#src/api/object.ts';
+import { isEnding, isReady } from '#src/api/pod-state.ts';
 import { pause } from '#src/base/loop.ts';
-import type { Clock } from '#src/base/ports/clock.ts';
+import type { NodeKeeper } from './node-object.ts';
+import type { KubeletParts } from './parts.ts';
 import type { PodWorker } from './pod/pod-worker.ts';
 import { CRITICAL_PRIORITY } from './preemption.ts';
 import { isStatic } from './static-pods.ts';
 
-/** The time for Pods of ordinary priority, then for critical ones; systemd waits for 90 s. */
+/** All steps together. The rest of the node then has 15 s, and systemd waits for 90 s. */
+export const SHUTDOWN_MS_MAX = 72_000;
+/** The longest grace period of Pods of ordinary priority, then of critical ones. */
 const ORDINARY_MS = 40_000;
 const CRITICAL_MS = 20_000;
-/** The time to write the statuses, which tell the leader that the Pods are to be replaced. */
-const REPORT_MS = 500;
-const POLL_MS = 100;
+/** Without a quorum, as when all machines shut down, nothing is written. The Pods must still have time to end. */
+const WITHDRAW_MS_MAX = 4000;
+/** The time in which the endpoints and the rules of all nodes follow a Pod's status. */
+const ROUTES_MS = 1000;
+/** A container that is killed at the end of its grace period is seen to have ended within this time. */
+const KILLED_MS = 3000;
+/** The last report gets at least the first of these times, and at most the second. */
+const REPORT_MS_MIN = 4000;
+const REPORT_MS_MAX = 20_000;
+const POLL_MS = 50;
 /** The reason in a Pod's status. */
 export const SHUT_DOWN = 'Terminated';
 
-/** A Pod without a controller stays as it is, and runs again when the machine is back. */
-const isReplaced = ({ pod }: PodWorker): boolean => controllerOf(pod) !== undefined || isStatic(pod);
+const ENDING = {
+  reason: SHUT_DOWN,
+  message: 'Pod was terminated in response to imminent node shutdown.',
+  isDisruption: true,
+};
 
-/** The machine is going down: its Pods end in order, the critical ones last, while there is time (KEP-2000). */
-export async function endPods(options: { clock: Clock; workers: () => PodWorker[] }): Promise<void> {
-  const { clock } = options;
-  const isCritical = ({ pod }: PodWorker): boolean => (pod.spec?.priority ?? 0) >= CRITICAL_PRIORITY;
-  for (const { critical, limitMs } of [
-    { critical: false, limitMs: ORDINARY_MS },
-    { critical: true, limitMs: CRITICAL_MS },
-  ]) {
-    const group = options
-      .workers()
-      .filter((worker) => !worker.isOver && isReplaced(worker) && isCritical(worker) === critical);
-    for (const worker of group) {
-      const grace = worker.pod.spec?.terminationGracePeriodSeconds ?? 30;
-      worker.ending.endEarly(
-        {
-          reason: SHUT_DOWN,
-          message: 'Pod was terminated in response to imminent node shutdown.',
-          isDisruption: true,
-        },
-        Math.min(Number(grace), limitMs / 1000),
-      );
-    }
-    const endMs = clock.monotonicMs() + limitMs;
-    while (group.some((worker) => !worker.isOver) && clock.monotonicMs() < endMs) await pause(clock, POLL_MS);
+interface ShutdownParts {
+  kubelet: Pick<KubeletParts, 'clock' | 'log' | 'csi' | 'statusWriter'>;
+  workers: ReadonlyMap<string, PodWorker>;
+  sync: { goDown(): void; look(): void };
+  keeper: Pick<NodeKeeper, 'update'>;
+}
+
+/** A Pod without a controller stays as it is, and runs again when the machine is back. */
+const isReplaced = ({ pod }: PodWorker): boolean => controllerOf(pod) !== undefined || isStatic(pod) || isEnding(pod);
+const isCritical = ({ pod }: PodWorker): boolean => (pod.spec?.priority ?? 0) >= CRITICAL_PRIORITY;
+
+export async function shutDown(parts: ShutdownParts): Promise<void> {
+  parts.sync.goDown();
+  const shutdown = new Shutdown(parts);
+  const all = [...parts.workers.values()];
+  const ordinary = all.filter((worker) => !isCritical(worker));
+  const critical = all.filter(isCritical);
+  await shutdown.withdraw(ordinary);
+  await shutdown.end(ordinary, { graceMs: ORDINARY_MS, keptMs: critical.length > 0 ? CRITICAL_MS : REPORT_MS_MIN });
+  if (critical.length > 0) {
+    await shutdown.withdraw(critical);
+    await shutdown.end(critical, { graceMs: CRITICAL_MS, keptMs: 0 });
   }
-  await pause(clock, REPORT_MS);
+  await shutdown.finish();
+}
+
+class Shutdown {
+  readonly #parts: ShutdownParts;
+  /** Monotonic. */
+  readonly #deadlineMs: number;
+
+  constructor(parts: ShutdownParts) {
+    this.#parts = parts;
+    this.#deadlineMs = parts.kubelet.clock.monotonicMs() + SHUTDOWN_MS_MAX;
+  }
+
+  /** Takes the node out of load balancers and these Pods out of their Services, while they still answer. */
+  async withdraw(group: readonly PodWorker[]): Promise<void> {
+    const hasTraffic = group.some(({ pod }) => isReady(pod));
+    for (const worker of group) worker.withdraw();
+    await this.#report(WITHDRAW_MS_MAX);
+    if (hasTraffic) await pause(this.#parts.kubelet.clock, ROUTES_MS);
+  }
+
+  /**
+   * Ends the Pods that others replace, and waits until their volumes are unmounted. An unmount writes all cached data, so it may take
+   * all the time but `keptMs`, which later steps need.
+   */
+  async end(all: readonly PodWorker[], { graceMs, keptMs }: { graceMs: number; keptMs: number }): Promise<void> {
+    const { kubelet, workers, sync } = this.#parts;
+    const group = all.filter(isReplaced);
+    const leftMs = (): number => this.#deadlineMs - keptMs - kubelet.clock.monotonicMs();
+    const graceMsMax = Math.min(graceMs, leftMs());
+    await this.#until(graceMsMax + KILLED_MS, () => {
+      const running = group.filter(({ isOver }) => !isOver);
+      // A Pod cannot be ended between two sandboxes, so this is repeated.
+      for (const { pod, ending } of running)
+        ending.endEarly(ENDING, Math.min(Number(pod.spec?.terminationGracePeriodSeconds ?? 30), graceMsMax / 1000));
+      return running.length === 0;
+    });
+    // This unmounts the volumes of Pods that had no sandbox yet.
+    sync.look();
+    const isReleased = ({ uid, pod }: PodWorker): boolean =>
+      kubelet.csi?.mounts().some(({ podUid }) => podUid === uid) !== true &&
+      // A StatefulSet waits until this kubelet has removed its deleted Pod from the API.
+      !(isEnding(pod) && workers.has(uid));
+    if (await this.#until(leftMs(), () => group.every(isReleased))) return;
+    const pods = group.filter((worker) => !isReleased(worker)).map(({ pod }) => pod.metadata.name);
+    kubelet.log.warn('pods were not released in time; their volumes move when this node counts as lost', {
+      pods: pods.join(' '),
+    });
+  }
+
+  async finish(): Promise<void> {
+    if (await this.#report(REPORT_MS_MAX)) return;
+    this.#parts.kubelet.log.warn('the API did not take the last statuses; pods move when this node counts as lost');
+  }
+
+  /** Returns true when the API has the present status of the Node and of all Pods. */
+  async #report(limitMs: number): Promise<boolean> {
+    const { kubelet, keeper } = this.#parts;
+    let isWritten = false;
+    void keeper.update().then(() => (isWritten = true));
+    return await this.#until(limitMs, () => isWritten && kubelet.statusWriter.isIdle());
+  }
+
+  /** Returns false if the limit or the deadline came first. */
+  async #until(limitMs: number, isDone: () => boolean): Promise<boolean> {
+    const { clock } = this.#parts.kubelet;
+    const endMs = Math.min(clock.monotonicMs() + limitMs, this.#deadlineMs);
+    while (!isDone()) {
+      if (clock.monotonicMs() >= endMs) return false;
+      await pause(clock, POLL_MS);
+    }
+    return true;
+  }
 }

@@ -18,6 +18,8 @@ export interface StatusWriter {
   /** The newest status of this Pod; `pod` carries metadata and the whole status. `isRestart`: it is written before newer ones. */
   write(pod: Pod, isRestart?: boolean): void;
   forget(podUid: string): void;
+  /** Returns true if the API has answered for all statuses. */
+  isIdle(): boolean;
   stop(): void;
 }
 
@@ -102,6 +104,7 @@ export function createStatusWriter(options: { client: Client; clock: Clock; log:
       schedule(WAVE_MS);
     },
     forget: (podUid) => void waiting.delete(podUid),
+    isIdle: () => !writing && waiting.size === 0,
     stop() {
       stopped = true;
       timer?.cancel();

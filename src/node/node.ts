@@ -22,7 +22,7 @@ import { openAgentApi } from './agents.ts';
 import { firstStartSucceeded, type NodeIdentity } from './bootstrap.ts';
 import { ownMemoryOf } from './capacity-settings.ts';
 import { openClientDoor } from './store-clients.ts';
-import { CLOSE_API_MS, CLOSE_LOG_MS, END_PODS_MS, endingOf, type EndStep, SETTLE_API_MS } from './shutdown-steps.ts';
+import { announceStop, CLOSE_API_MS, CLOSE_LOG_MS, endingOf, type EndStep, SETTLE_API_MS } from './shutdown-steps.ts';
 import { startKubeletServer } from './kubelet-serving.ts';
 import { createMemberGuard, type MemberGuard } from './member-guard.ts';
 import { clientAddressOf } from './moving-addresses.ts';
@@ -80,6 +80,7 @@ export function createNode(options: NodeOptions): Node {
   let parts: Parts | undefined;
   let sequence: Step[] = [];
   let stopping = false;
+  let isRestart = true;
   let isRouted = false;
   const guard = createMemberGuard({
     disk: ports.disk,
@@ -96,7 +97,13 @@ export function createNode(options: NodeOptions): Node {
     const beginning = await begin({ options, version, guard, status, onFatal: fatal });
     parts = createParts(beginning);
     isRouted = beginning.isRouted;
-    sequence = sequenceOf(parts, { options, addresses: beginning.addresses, step, isStopping: () => stopping });
+    sequence = sequenceOf(parts, {
+      options,
+      addresses: beginning.addresses,
+      step,
+      isStopping: () => stopping,
+      isRestart: () => isRestart,
+    });
     const { own, wire, replica } = beginning;
     const { identity } = own;
     wire.judgeAgain();
@@ -138,10 +145,9 @@ export function createNode(options: NodeOptions): Node {
   async function stop({ isGoingDown } = { isGoingDown: false }): Promise<void> {
     // This node still answers during the handover, so that requests under way here end on the new leader.
     await handOver();
-    const { kubelet: working } = parts ?? {};
-    // Pods end while the API still takes their last statuses.
-    if (isGoingDown && working) await step('end the Pods', () => working.endPods(), END_PODS_MS);
+    if (parts) await announceStop(step, parts.kubelet, isGoingDown);
     stopping = true;
+    isRestart = !isGoingDown;
     if (!parts) return;
     await stopInReverse(sequence);
     log.info('stopped', { node: config.name });
@@ -195,7 +201,14 @@ function sequenceOf(
     addresses,
     step,
     isStopping,
-  }: { options: NodeOptions; addresses: NodeAddresses; step: EndStep; isStopping: () => boolean },
+    isRestart,
+  }: {
+    options: NodeOptions;
+    addresses: NodeAddresses;
+    step: EndStep;
+    isStopping: () => boolean;
+    isRestart: () => boolean;
+  },
 ): Step[] {
   const { ports, config } = options;
   const { own, replica, federation, apiServer, apiWorkers, certificates, kubelet, kubeletServer, proxy, dns } = parts;
@@ -252,7 +265,7 @@ function sequenceOf(
     kubelet,
     { start: () => proxy.start() },
     { start: () => dns.start() },
-    parts.ingress,
+    { start: () => parts.ingress?.start(), stop: () => parts.ingress?.stop(isRestart()) },
     parts.telemetry,
     parts.volumes,
     parts.health,

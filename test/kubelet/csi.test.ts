@@ -1,70 +1,17 @@
 /** Volumes of CSI drivers on a node, in virtual time, with a driver that keeps to the protocol. */
-import test, { type ExecutionContext } from 'ava';
+import test from 'ava';
 import { attachmentName } from '#src/api/csi-volumes.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { CSINode } from '#src/api/objects/storage.ts';
 import { CSI_NODES, NODES, PERSISTENT_VOLUMES, VOLUME_ATTACHMENTS, VOLUME_CLAIMS } from '#src/api/resources.ts';
-import { memoryPlugins, TestDriver } from '#test/support/csi-driver.ts';
-import { app, bench } from './bench.ts';
+import { app } from './bench.ts';
+import { csiLab } from './csi-lab.ts';
 
 const place = { namespace: 'default' };
 
-async function lab(t: ExecutionContext) {
-  const driver = new TestDriver('disk.example.com');
-  const slow = new TestDriver('slow.example.com');
-  // The API would refuse its name, and with it the CSINode as a whole.
-  const nonsense = new TestDriver('no name');
-  const b = await bench(t, undefined, undefined, undefined, memoryPlugins([nonsense, driver, slow]));
-  return {
-    ...b,
-    bench: b,
-    driver,
-    slow,
-    /** A claim with its volume, attached. */
-    async addVolume(name: string, { name: driverName, volumes }: TestDriver = driver, more: object = {}, like = {}) {
-      volumes.set(name, 1);
-      const common = { accessModes: ['ReadWriteOnce'], storageClassName: '', ...like };
-      const requests = { storage: '1Gi' };
-      const { metadata } = await b.run(
-        b.admin.create(VOLUME_CLAIMS, {
-          apiVersion: 'v1',
-          metadata: { name, ...place },
-          spec: { ...common, volumeName: name, resources: { requests } },
-        } as KubeObject),
-      );
-      const body = { status: { phase: 'Bound', capacity: requests } };
-      await b.run(b.admin.patch(VOLUME_CLAIMS, name, { type: 'merge', body }, { ...place, subresource: 'status' }));
-      const csi = { driver: driverName, volumeHandle: name, ...more };
-      const claimRef = { ...place, name, uid: metadata?.uid ?? '' };
-      const spec = { ...common, capacity: requests, claimRef, csi };
-      await b.run(b.admin.create(PERSISTENT_VOLUMES, { apiVersion: 'v1', metadata: { name }, spec } as KubeObject));
-      const attachment = attachmentName({ driver: driverName, handle: name, node: 'n1' });
-      await b.run(
-        b.admin.create(VOLUME_ATTACHMENTS, {
-          apiVersion: 'storage.k8s.io/v1',
-          metadata: { name: attachment },
-          spec: { attacher: driverName, nodeName: 'n1', source: { persistentVolumeName: name } },
-        } as KubeObject),
-      );
-      const attached = { status: { attached: true, attachmentMetadata: { device: 'sdx' } } };
-      await b.run(
-        b.admin.patch(VOLUME_ATTACHMENTS, attachment, { type: 'merge', body: attached }, { subresource: 'status' }),
-      );
-    },
-    addPod: (name: string, claimName: string) =>
-      b.create(
-        {
-          containers: [{ ...app(), volumeMounts: [{ name: 'v', mountPath: '/data' }] }],
-          volumes: [{ name: 'v', persistentVolumeClaim: { claimName } }],
-        },
-        name,
-      ),
-  };
-}
-
 test('a volume is staged once, published for each Pod, and undone after the last; the node says what it has', async (t) => {
-  const l = await lab(t);
+  const l = await csiLab(t);
   l.driver.volumesMax = 7;
   l.bench.crash();
   l.bench.boot();
@@ -98,7 +45,7 @@ test('a volume is staged once, published for each Pod, and undone after the last
 });
 
 test('a killed node process: nothing is unmounted under a Pod that runs, and what is of no Pod any more is undone', async (t) => {
-  const l = await lab(t);
+  const l = await csiLab(t);
   for (const name of ['kept', 'gone']) {
     await l.addVolume(name);
     await l.addPod(name, name);
@@ -125,7 +72,7 @@ test('a killed node process: nothing is unmounted under a Pod that runs, and wha
 });
 
 test('a driver that hangs holds up its own Pods alone, and says so; they go on when it answers', async (t) => {
-  const l = await lab(t);
+  const l = await csiLab(t);
   l.slow.hangs = (method) => method === 'NodeStageVolume';
   await l.addVolume('stuck', l.slow);
   await l.addVolume('data');
@@ -145,7 +92,7 @@ test('a driver that hangs holds up its own Pods alone, and says so; they go on w
 });
 
 test('a volume that has grown: its file system follows while the Pod runs', async (t) => {
-  const l = await lab(t);
+  const l = await csiLab(t);
   const metadata = { name: 'keys', ...place };
   const secret = { apiVersion: 'v1', kind: 'Secret', metadata, data: { pass: btoa('word') } };
   await l.run(l.admin.create({ group: '', version: 'v1', resource: 'secrets' }, secret, place));
@@ -167,7 +114,7 @@ test('a volume that has grown: its file system follows while the Pod runs', asyn
 });
 
 test('a volume that is being detached is not mounted: the Pod waits until it is attached again', async (t) => {
-  const l = await lab(t);
+  const l = await csiLab(t);
   await l.addVolume('data');
   const attachment = attachmentName({ driver: l.driver.name, handle: 'data', node: 'n1' });
   const hold = (finalizers: string[]) =>
@@ -193,7 +140,7 @@ test('a volume that is being detached is not mounted: the Pod waits until it is 
 });
 
 test('after a restart of the machine a volume that two Pods share is staged anew before it is published', async (t) => {
-  const l = await lab(t);
+  const l = await csiLab(t);
   await l.addVolume('data');
   for (const name of ['a', 'b']) await l.addPod(name, 'data');
   await l.pass(5_000);
@@ -213,7 +160,7 @@ test('after a restart of the machine a volume that two Pods share is staged anew
 });
 
 test('a Pod that ended while its driver was away gives its volume back when the driver answers again', async (t) => {
-  const l = await lab(t);
+  const l = await csiLab(t);
   l.host.programs.set('job', { runMs: 2_000, exitCode: 0 });
   await l.addVolume('data');
   const container = { ...app({ image: 'job' }), volumeMounts: [{ name: 'v', mountPath: '/data' }] };
@@ -231,7 +178,7 @@ test('a Pod that ended while its driver was away gives its volume back when the 
 });
 
 test('a block volume is a device of its container, and no folder', async (t) => {
-  const l = await lab(t);
+  const l = await csiLab(t);
   await l.addVolume('raw', l.driver, {}, { volumeMode: 'Block' });
   const volumes = [{ name: 'v', persistentVolumeClaim: { claimName: 'raw' } }];
   const volumeDevices = [{ name: 'v', devicePath: '/dev/xvda' }];
@@ -258,7 +205,7 @@ test('a block volume is a device of its container, and no folder', async (t) => 
 });
 
 test('a volume for one Pod is for one Pod, also where no scheduler was asked', async (t) => {
-  const l = await lab(t);
+  const l = await csiLab(t);
   await l.addVolume('own', l.driver, {}, { accessModes: ['ReadWriteOncePod'] });
   await l.addPod('first', 'own');
   await l.pass(3_000);
@@ -273,7 +220,7 @@ test('a volume for one Pod is for one Pod, also where no scheduler was asked', a
 });
 
 test('a container whose volume is unmounted is stopped, and starts only when the volume is mounted again', async (t) => {
-  const l = await lab(t);
+  const l = await csiLab(t);
   await l.addVolume('data');
   await l.addPod('db', 'data');
   await l.pass(3_000);
@@ -290,7 +237,7 @@ test('a container whose volume is unmounted is stopped, and starts only when the
 });
 
 test('a container is restarted when another file system has taken the place of its own, also while its node was away', async (t) => {
-  const l = await lab(t);
+  const l = await csiLab(t);
   await l.addVolume('data');
   await l.addPod('db', 'data');
   await l.pass(3_000);
@@ -312,7 +259,7 @@ test('a container is restarted when another file system has taken the place of i
 });
 
 test('a volume that fails again and again leaves its container to the back-off', async (t) => {
-  const l = await lab(t);
+  const l = await csiLab(t);
   await l.addVolume('data');
   await l.addPod('db', 'data');
   for (let count = 0; count < 40; count += 1) {

@@ -2,8 +2,10 @@ import test from 'ava';
 import type { Lease } from '#src/api/objects/namespace.ts';
 import type { Client } from '#src/client/client.ts';
 import { LEASES } from '#src/api/resources.ts';
+import { REPLICATED } from '#src/api/volume-binding.ts';
 import { pauseOf } from '#src/kubelet/node-lease.ts';
 import { bench } from './bench.ts';
+import { csiLab } from './csi-lab.ts';
 
 const leaseRenewMs = 10_000;
 
@@ -43,3 +45,26 @@ for (const [what, resource, hangsMax] of [
     const { spec } = await node.run(node.admin.get<Lease>(LEASES, 'n1', { namespace: 'kube-node-lease' }));
     t.true(node.clock.wallMs() - Date.parse(spec?.renewTime ?? '') <= leaseRenewMs);
   });
+
+test('a node with a replicated volume promises the short grace time and renews twice as often, until it announces its stop', async (t) => {
+  const l = await csiLab(t, REPLICATED);
+  const lease = async () => (await l.run(l.admin.get<Lease>(LEASES, 'n1', { namespace: 'kube-node-lease' }))).spec;
+  await l.addVolume('other', l.slow);
+  await l.addPod('other', 'other');
+  await l.pass(15_000);
+  t.is((await lease())?.leaseDurationSeconds, 40);
+  await l.addVolume('data');
+  await l.addPod('db', 'data');
+  await l.pass(15_000);
+  const renewals = new Set<unknown>();
+  for (let second = 0; second < 20; second += 1) {
+    renewals.add((await lease())?.renewTime);
+    await l.pass(1000);
+  }
+  t.true(renewals.size >= 4);
+  t.is((await lease())?.leaseDurationSeconds, 20);
+  await l.run(l.bench.kubelet.extendLease());
+  t.is((await lease())?.leaseDurationSeconds, 40);
+  await l.pass(10_000);
+  t.is((await lease())?.leaseDurationSeconds, 40);
+});

@@ -1,7 +1,31 @@
 /** A machine that goes down ends its Pods by priority (KEP-2000): simulated engine, virtual time. */
 import test from 'ava';
 import type { Node } from '#src/api/objects/node.ts';
-import { app, bench, condition, PODS } from './bench.ts';
+import { NODES } from '#src/api/resources.ts';
+import { pause } from '#src/base/loop.ts';
+import type { Client } from '#src/client/client.ts';
+import { SHUTDOWN_MS_MAX } from '#src/kubelet/shutdown.ts';
+import { app, type Bench, bench, condition, PODS } from './bench.ts';
+import { csiLab } from './csi-lab.ts';
+
+async function giveController(b: Bench, name: string): Promise<void> {
+  const owner = { apiVersion: 'apps/v1', kind: 'ReplicaSet', name: 'r', uid: 'r', controller: true };
+  const body = { metadata: { ownerReferences: [owner] } };
+  await b.run(b.admin.patch(PODS, name, { type: 'merge', body }, { namespace: 'default' }));
+}
+
+/** Restarts the kubelet with an API whose writes take `delay.ms` longer. */
+async function slowDown(b: Bench, delay: { ms: number }): Promise<void> {
+  const client = b.registry.clientFor({ user: 'system:node:n1', groups: ['system:nodes', 'system:authenticated'] });
+  const slow: Client = {
+    ...client,
+    update: (...args) => pause(b.clock, delay.ms).then(() => client.update(...args)),
+    batch: (...args) => pause(b.clock, delay.ms).then(() => client.batch(...args)),
+  };
+  b.crash();
+  b.boot(slow);
+  await b.pass(2000);
+}
 
 test('ordinary Pods end first, critical ones after them, and no others begin', async (t) => {
   const b = await bench(t, (host) => {
@@ -12,10 +36,7 @@ test('ordinary Pods end first, critical ones after them, and no others begin', a
   await b.create({ containers: [app({ name: 'slow', image: 'slow' })] }, 'slow');
   await b.create({ containers: [app({ name: 'stubborn', image: 'stubborn' })], terminationGracePeriodSeconds: 8 }, 's');
   await b.create({ containers: [app({ name: 'alone' })] }, 'alone');
-  const owner = { apiVersion: 'apps/v1', kind: 'ReplicaSet', name: 'r', uid: 'r', controller: true };
-  const body = { metadata: { ownerReferences: [owner] } };
-  for (const name of ['critical', 'slow', 's'])
-    await b.run(b.admin.patch(PODS, name, { type: 'merge', body }, { namespace: 'default' }));
+  for (const name of ['critical', 'slow', 's']) await giveController(b, name);
   await b.pass(3000);
   let over = false;
   void b.kubelet.endPods().then(() => (over = true));
@@ -27,11 +48,62 @@ test('ordinary Pods end first, critical ones after them, and no others begin', a
     { status: 'False', message: 'node is shutting down' },
   );
   await b.create({ containers: [app()] }, 'late');
-  await b.pass(7000);
+  await b.pass(8000);
   t.deepEqual(b.host.signals.slice(2), ['SIGKILL stubborn', 'SIGTERM critical']);
   t.true(over);
   t.is(b.running().length, 1, 'nobody would replace it');
   const slow = await b.pod('slow');
   t.like(slow.status, { phase: 'Failed', reason: 'Terminated' });
   t.is(condition(slow, 'DisruptionTarget'), 'True');
+});
+
+test('Pods are reported as not ready before they get their stop signal, also those that keep running', async (t) => {
+  const b = await bench(t);
+  const delay = { ms: 0 };
+  await slowDown(b, delay);
+  for (const name of ['p', 'alone']) await b.create({ containers: [app()] }, name);
+  await giveController(b, 'p');
+  await b.pass(3000);
+  delay.ms = 2000;
+  void b.kubelet.endPods();
+  await b.pass(2800);
+  t.deepEqual([condition(await b.pod(), 'Ready'), condition(await b.pod('alone'), 'Ready')], ['False', 'False']);
+  t.deepEqual(b.host.signals, []);
+  await b.pass(1000);
+  t.deepEqual(b.host.signals, ['SIGTERM c']);
+});
+
+for (const isDeleted of [false, true])
+  test(`the shutdown ends only when a slow API knows that the volume of a ${isDeleted ? 'deleted' : 'running'} Pod is free`, async (t) => {
+    const l = await csiLab(t);
+    const delay = { ms: 0 };
+    await slowDown(l.bench, delay);
+    l.host.programs.set('app', { termMs: 6000 });
+    await l.addVolume('data');
+    await l.addPod('db', 'data');
+    await giveController(l.bench, 'db');
+    await l.pass(3000);
+    t.is(l.driver.published.size, 1);
+    delay.ms = 2000;
+    if (isDeleted) await l.remove(30, 'db');
+    await l.run(l.bench.kubelet.endPods());
+    t.is(l.driver.staged.size, 0);
+    t.deepEqual((await l.run(l.admin.get<Node>(NODES, 'n1'))).status?.volumesInUse ?? [], []);
+    t.true(isDeleted ? await l.gone('db') : (await l.pod('db')).status?.phase === 'Failed');
+  });
+
+test('without an API, and with a driver that hangs, Pods are stopped and the shutdown ends in time', async (t) => {
+  const l = await csiLab(t);
+  const delay = { ms: 0 };
+  await slowDown(l.bench, delay);
+  await l.addVolume('data');
+  await l.addPod('db', 'data');
+  await giveController(l.bench, 'db');
+  await l.pass(3000);
+  delay.ms = 3_600_000;
+  l.driver.hangs = () => true;
+  const beganMs = l.clock.monotonicMs();
+  await l.run(l.bench.kubelet.endPods());
+  t.true(l.clock.monotonicMs() - beganMs <= SHUTDOWN_MS_MAX + 100);
+  t.deepEqual(l.host.signals, ['SIGTERM c']);
 });

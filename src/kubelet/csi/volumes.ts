@@ -50,6 +50,8 @@ export interface CsiVolumes {
   confirm(hostPath: string): Promise<string>;
   /** The Pod needs its volumes no more. */
   unpublish(podUid: string): Promise<void>;
+  /** The volumes that are mounted, or are being mounted or unmounted. */
+  mounts(): Pick<MountNote, 'podUid' | 'driver'>[];
   expand(volume: GrownVolume, bytes: number): Promise<void>;
   /** Undoes what is of no Pod. Only with a confirmed list of them. */
   sweep(podUids: ReadonlySet<string>): void;
@@ -189,6 +191,7 @@ export function createCsiVolumes(options: {
     notedAt: (hostPath) => published.get(hostPath)?.fileSystem,
     confirm,
     unpublish: unmountAll,
+    mounts: () => [...notes.values()],
     async expand(volume, bytes) {
       const note = notes.get(idOf(volume));
       if (note === undefined) return;

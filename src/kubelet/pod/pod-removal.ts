@@ -69,7 +69,7 @@ export class PodRemoval {
  * The delete with grace 0 that takes a Pod out of the API once nothing of it is left on its node.
  * False: the API does not answer; to be tried again.
  */
-async function deleteFromApi({ client, log }: KubeletParts, { metadata }: Pod): Promise<boolean> {
+export async function deleteFromApi({ client, log }: KubeletParts, { metadata }: Pod): Promise<boolean> {
   const { namespace = '', name = '', uid = '' } = metadata;
   try {
     await client.delete({ group: '', version: 'v1', resource: 'pods' }, name, {

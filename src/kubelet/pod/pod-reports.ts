@@ -66,6 +66,7 @@ export class PodReports {
     machine: string;
     containers: readonly Tracked[];
     ending: Ending | undefined;
+    isWithdrawn: boolean;
     resize: ResizeView;
   }): Pod | undefined {
     const pod = this.#subject.pod();
@@ -80,6 +81,7 @@ export class PodReports {
         hasSandbox: this.#subject.sandbox()?.state === 'ready',
         initialized: isInitialized(seen.containers),
         ending: seen.ending,
+        isWithdrawn: seen.isWithdrawn,
         resize: seen.resize,
         nowMs: this.#kubelet.clock.wallMs(),
       },

@@ -66,6 +66,7 @@ export class PodWorker implements PodSide {
   #closed = false;
   /** The Pod is gone from the API, so its clean-up has nothing to delete there. */
   #goneFromApi = false;
+  #isWithdrawn = false;
 
   constructor(kubelet: KubeletParts, pod: Pod, seen: RuntimeView) {
     this.#kubelet = kubelet;
@@ -224,6 +225,12 @@ export class PodWorker implements PodSide {
 
   get sandboxId(): string | undefined {
     return this.#sandbox.state?.id;
+  }
+
+  /** The Pod is not ready from now on, whatever its probes say, so that it gets no more traffic. */
+  withdraw(): void {
+    this.#isWithdrawn = true;
+    this.report();
   }
 
   /** The node stops: containers keep running, nothing here does. */
@@ -404,7 +411,13 @@ export class PodWorker implements PodSide {
   report(): void {
     if (this.#closed || this.isGone || this.#handling > 0) return;
     const { containers, ending, phase: machine } = this;
-    const seen = { machine, containers, ending: ending.reason, resize: this.#resize.view };
+    const seen = {
+      machine,
+      containers,
+      ending: ending.reason,
+      isWithdrawn: this.#isWithdrawn,
+      resize: this.#resize.view,
+    };
     this.#pod = this.reports.status(seen) ?? this.#pod;
   }
 }

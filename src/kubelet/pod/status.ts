@@ -53,6 +53,8 @@ export interface PodView {
   resize: ResizeView;
   /** The reason why the node has ended it before its time. */
   ending: Ending | undefined;
+  /** Its node is shutting down, so it is to get no more traffic. */
+  isWithdrawn?: boolean;
   nowMs: number;
 }
 
@@ -194,7 +196,6 @@ function conditionsOf(view: PodView, phase: string): Wanted[] {
         ? { reason: 'PodFailed' }
         : { reason: 'ContainersNotReady', message: `containers with unready status: [${unready.join(' ')}]` };
   const allReady = unready.length === 0 && !finished;
-  const gates = allReady ? unreadyGates(view.pod) : [];
   return [
     { type: 'PodReadyToStartContainers', holds: view.hasSandbox },
     view.initialized
@@ -205,9 +206,7 @@ function conditionsOf(view: PodView, phase: string): Wanted[] {
           reason: 'ContainersNotInitialized',
           message: `containers with incomplete status: [${pendingInit.join(' ')}]`,
         },
-    gates.length > 0
-      ? { type: 'Ready', holds: false, reason: 'ReadinessGatesNotReady', message: gates.join(', ') }
-      : { type: 'Ready', holds: allReady, ...(allReady ? {} : notReady) },
+    { type: 'Ready', holds: allReady, ...(allReady ? obstacleOf(view) : notReady) },
     { type: 'ContainersReady', holds: allReady, ...(allReady ? {} : notReady) },
     { type: 'PodScheduled', holds: true },
     ...resizeConditions(view.resize),
@@ -215,6 +214,13 @@ function conditionsOf(view: PodView, phase: string): Wanted[] {
       ? [{ type: 'DisruptionTarget', holds: true, reason: 'TerminationByKubelet', message: view.ending.message }]
       : []),
   ];
+}
+
+/** Why a Pod is not ready although its containers are; undefined if it is. */
+function obstacleOf({ pod, isWithdrawn }: PodView): Omit<Wanted, 'type'> | undefined {
+  if (isWithdrawn === true) return { holds: false, reason: 'NodeShutdown', message: 'the node is shutting down' };
+  const gates = unreadyGates(pod);
+  return gates.length > 0 ? { holds: false, reason: 'ReadinessGatesNotReady', message: gates.join(', ') } : undefined;
 }
 
 /** The conditions that a Pod has only while they hold. */

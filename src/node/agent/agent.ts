@@ -32,7 +32,7 @@ import { ASK_METHOD } from '#src/volumes/records/messages.ts';
 import type { AgentReport, Servers } from '../agent-report.ts';
 import { firstStartSucceeded } from '../bootstrap.ts';
 import { apiAddressOf } from '../config.ts';
-import { END_PODS_MS, endingOf } from '../shutdown-steps.ts';
+import { announceStop, endingOf } from '../shutdown-steps.ts';
 import type { Health, HealthReport } from '../health/health.ts';
 import { type Links, openLinks, prepareNetwork } from '../links.ts';
 import { createMemberGuard } from '../member-guard.ts';
@@ -231,7 +231,7 @@ export function createAgent(options: NodeOptions): AgentNode {
   }
 
   async function stop({ isGoingDown } = { isGoingDown: false }): Promise<void> {
-    if (isGoingDown && parts) await step('end the Pods', () => parts!.kubelet.endPods(), END_PODS_MS);
+    if (parts) await announceStop(step, parts.kubelet, isGoingDown);
     isStopping = true;
     if (!parts) return;
     const { kubelet, network, dns, proxy, wire, servers, memory, ingress, telemetry, volumes, door } = parts;

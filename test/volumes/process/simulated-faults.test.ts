@@ -1,7 +1,7 @@
 /** Faults that the search has found in the volume process, each as its shortest story on the simulated machines. */
 import test from 'ava';
 import { createSimHost } from '#src/cli/sim/event-loop.ts';
-import { create, takeSnapshot } from '#src/lab/sim/volumes/process/actions.ts';
+import { ACT, create, takeSnapshot } from '#src/lab/sim/volumes/process/actions.ts';
 import { refused } from '#src/lab/sim/volumes/process/bad-requests.ts';
 import { copyFolder, settle, until } from '#src/lab/sim/volumes/process/checks.ts';
 import type { Claim, Sim } from '#src/lab/sim/volumes/process/claim.ts';
@@ -220,3 +220,16 @@ story('a copy that was discarded does not come back after a power cut', async ({
   await settle(sim);
   sim.expectEqual('what is set aside', sim.view(claim.id)!.setAside, undefined);
 });
+
+story(
+  'a Pod that is fenced in a burst of writes can write no more, and its successor has all flushed data',
+  async ({ sim, claim }) => {
+    const fenced = claim.pod!;
+    await fenced.act(true);
+    void fenced.burst();
+    await ACT['fence-pod'](sim, claim);
+    while (claim.pod === undefined) await sim.sleep(100);
+    sim.expect(fenced.hasCrashed && fenced.isReplaced, 'the old Pod still has its volume');
+    await fenced.act(true);
+  },
+);

@@ -199,6 +199,11 @@ export const EXCLUSIVE: readonly Action[] = ['snapshot', 'drop-snapshot', 'clone
 export const ACT: Record<Action, (sim: Sim, claim: Claim) => Promise<void> | void> = {
   'move-pod': (sim, claim) => void (claim.wantedOn = sim.pick(sim.nodes).name),
   'stop-pod': (_sim, claim) => (claim.wantedOn = undefined),
+  'fence-pod'(sim, claim) {
+    sim.isCalm = false;
+    if (claim.pod !== undefined) claim.pod.isUnstoppable = true;
+    claim.wantedOn = sim.pick(sim.nodes.filter(({ name }) => name !== claim.wantedOn)).name;
+  },
   burst: (_sim, { pod }) => pod?.burst(),
   async discard(sim, { pod }) {
     const pages = (pod?.device.bytes ?? 0) / PAGE_BYTES;

@@ -178,14 +178,18 @@ export class Claim {
   async #unmount(node: SimNode, kubelet: Kubelet): Promise<void> {
     const { pod } = kubelet;
     const { kernel } = node;
-    pod?.stop();
-    while (pod?.isIdle === false) await this.#sim.sleep(100);
+    if (pod?.isUnstoppable === false) {
+      pod.stop();
+      while (!pod.isIdle) await this.#sim.sleep(100);
+    }
     kubelet.pod = undefined;
     const writeBacks = pod?.writeBacks;
     await node.call('Node/NodeUnpublishVolume', this.#paths);
     await node.call('Node/NodeUnstageVolume', this.#paths);
     kubelet.mayBeStaged = false;
     this.#checkUnmounted(kernel);
+    if (pod?.isUnstoppable === true)
+      this.#sim.expect(pod.device.isAborted, `${this.id} is unstaged, and its Pod can still write`);
     if (this.#sim.isCalm && pod !== undefined)
       this.#sim.expect(pod.writeBacks !== writeBacks, `${this.id} was unmounted without a sync`);
   }

@@ -17,6 +17,8 @@ export class Pod {
   readonly device: Device;
   /** A newer Pod has the volume. This one must change and read nothing any more. */
   isReplaced = false;
+  /** Its container engine is gone, so the kubelet unmounts its volume while it keeps writing (src/kubelet/abandonment.ts). */
+  isUnstoppable = false;
   flushes = 0;
   /** How often the volume process had the kernel write back this Pod's data. */
   writeBacks = 0;

@@ -42,6 +42,7 @@ export type ProcessFault = (typeof PROCESS_FAULTS)[number];
 export const ACTIONS = [
   'move-pod',
   'stop-pod',
+  'fence-pod',
   'burst',
   'discard',
   'snapshot',

@@ -1,0 +1,114 @@
+/**
+ * Gives up deleted Pods while the container engine is gone, so that their replicated volumes can move. Their containers cannot be stopped,
+ * and may still run. So each Pod is fenced first: it loses its network and its volumes, whose devices then fail all requests. Only then is it
+ * removed from the API. Its worker removes the containers when the engine is back.
+ *
+ * The node controller decides whether to delete such Pods (actors/node), since it knows whether they can run elsewhere.
+ */
+import { shortGraceMs } from '#src/api/node-grace.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
+import { isEnding } from '#src/api/pod-state.ts';
+import { claimsOf, REPLICATED } from '#src/api/volume-binding.ts';
+import { Fault } from '#src/base/fault.ts';
+import { createLoop } from '#src/base/loop.ts';
+import type { KubeletParts } from './parts.ts';
+import { deleteFromApi } from './pod/pod-removal.ts';
+import { isStatic } from './static-pods.ts';
+import type { Workers } from './workers.ts';
+
+/** The share of the grace time for which the engine may be away, as for a restart. It is over before the controller evicts. */
+const ENGINE_SHARE = 0.5;
+const LOOK_MS = 500;
+
+export interface Abandonment {
+  engineChecked(isUp: boolean): void;
+  stop(): void;
+}
+
+export function createAbandonment(parts: {
+  kubelet: KubeletParts;
+  workers: Workers;
+  /** The Pods of this node in the API. */
+  stored: () => Pod[];
+  /** Returns true if the engine's containers were listed once, so that a Pod without a worker has none. */
+  hasListed: () => boolean;
+}): Abandonment {
+  const { kubelet, workers } = parts;
+  const { clock, log, csi, config, dataplane, events } = kubelet;
+  const patienceMs = shortGraceMs(config.leaseDurationSeconds * 1000) * ENGINE_SHARE;
+  /** By uid. A Pod whose fencing has begun may have lost some of its mounts. */
+  const progress = new Map<string, 'begun' | 'done'>();
+  let isStopped = false;
+
+  /** Nothing fences other storage: a second Pod could write to it beside this one. */
+  function canBeFenced(pod: Pod): boolean {
+    const mounts = csi?.mounts().filter(({ podUid }) => podUid === uidOf(pod)) ?? [];
+    return (
+      mounts.length > 0 &&
+      mounts.length === claimsOf(pod).length &&
+      mounts.every(({ driver }) => driver === REPLICATED) &&
+      (pod.spec?.volumes ?? []).every(({ hostPath }) => hostPath === undefined)
+    );
+  }
+
+  async function remove(pod: Pod): Promise<void> {
+    if (!(await deleteFromApi(kubelet, pod)))
+      throw new Fault('KUBELET_API', `the API did not remove the Pod ${pod.metadata.name}`, 'later');
+  }
+
+  async function abandon(pod: Pod): Promise<void> {
+    const uid = uidOf(pod);
+    if (!progress.has(uid)) {
+      progress.set(uid, 'begun');
+      const message =
+        'The container engine does not answer; the Pod loses its network and volumes without being stopped';
+      events.record({ ...pod, apiVersion: 'v1', kind: 'Pod' }, { type: 'Warning', reason: 'Fenced', message });
+      log.warn('fencing a pod that cannot be stopped', { pod: pod.metadata.name });
+    }
+    await dataplane.detachPod(uid);
+    await csi?.unpublish(uid);
+    await remove(pod);
+    progress.set(uid, 'done');
+  }
+
+  async function look(): Promise<void> {
+    for (const uid of progress.keys()) if (!workers.has(uid)) progress.delete(uid);
+    const stored = parts.stored();
+    const wanted = new Set(stored.filter((pod) => !isEnding(pod)).map(uidOf));
+    const deleted = workers.pods().filter((pod) => !isStatic(pod) && !wanted.has(uidOf(pod)));
+    const due = deleted.filter((pod) =>
+      progress.has(uidOf(pod)) ? progress.get(uidOf(pod)) === 'begun' : canBeFenced(pod),
+    );
+    // They were bound to this node before it had reported that its engine is gone.
+    const unstarted = stored.filter(
+      (pod) => isEnding(pod) && parts.hasListed() && !workers.has(uidOf(pod)) && pod.status?.startTime === undefined,
+    );
+    const results = await Promise.allSettled([...due.map(abandon), ...unstarted.map(remove)]);
+    for (const result of results) if (result.status === 'rejected') throw result.reason;
+  }
+
+  const loop = createLoop({
+    clock,
+    log,
+    look,
+    pauseMs: LOOK_MS,
+    problem: {
+      part: 'fencing',
+      effect: 'Pods with replicated volumes do not move to other nodes.',
+      remedy: 'Start the container engine, or reboot the machine.',
+      needsLeader: true,
+    },
+  });
+  return {
+    engineChecked(isUp) {
+      if (isUp) loop.stop();
+      else if (!isStopped) loop.start(patienceMs);
+    },
+    stop() {
+      isStopped = true;
+      loop.stop();
+    },
+  };
+}
+
+const uidOf = ({ metadata }: Pod): string => metadata.uid ?? '';

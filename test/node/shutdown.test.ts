@@ -1,0 +1,65 @@
+/** Whole nodes in virtual time: a machine that shuts down hands over its traffic and its Pods, without waiting for a grace time. */
+import test from 'ava';
+import { END_PODS_MS } from '#src/node/shutdown-steps.ts';
+import type { SimNode } from '#src/lab/sim/node.ts';
+import { Stage } from '#test/cluster/stage.ts';
+
+const REPLICAS = 4;
+const labels = { app: 'web' };
+
+async function withSite(seed: number): Promise<{ stage: Stage; machines: SimNode[] }> {
+  const stage = new Stage({ seed, nodes: 3, agents: 1 });
+  await stage.cluster.up();
+  await stage.call('n1', 'POST', '/apis/apps/v1/namespaces/default/statefulsets', {
+    metadata: { name: 'web' },
+    spec: {
+      replicas: REPLICAS,
+      podManagementPolicy: 'Parallel',
+      selector: { matchLabels: labels },
+      template: { metadata: { labels }, spec: { containers: [{ name: 'c', image: 'web' }] } },
+    },
+  });
+  const service = { metadata: { name: 'web' }, spec: { selector: labels, ports: [{ port: 8080 }] } };
+  await stage.call('n1', 'POST', '/api/v1/namespaces/default/services', service);
+  const machines = [...stage.cluster.nodes, ...stage.cluster.agents];
+  await stage.until('all Pods get traffic', () => machines.every((one) => targetsOf(one).length === REPLICAS));
+  return { stage, machines };
+}
+
+/** The addresses to which this machine's rules send the site's traffic. */
+const targetsOf = ({ dataplaneHost }: SimNode): string[] =>
+  dataplaneHost.services.flatMap(({ port, endpoints }) => (port === 8080 ? endpoints.map(({ ip }) => ip) : []));
+
+/** Stops the node as at a shutdown, and then cuts the power. */
+function shutDown(stage: Stage, { name, process }: SimNode): void {
+  void process!.node.stop({ isGoingDown: true }).then(() => stage.cluster.crash(name, 'power'));
+}
+
+for (const [seed, role] of ['leader', 'follower', 'agent'].entries())
+  test(`the Pods of ${role === 'agent' ? 'an' : 'a'} ${role} that shuts down get no traffic when they are stopped, and run elsewhere within 5 s`, async (t) => {
+    const { stage, machines } = await withSite(seed + 1);
+    const victim = stage.cluster.node({ leader: stage.leader!.name, follower: stage.followers[0]! }[role] ?? 'a1');
+    const others = machines.filter((one) => one !== victim);
+    const own = [...victim.dataplaneHost.pods.values()].map(({ ip }) => ip);
+    t.not(own.length, 0);
+    const isAvoided = (one: SimNode): boolean => !targetsOf(one).some((ip) => own.includes(ip));
+    shutDown(stage, victim);
+    await stage.until('a Pod is stopped', () => victim.engine.signals.length > 0, 2000);
+    t.true(machines.every(isAvoided));
+    const isReplaced = (one: SimNode): boolean => isAvoided(one) && targetsOf(one).length === REPLICAS;
+    await stage.until('all is handed over', () => victim.process === undefined && others.every(isReplaced), 3000);
+    t.deepEqual(stage.cluster.violations, []);
+  });
+
+test('machines that all shut down at once stop their Pods, and run them again after the boot', async (t) => {
+  const { stage, machines } = await withSite(4);
+  for (const machine of machines) shutDown(stage, machine);
+  await stage.until('all are off', () => machines.every(({ process }) => process === undefined), END_PODS_MS);
+  t.is(machines.flatMap(({ engine }) => engine.signals).length, REPLICAS);
+  for (const machine of machines) {
+    machine.dataplaneHost.services = [];
+    stage.cluster.start(machine.name);
+  }
+  await stage.until('all Pods get traffic', () => machines.every((one) => targetsOf(one).length === REPLICAS), 60_000);
+  t.deepEqual(stage.cluster.violations, []);
+});
