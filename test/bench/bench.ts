@@ -35,6 +35,8 @@
  *   npm run bench -- volumes --only files --files 100000      so many files on shared volumes alone
  *   npm run bench -- volumes --second FOLDER      the second copy lies there: on another disk it is as on a machine of its own
  *   npm run bench -- database [--quick] [--trials 20]      PostgreSQL on a replicated volume loses its node 20 times; 20 minutes, needs root
+ *   npm run bench -- outage [--only reboot,upgrade,engine,crash]      what clients of PostgreSQL and of a site notice of these events;
+ *     4 minutes, needs root, dockerd and PostgreSQL (outage.ts)
  *   npm run bench -- node [--quick] [--only starts,restart,idle]      Pods beside docker run and Swarm, 5 minutes; needs Docker
  *
  * On a shared machine trust the processor time of an operation: rates and latencies change by 2 to 5 times with other work, and not
@@ -67,6 +69,7 @@ import { kubernetesBench } from './kubernetes.ts';
 import { logsBench } from './logs.ts';
 import { neighboursBench } from './neighbours.ts';
 import { nodeBench } from './node.ts';
+import { outageBench } from './outage.ts';
 import { proxyBench } from './proxy.ts';
 import { servicesBench } from './services.ts';
 import { scaleBench } from './scale.ts';
@@ -202,6 +205,10 @@ if (positionals[0] === 'volumes') {
     ...(second !== undefined && { second }),
     ...(files !== undefined && { files: Number(files) }),
   });
+  process.exit();
+}
+if (positionals[0] === 'outage') {
+  await outageBench({ only: values.only.split(',').filter((part) => part !== '') });
   process.exit();
 }
 if (positionals[0] === 'database') {

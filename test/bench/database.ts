@@ -19,7 +19,7 @@ const SCALE = 5;
 const CLIENTS = 4;
 const LOAD_MS = 5000;
 /** Distributions leave the server out of the path, in a folder for each version. */
-const postgresFolder = [...globSync('/usr/lib/postgresql/*/bin'), '/usr/bin', '/usr/local/bin'].find((folder) =>
+export const postgresFolder = [...globSync('/usr/lib/postgresql/*/bin'), '/usr/bin', '/usr/local/bin'].find((folder) =>
   existsSync(join(folder, 'initdb')),
 );
 /** The user postgres may not enter the node's data directory, and PostgreSQL refuses to run as root. */

@@ -66,6 +66,8 @@ export interface Machine {
   killEngine: () => Promise<void>;
   startNode: () => Promise<void>;
   killNode: () => Promise<void>;
+  /** SIGTERM; resolves when the node has exited. */
+  stopNode: () => Promise<void>;
   /** Everything on it is gone at once; its disk stays. */
   powerOff: () => Promise<void>;
   powerOn: () => Promise<void>;
@@ -83,6 +85,8 @@ export interface Machine {
 
 export interface Machines {
   all: Machine[];
+  /** The path of the network namespace of the switch, for clients outside of all machines. */
+  outside: string;
   kubectl: (...args: string[]) => Promise<Output>;
   apply: (yaml: string) => Promise<Output>;
   kontiki: (...args: string[]) => Promise<Output>;
@@ -256,6 +260,12 @@ async function makeMachines(options: MachinesOptions, turn: Ownership): Promise<
         return Promise.resolve();
       },
       killNode: () => end(node),
+      async stopNode() {
+        if (node?.exitCode !== null) return;
+        const gone = once(node, 'exit');
+        for (const pid of childrenOf(node.pid ?? 0)) process.kill(pid, 'SIGTERM');
+        await gone;
+      },
       kontiki: (...args) => machine.exec(...(program as [string, ...string[]]), ...args),
       down: () => machine.exec(process.execPath, MAIN, 'down', '--data', `${files}/data`),
       async powerOff() {
@@ -353,6 +363,7 @@ async function makeMachines(options: MachinesOptions, turn: Ownership): Promise<
 
   return {
     all,
+    outside: `/run/netns/${lan}`,
     kubectl: (...args) => kubectl('', args),
     apply: (yaml) => kubectl(yaml, ['apply', '-f', '-']),
     kontiki: (...args) => first.exec(process.execPath, MAIN, ...args, '--data', dataOf(first)),

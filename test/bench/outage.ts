@@ -1,0 +1,299 @@
+/**
+ * `npm run bench -- outage`: what clients notice when the machine of a database reboots, restarts its node as in an upgrade, loses its
+ * Docker, or crashes. Three machines in namespaces, each with its own Docker, run with the default times. They have PostgreSQL on a
+ * replicated volume, and a site with two Pods, one of them on the database's machine. Clients are in outage-clients.ts.
+ */
+import { execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { devicesBelow, missingHere } from '#src/volumes/process/device.ts';
+import { eventually } from '#test/support/lab.ts';
+import { createMachines, type Machine, type Machines, whyNoMachines } from '#test/support/machines.ts';
+import { postgresFolder } from './database.ts';
+import { row } from './load.ts';
+import type { ClientsReport } from './outage-clients.ts';
+
+const DATABASE_PORT = 30_432;
+const IMAGE = 'bench/postgres:1';
+const POSTGRES_ID = 999;
+const WAIT_MS = 120_000;
+/** Clients run for this long before an event, and after the cluster has dealt with it. */
+const MARGIN_MS = 3000;
+
+interface Event {
+  title: string;
+  /** The longest that the database may be away. */
+  goalSeconds: number;
+  /** Whether no page may fail. */
+  isPlanned: boolean;
+  /** Pages are fetched from the machine itself, and the database stays there. */
+  staysUp?: true;
+  happen(machine: Machine): Promise<void>;
+}
+
+const EVENTS: Record<string, Event> = {
+  reboot: {
+    title: 'the machine reboots',
+    goalSeconds: 10,
+    isPlanned: true,
+    async happen(machine) {
+      // From now on the node asks the stand-in for systemctl, which says that the machine is going down.
+      await machine.exec('mkdir', '-p', '/run/systemd/system');
+      await machine.stopNode();
+      await powerOff(machine);
+    },
+  },
+  upgrade: {
+    title: 'its node restarts, as in an upgrade',
+    goalSeconds: 1,
+    isPlanned: true,
+    staysUp: true,
+    async happen(machine) {
+      const proxies = (): number => machine.log().split('traffic from outside is taken').length;
+      await machine.stopNode();
+      const before = proxies();
+      await machine.startNode();
+      await eventually('the new proxy', WAIT_MS, async () => await Promise.resolve(proxies() > before));
+      // The old proxy closes its last connections.
+      await sleep(5000);
+    },
+  },
+  engine: {
+    title: 'its Docker dies for good',
+    goalSeconds: 30,
+    isPlanned: false,
+    async happen(machine) {
+      const pids = (await machine.containers()).map(({ pid }) => String(pid));
+      await machine.killEngine();
+      await machine.exec('kill', '-KILL', ...pids);
+    },
+  },
+  crash: { title: 'the machine crashes', goalSeconds: 30, isPlanned: false, happen: powerOff },
+};
+
+/** PostgreSQL is stopped with SIGINT, as in its official image: after SIGTERM it would wait for all clients to leave. */
+const START = `
+  export PATH=${postgresFolder} PGDATA=/data/pg
+  [ -s $PGDATA/PG_VERSION ] || { initdb -A trust -U postgres --locale=C; echo host all all all trust >> $PGDATA/pg_hba.conf; }
+  postgres -c listen_addresses='*' -c unix_socket_directories= &
+  trap 'kill -INT $!; wait' TERM; wait
+`;
+
+const WORKLOAD = `
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: { name: db }
+spec:
+  serviceName: db
+  selector: { matchLabels: { app: db } }
+  template:
+    metadata: { labels: { app: db } }
+    spec:
+      securityContext: { runAsUser: ${POSTGRES_ID}, runAsGroup: ${POSTGRES_ID} }
+      initContainers:
+        - name: own
+          image: ${IMAGE}
+          command: [/bin/chown, '${POSTGRES_ID}', /data]
+          securityContext: { runAsUser: 0 }
+          volumeMounts: [{ name: data, mountPath: /data }]
+      containers:
+        - name: postgres
+          image: ${IMAGE}
+          command: [/bin/sh, -ec, ${JSON.stringify(START)}]
+          volumeMounts: [{ name: data, mountPath: /data }]
+  volumeClaimTemplates:
+    - metadata: { name: data }
+      spec: { accessModes: [ReadWriteOnce], storageClassName: replicated, resources: { requests: { storage: 512Mi } } }
+---
+apiVersion: v1
+kind: Service
+metadata: { name: db }
+spec: { type: NodePort, selector: { app: db }, ports: [{ port: 5432, nodePort: ${DATABASE_PORT} }] }
+---
+apiVersion: v1
+kind: Service
+metadata: { name: site }
+spec: { selector: { app: site }, ports: [{ port: 80, targetPort: 8080 }] }
+---
+apiVersion: networking.k8s.io/v1
+kind: Ingress
+metadata: { name: site }
+spec: { defaultBackend: { service: { name: site, port: { number: 80 } } } }
+`;
+
+/** One Pod of the site, which prefers this node. */
+const sitePod = (name: string, node: string): string => `
+apiVersion: apps/v1
+kind: Deployment
+metadata: { name: ${name} }
+spec:
+  strategy: { type: Recreate }
+  selector: { matchLabels: { pod: ${name} } }
+  template:
+    metadata: { labels: { app: site, pod: ${name} } }
+    spec:
+      affinity:
+        nodeAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              preference: { matchExpressions: [{ key: kubernetes.io/hostname, operator: In, values: [${node}] }] }
+      containers:
+        - name: site
+          image: kontiki/demo
+          readinessProbe: { httpGet: { path: /healthz, port: 8080 }, periodSeconds: 2 }
+`;
+
+export async function outageBench({ only }: { only: readonly string[] }): Promise<void> {
+  const unknown = only.find((name) => !(name in EVENTS));
+  if (unknown !== undefined) throw new Error(`--only is '${unknown}'; it takes ${Object.keys(EVENTS).join(', ')}`);
+  const missing = whyNoMachines() ?? missingHere() ?? (postgresFolder === undefined ? 'PostgreSQL' : undefined);
+  if (missing !== undefined) throw new Error(`this benchmark needs ${missing}`);
+  const folder = mkdtempSync(join(tmpdir(), 'kt-outage-'));
+  writeFileSync(join(folder, 'systemctl'), '#!/bin/sh\necho stopping\n', { mode: 0o755 });
+  process.env['PATH'] = `${folder}:${process.env['PATH']}`;
+  const machines = await createMachines({ settings: { times: {} } });
+  try {
+    await deploy(machines, packImage(folder));
+    row(['event', 'database away', 'writes lost', 'pages failed', 'slowest page', 'goal']);
+    row(Array.from({ length: 6 }, () => '---'));
+    const events = Object.entries(EVENTS).flatMap(([name, event]) =>
+      only.length === 0 || only.includes(name) ? event : [],
+    );
+    for (const event of events) {
+      const victim = await measure(machines, event);
+      if (event.staysUp === true || event === events.at(-1)) continue;
+      await powerOff(victim);
+      await victim.powerOn();
+    }
+  } catch (error) {
+    for (const machine of machines.all) console.error(`${machine.name}:\n${machine.log().slice(-3000)}`);
+    console.error((await machines.kubectl('get', 'events')).stdout.slice(-4000));
+    throw error;
+  } finally {
+    for (const machine of machines.all) await powerOff(machine);
+    await machines.close();
+    rmSync(folder, { recursive: true });
+  }
+}
+
+/** Returns the machine to which the event has happened. */
+async function measure(machines: Machines, event: Event): Promise<Machine> {
+  const { victim, other } = await settle(machines);
+  const site = event.staysUp === true ? victim : other;
+  const program = [process.execPath, join(import.meta.dirname, 'outage-clients.ts')];
+  const clients = spawn('nsenter', [`--net=${machines.outside}`, ...program, `${other.ip}:${DATABASE_PORT}`, site.ip], {
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
+  const lines = createInterface(clients.stdout);
+  const nextLine = async (): Promise<string> =>
+    ((await once(lines, 'line', { signal: AbortSignal.timeout(WAIT_MS) })) as [string])[0];
+  try {
+    await nextLine();
+    await sleep(MARGIN_MS);
+    await event.happen(victim);
+    if (event.staysUp !== true)
+      await eventually('the database runs elsewhere', WAIT_MS, async () => {
+        await sleep(2000);
+        return ![undefined, victim.name].includes(await nodeOf(machines, other, 'app=db'));
+      });
+    await sleep(MARGIN_MS);
+    clients.kill('SIGTERM');
+    print(event, JSON.parse(await nextLine()) as ClientsReport);
+  } finally {
+    clients.kill('SIGKILL');
+  }
+  return victim;
+}
+
+function print({ title, goalSeconds, isPlanned }: Event, report: ClientsReport): void {
+  const reasons = Object.entries(report.failedPages);
+  const failed = reasons.reduce((sum, [, count]) => sum + count, 0);
+  const isMet = report.databaseAwayMs <= goalSeconds * 1000 && report.lostWrites === 0 && !(isPlanned && failed > 0);
+  row([
+    title,
+    `${(report.databaseAwayMs / 1000).toFixed(1)} s`,
+    `${report.lostWrites} of ${report.writes}`,
+    `${failed} of ${report.pages}${reasons.map(([why, count]) => `, ${count} ${why}`).join('')}`,
+    `${(report.slowestPageMs / 1000).toFixed(1)} s`,
+    `${goalSeconds} s${isPlanned ? ', no page' : ''}: ${isMet ? 'PASS' : 'MISSED'}`,
+  ]);
+}
+
+/** Waits until any machine may be lost, and puts one Pod of the site on the database's machine and one on another. */
+async function settle(machines: Machines): Promise<{ victim: Machine; other: Machine }> {
+  const [first] = machines.all as [Machine];
+  const ready = ['wait', '--for=condition=Ready', '--timeout=60s', 'nodes', '--all'];
+  await eventually('all nodes are ready', WAIT_MS, async () => (await machines.kubectl(...ready)).code === 0);
+  const name = await eventually('the database runs', WAIT_MS, () => nodeOf(machines, first, 'app=db'));
+  const victim = machines.all.find((machine) => machine.name === name)!;
+  const other = machines.all.find((machine) => machine !== victim)!;
+  for (const [pod, machine] of Object.entries({ beside: victim, elsewhere: other }))
+    await eventually(`a Pod of the site on ${machine.name}`, WAIT_MS, async () => {
+      const node = await nodeOf(machines, first, `pod=${pod}`);
+      if (node === machine.name) return true;
+      const { stdout } = await machines.apply(sitePod(pod, machine.name));
+      if (node !== undefined && stdout.includes('unchanged'))
+        await machines.kubectl('delete', 'pod', '-l', `pod=${pod}`);
+      await sleep(2000);
+      return false;
+    });
+  await eventually('both copies are in sync', WAIT_MS, async () =>
+    (await machines.kontiki('volume')).stdout.includes('any node may be lost'),
+  );
+  return { victim, other };
+}
+
+/** The node of the ready Pod with this label, according to the API at `at`. */
+async function nodeOf(machines: Machines, at: Machine, label: string): Promise<string | undefined> {
+  const path = 'jsonpath={range .items[*]}{.spec.nodeName} {.status.conditions[?(@.type=="Ready")].status}{"\\n"}{end}';
+  const { stdout } = await machines.kubectl(
+    '--server',
+    `https://${at.ip}:6443`,
+    'get',
+    'pods',
+    '-l',
+    label,
+    '-o',
+    path,
+  );
+  return /^(\S+) True$/m.exec(stdout)?.[1];
+}
+
+async function deploy(machines: Machines, archive: string): Promise<void> {
+  for (const machine of machines.all) {
+    const { code, stderr } = await machine.exec('docker', 'import', archive, IMAGE);
+    if (code !== 0) throw new Error(`the image of PostgreSQL was not imported: ${stderr}`);
+  }
+  const { code, stderr } = await machines.apply(WORKLOAD);
+  if (code !== 0) throw new Error(stderr);
+}
+
+/** The files of an image with this machine's PostgreSQL. Returns the path of the archive. */
+function packImage(folder: string): string {
+  const run = (program: string, ...args: string[]): string => execFileSync(program, args, { encoding: 'utf8' });
+  const configured = (flag: string): string => run(join(postgresFolder!, 'pg_config'), flag).trim();
+  const modules = ['plpgsql.so', 'dict_snowball.so'].map((name) => join(configured('--pkglibdir'), name));
+  const programs = ['/bin/sh', '/bin/chown', ...['postgres', 'initdb'].map((name) => join(postgresFolder!, name))];
+  const libraries = new Set(run('ldd', ...programs).match(/\/\S+(?= \(0x)/g));
+  const zones = ['/usr/share/zoneinfo/UTC', '/usr/share/zoneinfo/Etc/UTC'];
+  const files = [...programs, ...modules, ...libraries, ...zones, configured('--sharedir')];
+  writeFileSync(join(folder, 'passwd'), `postgres:x:${POSTGRES_ID}:${POSTGRES_ID}::/:/bin/sh\n`);
+  const archive = join(folder, 'postgres.tar');
+  const own = ['-C', folder, '--transform', 's,^passwd$,etc/passwd,', 'passwd'];
+  run('tar', '-chf', archive, '--hard-dereference', '-C', '/', ...files.map((path) => path.slice(1)), ...own);
+  return archive;
+}
+
+/** The link goes first, so that no connection is closed. Loop devices belong to the one kernel, and would outlive the machine. */
+async function powerOff(machine: Machine): Promise<void> {
+  const devices = devicesBelow(machine.data).map(({ device }) => device);
+  // It fails for a machine that is off.
+  await Promise.try(() => machine.exec('ip', 'link', 'set', 'eth0', 'down')).catch(() => undefined);
+  // A device that is in use is detached when its last user has ended.
+  if (devices.length > 0) execFileSync('losetup', ['--detach', ...devices]);
+  await machine.powerOff();
+}
