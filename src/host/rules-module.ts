@@ -2,6 +2,7 @@
 import { registerHooks, type ResolveHookSync } from 'node:module';
 import { pathToFileURL } from 'node:url';
 import { Fault, messageOf } from '#src/base/fault.ts';
+import { importUserModule, withModuleFormat } from '#src/drivers/user-modules.ts';
 import { type RaftRules, TODAYS_RULES } from '#src/consensus/raft/rules.ts';
 
 /** Reloads the module each time. Faults: LAB_RULES. */
@@ -35,7 +36,7 @@ export async function exportOf(path: string | undefined): Promise<unknown> {
   const [, file = path, name = 'default'] = /^(.*\.[mc]?[jt]s)(?:#(\w+))?$/.exec(path) ?? [];
   const hooks = mark === '' ? undefined : registerHooks({ resolve: marking(mark) });
   try {
-    const module = (await import(pathToFileURL(file).href + mark)) as Record<string, unknown>;
+    const module = await importUserModule(pathToFileURL(file).href + mark);
     if (name !== 'default' && !(name in module))
       throw new Error(`it has no export '${name}'; there are ${Object.keys(module).join(', ')}`);
     return module[name];
@@ -53,7 +54,7 @@ export async function exportOf(path: string | undefined): Promise<unknown> {
 function marking(mark: string): ResolveHookSync {
   const program = new URL('../', import.meta.url).href;
   return (specifier, context, next) => {
-    const found = next(specifier, context);
+    const found = withModuleFormat(next(specifier, context));
     const isOwn = /^\.{1,2}\//.test(specifier) && context.parentURL?.endsWith(mark) === true;
     // Node caches CommonJS modules by path, whatever the URL is.
     if (!isOwn || found.url.startsWith(program) || found.format?.startsWith('commonjs') === true) return found;

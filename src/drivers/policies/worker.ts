@@ -1,5 +1,6 @@
 /** The thread of one policy: loads it into the engine, then answers one question after the other. */
 import { parentPort, workerData } from 'node:worker_threads';
+import { importUserModule } from '../user-modules.ts';
 
 interface Engine {
   answer(question: unknown): unknown;
@@ -9,8 +10,7 @@ const { engine, policy } = workerData as { engine: string; policy: string };
 
 async function load(): Promise<Engine> {
   const { createEngine } = (await import(engine)) as { createEngine: (exported: unknown) => Engine };
-  const module = (await import(policy)) as { default?: unknown };
-  return createEngine(module.default);
+  return createEngine((await importUserModule(policy))['default']);
 }
 
 const loaded = load();

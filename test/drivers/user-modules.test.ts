@@ -1,0 +1,32 @@
+/** Users' modules load by their syntax, whatever their project declares. */
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import test, { type ExecutionContext } from 'ava';
+import { exportOf } from '#src/host/rules-module.ts';
+
+function projectWith(t: ExecutionContext, files: Record<string, string>): string {
+  const folder = mkdtempSync(join(tmpdir(), 'kt-user-modules-'));
+  t.teardown(() => rmSync(folder, { recursive: true }));
+  for (const [name, text] of Object.entries({ 'package.json': '{ "type": "commonjs" }', ...files }))
+    writeFileSync(join(folder, name), text);
+  return folder;
+}
+
+test.serial(
+  'in a CommonJS project, a module and its imports may use export, and are reloaded for each run',
+  async (t) => {
+    const folder = projectWith(t, {
+      'rules.ts': "import { next } from './counter.js';\nexport default next() as number;",
+      'counter.js': 'let count = 0;\nexport const next = () => (count += 1);',
+    });
+    t.deepEqual([await exportOf(join(folder, 'rules.ts')), await exportOf(join(folder, 'rules.ts'))], [1, 1]);
+  },
+);
+
+test.serial('a CommonJS module stays one', async (t) => {
+  const folder = projectWith(t, {
+    'rules.ts': "import type { A } from './a.ts';\nmodule.exports = { name: require('node:path').sep };",
+  });
+  t.deepEqual(await exportOf(join(folder, 'rules.ts')), { name: '/' });
+});
