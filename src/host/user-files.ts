@@ -1,5 +1,6 @@
 /** Reads files that users write or edit. Every command and the node use it, so that all accept the same forms. */
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync, statSync } from 'node:fs';
+import { join } from 'node:path';
 import { isPair, isScalar, visit } from 'yaml';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import { readDocuments } from '#src/base/kubernetes-yaml.ts';
@@ -24,6 +25,13 @@ export function readManifestFile(path: string): unknown {
   return structuredClone(
     readDocuments(readTextFile(path).replaceAll(/\r\n?/g, '\n')).find((one) => one !== null) ?? null,
   );
+}
+
+/** The manifest files in a folder, in the order of their names; undefined if the path is no folder. @throws Errors of the file system. */
+export function manifestFilesIn(path: string): string[] | undefined {
+  if (!statSync(path).isDirectory()) return undefined;
+  const names = readdirSync(path).filter((name) => /\.(ya?ml|json)$/.test(name));
+  return names.toSorted().map((name) => join(path, name));
 }
 
 /** A file of settings, with its comments. `what` names the file in messages. Faults: CONFIG_INVALID. */

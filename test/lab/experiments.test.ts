@@ -11,7 +11,7 @@ import { verdictOn } from '#src/lab/results.ts';
 const folder = fileURLToPath(new URL('../../cluster-config/experiments/', import.meta.url));
 /** Experiments on controllers have tests of their own. */
 const files = readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter(
-  (path) => path.endsWith('.yaml') && !/^(operators|controllers)\//.test(path),
+  (path) => path.endsWith('.yaml') && !/^(operators|first-operator|controllers)\//.test(path),
 );
 /** What shows something wrong does so here, too. */
 const VERDICTS: Record<string, Record<string, string>> = {

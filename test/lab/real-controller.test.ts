@@ -10,6 +10,8 @@ import { isLong } from './sim/seeds.ts';
 const EXAMPLES = join(PROJECT, 'cluster-config/experiments/operators');
 const PYTHON = join(PROJECT, '.cache/clients/python');
 const OPERATOR = [process.execPath, join(EXAMPLES, 'operator.ts')];
+/** It gets a copy of its cluster's authority. */
+const NAMESPACE = { apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'other' } };
 const SHORT = {
   controller: { run: OPERATOR },
   setup: [join(EXAMPLES, 'crd.yaml')],
@@ -79,9 +81,10 @@ test.serial('a crash between two writes is found, with its write and its differe
   const [verdict] = await verdictsOf(
     t,
     place,
-    place.file({ ...SHORT, controller, faults: ['crash'], expect: ['crash'] }),
+    place.file({ ...SHORT, setup: [...SHORT.setup, NAMESPACE], controller, faults: ['crash'], expect: ['crash'] }),
   );
   t.is(verdict?.played.length, 4);
+  t.deepEqual(verdict?.leftOut.filter((one) => !/^(Secret|Database)\/shop /.test(one)), [], 'the clusters of the lanes look alike');
   t.deepEqual(
     verdict?.findings.map(({ fault }) => fault?.what),
     // After the second write only the status is missing.
@@ -107,6 +110,16 @@ if (isLong) {
     await (await endless(place)).end('SIGKILL');
     await place.lab.kontiki('lab', 'stop');
     t.deepEqual(processesOf(place.directory), []);
+  });
+
+  test.serial('a controller with a fixed port is played in one lane, without a finding', async (t) => {
+    const place = await placeOf(t);
+    const listens = `data:text/javascript,import net from 'node:net'; net.createServer().listen(${place.lab.port + 8}, '127.0.0.1')`;
+    const controller = { run: [process.execPath, '--import', listens, ...OPERATOR.slice(1)] };
+    const path = place.file({ ...SHORT, controller, faults: ['crash'] });
+    const { code, stdout, stderr } = await place.lab.tool(...place.command(path), '--workers', '2');
+    t.is(code, 0, stdout + stderr);
+    t.regex(stderr, /listens on a fixed port, so runs are played one at a time/);
   });
 
   test.serial('a controller that cannot start is reported with its output', async (t) => {

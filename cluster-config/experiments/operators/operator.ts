@@ -84,7 +84,8 @@ export async function operate({ ask, follow, env, sleep, uuid, complain }: Means
   }
 }
 
-if (import.meta.main) {
+// Node 20 and 22 may lack `import.meta.main`.
+if (import.meta.main ?? process.argv[1] === import.meta.filename) {
   const { ask, follow } = await import('./client.ts');
   await operate({ ask, follow, env: process.env, sleep: setTimeout, uuid: randomUUID, complain: console.error });
 }

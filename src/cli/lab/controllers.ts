@@ -3,18 +3,29 @@
  * each finding. Given such a file, it plays that one fault again.
  * Read next: src/lab/controllers/controllers.ts, finding-files.ts.
  */
-import { readdirSync, statSync } from 'node:fs';
-import { dirname, join, resolve } from 'node:path';
+import { availableParallelism } from 'node:os';
+import { dirname, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { Fault, messageOf } from '#src/base/fault.ts';
-import { examine, type Trial, type Verdict } from '#src/lab/controllers/controllers.ts';
+import { importUserModule } from '#src/drivers/user-modules.ts';
+import { manifestFilesIn } from '#src/host/user-files.ts';
+import { examine, type Trial } from '#src/lab/controllers/controllers.ts';
 import { excusesOf } from '#src/lab/controllers/excuses.ts';
 import type { ControllerExperiment, Variant } from '#src/lab/controllers/experiment.ts';
-import { readControllerExperiment } from '#src/lab/controllers/read.ts';
+import { junitOf, type Suite } from '#src/lab/controllers/junit.ts';
+import { isSimulated, readControllerExperiment } from '#src/lab/controllers/read.ts';
 import type { Invariant } from '#src/lab/controllers/run.ts';
 import type { Target } from '#src/lab/controllers/stage.ts';
 import { storyOf } from '#src/lab/controllers/steps.ts';
-import { allowanceLines, doubtLines, faultRows, findingLines, surpriseOf } from '#src/lab/controllers/text.ts';
+import {
+  allowanceLines,
+  conclusionOf,
+  doubtLines,
+  faultRows,
+  findingLines,
+  timingLines,
+} from '#src/lab/controllers/text.ts';
+import { doubtsOf, type Outcome, outcomeOf, worstOf } from '#src/lab/controllers/verdict.ts';
 import { simulatedTarget } from '#src/lab/sim/controllers/controllers.ts';
 import { BUILT_INS, type ControllerModule, ownController } from '#src/lab/sim/controllers/programs.ts';
 import { tableOf } from '../help.ts';
@@ -23,125 +34,165 @@ import { KONTIKI } from '../self.ts';
 import { withTurns } from '../sim/event-loop.ts';
 import { type Flags, integerFlag, shellWord, textFlag, UsageError } from '../usage.ts';
 import { fileBeside, namedText } from './file.ts';
-import { findingIn, type FindingFile, writeFindings } from './finding-files.ts';
-import { realTarget } from './real-controller/real-controller.ts';
+import { findingIn, type FindingFile, writeFinding } from './finding-files.ts';
+import { realTarget } from './real-controller/lanes.ts';
 
 /** Flags of `lab run` that mean nothing here. */
-const OTHER_FLAGS = ['workers', 'precision', 'csv', 'samples', 'figures', 'html'];
-/** The findings that are printed of each kind of fault. All of them get a file. */
-const SHOWN_OF_A_KIND = 1;
+const OTHER_FLAGS = ['precision', 'csv', 'samples', 'figures', 'html'];
 /** The time between two lines of progress when the output is no terminal. */
 const LINE_MS = 10_000;
+const DEFAULT_LANES_MAX = 8;
+/** 2 is taken by a wrong command line. */
+const EXIT_CODES: Record<Outcome, number> = { passed: 0, failed: 1, 'not-judged': 3 };
+const MARKS: Record<Outcome, string> = { passed: '✔', failed: '✘', 'not-judged': '?' };
 
-/** Exit code 1 when a variant does not end as it expects, or when a replayed finding shows again. */
+/** Exit code 1 when a variant does not end as it expects, or when a replayed finding shows again; 3 when it was not judged. */
 export async function controllersCommand(path: string, flags: Flags, signal: AbortSignal): Promise<number> {
   for (const name of OTHER_FLAGS.filter((one) => flags.values[one] !== undefined))
     throw new UsageError(`--${name} is not for experiments on a controller; leave it out`);
   const finding = findingIn(path);
-  try {
-    return await (finding === undefined ? playAll(path, flags, signal) : replay(finding, flags, signal));
-  } catch (error) {
-    if (!signal.aborted) throw error;
-    console.error('the experiment was stopped; it has no verdict');
-    return 1;
-  }
+  return EXIT_CODES[await (finding === undefined ? playAll(path, flags, signal) : replay(finding, flags, signal))];
 }
 
 /** Faults: UsageError, LAB_FILE. */
 export function controllerExperimentFrom(path: string): ControllerExperiment {
   return readControllerExperiment(path, namedText(path), {
-    ...{ directory: resolve(dirname(path)), builtIns: BUILT_INS },
-    ...{ locate: (name) => fileBeside(path, name), read: namedText, manifestsIn },
+    directory: resolve(dirname(path)),
+    builtIns: BUILT_INS,
+    locate: (name) => fileBeside(path, name),
+    read: namedText,
+    manifestsIn: manifestFilesIn,
   });
 }
 
-function manifestsIn(path: string): string[] | undefined {
-  if (!statSync(path).isDirectory()) return undefined;
-  const names = readdirSync(path).filter((name) => /\.(ya?ml|json)$/.test(name));
-  return names.toSorted().map((name) => join(path, name));
-}
+type Result = Suite & { seed: number };
 
-async function playAll(path: string, flags: Flags, signal: AbortSignal): Promise<number> {
+async function playAll(path: string, flags: Flags, signal: AbortSignal): Promise<Outcome> {
   const experiment = controllerExperimentFrom(path);
   const only = textFlag(flags, 'variant', '');
   const variants = only === '' ? experiment.variants : [variantOf(experiment, only)];
   const first = integerFlag(flags, 'seed', 1, { min: 0, max: 2 ** 31 });
   const seeds = Array.from({ length: integerFlag(flags, 'seeds', 1, { min: 1, max: 10_000 }) }, (_, at) => first + at);
-  const outputs = await outputFlags(flags, ['json']);
-  const print = outputs.some(({ isStdout }) => isStdout) ? () => undefined : console.log;
+  const nextShare = timeShares(flags, variants.length * seeds.length);
+  const outputs = await outputFlags(flags, ['json', 'junit']);
+  const print = outputs.some(({ isStdout }) => isStdout) ? () => undefined : printLine;
   if (experiment.question !== '') print(`${experiment.question}\n`);
-  const results: { variant: string; seed: number; verdict: Verdict }[] = [];
-  let isAsExpected = true;
+  const results: Result[] = [];
   await withTargets(experiment, { flags, signal }, async (trialOf) => {
     for (const variant of variants) {
-      const startedMs = performance.now();
-      const own: typeof results = [];
-      for (const seed of seeds)
-        own.push({ variant: variant.name, seed, verdict: await examine(await trialOf(variant, seed)) });
-      if (process.stderr.isTTY) process.stderr.write('\r\x1b[K');
-      results.push(...own);
-      const found = own.flatMap(({ seed, verdict: { findings, steps } }) =>
-        findings.map((finding) => ({ experiment: path, variant: variant.name, seed, steps, finding })),
-      );
-      const files = await writeFindings(textFlag(flags, 'findings', 'findings'), experiment.name, found);
-      const verdicts = own.map(({ verdict }) => verdict);
-      const surprise = verdicts.map((verdict) => surpriseOf(variant, verdict)).find((one) => one !== undefined);
-      isAsExpected &&= surprise === undefined;
       const title = titleOf(experiment, variant);
-      print(summaryOf(title, verdicts, performance.now() - startedMs));
-      print(`\n${tableOf(faultRows(variant, verdicts))}\n`);
-      for (const line of [...shownLines(found, files), ...doubtLines(verdicts), ...allowanceLines(verdicts)])
-        print(line);
-      const usual = found.length === 0 ? 'no finding' : `findings as expected, with ${variant.expect.join(', ')}`;
-      print(`${surprise === undefined ? '✔' : '✘'} ${title}: ${surprise ?? usual}\n`);
+      const report = findingReporter({ folder: textFlag(flags, 'findings', 'findings'), name: experiment.name, print });
+      for (const seed of seeds) {
+        const startedMs = performance.now();
+        const verdict = await examine({
+          ...(await trialOf(variant, seed)),
+          ...nextShare(),
+          onFinding: (finding, steps) =>
+            report({ experiment: path, variant: variant.name, seed, steps: [...steps], finding }),
+        });
+        const suite = seeds.length > 1 ? `${title}, seed ${seed}` : title;
+        results.push({ title: suite, variant, seed, verdict, tookMs: performance.now() - startedMs });
+        if (signal.aborted) break;
+      }
+      const own = results.filter((result) => result.variant === variant);
+      for (const line of verdictLines(experiment, variant, own)) print(line);
+      if (signal.aborted) break;
     }
   });
-  const isWritten = await writeAll(outputs, { json: () => `${JSON.stringify({ name: experiment.name, results })}\n` });
-  return isWritten && isAsExpected ? 0 : 1;
+  const judged = results.map(({ variant, seed, verdict }) => {
+    return { variant: variant.name, seed, outcome: outcomeOf(variant, verdict, experiment.unjudgedMax), verdict };
+  });
+  const isWritten = await writeAll(outputs, {
+    json: () => `${JSON.stringify({ name: experiment.name, results: judged })}\n`,
+    junit: () => junitOf(results, experiment.unjudgedMax),
+  });
+  return isWritten ? worstOf(judged.map(({ outcome }) => outcome)) : 'failed';
+}
+
+/** Divides the time of --minutes. Each call gives the next trial its share of what is left. */
+function timeShares(flags: Flags, trials: number): () => Pick<Trial, 'isTimeUp'> {
+  const given = textFlag(flags, 'minutes', '');
+  if (given === '') return () => ({});
+  if (!/^\d*\.?\d+$/.test(given) || Number(given) === 0)
+    throw new UsageError(`--minutes is '${given}'; it must be a number above 0, such as 10 or 0.5`);
+  const endMs = performance.now() + Number(given) * 60_000;
+  let left = trials;
+  return () => {
+    const shareEndMs = performance.now() + (endMs - performance.now()) / left;
+    left -= 1;
+    return { isTimeUp: () => performance.now() >= shareEndMs };
+  };
+}
+
+/** Replaces the line of progress, if there is one. */
+function printLine(line: string): void {
+  if (process.stderr.isTTY) process.stderr.write('\r\x1b[K');
+  console.log(line);
+}
+
+/** Writes and prints each finding of a variant as it occurs: the first of each kind of fault in full, and the others in one line. */
+function findingReporter({ folder, name, print }: { folder: string; name: string; print: (line: string) => void }) {
+  const kinds: (string | undefined)[] = [];
+  return async (found: FindingFile): Promise<void> => {
+    const kind = found.finding.fault?.kind;
+    const isFirst = !kinds.includes(kind);
+    const file = await writeFinding(found, { folder, name, number: kinds.push(kind) });
+    const lines = findingLines(found.finding, found.steps);
+    print(
+      isFirst ? `${lines.join('\n')}\n  again: ${KONTIKI} lab run ${shellWord(file)}\n` : `${lines[0]} (${file})\n`,
+    );
+  };
+}
+
+function verdictLines(experiment: ControllerExperiment, variant: Variant, results: readonly Result[]): string[] {
+  const { unjudgedMax } = experiment;
+  const title = titleOf(experiment, variant);
+  const verdicts = results.map(({ verdict }) => verdict);
+  const outcomes = verdicts.map((verdict) => outcomeOf(variant, verdict, unjudgedMax));
+  const worst = worstOf(outcomes);
+  return [
+    summaryOf(title, results),
+    `\n${tableOf(faultRows(variant, verdicts))}\n`,
+    ...timingLines(verdicts),
+    ...allowanceLines(verdicts),
+    ...doubtLines(verdicts, unjudgedMax),
+    `${MARKS[worst]} ${title}: ${conclusionOf(variant, verdicts[outcomes.indexOf(worst)]!, unjudgedMax)}\n`,
+  ];
 }
 
 const titleOf = ({ name, variants }: ControllerExperiment, variant: Variant): string =>
   variants.length > 1 ? `${name}, ${variant.name}` : name;
 
-function summaryOf(title: string, verdicts: readonly Verdict[], tookMs: number): string {
-  const sum = (of: (verdict: Verdict) => number): number => verdicts.reduce((total, one) => total + of(one), 0);
-  const faulted = sum(({ played, notReached }) => played.length + notReached.length);
-  const runs = `${sum(({ references }) => references)} runs without faults, ${faulted} with one`;
-  return `${title}: ${verdicts[0]?.writes} writes; ${runs}; ${(tookMs / 1000).toFixed(1)} s`;
-}
-
-function shownLines(found: readonly FindingFile[], files: readonly string[]): string[] {
-  const byKind = Map.groupBy(found, ({ finding }) => finding.fault?.kind);
-  const shown = [...byKind.values()].flatMap((all) => all.slice(0, SHOWN_OF_A_KIND));
-  const more = found.length - shown.length;
-  return [
-    ...shown.flatMap((one) => [
-      ...findingLines(one.finding, one.steps),
-      `  again: ${KONTIKI} lab run ${shellWord(files[found.indexOf(one)]!)}\n`,
-    ]),
-    ...(more > 0 ? [`${more} more ${more === 1 ? 'finding is' : 'findings are'} in ${dirname(files[0]!)}`] : []),
-  ];
+function summaryOf(title: string, results: readonly Result[]): string {
+  const sum = (of: (result: Result) => number): number => results.reduce((total, one) => total + of(one), 0);
+  const faulted = sum(({ verdict }) => verdict.played.length + verdict.notReached.length);
+  const runs = `${sum(({ verdict }) => verdict.references)} runs without faults, ${faulted} with one`;
+  return `${title}: ${results[0]?.verdict.writes} writes; ${runs}; ${(sum(({ tookMs }) => tookMs) / 1000).toFixed(1)} s`;
 }
 
 async function replay(
   { experiment: path, variant: name, seed, finding }: FindingFile,
   flags: Flags,
   signal: AbortSignal,
-) {
+): Promise<Outcome> {
+  for (const flag of ['junit', 'minutes'].filter((one) => flags.values[one] !== undefined))
+    throw new UsageError(`--${flag} is not for the replay of a finding; leave it out`);
   const experiment = controllerExperimentFrom(path);
   const variant = variantOf(experiment, name);
   const faults = finding.fault === undefined ? [] : [finding.fault];
-  const { findings, unconfirmed, notReached, steps } = await withTargets(
-    experiment,
-    { flags, signal },
-    async (trialOf) => examine({ ...(await trialOf(variant, seed)), choose: () => faults }),
+  const verdict = await withTargets(experiment, { flags, signal }, async (trialOf) =>
+    examine({ ...(await trialOf(variant, seed)), choose: () => faults }),
   );
-  const [again] = [...findings, ...unconfirmed];
-  if (again !== undefined) console.log(`${findingLines(again, steps).join('\n')}\n✘ the finding shows again`);
-  else if (notReached.length > 0)
-    console.log(`! '${faults[0]?.what}' did not happen, so the fault was not played; run ${path} again`);
-  else console.log('✔ the run shows no difference now');
-  return again === undefined && notReached.length === 0 ? 0 : 1;
+  const [again] = [...verdict.findings, ...verdict.unconfirmed];
+  if (again !== undefined) {
+    printLine(`${findingLines(again, verdict.steps).join('\n')}\n✘ the finding shows again`);
+    return 'failed';
+  }
+  const isJudged = faults.length === 0 ? !verdict.isInterrupted : doubtsOf(verdict, 0).length === 0;
+  if (isJudged) printLine('✔ the run shows no difference now');
+  else if (verdict.notReached.length === 0) printLine(`${doubtLines([verdict]).join('\n')}\n? not judged`);
+  else printLine(`? not judged: '${faults[0]?.what}' did not happen, so the fault was not played; run ${path} again`);
+  return isJudged ? 'passed' : 'not-judged';
 }
 
 function variantOf({ name: title, variants }: ControllerExperiment, name: string): Variant {
@@ -157,7 +208,9 @@ async function withTargets<T>(
   play: (trialOf: (variant: Variant, seed: number) => Promise<Trial>) => Promise<T>,
 ): Promise<T> {
   const { references, runsMax, quietMs, patienceMs } = experiment;
-  const common = { references, runsMax, quietMs, patienceMs, excuse: excusesOf(experiment.ignore) };
+  const common = { references, runsMax, quietMs, patienceMs, measuresTimes: true, signal };
+  const excuse = excusesOf(experiment.ignore);
+  const lanes = lanesOf(experiment, flags);
   const invariants = await invariantsOf(experiment.invariants);
   let real: ReturnType<typeof realTarget> | undefined;
   const targetOf = async ({ controller }: Variant): Promise<Target> => {
@@ -165,12 +218,17 @@ async function withTargets<T>(
     if (controller.type === 'module')
       return simulator(ownController(await moduleOf(controller.path), controller.env), signal);
     const data = resolve(textFlag(flags, 'data', ''));
-    const port = integerFlag(flags, 'port', 0, { min: 1, max: 64_000 });
+    const port = flags.values['port'] === undefined ? 0 : integerFlag(flags, 'port', 0, { min: 0, max: 64_000 });
     const note = (text: string): void => void (flags.values['quiet'] === true || console.error(text));
-    return (real ??= realTarget(experiment, { data, port, note, signal }));
+    return (real ??= realTarget(experiment, { data, port, lanes, note, signal }));
   };
   const trialOf = async (variant: Variant, seed: number): Promise<Trial> => ({
-    ...{ ...common, invariants, variant, seed, story: storyOf(experiment, variant) },
+    ...common,
+    excuse,
+    invariants,
+    variant,
+    seed,
+    story: storyOf(experiment, variant),
     target: await targetOf(variant),
     ...(flags.values['quiet'] === true ? {} : { onRun: progressOf(titleOf(experiment, variant)) }),
   });
@@ -179,6 +237,16 @@ async function withTargets<T>(
   } finally {
     await real?.close();
   }
+}
+
+/** Each lane has a cluster, so their number is bounded by memory too. Real Pods may need the machine's ports and all its cores. */
+function lanesOf({ pods, variants }: ControllerExperiment, flags: Flags): number {
+  if (flags.values['workers'] !== undefined && variants.every(({ controller }) => isSimulated(controller)))
+    throw new UsageError(
+      '--workers is not for a controller in the simulator, which plays one run at a time; leave it out',
+    );
+  const standard = pods === 'real' ? 1 : Math.min(availableParallelism(), DEFAULT_LANES_MAX);
+  return integerFlag(flags, 'workers', standard, { min: 1, max: 64 });
 }
 
 function simulator(subject: Parameters<typeof simulatedTarget>[0]['subject'], signal: AbortSignal): Target {
@@ -202,7 +270,7 @@ async function invariantsOf(path: string | undefined): Promise<Record<string, In
 
 async function imported(path: string): Promise<Record<string, unknown>> {
   try {
-    return (await import(pathToFileURL(path).href)) as Record<string, unknown>;
+    return await importUserModule(pathToFileURL(path).href);
   } catch (error) {
     throw wrongFile(`${path} cannot be loaded: ${messageOf(error)}`);
   }

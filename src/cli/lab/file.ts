@@ -1,7 +1,9 @@
 /** Reads an experiment's file. Settings, planted mistakes and faults are checked against what the simulator supports. */
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
-import { dirname, resolve } from 'node:path';
+import { dirname, relative, resolve } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { isMap, isScalar, parseDocument } from 'yaml';
 import { isAboutController } from '#src/lab/controllers/read.ts';
 import type { Experiment } from '#src/lab/experiment.ts';
 import { readExperiment } from '#src/lab/read.ts';
@@ -35,7 +37,25 @@ export async function experimentFrom(path: string, onFile?: (path: string) => vo
   } catch (error) {
     throw new UsageError(`${path} cannot be read: ${messageOf(error)}`);
   }
+  // Every field has a default, so a failed download or template would pass as an experiment.
+  if (isEmpty(text)) throw new UsageError(`${path} is empty; 'kontiki lab init' writes an experiment to begin with`);
   return experimentIn(path, text, onFile);
+}
+
+function isEmpty(text: string): boolean {
+  const { contents, errors } = parseDocument(text, { logLevel: 'silent' });
+  if (errors.length > 0) return false;
+  return isMap(contents)
+    ? contents.items.length === 0
+    : contents === null || (isScalar(contents) && contents.value === null);
+}
+
+/** The manual names the included experiments by their path in a checkout. That path works in every folder. */
+export function experimentPath(given: string): string {
+  const own = fileURLToPath(new URL(`../../../${given}`, import.meta.url));
+  return given.startsWith('cluster-config/experiments/') && !existsSync(given) && existsSync(own)
+    ? relative('.', own)
+    : given;
 }
 
 /** Reads an experiment that is no file; paths in it are beside `path`. Faults: LAB_FILE. */

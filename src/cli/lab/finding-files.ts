@@ -18,23 +18,19 @@ export interface FindingFile {
   finding: Finding;
 }
 
-/** Returns the paths, in the order of `found`. */
-export async function writeFindings(folder: string, name: string, found: readonly FindingFile[]): Promise<string[]> {
-  if (found.length === 0) return [];
+/** Returns the path. `name` is the experiment's, and `number` counts the findings of a variant. */
+export async function writeFinding(
+  found: FindingFile,
+  { folder, name, number }: { folder: string; name: string; number: number },
+): Promise<string> {
   await mkdir(folder, { recursive: true }).catch((error: unknown) => {
     throw new UsageError(`--findings ${folder} cannot be made: ${messageOf(error)}`);
   });
-  const paths: string[] = [];
-  for (const [at, one] of found.entries()) {
-    const words = [name, one.variant, one.finding.fault?.kind ?? 'no-fault', at + 1];
-    const path = join(folder, `${words.join('-').replace(/[^\w-]+/g, '-')}.json`);
-    await writeOutput(
-      path,
-      `${JSON.stringify({ ...one, experiment: relative(folder, one.experiment) }, undefined, 2)}\n`,
-    );
-    paths.push(path);
-  }
-  return paths;
+  const words = [name, found.variant, found.finding.fault?.kind ?? 'no-fault', number];
+  const path = join(folder, `${words.join('-').replace(/[^\w-]+/g, '-')}.json`);
+  const content = { ...found, experiment: relative(folder, found.experiment) };
+  await writeOutput(path, `${JSON.stringify(content, undefined, 2)}\n`);
+  return path;
 }
 
 /** Undefined: the file is no finding. Faults: UsageError. */
@@ -49,6 +45,7 @@ export function findingIn(path: string): FindingFile | undefined {
     finding: file.finding !== null,
     'finding.fault':
       fault === undefined || (FAULT_KINDS.includes(fault?.kind) && typeof fault.what === 'string' && fault.nth >= 1),
+    'finding.fault.reference': Number.isSafeInteger(fault?.reference ?? 0),
   };
   for (const [field, isRight] of Object.entries(checks))
     if (!isRight) throw new UsageError(`${path}: the field ${field} is missing or damaged; run the experiment again`);

@@ -27,33 +27,16 @@ import { type Output, outputFlags, writeAll } from '../output-flags.ts';
 import { choiceFlag, type Flags, integerFlag, readFlags, shellWord, taskOf, textFlag, UsageError } from '../usage.ts';
 import { originOf, PACK_FLAGS, packCommand, VERIFY_FLAGS, verifyCommand } from './archive.ts';
 import { COURSE_FLAGS, courseCommand } from './course.ts';
-import { experimentFrom, isControllerFile } from './file.ts';
+import { experimentFrom, experimentPath, isControllerFile } from './file.ts';
 import { playLocally } from './local.ts';
-import { stopExperiment } from './local-cluster.ts';
+import { stopExperiment, stopLanes } from './local-cluster.ts';
 import { TRACE_FLAGS, traceCommand } from './trace.ts';
 import { playAll, shrinkApart } from './workers.ts';
 import { KONTIKI } from '../self.ts';
-import { existsSync } from 'node:fs';
-import { STARTER_RULES, starterFile } from '#src/lab/starter.ts';
+import { INIT_FLAGS, initCommand } from './init.ts';
 import { outputTo } from '#src/host/output-file.ts';
 import { readTextFile } from '#src/host/user-files.ts';
 import { VERSION } from '#src/node/version.ts';
-
-const STANDARD = 'experiment.yaml';
-
-/** `kontiki lab init`: writes an example of an experiment. */
-async function initCommand(args: string[]): Promise<number> {
-  const [path = STANDARD] = readFlags(args, {}, 'optional').positionals;
-  if (!/\.ya?ml$/.test(path)) throw new UsageError(`'${path}' must end with .yaml`);
-  const rules = path.replace(/\.ya?ml$/, '-rules.ts');
-  for (const file of [path, rules])
-    if (existsSync(file)) throw new UsageError(`${file} already exists; name another file, as in lab init other.yaml`);
-  const [module, experiment] = [await outputTo(rules), await outputTo(path)];
-  await module.write(STARTER_RULES);
-  await experiment.write(starterFile(basename(rules)));
-  console.log(`${path} and ${rules} are written; now: ${KONTIKI} lab compare ${shellWord(path)} --html report.html`);
-  return 0;
-}
 
 const LAB_DATA = {
   type: 'string',
@@ -65,7 +48,7 @@ const LAB_DATA = {
 const RUN_FLAGS = {
   seed: { type: 'string', value: 'N', meaning: 'the first seed, instead of the file’s' },
   seeds: { type: 'string', value: 'COUNT', meaning: 'the number of seeds, instead of the file’s' },
-  workers: { type: 'string', value: 'COUNT', meaning: 'number of worker processes (default: one per core)' },
+  workers: { type: 'string', value: 'COUNT', meaning: 'how many runs are played side by side (default: one per core)' },
   precision: {
     type: 'string',
     value: 'PERCENT',
@@ -101,13 +84,22 @@ const CONTROLLER_FLAGS = {
     default: 'findings',
     meaning: 'with a controller: the folder for findings',
   },
+  minutes: {
+    type: 'string',
+    value: 'MINUTES',
+    meaning: 'with a controller: play the most promising places first, and begin none after this time',
+  },
+  junit: { type: 'string', value: 'FILE', meaning: 'with a controller: write a JUnit report (- for stdout)' },
 } as const;
 
 export const FORMS: readonly Form[] = [
   {
     names: 'run FILE',
     flags: { ...RUN_FLAGS, ...CONTROLLER_FLAGS },
-    notes: ['FILE: an experiment, or a finding of an experiment on a controller, which is replayed'],
+    notes: [
+      'FILE: an experiment, or a finding of an experiment on a controller, which is replayed',
+      'exit code with a controller: 0 passed, 1 failed, 3 not judged',
+    ],
   },
   {
     names: 'compare FILE [FILE ...]',
@@ -123,7 +115,7 @@ export const FORMS: readonly Form[] = [
     flags: COURSE_FLAGS,
     notes: ['Raft exercises: lists them without EXERCISE, and grades the file HAND-IN if it is given'],
   },
-  { names: 'init [FILE]', flags: {} },
+  { names: 'init [FILE]', flags: INIT_FLAGS },
 ];
 
 const TASKS = {
@@ -148,8 +140,9 @@ export async function labCommand(args: string[]): Promise<number> {
 async function stopCommand(args: string[]): Promise<number> {
   const directory = textFlag(readFlags(args, { data: LAB_DATA }), 'data', '');
   const wasThere = await stopExperiment(resolve(directory));
+  const hadLanes = await stopLanes(resolve(directory));
   console.log(
-    wasThere
+    wasThere || hadLanes
       ? `the experiment in ${directory} is over, and nothing is left of it`
       : `no experiment runs in ${directory}`,
   );
@@ -183,10 +176,10 @@ async function resultsFrom(path: string): Promise<Results> {
 
 async function runCommand(args: string[], { compares }: { compares: boolean }): Promise<number> {
   const flags = readFlags(args, compares ? RUN_FLAGS : { ...RUN_FLAGS, ...CONTROLLER_FLAGS }, 1);
-  const [path = ''] = flags.positionals;
+  const path = experimentPath(flags.positionals[0] ?? '');
   if (!compares && isControllerFile(path)) return runOnController(path, flags);
-  if (flags.values['variant'] !== undefined)
-    throw new UsageError(`--variant is for experiments on a controller, and ${path} has no field 'controller'`);
+  for (const name of ['variant', 'minutes', 'junit'].filter((one) => flags.values[one] !== undefined))
+    throw new UsageError(`--${name} is for experiments on a controller, and ${path} has no field 'controller'`);
   const experiment = withSeeds(await experimentFrom(path), flags);
   const source = readTextFile(path);
   const outputs = await outputFlags(flags, OUTPUTS);

@@ -4,8 +4,8 @@
  */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, readFileSync, renameSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
+import { existsSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
+import { basename, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { FELT, LEASE_MS_MAX, LEASES, type Lease } from '#src/drivers/experiment/leases.ts';
 import { EXPERIMENT, OWNER, type Tried } from '#src/host/experiment.ts';
@@ -244,12 +244,32 @@ function begin(
   return { child, done };
 }
 
+const isOfExperiment = (directory: string): boolean =>
+  [OWNER, ENDING].some((name) => {
+    const path = join(directory, name);
+    return existsSync(path) && readFileSync(path, 'utf8').includes('kontiki lab');
+  });
+
+/** Runs that are played side by side have a cluster each: the first in `directory`, and the others beside it. */
+export const laneDirectory = (directory: string, index: number): string =>
+  index === 0 ? directory : `${directory}-lane-${index + 1}`;
+
+/** Like `stopExperiment`, for the clusters beside the first. Returns true if there was one. */
+export async function stopLanes(directory: string): Promise<boolean> {
+  const parent = dirname(directory);
+  const lanes = (existsSync(parent) ? readdirSync(parent) : [])
+    .filter((name) => name.startsWith(`${basename(directory)}-lane-`))
+    .map((name) => join(parent, name))
+    .filter(isOfExperiment);
+  await Promise.all(lanes.map(stopExperiment));
+  return lanes.length > 0;
+}
+
 /** Ends the nodes and all faults, and removes their files. Does nothing when the directory does not exist. */
 export async function stopExperiment(directory: string): Promise<boolean> {
   if (!existsSync(directory)) return false;
   const [owner, ending] = [join(directory, OWNER), join(directory, ENDING)];
-  const isOurs = [owner, ending].some((path) => existsSync(path) && readFileSync(path, 'utf8').includes('kontiki lab'));
-  if (!isOurs) {
+  if (!isOfExperiment(directory)) {
     const message = `${directory} was not made by an experiment, and is left alone; name another directory with --data`;
     throw new Fault('LAB_FOREIGN_DATA', message, 'never');
   }

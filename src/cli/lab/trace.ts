@@ -13,7 +13,7 @@ import { type RunTrace, traceText } from '#src/lab/trace.ts';
 import { outputFlags, writeAll } from '../output-flags.ts';
 import { caseIn, playedWith } from '../sim/consensus.ts';
 import { type Flags, integerFlag, readFlags, textFlag, UsageError } from '../usage.ts';
-import { experimentFrom } from './file.ts';
+import { experimentFrom, experimentPath } from './file.ts';
 import { Player } from './player.ts';
 import { isWalkable, walk } from './trace-viewer.ts';
 
@@ -40,7 +40,7 @@ const SHOWN_MS = 500;
 
 export async function traceCommand(args: string[]): Promise<number> {
   const flags = readFlags(args, TRACE_FLAGS, 1);
-  const [path = ''] = flags.positionals;
+  const path = experimentPath(flags.positionals[0] ?? '');
   const outputs = await outputFlags(flags, ['html', 'json']);
   const trace = path.endsWith('.json')
     ? await fromFile(path, flags)

@@ -3,138 +3,240 @@
  * once for each fault at each place where it could matter. A run that differs from the reference is a finding.
  * Owns: the order of the runs, and what counts as a finding.
  * Imports: base, api. Never: the API server, controllers, files, processes; the caller passes in a `Target`.
- * Read next: stage.ts (the seam), faults.ts (the places), injector.ts (the faults), run.ts, reference.ts (the verdict), read.ts.
+ * Read next: stage.ts (the seam), faults.ts (the places), injector.ts (the faults), run.ts, reference.ts (the comparison),
+ * timing.ts, verdict.ts, read.ts.
  */
-import { Fault } from '#src/base/fault.ts';
+import { Fault, isFault } from '#src/base/fault.ts';
 import type { Variant } from './experiment.ts';
 import { type PlannedFault, planFaults } from './faults.ts';
+import { mostPromisingFirst } from './ranking.ts';
 import { Reference } from './reference.ts';
-import { type Excuse, type Invariant, PAUSE_MS_MAX, Run, type RunSetup, type Story } from './run.ts';
-import type { Difference, Trace } from './trace.ts';
+import { type Excuse, type Invariant, Run, type RunSetup, type Story } from './run.ts';
 import type { Target } from './stage.ts';
+import { Timing, type TimingSetup, type Waits } from './timing.ts';
+import type { Trace } from './trace.ts';
+import type { Finding, Verdict } from './verdict.ts';
+
+export type { Finding, Verdict } from './verdict.ts';
 
 /**
  * A random choice, such as the node of a Pod, can be the same in a few runs. So where runs are cheap, the first difference is
  * checked against this many runs without faults.
  */
 const REFERENCES_BEFORE_A_FINDING = 12;
-/** In virtual time, a controller has reacted after this long. */
-const SIMULATED_CALM_MS = 1000;
+/** Some writes of a real process depend on a race, so a run that misses its place is played again. */
+const ATTEMPTS_TO_REACH = 3;
 
-export interface Trial {
+export interface Trial extends TimingSetup {
   target: Target;
   variant: Variant;
   story: Story;
   seed: number;
   references: number;
   runsMax: number;
-  quietMs?: number | undefined;
-  patienceMs?: number | undefined;
-  /** A fault lasts until nothing has changed for this long. */
-  calmMs?: number;
   invariants?: Readonly<Record<string, Invariant>>;
   excuse?: Excuse;
   /** Replaces the plan, for a replay or a sample. */
   choose?: (planned: PlannedFault[]) => PlannedFault[];
+  /** With it the most promising places come first, and none begins once it returns true. */
+  isTimeUp?: () => boolean;
+  /** The target ends its runs by this signal. The verdict then has what was found so far. */
+  signal?: AbortSignal;
   onRun?: (progress: { done: number; planned: number }) => void;
-}
-
-export interface Finding {
-  /** Absent: an invariant is violated without any fault. */
-  fault?: PlannedFault;
-  /** The steps in which the fault began and the differences showed; 0 is the start of the controller. */
-  faultStep?: number;
-  step: number;
-  differences: Difference[];
-}
-
-export interface Verdict {
-  /** The titles of the steps. */
-  steps: string[];
-  /** Of the first run without faults. */
-  writes: number;
-  references: number;
-  /** The faults whose place was reached. */
-  played: PlannedFault[];
-  notReached: PlannedFault[];
-  findings: Finding[];
-  /** They did not show when the run was played again. */
-  unconfirmed: Finding[];
-  /** `Kind/name path` of what differs between the runs without faults. */
-  leftOut: string[];
-  excused: (Trace['excused'][number] & { fault: PlannedFault })[];
+  onFinding?: (finding: Finding, steps: readonly string[]) => Promise<void>;
 }
 
 /** Faults: LAB_STORY when the story cannot be played without faults, LAB_RUNS; those of the target. */
-export async function examine(trial: Trial): Promise<Verdict> {
-  const { target, variant, runsMax, choose = (all) => all } = trial;
-  const verdict: Verdict = {
-    ...{ steps: [], writes: 0, references: 0, played: [], notReached: [] },
-    ...{ findings: [], unconfirmed: [], leftOut: [], excused: [] },
-  };
-  const traces: Trace[] = [];
-  const referenceOf = async (count: number): Promise<Reference | undefined> => {
-    while (traces.length < count) {
-      const trace = await play(trial, traces.length);
-      verdict.references = traces.push(trace);
-      if (trace.differences.length === 0) continue;
-      verdict.findings.push(findingOf(trace));
-      return undefined;
-    }
-    const reference = new Reference(traces);
-    verdict.leftOut = [...reference.varying].flatMap(([key, paths]) => [...paths].map((path) => `${key} ${path}`));
-    return reference;
-  };
-  const first = await referenceOf(trial.references);
-  verdict.steps = traces[0]!.steps.map(({ title }) => title);
-  verdict.writes = traces[0]!.writes.length;
-  if (first === undefined) return verdict;
-  const planned = choose(planFaults(first, variant.faults));
-  if (planned.length > runsMax) {
-    const message = `the story has ${planned.length} places for faults, and runsMax is ${runsMax}; raise it, name fewer 'faults' or shorten the story`;
-    throw new Fault('LAB_RUNS', message, 'never');
-  }
-  let reference = first;
-  for (const [done, fault] of planned.entries()) {
-    trial.onRun?.({ done, planned: planned.length });
-    const playFault = (): Promise<Trace> =>
-      play(trial, 0, { fault, reference, names: first.names, excuse: trial.excuse ?? (() => undefined) });
-    let trace = await playFault();
-    if (trace.differences.length > 0 && target.isDeterministic && traces.length < REFERENCES_BEFORE_A_FINDING) {
-      const wider = await referenceOf(REFERENCES_BEFORE_A_FINDING);
-      if (wider === undefined) return verdict;
-      reference = wider;
-      trace = await playFault();
-    }
-    (trace.reachedInStep === undefined ? verdict.notReached : verdict.played).push(fault);
-    verdict.excused.push(...trace.excused.map((one) => ({ ...one, fault })));
-    if (trace.differences.length === 0) continue;
-    const isConfirmed = target.isDeterministic || (await playFault()).differences.length > 0;
-    (isConfirmed ? verdict.findings : verdict.unconfirmed).push(findingOf(trace, fault));
-  }
-  return verdict;
+export function examine(trial: Trial): Promise<Verdict> {
+  return new Examination(trial).play();
 }
 
-/** A run with a fault has the seed of the first run without, so that in the simulator both are the same up to the fault. */
-function play(trial: Trial, index: number, faulted?: RunSetup['faulted']): Promise<Trace> {
-  const { target, variant, story, invariants = {} } = trial;
-  const { quietMs = target.defaults.quietMs } = trial;
-  const { patienceMs = Math.max(target.defaults.patienceMs, 2 * quietMs) } = trial;
-  const { calmMs = target.isDeterministic ? Math.min(quietMs, SIMULATED_CALM_MS) : quietMs } = trial;
-  const { isDeterministic } = target;
-  const setup = { story, invariants, quietMs, patienceMs, calmMs, keepsPace: isDeterministic, isDeterministic };
-  return target.withStage({ variant, seed: trial.seed * 100 + index }, (stage) =>
-    new Run(stage, faulted === undefined ? { ...setup, ...slowly(trial) } : { ...setup, faulted }).play(),
-  );
+type Observations = Omit<Verdict, 'timing' | 'notPlayed' | 'leftOut' | 'disagreements' | 'references'>;
+
+class Examination {
+  readonly #trial: Trial;
+  readonly #timing: Timing;
+  readonly #seen: Observations = {
+    steps: [],
+    writes: 0,
+    played: [],
+    notReached: [],
+    isInterrupted: false,
+    findings: [],
+    unconfirmed: [],
+    excused: [],
+  };
+  /** The runs without faults. */
+  readonly #traces: Trace[] = [];
+  #reference: Reference | undefined;
+  #planned: PlannedFault[] = [];
+  /** The sorts of difference that have outlasted a patient run. */
+  readonly #lasting = new Set<string>();
+
+  constructor(trial: Trial) {
+    this.#trial = trial;
+    this.#timing = new Timing(trial);
+  }
+
+  async play(): Promise<Verdict> {
+    try {
+      await this.#playAll();
+    } catch (error) {
+      if (this.#trial.signal?.aborted !== true) throw error;
+      this.#seen.isInterrupted = true;
+    }
+    return this.#verdict();
+  }
+
+  async #playAll(): Promise<void> {
+    const { target, variant, references, runsMax, isTimeUp, onRun, choose = (all) => all } = this.#trial;
+    const patient = await this.#measurePauses();
+    // Its states expose references that end a step too early. Its writes are no places: other runs do not wait for periodic ones.
+    const first = await this.#playReferences(references, target.isDeterministic ? undefined : patient);
+    if (first === undefined) return;
+    const places = { traces: first.traces.slice(0, references), names: first.names };
+    const planned = choose(planFaults(places, variant.faults));
+    if (planned.length > runsMax) {
+      const message = `the story has ${planned.length} places for faults, and runsMax is ${runsMax}; raise it, name fewer 'faults' or shorten the story`;
+      throw new Fault('LAB_RUNS', message, 'never');
+    }
+    this.#planned = planned;
+    await this.#sideBySide(isTimeUp === undefined ? planned : mostPromisingFirst(planned, places), async (fault) => {
+      if (this.#failsWithoutFault || isTimeUp?.() === true) return;
+      onRun?.({ done: this.#seen.played.length + this.#seen.notReached.length, planned: planned.length });
+      await this.#playPlace(fault, first);
+    });
+  }
+
+  async #measurePauses(): Promise<Trace | undefined> {
+    const waits = this.#timing.forPatientRun;
+    if (waits === undefined) return undefined;
+    try {
+      const trace = await this.#run(0, waits);
+      this.#timing.notePause(trace.longestPauseMs);
+      return trace;
+    } catch (error) {
+      // Something changes periodically, or the story relies on short steps. If it is simply wrong, the next run says so.
+      if (isFault(error, 'LAB_STORY')) return undefined;
+      throw error;
+    }
+  }
+
+  /** Plays runs without faults until there are `count`. Undefined: one of them violates an invariant. */
+  async #playReferences(count: number, patient?: Trace): Promise<Reference | undefined> {
+    const traces = this.#traces;
+    const indexes = Array.from({ length: count }, (_, index) => index).slice(traces.length);
+    const isBroken = ({ differences }: Trace): boolean => differences.length > 0;
+    await this.#sideBySide(indexes, async (index) => {
+      if (!traces.some(isBroken)) traces.push(await this.#run(index, this.#timing.forReference));
+    });
+    if (patient !== undefined) traces.push(patient);
+    this.#seen.steps = traces[0]!.steps.map(({ title }) => title);
+    this.#seen.writes = traces[0]!.writes.length;
+    const broken = traces.find(isBroken);
+    if (broken === undefined) return (this.#reference = new Reference([...traces]));
+    await this.#report(findingOf(broken));
+    return undefined;
+  }
+
+  get #failsWithoutFault(): boolean {
+    return this.#seen.findings.some(({ fault }) => fault === undefined);
+  }
+
+  async #playPlace(fault: PlannedFault, { names }: Reference): Promise<void> {
+    const { target, excuse = () => undefined } = this.#trial;
+    // In the simulator a run with a fault repeats the run without faults that has its place, up to that place.
+    const play = (waits: Waits): Promise<Trace> =>
+      this.#run(fault.reference ?? 0, waits, { fault, reference: this.#reference!, names, excuse });
+    const waits = this.#timing.forFault;
+    let trace = target.isDeterministic ? await play(waits) : await untilReached(play, waits);
+    if (trace.differences.length > 0 && target.isDeterministic && this.#traces.length < REFERENCES_BEFORE_A_FINDING) {
+      if ((await this.#playReferences(REFERENCES_BEFORE_A_FINDING)) === undefined) return;
+      trace = await play(waits);
+    }
+    if (trace.differences.length > 0) {
+      const finding = findingOf(trace, fault);
+      const result = target.isDeterministic ? 'confirmed' : await this.#confirm(finding, { play, waits });
+      if (result === 'confirmed') await this.#report(finding);
+      if (result === 'unconfirmed') this.#seen.unconfirmed.push(finding);
+    }
+    (trace.reachedInStep === undefined ? this.#seen.notReached : this.#seen.played).push(fault);
+    this.#seen.excused.push(...trace.excused.map((one) => ({ ...one, fault })));
+  }
+
+  /** A difference of real processes counts if one of two more runs shows one too. `waits` are those of the run that has found it. */
+  async #confirm(
+    { fault, differences }: Finding,
+    { play, waits }: { play: (waits: Waits) => Promise<Trace>; waits: Waits },
+  ): Promise<'confirmed' | 'unconfirmed' | 'repaired'> {
+    const sort = JSON.stringify([fault?.kind, differences.map(({ object, field }) => [object, field])]);
+    for (let attempt = 1; attempt <= 2; attempt += 1) {
+      const again = await play(this.#lasting.has(sort) ? this.#timing.forFault : this.#timing.forPatientFault);
+      if (again.differences.length > 0) {
+        this.#lasting.add(sort);
+        return 'confirmed';
+      }
+      if (again.reachedInStep !== undefined && again.longestPauseMs >= waits.patienceMs) {
+        this.#timing.noteRetry(again.longestPauseMs);
+        return 'repaired';
+      }
+    }
+    return 'unconfirmed';
+  }
+
+  async #report(finding: Finding): Promise<void> {
+    this.#seen.findings.push(finding);
+    await this.#trial.onFinding?.(finding, this.#seen.steps);
+  }
+
+  #run(index: number, waits: Waits, faulted?: RunSetup['faulted']): Promise<Trace> {
+    const { target, variant, story, seed, invariants = {} } = this.#trial;
+    const setup = { ...waits, story, invariants, isDeterministic: target.isDeterministic, faulted };
+    return target.withStage({ variant, seed: seed * 100 + index }, (stage) => new Run(stage, setup).play());
+  }
+
+  async #sideBySide<T>(items: readonly T[], work: (item: T) => Promise<void>): Promise<void> {
+    const left = items.values();
+    const lane = async (): Promise<void> => {
+      for (const item of left) await work(item);
+    };
+    await Promise.all(Array.from({ length: this.#trial.target.lanes ?? 1 }, lane));
+  }
+
+  /** Its lists are in the order of the plan, whatever the order of the runs was. */
+  #verdict(): Verdict {
+    const { excuse } = this.#trial;
+    const seen = this.#seen;
+    const planned = this.#planned;
+    const played = new Set(seen.played);
+    const notReached = new Set(seen.notReached);
+    const position = ({ fault }: Finding): number => (fault === undefined ? -1 : planned.indexOf(fault));
+    const inOrder = (findings: Finding[]): Finding[] => findings.toSorted((a, b) => position(a) - position(b));
+    const { varying = [], disagreements = [] } = this.#reference ?? {};
+    return {
+      ...seen,
+      references: this.#traces.length,
+      timing: this.#timing.report(),
+      played: planned.filter((fault) => played.has(fault)),
+      notReached: planned.filter((fault) => notReached.has(fault)),
+      notPlayed: this.#failsWithoutFault ? [] : planned.filter((fault) => !played.has(fault) && !notReached.has(fault)),
+      findings: inOrder(seen.findings),
+      unconfirmed: inOrder(seen.unconfirmed),
+      leftOut: [...varying].flatMap(([key, paths]) => [...paths].map((path) => `${key} ${path}`)),
+      disagreements: disagreements.filter(({ object, field, values: [expected = '', found = ''] }) =>
+        planned.some((fault) => excuse?.({ object, field, expected, found }, fault) === undefined),
+      ),
+    };
+  }
 }
 
-/**
- * Only a run without faults has no reference that shows that a step is complete. If it ended a step early, every slower run would
- * differ from it. So with real processes it waits longer than the others, unless the experiment names its own `quiet`.
- */
-function slowly({ target, quietMs, patienceMs = target.defaults.patienceMs }: Trial): Partial<RunSetup> {
-  if (target.isDeterministic || quietMs !== undefined) return {};
-  return { quietMs: PAUSE_MS_MAX, patienceMs: Math.max(patienceMs, 2 * PAUSE_MS_MAX) };
+async function untilReached(play: (waits: Waits) => Promise<Trace>, waits: Waits): Promise<Trace> {
+  let trace = await play(waits);
+  for (let attempt = 2; attempt <= ATTEMPTS_TO_REACH; attempt += 1) {
+    if (trace.reachedInStep !== undefined || trace.differences.length > 0) break;
+    trace = await play({ ...waits, pauseMs: Math.max(waits.pauseMs, waits.patienceMs) });
+  }
+  return trace;
 }
 
 function findingOf({ steps, reachedInStep, differences }: Trace, fault?: PlannedFault): Finding {

@@ -21,6 +21,12 @@ type Cluster = Api & { time: Time };
 
 export class Discovery {
   readonly #found = new Map<string, Resource>();
+  readonly #remedy: string;
+
+  /** `remedy` ends the message about an unknown kind. */
+  constructor({ remedy = "check the name, or put its definition first in 'setup'" } = {}) {
+    this.#remedy = remedy;
+  }
 
   /** Without `apiVersion`, `word` may end in its group: `widgets.example.com`. Faults: LAB_STORY. */
   async find(cluster: Cluster, word: string, apiVersion?: string): Promise<Resource> {
@@ -31,11 +37,7 @@ export class Discovery {
       else if (cluster.time.nowMs() < endMs) await cluster.time.sleep(RETRY_MS);
       else {
         const what = apiVersion === undefined ? `'${word}'` : `'${word}' in ${apiVersion}`;
-        throw new Fault(
-          'LAB_STORY',
-          `the cluster has no kind ${what}; check the name, or put its definition first in 'setup'`,
-          'never',
-        );
+        throw new Fault('LAB_STORY', `the cluster has no kind ${what}; ${this.#remedy}`, 'never');
       }
     }
     return this.#found.get(key)!;

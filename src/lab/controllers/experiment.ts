@@ -33,6 +33,8 @@ export interface ControllerExperiment {
   invariants?: string;
   /** An experiment with more places for faults is refused. */
   runsMax: number;
+  /** An experiment may pass with this many places that were not reached or whose difference was not confirmed. */
+  unjudgedMax: number;
 }
 
 export interface Variant {

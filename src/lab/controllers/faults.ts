@@ -1,7 +1,6 @@
 /** One fault at one place, as data, and the places where a fault could matter. */
 import type { FaultKind } from './experiment.ts';
 import type { Names } from './names.ts';
-import type { Reference } from './reference.ts';
 import type { WriteRequest } from './stage.ts';
 import type { Named, SeenEvent, SeenWrite, Trace } from './trace.ts';
 
@@ -13,6 +12,8 @@ export interface Place {
   what: string;
   /** 1 for the first time that this happens. */
   nth: number;
+  /** The index of the first run without faults that has this place; absent: 0. */
+  reference?: number;
 }
 
 export type PlannedFault = Place &
@@ -23,6 +24,12 @@ export type PlannedFault = Place &
     /** `throughNextStep`: the watches are paused until the next step has changed the object again. */
     | { kind: 'missed-state'; throughNextStep: boolean }
   );
+
+/** The runs without faults, from which places are taken. */
+export interface Places {
+  traces: readonly Trace[];
+  names: Names;
+}
 
 function objectText(named: Named, names: Names): string {
   const { namespace = '' } = named;
@@ -38,15 +45,38 @@ export function writeText(write: WriteRequest, names: Names): string {
 export const eventText = (event: Omit<SeenEvent, 'step'>, names: Names): string =>
   `${event.type} ${event.resource} ${objectText(event, names)}`;
 
-/** Each of these kinds of fault at each place of the first run without faults. */
-export function planFaults({ traces, names }: Reference, kinds: readonly FaultKind[]): PlannedFault[] {
-  const trace = traces[0]!;
-  const writes = numbered(trace.writes.map((write) => writeText(write, names)));
-  return kinds.flatMap((kind): PlannedFault[] => {
-    if (kind === 'missed-state') return missedStates(trace, names);
-    if (kind !== 'stale-state') return writes.map((place) => ({ kind, ...place }));
-    return writes.map((place, at) => ({ kind, ...place, afterStep: restartStepOf(trace.writes[at]!, trace) }));
+/** Each of these kinds of fault at each place that any of the runs has. */
+export function planFaults({ traces, names }: Places, kinds: readonly FaultKind[]): PlannedFault[] {
+  return kinds.flatMap((kind) => {
+    const planned = new Map<string, PlannedFault>();
+    for (const [reference, trace] of traces.entries())
+      for (const fault of faultsIn(trace, kind, names)) {
+        const key = `${fault.what} ${fault.nth} ${fault.kind === 'missed-state' && fault.throughNextStep}`;
+        planned.getOrInsert(key, reference === 0 ? fault : { ...fault, reference });
+      }
+    return [...planned.values()];
   });
+}
+
+function faultsIn(trace: Trace, kind: FaultKind, names: Names): PlannedFault[] {
+  if (kind === 'missed-state') return missedStates(trace, names);
+  const writes = numbered(trace.writes.map((write) => writeText(write, names)));
+  if (kind !== 'stale-state') return writes.map((place) => ({ kind, ...place }));
+  return writes.map((place, at) => ({ kind, ...place, afterStep: restartStepOf(trace.writes[at]!, trace) }));
+}
+
+/** Where the place is in its run without faults; undefined if it is not there, as in the replay of an old finding. */
+export function locate(
+  fault: PlannedFault,
+  { traces, names }: Places,
+): { step: number; isLastOfStep: boolean } | undefined {
+  const { writes = [], events = [] } = traces[fault.reference ?? 0] ?? {};
+  const all =
+    fault.kind === 'missed-state'
+      ? events.map((event) => ({ step: event.step, what: eventText(event, names) }))
+      : writes.map((write) => ({ step: write.step, what: writeText(write, names) }));
+  const found = all.filter(({ what }) => what === fault.what)[fault.nth - 1];
+  return found && { step: found.step, isLastOfStep: all.findLast(({ step }) => step === found.step) === found };
 }
 
 function numbered(texts: readonly string[]): Place[] {

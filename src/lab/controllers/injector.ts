@@ -118,6 +118,7 @@ export class Injector {
 
   #gateOf(running: Running): Gate {
     const pass = (): Promise<void> => (running.state === 'working' ? Promise.resolve() : never());
+    const listed = new Set<string>();
     return {
       read: pass,
       write: async (request) => {
@@ -125,6 +126,9 @@ export class Injector {
         return await this.#write(running, request);
       },
       listAt: (resource) => {
+        // A real process that still fills its caches has not finished, although it writes nothing.
+        if (!this.#setup.isDeterministic && !listed.has(resource)) this.#setup.cluster.touch();
+        listed.add(resource);
         const stale = this.#stale;
         // Only the list that fills a cache is old. A controller that asks again gets a consistent answer, as the API promises.
         if (stale === undefined || stale.listed.has(resource) || !isJudgedResource(resource)) return undefined;

@@ -26,6 +26,9 @@ export class ObservedCluster implements FollowedCluster<Seen> {
   /** A write that changes only times is no change. */
   changedAtMs: number;
   lastChanged: Seen | undefined;
+  /** The longest time without a change that a change has ended, while pauses were measured. */
+  longestPauseMs = 0;
+  #measuresSinceMs = Infinity;
   readonly #texts = new Map<string, string>();
   #created: Seen[] = [];
   #deleted: Seen[] = [];
@@ -57,7 +60,16 @@ export class ObservedCluster implements FollowedCluster<Seen> {
 
   /** The cluster is not quiet now. */
   touch(): void {
-    this.changedAtMs = this.time.nowMs();
+    const nowMs = this.time.nowMs();
+    this.longestPauseMs = Math.max(this.longestPauseMs, nowMs - Math.max(this.changedAtMs, this.#measuresSinceMs));
+    this.changedAtMs = nowMs;
+  }
+
+  /** Pauses count only during this work, since the story's own waits are none of the controller's. */
+  async measuringPauses(work: () => Promise<void>): Promise<void> {
+    this.#measuresSinceMs = this.time.nowMs();
+    await work();
+    this.#measuresSinceMs = Infinity;
   }
 
   /** Creations and deletions count from now on. */

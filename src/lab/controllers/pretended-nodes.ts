@@ -29,6 +29,7 @@ export interface FollowedCluster<T extends Seen> extends Api {
   readonly listeners: Set<Listener<T>>;
 }
 
+const ROOMY = { cpu: '64', memory: '256Gi' };
 const RENEW_MS = 8_000;
 /** The time that a container takes to start or to stop. */
 const STEP_MS = 400;
@@ -64,7 +65,8 @@ export class PretendedNodes<T extends Seen = Seen> {
   readonly #failed: (error: unknown) => void;
   #addresses = 0;
   readonly #listener: Listener<T> = (object, isGone) => {
-    if (object.kind === 'Pod' && !isGone) this.#tend(object.metadata.uid).catch(this.#failed);
+    if (isGone) this.#written.delete(object.metadata.uid);
+    else if (object.kind === 'Pod') this.#tend(object.metadata.uid).catch(this.#failed);
   };
 
   /** `failed` gets the errors of work in the background; by default they are unhandled. */
@@ -93,6 +95,13 @@ export class PretendedNodes<T extends Seen = Seen> {
       metadata: { name, ownerReferences: [{ apiVersion: 'v1', kind: 'Node', name, uid: metadata.uid }] },
       spec: { holderIdentity: name, leaseDurationSeconds: 40, renewTime: this.#microTime() },
     });
+  }
+
+  /** Adds large nodes, and returns their names. */
+  async addNumbered(count: number): Promise<string[]> {
+    const names = Array.from({ length: count }, (_, at) => `pretended-${at + 1}`);
+    for (const name of names) await this.add(name, { capacity: ROOMY });
+    return names;
   }
 
   silence(name: string): void {
@@ -172,7 +181,7 @@ export class PretendedNodes<T extends Seen = Seen> {
     const { code } = await (state === 'gone'
       ? this.#cluster.send('DELETE', path, removal)
       : this.#cluster.send('PATCH', `${path}/status`, report, STRATEGIC));
-    if (code === 200) this.#written.set(uid, state);
+    if (code === 200 && this.#cluster.objects.has(uid)) this.#written.set(uid, state);
   }
 
   #nextAddress(): string {

@@ -14,6 +14,7 @@ import {
   type Step,
   type Variant,
 } from './experiment.ts';
+import { missingFieldsOf, objectsIn } from './manifests.ts';
 import { POD_STATE } from './pretended-nodes.ts';
 
 const HOUR_MS = 3_600_000;
@@ -52,7 +53,7 @@ export function readControllerExperiment(path: string, text: string, around: Sur
   const source = new Source(path, text);
   const top = source.root.fields([
     ...(['name', 'question', 'controller', 'setup', 'story', 'pods', 'nodes', 'faults', 'references'] as const),
-    ...(['quiet', 'patience', 'runsMax', 'ignore', 'invariants', 'expect', 'variants'] as const),
+    ...(['quiet', 'patience', 'runsMax', 'unjudgedMax', 'ignore', 'invariants', 'expect', 'variants'] as const),
   ]);
   const setup = manifestsOf(top.setup, around);
   const variants = variantsOf(top, { around, setup });
@@ -73,6 +74,7 @@ export function readControllerExperiment(path: string, text: string, around: Sur
     // One run cannot show what differs between runs.
     references: top.references.number(3, { min: 2, max: 100, whole: true }),
     runsMax: top.runsMax.number(2000, { min: 1, max: 1_000_000, whole: true }),
+    unjudgedMax: top.unjudgedMax.number(0, { min: 0, max: 1_000_000, whole: true }),
     ignore: top.ignore.items().map(ignoredOf),
     ...(quietMs > 0 ? { quietMs } : {}),
     ...(patienceMs > 0 ? { patienceMs } : {}),
@@ -220,16 +222,10 @@ function manifestsOf(field: Field, around: Surroundings): KubeObject[] {
       path === undefined
         ? documentsOf(item, () => yamlOf(item))
         : files.flatMap((file) => documentsOf(item, () => around.read(file)));
-    const objects = documents.flatMap((one) => {
-      const { kind, items } = (one ?? {}) as { kind?: unknown; items?: unknown };
-      return kind === 'List' && Array.isArray(items) ? (items as unknown[]) : one === null ? [] : [one];
-    }) as KubeObject[];
-    for (const [at, object] of objects.entries()) {
-      const parts = { apiVersion: object?.apiVersion, kind: object?.kind, 'metadata.name': object?.metadata?.name };
-      for (const [name, value] of Object.entries(parts))
-        if (typeof value !== 'string')
-          item.fail(`${path === undefined ? 'the manifest' : `manifest ${at + 1} of ${item.told}`} needs ${name}`);
-    }
+    const objects = objectsIn(documents);
+    for (const [at, object] of objects.entries())
+      for (const name of missingFieldsOf(object))
+        item.fail(`${path === undefined ? 'the manifest' : `manifest ${at + 1} of ${item.told}`} needs ${name}`);
     return objects;
   });
 }

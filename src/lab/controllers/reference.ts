@@ -2,16 +2,33 @@
 import { Names } from './names.ts';
 import type { Snapshot } from './observed.ts';
 import type { Difference, Trace } from './trace.ts';
-import { COUNTS, emptyEntry, type State, stateOf } from './state.ts';
+import { COUNTS, emptyEntry, type Entry, keyOf, type State, stateOf } from './state.ts';
 
 const ABSENT = '(absent)';
 const NOTHING = emptyEntry();
+
+/** The scheduler may choose any of them. */
+const PRETENDED_NODE = /^pretended-\d+$/;
+
+/** A count or a field on which the runs without faults disagree, and which is not simply generated anew in each run. */
+export interface Disagreement {
+  object: string;
+  /** The name of one such object. A name that is missing in some runs counts as random, so `object` may have only a pattern. */
+  example: string | undefined;
+  /** A path, or `count`. */
+  field: string;
+  /** The first step that shows it. */
+  step: number;
+  /** One for each run. */
+  values: string[];
+}
 
 export class Reference {
   readonly traces: readonly Trace[];
   readonly names: Names;
   /** By object: the paths that differ between the runs, after any step. */
   readonly varying = new Map<string, Set<string>>();
+  readonly disagreements: Disagreement[] = [];
   /** For each step, the state of each run. */
   readonly #steps: State[][];
 
@@ -20,11 +37,22 @@ export class Reference {
     this.traces = traces;
     this.names = new Names(traces.flatMap(({ steps }) => steps.at(-1)?.snapshot ?? []));
     this.#steps = traces[0]!.steps.map((_, at) => traces.map(({ steps }) => stateOf(steps[at]!.snapshot, this.names)));
-    for (const states of this.#steps) for (const key of keysOf(states)) this.#learn(key, states);
+    for (const [step, states] of this.#steps.entries())
+      for (const object of keysOf(states)) {
+        const entries = states.map((state) => state.get(object) ?? NOTHING);
+        this.#learn(object, entries);
+        for (const { field, values } of disagreementsOf(entries))
+          if (!this.disagreements.some((known) => known.object === object && known.field === field))
+            this.disagreements.push({ object, example: this.#nameOf(object, step), field, step, values });
+      }
   }
 
-  #learn(key: string, states: readonly State[]): void {
-    const entries = states.map((state) => state.get(key) ?? NOTHING);
+  #nameOf(key: string, step: number): string | undefined {
+    const objects = this.traces.flatMap(({ steps }) => steps[step]!.snapshot.objects);
+    return objects.find((object) => keyOf(object, this.names) === key)?.metadata.name;
+  }
+
+  #learn(key: string, entries: readonly Entry[]): void {
     for (const [first, ...others] of Map.groupBy(entries, ({ count }) => count).values())
       for (const { fields } of others)
         for (const { field } of differentFields(first!.fields, fields))
@@ -64,6 +92,24 @@ export class Reference {
 }
 
 const keysOf = (states: readonly State[]): Set<string> => new Set(states.flatMap((state) => [...state.keys()]));
+
+/**
+ * A password or a port has another value in each run, and the runs agree on all else. But a phase that is `Ready` twice and `Pending`
+ * once depends on a race or on a step that has ended early, and so does an object that exists only in some runs.
+ */
+function* disagreementsOf(entries: readonly Entry[]): Generator<Pick<Disagreement, 'field' | 'values'>> {
+  const counts = entries.map(({ count }) => `${count}`);
+  if (new Set(counts).size > 1) return yield { field: 'count', values: counts };
+  // Generated keys of a map are different fields in each run, but equally many.
+  const lacksFields = new Set(entries.map(({ fields }) => fields.size)).size > 1;
+  for (const field of new Set(entries.flatMap(({ fields }) => [...fields.keys()]))) {
+    const lists = entries.map(({ fields }) => fields.get(field));
+    const values = lists.map((list) => list?.join(', ') ?? ABSENT);
+    const distinct = new Set(values).size;
+    if (distinct === 1 || lists.every((list) => list?.every((value) => PRETENDED_NODE.test(value)))) continue;
+    if (lists.includes(undefined) ? lacksFields : distinct < values.length) yield { field, values };
+  }
+}
 
 function* differentFields(
   expected: ReadonlyMap<string, string[]>,

@@ -1,6 +1,6 @@
 /** Plays a story once, with one fault or none. After each step it waits until the cluster is quiet, and checks it. */
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
-import type { PlannedFault } from './faults.ts';
+import { locate, type PlannedFault } from './faults.ts';
 import { Injector } from './injector.ts';
 import type { Names } from './names.ts';
 import { ObservedCluster } from './observed.ts';
@@ -8,11 +8,10 @@ import type { Seen } from './pretended-nodes.ts';
 import type { Reference } from './reference.ts';
 import type { Difference, Trace } from './trace.ts';
 import type { Stage } from './stage.ts';
+import type { Waits } from './timing.ts';
 
 /** A cluster that has not become quiet after this many times `patience` never will. */
 const PATIENCES_MAX = 4;
-/** The longest pause between two writes of one step that a real process may make by default. */
-export const PAUSE_MS_MAX = 2000;
 
 export interface Story {
   /** Runs before the controller starts. */
@@ -35,18 +34,12 @@ export type Invariant = (cluster: { objects: readonly Seen[]; isSettled: boolean
 /** Returns why a difference is no finding, or nothing. */
 export type Excuse = (difference: Difference, fault: PlannedFault) => string | undefined;
 
-export interface RunSetup {
+export interface RunSetup extends Waits {
   story: Story;
   invariants: Readonly<Record<string, Invariant>>;
-  quietMs: number;
-  patienceMs: number;
-  /** How long a cluster must be quiet before a fault ends. */
-  calmMs: number;
-  /** No step is shorter than without faults, so that timers of the controller fire in the same steps. */
-  keepsPace: boolean;
   isDeterministic: boolean;
   /** Absent in a run without faults. `names` are those with which the fault was planned. */
-  faulted?: { fault: PlannedFault; names: Names; reference: Reference; excuse: Excuse };
+  faulted?: { fault: PlannedFault; names: Names; reference: Reference; excuse: Excuse } | undefined;
 }
 
 export class Run {
@@ -88,7 +81,16 @@ export class Run {
     }
     const { writes, events, reachedInStep } = this.#injector;
     const excused = [...this.#excused.values()];
-    return { steps: this.#steps, writes, events, reachedInStep, differences: this.#differences, excused };
+    const { longestPauseMs } = this.#cluster;
+    return {
+      steps: this.#steps,
+      writes,
+      events,
+      reachedInStep,
+      longestPauseMs,
+      differences: this.#differences,
+      excused,
+    };
   }
 
   async #playStory(): Promise<void> {
@@ -113,47 +115,69 @@ export class Run {
     const injector = this.#injector;
     const { time } = this.#cluster;
     injector.stepTaken();
-    await this.#settle(title);
-    if (injector.stepSettled()) await this.#settle(title);
+    await this.#cluster.measuringPauses(async () => {
+      await this.#settle(title);
+      if (injector.stepSettled()) await this.#settle(title);
+    });
     this.#steps.push({ title, snapshot: this.#cluster.snapshot(), tookMs: time.nowMs() - this.#stepBeganMs });
     this.#stepBeganMs = time.nowMs();
     injector.stepEnded();
   }
 
   async #settle(title: string): Promise<void> {
-    const { quietMs, patienceMs, keepsPace, faulted } = this.#setup;
+    const { patienceMs, pauseMs } = this.#setup;
     const cluster = this.#cluster;
     const { time } = cluster;
     const endMs = time.nowMs() + PATIENCES_MAX * patienceMs;
     for (;;) {
+      const quietMs = this.#quietMs;
       const isQuiet = await cluster.quiet(quietMs, endMs - time.nowMs());
       if (!isQuiet && this.#injector.reachedInStep === undefined) throw restless(title, cluster.lastChanged);
-      if (this.#injector.isBusy && time.nowMs() < endMs) continue;
-      const usualMs = keepsPace ? (faulted?.reference.traces[0]?.steps[this.#steps.length]?.tookMs ?? 0) : 0;
-      const earlyMs = this.#stepBeganMs + usualMs - time.nowMs();
+      if ((this.#injector.isBusy || quietMs < this.#quietMs) && time.nowMs() < endMs) continue;
+      const earlyMs = this.#stepBeganMs + this.#usualMs - time.nowMs();
       if (earlyMs >= 1) await time.sleep(earlyMs);
       if (this.#injector.hidesStep) return;
-      if (this.#isBehind() && time.nowMs() < endMs && (await this.#changesWithin(PAUSE_MS_MAX))) continue;
+      if (this.#isBehind() && time.nowMs() < endMs && (await this.#goesOnWithin(pauseMs))) continue;
       const differences = this.#judge();
       if (differences.length === 0) return;
-      if (time.nowMs() >= endMs || !(await this.#changesWithin(patienceMs))) throw this.#differs(differences);
+      if (time.nowMs() >= endMs || !(await this.#goesOnWithin(patienceMs))) throw this.#differs(differences);
     }
+  }
+
+  /** Before the fault, the reference shows when a step is complete. After it, a controller that pauses may still do harm. */
+  get #quietMs(): number {
+    const { faulted, quietMs, briefQuietMs } = this.#setup;
+    return faulted !== undefined && this.#injector.reachedInStep === undefined ? briefQuietMs : quietMs;
+  }
+
+  /** In the simulator no step is shorter than without faults, so that timers of the controller fire in the same steps. */
+  get #usualMs(): number {
+    const { faulted, isDeterministic } = this.#setup;
+    if (!isDeterministic || faulted === undefined) return 0;
+    return faulted.reference.traces[faulted.fault.reference ?? 0]?.steps[this.#steps.length]?.tookMs ?? 0;
   }
 
   /** Before its fault, a real process has not yet come as far as without faults. */
   #isBehind(): boolean {
     const { faulted, isDeterministic } = this.#setup;
     if (isDeterministic || faulted === undefined || this.#injector.reachedInStep !== undefined) return false;
-    return faulted.reference.compare(this.#steps.length, this.#cluster.snapshot()).length > 0;
+    const { fault, reference, names } = faulted;
+    const step = this.#steps.length;
+    // The state does not show a write that changes nothing.
+    if (locate(fault, { traces: reference.traces, names })?.step === step) return true;
+    return reference.compare(step, this.#cluster.snapshot()).length > 0;
   }
 
-  async #changesWithin(patienceMs: number): Promise<boolean> {
-    const { quietMs } = this.#setup;
+  /** True if an object changes or the fault begins before the cluster has been quiet for this long. */
+  async #goesOnWithin(quietMs: number): Promise<boolean> {
     const cluster = this.#cluster;
     const { changedAtMs } = cluster;
-    while (cluster.changedAtMs === changedAtMs && cluster.time.nowMs() < changedAtMs + patienceMs)
-      await cluster.time.sleep(quietMs);
-    return cluster.changedAtMs !== changedAtMs;
+    const { reachedInStep } = this.#injector;
+    const hasGoneOn = (): boolean =>
+      cluster.changedAtMs !== changedAtMs || this.#injector.reachedInStep !== reachedInStep;
+    while (!hasGoneOn() && cluster.time.nowMs() < changedAtMs + quietMs)
+      await cluster.time.sleep(this.#setup.briefQuietMs);
+    return hasGoneOn();
   }
 
   #judge(): Difference[] {

@@ -11,6 +11,8 @@ export interface Target {
   readonly isDeterministic: boolean;
   /** Used where the experiment names no `quiet` or `patience`. */
   readonly defaults: { quietMs: number; patienceMs: number };
+  /** How many runs may be under way at once; absent: one. */
+  readonly lanes?: number;
   /** Calls `play` with a cluster that has nothing of earlier runs, and afterwards ends all instances and watches. */
   withStage<T>(run: { variant: Variant; seed: number }, play: (stage: Stage) => Promise<T>): Promise<T>;
 }

@@ -3,6 +3,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import { Fault, isFault, unreachable } from '#src/base/fault.ts';
 import { Discovery, pathOf } from './discovery.ts';
 import type { ControllerExperiment, Selection, Step, Variant } from './experiment.ts';
+import { applyRequest, STRICT } from './manifests.ts';
 import type { ObservedCluster } from './observed.ts';
 import { PretendedNodes, type Seen } from './pretended-nodes.ts';
 import type { Scene, Story } from './run.ts';
@@ -12,9 +13,6 @@ const POLL_MS = 100;
 const SETUP_QUIET_MS = 500;
 const SETUP_MS_MAX = 60_000;
 const MERGE = 'application/merge-patch+json';
-/** A misspelled field would be dropped, and the story would test less than it says. */
-const STRICT = 'fieldValidation=Strict';
-const ROOM = { cpu: '64', memory: '256Gi' };
 const PROPAGATION = { background: 'Background', foreground: 'Foreground', orphan: 'Orphan' };
 
 export function storyOf(experiment: ControllerExperiment, { controller }: Variant): Story {
@@ -32,8 +30,7 @@ export function storyOf(experiment: ControllerExperiment, { controller }: Varian
       const nodes = new PretendedNodes(cluster, failed);
       const player = new Player(cluster, { discovery, nodes });
       players.set(scene, player);
-      if (experiment.pods === 'pretended')
-        for (let n = 1; n <= experiment.nodes; n += 1) await nodes.add(`pretended-${n}`, { capacity: ROOM });
+      if (experiment.pods === 'pretended') await nodes.addNumbered(experiment.nodes);
       await within(
         'setup',
         player.take({ type: 'apply', objects: experiment.setup.filter((one) => !isController(one)) }),
@@ -112,12 +109,8 @@ class Player {
   }
 
   async #apply(object: KubeObject): Promise<void> {
-    const { apiVersion, kind = '', metadata: { namespace = 'default', name = '' } = {} } = object;
-    const resource = await this.#discovery.find(this.#cluster, kind, apiVersion);
-    const path = `${pathOf(resource, namespace, name)}?fieldManager=story&force=true&${STRICT}`;
-    // A manifest that was read from a cluster has these, and an apply would be refused for them.
-    const { managedFields: _managers, resourceVersion: _version, uid: _uid, ...metadata } = object.metadata ?? {};
-    await this.#ask('PATCH', path, { ...object, metadata }, 'application/apply-patch+yaml');
+    const resource = await this.#discovery.find(this.#cluster, object.kind ?? '', object.apiVersion);
+    await this.#ask(...applyRequest(object, resource, 'story'));
   }
 
   async #wait({ target, until, timeoutMs }: Extract<Step, { type: 'wait' }>): Promise<void> {

@@ -1,17 +1,19 @@
 /** Verdicts on controllers as text. */
 import { unreachable } from '#src/base/fault.ts';
-import type { Finding, Verdict } from './controllers.ts';
 import { FAULT_KINDS, type FaultKind, type Variant } from './experiment.ts';
 import type { PlannedFault } from './faults.ts';
 import type { Difference } from './trace.ts';
+import { type Doubt, doubtsOf, type Finding, outcomeOf, type Verdict } from './verdict.ts';
 
 /** The finding's file has all differences, in full. */
 const DIFFERENCES_SHOWN = 5;
 const VALUE_CHARACTERS_MAX = 120;
 const COUNTED: Record<string, string> = { count: 'existing', created: 'created', deleted: 'deleted' };
 
+const placeText = ({ what, nth }: PlannedFault): string => `'${what}'${nth > 1 ? ` (number ${nth})` : ''}`;
+
 export function faultText(fault: PlannedFault): string {
-  const place = `'${fault.what}'${fault.nth > 1 ? ` (number ${fault.nth})` : ''}`;
+  const place = placeText(fault);
   switch (fault.kind) {
     case 'crash':
       return `the controller is killed after the write ${place}`;
@@ -48,7 +50,7 @@ export function findingLines(
   steps: readonly string[],
 ): string[] {
   const differences = all.filter((one) => !repeatsCount(one, all));
-  const stepText = (at: number): string => `step ${at}${steps[at] === undefined ? '' : ` (${steps[at]})`}`;
+  const stepText = (at: number): string => stepTitle(at, steps);
   const more = differences.length - DIFFERENCES_SHOWN;
   return [
     fault === undefined ? 'without any fault' : `${fault.kind}: ${faultText(fault)}`,
@@ -57,6 +59,9 @@ export function findingLines(
     ...(more > 0 ? [`    and ${more} more`] : []),
   ];
 }
+
+const stepTitle = (at: number, steps: readonly string[]): string =>
+  `step ${at}${steps[at] === undefined ? '' : ` (${steps[at]})`}`;
 
 /** An object that is missing or extra was also created or deleted less or more often. That needs no line of its own. */
 function repeatsCount(difference: Difference, all: readonly Difference[]): boolean {
@@ -83,17 +88,97 @@ export function faultRows({ faults }: Variant, verdicts: readonly Verdict[]): st
   ];
 }
 
-/** The runs that neither passed nor gave a finding. */
-export function doubtLines(verdicts: readonly Verdict[]): string[] {
-  const unconfirmed = verdicts.flatMap(({ unconfirmed: all, steps }) => all.map((one) => findingLines(one, steps)));
-  const [unreached] = verdicts.flatMap(({ notReached }) => notReached);
-  const [first = '', ...rest] = unconfirmed[0] ?? [];
-  return [
-    ...(first === '' ? [] : [`unconfirmed, since a second run did not show it; the first is ${first}`, ...rest]),
-    ...(unreached === undefined
-      ? []
-      : [`not reached, since the write or event did not happen again; the first is '${unreached.what}'`]),
+/** What was measured, in the words of an experiment's file. */
+export function timingLines([verdict]: readonly Verdict[]): string[] {
+  const { pauseMs, retryMs, quietMs = 0, patienceMs = 0 } = verdict?.timing ?? {};
+  const measured = [
+    ...(pauseMs === undefined ? [] : [`the longest pause is ${seconds(pauseMs)}`]),
+    ...(retryMs === undefined ? [] : [`a retry came after ${seconds(retryMs)}`]),
   ];
+  if (measured.length === 0) return [];
+  return [
+    `${measured.join(', and ')}; so 'quiet: ${seconds(quietMs)}' and 'patience: ${seconds(patienceMs)}' were used`,
+  ];
+}
+
+const seconds = (ms: number): string => `${Math.round(ms / 100) / 10}s`;
+const places = ({ length }: readonly unknown[]): string => (length === 1 ? '1 place' : `${length} places`);
+
+/** For each doubt: a few words, and then what was seen and what to change. */
+const DOUBTS: Record<Doubt, (verdict: Verdict) => { summary: string; lines: string[] }> = {
+  interrupted: ({ played, notPlayed }) => ({
+    summary: 'it was interrupted',
+    lines: [`${places(played)} played, ${notPlayed.length} left`],
+  }),
+  'nothing-played': ({ writes }) => ({
+    summary: 'no fault was played',
+    lines: [
+      writes === 0
+        ? "the controller wrote nothing; let the story create an object that it handles, and add a 'wait' step for the result"
+        : "the story has no place for the chosen faults; name more kinds in 'faults', or leave that field out",
+    ],
+  }),
+  disagreement: ({ disagreements, steps, timing }) => ({
+    summary: 'the runs without faults disagree',
+    lines: [
+      ...disagreements.slice(0, DIFFERENCES_SHOWN).map(({ object, example, field, step, values }) => {
+        const shown = values
+          .map((value) => value.slice(0, VALUE_CHARACTERS_MAX / 4).replaceAll('\n', '\\n'))
+          .join(' | ');
+        return `${object}${object.includes('*') ? ` (such as ${example})` : ''} ${field} after ${stepTitle(step, steps)}: ${shown}`;
+      }),
+      ...(disagreements.length > DIFFERENCES_SHOWN
+        ? [`and ${disagreements.length - DIFFERENCES_SHOWN} more (see --json)`]
+        : []),
+      timing.pauseMs === undefined
+        ? `if the controller pauses, raise 'quiet' above ${seconds(timing.quietMs)}, remove it to have it measured, or add a 'wait' step`
+        : "if the controller pauses, add a 'wait' step for its result; otherwise the controller has a race",
+      `if this may vary, add 'ignore: [{ object: "${disagreements[0]?.object}", field: "${disagreements[0]?.field}" }]'`,
+    ],
+  }),
+  'not-reached': ({ notReached, unconfirmed }) => ({
+    summary: `${places(notReached)} not reached`,
+    lines: [
+      ...notReached
+        .slice(0, DIFFERENCES_SHOWN)
+        .map((fault) => `${fault.kind}: ${placeText(fault)} did not happen again`),
+      `if the controller is slow, raise 'quiet' or add a 'wait' step; if it makes these writes only sometimes, set 'unjudgedMax: ${notReached.length + unconfirmed.length}'`,
+    ],
+  }),
+  unconfirmed: ({ unconfirmed, notReached, steps }) => ({
+    summary: `${places(unconfirmed)} with a difference in only one of three runs`,
+    lines: [
+      ...findingLines(unconfirmed[0]!, steps),
+      `look for a race in the controller, raise 'patience', or set 'unjudgedMax: ${notReached.length + unconfirmed.length}'`,
+    ],
+  }),
+  'not-played': ({ notPlayed }) => ({
+    summary: `${places(notPlayed)} not played in time`,
+    lines: ["raise --minutes or --workers, or name fewer 'faults'"],
+  }),
+};
+
+/** Each doubt once, from the first verdict that has it. */
+export function doubtLines(verdicts: readonly Verdict[], unjudgedMax = 0): string[] {
+  const first = new Map<Doubt, Verdict>();
+  for (const verdict of verdicts) for (const doubt of doubtsOf(verdict, unjudgedMax)) first.getOrInsert(doubt, verdict);
+  return [...first].flatMap(([doubt, verdict]) => {
+    const { summary, lines } = DOUBTS[doubt](verdict);
+    return [`${summary}:`, ...lines.map((line) => `  ${line}`)];
+  });
+}
+
+/** The outcome in a few words. */
+export function conclusionOf(variant: Variant, verdict: Verdict, unjudgedMax: number): string {
+  const outcome = outcomeOf(variant, verdict, unjudgedMax);
+  if (outcome === 'failed') return surpriseOf(variant, verdict) ?? '';
+  if (outcome === 'not-judged')
+    return `not judged: ${doubtsOf(verdict, unjudgedMax)
+      .map((doubt) => DOUBTS[doubt](verdict).summary)
+      .join('; ')}`;
+  if (variant.expect.length > 0) return `findings as expected, with ${variant.expect.join(', ')}`;
+  const unjudged = [...verdict.notReached, ...verdict.unconfirmed];
+  return unjudged.length === 0 ? 'no finding' : `no finding; ${places(unjudged)} not judged, as 'unjudgedMax' allows`;
 }
 
 /** What the verdict did not count against the controller. */
@@ -103,7 +188,9 @@ export function allowanceLines(verdicts: readonly Verdict[]): string[] {
     const more = all.length - DIFFERENCES_SHOWN;
     return `${all.slice(0, DIFFERENCES_SHOWN).join(', ')}${more > 0 ? ` and ${more} more (see --json)` : ''}`;
   };
-  const leftOut = verdicts.flatMap((verdict) => verdict.leftOut);
+  const leftOut = verdicts.flatMap(({ leftOut: all, disagreements }) =>
+    all.filter((one) => !disagreements.some(({ object, field }) => one === `${object} ${field}`)),
+  );
   const excused = Map.groupBy(
     verdicts.flatMap((verdict) => verdict.excused),
     ({ reason }) => reason,

@@ -21,6 +21,8 @@ export interface Trace {
   steps: { title: string; snapshot: Snapshot; tookMs: number }[];
   writes: SeenWrite[];
   events: SeenEvent[];
+  /** The longest time without a change, in a step that then went on. */
+  longestPauseMs: number;
   /** Undefined: the place of the fault did not come. */
   reachedInStep: number | undefined;
   /** They were found in the step after the last of `steps`, and ended the run. */

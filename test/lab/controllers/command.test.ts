@@ -112,6 +112,22 @@ test.serial('a finding names fault, write and difference, and replays until the 
   await t.throwsAsync(lab('run', damaged), { message: /the field finding.fault is missing or damaged/ });
 });
 
+test.serial('an experiment that was not judged has exit code 3, and says so in its reports', async (t) => {
+  const json = join(folder, 'results.json');
+  const junit = join(folder, 'report.xml');
+  const path = fileWith(`controller: { builtIn: job }\nnodes: 0\n${SLEEP}`);
+  const { code, text } = await lab('run', path, '--json', json, '--junit', junit);
+  t.is(code, 3);
+  t.regex(text, /the controller wrote nothing; .*\n\? experiment: not judged: no fault was played/);
+  t.like(JSON.parse(readFileSync(json, 'utf8')), { results: [{ outcome: 'not-judged' }] });
+  t.regex(readFileSync(junit, 'utf8'), /<error message="not judged: no fault was played">/);
+});
+
+for (const text of ['', '# to do\n', '---\n', '{}'])
+  test.serial(`the empty experiment ${JSON.stringify(text)} is refused`, async (t) => {
+    await t.throwsAsync(lab('run', fileWith(text)), { message: /experiment\.yaml is empty; 'kontiki lab init'/ });
+  });
+
 const SIMULATED = fileURLToPath(
   new URL('../../../cluster-config/experiments/operators/simulated.yaml', import.meta.url),
 );

@@ -1,7 +1,7 @@
 /**
- * The target for a controller that is a real process, unchanged and in any language: a command with a kubeconfig, or a Deployment.
+ * Plays runs on a controller that is a real process, unchanged and in any language: a command with a kubeconfig, or a Deployment.
  * Owns: a cluster of one node, the controller's processes, and the file with their output.
- * Read next: src/lab/controllers/stage.ts (what a target does), proxy.ts (where faults happen), instances.ts, stage-time.ts.
+ * Read next: src/lab/controllers/stage.ts (what a target does), lanes.ts, proxy.ts (where faults happen), instances.ts, stage-time.ts.
  */
 import { setMaxListeners } from 'node:events';
 import { rmSync } from 'node:fs';
@@ -9,23 +9,29 @@ import { relative } from 'node:path';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ControllerExperiment } from '#src/lab/controllers/experiment.ts';
 import type { Change, Stage, Target } from '#src/lab/controllers/stage.ts';
+import { type FirstState, translatorOf } from './first-states.ts';
 import { Instances, isOwnPod, type ProxyCertificate, proxyCertificate } from './instances.ts';
 import { contentOf, NODE, ReusableCluster } from './reusable-cluster.ts';
 import { StageTime } from './stage-time.ts';
 
-export interface RealTargetOptions {
+/** Plays one run at a time. */
+export interface Lane extends Pick<Target, 'withStage'> {
+  /** The path of the file with the controller's output of the last run. */
+  readonly log: string;
+  close(): Promise<void>;
+}
+
+export interface LaneOptions {
   /** The cluster's directory, as an absolute path. */
   data: string;
+  /** 0: a free one. */
   port: number;
   note: (text: string) => void;
   signal: AbortSignal;
 }
 
-/** The cluster starts with the first run. `close` leaves no process, whenever it is called. */
-export function realTarget(
-  experiment: ControllerExperiment,
-  options: RealTargetOptions,
-): Target & { close(): Promise<void> } {
+/** The cluster starts with the first run. `close` leaves no process, whenever it is called. `standardOf` returns the first state of the experiment's first cluster. */
+export function createLane(experiment: ControllerExperiment, options: LaneOptions, standardOf: (own: FirstState) => FirstState): Lane {
   const { data, port, note } = options;
   const over = new AbortController();
   const signal = anyOf(options.signal, over.signal);
@@ -42,8 +48,7 @@ export function realTarget(
   const log = `${data}.log`;
   let certificate: ProxyCertificate | undefined;
   return {
-    isDeterministic: false,
-    defaults: { quietMs: 300, patienceMs: 10_000 },
+    log,
     async withStage({ variant: { controller } }, play) {
       if (certificate === undefined)
         note(`a cluster starts; the controller's output of the last run is in ${relative('.', log)}`);
@@ -56,7 +61,8 @@ export function realTarget(
         ...{ controller, manifests: experiment.setup, cluster: connected, certificate, data, log },
         ...{ time: time.until(running), pids: time.pids },
       });
-      const { admin, all } = connected;
+      const { admin, all, first } = connected;
+      const translate = translatorOf(first, standardOf(first));
       const stage: Stage = {
         time: time.until(running),
         api: {
@@ -64,7 +70,7 @@ export function realTarget(
           send: async (...request) => (running.throwIfAborted(), await admin.send(...request)),
         },
         async follow(listener) {
-          const report = ofTheStory(listener, controller.type === 'deployment' ? controller : undefined);
+          const report = ofTheStory(({ type, object }) => listener({ type, object: translate(object) }), controller.type === 'deployment' ? controller : undefined);
           for (const object of all.objects.values()) report({ type: 'ADDED', object });
           all.listeners.add(report);
         },

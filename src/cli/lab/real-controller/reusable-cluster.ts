@@ -11,6 +11,7 @@ import { runningPid } from '../../local/processes.ts';
 import { LocalCluster } from '../local-cluster.ts';
 import { AllObjects, DEFINITION } from './all-objects.ts';
 import { ApiConnection } from './api-connection.ts';
+import type { FirstState } from './first-states.ts';
 import type { StageTime } from './stage-time.ts';
 
 export const NODE = 'n1';
@@ -48,6 +49,7 @@ export interface Connected {
   all: AllObjects;
   /** Where a Pod reaches this machine. */
   nodeAddress: string;
+  first: FirstState;
 }
 
 export class ReusableCluster {
@@ -87,23 +89,25 @@ export class ReusableCluster {
   }
 
   async #start(): Promise<Connected> {
-    const { experiment, data, port, time, failed } = this.#setup;
+    const { experiment, data, time, failed } = this.#setup;
     const isPretended = experiment.pods === 'pretended';
     const needsImages = !isPretended || experiment.variants.some(({ controller }) => controller.type === 'deployment');
     const local = (this.#local = new LocalCluster(data, { settings: {}, rules: undefined }));
     await local.up({
       nodes: 1,
-      port,
+      port: this.#setup.port,
       config: { runtime: needsImages ? 'auto' : 'process', telemetry: false, times: TIMES },
     });
     this.#pid = runningPid(local.layout, NODE);
     if (this.#pid === undefined) throw new Fault('LAB_CLUSTER', "the experiment's node ended after its start", 'later');
     time.pids.add(this.#pid);
+    const port = local.shape.sharedPort;
     const credentials = readCredentials(local.layout);
     const admin = new ApiConnection(port, credentials);
     const anonymous = new ApiConnection(port, { authorityPem: credentials.authorityPem });
     const all = new AllObjects(admin, this.#time, failed);
-    const connected = (this.#connected = { admin, anonymous, all, nodeAddress: '' });
+    const first: FirstState = { objects: [], authorityPem: credentials.authorityPem };
+    const connected = (this.#connected = { admin, anonymous, all, first, nodeAddress: '' });
     // The taint keeps DaemonSets away, which ignore `unschedulable`.
     const spec = isPretended ? { taints: [{ key: 'kontiki.io/pretended-pods', effect: 'NoSchedule' }] } : {};
     type Node = { status: { addresses: { type: string; address: string }[] } };
@@ -113,6 +117,7 @@ export class ReusableCluster {
     for (let revision = 0; revision !== all.revision; await this.#time.sleep(FIRST_QUIET_MS)) ({ revision } = all);
     const lasting = [...all.objects].filter(([, { kind }]) => kind !== 'Event');
     this.#first = new Map(lasting.map(([path, object]) => [path, contentOf(object)]));
+    first.objects = lasting.map(([, object]) => object);
     return connected;
   }
 

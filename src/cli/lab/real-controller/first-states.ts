@@ -1,0 +1,45 @@
+/**
+ * Runs in different clusters are compared with each other, but each cluster has its own ports, address ranges and authorities. So
+ * every cluster's objects are shown with the values of the experiment's first cluster, wherever a run has not changed them.
+ */
+import { deepEqual, type KubeObject } from '#src/api/object.ts';
+
+export interface FirstState {
+  /** The objects of a new cluster. */
+  objects: readonly KubeObject[];
+  /** The cluster's controllers copy it into each namespace, and into Secrets for tokens. */
+  authorityPem: string;
+}
+
+const keyOf = ({ kind, metadata }: KubeObject): string => `${kind}/${metadata?.namespace}/${metadata?.name}`;
+
+/** Returns the function that translates an object of the cluster `own`. */
+export function translatorOf(own: FirstState, standard: FirstState): (object: KubeObject) => KubeObject {
+  if (own === standard) return (object) => object;
+  const ownObjects = new Map(own.objects.map((object) => [keyOf(object), object]));
+  const standardObjects = new Map(standard.objects.map((object) => [keyOf(object), object]));
+  const authorities = new Map<unknown, string>([
+    [own.authorityPem, standard.authorityPem],
+    [btoa(own.authorityPem), btoa(standard.authorityPem)],
+  ]);
+  return (object) => {
+    const before = ownObjects.get(keyOf(object));
+    const other = standardObjects.get(keyOf(object));
+    if (before === undefined || other === undefined)
+      return JSON.parse(JSON.stringify(object), (_name, value: unknown) => authorities.get(value) ?? value) as KubeObject;
+    const translated = merged(object, before, other) as KubeObject;
+    // These identify objects and their order within this cluster.
+    const { uid, resourceVersion, ownerReferences } = object.metadata ?? {};
+    return { ...translated, metadata: { ...translated.metadata, uid, resourceVersion, ownerReferences } } as KubeObject;
+  };
+}
+
+/** `value`, with the part of `other` for each part that is still as in `before`. */
+function merged(value: unknown, before: unknown, other: unknown): unknown {
+  if (deepEqual(value, before)) return other;
+  if (![value, before, other].every((one) => typeof one === 'object' && one !== null)) return value;
+  const member = (name: string | number, item: unknown): unknown =>
+    merged(item, (before as Record<string, unknown>)[name], (other as Record<string, unknown>)[name]);
+  if (Array.isArray(value)) return value.map((item, at) => member(at, item));
+  return Object.fromEntries(Object.entries(value as object).map(([name, item]) => [name, member(name, item)]));
+}

@@ -1,0 +1,64 @@
+/**
+ * The target for a controller that is a real process. A run mostly waits, so several are played side by side, each in a lane with
+ * a cluster of its own. Read next: real-controller.ts (one lane).
+ */
+import { existsSync, readFileSync } from 'node:fs';
+import type { ControllerExperiment } from '#src/lab/controllers/experiment.ts';
+import type { Target } from '#src/lab/controllers/stage.ts';
+import { laneDirectory } from '../local-cluster.ts';
+import type { FirstState } from './first-states.ts';
+import { createLane, type Lane, type LaneOptions } from './real-controller.ts';
+
+/** What programs in Go, Python, Java, Node and Rust print when their port for metrics or health checks is taken. */
+const PORT_TAKEN = /address already in use|addrinuse/i;
+
+/** A lane's cluster starts with its first run. `close` leaves no process, whenever it is called. */
+export function realTarget(
+  experiment: ControllerExperiment,
+  { lanes: count = 1, ...options }: LaneOptions & { lanes?: number },
+): Target & { close(): Promise<void> } {
+  let standard: FirstState | undefined;
+  const all = Array.from({ length: count }, (_, index) => {
+    const own = { data: laneDirectory(options.data, index), port: index === 0 ? options.port : 0 };
+    return createLane(experiment, { ...options, ...own }, (first) => (standard ??= first));
+  });
+  const busy = new Set<Lane>();
+  const waiting: (() => void)[] = [];
+  let busyMax = count;
+
+  async function acquire(): Promise<Lane> {
+    while (busy.size >= busyMax) await new Promise<void>((resolve) => waiting.push(resolve));
+    const lane = all.find((one) => !busy.has(one))!;
+    busy.add(lane);
+    return lane;
+  }
+
+  /** A controller that listens on a fixed port cannot run twice on one machine, and its run would show a fault that nobody planned. */
+  function hasCollided({ log }: Lane): boolean {
+    if (!existsSync(log) || !PORT_TAKEN.test(readFileSync(log, 'utf8'))) return false;
+    if (busyMax > 1) options.note('the controller listens on a fixed port, so runs are played one at a time');
+    busyMax = 1;
+    return true;
+  }
+
+  return {
+    isDeterministic: false,
+    defaults: { quietMs: 300, patienceMs: 10_000 },
+    lanes: count,
+    async withStage(run, play) {
+      for (;;) {
+        const lane = await acquire();
+        const isAlone = busyMax === 1;
+        const played = lane.withStage(run, play);
+        await played.catch(() => undefined); // It is returned below, unless the run is repeated.
+        const isRepeated = !isAlone && hasCollided(lane);
+        busy.delete(lane);
+        for (const wake of waiting.splice(0)) wake();
+        if (!isRepeated) return await played;
+      }
+    },
+    async close() {
+      await Promise.all(all.map((lane) => lane.close()));
+    },
+  };
+}

@@ -1,0 +1,80 @@
+/** Verdicts on controllers as a JUnit report: a suite for each variant and seed, with a case for each place and one for the verdict. */
+import type { Variant } from './experiment.ts';
+import type { PlannedFault } from './faults.ts';
+import { conclusionOf, doubtLines, faultText, findingLines } from './text.ts';
+import { type Finding, outcomeOf, type Verdict } from './verdict.ts';
+
+export interface Suite {
+  title: string;
+  variant: Variant;
+  verdict: Verdict;
+  tookMs: number;
+}
+
+interface Case {
+  name: string;
+  /** Absent: it has passed. */
+  result?: { tag: 'failure' | 'error' | 'skipped'; message: string; lines?: readonly string[] };
+}
+
+export function junitOf(suites: readonly Suite[], unjudgedMax: number): string {
+  const lines = suites.flatMap((suite) => {
+    const cases = [...placeCases(suite), verdictCase(suite, unjudgedMax)];
+    const count = (tag: string): number => cases.filter(({ result }) => result?.tag === tag).length;
+    const counts = `tests="${cases.length}" failures="${count('failure')}" errors="${count('error')}" skipped="${count('skipped')}"`;
+    return [
+      `  <testsuite name="${escaped(suite.title)}" ${counts} time="${(suite.tookMs / 1000).toFixed(3)}">`,
+      ...cases.map((one) => `    ${caseElement(one, suite.title)}`),
+      '  </testsuite>',
+    ];
+  });
+  return ['<?xml version="1.0" encoding="UTF-8"?>', '<testsuites>', ...lines, '</testsuites>', ''].join('\n');
+}
+
+function placeCases({ variant, verdict }: Suite): Case[] {
+  const nameOf = (fault: PlannedFault): string => `${fault.kind}: ${faultText(fault)}`;
+  const skipped = (fault: PlannedFault, message: string): Case => ({
+    name: nameOf(fault),
+    result: { tag: 'skipped', message },
+  });
+  const played = verdict.played.map((fault): Case => {
+    const isOwn = (finding: Finding): boolean => finding.fault === fault;
+    if (verdict.unconfirmed.some(isOwn)) return skipped(fault, 'a difference showed in only one of three runs');
+    const finding = verdict.findings.find(isOwn);
+    if (finding === undefined || variant.expect.length > 0) return { name: nameOf(fault) };
+    const lines = findingLines(finding, verdict.steps);
+    return { name: nameOf(fault), result: { tag: 'failure', message: lines[2]?.trim() ?? '', lines } };
+  });
+  return [
+    ...played,
+    ...verdict.notReached.map((fault) => skipped(fault, 'the place was not reached')),
+    ...verdict.notPlayed.map((fault) => skipped(fault, 'the place was not played')),
+  ];
+}
+
+/** Reports show skipped cases as harmless, so an experiment that was not judged needs an error. */
+function verdictCase({ variant, verdict }: Suite, unjudgedMax: number): Case {
+  const outcome = outcomeOf(variant, verdict, unjudgedMax);
+  if (outcome === 'passed') return { name: 'verdict' };
+  const withoutFault = verdict.findings.filter(({ fault }) => fault === undefined);
+  const lines = [
+    ...withoutFault.flatMap((one) => findingLines(one, verdict.steps)),
+    ...doubtLines([verdict], unjudgedMax),
+  ];
+  const message = conclusionOf(variant, verdict, unjudgedMax);
+  return { name: 'verdict', result: { tag: outcome === 'failed' ? 'failure' : 'error', message, lines } };
+}
+
+function caseElement({ name, result }: Case, suite: string): string {
+  const start = `<testcase classname="${escaped(suite)}" name="${escaped(name)}"`;
+  if (result === undefined) return `${start}/>`;
+  const { tag, message, lines = [] } = result;
+  return `${start}><${tag} message="${escaped(message)}">${escaped(lines.join('\n'))}</${tag}></testcase>`;
+}
+
+/** XML 1.0 cannot hold most control characters, even as references. */
+const escaped = (text: string): string =>
+  text
+    .toWellFormed()
+    .replaceAll(/[\0-\x08\x0b\x0c\x0e-\x1f\ufffe\uffff]/g, '\ufffd')
+    .replaceAll(/[&<>"]/g, (character) => `&#${character.charCodeAt(0)};`);

@@ -1,0 +1,23 @@
+/** The order of places when there may not be time for all of them. */
+import { locate, type PlannedFault, type Places } from './faults.ts';
+
+/**
+ * Mistakes hide between two writes of one step, and around writes that create or delete. The second place of a sort, such as a crash
+ * after another `create pods`, mostly repeats the first, so each sort gets one place before any gets two.
+ */
+export function mostPromisingFirst(planned: readonly PlannedFault[], places: Places): PlannedFault[] {
+  const ranked = planned
+    .map((fault) => ({ fault, score: scoreOf(fault, places) }))
+    .toSorted((a, b) => b.score - a.score);
+  const bySort = Map.groupBy(ranked, ({ fault }) => `${fault.kind} ${fault.what.split(' ', 2).join(' ')}`);
+  return [...bySort.values()]
+    .flatMap((all) => all.map((one, round) => ({ ...one, round })))
+    .toSorted((a, b) => a.round - b.round || b.score - a.score)
+    .map(({ fault }) => fault);
+}
+
+function scoreOf(fault: PlannedFault, places: Places): number {
+  const createsOrDeletes = /^(create|delete|DELETED)/.test(fault.what);
+  const isStatus = /^\S+ \S+\/status /.test(fault.what);
+  return 2 * Number(createsOrDeletes) + Number(locate(fault, places)?.isLastOfStep === false) - Number(isStatus);
+}

@@ -1,0 +1,115 @@
+/**
+ * How long runs wait. No program can tell whether a silent controller has finished or only pauses, so the times that an experiment
+ * leaves open are derived from patient runs: `quiet` from the pauses in a first run without faults, and `patience` from the delay
+ * of a retry, which shows only after a fault.
+ */
+import type { Target } from './stage.ts';
+
+/** A run without faults has nothing to compare with, so on real processes it allows at least this pause between two writes. */
+const PAUSE_MS_MIN = 2000;
+/** In virtual time, a controller has reacted after this long. */
+const SIMULATED_CALM_MS = 1000;
+/** Another run may be slower than the measured one by this factor. */
+const MARGIN = 1.5;
+/** The longest pause that the first run notices. Ten seconds is a common delay of a requeue. */
+const PATIENT_QUIET_MS = { real: 12_000, simulated: 45_000 };
+/** The longest delay of a retry that is noticed on real processes. kopf repeats a failed handler after a minute. */
+const PATIENT_RETRY_MS = 75_000;
+
+/** The times of one run. */
+export interface Waits {
+  /** A step is over when nothing has changed for this long. */
+  quietMs: number;
+  /** The same before the fault, while the cluster equals the reference. */
+  briefQuietMs: number;
+  /** Before the fault, a real process that is behind the reference gets this long for its next write. */
+  pauseMs: number;
+  /** A difference counts when nothing has changed for this long. */
+  patienceMs: number;
+  /** A fault lasts until nothing has changed for this long. */
+  calmMs: number;
+}
+
+export interface TimingSetup {
+  target: Pick<Target, 'isDeterministic' | 'defaults'>;
+  quietMs?: number | undefined;
+  patienceMs?: number | undefined;
+  /** A fault lasts until nothing has changed for this long. */
+  calmMs?: number;
+  /** The times that are not given are measured. Otherwise they are the target's defaults. */
+  measuresTimes?: boolean;
+}
+
+export interface TimingReport {
+  quietMs: number;
+  patienceMs: number;
+  /** The longest pause in the patient run; absent if there was no such run. */
+  pauseMs?: number | undefined;
+  /** The longest delay of a retry that `patience` was raised for. */
+  retryMs?: number | undefined;
+}
+
+export class Timing {
+  readonly #setup: TimingSetup;
+  #pauseMs: number | undefined;
+  #retryMs: number | undefined;
+
+  constructor(setup: TimingSetup) {
+    this.#setup = setup;
+  }
+
+  /** For the run that measures pauses; undefined if none is needed. */
+  get forPatientRun(): Waits | undefined {
+    if (this.#setup.measuresTimes !== true || this.#setup.quietMs !== undefined) return undefined;
+    const quietMs = this.#patientQuietMs;
+    return { ...this.forFault, quietMs, patienceMs: 2 * quietMs };
+  }
+
+  get forReference(): Waits {
+    const waits = this.forFault;
+    if (this.#setup.target.isDeterministic || this.#setup.quietMs !== undefined) return waits;
+    return { ...waits, quietMs: waits.pauseMs, patienceMs: Math.max(waits.patienceMs, 2 * waits.pauseMs) };
+  }
+
+  get forFault(): Waits {
+    const { target, ...given } = this.#setup;
+    const { defaults, isDeterministic } = target;
+    // The patient run has shown that the cluster can be quiet for that long, but not for longer.
+    const measuredMs = Math.min(withMargin(this.#pauseMs), this.#patientQuietMs);
+    const quietMs = given.quietMs ?? Math.max(defaults.quietMs, measuredMs);
+    return {
+      quietMs,
+      briefQuietMs: isDeterministic ? quietMs : (given.quietMs ?? defaults.quietMs),
+      pauseMs: Math.max(PAUSE_MS_MIN, quietMs),
+      patienceMs: given.patienceMs ?? Math.max(defaults.patienceMs, 2 * quietMs, withMargin(this.#retryMs)),
+      calmMs: given.calmMs ?? (isDeterministic ? Math.min(quietMs, SIMULATED_CALM_MS) : quietMs),
+    };
+  }
+
+  /** For a run that shows whether a difference only waits for a late retry. */
+  get forPatientFault(): Waits {
+    const waits = this.forFault;
+    if (this.#setup.measuresTimes !== true || this.#setup.patienceMs !== undefined) return waits;
+    return { ...waits, patienceMs: Math.max(waits.patienceMs, PATIENT_RETRY_MS) };
+  }
+
+  notePause(ms: number): void {
+    this.#pauseMs = ms;
+  }
+
+  noteRetry(ms: number): void {
+    this.#retryMs = Math.max(this.#retryMs ?? 0, ms);
+  }
+
+  report(): TimingReport {
+    const { quietMs, patienceMs } = this.forFault;
+    return { quietMs, patienceMs, pauseMs: this.#pauseMs, retryMs: this.#retryMs };
+  }
+
+  get #patientQuietMs(): number {
+    return PATIENT_QUIET_MS[this.#setup.target.isDeterministic ? 'simulated' : 'real'];
+  }
+}
+
+/** Rounded up to a tenth of a second, since users copy it into their file. */
+const withMargin = (ms = 0): number => Math.ceil((ms * MARGIN) / 100) * 100;

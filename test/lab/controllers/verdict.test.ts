@@ -1,0 +1,186 @@
+/** No experiment on a controller passes with places that it has not judged, and its times come from patient runs. */
+import test from 'ava';
+import { controllerExperimentFrom } from '#src/cli/lab/controllers.ts';
+import { withTurns } from '#src/cli/sim/event-loop.ts';
+import { CONFIG_MAPS } from '#src/api/resources.ts';
+import { pause } from '#src/base/loop.ts';
+import { examine, type Trial } from '#src/lab/controllers/controllers.ts';
+import { excusesOf } from '#src/lab/controllers/excuses.ts';
+import { junitOf } from '#src/lab/controllers/junit.ts';
+import type { Target } from '#src/lab/controllers/stage.ts';
+import { storyOf } from '#src/lab/controllers/steps.ts';
+import { conclusionOf, doubtLines } from '#src/lab/controllers/text.ts';
+import { outcomeOf, type Verdict } from '#src/lab/controllers/verdict.ts';
+import { simulatedTarget } from '#src/lab/sim/controllers/controllers.ts';
+import { ownController } from '#src/lab/sim/controllers/programs.ts';
+
+const experiment = controllerExperimentFrom(new URL('../../fixtures/one-order.yaml', import.meta.url).pathname);
+const variant = experiment.variants[0]!;
+
+interface Means {
+  /** The number of the run, from 1. */
+  run: number;
+  has: (name: string) => Promise<boolean>;
+  /** Returns false if the write fails for another reason than an existing object. */
+  create: (name: string, data?: Record<string, string>) => Promise<boolean>;
+  /** A write that changes nothing. */
+  touch: () => Promise<unknown>;
+  sleep: (ms: number) => Promise<void>;
+}
+
+/** A target whose controller calls `work` once it sees the order. `isReal`: the engine treats it as a real process. */
+function targetOf(work: (means: Means) => Promise<unknown>, { isReal = false } = {}): Target {
+  let run = 0;
+  const here = { namespace: 'default' };
+  const subject = ownController(({ client, clock, informer }) => {
+    const has = (name: string) =>
+      client.get(CONFIG_MAPS, name, here).then(
+        () => true,
+        () => false,
+      );
+    const means: Means = {
+      run,
+      has,
+      create: async (name, data) =>
+        (await has(name)) ||
+        client.create(CONFIG_MAPS, { metadata: { name }, ...(data && { data }) }, here).then(
+          () => true,
+          () => false,
+        ),
+      touch: () => client.patch(CONFIG_MAPS, 'order', { type: 'merge', body: {} }, here),
+      sleep: (ms) => pause(clock, ms),
+    };
+    informer(CONFIG_MAPS, (type, { metadata }) => void (type === 'ADDED' && metadata?.name === 'order' && work(means)));
+  }, {});
+  const inner = simulatedTarget({ subject, withTurns, others: [], isNew: true });
+  return {
+    ...inner,
+    ...(isReal && { isDeterministic: false, defaults: { quietMs: 300, patienceMs: 10_000 } }),
+    withStage(...all) {
+      run += 1;
+      return inner.withStage(...all);
+    },
+  };
+}
+
+const play = (target: Target, more: Partial<Trial> = {}): Promise<Verdict> =>
+  examine({ target, variant, story: storyOf(experiment, variant), seed: 1, references: 3, runsMax: 100, ...more });
+
+/** It never creates `second` when it crashes after `first`. */
+const forgetful =
+  (pauseMs: (run: number) => number) =>
+  async ({ run, has, create, sleep }: Means): Promise<void> => {
+    if (await has('first')) return;
+    await create('first');
+    await sleep(pauseMs(run));
+    await create('second');
+  };
+
+const placesOf = ({ findings }: Verdict): unknown[] => findings.map(({ fault }) => fault?.what);
+
+for (const isReal of [false, true])
+  test.serial(
+    `a pause above the default is measured, and the bug behind it found (${isReal ? 'real' : 'simulated'})`,
+    async (t) => {
+      const slow = forgetful(() => 8000);
+      t.deepEqual(placesOf(await play(targetOf(slow, { isReal }))), [], 'the defaults do not see it');
+      const verdict = await play(targetOf(slow, { isReal }), { measuresTimes: true });
+      t.deepEqual(placesOf(verdict), ['create configmaps first']);
+      t.true(verdict.timing.quietMs > 8000);
+    },
+  );
+
+test.serial('a controller that is never silent for long is judged with the default times', async (t) => {
+  const ticking = async ({ create, sleep }: Means): Promise<void> => {
+    for (let tick = 0; ; tick += 1, await sleep(7000)) await create(`tick${tick}`);
+  };
+  const { timing, played } = await play(targetOf(ticking, { isReal: true }), { measuresTimes: true });
+  t.deepEqual([timing.pauseMs, timing.quietMs, played.length], [undefined, 300, 1]);
+});
+
+test.serial('a retry after a minute is no finding, and raises the patience', async (t) => {
+  const retrying = async ({ create, sleep }: Means): Promise<void> => {
+    while (!((await create('first')) && (await create('second')))) await sleep(60_000);
+  };
+  const lostAnswers = { variant: { ...variant, faults: ['lost-answer' as const] } };
+  t.is((await play(targetOf(retrying, { isReal: true }), lostAnswers)).findings.length, 1, 'the defaults accuse it');
+  const verdict = await play(targetOf(retrying, { isReal: true }), { ...lostAnswers, measuresTimes: true });
+  t.is(outcomeOf(variant, verdict, 0), 'passed');
+  t.true(verdict.timing.patienceMs > 60_000);
+});
+
+test.serial(
+  'runs without faults that disagree on an object leave the experiment not judged, and name it',
+  async (t) => {
+    const target = () => targetOf(forgetful((run) => (run === 2 ? 5000 : 0)));
+    const verdict = await play(target(), { quietMs: 2000, choose: (all) => all.slice(0, 1) });
+    t.is(conclusionOf(variant, verdict, 0), 'not judged: the runs without faults disagree');
+    t.regex(
+      doubtLines([verdict]).join('\n'),
+      /ConfigMap\/\* \(such as second\) count after step 1 \(.*\): 1 \| 0 \| 1\n.*raise 'quiet' above 2s/,
+    );
+    const excuse = excusesOf([{ object: 'ConfigMap/*', field: 'count' }]);
+    t.is(outcomeOf(variant, await play(target(), { quietMs: 2000, excuse }), 0), 'passed');
+  },
+);
+
+test.serial(
+  'a value that only some runs share is a disagreement, and one that each run generates is not',
+  async (t) => {
+    const target = targetOf(({ run, create }) =>
+      create('first', { phase: run === 2 ? 'Pending' : 'Ready', password: `p${run}` }),
+    );
+    t.deepEqual((await play(target)).disagreements, [
+      {
+        object: 'ConfigMap/first',
+        example: 'first',
+        field: 'data.phase',
+        step: 1,
+        values: ['Ready', 'Pending', 'Ready'],
+      },
+    ]);
+  },
+);
+
+test.serial('a write that only the second run without faults makes is a place, and must be reached', async (t) => {
+  const sometimes = (isExtra: (run: number) => boolean) =>
+    targetOf(async ({ run, create, touch }) => (await create('first')) && isExtra(run) && touch(), { isReal: true });
+  const missed = await play(sometimes((run) => run === 2));
+  t.like(missed.notReached, [{ what: 'patch configmaps order' }]);
+  t.is(conclusionOf(variant, missed, 0), 'not judged: 1 place not reached');
+  t.regex(doubtLines([missed]).join('\n'), /'patch configmaps order' did not happen again\n.*set 'unjudgedMax: 1'/);
+  t.is(conclusionOf(variant, missed, 1), "no finding; 1 place not judged, as 'unjudgedMax' allows");
+  // Run 4 has the other place, so run 7 is the third attempt.
+  t.is(outcomeOf(variant, await play(sometimes((run) => run === 2 || run === 7)), 0), 'passed');
+});
+
+test.serial('an experiment without places is not judged', async (t) => {
+  const verdict = await play(targetOf(() => Promise.resolve()));
+  t.is(conclusionOf(variant, verdict, 100), 'not judged: no fault was played');
+});
+
+test.serial('with too little time the most promising place is played, and the rest is not judged', async (t) => {
+  const target = targetOf(async ({ touch, create }) => (await touch()) && (await create('first')) && create('second'));
+  let turns = 0;
+  const verdict = await play(target, { isTimeUp: () => (turns += 1) > 1 });
+  t.like(verdict.played, [{ what: 'create configmaps first' }]);
+  t.is(conclusionOf(variant, verdict, 0), 'not judged: 2 places not played in time');
+  const report = junitOf([{ title: 'a <b>', variant, verdict, tookMs: 1500 }], 0);
+  t.regex(report, /<testsuite name="a &#60;b&#62;" tests="4" failures="0" errors="1" skipped="2" time="1.500">/);
+});
+
+test.serial('a finding is reported at once, and an interrupted experiment keeps it', async (t) => {
+  const stop = new AbortController();
+  const inner = targetOf(forgetful(() => 0));
+  const target: Target = {
+    ...inner,
+    withStage: async (...all) => (stop.signal.throwIfAborted(), await inner.withStage(...all)),
+  };
+  const verdict = await play(target, { signal: stop.signal, onFinding: async () => stop.abort() });
+  t.deepEqual([placesOf(verdict), verdict.notPlayed.length], [['create configmaps first'], 1]);
+  t.is(outcomeOf(variant, verdict, 0), 'failed');
+  t.regex(
+    junitOf([{ title: 'a', variant, verdict, tookMs: 1 }], 0),
+    /<failure message="ConfigMap\/second: 0 existing, without faults 1">/,
+  );
+});
