@@ -2,8 +2,8 @@
 import { globSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, relative, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { build, type Metafile, type Plugin } from 'esbuild';
-import { QUICK, WHOLE } from '../src/cli/joined.ts';
+import { build, type BuildOptions, type Metafile, type Plugin } from 'esbuild';
+import { QUICK, TEST_CLUSTER, WHOLE } from '../src/cli/joined.ts';
 
 /** A server needs no other command; what it does not need is text that it would keep in memory. */
 const APART = /^\.\/(agent|sim\/sim|lab\/lab|commands\/(?!server\.)[\w-]+)\.(ts|js)$/;
@@ -38,7 +38,46 @@ export interface Joining {
 }
 
 /** The result is, for each joined file, the modules of which it is made; for the whole program also those of the other commands. */
-export async function joinModules({ root, into, isMoved = false }: Joining): Promise<Map<string, string[]>> {
+export async function joinModules(joining: Joining): Promise<Map<string, string[]>> {
+  const { into, isMoved = false } = joining;
+  const setup = setupOf(joining);
+  const others = await build({
+    ...setup.common,
+    outdir: into,
+    splitting: true,
+    format: 'esm',
+    plugins: [
+      ownPlaces(APART_OR_NODE, setup.placed, isMoved ? { into, here: 'import.meta.url' } : undefined),
+      lazyHttp,
+      lazyYaml,
+    ],
+    // Packages in the older form of modules ask for it.
+    banner: {
+      js: "import { createRequire as makeRequire } from 'node:module'; const require = makeRequire(import.meta.url);",
+    },
+  });
+  const ofWhole = await joinScript(setup, WHOLE, [setup.without(APART)]);
+  /** The packages change with their list. */
+  const modulesOf = (...made: readonly Metafile[]): string[] => {
+    const own = new Set(
+      made.flatMap(({ inputs }) => Object.keys(inputs)).filter((path) => /^(src|actors)\//.test(path)),
+    );
+    return [...own, 'package-lock.json'].map((path) => join(joining.root, path));
+  };
+  const joined = new Map([[WHOLE, modulesOf(ofWhole, others.metafile)]]);
+  for (const name of Object.keys(QUICK)) joined.set(`${name}.cjs`, modulesOf(await joinQuick(setup, name)));
+  return joined;
+}
+
+/** Only these files of QUICK. All other commands then run from their modules. */
+export async function joinOnly(joining: Joining, names: readonly string[]): Promise<void> {
+  const setup = setupOf(joining);
+  for (const name of names) await joinQuick(setup, name);
+}
+
+type Setup = ReturnType<typeof setupOf>;
+
+function setupOf({ root, into, isMoved = false }: Joining) {
   mkdirSync(into, { recursive: true });
   const extension = isMoved ? 'js' : 'ts';
   const placed = modulesWithPlace(root, extension);
@@ -56,56 +95,43 @@ export async function joinModules({ root, into, isMoved = false }: Joining): Pro
     external: ['acme-client', 'dockerode', '@grpc/*', '@kubernetes/client-node'],
     // msgpackr without its native part: each process would wait for it at its start, and small frames are decoded no faster with it.
     define: { 'process.env.MSGPACKR_NATIVE_ACCELERATION_DISABLED': '"true"' },
-  } as const;
-  const others = await build({
-    ...common,
-    outdir: into,
-    splitting: true,
-    format: 'esm',
-    plugins: [
-      ownPlaces(APART_OR_NODE, placed, isMoved ? { into, here: 'import.meta.url' } : undefined),
-      lazyHttp,
-      lazyYaml,
-    ],
-    // Packages in the older form of modules ask for it.
-    banner: {
-      js: "import { createRequire as makeRequire } from 'node:module'; const require = makeRequire(import.meta.url);",
-    },
-  });
-  const [before = '', after = ''] = WRAPPING;
+  } satisfies BuildOptions;
   // Not by `require`: a module may have a constant of that name, and asks for its own address to make it.
   const here = "process.getBuiltinModule('node:url').pathToFileURL(__filename).href";
-  const { outputFiles, metafile: ofWhole } = await build({
+  const without = (apart: RegExp): Plugin => ownPlaces(apart, placed, isMoved ? { into, here } : undefined);
+  return { into, placed, common, without };
+}
+
+/** A file for `runCompiled` (src/host/compiled.ts). */
+async function joinScript({ into, common }: Setup, file: string, plugins: Plugin[]): Promise<Metafile> {
+  const [before = '', after = ''] = WRAPPING;
+  const { outputFiles, metafile } = await build({
     ...common,
     write: false,
     format: 'cjs',
-    plugins: [ownPlaces(APART, placed, isMoved ? { into, here } : undefined)],
+    plugins,
     banner: { js: before },
     footer: { js: after },
   });
   // V8 keeps a text of plain letters in half the room.
-  const whole = outputFiles[0]?.text.replaceAll(/[^\0-\x7f]/g, (letter) => `\\u${hex(letter)}`) ?? '';
-  writeFileSync(join(into, WHOLE), whole);
-  /** The packages change with their list. */
-  const modulesOf = (...made: readonly Metafile[]): string[] => {
-    const own = new Set(
-      made.flatMap(({ inputs }) => Object.keys(inputs)).filter((path) => /^(src|actors)\//.test(path)),
-    );
-    return [...own, 'package-lock.json'].map((path) => join(root, path));
-  };
-  const joined = new Map([[WHOLE, modulesOf(ofWhole, others.metafile)]]);
-  for (const [name, commands] of Object.entries(QUICK)) {
-    const { metafile } = await build({
-      ...common,
-      outfile: join(into, `${name}.cjs`),
-      format: 'cjs',
-      // The process for volumes speaks gRPC in any case, and finds the library's hundred files in a third of the time when they are one.
-      external: common.external.filter((one) => name !== 'volumes' || one !== '@grpc/*'),
-      plugins: [ownPlaces(apartFrom(commands), placed, isMoved ? { into, here } : undefined), lazyYaml],
-    });
-    joined.set(`${name}.cjs`, modulesOf(metafile));
-  }
-  return joined;
+  const text = outputFiles[0]?.text.replaceAll(/[^\0-\x7f]/g, (letter) => `\\u${hex(letter)}`) ?? '';
+  writeFileSync(join(into, file), text);
+  return metafile;
+}
+
+async function joinQuick(setup: Setup, name: string): Promise<Metafile> {
+  const { into, common } = setup;
+  const plugins = [setup.without(apartFrom(QUICK[name] ?? [])), lazyYaml];
+  if (name === TEST_CLUSTER) return await joinScript(setup, `${name}.cjs`, plugins);
+  const { metafile } = await build({
+    ...common,
+    outfile: join(into, `${name}.cjs`),
+    format: 'cjs',
+    // The process for volumes speaks gRPC in any case, and finds the library's hundred files in a third of the time when they are one.
+    external: common.external.filter((one) => name !== 'volumes' || one !== '@grpc/*'),
+    plugins,
+  });
+  return metafile;
 }
 
 /**

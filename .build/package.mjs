@@ -6,13 +6,17 @@ import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { stripTypeScriptTypes } from 'node:module';
-import { dirname, join } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
+import { JOINED, RELEASED, ROOT, TEST_CLUSTER } from '../src/cli/joined.ts';
 import { commitOf } from '../src/host/commit.ts';
 import { linesOf } from '../src/host/manifests.ts';
+import { joinOnly } from './joining.ts';
 
 const TARGET = 'dist';
 const PAGE = 'src/page';
 const MANIFEST = /^cluster-config\/manifests\/.*\.yaml$/;
+/** The commands in these name modules, too. */
+const EXPERIMENT = /^cluster-config\/experiments\/operators\/.*\.yaml$/;
 /** All that it is made of. */
 const SOURCES = ['src', 'actors', 'cluster-config', '.build', 'package.json', 'package-lock.json'];
 /** Texts for 'kubectl explain', which ensure-modules makes where it can. */
@@ -35,6 +39,8 @@ for (const folder of ['src', 'actors', 'cluster-config']) {
     const target = join(TARGET, source);
     mkdirSync(dirname(target), { recursive: true });
     if (MANIFEST.test(source)) writeFileSync(target.replace(/yaml$/, 'jsonl'), linesOf(readFileSync(source, 'utf8')));
+    else if (EXPERIMENT.test(source))
+      writeFileSync(target, readFileSync(source, 'utf8').replaceAll(/(?<=\[node, \w+)\.ts/g, '.js'));
     else if (!source.endsWith('.ts')) cpSync(source, target);
     else {
       const code = stripTypeScriptTypes(readFileSync(source, 'utf8'));
@@ -56,6 +62,11 @@ execFileSync(process.execPath, ['.build/page.ts', join(TARGET, 'dashboard'), '--
 if (existsSync(TEXTS)) cpSync(TEXTS, join(TARGET, TEXTS));
 const { type, imports } = JSON.parse(readFileSync('package.json', 'utf8'));
 writeFileSync(join(TARGET, 'package.json'), `${JSON.stringify({ type, imports }, undefined, 2)}\n`);
+// Every test suite waits for the start of its cluster, so `run` does not load its modules one by one.
+await joinOnly({ root: resolve(TARGET), into: resolve(TARGET, JOINED.slice(ROOT.length), RELEASED), isMoved: true }, [
+  'run',
+  TEST_CLUSTER,
+]);
 mkdirSync(dirname(MADE_OF), { recursive: true });
 writeFileSync(MADE_OF, state);
 

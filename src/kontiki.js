@@ -18,8 +18,9 @@ const require = createRequire(import.meta.url);
 // An import would load all that it exports lazily, too.
 const { existsSync } = require('node:fs');
 const root = fileURLToPath(new URL('../', import.meta.url));
-const sources = join(root, 'src/main.ts');
-const main = existsSync(sources) ? sources : join(root, 'dist/src/main.js');
+// In a checkout, in the copy of this file in dist/, and in an installed package.
+const main =
+  ['src/main.ts', 'src/main.js'].map((path) => join(root, path)).find(existsSync) ?? join(root, 'dist/src/main.js');
 
 function ownNode() {
   const name = NODES[`${process.platform}-${process.arch}`];

@@ -14,19 +14,20 @@ if (process.execArgv.some((flag) => flag.startsWith(SPENT)))
 
 // Modules that are loaded after this come from the cache, without their types: so no other is named at the top.
 enableCompileCache();
-const { commandFor, joinedFolder, OF_NODE, quickFile, WHOLE } = await import('./cli/joined.ts');
+const { commandFor, joinedFolder, OF_NODE, quickFile, TEST_CLUSTER, WHOLE } = await import('./cli/joined.ts');
 const args = commandFor(process.argv.slice(2));
 const { main, keepCode } = await loadProgram(args[0]);
 process.exitCode = await main(args, keepCode);
 
 export interface Program {
   main: typeof Main;
-  /** Saves the compiled code, for a node that has led. */
+  /** Saves the compiled code, for a node that has led or a throw-away cluster. */
   keepCode?: KeepCode;
 }
 
 async function loadProgram(command = ''): Promise<Program> {
   const quick = quickFile(command);
+  if (quick !== undefined && command === TEST_CLUSTER) return await loadCompiled(quick);
   if (quick !== undefined) return createRequire(import.meta.url)(quick) as Program;
   // No node needs these commands, so .build/join.ts leaves them out, and they run from the sources.
   const isApart = ['sim', 'lab'].includes(command);
@@ -41,8 +42,12 @@ async function loadProgram(command = ''): Promise<Program> {
     return (await import(pathToFileURL(join(folder, 'cli.js')).href)) as Program;
   }
   process.env[OF_NODE] = folder;
-  // Only a server needs it, and the parts of Node that it loads.
+  return await loadCompiled(join(folder, WHOLE));
+}
+
+async function loadCompiled(file: string): Promise<Program> {
+  // Few commands need it, and the parts of Node that it loads.
   const { runCompiled } = await import('./host/compiled.ts');
-  const { exports, keepCode } = runCompiled<Program>(join(folder, WHOLE));
+  const { exports, keepCode } = runCompiled<Program>(file);
   return { main: exports.main, keepCode };
 }

@@ -36,6 +36,11 @@ const COMMANDS: Record<string, Command> = {
     forms: async () => [{ names: '', flags: (await import('./commands/down.ts')).FLAGS }],
     run: async (args) => (await import('./commands/down.ts')).downCommand(args),
   },
+  run: {
+    summary: 'run a command, such as a test suite, with a throw-away cluster: kontiki run -- go test ./...',
+    forms: async () => [(await import('./commands/run.ts')).FORM],
+    run: async (args) => (await import('./commands/run.ts')).runCommand(args),
+  },
   start: {
     summary: 'start one stopped node',
     forms: async () => [{ names: 'NAME', flags: (await import('./commands/lifecycle.ts')).START_FLAGS }],
@@ -283,6 +288,11 @@ const COMMANDS: Record<string, Command> = {
     forms: [{ names: '', flags: {} }],
     run: async () => (await import('./commands/ingress.ts')).ingressCommand(),
   },
+  'test-cluster': {
+    summary: 'internal, started by run and startCluster: a throw-away cluster',
+    forms: [{ names: '', flags: {} }],
+    run: async (args, keepCode) => (await import('./commands/test-cluster.ts')).testClusterCommand(args, keepCode),
+  },
   'federation-relay': {
     summary: 'internal, started by nodes: the relay to Services of other clusters',
     forms: [{ names: '', flags: {} }],
@@ -414,7 +424,9 @@ export async function main(args: string[], keepCode?: KeepCode): Promise<number>
   }
   outliveReaders(command);
   try {
-    if (rest.includes('--help') || rest.includes('-h')) {
+    // What follows -- belongs to another program.
+    const own = rest.includes('--') ? rest.slice(0, rest.indexOf('--')) : rest;
+    if (own.includes('--help') || own.includes('-h')) {
       const calls = (await import('./examples.ts')).callsOf(name).map((call) => `example: ${call}`);
       const help = commandHelp(name, command.summary, await formsOf(command));
       console.log(asTyped([help, calls.join('\n')].join('\n\n')));

@@ -27,6 +27,13 @@ $ kontiki up --detach
 $ kontiki down
   stopped n1 n2 n3`,
   },
+  run: {
+    about: 'See [clusters for tests](../test-clusters.md).',
+    text: `
+$ kontiki run --nodes 2 -- kubectl get nodes -o name
+node/pretended-1
+node/pretended-2`,
+  },
   start: {
     about: 'The node catches up, and adopts the containers that still run.',
     text: `
@@ -452,6 +459,11 @@ kontiki controller-process: the leader starts this command itself; set controlle
     text: `
 $ kontiki ingress
 kontiki ingress: nodes start this command themselves, when there is an Ingress for it`,
+  },
+  'test-cluster': {
+    text: `
+$ kontiki test-cluster
+kontiki test-cluster: this command is internal; use 'kontiki run'`,
   },
   'federation-relay': {
     text: `

@@ -13,7 +13,7 @@ export const ROOT = fileURLToPath(new URL('../../', import.meta.url));
 export const JOINED = join(ROOT, '.cache/joined');
 const SOURCES = ['src', 'actors'];
 /** Editors keep files of their own beside the modules and write to them all the time. */
-const MODULE = /\.(ts|js)$/;
+const MODULE = /\.(ts|c?js)$/;
 /** Changes when a package changes. */
 const LOCK = 'package-lock.json';
 /**
@@ -23,6 +23,8 @@ const LOCK = 'package-lock.json';
 export const OF_NODE = 'KONTIKI_JOINED';
 /** The whole program in one file, for a node. The other commands read only the files that they need. */
 export const WHOLE = 'whole.cjs';
+/** Like a node, this command runs with the compiled code of an earlier start. */
+export const TEST_CLUSTER = 'test-cluster';
 /**
  * Commands that are bundled in one file: Node takes longer to find and link forty small modules than such a command takes to
  * run. The most frequent ones have a smaller bundle of their own, since each run reads the entire file.
@@ -34,6 +36,8 @@ export const QUICK: Readonly<Record<string, readonly string[]>> = {
     ...['access', 'certs', 'secrets', 'actors', 'kubeconfig', 'volume', 'backup'],
   ],
   local: ['up', 'down'],
+  run: ['run'],
+  [TEST_CLUSTER]: [TEST_CLUSTER],
   // A process beside a node. That for telemetry starts no faster from a file of its own.
   volumes: ['volumes'],
 };

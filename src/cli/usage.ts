@@ -19,6 +19,8 @@ export interface Flag {
   default?: string;
   /** All values that the flag takes, where they are few. */
   choices?: readonly string[];
+  /** The flag may be repeated; `listFlag` reads it. */
+  isList?: true;
   /** The line in the help. */
   meaning: string;
 }
@@ -47,6 +49,8 @@ export interface Flags {
   positionals: string[];
   /** The table with which the flags were read. */
   table?: FlagTable;
+  /** The flags as they were given, in order. */
+  given?: { name: string; value: string | undefined }[];
 }
 
 /**
@@ -62,11 +66,12 @@ export function readFlags(args: string[], table: FlagTable, positionals: number 
   try {
     const parsed = parseArgs({ args, options, allowPositionals: most > 0, strict: true, tokens: true });
     const given = parsed.positionals;
-    refuseDoubtful(parsed.tokens);
+    refuseDoubtful(parsed.tokens, table);
     if (given.length < least) throw new UsageError(`${least === 1 ? 'one name' : `${least} names`} must be given`);
     if (given.length > most)
       throw new UsageError(`too many arguments: '${given.slice(most).join(' ')}' is not expected`);
-    return { values: parsed.values as Flags['values'], positionals: parsed.positionals, table };
+    const flags = parsed.tokens.filter((token) => token.kind === 'option');
+    return { values: parsed.values as Flags['values'], positionals: parsed.positionals, table, given: flags };
   } catch (error) {
     // Node's own message ends with advice that does not fit here, about names that begin with a dash.
     throw error instanceof UsageError ? error : new UsageError(messageOf(error).replace(/\. To specify [^]*/, ''));
@@ -87,7 +92,7 @@ type Token = NonNullable<ReturnType<typeof parseArgs>['tokens']>[number];
  * Refuses empty values: most come from a shell variable that is not set. If such a flag counted as left out, a node that should
  * join a cluster would begin one of its own; an empty directory would mean the shell's folder.
  */
-function refuseDoubtful(tokens: readonly Token[]): void {
+function refuseDoubtful(tokens: readonly Token[], table: FlagTable): void {
   const seen = new Map<string, string | undefined>();
   for (const token of tokens) {
     if (token.kind === 'positional' && token.value === '')
@@ -95,7 +100,7 @@ function refuseDoubtful(tokens: readonly Token[]): void {
     if (token.kind !== 'option') continue;
     const { name, value } = token;
     if (value === '') throw new UsageError(`--${name} is ''; give it a value, or leave it out`);
-    if (seen.has(name) && seen.get(name) !== value)
+    if (table[name]?.isList !== true && seen.has(name) && seen.get(name) !== value)
       throw new UsageError(`--${name} is given twice, as '${seen.get(name)}' and '${value}'; leave one of them out`);
     seen.set(name, value);
   }
@@ -176,6 +181,12 @@ export function choiceFlag<T extends string>(flags: Flags, name: string, fallbac
 export function textFlag(flags: Flags, name: string, fallback: string): string {
   const given = valueOf(flags, name);
   return typeof given === 'string' ? given : fallback;
+}
+
+/** All values of a flag that may be repeated; undefined if it is left out. */
+export function listFlag({ given = [] }: Flags, name: string): string[] | undefined {
+  const values = given.flatMap((flag) => (flag.name === name ? (flag.value ?? []) : []));
+  return values.length === 0 ? undefined : values;
 }
 
 /** Quotes a path for a shell, because readers copy the commands that a message shows. */

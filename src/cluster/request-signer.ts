@@ -2,10 +2,10 @@
  * Signs CertificateSigningRequests with the roots that clients and servers of the API trust. This file says which signer uses
  * which root.
  */
-import type { Authority, Crypto } from '#src/base/ports/crypto.ts';
+import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Keys } from './identity.ts';
 import { openOwnTrust } from './own-key.ts';
-import type { Root } from './pki.ts';
+import type { Root, Trust } from './pki.ts';
 import type { Records } from './records.ts';
 
 const ROOT_OF: Readonly<Record<string, Root>> = {
@@ -31,11 +31,17 @@ export function createRequestSigner(options: {
   records: Pick<Records, 'sealedTrust'>;
 }): (request: RequestToSign) => Promise<string | undefined> {
   const { crypto, keys, records } = options;
-  return async ({ signerName, requestPem, usages, validityMs }) => {
-    const root = ROOT_OF[signerName];
-    if (root === undefined) return undefined;
-    const trust = await openOwnTrust(crypto, keys, await records.sealedTrust());
-    const authority: Authority = trust[root];
-    return await crypto.signRequest(authority, { requestPem, usages, validityMs });
-  };
+  const openTrust = async (): Promise<Trust> => await openOwnTrust(crypto, keys, await records.sealedTrust());
+  return (request) => signWith(crypto, openTrust, request);
+}
+
+/** Undefined if the request names another signer. Faults: CERTIFICATE_INVALID, and those of `openTrust`. */
+export async function signWith(
+  crypto: Crypto,
+  openTrust: () => Promise<Trust>,
+  { signerName, requestPem, usages, validityMs }: RequestToSign,
+): Promise<string | undefined> {
+  const root = ROOT_OF[signerName];
+  if (root === undefined) return undefined;
+  return await crypto.signRequest((await openTrust())[root], { requestPem, usages, validityMs });
 }

@@ -1,7 +1,7 @@
 /** Builds the controllers and the scheduler of a server, with what they need from its other parts. */
 import { NODES, PODS, type ResourceRef } from '#src/api/resources.ts';
 import { createRequestSigner } from '#src/cluster/request-signer.ts';
-import type { ApiService } from '#src/server/registry/api-services.ts';
+import { aggregatedApis } from './aggregated-apis.ts';
 import { companionKeysOf, registrySettingsOf } from './companion-registry.ts';
 import {
   type ControllerManager,
@@ -57,21 +57,9 @@ export function controllersOf(ground: Ground, metricApis: OwnMetricApis | undefi
 
 function servicesOf(ground: Ground, metricApis: OwnMetricApis | undefined): ServerServices {
   const { options, own, wire, replica, records, peers } = ground;
-  const { aggregation } = ground.registry;
   return {
-    checkApiService: async (service) => await aggregation.check(service as ApiService),
+    ...aggregatedApis(ground.registry.aggregation, (path) => metricApis?.readPath(path)),
     signRequest: createRequestSigner({ crypto: options.ports.crypto, keys: own.keys, records }),
-    async readApi(group, version, path) {
-      const service = aggregation.find(group, version);
-      if (service === undefined) return await metricApis?.readPath(`/apis/${group}/${version}${path}`);
-      const bytes = await aggregation.fetch(service, `/apis/${group}/${version}${path}`);
-      return JSON.parse(new TextDecoder().decode(bytes)) as unknown;
-    },
-    async askApi({ group, version, path, ...call }) {
-      const service = aggregation.find(group, version);
-      if (service === undefined) return undefined;
-      return await aggregation.ask(service, { ...call, url: `/apis/${group}/${version}${path}` });
-    },
     callDriver: async ({ node, ...call }) =>
       (await peers.request(node, 'kubelet.csi', call, { timeoutMs: DRIVER_CALL_MS })) as object,
     isHeard: isHeard(replica.members, wire, (node) => agentOf(records, node)),

@@ -6,7 +6,7 @@ import test from 'ava';
 import { readImports } from '#test/scripts/imports.ts';
 import { main } from '#src/cli/cli.ts';
 import { NODE_FLAGS } from '#src/cli/local/processes.ts';
-import { commandFor, joinedFolder, QUICK, quickFile, ROOT, stateOfSources } from '#src/cli/joined.ts';
+import { commandFor, joinedFolder, QUICK, quickFile, ROOT, stateOfSources, TEST_CLUSTER } from '#src/cli/joined.ts';
 import { needs } from '#test/support/needs.ts';
 
 const run = (...args: string[]): string => execFileSync(process.execPath, args, { encoding: 'utf8' });
@@ -42,7 +42,8 @@ needs('the joined program, which npm test makes', joinedFolder() !== undefined, 
     // As they are typed: what is no quick command, and one of each quick file.
     const typed = [['help'], ...['server', ...Object.values(QUICK).map(([name = '']) => name)].map(helpOf)];
     const said = typed.map((args) => `${run(join(ROOT, 'src/main.ts'), ...args)}END\n`);
-    const quick = names.map(helpOf);
+    // That one is no module, and only src/main.ts runs it.
+    const quick = names.filter((name) => name !== TEST_CLUSTER).map(helpOf);
     t.is(said.join('') + toldByQuick(quick), await saidBySources([...typed, ...quick]));
   },
 );

@@ -1,24 +1,15 @@
 /** Kontiki without a checkout: installed by npm and started by npx, or as one executable file. */
 import { execFile } from 'node:child_process';
-import { existsSync, mkdirSync, realpathSync, writeFileSync } from 'node:fs';
+import { existsSync, realpathSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { findEngine } from '#src/cli/local/preflight.ts';
 import { commitOf } from '#src/host/commit.ts';
 import { VERSION } from '#src/node/version.ts';
+import { installPackage, npmPath } from '#test/support/installed-package.ts';
 import { createLab, isRoot, PROJECT, type Output } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
-import { bringPackages } from '../../.build/packages.ts';
 import { isLong } from '../lab/sim/seeds.ts';
-
-/** As in a shell of the user: without the programs of this checkout. */
-const PATH = (process.env['PATH'] ?? '')
-  .split(':')
-  .filter((directory) => !directory.includes('node_modules'))
-  .join(':');
-const npmPath = PATH.split(':')
-  .map((directory) => join(directory, 'npm'))
-  .find((path) => existsSync(path));
 
 const LIBRARY = '/lib/x86_64-linux-gnu/libatomic.so.1';
 
@@ -27,22 +18,8 @@ needs('npm', npmPath !== undefined, { serial: true })(
   async (t) => {
     t.timeout(900_000);
     const lab = await createLab({ runtime: 'process', nodes: 1 });
-    const app = join(lab.data, 'app');
-    const npm = (directory: string, ...args: string[]): Promise<unknown> =>
-      promisify(execFile)(npmPath ?? '', [...args, '--no-audit', '--no-fund', '--loglevel=error'], {
-        cwd: directory,
-        // As where no compiler is: what npm would build is optional.
-        env: { ...process.env, PATH, MAKE: 'false' },
-      });
-    const typed = (line: string): Promise<Output> => lab.exec('bash', '-c', `cd ${app} && PATH=${PATH} && ${line}`);
     try {
-      mkdirSync(app, { recursive: true });
-      await npm(PROJECT, 'pack', '--pack-destination', lab.data);
-      writeFileSync(join(app, 'package.json'), '{}');
-      // What Kontiki does not name as its own npm removes from there, as it installs nothing else.
-      bringPackages(app);
-      await npm(app, 'install', '--prefer-offline', `../kontiki-${VERSION}.tgz`);
-
+      const { app, typed } = await installPackage(lab);
       const version = await typed('node node_modules/kontiki/src/kontiki.js --version');
       const commit = (commitOf(PROJECT) ?? '').slice(0, 7);
       t.true(version.stdout.startsWith(`kontiki ${VERSION}+${commit}, `), version.stdout + version.stderr);
@@ -53,6 +30,14 @@ needs('npm', npmPath !== undefined, { serial: true })(
         const bare = await typed(`unshare --mount sh -c '${hide}node node_modules/kontiki/src/kontiki.js --version'`);
         t.is(bare.stdout, version.stdout, bare.stderr);
       }
+      const library = [
+        "import('kontiki').then((named) => named.startCluster({ nodes: 0 })).then((cluster) => console.log(cluster.server))",
+        // Earlier releases had no `exports`, so every file could be imported, and required without its extension.
+        "import('kontiki/dist/src/node/version.js')",
+        "['package.json', 'dist/src/base/fault', 'dist/actors/life.js', 'docs/speed.md'].map((path) => require.resolve('kontiki/' + path))",
+      ];
+      const used = await typed(`node -e "${library.join('; ')}"`);
+      t.regex(used.stdout, /^https:\/\/127\.0\.0\.1:\d+\n$/, used.stderr);
       // It costs half a second more than what it runs, so it starts one command for all.
       const up = await typed(`npx kontiki up --detach --nodes 1 --runtime process --port ${lab.port}`);
       t.is(up.code, 0, up.stdout + up.stderr);

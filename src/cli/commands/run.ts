@@ -1,0 +1,103 @@
+/**
+ * `kontiki run -- COMMAND`: runs a command with a throw-away cluster (docs/test-clusters.md). This process only waits; the cluster
+ * has a process of its own, which also cleans up.
+ * Read next: ../run/launch.cjs, test-cluster.ts.
+ */
+import { type ChildProcess, spawn } from 'node:child_process';
+import { constants } from 'node:os';
+import { isatty } from 'node:tty';
+import { fileURLToPath } from 'node:url';
+import { messageOf } from '#src/base/fault.ts';
+import type { Form } from '../help.ts';
+import { launchCluster, type LaunchedCluster } from '../run/launch.cjs';
+import { sessionOf } from '../run/proc-files.ts';
+import { type Flags, listFlag, readFlags, textFlag, UsageError } from '../usage.ts';
+
+const LAUNCHER = fileURLToPath(new URL('../../kontiki.js', import.meta.url));
+/** The exit codes of a shell. */
+const EXIT = { notExecutable: 126, notFound: 127, signalled: 128 };
+
+const FLAGS = {
+  apply: {
+    type: 'string',
+    value: 'PATH',
+    isList: true,
+    meaning: 'apply this file or folder of manifests first; may be repeated',
+  },
+  nodes: { type: 'string', value: 'COUNT', default: '1', meaning: 'the number of nodes' },
+  pods: {
+    type: 'string',
+    value: 'KIND',
+    default: 'pretended',
+    choices: ['pretended', 'real'],
+    meaning: 'pretended: Pods become ready and nothing runs; real: containers run',
+  },
+  without: {
+    type: 'string',
+    value: 'NAMES',
+    isList: true,
+    meaning: 'switch these controllers off, as in deployment,statefulset; or all',
+  },
+  only: { type: 'string', value: 'NAMES', isList: true, meaning: 'switch all other controllers off' },
+  log: { type: 'string', value: 'FILE', meaning: "append the cluster's log to this file" },
+} as const;
+
+export const FORM: Form = {
+  names: '',
+  flags: FLAGS,
+  notes: ['after the flags: -- COMMAND [ARGUMENT ...]; it gets KUBECONFIG, and its exit code is returned'],
+};
+
+export async function runCommand(args: string[]): Promise<number> {
+  const split = args.indexOf('--');
+  const [program = '', ...rest] = split < 0 ? [] : args.slice(split + 1);
+  if (program === '')
+    throw new UsageError("the command is missing; write it after --, as in 'kontiki run -- go test ./...'");
+  const options = optionsOf(readFlags(args.slice(0, split), FLAGS));
+  const cluster = await launchCluster(LAUNCHER, options, sessionOf(process.pid)).catch(
+    (error: NodeJS.ErrnoException) => {
+      throw error.code === 'TEST_CLUSTER_OPTION' ? new UsageError(`--${error.message}`) : error;
+    },
+  );
+  const child = spawn(program, rest, { stdio: 'inherit', env: cluster.commandEnv });
+  try {
+    return await waitForCommand(child, cluster);
+  } finally {
+    await cluster.stop();
+  }
+}
+
+function optionsOf(flags: Flags): object {
+  const names = (flag: string): string[] | undefined => listFlag(flags, flag)?.flatMap((list) => list.split(','));
+  const nodes = textFlag(flags, 'nodes', '');
+  return {
+    apply: listFlag(flags, 'apply'),
+    nodes: /^\d+$/.test(nodes) ? Number(nodes) : nodes,
+    pods: flags.values['pods'],
+    without: names('without'),
+    only: names('only'),
+    log: flags.values['log'],
+  };
+}
+
+function waitForCommand(child: ChildProcess, cluster: LaunchedCluster): Promise<number> {
+  cluster.send({ type: 'command', pid: child.pid });
+  for (const signal of ['SIGTERM', 'SIGHUP'] as const) process.on(signal, () => child.kill(signal));
+  // A terminal sends Ctrl-C to the command too, and test runners take a second one as the order to skip their cleanup.
+  const hasTerminal = [0, 1, 2].some((descriptor) => isatty(descriptor));
+  for (const signal of ['SIGINT', 'SIGQUIT'] as const) process.on(signal, () => hasTerminal || child.kill(signal));
+  // Without its cluster the command could only time out. `stop` then reports why.
+  void cluster.ended.then(() => child.kill('SIGKILL'));
+  return new Promise((resolve) => {
+    child.once('error', (error: NodeJS.ErrnoException) => {
+      const isMissing = error.code === 'ENOENT';
+      const why = isMissing ? 'was not found; check its name and PATH' : `cannot be started: ${messageOf(error)}`;
+      console.error(`kontiki run: the command '${child.spawnfile}' ${why}`);
+      resolve(isMissing ? EXIT.notFound : EXIT.notExecutable);
+    });
+    child.once('exit', (code, signal) => {
+      cluster.send({ type: 'command' });
+      resolve(signal === null ? (code ?? 1) : EXIT.signalled + constants.signals[signal]);
+    });
+  });
+}

@@ -1,0 +1,113 @@
+/**
+ * `kontiki test-cluster`: the process of a throw-away cluster. It starts the cluster that its standard input asks for. When that
+ * input ends, it ends the processes of the command, and removes the cluster and its directory.
+ * Read next: ../run/launch.cjs (the other side), ../run/in-memory.ts, ../run/real-nodes.ts.
+ */
+import { existsSync, mkdirSync, rmSync } from 'node:fs';
+import { basename, join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { writeClusterFile } from '#src/host/cluster-files.ts';
+import type { KeepCode } from '#src/host/compiled.ts';
+import { applyAll } from '../run/apply.ts';
+import { CommandProcesses } from '../run/command-processes.ts';
+import { startInMemory } from '../run/in-memory.ts';
+import { DIRECTORY_PREFIX, type Reply, type Request } from '../run/launch.cjs';
+import { type Options, readOptions } from '../run/options.ts';
+import type { StartedCluster } from '../run/started-cluster.ts';
+import { readFlags, UsageError } from '../usage.ts';
+
+/** The data directory of real nodes, in the cluster's directory. */
+const NODES = 'nodes';
+
+export async function testClusterCommand(args: string[], keepCode?: KeepCode): Promise<number> {
+  readFlags(args, {});
+  if (process.stdin.isTTY) throw internal();
+  const input = createInterface({ input: process.stdin });
+  const lines = input[Symbol.asyncIterator]();
+  const request = firstRequest((await lines.next()).value as string | undefined);
+  const { directory } = request;
+  const processes = new CommandProcesses(directory, request.session);
+  const over = new AbortController();
+  let endedBy: string | undefined;
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
+    process.on(signal, () => {
+      endedBy = signal;
+      input.close();
+    });
+  const started = request.type === 'start' ? startAndReply(request, over.signal) : undefined;
+  for await (const line of lines) {
+    const next = JSON.parse(line) as Request;
+    if (next.type === 'command') processes.setCommand(next.pid);
+  }
+  over.abort();
+  const options = await started;
+  await processes.end();
+  const nodes = join(directory, NODES);
+  if (existsSync(nodes)) await (await import('../run/real-nodes.ts')).removeRealNodes(nodes, options?.log);
+  rmSync(directory, { recursive: true, force: true, maxRetries: 3 });
+  if (options?.pods === 'pretended') await keepCode?.(writeClusterFile);
+  if (endedBy !== undefined) console.error(`stopped by ${endedBy}`);
+  // The cluster in memory ends only with its process.
+  process.exit(endedBy === undefined ? 0 : 1);
+}
+
+function firstRequest(line = ''): Exclude<Request, { type: 'command' }> {
+  const request = (line.startsWith('{') ? JSON.parse(line) : {}) as Request;
+  if (request.type !== 'command' && basename(request.directory ?? '').startsWith(DIRECTORY_PREFIX)) return request;
+  throw internal();
+}
+
+const internal = (): UsageError => new UsageError("this command is internal; use 'kontiki run'");
+
+/** Resolves with the options, if they are valid. */
+async function startAndReply(
+  request: Extract<Request, { type: 'start' }>,
+  signal: AbortSignal,
+): Promise<Options | undefined> {
+  const send = (reply: Reply): void => void process.stdout.write(`${JSON.stringify(reply)}\n`);
+  let options: Options | undefined;
+  try {
+    options = readOptions(request.options);
+    send(await start(request.directory, options, signal));
+  } catch (error) {
+    send({ type: 'failed', message: messageOf(error), code: isFault(error) ? error.code : 'TEST_CLUSTER_START' });
+  }
+  return options;
+}
+
+async function start(directory: string, options: Options, signal: AbortSignal): Promise<Reply> {
+  try {
+    mkdirSync(directory, { mode: 0o700 });
+  } catch (error) {
+    const message = `the cluster's directory cannot be created: ${messageOf(error)}; set TMPDIR to a writable folder`;
+    throw new Fault('TEST_CLUSTER_DIRECTORY', message, 'never', error);
+  }
+  const cluster =
+    options.pods === 'real'
+      ? await (await import('../run/real-nodes.ts')).startRealNodes(join(directory, NODES), options, signal)
+      : await startInMemory(options);
+  const server = `https://127.0.0.1:${cluster.port}`;
+  const kubeconfig = join(directory, 'kubeconfig');
+  await Promise.all([
+    writeClusterFile(kubeconfig, kubeconfigOf(server, cluster.admin)),
+    applyAll(cluster.api, options.manifests),
+  ]);
+  const { authorityPem: ca, certificatePem: cert, privateKeyPem: key } = cluster.admin;
+  return { type: 'ready', kubeconfig, server, tls: { ca, cert, key } };
+}
+
+/** JSON is YAML too, and a test without a Kubernetes library can read it. */
+function kubeconfigOf(server: string, admin: StartedCluster['admin']): string {
+  const name = 'kontiki';
+  const user = { 'client-certificate-data': btoa(admin.certificatePem), 'client-key-data': btoa(admin.privateKeyPem) };
+  const config = {
+    apiVersion: 'v1',
+    kind: 'Config',
+    'current-context': name,
+    clusters: [{ name, cluster: { server, 'certificate-authority-data': btoa(admin.authorityPem) } }],
+    users: [{ name, user }],
+    contexts: [{ name, context: { cluster: name, user: name, namespace: 'default' } }],
+  };
+  return `${JSON.stringify(config, undefined, 2)}\n`;
+}

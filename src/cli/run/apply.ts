@@ -1,0 +1,31 @@
+/** Applies the manifests that a throw-away cluster begins with. */
+import { Fault, messageOf } from '#src/base/fault.ts';
+import { Discovery } from '#src/lab/controllers/discovery.ts';
+import { applyRequest } from '#src/lab/controllers/manifests.ts';
+import type { Manifest } from './options.ts';
+import type { StartedCluster } from './started-cluster.ts';
+
+/** Other objects need these first. Webhooks come last, since the test has not started their servers yet. */
+const RANKS: Record<string, number> = {
+  Namespace: -1,
+  CustomResourceDefinition: -1,
+  MutatingWebhookConfiguration: 1,
+  ValidatingWebhookConfiguration: 1,
+};
+
+const rankOf = ({ object }: Manifest): number => RANKS[object.kind ?? ''] ?? 0;
+
+/** Faults: TEST_CLUSTER_MANIFEST names the file and the object. */
+export async function applyAll(api: StartedCluster['api'], manifests: readonly Manifest[]): Promise<void> {
+  const discovery = new Discovery({ remedy: 'check the name, or apply its definition too' });
+  for (const { object, origin } of manifests.toSorted((a, b) => rankOf(a) - rankOf(b))) {
+    try {
+      const resource = await discovery.find(api, object.kind ?? '', object.apiVersion);
+      const { code, body } = await api.send(...applyRequest(object, resource, 'kontiki-run'));
+      if (code >= 300) throw new Error((body as { message?: string }).message);
+    } catch (error) {
+      const message = `${origin}: ${object.kind}/${object.metadata?.name} cannot be applied: ${messageOf(error)}`;
+      throw new Fault('TEST_CLUSTER_MANIFEST', message, 'never', error);
+    }
+  }
+}

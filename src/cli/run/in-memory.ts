@@ -1,0 +1,57 @@
+/** A throw-away cluster in this process: a control plane in memory, and pretended nodes. */
+import { appendFileSync } from 'node:fs';
+import type { Pod } from '#src/api/objects/pod.ts';
+import { PODS } from '#src/api/resources.ts';
+import { messageOf } from '#src/base/fault.ts';
+import type { Log } from '#src/base/ports/log.ts';
+import type { Cache } from '#src/client/cache.ts';
+import { createClock } from '#src/drivers/clock.ts';
+import { createCrypto } from '#src/drivers/crypto/crypto.ts';
+import { createHttp } from '#src/drivers/http/http.ts';
+import { createLog } from '#src/drivers/log/log.ts';
+import { createRandom } from '#src/drivers/random.ts';
+import { commitOf } from '#src/host/commit.ts';
+import { explainTexts } from '#src/host/explain-texts.ts';
+import { readManifests } from '#src/host/manifests.ts';
+import { type Listener, PretendedNodes, type Seen } from '#src/lab/controllers/pretended-nodes.ts';
+import { startMemoryCluster } from '#src/node/memory-cluster/memory-cluster.ts';
+import type { Options } from './options.ts';
+import { connectTo, type StartedCluster } from './started-cluster.ts';
+
+export async function startInMemory({ controllers, nodes, log: file }: Options): Promise<StartedCluster> {
+  const clock = createClock();
+  // Without a file, the error output keeps the last warnings for the message about a crash.
+  const log = createLog(file === undefined ? { level: 'warn' } : { write: (line) => appendFileSync(file, line) });
+  const { port, admin, cache } = await startMemoryCluster({
+    ports: { clock, log, random: createRandom(), crypto: createCrypto(), http: createHttp() },
+    controllers,
+    commit: commitOf(),
+    manifests: readManifests,
+    describe: explainTexts(),
+  });
+  const cluster = connectTo(port, admin, clock);
+  if (nodes > 0) await pretendNodes(cluster.api, { count: nodes, cache, log });
+  return cluster;
+}
+
+async function pretendNodes(
+  api: StartedCluster['api'],
+  { count, cache, log }: { count: number; cache: Cache; log: Log },
+): Promise<void> {
+  const objects = new Map<string, Seen>();
+  const listeners = new Set<Listener<Seen>>();
+  const pods = cache.whole<Pod>(PODS);
+  pods.onChange((type, changed) => {
+    const pod = { ...changed, kind: 'Pod' } as Seen;
+    if (type === 'DELETED') objects.delete(pod.metadata.uid);
+    else objects.set(pod.metadata.uid, pod);
+    for (const listener of listeners) listener(pod, type === 'DELETED');
+  });
+  pods.start();
+  const nodes = new PretendedNodes({ ...api, objects, listeners }, (error) =>
+    log.warn('a pretended node failed to report', { error: messageOf(error) }),
+  );
+  for (const name of await nodes.addNumbered(count))
+    // Admission taints a new node, and the controller that removes the taint may be switched off.
+    await api.send('PATCH', `/api/v1/nodes/${name}`, { spec: { taints: null } }, 'application/merge-patch+json');
+}

@@ -1,0 +1,116 @@
+/** Checks the options of a throw-away cluster. A message begins with the option's name, which is also that of the flag. */
+import { appendFileSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { inspect } from 'node:util';
+import type { KubeObject } from '#src/api/object.ts';
+import { Fault, messageOf } from '#src/base/fault.ts';
+import { readDocuments } from '#src/base/kubernetes-yaml.ts';
+import { manifestFilesIn, readTextFile } from '#src/host/user-files.ts';
+import { missingFieldsOf, objectsIn } from '#src/lab/controllers/manifests.ts';
+import { SWITCHABLE } from '#src/node/memory-cluster/memory-cluster.ts';
+
+const NAMES = ['apply', 'nodes', 'pods', 'without', 'only', 'log'];
+const NODES = { pretended: { min: 0, max: 100 }, real: { min: 1, max: 9 } };
+
+export interface Options {
+  manifests: Manifest[];
+  nodes: number;
+  pods: 'pretended' | 'real';
+  /** Those that run. */
+  controllers: readonly string[];
+  log: string | undefined;
+}
+
+export interface Manifest {
+  object: KubeObject;
+  /** Its file, for messages. */
+  origin: string;
+}
+
+/** Faults: TEST_CLUSTER_OPTION. */
+export function readOptions(given: unknown): Options {
+  if (typeof given !== 'object' || given === null || Array.isArray(given))
+    throw wrong(`options are ${inspect(given)}; they must be an object such as { apply: ['crds'] }`);
+  const { apply = [], nodes = 1, pods = 'pretended', without, only, log } = given as Record<string, unknown>;
+  const unknown = Object.keys(given).find((name) => !NAMES.includes(name));
+  if (unknown !== undefined) throw wrong(`${unknown} is not an option; the options are ${NAMES.join(', ')}`);
+  if (pods !== 'pretended' && pods !== 'real') throw wrong(`pods is ${inspect(pods)}; it must be pretended or real`);
+  const { min, max } = NODES[pods];
+  if (typeof nodes !== 'number' || !Number.isInteger(nodes) || nodes < min || nodes > max)
+    throw wrong(`nodes is ${inspect(nodes)}; with ${pods} Pods it must be a whole number from ${min} to ${max}`);
+  if (pods === 'real' && (without ?? only) !== undefined)
+    throw wrong(
+      `${only === undefined ? 'without' : 'only'} needs pretended Pods, since real nodes run all controllers`,
+    );
+  return {
+    manifests: [apply].flat().flatMap(manifestsOf),
+    nodes,
+    pods,
+    controllers: controllersOf({ without, only }),
+    log: log === undefined ? undefined : logFileOf(log),
+  };
+}
+
+function controllersOf({ without, only }: { without: unknown; only: unknown }): readonly string[] {
+  if (only !== undefined && without !== undefined) throw wrong("only cannot be combined with 'without'; leave one out");
+  if (only !== undefined) return namesOf('only', only);
+  const off = namesOf('without', without ?? []);
+  return SWITCHABLE.filter((name) => !off.includes(name));
+}
+
+function namesOf(option: string, given: unknown): readonly string[] {
+  return [given].flat().flatMap((name) => {
+    if (name === 'all') return SWITCHABLE;
+    if (typeof name === 'string' && SWITCHABLE.includes(name)) return [name];
+    throw wrong(
+      `${option} has ${inspect(name)}, which is not a controller; use all, or some of ${SWITCHABLE.join(', ')}`,
+    );
+  });
+}
+
+function manifestsOf(item: unknown, at: number): Manifest[] {
+  if (typeof item !== 'string') return checked([item], `item ${at + 1}`);
+  const files = reading(item, () => manifestFilesIn(item) ?? [item]);
+  const manifests = files.flatMap((file) =>
+    checked(
+      reading(file, () => readDocuments(readTextFile(file))),
+      file,
+    ),
+  );
+  if (manifests.length > 0) return manifests;
+  throw wrong(
+    `apply ${item} has no manifests; name a .yaml, .yml or .json file, or the folder that directly holds them`,
+  );
+}
+
+function checked(documents: readonly unknown[], origin: string): Manifest[] {
+  return objectsIn(documents).map((object, at) => {
+    if (/(^|\/)kustomization\.ya?ml$/.test(origin))
+      throw wrong(
+        `apply ${origin} is a kustomization; name the folder with the manifests, or the output of 'kubectl kustomize'`,
+      );
+    const missing = missingFieldsOf(object);
+    if (missing.length > 0) throw wrong(`apply ${origin}: manifest ${at + 1} needs ${missing.join(', ')}`);
+    return { object, origin };
+  });
+}
+
+function reading<T>(path: string, read: () => T): T {
+  try {
+    return read();
+  } catch (error) {
+    throw wrong(`apply ${path} cannot be read: ${messageOf(error)}`);
+  }
+}
+
+function logFileOf(log: unknown): string {
+  if (typeof log !== 'string') throw wrong(`log is ${inspect(log)}; it must be the path of a file`);
+  try {
+    appendFileSync(log, '');
+    return resolve(log);
+  } catch (error) {
+    throw wrong(`log ${log} cannot be written: ${messageOf(error)}`);
+  }
+}
+
+const wrong = (message: string): Fault => new Fault('TEST_CLUSTER_OPTION', message, 'never');

@@ -1,0 +1,57 @@
+/** A throw-away cluster whose containers run: a local cluster as `kontiki up` starts it, in a temporary directory. */
+import { execFile } from 'node:child_process';
+import { appendFileSync, existsSync, readFileSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
+import { Fault, messageOf } from '#src/base/fault.ts';
+import { createClock } from '#src/drivers/clock.ts';
+import { writeClusterFile } from '#src/host/cluster-files.ts';
+import { readCredentials } from '../local/admin.ts';
+import { layoutOf, readCluster, readShape } from '../local/layout.ts';
+import type { Options } from './options.ts';
+import { connectTo, type StartedCluster } from './started-cluster.ts';
+
+const MAIN = fileURLToPath(new URL('../../main.ts', import.meta.url));
+/** Another process may take a port between its choice and the start of the node. */
+const START_ATTEMPTS_MAX = 3;
+const PORT_TAKEN = /EADDRINUSE|CLI_PORT_TAKEN/;
+/** Tests keep the processors busy, which must not make a node look lost. These are the times of Kubernetes. */
+const CONFIG = { telemetry: false, times: { nodeGraceMs: 40_000, podEvictionMs: 300_000 } };
+
+/** An interrupted start has ended its nodes when this rejects. Faults: TEST_CLUSTER_NODES. */
+export async function startRealNodes(data: string, { nodes }: Options, signal: AbortSignal): Promise<StartedCluster> {
+  const config = `${data}.json`;
+  await writeClusterFile(config, JSON.stringify({ ...CONFIG, nodes }));
+  for (let attempt = 1; ; attempt += 1) {
+    try {
+      await kontiki(['up', '--detach', '--fresh', '--port', '0', '--config', config, '--data', data], signal);
+      break;
+    } catch (error) {
+      if (attempt === START_ATTEMPTS_MAX || signal.aborted || !PORT_TAKEN.test(messageOf(error))) throw error;
+    }
+  }
+  const layout = layoutOf(data);
+  return connectTo(readCluster(layout).sharedPort, readCredentials(layout), createClock());
+}
+
+/** Ends the nodes and their containers, and appends the nodes' logs to `log`. Faults: TEST_CLUSTER_NODES, RUNTIME_*. */
+export async function removeRealNodes(data: string, log: string | undefined): Promise<void> {
+  const layout = layoutOf(data);
+  if (existsSync(layout.containerFile)) return await (await import('../container/up.ts')).removeFromEngine(layout);
+  if (!existsSync(layout.shapeFile)) return;
+  await kontiki(['down', '--data', data]);
+  if (log === undefined) return;
+  for (const { name } of readShape(layout).nodes)
+    if (existsSync(layout.log(name))) appendFileSync(log, readFileSync(layout.log(name)));
+}
+
+function kontiki(args: string[], signal?: AbortSignal): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const interrupt = (): void => void child.kill('SIGTERM');
+    const child = execFile(process.execPath, [MAIN, ...args], (error, _stdout, stderr) => {
+      signal?.removeEventListener('abort', interrupt);
+      if (error === null) resolve();
+      else reject(new Fault('TEST_CLUSTER_NODES', stderr.trim() || messageOf(error), 'later', error));
+    });
+    signal?.addEventListener('abort', interrupt);
+  });
+}

@@ -1,0 +1,21 @@
+/** What a throw-away cluster in memory and one of real nodes have in common. */
+import { pause } from '#src/base/loop.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Api, Time } from '#src/lab/controllers/stage.ts';
+import { ApiConnection } from '../lab/real-controller/api-connection.ts';
+
+export interface StartedCluster {
+  /** Of the API, on 127.0.0.1. */
+  port: number;
+  admin: { authorityPem: string; certificatePem: string; privateKeyPem: string };
+  api: Api & { time: Time };
+}
+
+export function connectTo(port: number, admin: StartedCluster['admin'], clock: Clock): StartedCluster {
+  const connection = new ApiConnection(port, admin);
+  const api: StartedCluster['api'] = {
+    send: (...request) => connection.send(...request),
+    time: { nowMs: () => clock.wallMs(), sleep: (ms) => pause(clock, ms) },
+  };
+  return { port, admin, api };
+}

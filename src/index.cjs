@@ -1,0 +1,13 @@
+/**
+ * What `import … from 'kontiki'` gives; its types are in index.d.cts. It is CommonJS without types, since it runs in the user's
+ * Node, from version 18 on, and in test runners that cannot load ES modules.
+ */
+const { join } = require('node:path');
+const { launchCluster } = require('./cli/run/launch.cjs');
+
+exports.startCluster = async function startCluster(options = {}) {
+  const { kubeconfig, server, tls, env, stop } = await launchCluster(join(__dirname, 'kontiki.js'), options);
+  const cluster = { kubeconfig, server, tls, env, stop };
+  if (Symbol.asyncDispose !== undefined) cluster[Symbol.asyncDispose] = stop;
+  return cluster;
+};

@@ -1,0 +1,25 @@
+/** How controllers reach the API servers behind APIServices. */
+import type { Aggregation } from '#src/server/registry/aggregation.ts';
+import type { ApiService } from '#src/server/registry/api-services.ts';
+import type { ServerServices } from './controller-manager.ts';
+
+/** `readOwn` answers for a group that no APIService has. */
+export function aggregatedApis(
+  aggregation: Aggregation,
+  readOwn?: (path: string) => unknown,
+): Pick<ServerServices, 'checkApiService' | 'readApi' | 'askApi'> {
+  return {
+    checkApiService: async (service) => await aggregation.check(service as ApiService),
+    async readApi(group, version, path) {
+      const service = aggregation.find(group, version);
+      if (service === undefined) return await readOwn?.(`/apis/${group}/${version}${path}`);
+      const bytes = await aggregation.fetch(service, `/apis/${group}/${version}${path}`);
+      return JSON.parse(new TextDecoder().decode(bytes)) as unknown;
+    },
+    async askApi({ group, version, path, ...call }) {
+      const service = aggregation.find(group, version);
+      if (service === undefined) return undefined;
+      return await aggregation.ask(service, { ...call, url: `/apis/${group}/${version}${path}` });
+    },
+  };
+}

@@ -1,0 +1,130 @@
+/**
+ * A control plane for tests (`kontiki run`): the API server, controllers and scheduler of a server, on a store in memory. It has no
+ * consensus, disk, kubelet or network, so it starts quickly, needs no rights, and ends with its process.
+ * Read next: memory-replica.ts, src/cli/commands/test-cluster.ts (its process).
+ */
+import { CONTROLLER_NAMES, createControllers } from '#actors/controllers/controllers.ts';
+import { createScheduler } from '#actors/scheduler/scheduler.ts';
+import { kindOf } from '#src/api/kinds.ts';
+import type { KubeObject } from '#src/api/object.ts';
+import type { Ports } from '#src/base/ports/ports.ts';
+import { type Cache, createCache } from '#src/client/cache.ts';
+import type { Client } from '#src/client/client.ts';
+import {
+  createTrust,
+  FRONT_PROXY_NAME,
+  issueAdmin,
+  issueFrontProxy,
+  issueServing,
+  type Leaf,
+  publicTrust,
+  type Trust,
+} from '#src/cluster/pki.ts';
+import { signWith } from '#src/cluster/request-signer.ts';
+import { createApiServer } from '#src/server/apiserver/apiserver.ts';
+import { publishAuthentication } from '#src/server/registry/authentication-config.ts';
+import { applyFirstObjects, firstNamespaces, kubernetesService } from '#src/server/registry/first-objects.ts';
+import { createRegistry, type Registry } from '#src/server/registry/registry.ts';
+import { aggregatedApis } from '../aggregated-apis.ts';
+import type { NodeOptions } from '../options.ts';
+import { versionInfo } from '../version.ts';
+import { MemoryReplica, ONLY_TERM } from './memory-replica.ts';
+
+const HOST = '127.0.0.1';
+const SERVICE_CIDR = '10.96.0.0/16';
+const SCHEDULER = 'scheduler';
+
+/** The parts that a test can switch off. */
+export const SWITCHABLE: readonly string[] = [...CONTROLLER_NAMES, SCHEDULER].toSorted();
+
+export interface MemoryClusterOptions extends Pick<NodeOptions, 'manifests' | 'describe'> {
+  ports: Pick<Ports, 'clock' | 'random' | 'log' | 'crypto' | 'http'>;
+  commit: string | undefined;
+  /** Those of SWITCHABLE that run. */
+  controllers: readonly string[];
+}
+
+export interface MemoryCluster {
+  /** Of the API, on 127.0.0.1. */
+  port: number;
+  admin: Leaf & { authorityPem: string };
+  cache: Cache;
+}
+
+/** Faults: those of `Http.serve`. */
+export async function startMemoryCluster(options: MemoryClusterOptions): Promise<MemoryCluster> {
+  const { ports, commit, describe } = options;
+  const { crypto } = ports;
+  const trust = await createTrust(crypto);
+  // Its RSA key takes long, and is made in another thread meanwhile.
+  const admin = issueAdmin(crypto, trust);
+  const registry = registryOf(ports, trust);
+  const client = clientOf(registry, 'system:apiserver', 'system:masters');
+  const config = { version: versionInfo(commit), serverAddress: HOST, describe };
+  const server = await createApiServer({ ...ports, registry, config }).start({
+    listen: [{ host: HOST, port: 0 }],
+    ...(await issueServing(crypto, trust, 'localhost', { dnsNames: [], ipAddresses: [] })),
+    clientAuthorityPem: trust.client.certificatePem,
+  });
+  const port = server.ports[0]!;
+  const known = [...firstNamespaces(), kubernetesService({ serviceCidr: SERVICE_CIDR, apiServerPort: port })];
+  await applyFirstObjects(client, known, { isChecked: true });
+  const cache = createCache({ ...ports, client });
+  startControllers(options, { registry, cache, trust });
+  await applyFirstObjects(client, (await options.manifests()).filter(isForTests), { isChecked: true });
+  await publishAuthentication(client, { ...publicTrust(trust), frontProxyNames: [FRONT_PROXY_NAME] });
+  return { port, cache, admin: { ...(await admin), authorityPem: trust.serving.certificatePem } };
+}
+
+/**
+ * Kontiki's own definitions, the Ingress class and the driver of replicated volumes have no effect here. They would be in the way of
+ * a test that brings its own, such as another release of the Gateway API.
+ */
+function isForTests({ apiVersion = '', kind = '', metadata }: KubeObject): boolean {
+  if (kind === 'StorageClass') return metadata?.name === 'local-path';
+  const isLeftOut = ['Namespace', 'CustomResourceDefinition', 'IngressClass', 'CSIDriver'].includes(kind);
+  return !isLeftOut && kindOf(apiVersion, kind) !== undefined;
+}
+
+const clientOf = (registry: Registry, user: string, ...groups: string[]): Client =>
+  registry.clientFor({ user, groups: [...groups, 'system:authenticated'] });
+
+function registryOf(ports: MemoryClusterOptions['ports'], trust: Trust): Registry {
+  const { crypto } = ports;
+  const { publicKeyPem, privateKeyPem } = trust.serviceAccount;
+  const replica = new MemoryReplica(ports.clock);
+  let frontProxy: Promise<Leaf> | undefined;
+  return createRegistry({
+    ...ports,
+    proposer: replica,
+    reader: replica,
+    tokens: {
+      publicKey: crypto.describePublicKey(publicKeyPem),
+      sign: (bytes) => crypto.sign(privateKeyPem, bytes),
+      verify: (bytes, signature) => crypto.verifySignature(publicKeyPem, bytes, signature),
+    },
+    frontProxy: () => (frontProxy ??= issueFrontProxy(crypto, trust)),
+    config: { serviceCidr: SERVICE_CIDR },
+  });
+}
+
+function startControllers(
+  { ports, controllers }: MemoryClusterOptions,
+  { registry, cache, trust }: { registry: Registry; cache: Cache; trust: Trust },
+): void {
+  // They start before the default roles exist, and a test may delete those.
+  const client = clientOf(registry, 'system:kube-controller-manager', 'system:masters');
+  const builtIns = createControllers({
+    ...ports,
+    ...aggregatedApis(registry.aggregation),
+    client,
+    cache,
+    clientOf: (name) => (controllers.includes(name) ? client : undefined),
+    signRequest: (request) => signWith(ports.crypto, () => Promise.resolve(trust), request),
+    config: { rootCa: trust.serving.certificatePem },
+  });
+  const scheduler = controllers.includes(SCHEDULER)
+    ? createScheduler({ ...ports, cache, client: clientOf(registry, 'system:kube-scheduler', 'system:masters') })
+    : undefined;
+  for (const part of [builtIns, scheduler, registry.quotas]) part?.start(ONLY_TERM);
+}

@@ -1,0 +1,73 @@
+/** The store without consensus or disk: a proposal is applied in the next turn, and every read is current. */
+import { assert, Fault } from '#src/base/fault.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Command, Proposer, Transaction, TransactionResult } from '#src/base/store/command.ts';
+import type { Reader } from '#src/base/store/view.ts';
+import { DEFAULT_SETTINGS, RETAIN_SLACK, SAMPLE_INTERVAL_MS } from '#src/consensus/replica/settings.ts';
+import { addSample, compactionTarget, type RetentionSample } from '#src/consensus/replica/state/retention.ts';
+import { encodeCommand } from '#src/consensus/store/codec.ts';
+import { createStore } from '#src/consensus/store/store.ts';
+
+/** There is no election, so there is no other term. */
+export const ONLY_TERM = 1;
+const SESSION = 'memory';
+
+export class MemoryReplica implements Proposer, Reader {
+  readonly #clock: Clock;
+  readonly #store = createStore();
+  readonly #samples: RetentionSample[] = [];
+  #sequence = 0;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+    this.#apply({ version: 1, type: 'openSession', session: SESSION });
+  }
+
+  async propose(transactions: Transaction[]): Promise<TransactionResult[]> {
+    // Without this turn, controllers that react to their own writes would keep requests from being read.
+    await new Promise<void>((resolve) => this.#clock.soon(resolve));
+    const results = this.#commit(transactions);
+    this.#compactHistory();
+    return results;
+  }
+
+  confirm: Reader['confirm'] = (freshness) => {
+    const { revision } = this.#store;
+    if (freshness.type !== 'atLeast' || freshness.revision <= revision) return Promise.resolve(this.#store);
+    const message = `revision ${freshness.revision} is ahead of ${revision}`;
+    return Promise.reject(new Fault('REPLICA_FUTURE_REVISION', message, 'later'));
+  };
+
+  local: Reader['local'] = () => this.#store;
+
+  ageMs: Reader['ageMs'] = () => 0;
+
+  /** Keeps as much history as a server does. */
+  #compactHistory(): void {
+    const { retainMs, retainBytes } = DEFAULT_SETTINGS;
+    const { revision, writtenBytes, compactedRevision } = this.#store;
+    const samples = this.#samples;
+    const nowMs = this.#clock.monotonicMs();
+    const last = samples.at(-1);
+    const isRecent = last !== undefined && nowMs - last.atMs < SAMPLE_INTERVAL_MS;
+    if (isRecent && writtenBytes - last.writtenBytes < retainBytes * RETAIN_SLACK) return;
+    addSample(samples, { revision, atMs: nowMs, writtenBytes });
+    const target = compactionTarget({ samples, nowMs, writtenBytes, compactedRevision, retainMs, retainBytes });
+    if (target === undefined) return;
+    const floors = this.#store.floorsThrough(target);
+    if (floors !== undefined) this.#commit([floors]);
+    this.#apply({ version: 1, type: 'compact', revision: target });
+  }
+
+  #commit(transactions: Transaction[]): TransactionResult[] {
+    this.#sequence += 1;
+    const items = [{ session: SESSION, sequence: this.#sequence, transactions }];
+    const [item] = this.#apply({ version: 1, type: 'batch', items });
+    assert(item?.outcome.type === 'done', 'the store executes a new proposal');
+    return item.outcome.results;
+  }
+
+  #apply(command: Command) {
+    return this.#store.apply({ index: this.#store.appliedIndex + 1, term: ONLY_TERM, data: encodeCommand(command) });
+  }
+}

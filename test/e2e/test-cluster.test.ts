@@ -1,0 +1,215 @@
+/** `kontiki run` and `startCluster`: a cluster with controllers for any test, of which nothing is left. */
+import { once } from 'node:events';
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:https';
+import type { AddressInfo } from 'node:net';
+import { dirname, join } from 'node:path';
+import test, { type ExecutionContext } from 'ava';
+import { type ClusterOptions, startCluster } from 'kontiki';
+import { proxyCertificate } from '#src/cli/lab/real-controller/instances.ts';
+import { connect } from '#test/kubernetes/connection.ts';
+import { background, createLab, createLabWithoutTurn, eventually, type Lab, MAIN, PROJECT } from '#test/support/lab.ts';
+import { isLong } from '../lab/sim/seeds.ts';
+
+const APPS = '/apis/apps/v1/namespaces';
+const labels = { app: 'web' };
+const workload = (kind: string, more: object = {}): object => ({
+  apiVersion: 'apps/v1',
+  kind,
+  metadata: { namespace: 'shop', name: 'web' },
+  spec: {
+    replicas: 2,
+    selector: { matchLabels: labels },
+    template: { metadata: { labels }, spec: { containers: [{ name: 'web', image: 'kontiki/demo' }] } },
+    ...more,
+  },
+});
+const SHOP = { apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'shop' } };
+
+async function clusterOf(t: ExecutionContext, options: ClusterOptions) {
+  const cluster = await startCluster(options);
+  const api = connect(cluster.kubeconfig);
+  t.teardown(async () => {
+    api.close();
+    await cluster.stop();
+  });
+  const get = async (path: string) =>
+    (await api.send('GET', path)).body as { code?: number; items?: unknown[]; status?: { readyReplicas?: number } };
+  return { cluster, api, get };
+}
+
+test.serial('two clusters run at once, each with its own manifests and controllers', async (t) => {
+  const claim = {
+    metadata: { name: 'data' },
+    spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } },
+  };
+  // The namespace is named last, and applied first.
+  const apply = [workload('Deployment'), workload('StatefulSet', { volumeClaimTemplates: [claim] }), SHOP];
+  const [whole, partial] = await Promise.all([
+    clusterOf(t, { apply }),
+    clusterOf(t, { apply, without: ['deployment', 'node'] }),
+  ]);
+  const isReady = async ({ get }: typeof whole, resource: string): Promise<boolean> =>
+    (await get(`${APPS}/shop/${resource}/web`)).status?.readyReplicas === 2;
+  await eventually('the Deployment is ready', 20_000, () => isReady(whole, 'deployments'));
+  await eventually('the StatefulSet is ready', 20_000, () => isReady(partial, 'statefulsets'));
+  t.deepEqual((await partial.get(`${APPS}/shop/replicasets`)).items, []);
+
+  await whole.api.send('DELETE', '/api/v1/namespaces/shop');
+  await eventually(
+    'the namespace is gone',
+    20_000,
+    async () => (await whole.get('/api/v1/namespaces/shop')).code === 404,
+  );
+  t.true(await isReady(partial, 'statefulsets'));
+});
+
+test.serial('a webhook that the test serves on loopback is called, also behind a proxy', async (t) => {
+  process.env['HTTPS_PROXY'] = 'http://127.0.0.1:9';
+  const { api } = await clusterOf(t, { nodes: 0, without: 'all' }).finally(() => delete process.env['HTTPS_PROXY']);
+  const { authorityPem, cert, key } = await proxyCertificate('127.0.0.1');
+  const server = createServer({ cert, key }, (request, response) => {
+    void request.toArray().then((parts) => {
+      const { request: asked, ...review } = JSON.parse(parts.join('')) as { request: { uid: string } };
+      response.end(
+        JSON.stringify({ ...review, response: { uid: asked.uid, allowed: false, status: { message: 'closed' } } }),
+      );
+    });
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  t.teardown(() => server.close().closeAllConnections());
+  const webhook = {
+    name: 'closed.example.com',
+    admissionReviewVersions: ['v1'],
+    sideEffects: 'None',
+    clientConfig: { url: `https://127.0.0.1:${(server.address() as AddressInfo).port}`, caBundle: btoa(authorityPem) },
+    rules: [{ apiGroups: [''], apiVersions: ['v1'], operations: ['CREATE'], resources: ['secrets'] }],
+  };
+  const configurations = '/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations';
+  await api.send('POST', configurations, { metadata: { name: 'closed' }, webhooks: [webhook] });
+  const { body } = await api.send('POST', '/api/v1/namespaces/default/secrets', { metadata: { name: 'a' } });
+  t.like(body, { message: 'admission webhook "closed.example.com" denied the request: closed' });
+});
+
+interface Place {
+  lab: Lab;
+  /** The arguments of `env` that run `kontiki run` with a temporary folder of its own. */
+  command: (...args: string[]) => string[];
+  /** What is left in that folder, and the processes that were started with it. */
+  left: () => { files: string[]; processes: { pid: number; command: string }[] };
+}
+
+/** A cluster in memory has no deadlines that a busy machine could miss, so only real nodes need a turn. */
+async function placeOf(t: ExecutionContext, create = createLabWithoutTurn): Promise<Place> {
+  const lab = await create({ runtime: 'process', env: { DOCKER_HOST: `unix://${PROJECT}/no-engine.sock` } });
+  t.teardown(() => lab.close());
+  const folder = join(dirname(lab.data), 'tmp');
+  mkdirSync(folder);
+  const processOf = (pid: string) => {
+    try {
+      const isOurs = readFileSync(`/proc/${pid}/environ`, 'utf8').includes(folder);
+      const command = readFileSync(`/proc/${pid}/cmdline`, 'utf8').replaceAll('\0', ' ');
+      return isOurs || command.includes(folder) ? [{ pid: Number(pid), command }] : [];
+    } catch {
+      return []; // It has ended, or is no process.
+    }
+  };
+  return {
+    lab,
+    command: (...args) => [
+      `TMPDIR=${folder}`,
+      'KUBERNETES_SERVICE_HOST=192.0.2.1',
+      process.execPath,
+      MAIN,
+      'run',
+      ...args,
+    ],
+    left: () => ({
+      files: readdirSync(folder).filter((name) => name !== 'node-compile-cache'),
+      processes: readdirSync('/proc').flatMap(processOf),
+    }),
+  };
+}
+
+const NOTHING = { files: [], processes: [] };
+
+test.serial("run returns the command's exit code, and ends what the command has left running", async (t) => {
+  const { lab, command, left } = await placeOf(t);
+  const script =
+    'sleep 600 & test -s "$KUBECONFIG" && echo "$USE_EXISTING_CLUSTER [$KUBERNETES_SERVICE_HOST] $0"; exit 7';
+  t.deepEqual(await lab.exec('env', ...command('--', 'sh', '-c', script, '--help')), {
+    code: 7,
+    stdout: 'true [] --help\n',
+    stderr: '',
+  });
+  t.deepEqual(left(), NOTHING);
+});
+
+test.serial('a manifest that the API refuses is named with its file, and the command does not run', async (t) => {
+  const { lab, command, left } = await placeOf(t);
+  const file = join(dirname(lab.data), 'typo.yaml');
+  writeFileSync(file, '{ apiVersion: v1, kind: ConfigMap, metadata: { name: a }, dta: {} }');
+  const crds = join(PROJECT, 'test/operators/crds');
+  const { code, stdout, stderr } = await lab.exec(
+    'env',
+    ...command('--apply', file, '--apply', crds, '--', 'echo', 'ran'),
+  );
+  t.deepEqual([code, stdout], [1, '']);
+  t.regex(stderr, /^kontiki run: \S+typo.yaml: ConfigMap\/a cannot be applied: .*dta/);
+  t.deepEqual(left(), NOTHING);
+});
+
+async function waiting(
+  { lab, command }: Place,
+  flags: string[] = [],
+  script = 'true',
+): Promise<ReturnType<typeof background>> {
+  const run = background(
+    lab,
+    'env',
+    ...command(...flags, '--', 'sh', '-c', `${script} && (sleep 600 &) && echo ready && sleep 600`),
+  );
+  await eventually('the command runs', 60_000, async () => run.output().includes('ready\n'));
+  return run;
+}
+
+const isClean = async ({ left }: Place): Promise<boolean> => left().files.length + left().processes.length === 0;
+
+test.serial('after kill -9 of run, the cluster, its files and the processes of the command are gone', async (t) => {
+  const place = await placeOf(t);
+  const run = await waiting(place);
+  t.is(place.left().files.length, 1);
+  await run.end('SIGKILL');
+  await eventually('nothing is left', 10_000, () => isClean(place));
+});
+
+test.serial("after kill -9 of the cluster's process, run fails and leaves nothing", async (t) => {
+  const place = await placeOf(t);
+  const run = await waiting(place);
+  process.kill(place.left().processes.find(({ command }) => command.includes(' test-cluster'))!.pid, 'SIGKILL');
+  t.is(await run.exited, 1);
+  t.regex(run.output(), /kontiki run: the cluster's process was ended by SIGKILL/);
+  t.deepEqual(place.left(), NOTHING);
+});
+
+if (isLong) {
+  test.serial('run needs no root', async (t) => {
+    const lab = await createLabWithoutTurn({ runtime: 'process', user: 'nobody' });
+    t.teardown(() => lab.close());
+    t.like(await lab.tool('run', '--', 'kubectl', 'get', 'nodes', '-o', 'name'), {
+      code: 0,
+      stdout: 'node/pretended-1\n',
+    });
+  });
+
+  test.serial('with --pods real containers run, and kill -9 leaves none', async (t) => {
+    const place = await placeOf(t, createLab);
+    const file = join(dirname(place.lab.data), 'web.json');
+    writeFileSync(file, JSON.stringify({ kind: 'List', items: [SHOP, workload('Deployment')] }));
+    const script = 'kubectl -n shop rollout status deploy/web && kubectl -n shop logs deploy/web';
+    const run = await waiting(place, ['--pods', 'real', '--apply', file], script);
+    t.true(place.left().processes.some(({ command }) => command.includes('shim')));
+    await run.end('SIGKILL');
+    await eventually('nothing is left', 60_000, () => isClean(place));
+  });
+}
