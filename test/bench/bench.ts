@@ -20,6 +20,7 @@
  *   npm run bench -- scale [--quick] [--nodes 1000 --pods 30000]      thousands of nodes in virtual time
  *   npm run bench -- scheduler [--quick] [--only placement,basic,preemption,cluster]      the workloads of scheduler_perf
  *   npm run bench -- lab [--quick]      failures of leaders a minute
+ *   npm run bench -- start [--quick]      a throw-away cluster until its first custom resource, beside etcd with kube-apiserver; 1 minute
  *   npm run bench -- commands      what status, why and logs cost beside kubectl get; needs kubectl
  *   npm run bench -- dashboard      10,000 Pods in Chromium
  *   npm run bench -- dns [--quick]      names of Services, beside dnsmasq; needs root and dnsperf
@@ -74,6 +75,7 @@ import { proxyBench } from './proxy.ts';
 import { servicesBench } from './services.ts';
 import { scaleBench } from './scale.ts';
 import { schedulerBench } from './scheduler.ts';
+import { startBench } from './start.ts';
 import { telemetryBench } from './telemetry.ts';
 import { summaryBench } from './summary.ts';
 import { labBench } from './lab.ts';
@@ -168,6 +170,10 @@ if (positionals[0] === 'logs') {
 }
 if (positionals[0] === 'lab') {
   await labBench({ quick: values.quick });
+  process.exit();
+}
+if (positionals[0] === 'start') {
+  await startBench({ quick: values.quick });
   process.exit();
 }
 if (positionals[0] === 'ingress') {

@@ -50,13 +50,13 @@ function findOrInstall(program: keyof typeof PACKAGES): string {
 /**
  * Keeps its data and logs in `directory`, and listens on `port` and the two ports above it. For a benchmark it has three members of
  * etcd that sync their disks (six ports above), Go's usual garbage collection, and no rate limits. `isApiOnly` leaves out the
- * controller manager and the scheduler.
+ * controller manager and the scheduler. `isLikeEnvtest` has Go's usual garbage collection, and waits for what envtest waits for.
  */
 export async function startControlPlane(
   programs: Programs,
   directory: string,
   port: number,
-  { isBenchmark = false, isApiOnly = false } = {},
+  { isBenchmark = false, isApiOnly = false, isLikeEnvtest = false } = {},
 ): Promise<RunningCluster> {
   mkdirSync(directory, { recursive: true });
   const kubeconfig = await writeCredentials(directory, port);
@@ -68,7 +68,9 @@ export async function startControlPlane(
     const path = name.startsWith('etcd') ? programs.etcd : join(programs.kubernetes, name);
     const args = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`);
     const log = openSync(logOf(name), 'w');
-    const env = isBenchmark ? process.env : { ...process.env, GOGC: '400', ETCD_UNSAFE_NO_FSYNC: 'true' };
+    const env = isBenchmark
+      ? process.env
+      : { ...process.env, GOGC: isLikeEnvtest ? '100' : '400', ETCD_UNSAFE_NO_FSYNC: 'true' };
     started.push({ name, child: spawn(path, args, { cwd: directory, env, stdio: ['ignore', log, log] }) });
   };
   const hasExited = ({ child }: { child: ChildProcess }) => child.exitCode !== null || child.signalCode !== null;
@@ -79,7 +81,11 @@ export async function startControlPlane(
       if (!hasExited(one) && one.child.kill('SIGKILL')) await once(one.child, 'exit');
   };
   const waitFor = async (path: string) => {
-    for (const endMs = Date.now() + START_MS_MAX; (await server.send('GET', path)).code !== 200; await sleep(250)) {
+    for (
+      const endMs = Date.now() + START_MS_MAX;
+      (await server.send('GET', path)).code !== 200;
+      await sleep(isLikeEnvtest ? 100 : 250)
+    ) {
       const exited = started.find(hasExited);
       if (exited === undefined && Date.now() < endMs) continue;
       await stop();
@@ -109,7 +115,7 @@ export async function startControlPlane(
     'etcd-servers': members.map(({ clients }) => clients).join(),
     'secure-port': port,
   });
-  await waitFor('/readyz');
+  await waitFor(isLikeEnvtest ? '/healthz' : '/readyz');
   const running = () => ({ kubeconfig, stop, pids: started.flatMap(({ child }) => child.pid ?? []) });
   if (isApiOnly) return running();
   const rates = isBenchmark && { 'kube-api-qps': 5000, 'kube-api-burst': 5000 };

@@ -1,0 +1,90 @@
+/**
+ * `npm run bench -- start`: the time from nothing until a first custom resource is stored, and the memory then. Kontiki's side is
+ * `startCluster`, with all controllers and a pretended node. The other side is what envtest starts: etcd without fsync and
+ * kube-apiserver, which is asked for its health every 100 ms. Both get the definition and the object by the same requests.
+ */
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { startCluster } from 'kontiki';
+import { parse } from 'yaml';
+import { anyFreePort } from '#src/cli/local/preflight.ts';
+import { connect } from '#test/kubernetes/connection.ts';
+import { findPrograms, type Programs, startControlPlane } from '#test/kubernetes/control-plane.ts';
+import { median, row } from './load.ts';
+import { cpuOf, familyOf, memoryOf } from './processes.ts';
+
+const DEFINITION: unknown = parse(readFileSync(new URL('../operators/crds/website.yaml', import.meta.url), 'utf8'));
+const WEBSITE = {
+  apiVersion: 'example.com/v1',
+  kind: 'Website',
+  metadata: { name: 'first' },
+  spec: { image: 'nginx' },
+};
+const RETRY_MS = 10;
+const STORE_MS_MAX = 60_000;
+/** Kontiki's controllers begin after its API does, and their cost has to count. */
+const SETTLE_MS = 1000;
+const FIGURES = {
+  seconds: 'until a custom resource is stored, s',
+  cpuSeconds: 'processor time, s',
+  memoryMb: 'memory, MB',
+};
+
+type Sample = Record<keyof typeof FIGURES, number>;
+type Start = () => Promise<{ kubeconfig: string; stop(): Promise<void> }>;
+
+export async function startBench({ quick }: { quick: boolean }): Promise<void> {
+  const programs = findPrograms();
+  const rounds = quick ? 1 : 7;
+  const ours: Sample[] = [];
+  const theirs: Sample[] = [];
+  // The first round fills the caches of files and of compiled code.
+  for (let round = 0; round <= rounds; round += 1) {
+    ours.push(await measure(() => startCluster()));
+    theirs.push(await measure(() => startApiServer(programs)));
+  }
+  row([`median of ${rounds}`, 'Kontiki', 'etcd and kube-apiserver', 'ratio']);
+  row(['---', '---', '---', '---']);
+  const ratios = (Object.keys(FIGURES) as (keyof Sample)[]).map((figure) => {
+    const [own = 0, other = 0] = [ours, theirs].map((samples) => median(samples.slice(1).map((one) => one[figure])));
+    row([FIGURES[figure], own.toFixed(2), other.toFixed(2), (own / other).toFixed(2)]);
+    return own / other;
+  });
+  console.log(`\na third of the time: ${ratios[0]! <= 1 / 3 ? 'PASS' : 'MISSED'}`);
+}
+
+async function measure(start: Start): Promise<Sample> {
+  const beganMs = performance.now();
+  const cluster = await start();
+  const api = connect(cluster.kubeconfig);
+  try {
+    await api.send('POST', '/apis/apiextensions.k8s.io/v1/customresourcedefinitions', DEFINITION);
+    while ((await api.send('POST', '/apis/example.com/v1/namespaces/default/websites', WEBSITE)).code !== 201) {
+      if (performance.now() - beganMs > STORE_MS_MAX)
+        throw new Error(`no Website is stored after ${STORE_MS_MAX / 1000} s`);
+      await sleep(RETRY_MS);
+    }
+    const seconds = (performance.now() - beganMs) / 1000;
+    await sleep(SETTLE_MS);
+    const pids = familyOf([process.pid]).slice(1);
+    return { seconds, cpuSeconds: cpuOf(pids), memoryMb: memoryOf(pids) };
+  } finally {
+    api.close();
+    await cluster.stop();
+  }
+}
+
+async function startApiServer(programs: Programs): ReturnType<Start> {
+  const directory = mkdtempSync(join(tmpdir(), 'kt-bench-start-'));
+  const remove = (): void => rmSync(directory, { recursive: true, force: true });
+  try {
+    const port = await anyFreePort((first) => [0, 1, 2].map((above) => ({ port: first + above })));
+    const plane = await startControlPlane(programs, directory, port, { isApiOnly: true, isLikeEnvtest: true });
+    return { kubeconfig: plane.kubeconfig, stop: () => plane.stop().finally(remove) };
+  } catch (error) {
+    remove();
+    throw error;
+  }
+}

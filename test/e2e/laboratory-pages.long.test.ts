@@ -1,0 +1,107 @@
+/** The commands of the laboratory's pages and of those on testing, typed in a new npm project that has the packed archive. */
+import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import test, { type ExecutionContext } from 'ava';
+import { installPackage, npmPath, type Project } from '#test/support/installed-package.ts';
+import { createLab, kubectlPath, type Lab, PROJECT } from '#test/support/lab.ts';
+import { needs } from '#test/support/needs.ts';
+
+/** test/operators has a module for it. */
+const NOT_RUN = /go test/;
+/** Fewer seeds and less time than the pages name. */
+const SHORTER: [RegExp, string][] = [
+  [/--seeds \d+/, '--seeds 1'],
+  [/--search (.*)--minutes 5/, '--search $1--seconds 5'],
+  [/lab (run|compare) experiment\.yaml/, '$& --seeds 1'],
+];
+const FINDS = /^MISTAKE=/;
+
+const canRun = npmPath !== undefined && kubectlPath !== undefined;
+const pageTest = needs('npm and kubectl', canRun, { serial: true });
+let lab: Lab | undefined;
+let project: Project;
+
+test.before(async (t) => {
+  if (!canRun) return;
+  t.timeout(900_000);
+  lab = await createLab({ runtime: 'process' });
+  project = await installPackage(lab);
+});
+test.after.always(() => lab?.close());
+
+function blocksOf(page: string, language: string): string[] {
+  const blocks = readFileSync(join(PROJECT, 'docs', page), 'utf8').matchAll(/^```(\w*)\n(.*?)^```$/gms);
+  return [...blocks].flatMap(([, own, text = '']) => (own === language ? [text] : []));
+}
+
+/** Returns all output. */
+async function type(t: ExecutionContext, lines: readonly string[]): Promise<string> {
+  t.timeout(3_600_000);
+  let output = '';
+  for (const given of lines.filter((line) => line !== '' && !NOT_RUN.test(line))) {
+    const line = SHORTER.reduce(
+      (text, [from, to]) => text.replace(from, to),
+      given.replace(/^kontiki /, 'npx kontiki '),
+    );
+    const { code, stdout, stderr } = await project.typed(line);
+    t.is(code, FINDS.test(line) ? 1 : 0, `${line}\n${stdout}${stderr}`);
+    output += stdout;
+  }
+  return output;
+}
+
+const typePage = (t: ExecutionContext, page: string): Promise<string> =>
+  type(t, blocksOf(page, '').join('').split('\n'));
+
+pageTest('test-clusters.md, and the types of startCluster', async (t) => {
+  t.regex(await typePage(t, 'test-clusters.md'), /pretended-2 +Ready/);
+  writeFileSync(join(project.app, 'cluster.test.mjs'), blocksOf('test-clusters.md', 'js').join(''));
+  const typed = [
+    "import { startCluster } from 'kontiki';",
+    'await using cluster = await startCluster({ nodes: 2 });',
+    'export const path: string = cluster.kubeconfig;',
+    '// @ts-expect-error',
+    "await startCluster({ pods: 'fake' });",
+  ];
+  writeFileSync(join(project.app, 'typed.mts'), typed.join('\n'));
+  const tsc = `${process.execPath} ${PROJECT}node_modules/.bin/tsc --noEmit --strict --module nodenext --target esnext typed.mts`;
+  await type(t, ['node cluster.test.mjs', tsc]);
+});
+
+pageTest('testing-an-operator.md', async (t) => {
+  const output = await typePage(t, 'testing-an-operator.md');
+  t.true(output.includes(blocksOf('testing-an-operator.md', 'text').join('')), output);
+  const written = readFileSync(join(project.app, 'my-operator/experiment.yaml'), 'utf8');
+  for (const line of blocksOf('testing-an-operator.md', 'yaml').join('').split('\n'))
+    t.true(written.includes(line), line);
+  t.regex(
+    readFileSync(join(project.app, 'report.xml'), 'utf8'),
+    /<testsuite name="my-operator" tests="5" failures="0" errors="0"/,
+  );
+  t.regex(
+    await type(t, ['MISTAKE=checks-only-secret npx kontiki lab run findings/*crash*']),
+    /the finding shows again/,
+  );
+});
+
+pageTest('controller-experiments.md', async (t) => {
+  t.regex(await typePage(t, 'developers/controller-experiments.md'), /✔ teams, correct: no finding/);
+});
+
+pageTest('laboratory.md', async (t) => {
+  // The reader's own protocols.
+  copyFileSync(join(PROJECT, 'cluster-config/experiments/cores/raft.ts'), join(project.app, 'my-core.ts'));
+  copyFileSync(join(PROJECT, 'cluster-config/experiments/cores/raft.py'), join(project.app, 'my_raft.py'));
+  t.regex(await typePage(t, 'developers/laboratory.md'), /^experiment-rules .*failoverMs/m);
+  // These are in the text, with placeholders.
+  await type(t, [
+    'kontiki lab run experiment.yaml --json r.json',
+    'kontiki lab pack r.json',
+    'kontiki lab verify *.tar.gz',
+    'kontiki lab trace experiment.yaml --seed 1 --variant today --from 2000 --to 2500',
+    'kontiki lab course elections',
+  ]);
+  const graded = await project.typed('npx kontiki lab course elections elections.ts');
+  t.regex(graded.stdout, /^✔ /m, graded.stdout + graded.stderr);
+  t.notRegex(graded.stdout, /cannot be imported/);
+});

@@ -1,0 +1,45 @@
+/** An ordinary suite for `node --test`, for the cluster in $KUBECONFIG. Nothing in it knows Kontiki. */
+import { ok } from 'node:assert';
+import { after, test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { AppsV1Api, CustomObjectsApi, KubeConfig } from '@kubernetes/client-node';
+import { startOperator, type Website, WEBSITES } from './website.ts';
+
+const PATIENCE_MS = 20_000;
+
+const config = new KubeConfig();
+config.loadFromDefault();
+const custom = config.makeApiClient(CustomObjectsApi);
+after(await startOperator(config));
+
+async function eventually(holds: () => Promise<boolean>): Promise<void> {
+  for (const endMs = Date.now() + PATIENCE_MS; !(await holds()); await sleep(100)) ok(Date.now() < endMs, 'timed out');
+}
+
+async function hasDeployment(name: string): Promise<boolean> {
+  const { items } = await config.makeApiClient(AppsV1Api).listNamespacedDeployment({ namespace: WEBSITES.namespace });
+  return items.some(({ metadata }) => metadata?.name === name);
+}
+
+async function deploy(name: string): Promise<void> {
+  const spec = { image: 'nginx', replicas: 2 };
+  const body = { apiVersion: 'example.com/v1', kind: 'Website', metadata: { name }, spec };
+  await custom.createNamespacedCustomObject({ ...WEBSITES, body });
+  await eventually(() => hasDeployment(name));
+}
+
+await test('website_gets_deployment', () => deploy('shop'));
+
+await test('website_becomes_ready', async () => {
+  await deploy('blog');
+  await eventually(async () => {
+    const { status } = (await custom.getNamespacedCustomObject({ ...WEBSITES, name: 'blog' })) as Website;
+    return status?.readyReplicas === 2;
+  });
+});
+
+await test('deployment_is_removed_with_its_website', async () => {
+  await deploy('wiki');
+  await custom.deleteNamespacedCustomObject({ ...WEBSITES, name: 'wiki' });
+  await eventually(async () => !(await hasDeployment('wiki')));
+});
