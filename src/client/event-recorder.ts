@@ -27,7 +27,10 @@ const EVENT_MEMORY_BYTES_MAX = 16 * MIB;
 export const EVENT_AGGREGATION_MS = 600_000;
 const NS_PER_MS = 1_000_000n;
 const STAMP_STEP_NS = 1_000;
-/** Each object may have a burst of Events, then one every five minutes (the spam filter of Kubernetes). */
+/**
+ * Each object may have a burst of Events of each type, then one every five minutes (the spam filter of Kubernetes). So the starts
+ * of many containers do not crowd out a Pod's warnings.
+ */
 export const EVENT_BURST = 25;
 export const EVENT_REFILL_MS = 300_000;
 /** The API's limit on Event.message. */
@@ -87,11 +90,11 @@ export function createEventRecorder(setup: EventRecorderSetup): EventRecorder {
   let timer: Timer | undefined;
   let dropped = 0;
 
-  const allowed = (uid: string): boolean => {
+  const allowed = (key: string): boolean => {
     const nowMs = clock.monotonicMs();
-    const bucket = buckets.get(uid) ?? { tokens: EVENT_BURST, atMs: nowMs };
+    const bucket = buckets.get(key) ?? { tokens: EVENT_BURST, atMs: nowMs };
     const refilled = Math.min(EVENT_BURST, bucket.tokens + (nowMs - bucket.atMs) / EVENT_REFILL_MS);
-    buckets.set(uid, { tokens: refilled >= 1 ? refilled - 1 : refilled, atMs: nowMs });
+    buckets.set(key, { tokens: refilled >= 1 ? refilled - 1 : refilled, atMs: nowMs });
     return refilled >= 1;
   };
 
@@ -154,7 +157,7 @@ export function createEventRecorder(setup: EventRecorderSetup): EventRecorder {
       const uid = subject.metadata?.uid ?? '';
       const message = note.message.slice(0, EVENT_MESSAGE_CHARS_MAX);
       const key = [uid, note.type, note.reason, note.fieldPath ?? '', message].join('\n');
-      if (!allowed(uid) || (queue.size >= EVENT_QUEUE_MAX && !queue.has(key))) {
+      if (!allowed(`${uid} ${note.type}`) || (queue.size >= EVENT_QUEUE_MAX && !queue.has(key))) {
         dropped += 1;
         return;
       }

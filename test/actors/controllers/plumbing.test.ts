@@ -216,11 +216,11 @@ test('equal Events are one object with a count; a chatty source is cut off', asy
   for (let i = 0; i < 100; i += 1) recorder.record(subject, { type: 'Normal', reason: 'Chat', message: `number ${i}` });
   await f.pass(2_000);
   const all = await events();
-  t.is(all.length, 1 + EVENT_BURST - 4);
+  t.is(all.length, 1 + EVENT_BURST, 'the warnings have a burst of their own');
   // Within a second kubectl shows them as they are listed: by their names.
   t.deepEqual(
     all.slice(1).map(({ message }) => message),
-    Array.from({ length: EVENT_BURST - 4 }, (_, i) => `number ${i}`),
+    Array.from({ length: EVENT_BURST }, (_, i) => `number ${i}`),
   );
   recorder.stop();
 });
