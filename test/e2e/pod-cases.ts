@@ -336,7 +336,7 @@ export const CASES: Record<string, PodCase> = {
       },
       killed: { command: ['sh', '-c', 'sh -c "kill -9 \\$$$$"; exit $?'], says: '', exits: 137 },
       'out-of-memory': {
-        // The engine does not hear of it when it comes right after the start.
+        // Only a node that may read the kernel's log learns of a kill right after the start.
         command: ['node', '-e', 'const all = []; setTimeout(() => { for (;;) all.push(Buffer.alloc(1e7, 1)); }, 2000)'],
         resources: { limits: { memory: '48Mi' } },
         says: '',

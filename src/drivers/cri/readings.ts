@@ -6,6 +6,7 @@ import { cgroupUsage } from '../engines/cgroup.ts';
 import { isInCgroupOf } from '../engines/container-processes.ts';
 import { openLog } from '../engines/log-files.ts';
 import { readMessageFile } from '../engines/message-files.ts';
+import { withOomKill } from '../engines/oom-kills.ts';
 import { LABEL } from '../engines/security.ts';
 import { fileBytes } from '../volumes/volumes.ts';
 import type { CriEngine } from './client.ts';
@@ -70,7 +71,7 @@ export function createReadings(engine: CriEngine, log: Log): CriReadings {
         log.debug('a log grows on', { container: id, error: messageOf(error) }),
       );
     if (state.state !== 'exited') return state;
-    const whole = { ...state, ...(await terminationMessageOf(status, state)) };
+    const whole = { ...withOomKill(state), ...(await terminationMessageOf(status, state)) };
     over.set(id, whole);
     return whole;
   }

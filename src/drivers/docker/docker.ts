@@ -15,6 +15,7 @@ import type { ContainerState, ImageVerification, Runtime, RuntimeInfo, SandboxSt
 import type { HostPortRules } from '../dataplane/host-port-rules.ts';
 import { isOfContainer } from '../engines/container-processes.ts';
 import { dialSandbox, overTls } from '../engines/dial.ts';
+import { withOomKill } from '../engines/oom-kills.ts';
 import type { ContainerEngine } from '../engines/pod-files.ts';
 import { hasSysResource } from '../engines/security.ts';
 import { trafficOf } from '../engines/traffic.ts';
@@ -260,7 +261,7 @@ function infoOf(version: string, network: DockerRuntimeOptions['network']): Runt
 }
 
 async function stateOf(host: Host, info: ContainerInspectInfo): Promise<ContainerState> {
-  return await host.terminationMessages.add(info, withStartFailure(host, containerState(info)));
+  return await host.terminationMessages.add(info, withStartFailure(host, withOomKill(containerState(info))));
 }
 
 async function listedContainer(host: Host, listed: ContainerInfo): Promise<ContainerState | undefined> {

@@ -1,0 +1,24 @@
+/** The reason OOMKilled from the kernel's log, where the engine has missed the kill. */
+import test from 'ava';
+import type { ContainerState } from '#src/base/ports/runtime.ts';
+import { createOomKills } from '#src/drivers/engines/oom-kills.ts';
+
+const VICTIM = 'a'.repeat(64);
+const OTHER = 'b'.repeat(64);
+const recordOf = (group: string, priority = 6): string =>
+  `${priority},4016,7149741557,-;oom-kill:constraint=CONSTRAINT_MEMCG,nodemask=(null),cpuset=/,mems_allowed=0,oom_memcg=/docker/${OTHER},task_memcg=${group},task=dd,pid=7,uid=0\n`;
+const ended = (id: string, exitCode = 137) => ({ id, state: 'exited', exitCode, reason: 'Error' }) as ContainerState;
+
+for (const group of [`/docker/${VICTIM}`, `/system.slice/cri-containerd-${VICTIM}.scope`])
+  test(`a container killed in ${group.replace(VICTIM, 'ID')} is OOMKilled, also when it is asked for again`, (t) => {
+    const unread = [recordOf(group)];
+    const withOomKill = createOomKills(() => unread.splice(0));
+    const reasons = [ended(OTHER), ended(VICTIM), ended(VICTIM), ended(VICTIM, 1)].map(
+      (state) => withOomKill(state).reason,
+    );
+    t.deepEqual(reasons, ['Error', 'OOMKilled', 'OOMKilled', 'Error']);
+  });
+
+test('a record that a program has written to the kernel log does not count', (t) => {
+  t.is(createOomKills(() => [recordOf(`/docker/${VICTIM}`, 14)])(ended(VICTIM)).reason, 'Error');
+});
