@@ -8,20 +8,11 @@
  *
  * Owns: when to try, when to try again, when it is over. The kubelet carries out the intents.
  * Imports: xstate. Never: Docker, clocks.
+ * Read next: outcome.ts (what follows from an exit).
  */
 import { assign, setup } from 'xstate';
+import { mayRestart, type RestartPolicy, type RestartRule, type StopCause } from './outcome.ts';
 import { stepperOf, type MachineState, type Stepper } from './stepper.ts';
-
-export type RestartPolicy = 'Always' | 'OnFailure' | 'Never';
-
-/** Exit codes after which a container is started again whatever its policy says (KEP-5307). */
-export interface RestartRule {
-  operator: 'In' | 'NotIn';
-  exitCodes: readonly number[];
-}
-
-/** Why the node stops a container that its Pod still wants: a liveness or startup probe, a postStart hook, or a failed volume. */
-export type KillCause = 'probe' | 'hook' | 'volume';
 
 export interface ContainerContext {
   name: string;
@@ -35,8 +26,8 @@ export interface ContainerContext {
   /** The reason why the container waits, in Kubernetes' words (ErrImagePull, CrashLoopBackOff …). */
   reason: string;
   message: string;
-  /** Set from UNHEALTHY until the next attempt. */
-  killCause?: KillCause | undefined;
+  /** Set from UNHEALTHY or CHANGED until the next attempt. */
+  stopCause?: StopCause | undefined;
 }
 
 export type ContainerEvent =
@@ -48,7 +39,7 @@ export type ContainerEvent =
   | { type: 'EXITED'; exitCode: number; atMs: number; why?: { reason: string; message: string } }
   /** The Pod's spec has another image for the container now. */
   | { type: 'CHANGED'; message: string }
-  | { type: 'UNHEALTHY'; cause: KillCause; message: string }
+  | { type: 'UNHEALTHY'; cause: Exclude<StopCause, 'replacement'>; message: string }
   | { type: 'STOP' }
   | { type: 'TIMER.backoff' };
 
@@ -64,16 +55,6 @@ export const BACKOFF_FIRST_MS = 10_000;
 export const BACKOFF_MAX_MS = 300_000;
 /** The running time after which earlier failures are forgotten. */
 export const BACKOFF_RESET_MS = 600_000;
-
-export function mayRestart(policy: RestartPolicy, exitCode: number, rules: readonly RestartRule[] = []): boolean {
-  if (rules.some(({ operator, exitCodes }) => exitCodes.includes(exitCode) === (operator === 'In'))) return true;
-  return policy === 'Always' || (policy === 'OnFailure' && exitCode !== 0);
-}
-
-/** A container that a probe stopped has failed, even if it handles SIGTERM and exits with 0: its work is not done. */
-function mayRestartAfter({ restartPolicy, rules, killCause }: ContainerContext, exitCode: number): boolean {
-  return (killCause === 'probe' && restartPolicy !== 'Never') || mayRestart(restartPolicy, exitCode, rules);
-}
 
 const nextBackoff = (backoffMs: number): number =>
   backoffMs === 0 ? BACKOFF_FIRST_MS : Math.min(BACKOFF_MAX_MS, backoffMs * 2);
@@ -107,11 +88,12 @@ export const containerMachine = setup({
     nextAttempt: assign(({ context }) => ({
       attempt: context.attempt + 1,
       backoffMs: nextBackoff(context.backoffMs),
-      ...(context.killCause === undefined ? {} : { killCause: undefined }),
+      ...(context.stopCause === undefined ? {} : { stopCause: undefined }),
     })),
+    noteCause: assign(({ event }) => ({ stopCause: event.type === 'UNHEALTHY' ? event.cause : 'replacement' })),
   },
   guards: {
-    mayRestart: ({ context, event }) => event.type === 'EXITED' && mayRestartAfter(context, event.exitCode),
+    mayRestart: ({ context, event }) => event.type === 'EXITED' && mayRestart(context, event.exitCode),
   },
 }).createMachine({
   id: 'container',
@@ -146,14 +128,11 @@ export const containerMachine = setup({
         EXITED: [{ guard: 'mayRestart', target: 'backoff', actions: 'noteExit' }, { target: 'done' }],
         UNHEALTHY: {
           target: 'killing',
-          actions: [
-            assign({ killCause: ({ event }) => event.cause }),
-            { type: 'intent', params: ({ event }) => ({ kind: 'stop', why: event.message }) },
-          ],
+          actions: ['noteCause', { type: 'intent', params: ({ event }) => ({ kind: 'stop', why: event.message }) }],
         },
         CHANGED: {
           target: 'replacing',
-          actions: { type: 'intent', params: ({ event }) => ({ kind: 'stop', why: event.message }) },
+          actions: ['noteCause', { type: 'intent', params: ({ event }) => ({ kind: 'stop', why: event.message }) }],
         },
         STOP: { target: 'stopping', actions: { type: 'intent', params: { kind: 'stop', why: '' } } },
       },
@@ -161,7 +140,7 @@ export const containerMachine = setup({
     killing: {
       on: {
         EXITED: [{ guard: 'mayRestart', target: 'backoff', actions: 'noteExit' }, { target: 'done' }],
-        CHANGED: 'replacing',
+        CHANGED: { target: 'replacing', actions: 'noteCause' },
         STOP: 'stopping',
       },
     },
@@ -206,7 +185,7 @@ export type ContainerObservation =
 
 /** The state in which an activation begins: after a restart of the node as on the first day. */
 export function deriveContainer(
-  spec: Pick<ContainerContext, 'name' | 'restartPolicy' | 'rules'>,
+  spec: Pick<ContainerContext, 'name' | 'restartPolicy' | 'rules' | 'stopCause'>,
   seen: ContainerObservation,
 ): MachineState<ContainerContext> {
   const context: ContainerContext = {
@@ -224,12 +203,17 @@ export function deriveContainer(
     startedAtMs: seen.startedAtMs,
     backoffMs: backoffOf(seen.attempt),
   };
-  if (seen.state === 'running') return { value: 'running', context: known };
+  if (seen.state === 'running') return { value: runningState(spec.stopCause), context: known };
   // Created and never started: the same attempt is made again.
   if (seen.state !== 'exited') return { value: 'waiting', context: known };
-  if (!mayRestart(spec.restartPolicy, seen.exitCode, spec.rules)) return { value: 'done', context: known };
+  if (!mayRestart(spec, seen.exitCode)) return { value: 'done', context: known };
   const forget = seen.startedAtMs !== undefined && seen.finishedAtMs - seen.startedAtMs >= BACKOFF_RESET_MS;
   return { value: 'backoff', context: forget ? { ...known, backoffMs: 0 } : known };
+}
+
+function runningState(stopCause: StopCause | undefined): string {
+  if (stopCause === undefined) return 'running';
+  return stopCause === 'replacement' ? 'replacing' : 'killing';
 }
 
 /** The back-off after this attempt, if all attempts have failed in a row. */

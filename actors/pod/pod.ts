@@ -50,6 +50,9 @@ export type PodIntent =
   | { kind: 'forget' }
   | { kind: 'timer'; name: 'retry'; delayMs: number };
 
+/** The states in which no container runs or will start. */
+export const OVER_STATES: readonly string[] = ['finished', 'expired', 'cleaning', 'cleaningLater', 'gone'];
+
 const RETRY_FIRST_MS = 1000;
 const RETRY_MAX_MS = 60_000;
 
@@ -146,6 +149,8 @@ export interface PodObservation {
   deleting: boolean;
   /** The stored status is Succeeded or Failed. */
   finished: boolean;
+  /** The node had begun to end the Pod before its time. */
+  expiring?: boolean;
   /** The newest sandbox. */
   sandbox: { state: 'absent' | 'ready' | 'notReady'; attempt: number };
   initialized: boolean;
@@ -157,6 +162,7 @@ export function derivePod(seen: PodObservation): MachineState<PodContext> {
   const context: PodContext = { sandboxAttempt: seen.sandbox.attempt, failures: 0 };
   if (seen.deleting) return { value: 'terminating', context };
   if (seen.finished) return { value: 'finished', context };
+  if (seen.expiring) return { value: 'expiring', context };
   if (seen.sandbox.state === 'absent') return { value: 'preparing', context };
   if (seen.sandbox.state === 'notReady')
     return { value: 'lost', context: { ...context, sandboxAttempt: seen.sandbox.attempt + 1 } };
@@ -176,6 +182,7 @@ export function entryIntents(state: MachineState<PodContext>): PodIntent[] {
       return [{ kind: 'dropSandbox' }];
     case 'finished':
       return [{ kind: 'retire' }];
+    case 'expiring':
     case 'terminating':
       return [{ kind: 'stopContainers' }];
     default:

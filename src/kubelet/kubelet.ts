@@ -292,6 +292,7 @@ class NodeKubelet implements Kubelet {
     return {
       ...{ client, clock, log, config, dataplane, prober, runtime, volumes, metrics, csi },
       ...objects,
+      podNotes: new Map(),
       devices: this.#devices,
       devicePlugins: this.#devicePlugins,
       engine: { idScheme: 'containerd', containers: 'isolated' },

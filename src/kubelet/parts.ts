@@ -46,6 +46,8 @@ export interface KubeletParts {
   log: Log;
   runtime: Runtime;
   volumes: Volumes;
+  /** The notes that an earlier process of this node has saved, by Pod uid. The Pod's worker takes its own (pod/stop-record.ts). */
+  podNotes: Map<string, string>;
   prober: Prober;
   metrics: KubeletMetrics;
   dataplane: Dataplane;

@@ -122,6 +122,7 @@ export class PodSync {
   async start(): Promise<void> {
     const { kubelet, stored, services, staticPods } = this.#parts;
     kubelet.engine = await kubelet.runtime.info();
+    kubelet.podNotes = await kubelet.volumes.readNotes();
     const listed = Promise.all([stored.synced(), services.synced()]).then(() => (this.#isListed = true));
     await Promise.race([listed, pause(kubelet.clock, API_WAIT_MS)]);
     if (this.#stopped) return;

@@ -298,7 +298,8 @@ export function serveStreams(options: {
     const session = header.attach
       ? await runtime.attach(current.id, terminal)
       : await runtime.exec(current.id, { ...terminal, command: header.command });
-    stream.onClose(() => session.cancel());
+    // As in Kubernetes, a command such as a migration survives the loss of its client. One with a terminal is hung up.
+    stream.onClose(() => (session.detach && !header.tty ? session.detach() : session.cancel()));
     void readInput(stream, session);
     void pump(stream, () => runSession(stream, session, header.attach));
   }

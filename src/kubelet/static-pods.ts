@@ -9,7 +9,7 @@ import { formatTime } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { validateCreate } from '#src/api/validation.ts';
 import { MIRROR_ANNOTATION } from '#src/api/well-known.ts';
-import { PODS } from '#src/api/resources.ts';
+import { NODES, PODS } from '#src/api/resources.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -78,6 +78,8 @@ export function staticPodOf(object: unknown, nodeName: string): Pod | string {
   delete pod.status;
   delete pod.metadata.resourceVersion;
   try {
+    // The Pod runs whatever the taints of its node say, so its mirror is not to be evicted.
+    if (pod.spec) pod.spec.tolerations = [...(pod.spec.tolerations ?? []), { operator: 'Exists', effect: 'NoExecute' }];
     applyDefaults(kind, pod);
     const [cause] = validateCreate(kind, pod);
     return cause ? `${cause.field}: ${cause.message}` : pod;
@@ -188,7 +190,10 @@ function createMirrors({ client, clock, log, stored }: StaticPodOptions): Mirror
       'kubernetes.io/config.seen': formatTime(clock.wallMs()),
     };
     const { namespace = '' } = metadata;
-    await client.create<Pod>(PODS, { ...pod, metadata: { ...metadata, annotations } }, { namespace });
+    const name = pod.spec?.nodeName ?? '';
+    const uid = (await client.get(NODES, name)).metadata?.uid ?? '';
+    const ownerReferences = [{ apiVersion: 'v1', kind: 'Node', name, uid, controller: true }];
+    await client.create<Pod>(PODS, { ...pod, metadata: { ...metadata, annotations, ownerReferences } }, { namespace });
   }
 
   async function sync(pods = wanted): Promise<void> {

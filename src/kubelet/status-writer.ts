@@ -17,6 +17,8 @@ const BATCH_MAX = 100;
 export interface StatusWriter {
   /** The newest status of this Pod; `pod` carries metadata and the whole status. `isRestart`: it is written before newer ones. */
   write(pod: Pod, isRestart?: boolean): void;
+  /** Resolves when the API has answered the newest status of this Pod, or the writer has stopped. */
+  written(podUid: string): Promise<void>;
   forget(podUid: string): void;
   /** Returns true if the API has answered for all statuses. */
   isIdle(): boolean;
@@ -33,6 +35,9 @@ interface Waiting {
 export function createStatusWriter(options: { client: Client; clock: Clock; log: Log }): StatusWriter {
   const { client, clock, log } = options;
   const waiting = new Map<string, Waiting>();
+  /** The Pods of the wave that is being written. */
+  const inFlight = new Set<string>();
+  const waiters = new Set<{ podUid: string; resolve: () => void }>();
   let timer: Timer | undefined;
   let writing = false;
   let stopped = false;
@@ -49,6 +54,7 @@ export function createStatusWriter(options: { client: Client; clock: Clock; log:
     writing = true;
     const wave = [...waiting].slice(0, BATCH_MAX).map(([uid, { newest, isRestart, restart }]) => {
       waiting.delete(uid);
+      inFlight.add(uid);
       if (restart !== undefined) waiting.set(uid, { newest, isRestart, restart: undefined });
       return restart ?? newest;
     });
@@ -84,7 +90,17 @@ export function createStatusWriter(options: { client: Client; clock: Clock; log:
       delayMs = RETRY_MS;
     }
     writing = false;
+    inFlight.clear();
+    wakeWaiters();
     schedule(delayMs);
+  }
+
+  function wakeWaiters(): void {
+    for (const waiter of waiters) {
+      if (!stopped && (waiting.has(waiter.podUid) || inFlight.has(waiter.podUid))) continue;
+      waiters.delete(waiter);
+      waiter.resolve();
+    }
   }
 
   /** Unless a newer one came meanwhile. */
@@ -103,11 +119,17 @@ export function createStatusWriter(options: { client: Client; clock: Clock; log:
       waiting.set(uid, { newest: { ...pod, metadata }, isRestart, restart });
       schedule(WAVE_MS);
     },
+    written: (podUid) =>
+      new Promise((resolve) => {
+        waiters.add({ podUid, resolve });
+        wakeWaiters();
+      }),
     forget: (podUid) => void waiting.delete(podUid),
     isIdle: () => !writing && waiting.size === 0,
     stop() {
       stopped = true;
       timer?.cancel();
+      wakeWaiters();
     },
   };
 }

@@ -11,12 +11,11 @@ import {
   containerMachine,
   containerStepper,
   deriveContainer,
-  mayRestart,
   type ContainerContext,
   type ContainerEvent,
   type ContainerObservation,
-  type RestartPolicy,
 } from '#actors/container/container.ts';
+import { mayRestart, type RestartPolicy } from '#actors/container/outcome.ts';
 import {
   derivePod,
   entryIntents,
@@ -71,7 +70,7 @@ function crashes(attempts: number, exitCode: number, ranMs = 1): ContainerEvent[
 for (const policy of policies) {
   for (const exitCode of [0, 1]) {
     test(`container: derive agrees with every step of a life under ${policy} that ends with ${exitCode}`, (t) => {
-      const lives = mayRestart(policy, exitCode) ? 8 : 1;
+      const lives = mayRestart({ restartPolicy: policy }, exitCode) ? 8 : 1;
       for (let attempt = 0; attempt < lives; attempt += 1) {
         const ended = live(policy, crashes(attempt + 1, exitCode)).state;
         const seen = deriveContainer(spec(policy), exited(attempt, exitCode));

@@ -130,13 +130,13 @@ for (const kind of ['livenessProbe', 'startupProbe'] as const)
     t.like(first(await pod()), { restartCount: 1, lastState: { terminated: { exitCode: 0 } } });
   });
 
-test('an exec probe whose output and exit both fail is a failed probe, and leaves no unhandled rejection', async (t) => {
+test('an exec probe whose output and exit both fail is reported, and leaves no unhandled rejection', async (t) => {
   const broken = new Fault('RUNTIME_START_FAILED', 'no such program', 'never');
   const { create, pass, pod, told } = await bench(t, (h) => h.programs.set('app', { exec: () => broken }));
   await create({ containers: [app({ readinessProbe: { exec: { command: ['absent'] }, periodSeconds: 1 } })] });
   await pass(5000);
   t.like(first(await pod()), { ready: false, restartCount: 0 });
-  t.true((await told()).includes('Unhealthy: Readiness probe failed: no such program'));
+  t.true((await told()).includes('Unhealthy: Readiness probe errored and resulted in unknown state: no such program'));
 });
 
 test('a probe of a port that there is not is told, and ends nobody', async (t) => {
@@ -144,7 +144,11 @@ test('a probe of a port that there is not is told, and ends nobody', async (t) =
   await create({ containers: [app({ livenessProbe: { httpGet: { port: 'http' }, periodSeconds: 1 } })] });
   await pass(10_000);
   t.like(first(await pod()), { ready: true, restartCount: 0 });
-  t.true((await told()).includes("Unhealthy: Liveness probe failed: couldn't find port: http"));
+  t.true(
+    (await told()).includes(
+      "Unhealthy: Liveness probe errored and resulted in unknown state: couldn't find port: http",
+    ),
+  );
 });
 
 test('a gRPC probe is asked like any other', async (t) => {

@@ -360,7 +360,7 @@ test('one volume whose source is gone keeps what it had, the others go on, and a
   for (const name of ['one', 'two']) await b.run(b.admin.create(maps, map(name, 'old'), inDefault));
   const pod = await b.create({
     volumes: ['one', 'two'].map((name) => ({ name, configMap: { name } })),
-    containers: [app()],
+    containers: [app({ volumeMounts: [{ name: 'one', mountPath: '/one' }] })],
   });
   await b.pass(2000);
   await b.run(b.admin.delete(maps, 'one', inDefault));

@@ -55,10 +55,8 @@ const containerEffects: Effects = {
   ConfigMapEnvSource: all('name optional', works()),
   SecretEnvSource: all('name optional', works()),
   EnvVar: all('name value valueFrom', works()),
-  EnvVarSource: {
-    ...all('fieldRef resourceFieldRef configMapKeyRef secretKeyRef', works()),
-    fileKeyRef: refused('variables are not read from files of volumes'),
-  },
+  EnvVarSource: all('fieldRef resourceFieldRef configMapKeyRef secretKeyRef fileKeyRef', works()),
+  FileKeySelector: all('volumeName path key optional', works()),
   ConfigMapKeySelector: all('name key optional', works()),
   SecretKeySelector: all('name key optional', works()),
   ResourceRequirements: {

@@ -143,7 +143,7 @@ export const securityEffects: Effects = {
     supplementalGroups: WHO,
     supplementalGroupsPolicy: refused('the groups that the image gives its user are kept', 'Merge'),
     fsGroup: WHO,
-    fsGroupChangePolicy: meaningless('a volume is given to the group once, when it is made'),
+    fsGroupChangePolicy: works('for `local` volumes; others are given to a group once'),
     sysctls: byRuntime(works('only those that Kubernetes calls safe'), refused('the process runtime sets none')),
     seLinuxChangePolicy: meaningless('volumes are relabelled as they are with `Recursive`'),
   },

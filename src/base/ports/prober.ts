@@ -8,7 +8,10 @@ export type ProbeTarget =
       port: number;
       path: string;
       scheme: 'http' | 'https';
+      /** They replace the default headers of the same name. An empty `Accept` or `User-Agent` is not sent. */
       headers: { name: string; value: string }[];
+      /** The request of a postStart or preStop hook: the body of its answer is not awaited. */
+      isHook?: boolean;
     }
   /** grpc.health.v1 (KEP-2727). */
   | { type: 'grpc'; host: string; port: number; service: string };

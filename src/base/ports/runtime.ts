@@ -141,6 +141,7 @@ export interface ContainerSpec {
   /** Groups in addition to those that the image gives its user. */
   supplementalGroups?: number[];
   readOnlyRootFilesystem?: boolean;
+  /** Names in capitals without `CAP_`, or `ALL`. No name is in both lists. */
   capabilities?: { add: string[]; drop: string[] };
   privileged?: boolean;
   /** No program of the container gets more rights than it was started with. */
@@ -288,7 +289,10 @@ export interface ExecSession {
   resize(columns: number, rows: number): void;
   /** End the session, and the process where the engine leaves it running. */
   cancel(): void;
-  exited: Promise<{ exitCode: number }>;
+  /** End the session, and leave the process running. Absent if the process cannot outlive its session. */
+  detach?(): void;
+  /** `isStartFailure`: the command never ran, and the output has the engine's reason. Other engines reject with RUNTIME_START_FAILED. */
+  exited: Promise<{ exitCode: number; isStartFailure?: boolean }>;
 }
 
 /** A login for a registry: the host (and path) that it is for, as in a Docker configuration. */
@@ -356,7 +360,11 @@ export interface Runtime {
   /** Events are hints and may be lost, so the kubelet also lists. Returns the function that ends the subscription. */
   onEvent(handle: (event: RuntimeEvent) => void): () => void;
   logs(containerId: string, options: LogOptions): Promise<OutputStream>;
-  exec(containerId: string, options: { command: string[]; tty: boolean; stdin: boolean }): Promise<ExecSession>;
+  /** `timeoutMs`: the caller will cancel the session after this time, and needs the output only at the end. */
+  exec(
+    containerId: string,
+    options: { command: string[]; tty: boolean; stdin: boolean; timeoutMs?: number },
+  ): Promise<ExecSession>;
   attach(containerId: string, options: { tty: boolean; stdin: boolean }): Promise<ExecSession>;
   /**
    * Connect to a TCP port inside the sandbox, for port-forward and proxies. With `tls` the connection carries what is

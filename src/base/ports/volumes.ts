@@ -41,6 +41,15 @@ interface OwnedVolume extends VolumeName {
 }
 
 export interface Volumes {
+  /**
+   * Makes the folder of a Pod, which backup agents expect in `/var/lib/kubelet/pods` for every running Pod. They look for that
+   * of a static Pod under the hash of its file, which is its uid without dashes. Idempotent; `remove` removes it.
+   */
+  makePodFolder(pod: { podUid: string; isStatic: boolean }): Promise<void>;
+  /** Replaces the text that is kept with a Pod's volumes for a later process of this node. Does nothing without the Pod's folder. */
+  saveNote(podUid: string, text: string): Promise<void>;
+  /** The notes of all Pods, by uid. Never rejects: a note that cannot be read is left out. */
+  readNotes(): Promise<Map<string, string>>;
   /** Write files and return the directory to mount. Files of an earlier call are replaced all at once (`..data` link). */
   write(
     volume: OwnedVolume & {
@@ -68,6 +77,16 @@ export interface Volumes {
   emptyDirBytes(volume: VolumeName): Promise<number>;
   /** Checks that a path of the host has the given type, and makes it if the type allows that. Faults: RUNTIME_VOLUME. */
   openHostPath(volume: { path: string; type: string }): Promise<void>;
+  /**
+   * Gives the files of a `local` volume to a Pod's fsGroup. `unlessRootHas`: not if its top folder has that group already. A node
+   * without root leaves them as they are.
+   */
+  giveToGroup(volume: { path: string; fsGroup: number; unlessRootHas: boolean }): Promise<void>;
+  /**
+   * A file that a container has written into the volume at `hostPath`; undefined if there is none. Links are never followed out of
+   * the volume. Faults: RUNTIME_VOLUME, also for a file of more than `bytesMax`.
+   */
+  readFile(file: { hostPath: string; path: string; bytesMax: number }): Promise<Uint8Array | undefined>;
   /** Remove all volumes of a Pod; idempotent. */
   remove(podUid: string): Promise<void>;
   /** Uids of the Pods that have volumes here. Absent: the driver does not know. */

@@ -14,7 +14,7 @@ import { makeMountPoints } from '../volumes/mount-points.ts';
 import type { SubPaths } from '../volumes/sub-path-mounts.ts';
 import { volumeFoldersOf } from '../volumes/volumes.ts';
 import type { CriEngine } from './client.ts';
-import type { CriImages } from './images.ts';
+import type { CriFound, CriImages } from './images.ts';
 import { countedOf, type CriReadings } from './readings.ts';
 import { orFreeName, unlessGone } from './states.ts';
 import type { CriFacts } from './prepare.ts';
@@ -140,6 +140,7 @@ async function configOf(
   return containerConfig(
     {
       ...spec,
+      user: spec.user ?? userOf(image),
       ...(stopSignal === undefined ? {} : { stopSignal }),
       mounts: opened.map((mount, i) => ({ ...mount, isOwn: isOwn(spec.mounts[i]) })),
       env: [...demoVariables(home, spec, owner), ...spec.env],
@@ -156,6 +157,13 @@ async function configOf(
       canRecurse: canRecurse(home, facts),
     },
   );
+}
+
+/** Without a user in the request, containerd 1.6 runs the image's user with the supplementary groups of root. */
+function userOf({ user, group }: CriFound): NonNullable<ContainerSpec['user']> {
+  const name = user || '0';
+  if (group === undefined) return { name };
+  return /^\d+$/.test(group) ? { name, gid: Number(group) } : { name: `${name}:${group}` };
 }
 
 /** The demo image shows where it runs. */

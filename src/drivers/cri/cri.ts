@@ -13,7 +13,7 @@ import { Fault, messageOf } from '#src/base/fault.ts';
 import type { HostPortRules } from '../dataplane/host-port-rules.ts';
 import { dialSandbox, overTls } from '../engines/dial.ts';
 import { hasSysResource } from '../engines/security.ts';
-import { diskSpace } from '../volumes/disk-space.ts';
+import { commonVolumeCalls } from '../volumes/common-calls.ts';
 import { createSecretMemory } from '../volumes/secret-memory.ts';
 import { createSubPaths, type SubPaths } from '../volumes/sub-path-mounts.ts';
 import { createHostPorts } from '../host-ports/host-ports.ts';
@@ -21,6 +21,7 @@ import { openLog } from '../engines/log-files.ts';
 import type { ContainerEngine } from '../engines/pod-files.ts';
 import type { CriEngine } from './client.ts';
 import { createContainers } from './containers.ts';
+import { execWithin } from './exec-sync.ts';
 import { mountImage, unmountImages } from './image-volumes.ts';
 import { createCriImages, type CriImages } from './images.ts';
 import type { CriFacts } from './prepare.ts';
@@ -31,7 +32,6 @@ import { killCommand, openSession } from './sessions.ts';
 import { ownerLabels } from './specs.ts';
 import type { Volumes } from '#src/base/ports/volumes.ts';
 import { createMemoryVolumes } from '../volumes/tmpfs.ts';
-import { openHostPath } from '../volumes/host-path.ts';
 import { createVolumeFiles, giveToGroup } from '../volumes/volumes.ts';
 
 export interface CriRuntimeOptions {
@@ -157,7 +157,8 @@ function sessionCalls(
         },
       };
     },
-    async exec(id, { command, tty, stdin }) {
+    async exec(id, { command, tty, stdin, timeoutMs }) {
+      if (timeoutMs !== undefined) return execWithin(engine, { containerId: id, command, timeoutMs });
       const { state, pid = 0 } = await readings.inspect(id);
       if (state !== 'running') throw new Fault('RUNTIME_NOT_FOUND', `container ${id} is not running`, 'never');
       const wanted = { containerId: id, cmd: command, tty, stdin, stdout: true, stderr: !tty };
@@ -253,12 +254,12 @@ function createCriVolumes(options: {
   const memory = createMemoryVolumes(options.log);
   const secrets = createSecretMemory({ volumes: directory, isEngineApart: true, log: options.log });
   return {
+    ...commonVolumeCalls(files),
     async write(volume) {
       const written = files.write({ ...volume, memory: volume.isSecret ? await secrets.folder() : undefined });
       if (volume.fsGroup !== undefined) giveToGroup(written.hostPath, volume.fsGroup, 'read');
       return written;
     },
-    left: (volume) => Promise.resolve(files.left(volume)),
     async makeEmptyDir(volume) {
       const { hostPath, isNew } = files.emptyDir(volume);
       if (volume.medium === 'Memory') await memory.mount(hostPath, volume.sizeBytes);
@@ -271,10 +272,6 @@ function createCriVolumes(options: {
       await mountImage(socketPath, found.name, hostPath);
       return { hostPath };
     },
-    emptyDirBytes: (volume) => files.bytes(volume),
-    owners: () => files.owners(),
-    openHostPath: (volume) => Promise.resolve().then(() => openHostPath(volume)),
-    diskSpace,
     async remove(podUid) {
       await subPaths.clear(podUid);
       await unmountImages(socketPath, join(directory, podUid));

@@ -33,6 +33,8 @@ export interface CriFound extends EnsuredImage {
   /** The chain of all its layers, as the parent of a container's own. */
   layers?: string;
   stopSignal?: string;
+  /** The group in the image's `USER user:group`. */
+  group?: string;
 }
 
 export interface CriImages {
@@ -136,10 +138,11 @@ async function lookUp(engine: CriEngine, image: string): Promise<CriFound | unde
   const named = fullImageName(referenceOf(image));
   const user = found.uid ? String(found.uid.value) : found.username;
   const { imageSpec, chainID } = JSON.parse(info['info'] ?? '{}') as {
-    imageSpec?: { config?: { StopSignal?: string } };
+    imageSpec?: { config?: { StopSignal?: string; User?: string } };
     chainID?: string;
   };
   const stopSignal = imageSpec?.config?.StopSignal;
+  const group = imageSpec?.config?.User?.split(':')[1];
   return {
     imageId: found.id,
     // An image may have many names, and goes to others by the one that was asked for.
@@ -153,6 +156,7 @@ async function lookUp(engine: CriEngine, image: string): Promise<CriFound | unde
     user: user === '0' ? '' : user,
     ...(chainID ? { layers: chainID } : {}),
     ...(stopSignal ? { stopSignal } : {}),
+    ...(group ? { group } : {}),
   };
 }
 

@@ -77,10 +77,13 @@ export async function openSession(
   const exited = exitCode();
   exited.catch(() => undefined); // The caller gets the error where it awaits the end.
 
-  const cancel = (): void => {
-    if (cancelled) return;
+  const detach = (): void => {
     cancelled = true;
     connection.close('cancelled');
+  };
+  const cancel = (): void => {
+    if (cancelled) return;
+    detach();
     options.onCancel();
   };
   const output: OutputStream = {
@@ -113,6 +116,7 @@ export async function openSession(
     resize: (Width, Height) =>
       void resize?.write(Buffer.from(`${JSON.stringify({ Width, Height })}\n`)).catch(() => undefined), // Ended: nothing to resize.
     cancel,
+    detach,
     exited,
   };
 }

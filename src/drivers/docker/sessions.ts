@@ -14,7 +14,10 @@ const TAIL_LINES_MAX = 1_000_000;
 /** The engine tells an exec's end on the stream a moment before it tells its exit code. */
 const EXIT_LOOK_MS = 20;
 const EXIT_LOOKS_MAX = 250;
+const START_LOOK_MS = 250;
+const START_LOOKS_MAX = 240;
 const KILLED = 137;
+const CANNOT_RUN = 126;
 
 const pause = (ms: number): Promise<void> => new Promise((resolve) => void setTimeout(resolve, ms));
 
@@ -67,13 +70,27 @@ const endMarked = (mark: string): string[] => [
 ];
 
 /**
+ * Undefined if the process has ended. The engine opens the stream before it starts the process, which on a busy machine may take
+ * longer than the time limit of a probe.
+ */
+async function pidOf(exec: Exec): Promise<number | undefined> {
+  for (let looks = 0; looks < START_LOOKS_MAX; looks += 1) {
+    const { ExitCode, Pid, Running } = await exec.inspect();
+    if (Running && Pid > 0) return Pid;
+    if (!Running && ExitCode !== null) break;
+    await pause(START_LOOK_MS);
+  }
+  return undefined;
+}
+
+/**
  * End the process of an exec. Closing the stream leaves it running (moby#9098). Its number is one of the engine's
  * machine: a signal from here needs the proof that it is this machine, too.
  */
 async function killExec(engine: Engine, exec: Exec, at: { containerId: string; mark?: string }): Promise<void> {
   const { containerId, mark } = at;
-  const { Running, Pid } = await exec.inspect();
-  if (!Running) return;
+  const Pid = await pidOf(exec);
+  if (Pid === undefined) return;
   let inside = mark === undefined ? undefined : endMarked(mark);
   try {
     if (mark === undefined) killOfContainer(Pid, containerId);
@@ -127,15 +144,18 @@ export async function startExec(
 
   let cancelled = false;
   const kill = (): void => {
+    if (cancelled) return;
     cancelled = true;
     killExec(engine, exec, { containerId: id, ...(mark === undefined ? {} : { mark }) }).catch(() => undefined); // The container or the engine went first.
   };
   const output = outputOf(socket, { raw: tty, onCancel: kill });
-  async function exitCode(): Promise<{ exitCode: number }> {
+  async function exitCode(): ExecSession['exited'] {
     await ended.promise;
     for (let looks = 0; looks < EXIT_LOOKS_MAX; looks += 1) {
-      const { ExitCode, Running } = await call(engine, what, exec.inspect());
-      if (!Running && ExitCode !== null) return { exitCode: ExitCode };
+      const { ExitCode, Running, Pid } = await call(engine, what, exec.inspect());
+      // A command that ran has a process id, also if it exits with the code that Docker gives to one that did not.
+      if (!Running && ExitCode !== null)
+        return { exitCode: ExitCode, ...(Pid === 0 && ExitCode === CANNOT_RUN && { isStartFailure: true }) };
       if (cancelled) return { exitCode: KILLED };
       await pause(EXIT_LOOK_MS);
     }
@@ -151,6 +171,10 @@ export async function startExec(
       exec.resize({ w: columns, h: rows }).catch(() => undefined); // Ended: nothing to resize.
     },
     cancel: () => output.cancel(),
+    detach() {
+      cancelled = true;
+      output.cancel();
+    },
     exited,
   };
 }

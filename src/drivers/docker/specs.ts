@@ -147,8 +147,6 @@ function environmentOf(spec: ContainerSpec, sandbox: SandboxFacts, owner: Owner)
   return [...env].map(([name, value]) => `${name}=${value}`);
 }
 
-const capability = (name: string): string => name.replace(/^CAP_/i, '').toUpperCase();
-
 /** Docker relabels only mounts that are written in this older form. */
 function relabelledBind({ hostPath, containerPath, readOnly, propagation }: BindMount): string {
   const options = [readOnly ? 'ro' : 'rw', 'z', ...(propagation === undefined ? [] : [PROPAGATION[propagation]])];
@@ -236,8 +234,8 @@ export function containerBody(
           ReadOnly: mount.readOnly,
           BindOptions: bindOptionsOf(mount) as never,
         })),
-      CapAdd: (spec.capabilities?.add ?? []).map(capability),
-      CapDrop: (spec.capabilities?.drop ?? []).map(capability),
+      CapAdd: spec.capabilities?.add ?? [],
+      CapDrop: spec.capabilities?.drop ?? [],
       ReadonlyRootfs: spec.readOnlyRootFilesystem ?? false,
       Privileged: spec.privileged ?? false,
       ...(options.securityOptions?.length ? { SecurityOpt: options.securityOptions } : {}),

@@ -4,9 +4,8 @@ import { join } from 'node:path';
 import { isFault } from '#src/base/fault.ts';
 import type { VolumeName, Volumes } from '#src/base/ports/volumes.ts';
 import { referenceOf } from '../engines/demo-image.ts';
-import { diskSpace } from '../volumes/disk-space.ts';
+import { commonVolumeCalls } from '../volumes/common-calls.ts';
 import { pathOnEngine } from '../system/node-container.ts';
-import { openHostPath } from '../volumes/host-path.ts';
 import { createSecretMemory } from '../volumes/secret-memory.ts';
 import { createMemoryVolumes } from '../volumes/tmpfs.ts';
 import { createVolumeFiles, giveToGroup } from '../volumes/volumes.ts';
@@ -45,13 +44,13 @@ export function createDockerVolumes(host: Host): Volumes {
   }
 
   return {
+    ...commonVolumeCalls(files, pathOnEngine),
     async write(volume) {
       const written = files.write({ ...volume, memory: volume.isSecret ? await secrets.folder() : undefined });
       await give(volume, 'read');
       await shift(volume);
       return written;
     },
-    left: (volume) => Promise.resolve(files.left(volume)),
     async makeEmptyDir(volume) {
       const { hostPath, isNew } = files.emptyDir(volume);
       if (volume.medium === 'Memory') await memory.mount(hostPath, volume.sizeBytes);
@@ -66,10 +65,6 @@ export function createDockerVolumes(host: Host): Volumes {
       await copyImage(engine, referenceOf(image), hostPath);
       return { hostPath };
     },
-    emptyDirBytes: (volume) => files.bytes(volume),
-    owners: () => files.owners(),
-    openHostPath: (volume) => Promise.resolve().then(() => openHostPath(volume, pathOnEngine(volume.path))),
-    diskSpace,
     async remove(podUid) {
       await host.subPaths.clear(podUid);
       for (const folder of files.folders(podUid)) await memory.unmountBelow(folder);

@@ -1,8 +1,9 @@
 /** The folder that a node shares with its plug-ins: mounts for Pods, and notes of them. */
-import { chmod, lchown, mkdir, readdir, readFile, rename, rm, rmdir, stat, writeFile } from 'node:fs/promises';
+import { mkdir, readdir, readFile, rename, rm, rmdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { PluginFolder, PluginInfo } from '#src/base/ports/plugins.ts';
 import { findProgram, run } from '../system/commands.ts';
+import { giveTreeToGroup } from '../volumes/fs-group.ts';
 import { mountsBelow } from '../volumes/tmpfs.ts';
 import { createFileSystems } from './file-systems.ts';
 
@@ -11,7 +12,6 @@ export const KUBELET_FOLDER = '/var/lib/kubelet';
 /** Profiles are the machine's: its engine reads them here. */
 const PROFILES = `${KUBELET_FOLDER}/seccomp`;
 const NOTES = 'notes';
-const SET_GROUP = 0o2000;
 
 export function createPluginFolder(directory: string): PluginFolder {
   const at = (path: string): string => join(directory, path);
@@ -44,12 +44,7 @@ export function createPluginFolder(directory: string): PluginFolder {
       for (let folder = path; folder.startsWith('pods/'); folder = dirname(folder)) await removeEmpty(folder);
     },
     ...(process.platform === 'linux' && { fileSystemAt: createFileSystems(directory) }),
-    async giveToGroup(path, gid) {
-      const root = await stat(at(path));
-      if (root.gid === gid && (root.mode & SET_GROUP) !== 0) return;
-      // The root last: it says that all is done.
-      await giveAway(at(path), gid);
-    },
+    giveToGroup: (path, gid) => giveTreeToGroup(at(path), gid, { unlessRootHas: true }),
     async save(name, note) {
       await mkdir(at(NOTES), { recursive: true, mode: 0o700 });
       const file = noteAt(name);
@@ -82,20 +77,4 @@ async function noteIn(file: string): Promise<unknown> {
     if (error instanceof SyntaxError || (error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
     throw error;
   }
-}
-
-/**
- * Gives a path to a group, as Kubernetes does: the group gets the rights of the owner, and also owns files that are made later.
- */
-async function giveAway(path: string, gid: number): Promise<void> {
-  for (const entry of await readdir(path, { withFileTypes: true })) {
-    const inner = join(path, entry.name);
-    if (entry.isDirectory()) await giveAway(inner, gid);
-    else {
-      await lchown(inner, -1, gid);
-      if (entry.isFile()) await chmod(inner, ((await stat(inner)).mode & 0o7777) | 0o660);
-    }
-  }
-  await lchown(path, -1, gid);
-  await chmod(path, ((await stat(path)).mode & 0o7777) | 0o770 | SET_GROUP);
 }

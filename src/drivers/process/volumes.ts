@@ -1,8 +1,7 @@
 /** The volumes of Pods whose containers are processes of this host. */
 import { Fault } from '#src/base/fault.ts';
 import type { Volumes } from '#src/base/ports/volumes.ts';
-import { diskSpace } from '../volumes/disk-space.ts';
-import { openHostPath } from '../volumes/host-path.ts';
+import { commonVolumeCalls } from '../volumes/common-calls.ts';
 import { createSecretMemory } from '../volumes/secret-memory.ts';
 import { createVolumeFiles, giveToGroup } from '../volumes/volumes.ts';
 
@@ -14,22 +13,18 @@ export function createProcessVolumes(directory: string): Volumes {
   const secrets = createSecretMemory({ volumes: directory, isEngineApart: false });
   // An async function, so that what the file system refuses rejects the promise.
   return {
+    ...commonVolumeCalls(files),
     async write(volume) {
       const made = files.write({ ...volume, memory: volume.isSecret ? await secrets.folder() : undefined });
       if (volume.fsGroup !== undefined) giveToGroup(made.hostPath, volume.fsGroup, 'read');
       return made;
     },
-    left: async (volume) => files.left(volume),
     async makeEmptyDir(volume) {
       const { isNew, hostPath } = files.emptyDir(volume);
       if (isNew && volume.fsGroup !== undefined) giveToGroup(hostPath, volume.fsGroup, 'write');
       return { hostPath };
     },
     mountImage: () => Promise.reject(noImages()),
-    emptyDirBytes: (volume) => files.bytes(volume),
-    owners: () => files.owners(),
-    openHostPath: async (volume) => openHostPath(volume),
-    diskSpace,
     remove: async (podUid) => files.remove(podUid),
   };
 }

@@ -1,6 +1,6 @@
 /**
  * Messages and calls of gRPC in a short notation: `name=number` or `name:type=number`, of type string unless it is given. `name*` is repeated,
- * `name{}` is a map from text to the type. Types are int32, int64, uint32, uint64, bool and other messages.
+ * `name{}` is a map from text to the type. Types are int32, int64, uint32, uint64, bool, bytes (only read) and other messages.
  * A library that knows all of protobuf takes 80 ms to make the same of it, in each process that speaks with plug-ins.
  */
 import type { MethodDefinition } from '@grpc/grpc-js';
@@ -107,6 +107,7 @@ export function servicesOf(
 
   function readValue(reader: ProtobufReader, type: string): Value {
     if (type === 'string') return reader.text();
+    if (type === 'bytes') return reader.bytes();
     if (type in messages) return read(new ProtobufReader(reader.bytes()), type);
     // An engine says "no limit" by the largest number there is.
     const number = Number(type.startsWith('u') ? reader.bits() : reader.integer());
@@ -114,7 +115,7 @@ export function servicesOf(
   }
 
   const usualOf = (type: string): Value =>
-    type === 'string' ? '' : type === 'bool' ? false : type in messages ? null : 0;
+    type === 'string' ? '' : type === 'bool' ? false : type === 'bytes' || type in messages ? null : 0;
 
   const formOf = (message: string) => ({
     serialize: (content: object): Buffer => {

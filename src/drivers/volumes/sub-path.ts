@@ -34,12 +34,14 @@ function leaves(root: string, subPath: string): Fault {
   return new Fault('RUNTIME_VOLUME', `subPath '${subPath}' leads out of its volume (${root})`, 'never');
 }
 
-/** Opens `subPath` below `root`; missing directories are made with the mode of `root`. Faults: RUNTIME_VOLUME. */
-export function openSubPath(root: string, subPath: string): OpenedPath {
-  return process.platform === 'linux' ? walk(root, subPath) : look(root, subPath);
+/**
+ * Opens `subPath` below `root`. Missing directories are made with the mode of `root`, unless `mustExist`. Faults: RUNTIME_VOLUME.
+ */
+export function openSubPath(root: string, subPath: string, { mustExist = false } = {}): OpenedPath {
+  return process.platform === 'linux' ? walk(root, subPath, mustExist) : look(root, subPath, mustExist);
 }
 
-function walk(root: string, subPath: string): OpenedPath {
+function walk(root: string, subPath: string, mustExist: boolean): OpenedPath {
   const { mode } = statSync(root);
   const way = [openSync(root, O_PATH | constants.O_DIRECTORY)];
   const todo = partsOf(subPath);
@@ -52,7 +54,7 @@ function walk(root: string, subPath: string): OpenedPath {
         continue;
       }
       const at = `/proc/self/fd/${way.at(-1)}/${part}`;
-      const next = openOrMake(at, mode & 0o7777);
+      const next = mustExist ? openSync(at, O_PATH | constants.O_NOFOLLOW) : openOrMake(at, mode & 0o7777);
       if (!fstatSync(next).isSymbolicLink()) {
         way.push(next);
         continue;
@@ -95,10 +97,10 @@ function openOrMake(path: string, mode: number): number {
 }
 
 /** Checks a path on a system without /proc, as it is now. */
-function look(root: string, subPath: string): OpenedPath {
+function look(root: string, subPath: string, mustExist: boolean): OpenedPath {
   const base = realpathSync(root);
   if (partsOf(subPath).includes('..')) throw leaves(root, subPath);
-  mkdirSync(join(base, subPath), { recursive: true });
+  if (!mustExist) mkdirSync(join(base, subPath), { recursive: true });
   const path = realpathSync(join(base, subPath));
   if (relative(base, path).split('/')[0] === '..') throw leaves(root, subPath);
   return { path, handle: undefined, isDirectory: statSync(path).isDirectory(), close: () => undefined };

@@ -10,7 +10,6 @@ import {
   readFileSync,
   readlinkSync,
   renameSync,
-  rmdirSync,
   rmSync,
   statSync,
   symlinkSync,
@@ -20,10 +19,12 @@ import { lstat, readdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { LeftVolume, VolumeFile } from '#src/base/ports/volumes.ts';
 import { Fault } from '#src/base/fault.ts';
+import { createPodFolders, type PodFolders } from './pod-folders.ts';
 import { secretFolderOf } from './secret-memory.ts';
 import { showFiles } from './visible-files.ts';
 
 export interface VolumeFiles {
+  podFolders: PodFolders;
   /** `memory` is the tmpfs for a new volume; if absent, it is on the disk. */
   write(volume: { podUid: string; name: string; files: Record<string, VolumeFile>; memory?: string | undefined }): {
     hostPath: string;
@@ -79,7 +80,10 @@ export function createVolumeFiles(directory: string, pods?: string): VolumeFiles
     return root;
   }
 
+  const podFolders = createPodFolders(directory, pods);
+
   return {
+    podFolders,
     at,
     folders: foldersOf,
     /**
@@ -138,21 +142,10 @@ export function createVolumeFiles(directory: string, pods?: string): VolumeFiles
     remove(podUid) {
       // The link last: by it the rest is found.
       for (const folder of foldersOf(podUid).toReversed()) rmSync(folder, { recursive: true, force: true });
-      if (pods !== undefined) removeEmpty(join(pods, podUid));
+      podFolders.remove(podUid);
     },
     owners: async () => (existsSync(directory) ? await readdir(directory) : []),
   };
-}
-
-/** A volume that a driver has mounted there keeps it. */
-function removeEmpty(podFolder: string): void {
-  for (const folder of [join(podFolder, 'volumes'), podFolder]) {
-    try {
-      rmdirSync(folder);
-    } catch {
-      return; // The folder is not there, or not empty.
-    }
-  }
 }
 
 function writeAll(directory: string, files: Record<string, VolumeFile>): void {
@@ -187,13 +180,18 @@ export function fileBytes(path: string | undefined): number {
   }
 }
 
-/** Files that go while they are counted take nothing. */
-async function bytesBelow(path: string): Promise<number> {
-  const stats = await lstat(path).catch(() => undefined);
+/** Counts as `du` does: a file with several names once. Files that go while they are counted take nothing. */
+async function bytesBelow(path: string, linked = new Set<string>()): Promise<number> {
+  const stats = await lstat(path, { bigint: true }).catch(() => undefined);
   if (!stats) return 0;
-  let total = stats.blocks * 512;
-  if (!stats.isDirectory()) return total;
-  for (const entry of await readdir(path).catch(() => [])) total += await bytesBelow(join(path, entry));
+  let total = Number(stats.blocks) * 512;
+  if (stats.isDirectory())
+    for (const entry of await readdir(path).catch(() => [])) total += await bytesBelow(join(path, entry), linked);
+  else if (stats.nlink > 1n) {
+    const inode = `${stats.dev}:${stats.ino}`;
+    if (linked.has(inode)) return 0;
+    linked.add(inode);
+  }
   return total;
 }
 

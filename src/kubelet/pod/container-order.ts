@@ -1,6 +1,6 @@
 /** Decides what a Pod's containers do next: which start, which stop, and which events the Pod's machine gets. Pure. */
 import type { PodEvent } from '#actors/pod/pod.ts';
-import { isMain, isOver, type Tracked } from './tracked.ts';
+import { hasSucceeded, isMain, isOver, type Tracked } from './tracked.ts';
 
 export interface Steps {
   start?: Tracked[];
@@ -15,7 +15,11 @@ export function nextSteps(phase: string, containers: readonly Tracked[]): Steps 
   if (phase !== 'running') return {};
   if (containers.some((tracked) => isMain(tracked) && tracked.state.value !== 'done'))
     return { start: [...lostSidecars(containers), ...toStart(containers)] };
-  // Sidecars live as long as the containers they serve.
+  return lastSteps(containers);
+}
+
+/** The Pod's work is done or has failed. Sidecars live as long as the containers they serve. */
+function lastSteps(containers: readonly Tracked[]): Steps {
   const sidecars = containers.filter((tracked) => tracked.isSidecar && tracked.state.value !== 'done');
   if (sidecars.length === 0) return { event: 'ALL_DONE' };
   return { stop: sidecars.filter((tracked) => tracked.state.value !== 'stopping') };
@@ -29,12 +33,13 @@ function initSteps(containers: readonly Tracked[]): Steps {
   // In a new sandbox init containers do not run if all main containers are done.
   if (containers.filter(isMain).every(({ state }) => state.value === 'done')) return { event: 'INITIALIZED' };
   const inOrder = containers.filter((candidate) => candidate.isInit);
+  if (inOrder.some((one) => !one.isSidecar && one.state.value === 'done' && !hasSucceeded(one)))
+    return lastSteps(containers);
   for (const [index, tracked] of inOrder.entries()) {
     if (tracked.isSidecar && tracked.state.value === 'running' && tracked.started) continue;
     const isPassed = inOrder.slice(index + 1).some(({ current }) => current !== undefined);
     if (tracked.isSidecar && isPassed && tracked.state.value !== 'waiting') continue;
     if (tracked.state.value !== 'done') return tracked.state.value === 'waiting' ? { start: [tracked] } : {};
-    if (tracked.current?.exitCode !== 0) return { event: 'ALL_DONE' };
   }
   return { event: 'INITIALIZED' };
 }

@@ -1,18 +1,19 @@
 /** Makes the request to the runtime from a container's spec and its Pod's. */
-import type { Container } from '#src/api/objects/container.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { ContainerMount, ContainerSpec } from '#src/base/ports/runtime.ts';
+import type { Volumes } from '#src/base/ports/volumes.ts';
 import type { Granted } from '../device-plugins/allocations.ts';
 import { devicesFor, type PodDevices } from '../devices.ts';
 import { environmentOf, expand, type PodFacts, type References, resourcesOf } from '../spec/environment.ts';
+import type { ResolvedContainer } from '../spec/resolve.ts';
 import { type ContainerDefaults, oomScoreOf, securityOf } from '../spec/security.ts';
 import { mountsOf, volumeDevicesOf } from './mounts.ts';
 
-const MESSAGE_PATH = '/dev/termination-log';
+const ENV_FILE_BYTES_MAX = 1024 * 1024;
 
 export interface SpecSources {
   pod: Pod;
-  spec: Container;
+  spec: ResolvedContainer;
   attempt: number;
   facts: PodFacts;
   references: References;
@@ -31,6 +32,7 @@ export async function containerSpec(
     memoryBytes: number;
     defaults?: ContainerDefaults | undefined;
     cover: (mounts: ContainerMount[]) => Promise<ContainerMount[]>;
+    readFile: Volumes['readFile'];
     /** The changes that device plug-ins want; settings of the Pod win. */
     grant: () => Promise<Granted | undefined>;
   },
@@ -41,7 +43,11 @@ export async function containerSpec(
   const hasClaims = (spec.resources?.claims ?? []).length > 0;
   const claimed = hasClaims ? devicesFor(spec, await sources.devices()) : [];
   const cdiDevices = [...new Set([...claimed, ...(granted?.cdiDevices ?? [])])];
-  const env = await environmentOf(pod, spec, facts, references);
+  const readFile = async (volume: string, path: string): Promise<Uint8Array | undefined> => {
+    const hostPath = volumes.get(volume);
+    return hostPath === undefined ? undefined : await from.readFile({ hostPath, path, bytesMax: ENV_FILE_BYTES_MAX });
+  };
+  const env = await environmentOf(spec, { pod, facts, references, readFile });
   const own = [...env].map(([name, value]) => ({ name, value }));
   const mounts = await from.cover(mountsOf(pod, spec, { volumes, env }));
   const devices = [...volumeDevicesOf(pod, spec, volumes), ...(granted?.devices ?? [])];
@@ -65,7 +71,7 @@ export async function containerSpec(
     oomScoreAdj: oomScoreOf(pod, spec, from.memoryBytes),
     ...(stopSignal === undefined ? {} : { stopSignal }),
     terminationMessage: {
-      path: spec.terminationMessagePath || MESSAGE_PATH,
+      path: spec.terminationMessagePath,
       orLogs: spec.terminationMessagePolicy === 'FallbackToLogsOnError',
     },
     ...(target === undefined ? {} : { targetContainerId: target }),

@@ -1,13 +1,13 @@
 /** postStart and preStop. */
-import type { Container, LifecycleHandler } from '#src/api/objects/container.ts';
+import type { LifecycleHandler } from '#src/api/objects/container.ts';
 import { Fault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import type { ContainerState } from '#src/base/ports/runtime.ts';
 import type { KubeletParts } from '../parts.ts';
+import { httpTargetOf } from '../spec/resolve.ts';
 import { runCommand } from './run-command.ts';
 
 interface HookOptions {
-  spec: Container;
   container: ContainerState;
   podIp: string;
   /** The time after which the hook is given up. */
@@ -22,34 +22,14 @@ export async function runHook(kubelet: KubeletParts, hook: LifecycleHandler, opt
     await pause(kubelet.clock, Math.min(limitMs, wantedMs));
   } else if (hook.exec) {
     const command = hook.exec.command ?? [];
-    const { exitCode } = await runCommand(kubelet, { containerId: container.id, command, timeoutMs: limitMs });
+    const { exitCode, isLate } = await runCommand(kubelet, { containerId: container.id, command, timeoutMs: limitMs });
+    if (isLate) throw new Fault('KUBELET_HOOK', `command '${command.join(' ')}' did not end in time`, 'never');
     if (exitCode !== 0)
       throw new Fault('KUBELET_HOOK', `command '${command.join(' ')}' exited with ${exitCode}`, 'never');
   } else if (hook.httpGet) {
-    await askHttp(kubelet, hook.httpGet, options);
+    // As in Kubernetes, any answer will do, also an error status.
+    await kubelet.prober.probe({ ...httpTargetOf(hook.httpGet, options.podIp), isHook: true }, limitMs);
   } else {
     throw new Fault('KUBELET_HOOK', 'a hook needs exec, httpGet or sleep', 'never');
   }
-}
-
-async function askHttp(
-  kubelet: KubeletParts,
-  get: NonNullable<LifecycleHandler['httpGet']>,
-  { spec, podIp, limitMs }: HookOptions,
-): Promise<void> {
-  const named = (spec.ports ?? []).find(({ name }) => name === get.port)?.containerPort;
-  const port = typeof get.port === 'number' ? get.port : named;
-  if (port === undefined) throw new Fault('KUBELET_HOOK', `couldn't find port: ${get.port}`, 'never');
-  const answer = await kubelet.prober.probe(
-    {
-      type: 'http',
-      host: get.host || podIp,
-      port,
-      path: get.path || '/',
-      scheme: get.scheme === 'HTTPS' ? 'https' : 'http',
-      headers: get.httpHeaders ?? [],
-    },
-    limitMs,
-  );
-  if ((answer.status ?? 0) >= 400) throw new Fault('KUBELET_HOOK', `HTTP status ${answer.status}`, 'never');
 }

@@ -8,6 +8,7 @@ import type { Container, EphemeralContainer } from '#src/api/objects/container.t
 import type { ContainerState } from '#src/base/ports/runtime.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { RuntimeView } from '../runtime-view.ts';
+import { resolveContainer } from '../spec/resolve.ts';
 import { isItsTurn } from './container-order.ts';
 import { runHook } from './hooks.ts';
 import { MountWatch } from './mount-watch.ts';
@@ -22,6 +23,8 @@ import { startProbes } from './probes.ts';
 /** The time that a hook may take before its container is given up. Kubernetes has no such limit, and hangs. */
 const POST_START_MS_MAX = 600_000;
 const GRACE_SECONDS_DEFAULT = 30;
+/** As in Kubernetes, a container gets its stop signal even if its Pod has no grace period. */
+export const GRACE_SECONDS_MIN = 1;
 
 export class PodContainers {
   readonly #kubelet: KubeletParts;
@@ -47,6 +50,7 @@ export class PodContainers {
       this.#probe(tracked, current);
       this.#replaceIfChanged(tracked);
     }
+    if (state.value === 'killing' || state.value === 'replacing') this.#stop(tracked, `${state.context.stopCause}`);
     if (state.value === 'backoff' && current) {
       const dueMs = (current.finishedAtMs ?? 0) + state.context.backoffMs - this.#kubelet.clock.wallMs();
       this.perform(tracked, {
@@ -60,6 +64,11 @@ export class PodContainers {
   /** The runtime says that something changed, or it is time to look. */
   observe(seen: RuntimeView): void {
     for (const tracked of this.#pod.containers) {
+      // The engine may have created a container whose answer was lost. It would block the next try of the same attempt.
+      if (tracked.state.value === 'failing')
+        tracked.leftover ??= seen.containers.find(
+          ({ name, state }) => name === tracked.spec.name && state === 'created',
+        )?.id;
       const now = seen.containers.find((state) => state.id === tracked.current?.id);
       if (!tracked.current || tracked.current.state === 'exited') continue;
       // Lists that were begun before the container was known are silent about it, or show it before its start.
@@ -97,7 +106,7 @@ export class PodContainers {
   /** The Pod has a new spec: a container whose image is another one is recreated, whatever its restart policy. */
   takeSpec(tracked: Tracked, spec: Container): void {
     const isImageNew = tracked.spec.image !== spec.image;
-    tracked.spec = spec;
+    tracked.spec = resolveContainer(spec);
     if (isImageNew) this.#replaceIfChanged(tracked);
   }
 
@@ -215,7 +224,7 @@ export class PodContainers {
       const podIp = this.#pod.reports.facts().podIp ?? this.#kubelet.config.hostIp;
       let failure: string | undefined;
       try {
-        const options = { spec: tracked.spec, container: current, podIp, limitMs: POST_START_MS_MAX };
+        const options = { container: current, podIp, limitMs: POST_START_MS_MAX };
         await runHook(this.#kubelet, hook, options);
       } catch (error) {
         failure = messageOf(error);
@@ -255,6 +264,7 @@ export class PodContainers {
       podIp: this.#pod.reports.facts().podIp ?? this.#kubelet.config.hostIp,
       startedAtMs: current.startedAtMs ?? clock.wallMs(),
       hasStarted: tracked.started,
+      isReady: tracked.ready,
       report: {
         started: () => {
           tracked.started = true;
@@ -271,13 +281,7 @@ export class PodContainers {
           const probe = { pod, namespace, pod_uid: uid, container: tracked.spec.name, result };
           this.#kubelet.metrics.probed({ ...probe, probe_type: `${kind[0]?.toUpperCase()}${kind.slice(1)}` }, seconds);
         },
-        failed: (kind, message) =>
-          this.#pod.reports.event(
-            'Warning',
-            'Unhealthy',
-            `${kind[0]?.toUpperCase()}${kind.slice(1)} probe failed: ${message}`,
-            tracked,
-          ),
+        warn: (reason, message) => this.#pod.reports.event('Warning', reason, message, tracked),
         unhealthy: (kind) => {
           const probe = kind === 'startup' ? tracked.spec.startupProbe : tracked.spec.livenessProbe;
           tracked.probeGraceSeconds = probe?.terminationGracePeriodSeconds;
@@ -306,7 +310,8 @@ export class PodContainers {
     tracked.stop = new Stop(this.#kubelet, {
       spec: tracked.spec,
       container: current,
-      graceMs: Number(grace ?? GRACE_SECONDS_DEFAULT) * 1000,
+      causeSaved: this.#pod.stops.saved,
+      graceMs: Math.max(Number(grace ?? GRACE_SECONDS_DEFAULT), GRACE_SECONDS_MIN) * 1000,
       leftMs: this.#dueMs === undefined ? undefined : this.#dueMs - this.#kubelet.clock.wallMs(),
       podIp: this.#pod.reports.facts().podIp ?? this.#kubelet.config.hostIp,
       isItsTurn: () => why !== '' || isItsTurn(this.#pod.containers, tracked),

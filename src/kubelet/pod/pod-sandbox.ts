@@ -8,6 +8,8 @@ import { NO_DEVICES, type PodDevices } from '../devices.ts';
 import type { KubeletParts } from '../parts.ts';
 import { lostSandboxes, type RuntimeView } from '../runtime-view.ts';
 import { refusedField } from '../spec/refused-fields.ts';
+import { usedVolumes } from '../spec/resolve.ts';
+import { isStatic } from '../static-pods.ts';
 import { createPodTokens, type PodTokens } from '../volumes/tokens.ts';
 import { labelsOf, type PodSide } from './pod-side.ts';
 import { getImage } from '../pull.ts';
@@ -113,6 +115,7 @@ export class PodSandbox {
     if (this.#state?.ip !== undefined) addresses.adopt(this.#pod.uid, this.#state.ip);
     // No part needs the success of the others: the network needs no API, and volumes are tried again.
     for (const part of [
+      () => this.#makeFolder(),
       () => this.#mountEach({ anew: true, isRunning: true }),
       () => this.#attachOrRetry(),
       () => this.devices(),
@@ -131,6 +134,10 @@ export class PodSandbox {
         );
       }
     }
+  }
+
+  #makeFolder(): Promise<void> {
+    return this.#kubelet.volumes.makePodFolder({ podUid: this.#pod.uid, isStatic: isStatic(this.#pod.pod) });
   }
 
   /**
@@ -172,7 +179,7 @@ export class PodSandbox {
 
   /** A volume could not be mounted for a Pod that has its sandbox. */
   get lacksVolumes(): boolean {
-    return (this.#pod.pod.spec?.volumes ?? []).some(({ name }) => !this.#mounted.paths.has(name));
+    return [...usedVolumes(this.#pod.pod)].some((name) => !this.#mounted.paths.has(name));
   }
 
   /** These volumes have lost their mounts. Those that cannot be mounted again are reported, and missing from `volumes`. */
@@ -224,6 +231,7 @@ export class PodSandbox {
         handler: await this.#handler(),
         labels: labelsOf(this.#kubelet, this.#pod.pod),
       });
+      await this.#makeFolder();
       this.#devices = await this.#kubelet.devices.prepare(pod);
       const [failure] = await this.#mount({ anew: true });
       if (failure !== undefined) throw new Fault('KUBELET_VOLUME', failure, 'later');

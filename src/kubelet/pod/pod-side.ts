@@ -3,9 +3,11 @@ import type { ContainerEvent } from '#actors/container/container.ts';
 import type { PodEvent } from '#actors/pod/pod.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { KubeletParts } from '../parts.ts';
+import { isStatic } from '../static-pods.ts';
 import type { PodReports } from './pod-reports.ts';
 import type { PodTasks } from './pod-tasks.ts';
 import type { Ending } from './status.ts';
+import type { StopRecord } from './stop-record.ts';
 import type { Tracked } from './tracked.ts';
 
 export interface PodSide {
@@ -19,6 +21,7 @@ export interface PodSide {
   readonly reports: PodReports;
   readonly tasks: PodTasks;
   readonly ending: PodEnding;
+  readonly stops: StopRecord;
   /** Sends an event to the machine of the Pod. */
   dispatch(event: PodEvent): void;
   /** Sends an event to the machine of a container. */
@@ -59,6 +62,7 @@ export class PodEnding {
   constructor(pod: PodSide, containers: Stoppable) {
     this.#pod = pod;
     this.#containers = containers;
+    this.#reason = pod.stops.pod?.ending;
   }
 
   /** The reason why the Pod is ended before its time. */
@@ -67,9 +71,11 @@ export class PodEnding {
   }
 
   /** Returns false if the Pod cannot be ended now, between two sandboxes; the caller asks again later. */
-  expire(ending: Ending): boolean {
+  expire(ending: Ending, graceSeconds?: number): boolean {
     if (ENDED.includes(this.#pod.phase)) return true;
     if (this.#pod.phase === 'lost') return false;
+    // A static Pod starts again with its node, since no controller would replace it.
+    if (this.#reason === undefined && !isStatic(this.#pod.pod)) this.#pod.stops.recordPod(ending, graceSeconds);
     this.#reason ??= ending;
     this.#pod.dispatch({ type: 'EXPIRED' });
     const isEnding = this.#pod.phase.startsWith('expir');
@@ -82,7 +88,7 @@ export class PodEnding {
 
   /** Ends the Pod for a reason of the node: it has failed then, whatever its containers say. */
   endEarly(ending: Ending, graceSeconds: number): void {
-    if (this.#reason === undefined && this.expire(ending)) this.#containers.shorten(graceSeconds);
+    if (this.#reason === undefined && this.expire(ending, graceSeconds)) this.#containers.shorten(graceSeconds);
   }
 
   /** This node will never run the Pod. */

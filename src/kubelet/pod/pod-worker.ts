@@ -8,6 +8,7 @@ import { containerStepper, type ContainerEvent } from '#actors/container/contain
 import {
   derivePod,
   entryIntents,
+  OVER_STATES,
   podStepper,
   type PodContext,
   type PodEvent,
@@ -29,9 +30,10 @@ import { PodTasks } from './pod-tasks.ts';
 import { type SizeLimits, watchSizeLimits } from './size-limits.ts';
 import { viewOf, PodResize, type WorkerView } from './resize.ts';
 import { isInitialized, stopTracking, trackContainer, trackContainers, type Tracked } from './tracked.ts';
-import { PodContainers } from './pod-containers.ts';
+import { GRACE_SECONDS_MIN, PodContainers } from './pod-containers.ts';
 import { EVICTED, PodEnding, type PodSide } from './pod-side.ts';
 import { PodSandbox } from './pod-sandbox.ts';
+import { StopRecord } from './stop-record.ts';
 import { isTaken } from '../admission.ts';
 import { isStatic } from '../static-pods.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
@@ -60,6 +62,7 @@ export class PodWorker implements PodSide {
   readonly reports: PodReports;
   #timer: Timer | undefined;
   readonly ending: PodEnding;
+  readonly stops: StopRecord;
   readonly tasks: PodTasks;
   readonly #removal: PodRemoval;
   #handling = 0;
@@ -72,6 +75,7 @@ export class PodWorker implements PodSide {
     this.#kubelet = kubelet;
     this.#pod = pod;
     this.uid = pod.metadata.uid ?? '';
+    this.stops = new StopRecord(kubelet, this.uid);
     this.#journal = new Journal(kubelet.clock);
     this.reports = new PodReports(kubelet, { pod: () => this.#pod, sandbox: () => this.#sandbox.state });
     this.tasks = new PodTasks(kubelet.log, pod.metadata.name ?? '');
@@ -97,10 +101,11 @@ export class PodWorker implements PodSide {
         this.ending.endEarly({ reason: EVICTED, message }, 0);
       },
     });
-    this.containers.push(...trackContainers({ pod, sandboxId: sandbox?.id, seen }));
+    this.containers.push(...trackContainers({ pod, sandboxId: sandbox?.id, seen, stops: this.stops }));
     this.#state = derivePod({
       deleting: pod.metadata.deletionTimestamp !== undefined,
       finished: hasEnded(pod),
+      expiring: this.ending.reason !== undefined,
       sandbox: { state: sandbox?.state ?? 'absent', attempt: sandbox?.attempt ?? 0 },
       initialized: isInitialized(this.containers),
       anyContainer: seen.containers.length > 0,
@@ -119,6 +124,8 @@ export class PodWorker implements PodSide {
     this.#startEphemeral();
     // Deleted or lost in the meantime: the transition has given its intents already.
     if (this.#state === derived) for (const intent of entryIntents(derived)) this.#perform(intent);
+    const graceSeconds = this.stops.pod?.graceSeconds;
+    if (graceSeconds !== undefined) this.#parts.shorten(graceSeconds);
     this.#sandbox.refreshVolumes();
     this.report();
     this.#deadline.look();
@@ -138,7 +145,7 @@ export class PodWorker implements PodSide {
     const { deletionTimestamp, deletionGracePeriodSeconds: grace = Infinity } = pod.metadata;
     if (deletionTimestamp !== undefined && before === undefined) this.dispatch({ type: 'DELETE' });
     // The shorter grace period also holds for containers that were ending already, for another reason.
-    if (deletionTimestamp !== undefined && grace < graceBefore) this.#parts.shorten(grace);
+    if (deletionTimestamp !== undefined && grace < graceBefore) this.#parts.shorten(Math.max(grace, GRACE_SECONDS_MIN));
     this.#heedPhase();
     this.report();
     this.#deadline.look();
@@ -158,7 +165,7 @@ export class PodWorker implements PodSide {
     this.#pod = deletedPod(this.#pod, graceSeconds, this.#kubelet.clock.wallMs());
     this.dispatch({ type: 'DELETE' });
     // The Pod may have been ending already, with its whole grace period.
-    this.#parts.shorten(graceSeconds);
+    this.#parts.shorten(Math.max(graceSeconds, GRACE_SECONDS_MIN));
   }
 
   /** The runtime says something of this Pod changed, or it is time to look. */
@@ -183,7 +190,7 @@ export class PodWorker implements PodSide {
 
   /** The Pod uses no resources of the node any more. */
   get isOver(): boolean {
-    return ['finished', 'expired', 'cleaning', 'cleaningLater', 'gone'].includes(this.#state.value);
+    return OVER_STATES.includes(this.#state.value);
   }
 
   /**
@@ -269,7 +276,7 @@ export class PodWorker implements PodSide {
     for (const spec of this.#pod.spec?.ephemeralContainers ?? []) {
       if (this.containerNamed(spec.name)) continue;
       const seen = { takenAtMs: this.#kubelet.clock.monotonicMs(), sandboxes: [], containers: [] };
-      const from = { pod: this.#pod, sandboxId: this.sandboxId, seen };
+      const from = { pod: this.#pod, sandboxId: this.sandboxId, seen, stops: this.stops };
       this.containers.push(trackContainer(spec, 'ephemeral', from));
     }
     this.#startEphemeral();
@@ -299,6 +306,11 @@ export class PodWorker implements PodSide {
     if (this.#closed) return;
     const { state, intents, changed } = containerStepper.step(tracked.state, event);
     if (changed) this.#journal.note(`${tracked.spec.name}.${event.type}`, tracked.state.value, state.value);
+    const { stopCause: cause } = state.context;
+    if (cause !== undefined && cause !== tracked.state.context.stopCause && tracked.current) {
+      const stop = { containerId: tracked.current.id, cause, graceSeconds: tracked.probeGraceSeconds };
+      this.stops.recordContainer(tracked.spec.name, stop);
+    }
     tracked.state = state;
     this.#handle(() => {
       for (const intent of intents) this.#parts.perform(tracked, intent);
@@ -402,6 +414,9 @@ export class PodWorker implements PodSide {
       this.close();
       this.#kubelet.workers.gone(this);
     };
+    // With a finalizer the Pod outlives its last delete, and its Job waits for the final phase.
+    if (!this.#goneFromApi) await this.#kubelet.statusWriter.written(this.uid);
+    if (this.#closed) return;
     this.#kubelet.statusWriter.forget(this.uid);
     if (this.#goneFromApi) forgotten();
     else await this.#removal.forget(this.#pod, forgotten);

@@ -1,9 +1,10 @@
 /** Startup, liveness and readiness probes of one running attempt of a container. */
-import type { Container, Probe } from '#src/api/objects/container.ts';
+import type { Probe } from '#src/api/objects/container.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Prober } from '#src/base/ports/prober.ts';
 import type { Runtime } from '#src/base/ports/runtime.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { httpTargetOf, portNumberOf, type ResolvedContainer } from '../spec/resolve.ts';
 import { runCommand } from './run-command.ts';
 
 export type ProbeKind = 'startup' | 'liveness' | 'readiness';
@@ -13,8 +14,8 @@ export interface ProbeReport {
   ready(isReady: boolean): void;
   /** The threshold is reached: the container has to go. */
   unhealthy(kind: 'startup' | 'liveness', message: string): void;
-  /** A probe has failed: the message for an Event. */
-  failed(kind: ProbeKind, message: string): void;
+  /** An Event: a probe has failed or could not be made, or has succeeded in a doubtful way. */
+  warn(reason: 'Unhealthy' | 'ProbeWarning', message: string): void;
   /** Called with each result; 'unknown': the probe could not be made. */
   asked?(kind: ProbeKind, result: 'successful' | 'failed' | 'unknown', seconds: number): void;
 }
@@ -27,26 +28,26 @@ export interface ContainerProbes {
 
 /** The time for the question whether the engine answers at all. */
 const ENGINE_MS = 2000;
+/**
+ * The first waits of a container that has not been ready yet. Its first probe comes before most programs listen, and Kubernetes,
+ * too, repeats it early instead of waiting for a long period.
+ */
+const EARLY_RETRIES_MS = [1000, 2000, 4000];
 
 interface Options {
   clock: Clock;
   runtime: Runtime;
   prober: Prober;
-  container: Container;
+  container: ResolvedContainer;
   containerId: string;
   /** Address to probe when the probe names no host. */
   podIp: string;
   startedAtMs: number;
   /** The startup probe succeeded in an earlier life of this node. */
   hasStarted?: boolean;
+  /** The container was ready in an earlier life of this node. */
+  isReady?: boolean;
   report: ProbeReport;
-}
-
-function portOf(container: Container, port: number | string): number {
-  if (typeof port === 'number') return port;
-  const named = container.ports?.find((p) => p.name === port)?.containerPort;
-  if (named === undefined) throw new Fault('KUBELET_PROBE', `couldn't find port: ${port}`, 'never');
-  return named;
 }
 
 async function runExec(options: Options, command: string[], timeoutMs: number): Promise<void> {
@@ -60,32 +61,22 @@ async function runExec(options: Options, command: string[], timeoutMs: number): 
   if (exitCode !== 0) throw new Fault('KUBELET_PROBE', output.trim(), 'later');
 }
 
-async function once(options: Options, probe: Probe): Promise<void> {
+/** Rejects if the probe fails. Returns a warning if it has succeeded in a doubtful way. */
+async function once(options: Options, probe: Probe): Promise<string | undefined> {
   const timeoutMs = (probe.timeoutSeconds ?? 1) * 1000;
   if (probe.exec) {
     await runExec(options, probe.exec.command ?? [], timeoutMs);
   } else if (probe.httpGet) {
-    const { host, path, scheme, httpHeaders } = probe.httpGet;
-    const answer = await options.prober.probe(
-      {
-        type: 'http',
-        host: host || options.podIp,
-        port: portOf(options.container, probe.httpGet.port),
-        path: path || '/',
-        scheme: scheme === 'HTTPS' ? 'https' : 'http',
-        headers: httpHeaders ?? [],
-      },
-      timeoutMs,
-    );
-    const status = answer.status ?? 0;
+    const { status = 0, body = '' } = await options.prober.probe(httpTargetOf(probe.httpGet, options.podIp), timeoutMs);
     if (status < 200 || status >= 400)
       throw new Fault('KUBELET_PROBE', `HTTP probe failed with statuscode: ${status}`, 'later');
+    if (status >= 300) return `Probe terminated redirects, Response body: ${body}`;
   } else if (probe.tcpSocket) {
     await options.prober.probe(
       {
         type: 'tcp',
         host: probe.tcpSocket.host || options.podIp,
-        port: portOf(options.container, probe.tcpSocket.port),
+        port: portNumberOf(probe.tcpSocket.port),
       },
       timeoutMs,
     );
@@ -95,6 +86,7 @@ async function once(options: Options, probe: Probe): Promise<void> {
   } else {
     throw new Fault('KUBELET_PROBE', 'this kind of probe is not supported here', 'never');
   }
+  return undefined;
 }
 
 /** An engine that is away can run no command in a container: that says nothing of the container, which may be well. */
@@ -107,9 +99,12 @@ async function isEngineAway({ runtime }: Options, error: unknown): Promise<boole
 }
 
 /**
- * A probe that cannot be made, such as one of an unknown port, counts as a success. Kubernetes, too, continues with such containers.
+ * A probe that cannot be made says nothing about its container, and counts neither way, as in Kubernetes: its port has an unknown
+ * name, or the engine cannot start its command.
  */
-const isImpossible = (error: unknown): boolean => isFault(error, 'KUBELET_PROBE') && error.retry === 'never';
+const isImpossible = (error: unknown): boolean =>
+  (isFault(error, 'KUBELET_PROBE') && error.retry === 'never') ||
+  ['RUNTIME_START_FAILED', 'RUNTIME_REFUSED', 'RUNTIME_NOT_FOUND'].some((code) => isFault(error, code));
 
 /** Begin probing; without a probe of a kind its answer is yes. */
 export function startProbes(options: Options): ContainerProbes {
@@ -122,12 +117,15 @@ export function startProbes(options: Options): ContainerProbes {
     const periodMs = (probe.periodSeconds ?? 10) * 1000;
     let successes = 0;
     let failures = 0;
+    const title = `${kind[0]?.toUpperCase()}${kind.slice(1)} probe`;
+    let earlyRetriesMs = kind === 'readiness' && !options.isReady ? [...EARLY_RETRIES_MS] : [];
 
     async function round(): Promise<void> {
       let failure: { message: string; isAway: boolean; counts: boolean } | undefined;
+      let warning: string | undefined;
       const fromMs = clock.monotonicMs();
       try {
-        await once(options, probe);
+        warning = await once(options, probe);
       } catch (error) {
         const isAway = await isEngineAway(options, error);
         failure = { message: messageOf(error), isAway, counts: !isAway && !isImpossible(error) };
@@ -136,19 +134,24 @@ export function startProbes(options: Options): ContainerProbes {
       const result = failure === undefined ? 'successful' : failure.counts ? 'failed' : 'unknown';
       report.asked?.(kind, result, (clock.monotonicMs() - fromMs) / 1000);
       if (failure === undefined) {
+        if (warning !== undefined) report.warn('ProbeWarning', `${title} warning: ${warning}`);
+        earlyRetriesMs = [];
         failures = 0;
         successes += 1;
         if (successes >= (probe.successThreshold ?? 1) && succeed(kind)) return;
       } else {
         // The node itself reports that the engine is away.
-        if (!failure.isAway) report.failed(kind, failure.message);
+        const outcome = failure.counts ? 'failed' : 'errored and resulted in unknown state';
+        if (!failure.isAway) report.warn('Unhealthy', `${title} ${outcome}: ${failure.message}`);
         if (failure.counts) {
           successes = 0;
           failures += 1;
           if (failures >= (probe.failureThreshold ?? 3) && fail(kind, failure.message)) return;
         }
       }
-      schedule(periodMs);
+      // The period runs from the start of one probe to the start of the next.
+      const waitMs = Math.min(periodMs, earlyRetriesMs.shift() ?? Infinity);
+      schedule(Math.max(0, fromMs + waitMs - clock.monotonicMs()));
     }
 
     function schedule(delayMs: number): void {

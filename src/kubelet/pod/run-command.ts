@@ -1,8 +1,10 @@
 /** Runs the command of an exec probe or hook in a container. */
+import { Fault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Runtime } from '#src/base/ports/runtime.ts';
 
 const OUTPUT_CHARACTERS_MAX = 10 * 1024;
+const KILLED = 137;
 
 export interface CommandResult {
   exitCode: number;
@@ -17,7 +19,7 @@ export async function runCommand(
   { runtime, clock }: { runtime: Pick<Runtime, 'exec'>; clock: Clock },
   { containerId, command, timeoutMs }: { containerId: string; command: string[]; timeoutMs: number },
 ): Promise<CommandResult> {
-  const session = await runtime.exec(containerId, { command, tty: false, stdin: false });
+  const session = await runtime.exec(containerId, { command, tty: false, stdin: false, timeoutMs });
   let output = '';
   let isLate = false;
   const timer = clock.after(timeoutMs, () => {
@@ -32,7 +34,10 @@ export async function runCommand(
     }),
   ]);
   timer.cancel();
+  if (isLate && (exit.status === 'rejected' || pumped.status === 'rejected'))
+    return { exitCode: KILLED, output, isLate };
   if (exit.status === 'rejected') throw exit.reason;
   if (pumped.status === 'rejected') throw pumped.reason;
+  if (exit.value.isStartFailure) throw new Fault('RUNTIME_START_FAILED', output.trim(), 'never');
   return { exitCode: exit.value.exitCode, output, isLate };
 }

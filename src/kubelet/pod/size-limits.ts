@@ -1,5 +1,4 @@
 /** Evicts a Pod when one of its emptyDirs or containers, or all together, take more of the disk than their limit. */
-import type { Container } from '#src/api/objects/container.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { binaryQuantity, parseQuantity, quantityValue } from '#src/api/quantity.ts';
 import { messageOf } from '#src/base/fault.ts';
@@ -8,6 +7,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Runtime } from '#src/base/ports/runtime.ts';
 import type { Volumes } from '#src/base/ports/volumes.ts';
+import { podLimitBytes } from '../spec/resolve.ts';
 
 /** The interval of Kubernetes' eviction manager. */
 const CHECK_MS = 10_000;
@@ -33,21 +33,6 @@ const volumeLimits = ({ spec }: Pod): Limit[] =>
 
 const containerLimits = ({ spec }: Pod): Limit[] =>
   (spec?.containers ?? []).flatMap(({ name, resources }) => limitOf(name, resources?.limits?.['ephemeral-storage']));
-
-/**
- * The limit for all containers together, as Kubernetes counts it (KEP-753). A container without a limit may take all of the disk,
- * and so may its Pod.
- */
-function podLimit({ spec }: Pod): number {
-  const bytesOf = ({ name, resources }: Container): number =>
-    limitOf(name, resources?.limits?.['ephemeral-storage'])[0]?.bytes ?? Infinity;
-  let [sidecars, peak] = [0, 0];
-  for (const container of spec?.initContainers ?? [])
-    if (container.restartPolicy === 'Always') sidecars += bytesOf(container);
-    else peak = Math.max(peak, sidecars + bytesOf(container));
-  const total = (spec?.containers ?? []).reduce((sum, container) => sum + bytesOf(container), sidecars);
-  return Math.max(total, peak);
-}
 
 export interface Excess {
   /** The signal by which Kubernetes names the limit. */
@@ -93,7 +78,7 @@ export function watchSizeLimits(options: {
           message: `Container ${name} exceeded its local ephemeral storage limit "${limit.text}". `,
         };
     }
-    const most = podLimit(pod());
+    const most = podLimitBytes(pod(), 'ephemeral-storage');
     if (most === Infinity) return undefined;
     for (const { name, emptyDir } of pod().spec?.volumes ?? [])
       if (emptyDir && emptyDir.medium !== 'Memory') all += await volumeBytes(name);

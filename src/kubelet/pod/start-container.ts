@@ -84,6 +84,7 @@ export async function runContainer(kubelet: KubeletParts, options: RunOptions): 
       defaults: kubelet.config.containers,
       cover: (mounts) =>
         kubelet.engine.containers === 'hostProcess' ? Promise.resolve(mounts) : kubelet.folders.cover(mounts),
+      readFile: (file) => kubelet.volumes.readFile(file),
       grant: async () => await kubelet.devicePlugins?.grant(options.pod, spec),
     });
     step = 'create';
@@ -168,9 +169,9 @@ function failure(
     };
   }
   const reason =
-    step === 'config' || isFault(error, 'KUBELET_CONFIG')
+    (step === 'config' && !isFault(error, 'KUBELET_NOT_TEXT')) || isFault(error, 'KUBELET_CONFIG')
       ? 'CreateContainerConfigError'
-      : step === 'create'
+      : step !== 'start'
         ? 'CreateContainerError'
         : 'RunContainerError';
   event('Warning', 'Failed', `Error: ${message}`);

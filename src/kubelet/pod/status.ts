@@ -1,17 +1,23 @@
 /** A Pod's status from what its node sees. Pure; Kubernetes' words and rules. */
+import type { StopCause } from '#actors/container/outcome.ts';
+import { OVER_STATES } from '#actors/pod/pod.ts';
 import { equalAsWritten } from '#src/api/always-written.ts';
 import { formatTime } from '#src/api/object.ts';
-import type { Container, ResourceRequirements } from '#src/api/objects/container.ts';
+import type { Container, ResourceRequirements, VolumeMount } from '#src/api/objects/container.ts';
 import type {
   ContainerState as ApiContainerState,
   ContainerStatus,
   Pod,
   PodCondition,
   PodStatus,
+  VolumeMountStatus,
 } from '#src/api/objects/pod.ts';
 import { qosClassOf } from '#src/api/pod-qos.ts';
 import { hasEnded } from '#src/api/pod-state.ts';
 import type { ContainerState } from '#src/base/ports/runtime.ts';
+import { phaseOf } from './phase.ts';
+
+const POD_MESSAGE_BYTES_MAX = 12 * 1024;
 
 export interface ContainerView {
   spec: Container;
@@ -21,6 +27,8 @@ export interface ContainerView {
   /** The state of the container's machine. */
   machine: string;
   attempt: number;
+  /** Why the node stopped `current`. */
+  stopCause: StopCause | undefined;
   reason: string;
   message: string;
   current: ContainerState | undefined;
@@ -72,6 +80,26 @@ function terminated(state: ContainerState): ApiContainerState {
   };
 }
 
+/** Whether `IfPossible` took effect is known only to the engine, so that mount is reported without the field. */
+function mountStatus({ name, mountPath, readOnly, recursiveReadOnly = 'Disabled' }: VolumeMount): VolumeMountStatus {
+  if (!readOnly) return { name, mountPath };
+  return { name, mountPath, readOnly, ...(recursiveReadOnly !== 'IfPossible' && { recursiveReadOnly }) };
+}
+
+/** Cuts termination messages to their share of what Kubernetes allows for all of a Pod. */
+function withShortMessages(status: ContainerStatus, containerCount: number): ContainerStatus {
+  const cut = (state: ApiContainerState = {}): ApiContainerState => {
+    const bytes = new TextEncoder().encode(state.terminated?.message);
+    const bytesMax = Math.floor(POD_MESSAGE_BYTES_MAX / containerCount);
+    if (!state.terminated || bytes.length <= bytesMax) return state;
+    // `stream` leaves out a character that the cut has split.
+    const message = new TextDecoder().decode(bytes.subarray(0, bytesMax), { stream: true });
+    return { terminated: { ...state.terminated, message } };
+  };
+  const hasMessage = status.state?.terminated?.message ?? status.lastState?.terminated?.message;
+  return hasMessage === undefined ? status : { ...status, state: cut(status.state), lastState: cut(status.lastState) };
+}
+
 /**
  * The runtime's name goes before a container's id: `docker://…`.
  * `hasInit`: the Pod has init containers, and says so until a container has started.
@@ -117,6 +145,7 @@ export function containerStatus(view: ContainerView, scheme: string, hasInit: bo
     imageID: current?.imageId ?? '',
     ...(current ? { containerID: `${scheme}://${current.id}` } : {}),
     started: running && view.started,
+    ...(spec.volumeMounts?.length ? { volumeMounts: spec.volumeMounts.map(mountStatus) } : {}),
     ...(running && view.resources
       ? {
           ...(view.resources.requests ? { allocatedResources: view.resources.requests } : {}),
@@ -126,51 +155,7 @@ export function containerStatus(view: ContainerView, scheme: string, hasInit: bo
   };
 }
 
-/** Succeeded and Failed are final, whichever part wrote them. */
-function phaseOf(view: PodView): string {
-  const stored = view.pod.status?.phase;
-  if (stored !== undefined && isFinal(stored)) return stored;
-  const phase = view.machine === 'expired' ? 'Failed' : phaseOfContainers(view);
-  // Schedulers take the resources of a finished Pod for free, while its sidecar may still be at work.
-  const mayRun = view.machine !== 'finished' && view.machine !== 'expired';
-  const isEarly = mayRun && isFinal(phase) && view.containers.some(({ current }) => current?.state === 'running');
-  return isEarly ? (stored ?? 'Running') : phase;
-}
-
 const isFinal = (phase: string | undefined): boolean => hasEnded({ status: { phase } });
-
-/** Kubernetes' getPhase: Pending until every container has started once; then by what still may run. */
-function phaseOfContainers(view: PodView): string {
-  const policy = view.pod.spec?.restartPolicy ?? 'Always';
-  const init = view.containers.filter((c) => c.isInit);
-  const main = view.containers.filter((c) => !c.isInit && !c.isEphemeral);
-  if (
-    init.some(
-      // A sidecar that is ended with the Pod leaves with the code of its SIGTERM, which says nothing.
-      (c) =>
-        !c.isSidecar &&
-        c.machine === 'done' &&
-        c.current?.state === 'exited' &&
-        c.current.exitCode !== 0 &&
-        policy === 'Never',
-    )
-  )
-    return 'Failed';
-  if (main.some((c) => c.current === undefined || c.current.state === 'created') && view.machine !== 'finished') {
-    return main.some(
-      (c) => c.current?.state === 'running' || (c.current?.state === 'exited' && view.machine === 'running'),
-    ) && main.every((c) => c.current !== undefined)
-      ? 'Running'
-      : 'Pending';
-  }
-  if (!view.initialized) return 'Pending';
-  const over = main.every((c) => c.current?.state === 'exited' && (c.machine === 'done' || c.machine === 'stopping'));
-  if (!over) return 'Running';
-  // Containers may have policies of their own: then the machine knows that it is over.
-  const isEnded = view.machine === 'finished' || view.pod.metadata.deletionTimestamp !== undefined;
-  if (policy === 'Always' && !isEnded) return 'Running';
-  return main.every((c) => c.current?.exitCode === 0) ? 'Succeeded' : 'Failed';
-}
 
 interface Wanted {
   type: string;
@@ -197,7 +182,7 @@ function conditionsOf(view: PodView, phase: string): Wanted[] {
         : { reason: 'ContainersNotReady', message: `containers with unready status: [${unready.join(' ')}]` };
   const allReady = unready.length === 0 && !finished;
   return [
-    { type: 'PodReadyToStartContainers', holds: view.hasSandbox },
+    { type: 'PodReadyToStartContainers', holds: view.hasSandbox && !OVER_STATES.includes(view.machine) },
     view.initialized
       ? { type: 'Initialized', holds: true, ...(phase === 'Succeeded' ? { reason: 'PodCompleted' } : {}) }
       : {
@@ -280,7 +265,8 @@ export function podStatus(view: PodView, scheme: string): PodStatus {
   const before = view.pod.status ?? {};
   const phase = phaseOf(view);
   const hasInit = view.containers.some((c) => c.isInit);
-  const statusOf = (c: ContainerView): ContainerStatus => containerStatus(c, scheme, hasInit);
+  const statusOf = (c: ContainerView): ContainerStatus =>
+    withShortMessages(containerStatus(c, scheme, hasInit), view.containers.length);
   const init = view.containers.filter((c) => c.isInit).map(statusOf);
   const ephemeral = view.containers.filter((c) => c.isEphemeral).map((c) => ({ ...statusOf(c), ready: false }));
   const generation = view.pod.metadata.generation;
@@ -288,7 +274,7 @@ export function podStatus(view: PodView, scheme: string): PodStatus {
     ...(generation === undefined ? {} : { observedGeneration: generation }),
     phase,
     conditions: mergeConditions(before.conditions ?? [], conditionsOf(view, phase), view),
-    ...(view.machine === 'expired' && view.ending
+    ...(phase === 'Failed' && view.ending
       ? reasonAndMessage(view.ending)
       : {
           ...(before.message === undefined ? {} : { message: before.message }),

@@ -1,13 +1,13 @@
 /**
  * Stops one container: preStop, its turn, its stop signal, and SIGKILL when the grace is over. The runtime reports the exit.
  */
-import type { Container } from '#src/api/objects/container.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { isFault, messageOf } from '#src/base/fault.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { ContainerState } from '#src/base/ports/runtime.ts';
 import type { KubeletParts } from '../parts.ts';
+import type { ResolvedContainer } from '../spec/resolve.ts';
 import { runHook } from './hooks.ts';
 
 const NOT_STOPPED: ExpiringProblemKind = {
@@ -23,8 +23,10 @@ const SIGNAL_DEFAULT = 'SIGTERM';
 const AGAIN_MS = 2000;
 
 interface StopOptions {
-  spec: Container;
+  spec: ResolvedContainer;
   container: ContainerState;
+  /** Resolves when a restart of the node would no longer forget why the container is stopped. */
+  causeSaved: Promise<void>;
   graceMs: number;
   /** The rest of the grace period when it began in an earlier life of this node. */
   leftMs?: number | undefined;
@@ -53,6 +55,7 @@ export class Stop {
   #state: 'preStop' | 'waiting' | 'asked' | 'killed' | 'over' = 'preStop';
   /** Monotonic ms. */
   #endMs: number;
+  #askedAtMs = -Infinity;
   #graceMs: number;
   #timer: Timer | undefined;
   /** The container does not know yet that it is to end: the engine did not take the stop signal. */
@@ -70,7 +73,8 @@ export class Stop {
 
   /** Shortens the grace period, when the Pod is deleted again with less time. */
   shorten(graceMs: number): void {
-    const endMs = this.#kubelet.clock.monotonicMs() + graceMs;
+    const leastMs = graceMs > 0 ? this.#askedAtMs + SIGNAL_MIN_MS : -Infinity;
+    const endMs = Math.max(this.#kubelet.clock.monotonicMs() + graceMs, leastMs);
     this.#graceMs = Math.min(this.#graceMs, graceMs);
     if (this.#state === 'killed' || (endMs >= this.#endMs && !this.#isUnaware)) return;
     this.#endMs = endMs;
@@ -98,9 +102,8 @@ export class Stop {
   }
 
   #timeIsUp(): void {
-    const wasGiven = this.#options.graceMs > 0;
     // Even a container that has used up the grace period before is first asked to end.
-    if (wasGiven && (this.#state === 'preStop' || this.#state === 'waiting')) this.#ask();
+    if (this.#state === 'preStop' || this.#state === 'waiting') this.#ask();
     else if (this.#state !== 'over' && !this.#isUnaware) this.#kill();
   }
 
@@ -113,11 +116,13 @@ export class Stop {
 
   async #begin(): Promise<void> {
     const { spec, container, podIp, event } = this.#options;
+    await this.#options.causeSaved;
+    if (this.#state !== 'preStop') return;
     const hook = spec.lifecycle?.preStop;
     if (hook) {
       const limitMs = this.#endMs - this.#kubelet.clock.monotonicMs();
       try {
-        await runHook(this.#kubelet, hook, { spec, container, podIp, limitMs });
+        await runHook(this.#kubelet, hook, { container, podIp, limitMs });
       } catch (error) {
         event('Warning', 'FailedPreStopHook', `PreStopHook failed: ${messageOf(error)}`);
       }
@@ -129,8 +134,9 @@ export class Stop {
 
   #ask(): void {
     this.#state = 'asked';
+    this.#askedAtMs = this.#kubelet.clock.monotonicMs();
     void this.#sendStopSignal();
-    this.#endMs = Math.max(this.#endMs, this.#kubelet.clock.monotonicMs() + SIGNAL_MIN_MS);
+    this.#endMs = Math.max(this.#endMs, this.#askedAtMs + SIGNAL_MIN_MS);
     this.#wait();
   }
 

@@ -1,14 +1,8 @@
 /**
  * A container of a Pod as its worker follows it: its spec, its machine, and its state in the runtime. Values and pure functions.
  */
-import {
-  type ContainerContext,
-  type ContainerObservation,
-  deriveContainer,
-  mayRestart,
-  type RestartPolicy,
-  type RestartRule,
-} from '#actors/container/container.ts';
+import { type ContainerContext, type ContainerObservation, deriveContainer } from '#actors/container/container.ts';
+import { isSuccess, mayRestart, type RestartPolicy, type RestartRule } from '#actors/container/outcome.ts';
 import type { MachineState } from '#actors/container/stepper.ts';
 import { formatTime } from '#src/api/object.ts';
 import type { Container, ResourceRequirements } from '#src/api/objects/container.ts';
@@ -17,12 +11,14 @@ import { hasEnded } from '#src/api/pod-state.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
 import type { ContainerState } from '#src/base/ports/runtime.ts';
 import type { RuntimeView } from '../runtime-view.ts';
+import { resolveContainer, type ResolvedContainer } from '../spec/resolve.ts';
 import type { ContainerProbes } from './probes.ts';
 import type { ContainerView } from './status.ts';
 import type { Stop } from './stop-container.ts';
+import type { StopRecord } from './stop-record.ts';
 
 export interface Tracked {
-  spec: Container;
+  spec: ResolvedContainer;
   isInit: boolean;
   /** An init container with restartPolicy Always (KEP-753). */
   isSidecar: boolean;
@@ -61,6 +57,7 @@ export interface TrackedFrom {
   pod: Pod;
   sandboxId: string | undefined;
   seen: RuntimeView;
+  stops: Pick<StopRecord, 'of'>;
 }
 
 /** All containers of a Pod in the order in which they start. */
@@ -104,20 +101,23 @@ export function trackContainer(spec: Container, role: Role, from: TrackedFrom): 
   const { rules } = isForGood ? {} : rulesOf(spec);
   // `docker container prune` removes ended containers; the API remembers that they ran. Init containers may belong to an earlier
   // sandbox, and run again in a new one.
-  const isForgotten = found !== undefined || (isInit && (isSidecar || !isPassed(spec, from)));
+  const mayRunAgain = !hasEnded(pod) && pod.metadata.deletionTimestamp === undefined;
+  const isForgotten = found !== undefined || (isInit && mayRunAgain && (isSidecar || !isPassed(spec, from)));
   const remembered = isForgotten ? undefined : rememberedOf(stored, from.sandboxId);
+  const stop = isForGood ? undefined : from.stops.of(spec.name, (found ?? remembered)?.id);
   // Without its sandbox a container starts over, unless it had to run only once: an engine may have lost everything.
   const isKept =
     remembered !== undefined &&
     ((from.sandboxId !== undefined && stored?.state?.terminated !== undefined) ||
-      !mayRestart(restartPolicy, remembered.exitCode ?? 0, rules));
+      !mayRunAgain ||
+      !mayRestart({ restartPolicy, rules, stopCause: stop?.cause }, remembered.exitCode ?? 0));
   const current = found ?? (isKept ? remembered : undefined);
   // The resources that were granted last; a spec that has changed since is evaluated again.
   const granted = current?.state === 'running' ? stored?.resources : undefined;
   // A restart of the node changes nothing of it: a Service keeps its endpoint until a probe says otherwise.
   const reported = isTheSameRun(stored, current) ? stored : undefined;
   const tracked: Tracked = {
-    spec,
+    spec: resolveContainer(spec),
     isInit,
     isSidecar,
     isEphemeral,
@@ -126,6 +126,7 @@ export function trackContainer(spec: Container, role: Role, from: TrackedFrom): 
         name: spec.name,
         restartPolicy,
         ...(rules === undefined ? {} : { rules }),
+        ...(stop && current && { stopCause: stop.cause }),
       },
       observationOf(current),
     ),
@@ -141,7 +142,7 @@ export function trackContainer(spec: Container, role: Role, from: TrackedFrom): 
     timer: undefined,
     stop: undefined,
     dismiss: undefined,
-    probeGraceSeconds: undefined,
+    probeGraceSeconds: current?.state === 'running' ? stop?.graceSeconds : undefined,
     knownAtMs: seen.takenAtMs,
     leftover: undefined,
   };
@@ -260,10 +261,15 @@ export function isInitialized(containers: readonly Tracked[]): boolean {
   return (
     containers.every((tracked) => {
       if (!tracked.isInit) return true;
-      if (tracked.isSidecar) return tracked.current?.state === 'running';
-      return tracked.current?.state === 'exited' && tracked.current.exitCode === 0;
+      if (tracked.isSidecar) return tracked.current?.state === 'running' && tracked.started;
+      return hasSucceeded(tracked);
     }) || containers.some((tracked) => isMain(tracked) && tracked.current !== undefined)
   );
+}
+
+/** The container has ended for good, and has done its work. */
+export function hasSucceeded({ state, current }: Tracked): boolean {
+  return state.value === 'done' && current?.state === 'exited' && isSuccess(state.context.stopCause, current.exitCode);
 }
 
 export function isOver(tracked: Tracked): boolean {
@@ -276,7 +282,7 @@ export function isMain(tracked: Tracked): boolean {
 }
 
 export function viewOf(tracked: Tracked): ContainerView {
-  const { attempt, reason, message } = tracked.state.context;
+  const { attempt, reason, message, stopCause } = tracked.state.context;
   return {
     spec: tracked.spec,
     isInit: tracked.isInit,
@@ -284,6 +290,7 @@ export function viewOf(tracked: Tracked): ContainerView {
     isEphemeral: tracked.isEphemeral,
     machine: tracked.state.value,
     attempt,
+    stopCause,
     reason,
     message,
     current: tracked.current,

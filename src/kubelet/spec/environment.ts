@@ -1,5 +1,5 @@
 /** A container's environment, commands and mounts from its Pod's spec. */
-import type { Container, EnvVar } from '#src/api/objects/container.ts';
+import type { Container, EnvVarSource } from '#src/api/objects/container.ts';
 import type { ConfigMap, Secret } from '#src/api/objects/namespace.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Service } from '#src/api/objects/service.ts';
@@ -8,6 +8,7 @@ import type { ContainerResources } from '#src/base/ports/runtime.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { CsiReferences } from '../csi/volume-source.ts';
 import type { ClaimReferences } from '../volumes/claims.ts';
+import { valueInEnvFile } from './env-file.ts';
 
 /** The objects that a Pod refers to; a missing object is undefined. */
 export interface References extends ClaimReferences, CsiReferences {
@@ -26,12 +27,29 @@ export interface PodFacts {
   allocatable?: Readonly<Record<string, string>>;
 }
 
-/** Base64 to text, as environment variables take it. */
 export function decodeBase64(data: string): Uint8Array {
   return Uint8Array.from(atob(data), (char) => char.charCodeAt(0));
 }
 
-const text = (bytes: Uint8Array): string => new TextDecoder().decode(bytes);
+/** The value of a variable, or the source of bytes that are no text. */
+type Value = string | { binarySource: string };
+
+/** Engines take variables as UTF-8. Every byte arrives, a byte order mark too, or the container does not start. */
+function valueOf(bytes: Uint8Array, source: string): Value {
+  try {
+    return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes);
+  } catch {
+    return { binarySource: source };
+  }
+}
+
+export interface EnvironmentSources {
+  pod: Pod;
+  facts: PodFacts;
+  references: References;
+  /** A file in one of the Pod's volumes; undefined if there is none. */
+  readFile: (volume: string, path: string) => Promise<Uint8Array | undefined>;
+}
 
 function missing(what: string): never {
   throw new Fault('KUBELET_CONFIG', what, 'later');
@@ -96,14 +114,10 @@ export function containerOf({ spec }: Pod, name: string | undefined): Container 
 }
 
 async function valueFrom(
-  variable: EnvVar,
-  pod: Pod,
+  from: EnvVarSource,
   container: Container,
-  facts: PodFacts,
-  references: References,
-): Promise<string | undefined> {
-  const from = variable.valueFrom;
-  if (!from) return variable.value ?? '';
+  { pod, facts, references, readFile }: EnvironmentSources,
+): Promise<Value | undefined> {
   if (from.fieldRef) return fieldOf(pod, from.fieldRef.fieldPath, facts);
   if (from.resourceFieldRef)
     return resourceOf(containerOf(pod, from.resourceFieldRef.containerName) ?? container, from.resourceFieldRef, facts);
@@ -121,11 +135,20 @@ async function valueFrom(
     const { name = '', key, optional } = from.secretKeyRef;
     const secret = await references.secret(name);
     const value = secret?.data?.[key];
-    if (value !== undefined) return text(decodeBase64(value));
+    if (value !== undefined) return valueOf(decodeBase64(value), `key ${key} of Secret ${name}`);
     if (optional) return undefined;
     return missing(
       secret ? `couldn't find key ${key} in Secret ${pod.metadata.namespace}/${name}` : `secret "${name}" not found`,
     );
+  }
+  if (from.fileKeyRef) {
+    const { volumeName, path, key, optional } = from.fileKeyRef;
+    const source = `file ${path} of volume ${volumeName}`;
+    const bytes = await readFile(volumeName, path);
+    const text = bytes && valueOf(bytes, source);
+    const value = typeof text === 'string' ? valueInEnvFile(text, key, source) : text;
+    if (value !== undefined || optional) return value;
+    return missing(bytes ? `couldn't find key ${key} in ${source}` : `${source} not found`);
   }
   return undefined;
 }
@@ -158,34 +181,48 @@ function serviceVariables(pod: Pod, services: Service[]): Map<string, string> {
   return result;
 }
 
-/** The variables in order: services, envFrom, env; later ones win. Faults: KUBELET_CONFIG (CreateContainerConfigError). */
-export async function environmentOf(
-  pod: Pod,
-  container: Container,
-  facts: PodFacts,
-  references: References,
-): Promise<Map<string, string>> {
+/**
+ * The variables in order: services, envFrom, env; later ones win.
+ * Faults: KUBELET_CONFIG (CreateContainerConfigError), KUBELET_NOT_TEXT (CreateContainerError).
+ */
+export async function environmentOf(container: Container, sources: EnvironmentSources): Promise<Map<string, string>> {
+  const { pod, references } = sources;
   const result = serviceVariables(pod, references.services());
+  /** The source of each variable that is no text. A later entry may still replace it. */
+  const binary = new Map<string, string>();
+  const set = (name: string, value: Value): void => {
+    binary.delete(name);
+    if (typeof value === 'string') result.set(name, value);
+    else binary.set(name, value.binarySource);
+  };
   for (const source of container.envFrom ?? []) {
     const prefix = source.prefix ?? '';
     if (source.configMapRef) {
       const name = source.configMapRef.name ?? '';
       const map = await references.configMap(name);
       if (!map && !source.configMapRef.optional) missing(`configmap "${name}" not found`);
-      for (const [key, value] of Object.entries(map?.data ?? {})) result.set(prefix + key, value);
+      for (const [key, value] of Object.entries(map?.data ?? {})) set(prefix + key, value);
     }
     if (source.secretRef) {
       const name = source.secretRef.name ?? '';
       const secret = await references.secret(name);
       if (!secret && !source.secretRef.optional) missing(`secret "${name}" not found`);
       for (const [key, value] of Object.entries(secret?.data ?? {}))
-        result.set(prefix + key, text(decodeBase64(value)));
+        set(prefix + key, valueOf(decodeBase64(value), `key ${key} of Secret ${name}`));
     }
   }
   for (const variable of container.env ?? []) {
-    const value = await valueFrom(variable, pod, container, facts, references);
-    if (value !== undefined) result.set(variable.name, variable.valueFrom ? value : expand(value, result));
+    const value = variable.valueFrom
+      ? await valueFrom(variable.valueFrom, container, sources)
+      : expand(variable.value ?? '', result);
+    if (value !== undefined) set(variable.name, value);
   }
+  for (const [name, source] of binary)
+    throw new Fault(
+      'KUBELET_NOT_TEXT',
+      `variable ${name} cannot be set: ${source} is not valid UTF-8; mount it as a file, or store it in base64`,
+      'later',
+    );
   return result;
 }
 

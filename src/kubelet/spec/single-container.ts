@@ -4,6 +4,7 @@
  */
 import type { Container } from '#src/api/objects/container.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
+import { absolutePath } from './resolve.ts';
 
 /**
  * A container that may change its network expects to find its changes after a restart. A container that may mount could change
@@ -39,16 +40,6 @@ function canWait(
     !capabilities?.add?.some((name) => TOO_MIGHTY.test(name)) &&
     seccompProfile?.type !== 'Localhost' &&
     appArmorProfile?.type !== 'Localhost' &&
-    !volumeMounts?.some(({ mountPath }) => ['', 'dev'].includes(partsOf(mountPath).join('/')))
+    !volumeMounts?.some(({ mountPath }) => ['/', '/dev'].includes(absolutePath(mountPath)))
   );
-}
-
-/** The folders below the root that it leads to. */
-function partsOf(path: string): string[] {
-  const parts: string[] = [];
-  for (const part of path.split('/')) {
-    if (part === '..') parts.pop();
-    else if (part !== '' && part !== '.') parts.push(part);
-  }
-  return parts;
 }

@@ -46,6 +46,8 @@ export interface ClaimPlace {
   pod: Pod;
   nodeName: string;
   references: ClaimReferences & CsiReferences;
+  /** The Pod runs on from an earlier life of this node. */
+  isRunning?: boolean;
   neighbours?: () => readonly { pod: Pod; volumePaths: ReadonlyMap<string, string> }[];
 }
 
@@ -88,8 +90,12 @@ export async function openClaim(
     await volumes.openHostPath({ path: hostPath.path, type: hostPath.type ?? '' });
     return hostPath.path;
   }
+  const { fsGroup, fsGroupChangePolicy } = pod.spec?.securityContext ?? {};
   if (local !== undefined) {
     await volumes.openHostPath({ path: local.path, type: 'Directory' });
+    // As in Kubernetes, the files keep their group while any Pod works with them.
+    if (fsGroup !== undefined && !place.isReadOnly && !place.isRunning && !isUsedByOthers(place, name))
+      await volumes.giveToGroup({ path: local.path, fsGroup, unlessRootHas: fsGroupChangePolicy === 'OnRootMismatch' });
     return local.path;
   }
   if (csi === undefined) return refuse('this kind of volume is not supported here', 'never');
@@ -98,7 +104,6 @@ export async function openClaim(
   if (home !== nodeName) return refuse(`persistentvolume "${volumeName}" is on the node ${home}`, 'never');
   if (!CLAIM_HANDLE.test(csi.volumeHandle))
     return refuse(`volumeHandle "${csi.volumeHandle}" is not the name of a volume`, 'never');
-  const fsGroup = pod.spec?.securityContext?.fsGroup;
   try {
     const made = await volumes.makeEmptyDir({
       podUid: csi.volumeHandle,

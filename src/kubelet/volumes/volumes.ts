@@ -7,7 +7,6 @@ import type {
   SecretProjection,
   Volume,
 } from '#src/api/objects/volume.ts';
-import { parseQuantity, quantityValue } from '#src/api/quantity.ts';
 import { claimNameOf } from '#src/api/volume-binding.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { VolumeFile, Volumes } from '#src/base/ports/volumes.ts';
@@ -16,6 +15,7 @@ import type { CsiVolume } from '../csi/mount-calls.ts';
 import { inlineVolumeOf } from '../csi/volume-source.ts';
 import type { CsiVolumes } from '../csi/volumes.ts';
 import { containerOf, decodeBase64, fieldOf, type PodFacts, type References, resourceOf } from '../spec/environment.ts';
+import { memoryVolumeBytes, usedVolumes } from '../spec/resolve.ts';
 import { openClaim, tendClaim } from './claims.ts';
 import { leftVolume } from './leftover-volumes.ts';
 import type { OwnFolders } from './own-folders.ts';
@@ -168,11 +168,14 @@ export async function mountVolumes(
   before?: MountedVolumes,
 ): Promise<MountResult> {
   const result: MountResult = { paths: new Map(before?.paths), written: new Map(before?.written), failures: [] };
+  const used = usedVolumes(pod);
   for (const volume of pod.spec?.volumes ?? []) {
     try {
       await mountVolume(volumes, { volume, pod, from, result });
     } catch (error) {
-      result.failures.push(`MountVolume.SetUp failed for volume "${volume.name}" : ${messageOf(error)}`);
+      // A volume that no container uses holds up nothing. It is still made where possible, for an ephemeral container.
+      if (used.has(volume.name))
+        result.failures.push(`MountVolume.SetUp failed for volume "${volume.name}" : ${messageOf(error)}`);
     }
   }
   return result;
@@ -220,7 +223,10 @@ async function mountVolume(
   const inline = await inlineVolumeOf(volume, pod, from.references);
   if (inline !== undefined) paths.set(name, await publish(from, inline));
   else if (claimName === undefined)
-    paths.set(name, await makeVolume(volumes, volume, { ...common, getImage: from.getImage, folders: from.folders }));
+    paths.set(
+      name,
+      await makeVolume(volumes, volume, { ...common, pod, getImage: from.getImage, folders: from.folders }),
+    );
   else {
     const isReadOnly = volume.persistentVolumeClaim?.readOnly === true;
     const place = { ...from, pod, nodeName: from.facts.nodeName, isReadOnly, publish: publish.bind(undefined, from) };
@@ -238,10 +244,12 @@ async function makeVolume(
   volumes: Volumes,
   volume: Volume,
   {
+    pod,
     folders,
     getImage,
     ...common
   }: {
+    pod: Pod;
     podUid: string;
     name: string;
     fsGroup?: number;
@@ -251,11 +259,11 @@ async function makeVolume(
 ): Promise<string> {
   if (volume.emptyDir) {
     const { medium, sizeLimit } = volume.emptyDir;
-    const sizeBytes = sizeLimit === undefined ? 0 : quantityValue(parseQuantity(sizeLimit));
+    const sizeBytes = medium === 'Memory' ? memoryVolumeBytes(pod, sizeLimit) : undefined;
     const made = await volumes.makeEmptyDir({
       ...common,
       medium: medium === 'Memory' ? 'Memory' : '',
-      ...(sizeBytes > 0 ? { sizeBytes } : {}),
+      ...(sizeBytes === undefined ? {} : { sizeBytes }),
     });
     return made.hostPath;
   }

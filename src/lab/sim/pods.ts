@@ -1,9 +1,10 @@
 /**
  * A Deployment under faults: scaled up and down through the API, placed, started on simulated
- * engines. Two promises: a running container whose Pod exists is never removed, and
+ * engines. Three promises: a running container whose Pod exists is never removed, a deleted Pod gets a final phase, and
  * when all is mended there is exactly what was asked for, in the store and on the engines.
  */
 import { ApiClient } from './api-client.ts';
+import { hasEnded } from '#src/api/pod-state.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { SimCluster } from './cluster.ts';
 import { newestView } from './node.ts';
@@ -18,6 +19,7 @@ const retryMs = 100;
 
 interface PodObject {
   metadata: { uid: string; name: string; deletionTimestamp?: string };
+  spec: { nodeName?: string };
   status?: { phase?: string; conditions?: { type: string; status: string }[] };
 }
 
@@ -77,7 +79,7 @@ export function createPodsWorkload(cluster: SimCluster): PodsWorkload {
   return {
     start() {
       running = true;
-      cluster.checks.push(checkRemovals);
+      cluster.checks.push(checkRemovals, finalPhaseCheck(cluster));
       void create();
     },
     stop() {
@@ -163,6 +165,31 @@ function removalCheck(cluster: SimCluster, view: View): () => void {
         cluster.report({ kind: 'removed', message });
       }
     }
+  };
+}
+
+/**
+ * Returns the check that a deleted Pod has a final phase when its node lets it go. With a finalizer the Pod would stay as it is
+ * then, and its Job would wait for ever.
+ */
+function finalPhaseCheck(cluster: SimCluster): () => void {
+  let revision = 0;
+  let keys = new Set<string>();
+  return () => {
+    const view = newestView(cluster.nodes);
+    if (view === undefined || view.revision <= revision) return;
+    const present = new Set(view.range({ ...podsRange, limit: 0 }).items.map(({ key }) => key));
+    for (const key of revision < view.compactedRevision ? [] : keys.difference(present)) {
+      let last = view.getAt(key, revision);
+      for (let at = revision + 1; at < view.revision; at += 1) last = view.getAt(key, at) ?? last;
+      const pod = last && (parse(last.bytes) as PodObject);
+      // A Pod without a node is removed at once.
+      if (pod?.metadata.deletionTimestamp === undefined || !pod.spec.nodeName || hasEnded(pod)) continue;
+      const message = `the deleted Pod ${pod.metadata.name} left ${pod.spec.nodeName} in the phase ${pod.status?.phase}`;
+      cluster.report({ kind: 'removed', message });
+    }
+    keys = present;
+    revision = view.revision;
   };
 }
 

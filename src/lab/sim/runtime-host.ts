@@ -59,6 +59,10 @@ export interface SimRuntimeHost {
   readonly volumes: Map<string, Record<string, { content: Uint8Array; mode: number }>>;
   /** Bytes in emptyDirs, by `podUid/name`. */
   readonly emptyDirs: Map<string, number>;
+  /** The Pods that have a folder, with their notes. */
+  readonly podFolders: Map<string, string | undefined>;
+  /** The group that each path of the host was given to. */
+  readonly groups: Map<string, number>;
   /** Newest first. */
   readonly unusedImages: string[];
   /** Paths of the host whose type differs from the type in a Pod's hostPath volume. */
@@ -94,6 +98,8 @@ export function createSimRuntimeHost(world: World): SimRuntimeHost {
     containers: new Map(),
     volumes: new Map(),
     emptyDirs: new Map(),
+    podFolders: new Map(),
+    groups: new Map(),
     unusedImages: [],
     badHostPaths: new Set(),
     signals: [],

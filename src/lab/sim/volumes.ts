@@ -8,6 +8,21 @@ import { callsTo, type SimRuntimeHost } from './runtime-host.ts';
 export function createSimVolumes(host: SimRuntimeHost, clock: Clock): Volumes {
   const { take } = callsTo(host, clock);
   return {
+    async makePodFolder({ podUid }) {
+      host.podFolders.set(podUid, host.podFolders.get(podUid));
+    },
+    async saveNote(podUid, text) {
+      if (host.podFolders.has(podUid)) host.podFolders.set(podUid, text);
+    },
+    readNotes: async () => new Map([...host.podFolders].filter((one): one is [string, string] => one[1] !== undefined)),
+    async giveToGroup({ path, fsGroup }) {
+      await take(1);
+      host.groups.set(path, fsGroup);
+    },
+    async readFile({ hostPath, path }) {
+      await take(1);
+      return host.volumes.get(hostPath.replace('/sim/volumes/', ''))?.[path]?.content;
+    },
     mountImage: ({ podUid, name }) => Promise.resolve({ hostPath: `/sim/volumes/${podUid}/${name}` }),
     async write({ podUid, name, files }) {
       await take(1);
@@ -32,10 +47,12 @@ export function createSimVolumes(host: SimRuntimeHost, clock: Clock): Volumes {
     },
     async owners() {
       await take(1);
-      return [...new Set([...host.emptyDirs.keys(), ...host.volumes.keys()].map((key) => key.split('/')[0] ?? ''))];
+      const keys = [...host.emptyDirs.keys(), ...host.volumes.keys(), ...host.podFolders.keys()];
+      return [...new Set(keys.map((key) => key.split('/')[0] ?? ''))];
     },
     async remove(podUid) {
       await take(1);
+      host.podFolders.delete(podUid);
       for (const key of host.emptyDirs.keys()) if (key.startsWith(`${podUid}/`)) host.emptyDirs.delete(key);
       for (const key of host.volumes.keys()) if (key.startsWith(`${podUid}/`)) host.volumes.delete(key);
     },

@@ -1,9 +1,9 @@
 /** Probes of a node whose process stood still: what answered in time is well, and what does not answer is not. */
-import { createServer } from 'node:http';
+import { createServer, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import test from 'ava';
+import test, { type ExecutionContext } from 'ava';
 import { createProber } from '#src/drivers/probes/probes.ts';
-import type { ProbeTarget } from '#src/base/ports/prober.ts';
+import type { ProbeAnswer, ProbeTarget } from '#src/base/ports/prober.ts';
 import { standStill } from '#test/support/stand-still.ts';
 
 const LIMIT_MS = 200;
@@ -44,4 +44,44 @@ test('the path of a probe cannot choose its host', async (t) => {
   const path = `@127.0.0.1:${other}/`;
   const target: ProbeTarget = { type: 'http', host: '127.0.0.1', port, path, scheme: 'http', headers: [] };
   t.like(await createProber().probe(target, 10_000), { body: 'pod' });
+});
+
+async function probeOf(
+  t: ExecutionContext,
+  answer: RequestListener,
+  more: Partial<ProbeTarget> = {},
+): Promise<ProbeAnswer> {
+  const server = createServer(answer);
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+  t.teardown(() => {
+    server.closeAllConnections();
+    server.close();
+  });
+  const { port } = server.address() as AddressInfo;
+  const target = { type: 'http', host: '127.0.0.1', port, path: '/', scheme: 'http', headers: [], ...more };
+  return await createProber().probe(target as ProbeTarget, 10_000);
+}
+
+test('an answer with 100 KB of headers passes an HTTP probe', async (t) => {
+  t.like(await probeOf(t, (_, response) => response.setHeader('x-large', 'x'.repeat(100_000)).end()), { status: 200 });
+});
+
+test('a body that never ends passes an HTTP probe after 10 KiB, and a hook at once', async (t) => {
+  t.like(await probeOf(t, (_, response) => response.write('x'.repeat(20_000))), {
+    status: 200,
+    body: 'x'.repeat(10_240),
+  });
+  t.like(await probeOf(t, (_, response) => response.flushHeaders(), { isHook: true }), { status: 200 });
+});
+
+test('an HTTP probe sends its path and repeated headers as they were written', async (t) => {
+  const headers = [
+    { name: 'X-Two', value: 'a' },
+    { name: 'x-two', value: 'b' },
+    { name: 'Accept', value: '' },
+  ];
+  const echo: RequestListener = ({ url, headers: sent }, response) =>
+    response.end(JSON.stringify([url, sent['x-two'], sent.accept]));
+  const { body } = await probeOf(t, echo, { path: '/a/../b c%2F?q={1}', headers });
+  t.is(body, JSON.stringify(['/a/../b%20c%2F?q={1}', 'a, b', null]));
 });

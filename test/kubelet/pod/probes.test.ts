@@ -1,6 +1,7 @@
 /** When probes are made. */
 import test from 'ava';
 import { startProbes } from '#src/kubelet/pod/probes.ts';
+import { resolveContainer } from '#src/kubelet/spec/resolve.ts';
 import type { Prober } from '#src/base/ports/prober.ts';
 import type { Runtime } from '#src/base/ports/runtime.ts';
 import { byHand } from '#test/support/hand-clock.ts';
@@ -19,16 +20,16 @@ for (const [title, startedAtMs, firstAtMs] of cases)
       started: () => undefined,
       ready: () => undefined,
       unhealthy: () => t.fail(),
-      failed: () => t.fail(),
+      warn: () => t.fail(),
     };
     startProbes({
       clock,
       prober,
       runtime: {} as Runtime,
-      container: {
+      container: resolveContainer({
         name: 'c',
         readinessProbe: { tcpSocket: { port: 80 }, initialDelaySeconds: 5, periodSeconds: 3600 },
-      },
+      }),
       containerId: 'c',
       podIp: '10.0.0.1',
       startedAtMs,
@@ -56,7 +57,10 @@ test('a command that takes too long is ended, and the Event says so in the words
       clock,
       prober: {} as Prober,
       runtime: { exec } as unknown as Runtime,
-      container: { name: 'c', readinessProbe: { exec: { command: ['pg_isready', '-U', 'me'] }, periodSeconds: 3600 } },
+      container: resolveContainer({
+        name: 'c',
+        readinessProbe: { exec: { command: ['pg_isready', '-U', 'me'] }, periodSeconds: 3600 },
+      }),
       containerId: 'c',
       podIp: '10.0.0.1',
       startedAtMs: 0,
@@ -64,7 +68,7 @@ test('a command that takes too long is ended, and the Event says so in the words
         started: () => undefined,
         ready: () => undefined,
         unhealthy: () => t.fail(),
-        failed: (_, message) => resolve(message),
+        warn: (_, message) => resolve(message),
       },
     });
   });
@@ -73,5 +77,5 @@ test('a command that takes too long is ended, and the Event says so in the words
   // The timer is set once the session is there.
   await Promise.resolve();
   move(1000);
-  t.is(await said, 'command timed out: "pg_isready -U me" timed out after 1s');
+  t.is(await said, 'Readiness probe failed: command timed out: "pg_isready -U me" timed out after 1s');
 });

@@ -13,7 +13,9 @@ import { Fault } from '#src/base/fault.ts';
 const POD: Pod = {
   metadata: { name: 'p', namespace: 'default', uid: 'u1' },
   spec: {
-    containers: [{ name: 'main', image: 'x' }],
+    containers: [
+      { name: 'main', image: 'x', volumeMounts: ['key', 'token'].map((name) => ({ name, mountPath: `/${name}` })) },
+    ],
     volumes: [
       { name: 'key', secret: { secretName: 'key' } },
       { name: 'token', projected: { sources: [{ serviceAccountToken: { path: 'token' } }] } },

@@ -3,6 +3,8 @@ import { execFile } from 'node:child_process';
 import { createServer } from 'node:net';
 import { promisify } from 'node:util';
 import type { ExecutionContext } from 'ava';
+import { createClock } from '#src/drivers/clock.ts';
+import { runCommand } from '#src/kubelet/pod/run-command.ts';
 import { createProber } from '#src/drivers/probes/probes.ts';
 import type { ContainerEngine } from '#src/drivers/engines/pod-files.ts';
 import type { ContainerSpec, ContainerState, LogOptions, OutputStream, SandboxSpec } from '#src/base/ports/runtime.ts';
@@ -215,6 +217,28 @@ export function runtimeContract(declare: Declare, name: string, open: (t: Execut
     endless.cancel();
     await pumped;
     t.deepEqual(await endless.exited, { exitCode: 137 });
+  });
+
+  test('exec with a time limit: a late command is killed, and one that cannot start is told from one that fails', async (t, {
+    runtime,
+  }) => {
+    const { id: containerId } = await run(runtime, shell('sleep 300'));
+    const within = (timeoutMs: number, ...command: string[]) =>
+      runCommand({ runtime, clock: createClock() }, { containerId, command, timeoutMs });
+    t.like(await within(WAIT_MS, '/bin/sh', '-c', 'echo out; exit 126'), {
+      exitCode: 126,
+      output: 'out\n',
+      isLate: false,
+    });
+    await t.throwsAsync(within(WAIT_MS, 'absent'), { code: 'RUNTIME_START_FAILED', message: /absent/ });
+    // The command becomes another program, so it cannot be found by its words.
+    const seconds = `301.${process.pid}`;
+    t.like(await within(2000, '/bin/sh', '-c', `exec sleep ${seconds}`), { isLate: true });
+    const look = `cat /proc/[0-9]*/cmdline 2>/dev/null | tr '\\0' ' '`;
+    await until(
+      'the end of the command',
+      async () => !(await within(WAIT_MS, '/bin/sh', '-c', look)).output.includes(`sleep ${seconds}`),
+    );
   });
 
   test('volumes: files are seen, and replaced all at once in a running container', async (t, { runtime }) => {

@@ -1,0 +1,26 @@
+/** Applies a Pod's fsGroup to a volume that may hold many files, without blocking the node. */
+import { chmod, lchown, readdir, stat } from 'node:fs/promises';
+import { join } from 'node:path';
+
+const DIRECTORY_BITS = 0o2770;
+const FILE_BITS = 0o660;
+
+/**
+ * As in Kubernetes, the group may read and write all that is there, and owns files that are made later. `unlessRootHas`: nothing
+ * is done if the top folder shows that it was done before.
+ */
+export async function giveTreeToGroup(path: string, gid: number, { unlessRootHas = false } = {}): Promise<void> {
+  const root = await stat(path);
+  if (unlessRootHas && root.gid === gid && (root.mode & DIRECTORY_BITS) === DIRECTORY_BITS) return;
+  for (const entry of await readdir(path, { withFileTypes: true })) {
+    const inner = join(path, entry.name);
+    if (entry.isDirectory()) await giveTreeToGroup(inner, gid);
+    else {
+      await lchown(inner, -1, gid);
+      if (entry.isFile()) await chmod(inner, ((await stat(inner)).mode & 0o7777) | FILE_BITS);
+    }
+  }
+  // The top folder last: it says that all is done. The dot follows it if it is a link.
+  await lchown(`${path}/.`, -1, gid);
+  await chmod(path, (root.mode & 0o7777) | DIRECTORY_BITS);
+}

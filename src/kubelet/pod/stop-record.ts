@@ -1,0 +1,88 @@
+/**
+ * Why the node stops a Pod or its containers, kept with the Pod's volumes. The engine remembers only exit codes, so a node that
+ * restarts during a grace period would take a killed container for one that has finished, or run an evicted Pod again.
+ */
+import { isStopCause, type StopCause } from '#actors/container/outcome.ts';
+import { messageOf } from '#src/base/fault.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+import type { KubeletParts } from '../parts.ts';
+import type { Ending } from './status.ts';
+
+const NOT_SAVED: ExpiringProblemKind = {
+  part: 'kubelet',
+  effect: 'If the node restarts now, it forgets why it stopped a container.',
+  afterMs: 30_000,
+  expiresMs: 120_000,
+};
+
+export interface ContainerStop {
+  containerId: string;
+  cause: StopCause;
+  /** Replaces the grace period of the Pod. */
+  graceSeconds?: number | undefined;
+}
+
+interface Stops {
+  pod?: { ending: Ending; graceSeconds?: number | undefined };
+  /** The last stop of each container, by its name. */
+  containers: Record<string, ContainerStop>;
+}
+
+export class StopRecord {
+  readonly #kubelet: KubeletParts;
+  readonly #podUid: string;
+  readonly #stops: Stops;
+  #saved: Promise<void> = Promise.resolve();
+
+  constructor(kubelet: KubeletParts, podUid: string) {
+    this.#kubelet = kubelet;
+    this.#podUid = podUid;
+    this.#stops = parseStops(kubelet.podNotes.get(podUid));
+    kubelet.podNotes.delete(podUid);
+  }
+
+  get pod(): Stops['pod'] {
+    return this.#stops.pod;
+  }
+
+  /** Resolves when all that was recorded is saved, or has failed to be. A stop signal waits for this. */
+  get saved(): Promise<void> {
+    return this.#saved;
+  }
+
+  of(name: string, containerId: string | undefined): ContainerStop | undefined {
+    const stop = this.#stops.containers[name];
+    return containerId !== undefined && stop?.containerId === containerId ? stop : undefined;
+  }
+
+  recordContainer(name: string, stop: ContainerStop): void {
+    this.#stops.containers[name] = stop;
+    this.#save();
+  }
+
+  recordPod(ending: Ending, graceSeconds: number | undefined): void {
+    this.#stops.pod = { ending, graceSeconds };
+    this.#save();
+  }
+
+  /** A full disk must not prevent the eviction that frees it, so a failure is only reported. */
+  #save(): void {
+    const { volumes, log } = this.#kubelet;
+    this.#saved = this.#saved
+      .then(() => volumes.saveNote(this.#podUid, JSON.stringify(this.#stops)))
+      .catch((error: unknown) =>
+        log.warn('failed to save the cause of a stop', { pod: this.#podUid, error: messageOf(error) }, NOT_SAVED),
+      );
+  }
+}
+
+/** A note that a power cut has damaged counts as none, and so does a cause that only a later release knows. */
+function parseStops(text: string | undefined): Stops {
+  try {
+    const { pod, containers } = JSON.parse(text ?? '{"containers":{}}') as Stops;
+    const known = Object.entries(containers).filter(([, stop]) => isStopCause(stop.cause));
+    return { ...(typeof pod?.ending.reason === 'string' && { pod }), containers: Object.fromEntries(known) };
+  } catch {
+    return { containers: {} };
+  }
+}

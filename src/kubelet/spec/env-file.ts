@@ -1,0 +1,19 @@
+/** Files from which `fileKeyRef` takes variables (KEP-3721): a subset of the shell's syntax. Pure. */
+import { Fault } from '#src/base/fault.ts';
+
+/** A blank line, a comment, or `NAME='value'`. A value is literal and may span lines; a comment may follow it. */
+const ENTRY = /[ \t]*(?:([^\s=#][^\n=]*)=(?:'([^']*)')?[ \t]*)?(?:(?<!=)#[^\n]*)?\r?(?:\n|$)/y;
+
+/** The first value of `key`; undefined if the file has none. Faults: KUBELET_CONFIG, without content, which may be secret. */
+export function valueInEnvFile(text: string, key: string, source: string): string | undefined {
+  for (let at = 0; at < text.length; at = ENTRY.lastIndex) {
+    ENTRY.lastIndex = at;
+    const entry = ENTRY.exec(text);
+    if (entry === null) {
+      const line = text.slice(0, at).split('\n').length;
+      throw new Fault('KUBELET_CONFIG', `line ${line} of ${source} must have the form NAME='value'`, 'later');
+    }
+    if (entry[1] === key) return entry[2] ?? '';
+  }
+  return undefined;
+}
