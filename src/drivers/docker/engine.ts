@@ -3,7 +3,7 @@
  * Codes: RUNTIME_UNAVAILABLE, RUNTIME_PERMISSION, RUNTIME_NOT_FOUND, and RUNTIME_REFUSED for what
  * the engine answered with another error (its own words are the message).
  */
-import { Agent } from 'node:http';
+import { Agent, type ClientRequest } from 'node:http';
 import { inspect } from 'node:util';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import { createRequire } from 'node:module';
@@ -38,6 +38,17 @@ export interface Engine {
 class BriefAgent extends Agent {
   [inspect.custom](): string {
     return 'Agent';
+  }
+
+  /**
+   * Node calls this for each request. docker-modem waits only for the end of an answer, so a call whose answer breaks off would
+   * never return. It does listen for errors of the request.
+   */
+  addRequest(request: ClientRequest, ...rest: unknown[]): void {
+    request.once('response', (response) =>
+      response.once('close', () => response.complete || request.emit('error', new Error('the answer was cut off'))),
+    );
+    (Agent.prototype as BriefAgent).addRequest.call(this, request, ...rest);
   }
 }
 
