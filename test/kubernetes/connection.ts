@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import type { IncomingMessage } from 'node:http';
 import https from 'node:https';
 import { createInterface } from 'node:readline';
+import { WebSocket } from 'ws';
 import { parse } from 'yaml';
 import { messageOf } from '#src/base/fault.ts';
 
@@ -23,6 +24,10 @@ export interface Connection {
   close(): void;
 }
 
+export interface SocketConnection extends Connection {
+  webSocket(path: string, protocol: string): WebSocket;
+}
+
 type Named<Key extends string> = ({ name: string } & Record<Key, Record<string, string | undefined>>)[];
 interface Kubeconfig {
   'current-context': string;
@@ -31,7 +36,7 @@ interface Kubeconfig {
   users: Named<'user'>;
 }
 
-export function connect(kubeconfig: string): Connection {
+export function connect(kubeconfig: string): SocketConnection {
   const config = parse(readFileSync(kubeconfig, 'utf8')) as Kubeconfig;
   const context = config.contexts.find(({ name }) => name === config['current-context'])?.context;
   const cluster = config.clusters.find(({ name }) => name === context?.['cluster'])?.cluster;
@@ -44,10 +49,11 @@ export function connect(kubeconfig: string): Connection {
     cert: decoded(user['client-certificate-data']),
     key: decoded(user['client-key-data']),
   });
+  const login = user['token'] ? { authorization: `Bearer ${user['token']}` } : {};
   const open = (path: string, options: https.RequestOptions & { headers?: Record<string, string> }, body = '') =>
     new Promise<IncomingMessage>((resolve, reject) => {
       const headers = {
-        ...(user['token'] && { authorization: `Bearer ${user['token']}` }),
+        ...login,
         ...options.headers,
         'content-length': Buffer.byteLength(body),
       };
@@ -72,6 +78,7 @@ export function connect(kubeconfig: string): Connection {
     async *lines(path) {
       yield* createInterface({ input: await open(path, {}) });
     },
+    webSocket: (path, protocol) => new WebSocket(`${cluster['server']}${path}`, protocol, { agent, headers: login }),
     close: () => agent.destroy(),
   };
 }

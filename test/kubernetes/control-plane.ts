@@ -51,15 +51,16 @@ function findOrInstall(program: keyof typeof PACKAGES): string {
  * Keeps its data and logs in `directory`, and listens on `port` and the two ports above it. For a benchmark it has three members of
  * etcd that sync their disks (six ports above), Go's usual garbage collection, and no rate limits. `isApiOnly` leaves out the
  * controller manager and the scheduler. `isLikeEnvtest` has Go's usual garbage collection, and waits for what envtest waits for.
+ * `nodeAddress`: a real node n1 will join, and its Pods reach the API at this address.
  */
 export async function startControlPlane(
   programs: Programs,
   directory: string,
   port: number,
-  { isBenchmark = false, isApiOnly = false, isLikeEnvtest = false } = {},
+  { isBenchmark = false, isApiOnly = false, isLikeEnvtest = false, nodeAddress = '' } = {},
 ): Promise<RunningCluster> {
   mkdirSync(directory, { recursive: true });
-  const kubeconfig = await writeCredentials(directory, port);
+  const kubeconfig = await writeCredentials(directory, port, nodeAddress);
   const server = connect(kubeconfig);
   const started: { name: string; child: ChildProcess }[] = [];
   const logOf = (name: string) => join(directory, `${name}.log`);
@@ -112,6 +113,7 @@ export async function startControlPlane(
     });
   start('kube-apiserver', {
     ...API_SERVER_FLAGS,
+    ...(nodeAddress !== '' && { ...WITH_NODE_FLAGS, 'advertise-address': nodeAddress }),
     'etcd-servers': members.map(({ clients }) => clients).join(),
     'secure-port': port,
   });
@@ -148,6 +150,13 @@ const API_SERVER_FLAGS = {
   'proxy-client-cert-file': 'front-proxy.crt',
   'proxy-client-key-file': 'front-proxy.key',
 };
+const WITH_NODE_FLAGS = {
+  'bind-address': '0.0.0.0',
+  'endpoint-reconciler-type': 'lease',
+  'kubelet-client-certificate': 'admin.crt',
+  'kubelet-client-key': 'admin.key',
+  'kubelet-preferred-address-types': 'InternalIP',
+};
 const CLIENT_FLAGS = { kubeconfig: 'kubeconfig', 'secure-port': 0, 'leader-elect': false };
 const CONTROLLER_FLAGS = {
   ...CLIENT_FLAGS,
@@ -164,18 +173,19 @@ const CONTROLLER_FLAGS = {
 };
 
 /** Returns the path of the kubeconfig. */
-async function writeCredentials(directory: string, port: number): Promise<string> {
+async function writeCredentials(directory: string, port: number, nodeAddress: string): Promise<string> {
   const crypto = createCrypto();
   const write = (name: string, text: string) => writeFileSync(join(directory, name), text, { mode: 0o600 });
   const authority = await crypto.createAuthority({ commonName: 'kubernetes', validityDays: 30 });
   write('ca.crt', authority.certificatePem);
   write('ca.key', authority.privateKeyPem);
   write('tokens.key', (await crypto.generateToolKeyPair()).privateKeyPem);
+  const ipAddresses = ['127.0.0.1', ...(nodeAddress === '' ? [] : [nodeAddress, '10.96.0.1'])];
   const issue = async (name: string, commonName: string, organizations: string[] = []) => {
     const { publicKeyPem, privateKeyPem } = await crypto.generateToolKeyPair();
     const certificatePem = await crypto.issueCertificate(authority, {
       ...{ publicKeyPem, commonName, organizations, validityDays: 30 },
-      ...(name === 'server' ? { usages: ['server'], ipAddresses: ['127.0.0.1'] } : { usages: ['client'] }),
+      ...(name === 'server' ? { usages: ['server'], ipAddresses } : { usages: ['client'] }),
     });
     write(`${name}.crt`, certificatePem);
     write(`${name}.key`, privateKeyPem);
@@ -184,14 +194,21 @@ async function writeCredentials(directory: string, port: number): Promise<string
   await issue('server', 'kube-apiserver');
   await issue('front-proxy', 'front-proxy');
   const cluster = { server: `https://127.0.0.1:${port}`, 'certificate-authority-data': btoa(authority.certificatePem) };
-  const config = {
-    apiVersion: 'v1',
-    kind: 'Config',
-    'current-context': 'real',
-    clusters: [{ name: 'real', cluster }],
-    users: [{ name: 'admin', user: await issue('admin', 'kubernetes-admin', ['system:masters']) }],
-    contexts: [{ name: 'real', context: { cluster: 'real', user: 'admin' } }],
+  const writeKubeconfig = (file: string, user: object) => {
+    const config = {
+      apiVersion: 'v1',
+      kind: 'Config',
+      'current-context': 'real',
+      clusters: [{ name: 'real', cluster }],
+      users: [{ name: 'user', user }],
+      contexts: [{ name: 'real', context: { cluster: 'real', user: 'user' } }],
+    };
+    write(file, JSON.stringify(config));
   };
-  write('kubeconfig', JSON.stringify(config));
+  writeKubeconfig('kubeconfig', await issue('admin', 'kubernetes-admin', ['system:masters']));
+  if (nodeAddress !== '') {
+    writeKubeconfig('kubelet.kubeconfig', await issue('kubelet', 'system:node:n1', ['system:nodes']));
+    writeKubeconfig('kube-proxy.kubeconfig', await issue('kube-proxy', 'system:kube-proxy'));
+  }
   return join(directory, 'kubeconfig');
 }

@@ -14,14 +14,17 @@ import { removeTree } from '#test/support/reap.ts';
 import type { FileResult } from '../../.ci/results.ts';
 import { findPrograms, startControlPlane, type RunningCluster } from './control-plane.ts';
 
-/** In the order in which they run. The stories come last, since they cordon the nodes. */
+/** In the order in which they run. The stories come after the others, since they cordon the nodes. */
 const PARTS: Record<string, string> = {
   requests: 'requests/compare.ts',
   rights: 'rights/rights.ts',
   sequences: 'sequences/search.ts',
   protocols: 'protocols/compare.ts',
   stories: 'stories/play.ts',
+  node: 'node/compare.ts',
 };
+/** This part starts clusters of its own, after the shared ones have stopped. */
+const OWN_CLUSTERS = 'node';
 const USAGE = `npm run test:kubernetes -- [${Object.keys(PARTS).join('|')}]... [--sample] [--only TEXT] [--port PORT] [--results FILE] [--install] [-- FLAGS OF THE PART]`;
 /** The defaults of Kubernetes, which a local cluster shortens. */
 const TIMES = { leaseRenewMs: 10_000, nodeGraceMs: 40_000, podEvictionMs: 300_000 };
@@ -64,15 +67,16 @@ async function startKontiki(directory: string, port: number): Promise<RunningClu
   throw new Error('Kontiki did not start');
 }
 
-async function runParts(): Promise<number> {
+const results: FileResult[] = [];
+
+async function runParts(names: string[]): Promise<void> {
   const flags = [
     ...(options.sample ? ['--sample'] : []),
     ...(options.only === undefined ? [] : ['--only', options.only]),
     ...args.slice(own.length + 1),
   ];
-  const results: FileResult[] = [];
   for (const [name, program] of Object.entries(PARTS)) {
-    if (chosen.length > 0 && !chosen.includes(name)) continue;
+    if (!names.includes(name)) continue;
     console.log(`--- ${name}`);
     const startedMs = performance.now();
     const code = await run(process.execPath, [join(import.meta.dirname, program), ...flags]);
@@ -84,7 +88,13 @@ async function runParts(): Promise<number> {
     });
   }
   if (options.results !== undefined) writeFileSync(options.results, JSON.stringify(results));
-  return Number(results.some(({ failed }) => failed > 0));
+}
+
+async function install(names: string[]): Promise<number> {
+  findPrograms();
+  if (!names.includes(OWN_CLUSTERS)) return 0;
+  const program = join(import.meta.dirname, PARTS[OWN_CLUSTERS] ?? '');
+  return await run(process.execPath, [program, '--install', ...(options.sample ? ['--sample'] : [])]);
 }
 
 async function main(): Promise<number> {
@@ -92,14 +102,25 @@ async function main(): Promise<number> {
     console.error(USAGE);
     return 2;
   }
-  if (process.env['REAL_KUBECONFIG'] && process.env['OURS_KUBECONFIG']) return await runParts();
-  const programs = findPrograms();
-  if (options.install) return 0;
-  if (process.env['KONTIKI_OWN_NETWORK'] === undefined && canMakeNetns()) {
+  const names = chosen.length > 0 ? chosen : Object.keys(PARTS);
+  if (options.install) return await install(names);
+  const shared = names.filter((name) => name !== OWN_CLUSTERS);
+  if (shared.length === 0 || (process.env['REAL_KUBECONFIG'] && process.env['OURS_KUBECONFIG'])) await runParts(names);
+  else if (process.env['KONTIKI_OWN_NETWORK'] === undefined && canMakeNetns()) {
+    // Downloads need the network.
+    await install(names);
     // As root, Kontiki makes links and firewall rules. They go with the namespace.
     const script = 'ip link set lo up && KONTIKI_OWN_NETWORK=1 exec "$@"';
     return await run('unshare', ['--net', 'sh', '-c', script, 'sh', process.execPath, import.meta.filename, ...args]);
+  } else {
+    await withClusters(() => runParts(shared));
+    await runParts(names.filter((name) => name === OWN_CLUSTERS));
   }
+  return Number(results.some(({ failed }) => failed > 0));
+}
+
+async function withClusters(work: () => Promise<void>): Promise<void> {
+  const programs = findPrograms();
   const directory = mkdtempSync(join(tmpdir(), 'kontiki-beside-'));
   const port = Number(options.port);
   const started = await Promise.allSettled([
@@ -112,7 +133,7 @@ async function main(): Promise<number> {
       return one.value.kubeconfig;
     });
     Object.assign(process.env, { REAL_KUBECONFIG: real, OURS_KUBECONFIG: ours });
-    return await runParts();
+    await work();
   } finally {
     for (const one of started) if (one.status === 'fulfilled') await one.value.stop();
     removeTree(directory);

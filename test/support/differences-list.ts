@@ -29,7 +29,7 @@ export function pagesWithDifferences(): Map<string, string> {
   const [meant, open] = [itemsOf(false), itemsOf(true)];
   const section = [
     HEADING,
-    '`npm run test:kubernetes` compares answers, permissions, controllers and the scheduler with a real control plane. This list is generated from its accepted differences. These are intended:',
+    '`npm run test:kubernetes` compares answers, permissions, controllers and the scheduler with a real control plane, and Pods with a real node. This list is generated from its accepted differences. These are intended:',
     meant.join('\n'),
     ...(open.length === 0 ? [] : ['These are not fixed yet:', open.join('\n')]),
   ];

@@ -1,0 +1,70 @@
+/** Runs a program on a machine of its own: namespaces, a disk and a cgroup, without a way to any network (machine.sh). */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
+import { basename, dirname, join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { onPath } from '#test/support/on-path.ts';
+
+const PROGRAMS = 'busybox containerd ctr curl docker dockerd go ip iptables jq kubectl mkfs.ext4 nft script unshare';
+const REMOVE_MS_MAX = 30_000;
+
+/** What this computer lacks for such machines; undefined if nothing. */
+export function missingForMachines(): string | undefined {
+  if (process.getuid?.() !== 0) return 'root';
+  if (!existsSync('/sys/fs/cgroup/memory')) return 'cgroups v1';
+  if (!existsSync('/dev/loop-control')) return 'loop devices';
+  return PROGRAMS.split(' ').find((program) => onPath(program) === undefined);
+}
+
+/** Returns the exit code of the command. All processes, mounts and links of the machine end with it, or with `signal`. */
+export async function runOnMachine(directory: string, command: string[], signal: AbortSignal): Promise<number> {
+  mkdirSync(directory, { recursive: true });
+  const groups = makeCgroups(`${basename(dirname(directory))}-${basename(directory)}`);
+  const joining = groups.map((group) => `echo $$ >'${group}/cgroup.procs'`).join(' && ');
+  const namespaces = '--mount --net --uts --ipc --cgroup --pid --fork --kill-child --mount-proc';
+  const machine = [join(import.meta.dirname, 'machine.sh'), directory, ...command];
+  const env = Object.fromEntries(
+    Object.entries(process.env).filter(([name]) => !/_proxy$|^DOCKER_|^KUBECONFIG$/i.test(name)),
+  );
+  const child = spawn('sh', ['-c', `${joining} && exec unshare ${namespaces} "$@"`, 'sh', ...machine], {
+    env,
+    stdio: ['ignore', 'inherit', 'inherit'],
+  });
+  const kill = () => void child.kill('SIGKILL');
+  signal.addEventListener('abort', kill);
+  const [code] = (await once(child, 'exit')) as [number | null];
+  signal.removeEventListener('abort', kill);
+  for (const group of groups) await removeCgroup(group);
+  return code ?? 1;
+}
+
+/** They lie below those of this process, so its limits still hold. */
+function makeCgroups(name: string): string[] {
+  const lines = readFileSync('/proc/self/cgroup', 'utf8').matchAll(/^\d+:(?:name=)?([^:]+):(.*)$/gm);
+  return [...lines].map(([, controller = '', path = '']) => {
+    const group = join('/sys/fs/cgroup', controller, path, name);
+    mkdirSync(group);
+    // By default all processes of the machine together would get the time of one process outside.
+    if (controller === 'cpu') writeFileSync(join(group, 'cpu.shares'), '4096');
+    if (controller === 'cpuset')
+      for (const file of ['cpuset.cpus', 'cpuset.mems'])
+        writeFileSync(join(group, file), readFileSync(join(group, '..', file)));
+    return group;
+  });
+}
+
+/** Waits for the last processes of the machine, which the kernel is killing. */
+async function removeCgroup(group: string): Promise<void> {
+  // A frozen process does not die.
+  if (existsSync(join(group, 'freezer.state'))) writeFileSync(join(group, 'freezer.state'), 'THAWED');
+  for (const entry of readdirSync(group, { withFileTypes: true }))
+    if (entry.isDirectory()) await removeCgroup(join(group, entry.name));
+  for (const endMs = Date.now() + REMOVE_MS_MAX; ; await sleep(100)) {
+    try {
+      return rmdirSync(group);
+    } catch (error) {
+      if (Date.now() > endMs) throw error;
+    }
+  }
+}
