@@ -1,13 +1,31 @@
 /** The phase of a Pod, from the state of its machine and the outcomes of its containers (actors/container/outcome.ts). Pure. */
-import { isSuccess } from '#actors/container/outcome.ts';
+import { isSuccess, type StopCause } from '#actors/container/outcome.ts';
 import { OVER_STATES } from '#actors/pod/pod.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
 import { hasEnded } from '#src/api/pod-state.ts';
-import type { ContainerView, PodView } from './status.ts';
+import type { ContainerState } from '#src/base/ports/runtime.ts';
 
-const hasSucceeded = ({ current, stopCause }: ContainerView): boolean =>
+interface ContainerFacts {
+  isInit: boolean;
+  isEphemeral: boolean;
+  stopCause: StopCause | undefined;
+  current: ContainerState | undefined;
+  previous: ContainerState | undefined;
+}
+
+interface PodFacts {
+  pod: Pod;
+  machine: string;
+  containers: readonly ContainerFacts[];
+  initialized: boolean;
+  /** Set if the node has ended the Pod before its time. */
+  ending: object | undefined;
+}
+
+const hasSucceeded = ({ current, stopCause }: ContainerFacts): boolean =>
   current?.state === 'exited' && isSuccess(stopCause, current.exitCode);
 
-const hasStartedOnce = ({ current, previous }: ContainerView): boolean =>
+const hasStartedOnce = ({ current, previous }: ContainerFacts): boolean =>
   previous !== undefined || (current !== undefined && current.state !== 'created');
 
 /**
@@ -15,7 +33,7 @@ const hasStartedOnce = ({ current, previous }: ContainerView): boolean =>
  * Pod for free, while its sidecar may still work. Not later: a Job waits for the final phase of a deleted Pod, also of one whose
  * containers never started.
  */
-export function phaseOf({ pod, machine, containers, initialized, ending }: PodView): string {
+export function phaseOf({ pod, machine, containers, initialized, ending }: PodFacts): string {
   // Succeeded and Failed are final, whichever part wrote them.
   if (hasEnded(pod)) return pod.status?.phase ?? 'Failed';
   const main = containers.filter(({ isInit, isEphemeral }) => !isInit && !isEphemeral);

@@ -128,7 +128,7 @@ test("a container joins its sandbox, and limits and rights are the engine's word
       args: ['-v'],
       env: [{ name: 'POD_NAME', value: 'mine' }],
       user: { uid: 1000, gid: 3000 },
-      capabilities: { add: ['CAP_NET_ADMIN'], drop: ['ALL'] },
+      capabilities: { add: ['NET_ADMIN'], drop: ['ALL'] },
       resources: { cpuMillis: 250, cpuRequestMillis: 100, memoryBytes: 64 << 20 },
       mounts: [{ volume: 'v', hostPath: '/h', containerPath: '/etc/hosts', readOnly: true }],
     }),

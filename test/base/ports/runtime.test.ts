@@ -302,7 +302,7 @@ asRoot('docker: a Pod with its own namespace has its name, its hosts and its res
       workingDir: '/kontiki',
       user: { uid: 1000, gid: 3000 },
       readOnlyRootFilesystem: true,
-      capabilities: { add: ['NET_ADMIN'], drop: ['CAP_CHOWN'] },
+      capabilities: { add: ['NET_ADMIN'], drop: ['CHOWN'] },
     },
     {
       hostNetwork: false,
