@@ -1,6 +1,6 @@
 /**
- * The shape of what a controller decides: facts in, a plan out. The plan names the state of the object; the states are
- * defined in the lifecycle of its kind (life.ts).
+ * What a controller's pure functions make of an object: the facts from which its machine decides (machine.ts), or, for a kind
+ * with a table of states (life.ts), a plan that names the state and the intents.
  * Read next: actors/controllers/define-controller.ts, which observes the facts and carries out the plan.
  */
 import type { ClockReading } from '#src/base/stored-time.ts';
@@ -15,7 +15,13 @@ export interface Now {
   /** Wall time. */
   readonly nowMs: number;
   /** The last refusal of an intent, until one succeeds. */
-  readonly failure?: { readonly intent: string; readonly message: string } | undefined;
+  readonly failure?: Failure | undefined;
+}
+
+export interface Failure {
+  /** The kind of the intent that was refused. */
+  readonly intent: string;
+  readonly message: string;
 }
 
 /** What every plan gets. One that deletes by age needs all of it. */
@@ -28,17 +34,21 @@ export interface Note {
   readonly message: string;
 }
 
+/** What the facts of every kind and every plan include. */
+export interface Observation {
+  /** The status to write; undefined when the stored one says the same. It waits until there are no intents. */
+  readonly status?: object | undefined;
+  /** Recorded when they differ from those of the last observation. */
+  readonly notes?: readonly Note[];
+  /** The states of parts with their own lifecycles, such as the ordinals of a StatefulSet, as far as they exist. */
+  readonly parts?: ReadonlyMap<number, string> | undefined;
+}
+
 /** The state of an object, and the steps that it needs now. */
-export interface Plan<I extends Intent, State extends string = string> {
+export interface Plan<I extends Intent, State extends string = string> extends Observation {
   readonly state: State;
   /** The steps in their order. Their effects are seen before the next plan is made. */
   readonly intents: readonly I[];
-  /** The status to write; undefined when the stored one says the same. It waits until there are no intents. */
-  readonly status?: object | undefined;
-  /** Recorded when they differ from those of the last plan. */
-  readonly notes?: readonly Note[];
   /** The time after which the object must be planned again although nothing changes. */
   readonly wakeAfterMs?: number | undefined;
-  /** The states of parts with their own lifecycles, such as the ordinals of a StatefulSet, as far as they exist. */
-  readonly parts?: ReadonlyMap<number, string>;
 }

@@ -1,23 +1,22 @@
 /**
- * Hosts the actors of one kind. An actor reconciles its object when something about it changed or a timer fired: it has a
- * plan made, carries out the intents under the leader's term, waits until its own writes are seen, and reconciles again. When
- * nothing is left to do the actor is dropped.
- *
- *   (state named by the plan) ──intents──▶ catchingUp ──writes seen──▶ (state named by the next plan)
- *                                └refused─▶ backingOff ──TIMER.retry─▶ …
- *
+ * Hosts the actors of one kind. When something about an object changed or a timer fired, the host waits until the actor's own
+ * writes are seen, gives its machine an observation, carries out the intents under the leader's term, and answers with their
+ * outcome. The machine decides everything else. When nothing is left to do the actor is dropped.
  * Owns: live actors, their memories, the last transitions of each object.
- * Read next: actors/life.ts (the states of a kind).
+ * Read next: actors/machine.ts (the states that all machines share), actors/life.ts.
  */
+import type { AnyMachineSnapshot } from 'xstate';
 import type { AboutState, Life } from '#actors/life.ts';
-import type { Intent, Plan } from '#actors/plan.ts';
+import { type Decision, type MachineStep, MachineStepper } from '#actors/machine-step.ts';
+import { type LifecycleEvent, planMachine, type WriteStatus } from '#actors/machine.ts';
+import type { Failure, Intent, Observation, Plan } from '#actors/plan.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Metrics } from '#src/base/metrics.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import { ActorMemory, type Attempt, type LookEvent } from './actor-memory.ts';
+import { ActorMemory, type LookEvent } from './actor-memory.ts';
 import { createExpectations, type Expectations, type InformerFor } from './expectations.ts';
 import { type Change, type Transition, Transitions } from './transitions.ts';
 import { createWorkQueue, type WorkQueue } from './work-queue.ts';
@@ -28,17 +27,21 @@ export type { Transition } from './transitions.ts';
 export const RECHECK_MS = 5_000;
 /** A timer does not notice that the clock on the wall jumped, so a plan that waits for a time is made again this often. */
 const WAKE_MS_MAX = 60_000;
-/** The log message when a machine of actors/ has no transition between two states. Tests and the simulator look for it. */
+/** The most steps that follow from one observation: enough to make a burst of Pods one at a time. */
+const STEPS_MAX = 1000;
+/** The log message when no state of a kind leads from one state to another. Tests and the simulator look for it. */
 export const IMPOSSIBLE_TRANSITION =
   'impossible transition: a mistake of the program, or a status that was edited by hand';
 
 /** A live actor as `kontiki actors` prints it. */
-export interface ActorView {
+export interface ActorView extends Partial<Decision> {
   kind: string;
   namespace: string;
   name: string;
   uid: string;
   state: string;
+  /** The machine's name of the state, where `state` is that of an earlier release. */
+  lifecycleState?: string;
   /** The change that would move the object on, in words. */
   waitsFor: string;
   transitions: Transition[];
@@ -52,21 +55,22 @@ export interface ReconcileContext {
   readonly failures: number;
 }
 
-export type WriteStatusIntent = { readonly kind: 'writeStatus'; readonly status: object };
-
-/** One kind of actor: how its objects are planned, and how the plans are carried out. */
+/** One kind of actor: how its objects are observed, and how intents are carried out. */
 export interface ActorKind<I extends Intent> {
   readonly kind: string;
   readonly life: Life;
-  /** The life of the parts that a plan names. */
+  /** The life of the parts that an observation names. */
   readonly partLife?: Life | undefined;
   object(key: string): KubeObject | undefined;
-  /** Plans an object; undefined when it is gone. Synchronous and without any effect: `kontiki why` calls it, too. */
-  plan(key: string, attempt: Attempt): Plan<I> | undefined;
-  /** A plan that is carried out now; undefined: the object is gone. */
-  planned?(key: string, plan: Plan<I> | undefined): void;
+  /**
+   * The facts for the kind's machine, or the plan if it has a table; undefined when the object is gone. Synchronous and without
+   * any effect: `kontiki why` calls it, too.
+   */
+  observe(key: string, failure: Failure | undefined): Observation | Plan<I> | undefined;
+  /** An observation that is acted on now; undefined: the object is gone. */
+  observed?(key: string, facts: Observation | undefined): void;
   /** Throws when the intent was refused. */
-  perform(intent: I | WriteStatusIntent, key: string, reconcile: ReconcileContext): Promise<void>;
+  perform(intent: I | WriteStatus, key: string, reconcile: ReconcileContext): Promise<void>;
 }
 
 export interface ActorHost {
@@ -92,14 +96,16 @@ export interface ActorHost {
 export type TransitionHandler = (of: { kind: string; key: string; from: string; to: string }) => void;
 
 interface Actor {
-  /** The displayed state: that of the last plan, `catchingUp` or `backingOff`. */
+  /** The displayed state: one of the kind's, `catchingUp` or `backingOff`. */
   state: string;
   /** The last state that says something of the object: not `catchingUp`. */
   reported: string;
-  /** The last state that a plan named; '' when none is known. */
-  planned: string;
+  /** The last state that an observation led to; '' when none is known. */
+  observed: string;
+  /** How the machine came to that state. */
+  decision: Decision | undefined;
   parts: ReadonlyMap<number, string>;
-  /** The reason why the last intent was refused, until the actor reconciles again. */
+  /** The reason why the last intent was refused. */
   refusal: string | undefined;
   /** The change because of which the actor looks now. */
   change: Change | undefined;
@@ -119,12 +125,11 @@ export function createActorHost<I extends Intent>(setup: HostSetup<I>): ActorHos
   return new Host(setup);
 }
 
-/** The attempt for a plan that only displays the state of an object. */
-const UNDISTURBED: Attempt = { failures: 0, failure: undefined };
 const NO_PARTS: ReadonlyMap<number, string> = new Map();
 
 class Host<I extends Intent> implements ActorHost {
   readonly #kind: ActorKind<I>;
+  readonly #stepper: MachineStepper<I>;
   readonly #clock: Clock;
   readonly #log: Log;
   readonly #informerFor: InformerFor;
@@ -141,6 +146,7 @@ class Host<I extends Intent> implements ActorHost {
   constructor({ kind, clock, metrics, workers, informerFor, ...setup }: HostSetup<I>) {
     const log = setup.log.scope(`actor-${kind.kind}`);
     this.#kind = kind;
+    this.#stepper = new MachineStepper(kind.life.machine ?? planMachine);
     this.#clock = clock;
     this.#log = log;
     this.#informerFor = informerFor;
@@ -193,78 +199,104 @@ class Host<I extends Intent> implements ActorHost {
   }
 
   view(key: string): ActorView | undefined {
-    const actor = this.#actors.get(key);
-    const plan = this.#kind.plan(key, UNDISTURBED);
-    if (plan === undefined) return undefined;
+    const facts = this.#kind.observe(key, undefined);
+    if (facts === undefined) return undefined;
     const { namespace = '', name = key, uid = '' } = this.#kind.object(key)?.metadata ?? {};
-    const state = actor?.state ?? plan.state;
-    const waitsFor = actor?.refusal ?? waitsForOf(this.#kind.life.states.get(state), state, plan);
-    return { kind: this.kind, namespace, name, uid, state, waitsFor, transitions: this.#transitions.of(key) };
+    const { state, decision, refusal } = this.#actors.get(key) ?? this.#preview(facts);
+    const { states, machine } = this.#kind.life;
+    const about = states.get(state);
+    return {
+      kind: this.kind,
+      namespace,
+      name,
+      uid,
+      state: about?.formerName ?? state,
+      ...(about?.formerName === undefined ? {} : { lifecycleState: state }),
+      waitsFor: state === 'backingOff' && refusal ? `retry after: ${refusal}` : waitsForOf(about, state, facts),
+      ...(machine === undefined ? {} : decision),
+      transitions: this.#transitions.of(key).map((transition) => withFormerNames(transition, states)),
+    };
+  }
+
+  /** What the machine makes of an object that has no actor. */
+  #preview(facts: Observation): Pick<Actor, 'state' | 'decision' | 'refusal'> {
+    const { snapshot, guards, actions } = this.#stepper.step(this.#stepper.initial, { type: 'OBSERVED', facts });
+    return { state: stateOf(snapshot, facts), decision: { guards, actions }, refusal: undefined };
   }
 
   async #reconcile(key: string): Promise<void> {
-    const run = this.#run;
     const memory = this.#memories.get(key) ?? this.#remember(key);
     const event = memory.takeEvent();
-    // No plan is made until the actor's own writes are seen: many changes arrive before.
+    if (event === 'TIMER.retry') this.#send(memory, { type: event });
+    // Nothing is observed until the actor's own writes are seen: many changes arrive before.
     const isCaughtUp = memory.expectations.caughtUp();
-    const plan = isCaughtUp ? this.#kind.plan(key, memory) : undefined;
-    if (plan === undefined && (isCaughtUp || this.#kind.object(key) === undefined)) {
+    const facts = isCaughtUp ? this.#kind.observe(key, memory.attempts.failure) : undefined;
+    if (facts === undefined && (isCaughtUp || this.#kind.object(key) === undefined)) {
       this.#forget(key, memory);
       return;
     }
-    const state = plan === undefined ? 'catchingUp' : memory.isBackingOff ? 'backingOff' : plan.state;
-    if (plan !== undefined) this.#kind.planned?.(key, plan);
-    const actor = this.#actors.get(key) ?? this.#activate(key, state);
-    actor.change = this.#changes.get(key);
-    this.#changes.delete(key);
-    this.#enter(key, actor, state, event);
-    actor.refusal = undefined;
     memory.cancel('due', 'recheck');
-    if (plan === undefined) {
+    if (facts === undefined) {
+      this.#wake(key, memory.snapshot.value === 'backingOff' ? 'backingOff' : 'catchingUp', event);
       memory.arm('recheck', RECHECK_MS);
       // A list reports its changes before the copy has its revision, so no change follows that would wake the actor.
       void memory.expectations.listed()?.then(() => this.changed(key));
       return;
     }
-    this.#follow(key, actor, plan, event);
-    if (plan.wakeAfterMs !== undefined) memory.arm('due', Math.min(plan.wakeAfterMs, WAKE_MS_MAX));
-    const intents = intentsOf(plan, memory.isBackingOff);
-    for (const intent of intents) {
-      try {
-        // Intents run one after the other, so that a status never overtakes the write that it reports.
-        await this.#kind.perform(intent, key, this.#reconcileContext(memory));
-        if (run !== this.#run) return;
-      } catch (error) {
-        if (run === this.#run) this.#failed(key, { actor, memory, intent, error });
-        return;
-      }
-    }
-    if (intents.length === 0) {
+    const run = this.#run;
+    this.#kind.observed?.(key, facts);
+    let step = this.#send(memory, { type: 'OBSERVED', facts });
+    const actor = this.#wake(key, stateOf(step.snapshot, facts), event);
+    if (actor.state !== 'backingOff') actor.decision = { guards: step.guards, actions: step.actions };
+    this.#follow(key, actor, facts, event);
+    if (step.intents.length === 0) {
       this.#settle(key, actor, memory);
       return;
     }
-    this.#enter(key, actor, 'catchingUp', event);
-    memory.succeeded();
+    for (let steps = 1; step.intents.length > 0; steps += 1) {
+      if (steps > STEPS_MAX) throw new Error(`the lifecycle took more than ${STEPS_MAX} steps for one observation`);
+      for (const intent of step.intents) {
+        try {
+          await this.#kind.perform(intent, key, this.#reconcileContext(memory));
+          if (run !== this.#run) return;
+        } catch (error) {
+          if (run === this.#run) this.#failed(key, { actor, memory, intent, error });
+          return;
+        }
+      }
+      step = this.#send(memory, { type: 'DONE', facts, intents: step.intents });
+      this.#enter(key, actor, stateOf(step.snapshot, facts), event);
+    }
     // Every write comes back as a change. If one does not (it changed nothing), reconcile again rather than wait forever.
     memory.arm('recheck', RECHECK_MS);
   }
 
-  #reconcileContext({ expectations, failures }: ActorMemory): ReconcileContext {
-    return { term: this.#term, expectations, failures };
+  /** Makes a step of the actor's machine, and starts its timers. */
+  #send(memory: ActorMemory, event: LifecycleEvent): MachineStep<I> {
+    const step = this.#stepper.step(memory.snapshot, event);
+    memory.snapshot = step.snapshot;
+    if (step.retryAfterMs !== undefined) memory.arm('retry', step.retryAfterMs);
+    if (step.wakeAfterMs !== undefined) memory.arm('due', Math.min(step.wakeAfterMs, WAKE_MS_MAX));
+    return step;
   }
 
-  /** Reports a transition that no event of the machine leads to, and continues from what was observed. */
-  #follow(key: string, actor: Actor, { state, parts }: Plan<I>, event: LookEvent): void {
+  #reconcileContext({ expectations, attempts }: ActorMemory): ReconcileContext {
+    return { term: this.#term, expectations, failures: attempts.failures };
+  }
+
+  /** Reports a state that cannot follow the last one, and continues from what was observed. */
+  #follow(key: string, actor: Actor, { parts }: Observation, event: LookEvent): void {
     const { life, partLife } = this.#kind;
     const report = (transition: { part?: number; from: string; to: string }): void => {
       const cause = this.#transitions.of(key).at(-1)?.cause;
       const why = cause === undefined ? event : `${event}: ${cause}`;
       this.#log.error(IMPOSSIBLE_TRANSITION, { kind: this.kind, key, ...transition, event: why });
     };
-    const from = actor.planned;
-    if (from !== state && from !== '' && !life.canFollow(from, state)) report({ from, to: state });
-    actor.planned = state;
+    const { observed: from, state: to } = actor;
+    if (from !== to && to !== 'backingOff') {
+      if (!life.canFollow(from, to)) report({ from, to });
+      actor.observed = to;
+    }
     if (partLife === undefined || parts === undefined) return;
     for (const [part, before] of actor.parts) {
       const after = parts.get(part) ?? before;
@@ -279,29 +311,50 @@ class Host<I extends Intent> implements ActorHost {
       this.#log.info('the term has ended; leaving the duties', { term: this.#term });
       return;
     }
-    const wasBackingOff = memory.isBackingOff;
-    memory.cancel('due', 'recheck');
-    const isNews = memory.failed(intent.kind, error);
+    const wasBackingOff = actor.state === 'backingOff';
     const message = messageOf(error);
     // A conflict says that the copy was old, and the next look repairs it: no news for the operator.
-    this.#log[isNews ? 'warn' : 'debug']('an intent failed', { key, intent: intent.kind, error: message });
-    this.#enter(key, actor, 'backingOff', 'INTENT.FAILED');
-    actor.refusal = `retry after: ${message}`;
+    const isStale = isApiError(error, 'Conflict') || isApiError(error, 'NotFound');
+    this.#log[isStale ? 'debug' : 'warn']('an intent failed', { key, intent: intent.kind, error: message });
+    memory.cancel('due', 'recheck');
+    const { snapshot } = this.#send(memory, { type: 'REFUSED', failure: { intent: intent.kind, message }, isStale });
+    actor.refusal = message;
+    this.#enter(key, actor, snapshot.value as string, 'INTENT.FAILED');
     // Look once more, so that the failure gets into the status; not again if that is what fails.
     if (!wasBackingOff) this.#queue.add(key);
   }
 
   #remember(key: string): ActorMemory {
-    const expectations = createExpectations(this.#informerFor);
-    const memory = new ActorMemory({ clock: this.#clock, expectations, wake: () => this.#queue.add(key) });
+    const memory = new ActorMemory({
+      clock: this.#clock,
+      expectations: createExpectations(this.#informerFor),
+      snapshot: this.#stepper.initial,
+      wake: () => this.#queue.add(key),
+    });
     this.#memories.set(key, memory);
     return memory;
   }
 
+  /** Puts the object's actor into a state, because of the changes since it last looked. */
+  #wake(key: string, state: string, event: LookEvent): Actor {
+    const actor = this.#actors.get(key) ?? this.#activate(key, state);
+    actor.change = this.#changes.get(key);
+    this.#changes.delete(key);
+    this.#enter(key, actor, state, event);
+    return actor;
+  }
+
   #activate(key: string, state: string): Actor {
-    const transition = this.#transitions.last(key);
-    const planned = this.#kind.life.states.has(transition) ? transition : '';
-    const actor = { state, reported: transition, planned, parts: NO_PARTS, refusal: undefined, change: undefined };
+    const reported = this.#transitions.last(key);
+    const actor: Actor = {
+      state,
+      reported,
+      observed: this.#kind.life.states.has(reported) ? reported : '',
+      decision: undefined,
+      parts: NO_PARTS,
+      refusal: undefined,
+      change: undefined,
+    };
     this.#actors.set(key, actor);
     return actor;
   }
@@ -329,7 +382,7 @@ class Host<I extends Intent> implements ActorHost {
   }
 
   #forget(key: string, memory: ActorMemory): void {
-    this.#kind.planned?.(key, undefined);
+    this.#kind.observed?.(key, undefined);
     memory.cancelAll();
     this.#memories.delete(key);
     this.#changes.delete(key);
@@ -337,17 +390,26 @@ class Host<I extends Intent> implements ActorHost {
   }
 }
 
-/** The intents of a plan. While an actor backs off only the status is written, which gives the reason. */
-function intentsOf<I extends Intent>(plan: Plan<I>, isBackingOff: boolean): readonly (I | WriteStatusIntent)[] {
-  if (plan.intents.length > 0 && !isBackingOff) return plan.intents;
-  return plan.status === undefined ? [] : [{ kind: 'writeStatus', status: plan.status }];
+/** Only the machine that carries out plans stays in `observing`: there the plan names the state. */
+function stateOf({ value }: AnyMachineSnapshot, facts: Observation): string {
+  return value === 'observing' ? (facts as Plan<Intent>).state : (value as string);
 }
 
-function waitsForOf(about: AboutState | undefined, state: string, plan: Plan<Intent>): string {
+function waitsForOf(about: AboutState | undefined, state: string, facts: Observation): string {
   if (state === 'catchingUp') return 'its own writes to be seen';
   if (state === 'backingOff') return 'the next attempt';
   const { waitsFor = 'a change' } = about ?? {};
-  return typeof waitsFor === 'string' ? waitsFor : waitsFor(plan as never);
+  return typeof waitsFor === 'string' ? waitsFor : waitsFor(facts as never);
+}
+
+function withFormerNames(transition: Transition, states: Life['states']): Transition {
+  const from = states.get(transition.from)?.formerName;
+  const to = states.get(transition.to)?.formerName;
+  return {
+    ...transition,
+    ...(from === undefined ? {} : { from, lifecycleFrom: transition.from }),
+    ...(to === undefined ? {} : { to, lifecycleTo: transition.to }),
+  };
 }
 
 /** The write came from an ended term (WriteOptions.term). */

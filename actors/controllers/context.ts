@@ -1,4 +1,5 @@
 /** The context that every control loop gets. */
+import type { AnyStateMachine } from 'xstate';
 import type { KubeObject } from '#src/api/object.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -56,6 +57,8 @@ export interface ControllerContext {
   readApi?: ((group: string, version: string, path: string) => Promise<unknown>) | undefined;
   /** Calls another API server; absent: its objects in a deleted namespace stay there. */
   askApi?: AskApi | undefined;
+  /** For experiments: the machines that decide in place of the built-in ones, by kind (actors/lifecycles.ts). */
+  machines?: Readonly<Record<string, AnyStateMachine>> | undefined;
 }
 
 /** Settings of the control loops; the defaults are Kubernetes' own. */

@@ -14,7 +14,7 @@ import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { Cache } from '#src/client/cache.ts';
-import type { Client } from '#src/client/client.ts';
+import type { Client, Write } from '#src/client/client.ts';
 import { createEventRecorder, type EventRecorder } from '#src/client/event-recorder.ts';
 import type { Metrics } from '#src/base/metrics.ts';
 import type { ActorHost, ActorView, TransitionHandler } from './actor-host.ts';
@@ -137,6 +137,9 @@ export interface ControllersSetup {
   askApi?: ControllerContext['askApi'];
   callDriver?: ControllerContext['callDriver'];
   wholeCopies?: ControllerContext['wholeCopies'];
+  machines?: ControllerContext['machines'];
+  /** For experiments: called for each write of a controller that was refused. */
+  onRefusal?: ((write: Write) => void) | undefined;
   /** The controllers in addition to those that every cluster has. */
   more?: readonly Controller[];
   /** Called at each transition of an actor, for tests. */
@@ -180,7 +183,7 @@ export function createControllers(setup: ControllersSetup): Controllers {
   const writerOf = (writer: Client): ControllerContext['write'] =>
     createOnce({
       ...{ client: writer, random },
-      write: writeInLots({ client: writer, clock }),
+      write: writeInLots({ client: writer, clock, onRefusal: setup.onRefusal }),
       caughtUp: (resource) => informers.metadata(resource)?.caughtUp(),
     });
   const context: ControllerContext = {
@@ -196,6 +199,7 @@ export function createControllers(setup: ControllersSetup): Controllers {
     askApi: setup.askApi,
     callDriver: setup.callDriver,
     wholeCopies: setup.wholeCopies,
+    machines: setup.machines,
     informers,
     write: writerOf(client),
     recorder(component) {

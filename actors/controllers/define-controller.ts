@@ -2,42 +2,54 @@
  * A controller in one piece: which objects it manages, what wakes them, what they need, and how that is done. The rest is
  * common: the queue, the fence of the term, waiting for its own writes, back-off, the status, Events, `kontiki actors`.
  * Writes of many objects that are wanted at the same time become one proposal.
- * Read next: actors/plan.ts (the plan), actors/life.ts (the states), docs/CONTRIBUTING.md.
+ * Read next: actors/machine.ts (a kind with a machine), actors/plan.ts (a kind with a plan), docs/CONTRIBUTING.md.
  */
 import type { AnyStateMachine } from 'xstate';
 import { lifeOf, type StateTable } from '#actors/life.ts';
-import type { Intent, Note, WatchedNow, Plan } from '#actors/plan.ts';
+import type { WriteStatus } from '#actors/machine.ts';
+import type { Intent, Note, Observation, Plan, WatchedNow } from '#actors/plan.ts';
 import { asHere } from '#src/api/local-share.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { objectKey } from '#src/client/object-copy.ts';
 import { watchClock } from '#src/base/stored-time.ts';
-import { type ActorHost, type ActorKind, createActorHost, type WriteStatusIntent } from './actor-host.ts';
+import { type ActorHost, type ActorKind, createActorHost } from './actor-host.ts';
 import { type Act, actOf, type Identity, recordNote, statusWrite } from './acts.ts';
-import type { ControllerContext } from './context.ts';
+import type { ControllerConfig, ControllerContext } from './context.ts';
 import type { Informers } from './informers.ts';
 import { LOT_WRITES_MAX } from './lots.ts';
 import type { Wake } from './wakes.ts';
 
-export interface ControllerDefinition<
-  T extends KubeObject,
-  Facts,
-  P extends Plan<I>,
-  I extends Intent,
-> extends Identity {
+interface Definition<T extends KubeObject, Input, I extends Intent> extends Identity {
   readonly resource: ResourceRef;
   /** The other resources that `observe` reads whole. */
   readonly reads?: readonly ResourceRef[];
   readonly wakes: readonly Wake[];
   /** Synchronous, from the node's copies, which are never changed. */
-  observe(object: T, informers: Informers): Facts;
-  /** Pure. */
-  plan(facts: Facts, now: WatchedNow): P;
-  /** The machine of its objects' lives, or the table of a duty without one. It has each state that a plan names. */
-  readonly life: AnyStateMachine | StateTable;
-  /** The machine of the lives of the parts that a plan names. */
-  readonly partLife?: AnyStateMachine;
+  observe(object: T, informers: Informers, config: ControllerConfig): Input;
+  /** The states of the parts that an observation names. */
+  readonly partLife?: StateTable;
   readonly perform: { [K in I['kind']]: (intent: Extract<I, { kind: K }>, act: Act<T>) => Promise<void> };
+}
+
+/** A controller whose plan decides. */
+export interface ControllerDefinition<
+  T extends KubeObject,
+  Input,
+  P extends Plan<I>,
+  I extends Intent,
+> extends Definition<T, Input, I> {
+  /** Pure. */
+  plan(this: void, input: Input, now: WatchedNow): P;
+  /** It has each state that a plan names. */
+  readonly life: StateTable;
+}
+
+/** A controller whose machine decides. */
+interface MachineDefinition<T extends KubeObject, Input, I extends Intent> extends Definition<T, Input, I> {
+  /** Pure: counts, ranks and computes the status. */
+  facts(this: void, input: Input, now: WatchedNow): Observation;
+  readonly machine: AnyStateMachine;
 }
 
 export interface Controller {
@@ -46,18 +58,30 @@ export interface Controller {
   host(context: ControllerContext): { host: ActorHost; keys: () => string[] };
 }
 
-export function defineController<T extends KubeObject, Facts, P extends Plan<I>, I extends Intent>(
-  definition: ControllerDefinition<T, Facts, P, I>,
+export function defineController<T extends KubeObject, Input, P extends Plan<I>, I extends Intent>(
+  definition: ControllerDefinition<T, Input, P, I>,
 ): Controller {
-  const { resource, wakes, reads = [] } = definition;
-  const lives = {
-    life: lifeOf(definition.life),
-    partLife: definition.partLife === undefined ? undefined : lifeOf(definition.partLife),
-  };
+  return controllerOf(definition, definition.plan, () => definition.life);
+}
+
+/** An experiment may replace the machine (`ControllerContext.machines`). */
+export function defineMachineController<T extends KubeObject, Input, I extends Intent>(
+  definition: MachineDefinition<T, Input, I>,
+): Controller {
+  const { kind, facts, machine } = definition;
+  return controllerOf(definition, facts, ({ machines }) => machines?.[kind] ?? machine);
+}
+
+function controllerOf<T extends KubeObject, Input, I extends Intent>(
+  definition: Definition<T, Input, I>,
+  evaluate: (input: Input, now: WatchedNow) => Observation,
+  statesOf: (context: ControllerContext) => AnyStateMachine | StateTable,
+): Controller {
+  const { resource, wakes, reads = [], partLife } = definition;
   return {
     reads: [resource, ...reads],
     host(context) {
-      const { informers, clock, log, metrics } = context;
+      const { informers, clock, log, metrics, config } = context;
       const informer = informers.whole<T>(resource);
       const find = (key: string): T | undefined => {
         const slash = key.indexOf('/');
@@ -70,14 +94,15 @@ export function defineController<T extends KubeObject, Facts, P extends Plan<I>,
       const host = createActorHost<I>({
         kind: {
           kind: definition.kind,
-          ...lives,
+          life: lifeOf(statesOf(context)),
+          partLife: partLife && lifeOf(partLife),
           object: find,
-          plan(key, { failure }) {
+          observe(key, failure) {
             const object = find(key);
             if (object === undefined) return undefined;
-            return definition.plan(definition.observe(object, informers), { ...readClock(), failure });
+            return evaluate(definition.observe(object, informers, config), { ...readClock(), failure });
           },
-          planned: (key, plan) => notes.record(key, find(key), plan?.notes),
+          observed: (key, facts) => notes.record(key, find(key), facts?.notes),
           perform: performerOf(definition, { context, find, lookAgain: (key) => host.changed(key) }),
         },
         clock,
@@ -102,8 +127,8 @@ export function defineController<T extends KubeObject, Facts, P extends Plan<I>,
   };
 }
 
-function performerOf<T extends KubeObject, Facts, P extends Plan<I>, I extends Intent>(
-  definition: ControllerDefinition<T, Facts, P, I>,
+function performerOf<T extends KubeObject, Input, I extends Intent>(
+  definition: Definition<T, Input, I>,
   with_: { context: ControllerContext; find: (key: string) => T | undefined; lookAgain: (key: string) => void },
 ): ActorKind<I>['perform'] {
   const { context, find, lookAgain } = with_;
@@ -114,14 +139,14 @@ function performerOf<T extends KubeObject, Facts, P extends Plan<I>, I extends I
     if (object === undefined) return;
     const act = actOf({ identity: definition, context, object, reconcile, lookAgain: () => lookAgain(key) });
     if (intent.kind === 'writeStatus') {
-      await act.write([statusWrite(resource, object, (intent as WriteStatusIntent).status)]);
+      await act.write([statusWrite(resource, object, (intent as WriteStatus).status)]);
       return;
     }
     await performers[intent.kind]?.(intent, act);
   };
 }
 
-/** Records the notes of a plan as Events, but not again while the plans of an object keep producing the same ones. */
+/** Records notes as Events, but not again while the observations of an object keep producing the same ones. */
 function createNotes(context: ControllerContext, identity: Identity) {
   const reported = new Map<string, string>();
   return {

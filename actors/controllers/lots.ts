@@ -13,7 +13,12 @@ interface Waiting {
   reject: (error: Error) => void;
 }
 
-export function writeInLots({ client, clock }: { client: Client; clock: Clock }): WriteInLots {
+export function writeInLots(setup: {
+  client: Client;
+  clock: Clock;
+  onRefusal?: ((write: Write) => void) | undefined;
+}): WriteInLots {
+  const { client, clock, onRefusal } = setup;
   const waiting = new Map<number, Waiting[]>();
 
   const send = async (term: number, lot: Waiting[]): Promise<void> => {
@@ -22,8 +27,9 @@ export function writeInLots({ client, clock }: { client: Client; clock: Clock })
         lot.map(({ write }) => write),
         { term },
       );
-      lot.forEach(({ resolve, reject }, at) => {
+      lot.forEach(({ write, resolve, reject }, at) => {
         const result = results[at];
+        if (result?.ok === false) onRefusal?.(write);
         if (result?.ok === true) resolve(result.object);
         else reject(result?.error ?? new Error('a write of a lot had no answer'));
       });

@@ -7,21 +7,22 @@ import { messageOf } from '#src/base/fault.ts';
 import type { Write } from '#src/client/client.ts';
 import type { Act } from './acts.ts';
 
-/** Creates all Pods at once; after a refusal in doubling lots, so that a quota is not asked 500 times. */
+/** Creates all Pods at once; after a refusal in doubling batches, so that a quota is not asked 500 times. */
 export async function createPods<T extends KubeObject>(act: Act<T>, pods: readonly Pod[]): Promise<void> {
+  let batch = act.failures > 0 ? 1 : pods.length;
+  for (let made = 0; made < pods.length; made += batch, batch *= 2)
+    await createPodsAtOnce(act, pods.slice(made, made + batch));
+}
+
+export async function createPodsAtOnce<T extends KubeObject>(act: Act<T>, pods: readonly Pod[]): Promise<void> {
   const namespace = act.object.metadata?.namespace ?? '';
-  let lot = act.failures > 0 ? 1 : pods.length;
-  for (let made = 0; made < pods.length; made += lot, lot *= 2) {
-    const writes = pods.slice(made, made + lot).map((object): Write => {
-      return { verb: 'create', resource: PODS, namespace, object };
-    });
-    const { written, refusal } = await each(act, writes);
-    for (const { metadata } of written)
-      act.note({ type: 'Normal', reason: 'SuccessfulCreate', message: `Created pod: ${metadata?.name ?? ''}` });
-    if (refusal === undefined) continue;
-    act.note({ type: 'Warning', reason: 'FailedCreate', message: `Error creating: ${messageOf(refusal)}` });
-    throw refusal;
-  }
+  const writes = pods.map((object): Write => ({ verb: 'create', resource: PODS, namespace, object }));
+  const { written, refusal } = await each(act, writes);
+  for (const { metadata } of written)
+    act.note({ type: 'Normal', reason: 'SuccessfulCreate', message: `Created pod: ${metadata?.name ?? ''}` });
+  if (refusal === undefined) return;
+  act.note({ type: 'Warning', reason: 'FailedCreate', message: `Error creating: ${messageOf(refusal)}` });
+  throw refusal;
 }
 
 export async function deletePods<T extends KubeObject>(

@@ -18,6 +18,9 @@ export interface Transition {
   event: string;
   from: string;
   to: string;
+  /** The machine's names of the states, where `from` and `to` are those of an earlier release. */
+  lifecycleFrom?: string;
+  lifecycleTo?: string;
   /** The change in words: "Pod web-1 became ready". */
   cause?: string;
   /** The object that `cause` names: not everybody may know of it. */

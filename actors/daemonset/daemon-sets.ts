@@ -19,39 +19,20 @@ import { BURST_PODS, positive } from '../replicaset/plan.ts';
 import { planRevisions, surplusRevisions, type RevisionIntent, type RevisionsInput } from '../revisions.ts';
 import { isAvailable, isOf, spotsOf, tend, type Changes, type Spot, type Work } from './places.ts';
 import { objectKey } from '#src/client/object-copy.ts';
-import { setup } from 'xstate';
-import type { AboutState, StateOf } from '../life.ts';
+import type { StateTable } from '../life.ts';
 
 /** The life of a DaemonSet: it follows the nodes and its template until it is deleted. */
-export const daemonSetMachine = setup({ types: { meta: {} as AboutState<{ behind: number }> } }).createMachine({
-  id: 'daemonSet',
-  initial: 'lasting',
-  states: {
-    lasting: {
-      initial: 'idle',
-      on: {
-        NEW_TEMPLATE: '.recording',
-        PODS_TO_ADOPT_OR_RELEASE: '.claiming',
-        WRONG_PODS: '.placing',
-        OLD_PODS: '.rolling',
-        PODS_UNAVAILABLE: '.waiting',
-        ALL_AVAILABLE: '.idle',
-        DELETED: 'deleting',
-      },
-      states: {
-        recording: { meta: { waitsFor: 'its ControllerRevision to be stored' } },
-        claiming: {},
-        placing: { meta: { waitsFor: 'its Pods to be created or deleted' } },
-        rolling: { meta: { waitsFor: 'old Pods to be replaced' } },
-        waiting: { meta: { waitsFor: ({ behind }) => `its Pods on ${behind} nodes` } },
-        idle: { meta: { isSettled: true } },
-      },
-    },
-    deleting: { meta: { waitsFor: 'its finalizers to be removed' } },
-  },
-});
+export const DAEMON_SET_STATES = {
+  recording: { waitsFor: 'its ControllerRevision to be stored' },
+  claiming: {},
+  placing: { waitsFor: 'its Pods to be created or deleted' },
+  rolling: { waitsFor: 'old Pods to be replaced' },
+  waiting: { waitsFor: ({ behind }) => `its Pods on ${behind} nodes` },
+  idle: { isSettled: true },
+  deleting: { waitsFor: 'its finalizers to be removed', next: [] },
+} satisfies StateTable<{ behind: number }>;
 
-type DaemonSetState = StateOf<typeof daemonSetMachine>;
+type DaemonSetState = keyof typeof DAEMON_SET_STATES;
 
 export interface DaemonSetFacts extends Pick<RevisionsInput, 'revisions' | 'isTaken'> {
   readonly daemonSet: DaemonSet;
@@ -268,7 +249,7 @@ export const daemonSets = defineController<DaemonSet, DaemonSetFacts, DaemonSetP
     ...revisionsFor(daemonSet, informers),
   }),
   plan: planDaemonSet,
-  life: daemonSetMachine,
+  life: DAEMON_SET_STATES,
   perform: {
     ...revisionPerformers<DaemonSet>(HEAD),
     async claimPods({ adopt, disown }, act) {

@@ -1,6 +1,6 @@
-/** Deployments: a ReplicaSet for each template. plan.ts plans each of them. */
+/** Deployments: a ReplicaSet for each template. life.ts decides for each of them. */
 import type { Act } from '#actors/controllers/acts.ts';
-import { defineController } from '#actors/controllers/define-controller.ts';
+import { defineMachineController } from '#actors/controllers/define-controller.ts';
 import { CONTROLLER } from '#actors/controllers/informers.ts';
 import { owned, type Wake } from '#actors/controllers/wakes.ts';
 import { sizeAnnotations } from '#actors/deployment/sizes.ts';
@@ -11,8 +11,8 @@ import { DEPLOYMENTS, REPLICA_SETS } from '#src/api/resources.ts';
 import { REVISION_ANNOTATION } from '#src/api/well-known.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Write } from '#src/client/client.ts';
-import { deploymentMachine } from './life.ts';
-import { type DeploymentInput, type DeploymentIntent, type DeploymentSteps, planSteps } from './plan.ts';
+import { deploymentFacts, type DeploymentInput } from './facts.ts';
+import { type DeploymentIntent, deploymentMachine } from './life.ts';
 
 const HEAD = { apiVersion: 'apps/v1', kind: 'Deployment' };
 
@@ -30,7 +30,7 @@ const podsThatEnd: Wake = (informers, wake) => {
   });
 };
 
-export const deployments = defineController<Deployment, DeploymentInput, DeploymentSteps, DeploymentIntent>({
+export const deployments = defineMachineController<Deployment, DeploymentInput, DeploymentIntent>({
   ...HEAD,
   resource: DEPLOYMENTS,
   component: 'deployment-controller',
@@ -49,8 +49,8 @@ export const deployments = defineController<Deployment, DeploymentInput, Deploym
       isTaken: (name) => informers.replicaSets.get(namespace, name) !== undefined,
     };
   },
-  plan: planSteps,
-  life: deploymentMachine,
+  facts: deploymentFacts,
+  machine: deploymentMachine,
   perform: {
     async claimReplicaSets({ adopt, release }, act) {
       const owner = controllerReference({ ...act.object, ...HEAD });

@@ -1,53 +1,189 @@
-/** The life of a Deployment: one rollout after the other, until it is deleted. */
-import { setup } from 'xstate';
-import type { AboutState, StateOf } from '../life.ts';
+/**
+ * The machine of a Deployment: one rollout after the other, until it is deleted.
+ * After kubernetes/pkg/controller/deployment (rolling.go, recreate.go, sync.go), 1.36.
+ * Read next: facts.ts, sizes.ts (the numbers), history.ts (templates and revisions).
+ */
+import type { ReplicaSet } from '#src/api/objects/workloads.ts';
+import { setupLifecycle } from '../machine.ts';
+import { type DeploymentFacts, isResizing, type ReplicaSetRef } from './facts.ts';
+import { type AnnotateStep, prunable } from './history.ts';
+import {
+  isScalingEvent,
+  proportionalScale,
+  scaleDownOld,
+  type ScaleStep,
+  scaleUpNew,
+  sizedForOther,
+  step,
+  wanted,
+} from './sizes.ts';
 
-/** The facts of a rollout that its messages contain. */
-export interface Rollout {
-  /** Old Pods that have to end first. */
-  readonly draining: number;
-  readonly counts: { readonly updatedReplicas?: number; readonly availableReplicas?: number };
-}
+export type DeploymentIntent =
+  | {
+      readonly kind: 'claimReplicaSets';
+      readonly adopt: readonly ReplicaSetRef[];
+      readonly release: readonly ReplicaSetRef[];
+    }
+  | {
+      readonly kind: 'annotate';
+      readonly replicaSets: readonly AnnotateStep[];
+      readonly revision: string | undefined;
+    }
+  | { readonly kind: 'createReplicaSet'; readonly replicaSet: ReplicaSet }
+  | { readonly kind: 'scaleReplicaSets'; readonly steps: readonly ScaleStep[] }
+  | { readonly kind: 'deleteReplicaSets'; readonly names: readonly string[] };
 
-export const deploymentMachine = setup({ types: { meta: {} as AboutState<Rollout> } }).createMachine({
+export const deploymentMachine = setupLifecycle<DeploymentFacts, DeploymentIntent>()({
   id: 'deployment',
-  initial: 'lasting',
+  intents: ['claimReplicaSets', 'annotate', 'createReplicaSet', 'scaleReplicaSets', 'deleteReplicaSets'],
+  guards: {
+    isDeleted: ({ event }) => event.facts.deployment.metadata.deletionTimestamp !== undefined,
+    hasReplicaSetsToClaim: ({ event: { facts } }) => facts.adopt.length + facts.release.length > 0,
+    hasOutdatedAnnotations: ({ event: { facts } }) => facts.annotate.length > 0 || facts.revision !== undefined,
+    wasResized: ({ event: { facts } }) => isScalingEvent(facts.deployment, facts.replicaSets),
+    isPaused: ({ event }) => event.facts.deployment.spec?.paused === true,
+    usesRecreate: ({ event }) => event.facts.deployment.spec?.strategy?.type === 'Recreate',
+    isOutOfProportion: ({ event }) => proportionalSteps(event.facts).length > 0,
+    hasOldReplicas: ({ event }) => event.facts.old.some((set) => wanted(set) > 0),
+    hasOldPods: ({ event }) => event.facts.oldPods > 0,
+    lacksNewReplicaSet: ({ event }) => event.facts.draft !== undefined,
+    isNameTaken: ({ event }) => event.facts.isNameTaken,
+    newHasWrongSize: ({ event }) => fullSizeSteps(event.facts).length > 0,
+    isResizing: ({ event }) => event.facts.replicaSets.some(isResizing),
+    canScaleUpNew: ({ event }) => surgeSteps(event.facts).length > 0,
+    canScaleDownOld: ({ event }) => scaleDownSteps(event.facts).length > 0,
+    canPruneHistory: ({ event: { facts } }) =>
+      (facts.isComplete || facts.deployment.spec?.paused === true) && prunable(facts.deployment, facts.old).length > 0,
+    isComplete: ({ event }) => event.facts.isComplete,
+    isPastDeadline: ({ event }) => event.facts.isStalled,
+  },
+  actions: {
+    claimReplicaSets: ({ event: { facts } }) => ({
+      kind: 'claimReplicaSets',
+      adopt: facts.adopt,
+      release: facts.release,
+    }),
+    annotate: ({ event: { facts } }) => ({ kind: 'annotate', replicaSets: facts.annotate, revision: facts.revision }),
+    createReplicaSet: ({ event: { facts } }) => facts.draft && { kind: 'createReplicaSet', replicaSet: facts.draft },
+    // The count is part of the hash, so the next draft has another name.
+    countCollision: ({ event: { facts } }) => ({
+      kind: 'writeStatus',
+      status: { ...facts.counts, collisionCount: (facts.counts.collisionCount ?? 0) + 1 },
+    }),
+    spreadNewSize: ({ event }) => scale(resizeSteps(event.facts)),
+    scaleInProportion: ({ event }) => scale(proportionalSteps(event.facts)),
+    scaleOldToZero: ({ event }) => scale(event.facts.old.filter((set) => wanted(set) > 0).map((set) => step(set, 0))),
+    scaleNewToFullSize: ({ event }) => scale(fullSizeSteps(event.facts)),
+    scaleUpNew: ({ event }) => scale(surgeSteps(event.facts)),
+    scaleDownOld: ({ event }) => scale(scaleDownSteps(event.facts)),
+    pruneHistory: ({ event: { facts } }) => ({
+      kind: 'deleteReplicaSets',
+      names: prunable(facts.deployment, facts.old),
+    }),
+  },
+  delays: { untilProgressDeadline: ({ event }) => event.facts.deadlineInMs },
+  timers: ['untilProgressDeadline'],
   states: {
-    lasting: {
-      initial: 'complete',
-      on: {
-        REPLICA_SETS_TO_ADOPT_OR_RELEASE: '.claiming',
-        HISTORY_CHANGED: '.annotating',
-        NEW_TEMPLATE: '.creating',
-        REPLICAS_TO_MOVE: '.scaling',
-        HISTORY_TOO_LONG: '.pruning',
-        PAUSED: '.paused',
-        OLD_PODS_REMAIN: '.draining',
-        DEADLINE_EXCEEDED: '.stalled',
-        PODS_UNAVAILABLE: '.waiting',
-        ALL_AVAILABLE: '.complete',
-        DELETED: 'deleting',
-      },
-      states: {
-        claiming: {},
-        annotating: {},
-        creating: {},
-        scaling: {},
-        pruning: {},
-        paused: { meta: { waitsFor: 'the rollout to be resumed' } },
-        draining: { meta: { waitsFor: ({ draining }) => `${draining} old Pods to terminate` } },
-        stalled: { meta: { waitsFor: 'progress; its progress deadline is exceeded' } },
-        waiting: {
-          meta: {
-            waitsFor: ({ counts: { updatedReplicas = 0, availableReplicas = 0 } }) =>
-              `Pods to become available (${updatedReplicas} updated, ${availableReplicas} available)`,
-          },
-        },
-        complete: { meta: { isSettled: true } },
-      },
+    observing: {
+      always: [
+        { guard: 'isDeleted', target: 'deleting' },
+        // Sizes are decided once all that counts is ours.
+        { guard: 'hasReplicaSetsToClaim', target: 'claiming' },
+        { guard: 'hasOutdatedAnnotations', target: 'annotating' },
+        { guard: 'wasResized', target: 'scaling', actions: ['spreadNewSize'] },
+        { guard: 'isPaused', target: 'pausing' },
+        { guard: 'usesRecreate', target: 'recreating' },
+        { target: 'rollingOut' },
+      ],
     },
-    deleting: { meta: { waitsFor: 'its finalizers to be removed' } },
+    pausing: {
+      always: [
+        { guard: 'isOutOfProportion', target: 'scaling', actions: ['scaleInProportion'] },
+        { guard: 'canPruneHistory', target: 'pruning' },
+        { target: 'paused' },
+      ],
+    },
+    recreating: {
+      always: [
+        { guard: 'hasOldReplicas', target: 'scaling', actions: ['scaleOldToZero'] },
+        { guard: 'hasOldPods', target: 'draining' },
+        { guard: 'lacksNewReplicaSet', target: 'naming' },
+        { guard: 'newHasWrongSize', target: 'scaling', actions: ['scaleNewToFullSize'] },
+        { guard: 'canPruneHistory', target: 'pruning' },
+        { target: 'assessing' },
+      ],
+    },
+    rollingOut: {
+      always: [
+        // The next step follows from the result of the last: with its Pods unseen, too many would be made, or taken away.
+        { guard: 'isResizing', target: 'assessing' },
+        { guard: 'lacksNewReplicaSet', target: 'naming' },
+        { guard: 'canScaleUpNew', target: 'scaling', actions: ['scaleUpNew'] },
+        { guard: 'canScaleDownOld', target: 'scaling', actions: ['scaleDownOld'] },
+        { guard: 'canPruneHistory', target: 'pruning' },
+        { target: 'assessing' },
+      ],
+    },
+    naming: { always: [{ guard: 'isNameTaken', target: 'renaming' }, { target: 'creating' }] },
+    assessing: {
+      always: [
+        { guard: 'isComplete', target: 'complete' },
+        { guard: 'isPastDeadline', target: 'stalled' },
+        { target: 'waiting' },
+      ],
+    },
+    claiming: { meta: {}, entry: ['claimReplicaSets'] },
+    annotating: { meta: {}, entry: ['annotate'] },
+    creating: { meta: {}, entry: ['createReplicaSet'] },
+    renaming: {
+      meta: { waitsFor: 'a free name for its new ReplicaSet', formerName: 'waiting' },
+      entry: ['countCollision'],
+    },
+    scaling: { meta: {} },
+    pruning: { meta: {}, entry: ['pruneHistory'] },
+    paused: { meta: { waitsFor: 'the rollout to be resumed' }, entry: ['writeStatus'] },
+    draining: { meta: { waitsFor: ({ oldPods }) => `${oldPods} old Pods to terminate` }, entry: ['writeStatus'] },
+    stalled: { meta: { waitsFor: 'progress; its progress deadline is exceeded' }, entry: ['writeStatus'] },
+    waiting: {
+      meta: {
+        waitsFor: ({ counts: { updatedReplicas = 0, availableReplicas = 0 } }) =>
+          `Pods to become available (${updatedReplicas} updated, ${availableReplicas} available)`,
+      },
+      entry: ['writeStatus'],
+    },
+    complete: { meta: { isSettled: true }, entry: ['writeStatus'] },
+    deleting: { meta: { waitsFor: 'its finalizers to be removed', next: [] }, entry: ['writeStatus'] },
   },
 });
 
-export type DeploymentState = StateOf<typeof deploymentMachine>;
+function scale(steps: readonly ScaleStep[]): DeploymentIntent {
+  return { kind: 'scaleReplicaSets', steps };
+}
+
+function proportionalSteps({ deployment, fresh, old }: DeploymentFacts): ScaleStep[] {
+  return proportionalScale(deployment, fresh, old);
+}
+
+/** ReplicaSets whose size stays are annotated with the new total too, or the Deployment would count as resized forever. */
+function resizeSteps(facts: DeploymentFacts): ScaleStep[] {
+  const steps = proportionalSteps(facts);
+  const named = new Set(steps.map(({ name }) => name));
+  const kept = facts.replicaSets.filter(
+    (set) => sizedForOther(facts.deployment, set) && !named.has(set.metadata.name ?? ''),
+  );
+  return [...steps, ...kept.map((set) => step(set, wanted(set)))];
+}
+
+function fullSizeSteps({ deployment, fresh }: DeploymentFacts): ScaleStep[] {
+  const replicas = deployment.spec?.replicas ?? 1;
+  return fresh === undefined || wanted(fresh) === replicas ? [] : [step(fresh, replicas)];
+}
+
+function surgeSteps({ deployment, fresh, old }: DeploymentFacts): ScaleStep[] {
+  const up = fresh && scaleUpNew(deployment, fresh, old);
+  return up === undefined ? [] : [up];
+}
+
+function scaleDownSteps({ deployment, fresh, old }: DeploymentFacts): ScaleStep[] {
+  return fresh === undefined ? [] : scaleDownOld(deployment, fresh, old);
+}

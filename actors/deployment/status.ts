@@ -19,8 +19,6 @@ export interface StatusInput {
   nowMs: number;
   /** The last attempt to make the new ReplicaSet failed: its name in quotes, and why. */
   failure?: string | undefined;
-  /** The name that the template gives is another's: one more collision is counted. */
-  isNameTaken?: boolean;
 }
 
 export interface StatusPlan {
@@ -48,8 +46,7 @@ export function planStatus(input: StatusInput): StatusPlan {
   const order = (deployment.status?.conditions ?? []).map((condition) => condition.type);
   conditions.sort((a, b) => rank(order, a.type) - rank(order, b.type));
 
-  const { collisionCount: collisions } = deployment.status ?? {};
-  const collisionCount = input.isNameTaken === true ? (collisions ?? 0) + 1 : collisions;
+  const { collisionCount } = deployment.status ?? {};
   const status: DeploymentStatus = {
     ...counts,
     ...(conditions.length > 0 ? { conditions } : {}),

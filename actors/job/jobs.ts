@@ -1,10 +1,10 @@
-/** Jobs: Pods that run to their end. actors/job/plan.ts plans each of them. */
-import { defineController } from '#actors/controllers/define-controller.ts';
+/** Jobs: Pods that run to their end. life.ts decides for each of them. */
+import { defineMachineController } from '#actors/controllers/define-controller.ts';
 import { CONTROLLER } from '#actors/controllers/informers.ts';
 import { createPods, deletePods, patchOf } from '#actors/controllers/pod-writes.ts';
 import { owned } from '#actors/controllers/wakes.ts';
-import { indexMachine, jobMachine } from '#actors/job/life.ts';
-import { type JobFacts, type JobIntent, type JobPlan, planJob } from '#actors/job/plan.ts';
+import { jobFacts, type JobInput } from '#actors/job/facts.ts';
+import { INDEX_STATES, type JobIntent, jobMachine } from '#actors/job/life.ts';
 import { TRACKING } from '#actors/job/pods.ts';
 import { controllerReference } from '#src/api/object.ts';
 import type { Job } from '#src/api/objects/jobs.ts';
@@ -13,7 +13,7 @@ import { JOBS, PODS } from '#src/api/resources.ts';
 import type { Write } from '#src/client/client.ts';
 import { podOf } from './pod.ts';
 
-export const jobs = defineController<Job, JobFacts, JobPlan, JobIntent>({
+export const jobs = defineMachineController<Job, JobInput, JobIntent>({
   kind: 'Job',
   apiVersion: 'batch/v1',
   resource: JOBS,
@@ -26,9 +26,9 @@ export const jobs = defineController<Job, JobFacts, JobPlan, JobIntent>({
       ...pods.byIndex(CONTROLLER, `orphan/${job.metadata.namespace ?? ''}`),
     ],
   }),
-  plan: planJob,
-  life: jobMachine,
-  partLife: indexMachine,
+  facts: jobFacts,
+  machine: jobMachine,
+  partLife: INDEX_STATES,
   perform: {
     createPods: ({ count, places }, act) =>
       createPods(

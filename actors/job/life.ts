@@ -1,55 +1,112 @@
-/** The lives of a Job and of one index of an indexed Job: neither is run again after its end. */
-import { setup } from 'xstate';
-import type { AboutState, StateOf } from '../life.ts';
+/**
+ * The machine of a Job, and the states of one index of an indexed Job: neither is run again after its end.
+ * After kubernetes/pkg/controller/job (syncJob, manageJob) and ttlafterfinished, 1.36.
+ */
+import type { Pod } from '#src/api/objects/pod.ts';
+import type { AboutState } from '../life.ts';
+import { setupLifecycle, timer } from '../machine.ts';
+import type { IndexState, JobFacts, Place } from './facts.ts';
 
-export const jobMachine = setup({ types: { meta: {} as AboutState<{ active: number }> } }).createMachine({
+export type JobIntent =
+  | { readonly kind: 'createPods'; readonly count: number; readonly places: readonly Place[] | undefined }
+  /** `counted`: their end still has to be counted. */
+  | { readonly kind: 'deletePods'; readonly pods: readonly Pod[]; readonly counted: boolean }
+  | { readonly kind: 'releasePods'; readonly pods: readonly Pod[] }
+  | { readonly kind: 'claimPods'; readonly adopt: readonly Pod[]; readonly disown: readonly Pod[] }
+  | { readonly kind: 'deleteJob' };
+
+const AFTER_THE_END = ['ending', 'expiring', 'idle'];
+
+export const jobMachine = setupLifecycle<JobFacts, JobIntent>()({
   id: 'job',
-  initial: 'unfinished',
+  intents: ['claimPods', 'createPods', 'deletePods', 'releasePods', 'deleteJob'],
+  guards: {
+    isFinished: ({ event }) => event.facts.isFinished,
+    isManagedElsewhere: ({ event }) => event.facts.isManagedElsewhere,
+    isEnding: ({ event: { facts } }) => facts.hasOutcome || facts.job.metadata.deletionTimestamp !== undefined,
+    hasOutcome: ({ event }) => event.facts.hasOutcome,
+    hasPodsToClaim: ({ event: { facts } }) => facts.adopt.length + facts.disown.length > 0,
+    hasUnstoredCounts: ({ event }) => event.facts.hasUnstoredCounts,
+    hasTooManyPods: ({ event }) => event.facts.surplus.length > 0,
+    isSuspended: ({ event }) => event.facts.job.spec?.suspend === true,
+    isInPodBackoff: ({ event }) => event.facts.backoffMs > 0,
+    hasTooFewPods: ({ event }) => event.facts.missing > 0,
+    hasPodsToRelease: ({ event }) => event.facts.releasable.length > 0,
+    hasExpired: ({ event }) => (event.facts.expiresInMs ?? Infinity) <= 0,
+    hasTimeToLive: ({ event }) => event.facts.expiresInMs !== undefined,
+  },
+  actions: {
+    claimPods: ({ event: { facts } }) => ({ kind: 'claimPods', adopt: facts.adopt, disown: facts.disown }),
+    releasePods: ({ event: { facts } }) =>
+      facts.releasable.length > 0 ? { kind: 'releasePods', pods: facts.releasable } : undefined,
+    createPods: ({ event: { facts } }) => ({ kind: 'createPods', count: facts.missing, places: facts.places }),
+    deleteSurplusPods: ({ event }) => ({ kind: 'deletePods', pods: event.facts.surplus, counted: false }),
+    deleteActivePods: ({ event: { facts } }) =>
+      facts.active.length > 0 ? { kind: 'deletePods', pods: facts.active, counted: true } : undefined,
+    deleteJob: () => ({ kind: 'deleteJob' }),
+  },
+  delays: {
+    untilDeadline: ({ event }) => event.facts.deadlineInMs,
+    untilBackoffEnds: ({ event }) => event.facts.backoffMs,
+    untilExpiry: ({ event }) => event.facts.expiresInMs,
+  },
+  timers: ['untilDeadline'],
   states: {
-    unfinished: {
-      initial: 'running',
-      on: {
-        PODS_TO_ADOPT_OR_RELEASE: '.claiming',
-        PODS_ENDED: '.counting',
-        WRONG_NUMBER_OF_PODS: '.scaling',
-        POD_FAILED: '.waiting',
-        ENOUGH_PODS: '.running',
-        SUSPENDED: '.suspended',
-        SUCCEEDED_OR_FAILED: 'ending',
-        DELETED: 'ending',
-      },
-      states: {
-        claiming: {},
-        counting: { meta: { waitsFor: 'finished Pods to be counted' } },
-        scaling: { meta: { waitsFor: 'its Pods to be created or deleted' } },
-        waiting: { meta: { waitsFor: 'the back-off before the next attempt' } },
-        running: { meta: { waitsFor: ({ active }) => `${active} Pods to finish` } },
-        suspended: { meta: { waitsFor: 'spec.suspend to be false' } },
-      },
+    observing: {
+      always: [
+        { guard: 'isFinished', target: 'cleaningUp' },
+        { guard: 'isManagedElsewhere', target: 'idle' },
+        { guard: 'isEnding', target: 'stopping' },
+        { guard: 'hasPodsToClaim', target: 'claiming' },
+        // The counts, and the reason for an end, are stored before any step that follows from them.
+        { guard: 'hasUnstoredCounts', target: 'counting' },
+        { target: 'managingPods', actions: ['releasePods'] },
+      ],
     },
-    ending: {
-      meta: { waitsFor: ({ active }) => `${active} Pods to terminate` },
-      on: { PODS_ENDED: 'idle', TIME_TO_LIVE_BEGINS: 'expiring' },
+    managingPods: {
+      always: [
+        { guard: 'hasTooManyPods', target: 'scaling', actions: ['deleteSurplusPods'] },
+        { guard: 'isSuspended', target: 'suspended' },
+        { guard: 'isInPodBackoff', target: 'waiting' },
+        { guard: 'hasTooFewPods', target: 'scaling', actions: ['createPods'] },
+        { target: 'running' },
+      ],
     },
-    expiring: {
-      meta: { waitsFor: 'ttlSecondsAfterFinished to pass' },
-      on: { TIME_TO_LIVE_REMOVED: 'idle', POD_FOUND: 'ending' },
+    stopping: {
+      always: [
+        { guard: 'hasPodsToClaim', target: 'ending', actions: ['claimPods'] },
+        { guard: 'hasUnstoredCounts', target: 'ending', actions: ['writeStatus'] },
+        { guard: 'hasOutcome', target: 'ending', actions: ['releasePods', 'deleteActivePods', 'writeStatus'] },
+        // The Pods of a deleted Job are left to the garbage collector.
+        { target: 'ending', actions: ['releasePods', 'writeStatus'] },
+      ],
     },
-    idle: { meta: { isSettled: true }, on: { TIME_TO_LIVE_BEGINS: 'expiring', POD_FOUND: 'ending' } },
+    cleaningUp: {
+      always: [
+        { guard: 'hasPodsToRelease', target: 'ending', actions: ['releasePods'] },
+        { guard: 'hasExpired', target: 'expiring', actions: ['deleteJob'] },
+        { guard: 'hasTimeToLive', target: 'expiring', actions: [timer('untilExpiry')] },
+        { target: 'idle' },
+      ],
+    },
+    claiming: { meta: {}, entry: ['claimPods'] },
+    counting: { meta: { waitsFor: 'finished Pods to be counted' }, entry: ['writeStatus'] },
+    scaling: { meta: { waitsFor: 'its Pods to be created or deleted' } },
+    waiting: {
+      meta: { waitsFor: 'the back-off before the next attempt' },
+      entry: ['writeStatus', timer('untilBackoffEnds')],
+    },
+    running: { meta: { waitsFor: ({ active }) => `${active.length} Pods to finish` }, entry: ['writeStatus'] },
+    suspended: { meta: { waitsFor: 'spec.suspend to be false' }, entry: ['writeStatus'] },
+    ending: { meta: { waitsFor: ({ active }) => `${active.length} Pods to terminate`, next: AFTER_THE_END } },
+    expiring: { meta: { waitsFor: 'ttlSecondsAfterFinished to pass', next: AFTER_THE_END } },
+    idle: { meta: { isSettled: true, next: AFTER_THE_END } },
   },
 });
 
-export type JobState = StateOf<typeof jobMachine>;
-
-export const indexMachine = setup({}).createMachine({
-  id: 'index',
-  initial: 'running',
-  states: {
-    running: { on: { POD_FAILED: 'retrying', SUCCEEDED: 'succeeded', FAILED: 'failed' } },
-    retrying: { on: { POD_CREATED: 'running', FAILED: 'failed' } },
-    succeeded: {},
-    failed: {},
-  },
-});
-
-export type IndexState = StateOf<typeof indexMachine>;
+export const INDEX_STATES: Record<IndexState, AboutState> = {
+  running: { next: ['retrying', 'succeeded', 'failed'] },
+  retrying: { next: ['running', 'failed'] },
+  succeeded: { next: [] },
+  failed: { next: [] },
+};

@@ -1,6 +1,6 @@
 /** The Pod that a Job makes. After kubernetes/pkg/controller/job (indexed_job_utils.go), 1.36. */
 import { failuresOfIndex } from '#actors/job/accounting.ts';
-import type { Place } from '#actors/job/plan.ts';
+import type { Place } from '#actors/job/facts.ts';
 import { COMPLETION_INDEX, countIn, INDEX_FAILURES, INDEX_IGNORED, TRACKING } from '#actors/job/pods.ts';
 import type { EnvVar } from '#src/api/objects/container.ts';
 import type { Job } from '#src/api/objects/jobs.ts';

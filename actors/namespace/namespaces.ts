@@ -4,7 +4,7 @@ import { NAMESPACE } from '#actors/controllers/informers.ts';
 import type { Wake } from '#actors/controllers/wakes.ts';
 import type { Namespace } from '#src/api/objects/namespace.ts';
 import { NAMESPACES, PODS } from '#src/api/resources.ts';
-import { namespaceMachine } from './life.ts';
+import { NAMESPACE_STATES } from './life.ts';
 import type { Sweep } from './namespace-content.ts';
 import { sweepNamespace } from './namespace-sweep.ts';
 import { type NamespaceFacts, type NamespaceIntent, type NamespacePlan, planNamespace } from './plan.ts';
@@ -41,7 +41,7 @@ export const namespaces: Controller = {
         return { namespace, sweep };
       },
       plan: planNamespace,
-      life: namespaceMachine,
+      life: NAMESPACE_STATES,
       perform: {
         async deleteContent(_, act) {
           const { name = '', uid = '' } = act.object.metadata;

@@ -1,18 +1,11 @@
 /**
- * Nodes: finds silent ones, and evicts their Pods. actors/node/plan.ts plans each of them; this file is the leader's
+ * Nodes: finds silent ones, and evicts their Pods. life.ts decides for each of them; this file is the leader's
  * memory of them, and silence-meter.ts measures their silence.
  */
 import { createSilenceMeter, type SilenceMeter } from '#actors/node/silence-meter.ts';
 import type { Wake } from '#actors/controllers/wakes.ts';
-import {
-  nodeMachine,
-  planNode,
-  sparedPods,
-  type NodeInput,
-  type NodeIntent,
-  type NodePlan,
-  type PodName,
-} from '#actors/node/plan.ts';
+import { type NodeIntent, nodeMachine, type PodName } from '#actors/node/life.ts';
+import { nodeFacts, type NodeInput, sparedPods } from '#actors/node/plan.ts';
 import { findCondition, formatTime, isConditionTrue, withCondition } from '#src/api/object.ts';
 import { promisedGraceMs } from '#src/api/node-grace.ts';
 import type { Node, Taint } from '#src/api/objects/node.ts';
@@ -22,7 +15,7 @@ import { claimsOf } from '#src/api/volume-binding.ts';
 import type { Write } from '#src/client/client.ts';
 import { objectKey } from '#src/client/object-copy.ts';
 import type { ControllerContext } from '#actors/controllers/context.ts';
-import { type Controller, defineController } from '#actors/controllers/define-controller.ts';
+import { type Controller, defineMachineController } from '#actors/controllers/define-controller.ts';
 import { LEASE_NAMESPACE, NODE, type Informers } from '#actors/controllers/informers.ts';
 import { deletionOf, disruptionOf, removePods } from '#actors/controllers/pod-writes.ts';
 import { NODES, PERSISTENT_VOLUMES, PODS, VOLUME_CLAIMS } from '#src/api/resources.ts';
@@ -94,7 +87,7 @@ function controllerOf(context: ControllerContext, health: NodeHealth, graceMs: (
       recorder.record({ ...pod, apiVersion: 'v1', kind: 'Pod' }, { type, reason, message: textOf(pod) });
   };
 
-  return defineController<Node, NodeInput, NodePlan, NodeIntent>({
+  return defineMachineController<Node, NodeInput, NodeIntent>({
     ...HEAD,
     resource: NODES,
     component: 'node-controller',
@@ -116,8 +109,8 @@ function controllerOf(context: ControllerContext, health: NodeHealth, graceMs: (
         turn: () => health.turnOf(node),
       };
     },
-    plan: planNode,
-    life: nodeMachine,
+    facts: nodeFacts,
+    machine: nodeMachine,
     perform: {
       async writeTaints({ taints }, act) {
         const spec = { ...act.object.spec, taints: [...taints] };

@@ -1,5 +1,5 @@
 /**
- * Plans the steps that a Node's health requires: conditions, taints, Pods marked not ready, Pods evicted. Pure; silence and
+ * The facts from which a Node's machine (life.ts) decides: its conditions and taints, and the Pods that are due. Pure; silence and
  * taint ages are monotonic durations since this leader saw a change, never differences of wall clocks.
  * After kubernetes/pkg/controller/nodelifecycle and tainteviction, 1.36.
  */
@@ -17,14 +17,12 @@ import {
   UNSCHEDULABLE_TAINT,
 } from '#src/api/well-known.ts';
 import { isInFuture } from '#src/base/stored-time.ts';
+import { planOf } from '../machine-step.ts';
 import type { Now, Plan } from '../plan.ts';
-import { setup } from 'xstate';
-import type { AboutState, StateOf } from '../life.ts';
+import { type Evictions, type NodeFacts, type NodeIntent, nodeMachine, type Readiness } from './life.ts';
 
-/** The most Pods that one intent writes; the rest follows when these writes are seen. */
-const PODS_MAX = 500;
-/** The interval of checks while a node waits for others. */
-const RECHECK_MS = 5_000;
+/** In the message of the Ready condition, from Kubernetes' kubelet and from ours. */
+const SHUTTING_DOWN = 'node is shutting down';
 /**
  * The toleration that admission gives a Pod without one (DefaultTolerationSeconds); the configured eviction time applies
  * instead.
@@ -44,23 +42,6 @@ const OWNED_TAINTS = new Set([
   ...Object.values(PRESSURE_TAINTS),
 ]);
 const HEARTBEAT_CONDITIONS = ['Ready', 'MemoryPressure', 'DiskPressure', 'PIDPressure'];
-
-export interface PodName {
-  readonly namespace: string;
-  readonly name: string;
-  readonly uid: string;
-}
-
-export type NodeIntent =
-  | { readonly kind: 'writeTaints'; readonly taints: readonly Taint[] }
-  | { readonly kind: 'markPodsNotReady'; readonly pods: readonly PodName[] }
-  | { readonly kind: 'evictPods'; readonly pods: readonly PodName[] }
-  /** Removes terminating Pods that no kubelet is left to stop. */
-  | { readonly kind: 'removePods'; readonly pods: readonly PodName[] };
-
-export type NodePlan = Plan<NodeIntent, NodeState> & Waiting;
-
-type Readiness = 'True' | 'False' | 'Unknown';
 
 export interface NodeInput {
   node: Node;
@@ -84,7 +65,12 @@ export interface NodeInput {
   turn: () => { readonly isAloneSilent: boolean; readonly waitMs: number | undefined };
 }
 
-export function planNode(input: NodeInput, { nowMs, failure }: Now): NodePlan {
+/** What the machine decides for a Node, for callers without a controller. */
+export function planNode(input: NodeInput, now: Now): Plan<NodeIntent> {
+  return planOf(nodeMachine, nodeFacts(input, now));
+}
+
+export function nodeFacts(input: NodeInput, { nowMs }: Now): NodeFacts {
   const { node, silentMs, graceMs } = input;
   const stale = silentMs >= graceMs;
   const conditions = stale ? unknownConditions(node, nowMs) : undefined;
@@ -92,48 +78,32 @@ export function planNode(input: NodeInput, { nowMs, failure }: Now): NodePlan {
   // The node has joined or come back and does not report yet: it gets no new Pods, but keeps those that it has.
   const isComing = !stale && ready === 'Unknown';
   const turn = ready === 'True' || isComing ? { isAloneSilent: false, waitMs: 0 } : input.turn();
-  // While no node anywhere answers, it is probably this leader that is cut off: nothing is evicted.
-  const suspended = stale && turn.isAloneSilent;
-  // Once no node is ready, Pods are no longer evicted even where that had begun: there is nowhere else to run.
-  const held = !suspended && turn.waitMs !== 0 && (turn.isAloneSilent || !isExecuted(node));
-  const taints = taintsOf(node, nowMs, { ready, mayExecute: isComing ? isExecuted(node) : !suspended && !held });
+  const changedTaints = (mayExecute: boolean): Taint[] | undefined => {
+    const taints = taintsOf(node, nowMs, { ready, mayExecute });
+    return sameTaints(taints, node.spec?.taints ?? []) ? undefined : taints;
+  };
   const pods = input.pods.filter((pod) => !hasEnded(pod));
-  const eviction = suspended ? { due: [], nextMs: undefined } : evictions(input, pods, nowMs);
-  const intent = ((): NodeIntent | undefined => {
-    if (!sameTaints(taints, node.spec?.taints ?? [])) return { kind: 'writeTaints', taints };
-    // An earlier leader has given the node up, and may have stopped before it had marked all Pods.
-    const isGivenUp = isComing && input.isUnheard === true && isExecuted(node);
-    // While no node responds, the Pods are assumed to keep serving.
-    const marked = isGivenUp || (ready !== 'True' && stale && !suspended) ? pods.filter(isMarkedReady) : [];
-    const steps = [
-      { kind: 'markPodsNotReady', pods: marked },
-      { kind: 'evictPods', pods: eviction.due },
-      { kind: 'removePods', pods: lostPods(input, { ready, stale }) },
-    ] as const;
-    // The steps take turns after a refusal: a Pod whose update is always refused must not hold up the others.
-    const first = steps.findIndex(({ kind }) => kind === failure?.intent) + 1;
-    const step = [...steps.slice(first), ...steps.slice(0, first)].find((one) => one.pods.length > 0);
-    return step && { kind: step.kind, pods: step.pods.slice(0, PODS_MAX).map(nameOf) };
-  })();
-  const state = ((): NodeState => {
-    if (conditions !== undefined) return 'marking';
-    if (intent !== undefined) return ACTING[intent.kind];
-    if (suspended) return 'suspended';
-    return held ? 'held' : healthOf({ ready, stale });
-  })();
+  // An earlier leader has given the node up, and may have stopped before it had marked all Pods.
+  const isGivenUp = isComing && input.isUnheard === true && isExecuted(node);
   const message = `Node ${node.metadata.name ?? ''} status is now: NodeNotReady`;
+  let due: Evictions | undefined;
   return {
-    state,
-    // Users see the conditions before anything follows from them.
-    intents: conditions !== undefined || intent === undefined ? [] : [intent],
+    ready,
+    graceLeftMs: Math.max(0, graceMs - silentMs),
+    isEveryNodeSilent: stale && turn.isAloneSilent,
+    // Once no node is ready, Pods are no longer evicted even where that had begun: there is nowhere else to run.
+    isRateLimited: turn.waitMs !== 0 && (turn.isAloneSilent || !isExecuted(node)),
+    turnInMs: turn.waitMs,
+    isShuttingDown:
+      ready === 'False' && findCondition(node.status?.conditions, 'Ready')?.message?.includes(SHUTTING_DOWN) === true,
+    isRemoved: node.metadata.deletionTimestamp !== undefined || isOutOfService(node),
+    taints: changedTaints(!isComing || isExecuted(node)),
+    sparingTaints: changedTaints(false),
+    readyPods: isGivenUp || (ready !== 'True' && stale) ? pods.filter(isMarkedReady) : [],
+    lostPods: lostPods(input, { ready, stale }),
+    evictions: () => (due ??= evictions(input, pods, nowMs)),
     status: conditions === undefined ? undefined : { ...node.status, conditions },
     notes: conditions === undefined ? [] : [{ type: 'Normal', reason: 'NodeNotReady', message }],
-    evictionMs: eviction.nextMs,
-    wakeAfterMs: least([
-      stale ? undefined : graceMs - silentMs,
-      suspended || held ? Math.min(turn.waitMs ?? RECHECK_MS, RECHECK_MS) : undefined,
-      eviction.nextMs,
-    ]),
   };
 }
 
@@ -144,19 +114,6 @@ function lostPods({ node, pods, isMovable }: NodeInput, { ready, stale }: { read
   // The taint says that the node's turn has come, and that this leader is not cut off.
   if (isMovable === undefined || !stale || ready !== 'Unknown' || !isExecuted(node)) return [];
   return pods.filter((pod) => isEnding(pod) && isMovable(pod));
-}
-
-const ACTING = {
-  writeTaints: 'tainting',
-  markPodsNotReady: 'markingPods',
-  evictPods: 'evicting',
-  removePods: 'removingPods',
-} as const satisfies Record<NodeIntent['kind'], NodeState>;
-
-function healthOf({ ready, stale }: { ready: Readiness; stale: boolean }): NodeState {
-  if (ready === 'True') return 'healthy';
-  if (ready === 'False') return 'notReady';
-  return stale ? 'unreachable' : 'recovering';
 }
 
 const isOutOfService = ({ spec }: Node): boolean =>
@@ -247,11 +204,6 @@ function tolerationsOfMovable(all: readonly Toleration[], podEvictionMs: number,
   });
 }
 
-interface Evictions {
-  readonly due: Pod[];
-  readonly nextMs: number | undefined;
-}
-
 function evictions(
   { node, taintedMs, podEvictionMs, graceMs, isMovable }: NodeInput,
   pods: readonly Pod[],
@@ -313,68 +265,4 @@ export function toleratedMs(
     shortest = Math.min(shortest ?? ms, ms);
   }
   return shortest;
-}
-
-function nameOf({ metadata }: Pod): PodName {
-  return { namespace: metadata.namespace ?? '', name: metadata.name ?? '', uid: metadata.uid ?? '' };
-}
-
-interface Waiting {
-  readonly wakeAfterMs?: number | undefined;
-  /** The time until the next Pod is evicted; undefined if none is going to be. */
-  readonly evictionMs?: number | undefined;
-}
-
-/** The life of a Node, as far as its health goes: it may fall silent and come back at any time. */
-export const nodeMachine = setup({ types: { meta: {} as AboutState<Waiting> } }).createMachine({
-  id: 'node',
-  initial: 'known',
-  states: {
-    known: {
-      initial: 'healthy',
-      on: {
-        READY: '.healthy',
-        HEARD_AGAIN: '.recovering',
-        SILENT: '.marking',
-        TAINTS_DIFFER: '.tainting',
-        PODS_COUNT_AS_READY: '.markingPods',
-        TOLERATION_OVER: '.evicting',
-        OUT_OF_SERVICE: '.removingPods',
-        ALL_NODES_SILENT: '.suspended',
-        ZONE_DISRUPTED: '.held',
-        REPORTS_NOT_READY: '.notReady',
-        STAYS_SILENT: '.unreachable',
-      },
-      states: {
-        marking: {},
-        tainting: {},
-        markingPods: {},
-        evicting: {},
-        removingPods: {},
-        suspended: { meta: { waitsFor: 'a heartbeat from any node' } },
-        held: {
-          meta: {
-            waitsFor: 'the eviction rate limit of its zone; nothing is evicted while most of its nodes are unreachable',
-          },
-        },
-        notReady: { meta: { waitsFor: untilEviction } },
-        unreachable: { meta: { waitsFor: untilEviction } },
-        recovering: { meta: { waitsFor: 'the kubelet to report Ready' } },
-        healthy: {
-          meta: { waitsFor: ({ wakeAfterMs }) => `its Lease to be renewed${within(wakeAfterMs)}`, isSettled: true },
-        },
-      },
-    },
-  },
-});
-
-type NodeState = StateOf<typeof nodeMachine>;
-
-function within(ms: number | undefined): string {
-  return ms === undefined ? '' : ` within ${Math.ceil(ms / 1000)} s`;
-}
-
-function untilEviction({ evictionMs }: Waiting): string {
-  if (evictionMs === undefined) return 'the node to be ready';
-  return `the node to be ready; Pods are evicted in ${Math.ceil(evictionMs / 1000)} s`;
 }

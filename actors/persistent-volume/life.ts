@@ -1,20 +1,11 @@
 /** The life of a PersistentVolume: one claim after the other may have it, until it is deleted. */
-import { setup } from 'xstate';
-import type { AboutState, StateOf } from '../life.ts';
+import type { StateTable } from '../life.ts';
 
-/** The life of a PersistentVolume: one claim after the other may have it, until it is deleted. */
-export const volumeMachine = setup({ types: { meta: {} as AboutState } }).createMachine({
-  id: 'persistentVolume',
-  initial: 'available',
-  states: {
-    available: { meta: { waitsFor: 'a claim' }, on: { CLAIM_BOUND: 'bound', DELETED: 'ending' } },
-    bound: { meta: { isSettled: true }, on: { CLAIM_GONE: 'released', UNBOUND: 'available', DELETED: 'ending' } },
-    released: {
-      meta: { waitsFor: 'an administrator to reclaim or delete it' },
-      on: { CLAIM_FOUND: 'bound', UNBOUND: 'available', DELETED: 'ending' },
-    },
-    ending: { meta: { waitsFor: 'its claim and its data to be deleted' } },
-  },
-});
+export const VOLUME_STATES = {
+  available: { waitsFor: 'a claim', next: ['bound', 'ending'] },
+  bound: { isSettled: true, next: ['released', 'available', 'ending'] },
+  released: { waitsFor: 'an administrator to reclaim or delete it', next: ['bound', 'available', 'ending'] },
+  ending: { waitsFor: 'its claim and its data to be deleted', next: [] },
+} satisfies StateTable;
 
-export type VolumeState = StateOf<typeof volumeMachine>;
+export type VolumeState = keyof typeof VOLUME_STATES;

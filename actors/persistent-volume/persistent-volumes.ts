@@ -11,7 +11,7 @@ import { CSI_NODES, PERSISTENT_VOLUMES, VOLUME_ATTACHMENTS, VOLUME_CLAIMS } from
 import { LOCAL_PATH, NODE_ATTRIBUTE } from '#src/api/volume-binding.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Client } from '#src/client/client.ts';
-import { volumeMachine } from './life.ts';
+import { VOLUME_STATES } from './life.ts';
 import { BOUND_BY_CONTROLLER, planVolume, type VolumeFacts, type VolumeIntent, type VolumePlan } from './plan.ts';
 
 export const persistentVolumes = defineController<PersistentVolume, VolumeFacts, VolumePlan, VolumeIntent>({
@@ -32,7 +32,7 @@ export const persistentVolumes = defineController<PersistentVolume, VolumeFacts,
     };
   },
   plan: planVolume,
-  life: volumeMachine,
+  life: VOLUME_STATES,
   perform: {
     async setFinalizers({ finalizers }, { object, write }) {
       const metadata = { ...object.metadata, finalizers: [...finalizers] };

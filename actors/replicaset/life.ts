@@ -1,32 +1,73 @@
-/** The life of a ReplicaSet, and of a ReplicationController: it follows its Pods until it is deleted. */
-import { setup } from 'xstate';
-import type { AboutState, StateOf } from '../life.ts';
+/** The machine of a ReplicaSet, and of a ReplicationController: it follows its Pods until it is deleted. */
+import { setupLifecycle, type Situation } from '../machine.ts';
+import type { PodRef, ReplicaSetFacts } from './plan.ts';
 
-/** The life of a ReplicaSet, and of a ReplicationController: it follows its Pods until it is deleted. */
-export const replicaSetMachine = setup({
-  types: { meta: {} as AboutState<{ missing: number; surplus: number }> },
-}).createMachine({
+export type ReplicaSetIntent =
+  | { readonly kind: 'claimPods'; readonly adopt: readonly PodRef[]; readonly release: readonly PodRef[] }
+  | { readonly kind: 'createPods'; readonly count: number }
+  | { readonly kind: 'deletePods'; readonly pods: readonly PodRef[] };
+
+interface Ramp {
+  /** The Pods that the earlier batches of this slow start have created. */
+  readonly created: number;
+}
+
+export const replicaSetMachine = setupLifecycle<ReplicaSetFacts, ReplicaSetIntent, Ramp>()({
   id: 'replicaSet',
-  initial: 'lasting',
+  intents: ['claimPods', 'createPods', 'deletePods'],
+  context: { created: 0 },
+  guards: {
+    isDeleted: ({ event }) => event.facts.isDeleted,
+    hasPodsToClaim: ({ event: { facts } }) => facts.adopt.length + facts.release.length > 0,
+    hasTooFewPods: ({ event }) => event.facts.missing > 0,
+    hasTooManyPods: ({ event }) => event.facts.surplus.length > 0,
+    // Kubernetes always starts slowly. Here a burst is one proposal, so it is tried first.
+    shouldStartSlowly: ({ context }) => context.failures > 0,
+    needsAnotherBatch: (situation) => createdAfterBatch(situation) < situation.event.facts.missing,
+  },
+  actions: {
+    claimPods: ({ event: { facts } }) => ({ kind: 'claimPods', adopt: facts.adopt, release: facts.release }),
+    createPods: ({ event }) => ({ kind: 'createPods', count: event.facts.missing }),
+    // Batches of 1, 2, 4 …, so that a quota is not asked 500 times.
+    createBatch: ({ context: { created }, event }) => ({
+      kind: 'createPods',
+      count: Math.min(created + 1, event.facts.missing - created),
+    }),
+    deletePods: ({ event }) => ({ kind: 'deletePods', pods: event.facts.surplus }),
+  },
+  updates: {
+    startRamp: () => ({ created: 0 }),
+    countBatch: (situation) => ({ created: createdAfterBatch(situation) }),
+  },
+  delays: { untilAvailable: ({ event }) => event.facts.wakeAfterMs },
+  timers: ['untilAvailable'],
   states: {
-    lasting: {
-      initial: 'settled',
-      on: {
-        PODS_TO_ADOPT_OR_RELEASE: '.claiming',
-        TOO_FEW_PODS: '.scalingUp',
-        TOO_MANY_PODS: '.scalingDown',
-        ENOUGH_PODS: '.settled',
-        DELETED: 'deleting',
-      },
-      states: {
-        claiming: {},
-        scalingUp: { meta: { waitsFor: ({ missing }) => `${missing} Pods to be created` } },
-        scalingDown: { meta: { waitsFor: ({ surplus }) => `${surplus} Pods to be deleted` } },
-        settled: { meta: { isSettled: true } },
-      },
+    observing: {
+      always: [
+        { guard: 'isDeleted', target: 'deleting' },
+        { guard: 'hasPodsToClaim', target: 'claiming' },
+        { guard: 'hasTooFewPods', target: 'choosingPace' },
+        { guard: 'hasTooManyPods', target: 'scalingDown' },
+        { target: 'settled' },
+      ],
     },
-    deleting: { meta: { waitsFor: 'its finalizers to be removed' } },
+    choosingPace: {
+      always: [{ guard: 'shouldStartSlowly', target: 'rampingUp', actions: ['startRamp'] }, { target: 'scalingUp' }],
+    },
+    claiming: { meta: {}, entry: ['claimPods'] },
+    scalingUp: { meta: { waitsFor: ({ missing }) => `${missing} Pods to be created` }, entry: ['createPods'] },
+    rampingUp: {
+      meta: { waitsFor: ({ missing }) => `${missing} Pods to be created`, formerName: 'scalingUp' },
+      entry: ['createBatch'],
+      on: { DONE: [{ guard: 'needsAnotherBatch', target: 'rampingUp', reenter: true, actions: ['countBatch'] }] },
+    },
+    scalingDown: { meta: { waitsFor: ({ surplus }) => `${surplus.length} Pods to be deleted` }, entry: ['deletePods'] },
+    settled: { meta: { isSettled: true }, entry: ['writeStatus'] },
+    deleting: { meta: { waitsFor: 'its finalizers to be removed', next: [] }, entry: ['writeStatus'] },
   },
 });
 
-export type ReplicaSetState = StateOf<typeof replicaSetMachine>;
+function createdAfterBatch({ context, event }: Situation<ReplicaSetFacts, Ramp>): number {
+  const intents = (event.intents ?? []) as readonly ReplicaSetIntent[];
+  return intents.reduce((sum, intent) => sum + (intent.kind === 'createPods' ? intent.count : 0), context.created);
+}

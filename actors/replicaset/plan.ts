@@ -1,6 +1,6 @@
 /**
- * Plans a ReplicaSet: the number of Pods to make, the Pods to delete, adopt or release, and its status. Pure: the time
- * is an argument. After kubernetes/pkg/controller/replicaset and controller_utils.go, 1.36.
+ * The facts from which a ReplicaSet's machine (life.ts) decides: the Pods that are missing, in surplus, or to be adopted or
+ * released, and its status. Pure: the time is an argument. After kubernetes/pkg/controller/replicaset and controller_utils.go, 1.36.
  */
 import { controllerOf, deepEqual, findCondition, formatTime } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -18,7 +18,8 @@ export interface PodRef {
   readonly uid: string;
 }
 
-export interface ReplicaSetPlan {
+export interface ReplicaSetFacts {
+  readonly isDeleted: boolean;
   readonly missing: number;
   readonly surplus: readonly PodRef[];
   readonly adopt: readonly PodRef[];
@@ -42,7 +43,7 @@ export interface ReplicaSetInput {
   isController?: boolean;
 }
 
-export function planReplicaSet(input: ReplicaSetInput): ReplicaSetPlan {
+export function planReplicaSet(input: ReplicaSetInput): ReplicaSetFacts {
   const { replicaSet, nowMs } = input;
   const matcher = labelSelectorMatcher(replicaSet.spec?.selector);
   const uid = replicaSet.metadata.uid;
@@ -63,6 +64,7 @@ export function planReplicaSet(input: ReplicaSetInput): ReplicaSetPlan {
   const surplusCount = deleting ? 0 : Math.min(BURST_PODS, Math.max(0, active.length - wanted));
   const { available, wakeAfterMs } = availability(active, replicaSet.spec?.minReadySeconds ?? 0, nowMs);
   return {
+    isDeleted: deleting,
     missing: Math.min(missing, BURST_PODS),
     surplus:
       surplusCount === 0 ? [] : rankForDeletion(active, nowMs, input.related?.()).slice(0, surplusCount).map(refOf),

@@ -1,10 +1,10 @@
 /**
  * ReplicaSets and ReplicationControllers: as many Pods as they want. A ReplicationController is read as a ReplicaSet
- * whose selector is a map. plan.ts plans each of them.
+ * whose selector is a map. life.ts decides for each of them.
  */
-import { type Controller, defineController } from '#actors/controllers/define-controller.ts';
+import { type Controller, defineMachineController } from '#actors/controllers/define-controller.ts';
 import { CONTROLLER, type Informers } from '#actors/controllers/informers.ts';
-import { createPods, deletePods, patchOf } from '#actors/controllers/pod-writes.ts';
+import { createPodsAtOnce, deletePods, patchOf } from '#actors/controllers/pod-writes.ts';
 import { owned } from '#actors/controllers/wakes.ts';
 import { controllerOf, controllerReference, type KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -12,40 +12,11 @@ import type { ReplicaSet, ReplicationController } from '#src/api/objects/workloa
 import { isActive } from '#src/api/pod-state.ts';
 import { podFromTemplate } from '#src/api/pod-template.ts';
 import { PODS, REPLICA_SETS, REPLICATION_CONTROLLERS, type ResourceRef } from '#src/api/resources.ts';
-import type { Now, Plan } from '../plan.ts';
-import { replicaSetMachine, type ReplicaSetState } from './life.ts';
-import { planReplicaSet, type PodRef, type ReplicaSetInput } from './plan.ts';
+import type { Now } from '../plan.ts';
+import { type ReplicaSetIntent, replicaSetMachine } from './life.ts';
+import { planReplicaSet, type ReplicaSetInput } from './plan.ts';
 
-interface ReplicaSetFacts extends Pick<ReplicaSetInput, 'related' | 'isController'> {
-  readonly replicaSet: ReplicaSet;
-  readonly pods: readonly Pod[];
-}
-
-type ReplicaSetIntent =
-  | { readonly kind: 'claimPods'; readonly adopt: readonly PodRef[]; readonly release: readonly PodRef[] }
-  | { readonly kind: 'createPods'; readonly count: number }
-  | { readonly kind: 'deletePods'; readonly pods: readonly PodRef[] };
-
-interface ReplicaSetSteps extends Plan<ReplicaSetIntent, ReplicaSetState> {
-  readonly missing: number;
-  readonly surplus: number;
-}
-
-/**
- * A ReplicaSet as its controller sees it: the numbers of plan.ts as one plan, and the states that are read from it.
- * A ReplicationController is read as a ReplicaSet.
- */
-function planSteps(facts: ReplicaSetFacts, { nowMs, failure }: Now): ReplicaSetSteps {
-  const plan = planReplicaSet({ ...facts, nowMs, failure: failureOf(failure) });
-  const { adopt, release, missing, surplus, status, wakeAfterMs } = plan;
-  const rest = { status, wakeAfterMs, missing, surplus: surplus.length };
-  if (facts.replicaSet.metadata.deletionTimestamp !== undefined) return { ...rest, state: 'deleting', intents: [] };
-  if (adopt.length + release.length > 0)
-    return { ...rest, state: 'claiming', intents: [{ kind: 'claimPods', adopt, release }] };
-  if (missing > 0) return { ...rest, state: 'scalingUp', intents: [{ kind: 'createPods', count: missing }] };
-  if (surplus.length > 0) return { ...rest, state: 'scalingDown', intents: [{ kind: 'deletePods', pods: surplus }] };
-  return { ...rest, state: 'settled', intents: [] };
-}
+type Observed = Omit<ReplicaSetInput, 'nowMs' | 'failure'>;
 
 function failureOf(failure: Now['failure']): ReplicaSetInput['failure'] {
   if (failure?.intent === 'createPods') return { reason: 'FailedCreate', message: failure.message };
@@ -80,7 +51,7 @@ export const replicationControllers = controllerOfSets<ReplicationController>({
 
 function controllerOfSets<T extends KubeObject>(face: Face<T>): Controller {
   const { kind, apiVersion, resource, component, read } = face;
-  return defineController<T, ReplicaSetFacts, ReplicaSetSteps, ReplicaSetIntent>({
+  return defineMachineController<T, Observed, ReplicaSetIntent>({
     kind,
     apiVersion,
     resource,
@@ -99,8 +70,8 @@ function controllerOfSets<T extends KubeObject>(face: Face<T>): Controller {
         isController: kind === 'ReplicationController',
       };
     },
-    plan: planSteps,
-    life: replicaSetMachine,
+    facts: (observed, { nowMs, failure }) => planReplicaSet({ ...observed, nowMs, failure: failureOf(failure) }),
+    machine: replicaSetMachine,
     perform: {
       async claimPods({ adopt, release }, act) {
         const owner = controllerReference({ ...act.object, apiVersion, kind });
@@ -114,7 +85,7 @@ function controllerOfSets<T extends KubeObject>(face: Face<T>): Controller {
       async createPods({ count }, act) {
         const { spec } = read(act.object);
         const owner = { ...act.object, apiVersion, kind };
-        await createPods(
+        await createPodsAtOnce(
           act,
           Array.from({ length: count }, () => podFromTemplate(owner, spec?.template)),
         );

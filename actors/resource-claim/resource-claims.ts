@@ -14,8 +14,7 @@ import { controllerOf, controllerReference, type KubeObject } from '#src/api/obj
 import type { Pod, PodResourceClaim } from '#src/api/objects/pod.ts';
 import { hasEnded, isEnding } from '#src/api/pod-state.ts';
 import type { Plan } from '../plan.ts';
-import { setup } from 'xstate';
-import type { AboutState, StateOf } from '../life.ts';
+import type { StateTable } from '../life.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import { GENERATED_BASE_LENGTH_MAX, generatedName } from '#src/api/names.ts';
 import { Fault } from '#src/base/fault.ts';
@@ -25,24 +24,14 @@ import { keyedLoop, type ControlLoop } from '#actors/controllers/control-loop.ts
 import { objectKey } from '#src/client/object-copy.ts';
 
 /** The life of a ResourceClaim: its devices go to one Pod after the other, until it is deleted. */
-export const deviceClaimMachine = setup({ types: { meta: {} as AboutState } }).createMachine({
-  id: 'resourceClaim',
-  initial: 'pending',
-  states: {
-    pending: {
-      meta: { waitsFor: 'a Pod that uses it to be scheduled' },
-      on: { DEVICES_ALLOCATED: 'allocated', DELETED: 'ending' },
-    },
-    allocated: { meta: { isSettled: true }, on: { POD_ENDED: 'releasing', DELETED: 'ending' } },
-    releasing: {
-      meta: { waitsFor: 'its devices to be deallocated' },
-      on: { RELEASED: 'pending', OTHERS_USE_IT: 'allocated', DELETED: 'ending' },
-    },
-    ending: { meta: { waitsFor: 'the Pods that use it to terminate' } },
-  },
-});
+export const DEVICE_CLAIM_STATES = {
+  pending: { waitsFor: 'a Pod that uses it to be scheduled', next: ['allocated', 'ending'] },
+  allocated: { isSettled: true, next: ['releasing', 'ending'] },
+  releasing: { waitsFor: 'its devices to be deallocated', next: ['pending', 'allocated', 'ending'] },
+  ending: { waitsFor: 'the Pods that use it to terminate', next: [] },
+} satisfies StateTable;
 
-type DeviceClaimState = StateOf<typeof deviceClaimMachine>;
+type DeviceClaimState = keyof typeof DEVICE_CLAIM_STATES;
 
 interface DeviceClaimFacts {
   readonly claim: ResourceClaim;
@@ -107,7 +96,7 @@ export const resourceClaims = defineController<ResourceClaim, DeviceClaimFacts, 
     pod: (name) => informers.pods.get(claim.metadata.namespace, name),
   }),
   plan: planDeviceClaim,
-  life: deviceClaimMachine,
+  life: DEVICE_CLAIM_STATES,
   perform: {
     async release({ status }, { object, write }) {
       // The object is written as it was seen: a Pod that was added meanwhile must not be lost.

@@ -1,14 +1,58 @@
-/** The life of a Service: its EndpointSlices follow its Pods. */
-import { setup } from 'xstate';
-import type { AboutState, StateOf } from '../life.ts';
+/**
+ * The machine of a Service: its EndpointSlices follow its Pods. An address is free only if no Service has it, so addresses are
+ * given out for all Services together (load-balancers.ts), as nodes are for Pods.
+ */
+import { setupLifecycle } from '../machine.ts';
+import type { ServiceFacts } from './facts.ts';
+import type { SlicesPlan } from './plan.ts';
 
-export const serviceMachine = setup({ types: { meta: {} as AboutState } }).createMachine({
+export type ServiceIntent = ({ readonly kind: 'writeSlices' } & SlicesPlan) | { readonly kind: 'releaseAddress' };
+
+export const serviceMachine = setupLifecycle<ServiceFacts, ServiceIntent>()({
   id: 'service',
-  initial: 'settled',
+  intents: ['writeSlices', 'releaseAddress'],
+  guards: {
+    hasOutdatedSlices: ({ event }) => {
+      const { create, update, remove, endpoints } = event.facts.changes;
+      return create.length + update.length + remove.length > 0 || endpoints !== undefined;
+    },
+    isDeletedWithAddress: ({ event: { facts } }) => isDeleted(facts) && facts.hasAddress,
+    needsAddress: ({ event: { facts } }) =>
+      facts.service.spec?.type === 'LoadBalancer' && !facts.hasAddress && !isDeleted(facts),
+    isExternalName: ({ event }) => event.facts.service.spec?.type === 'ExternalName',
+    hasReadyEndpoints: ({ event }) => event.facts.ready > 0,
+    hasTerminatingEndpoints: ({ event }) => event.facts.terminating > 0,
+  },
+  actions: {
+    writeSlices: ({ event }) => ({ kind: 'writeSlices', ...event.facts.changes }),
+    // The pool gives the address of a deleted Service to the next one. Another load balancer releases its own.
+    releaseAddress: ({ event }) => (event.facts.keepsPoolAddress ? { kind: 'releaseAddress' } : undefined),
+  },
   states: {
-    settled: { meta: { isSettled: true }, on: { ENDPOINTS_CHANGED: 'writing' } },
-    writing: { meta: { waitsFor: 'its EndpointSlices to be written' }, on: { WRITTEN: 'settled' } },
+    observing: {
+      always: [
+        { guard: 'hasOutdatedSlices', target: 'writing' },
+        { guard: 'isDeletedWithAddress', target: 'releasingLoadBalancer' },
+        { guard: 'needsAddress', target: 'awaitingAddress' },
+        { guard: 'isExternalName', target: 'external' },
+        { guard: 'hasReadyEndpoints', target: 'serving' },
+        { guard: 'hasTerminatingEndpoints', target: 'onlyTerminating' },
+        { target: 'noEndpoints' },
+      ],
+    },
+    writing: { meta: { waitsFor: 'its EndpointSlices to be written' }, entry: ['writeSlices'] },
+    releasingLoadBalancer: {
+      meta: { waitsFor: 'its load balancer to release the address', formerName: 'settled' },
+      entry: ['releaseAddress'],
+    },
+    awaitingAddress: { meta: { waitsFor: 'a load balancer to give it an address', formerName: 'settled' } },
+    external: { meta: { isSettled: true, formerName: 'settled' } },
+    serving: { meta: { isSettled: true, formerName: 'settled' } },
+    onlyTerminating: { meta: { waitsFor: 'a ready endpoint', isSettled: true, formerName: 'settled' } },
+    noEndpoints: { meta: { waitsFor: 'a ready endpoint', isSettled: true, formerName: 'settled' } },
   },
 });
 
-export type ServiceState = StateOf<typeof serviceMachine>;
+function isDeleted({ service }: ServiceFacts): boolean {
+  return service.metadata.deletionTimestamp !== undefined;
+}

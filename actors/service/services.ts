@@ -1,7 +1,9 @@
-/** Services: the EndpointSlices of their Pods. actors/service/plan.ts plans the slices. */
+/** Services: the EndpointSlices of their Pods. plan.ts computes the slices, and life.ts decides. */
 import { named, type Wake } from '#actors/controllers/wakes.ts';
-import { hasEndpoints, type ServiceInput, planSlices, type SlicesPlan } from '#actors/service/plan.ts';
-import { serviceMachine, type ServiceState } from '#actors/service/life.ts';
+import { type ObservedService, serviceFacts } from '#actors/service/facts.ts';
+import { type ServiceIntent, serviceMachine } from '#actors/service/life.ts';
+import { hasEndpoints } from '#actors/service/plan.ts';
+import { parseAddressRange } from '#src/api/address-pool.ts';
 import { labelMapMatcher } from '#src/api/selectors.ts';
 import { capacityOf, wantsZoneHints } from '#actors/service/zone-hints.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
@@ -11,30 +13,25 @@ import type { Service } from '#src/api/objects/service.ts';
 import type { Write } from '#src/client/client.ts';
 import { selectorKey } from '#src/client/indices.ts';
 import { SERVICE_NAME_LABEL, ZONE_LABEL } from '#src/api/well-known.ts';
-import { defineController } from '#actors/controllers/define-controller.ts';
+import { defineMachineController } from '#actors/controllers/define-controller.ts';
 import { NODE, SELECTOR, SERVICE, type Informers } from '#actors/controllers/informers.ts';
 import { ENDPOINT_SLICES, ENDPOINTS, NODES, PODS, SERVICES } from '#src/api/resources.ts';
 import { objectKey } from '#src/client/object-copy.ts';
+import { planOf } from '../machine-step.ts';
 import type { Plan } from '../plan.ts';
 
-type WriteSlicesIntent = { readonly kind: 'writeSlices' } & SlicesPlan;
-type ServicePlan = Plan<WriteSlicesIntent, ServiceState>;
-
-/** Plans a Service: the EndpointSlices that list its Pods. Pure. */
-export function planService(input: ServiceInput): ServicePlan {
-  const { notes = [], ...plan } = planSlices(input);
-  const slices = plan.create.length + plan.update.length + plan.remove.length;
-  if (slices === 0 && plan.endpoints === undefined) return { state: 'settled', intents: [], notes };
-  return { state: 'writing', intents: [{ kind: 'writeSlices', ...plan }], notes };
+/** What the machine decides for a Service, for callers without a controller. Pure. */
+export function planService(input: ObservedService): Plan<ServiceIntent> {
+  return planOf(serviceMachine, serviceFacts(input));
 }
 
-export const services = defineController<Service, ServiceInput, ServicePlan, WriteSlicesIntent>({
+export const services = defineMachineController<Service, ObservedService, ServiceIntent>({
   kind: 'Service',
   apiVersion: 'v1',
   resource: SERVICES,
   component: 'endpoint-slice-controller',
   wakes: [named(ENDPOINT_SLICES, serviceOf), named(ENDPOINTS), selectedPods(), movedNodes(), zoneCapacities()],
-  observe(service, informers) {
+  observe(service, informers, { balancerAddresses }) {
     const { namespace = '', name = '' } = service.metadata;
     return {
       service,
@@ -43,10 +40,11 @@ export const services = defineController<Service, ServiceInput, ServicePlan, Wri
       endpoints: informers.endpoints.get(namespace, name),
       nodes: wantsZoneHints(service) ? informers.nodes.list() : [],
       zoneOf: (node) => zoneOf(informers.nodes.get(undefined, node)),
+      pool: () => balancerAddresses.flatMap((text) => parseAddressRange(text) ?? []),
     };
   },
-  plan: planService,
-  life: serviceMachine,
+  facts: serviceFacts,
+  machine: serviceMachine,
   perform: {
     async writeSlices({ create, update, remove, endpoints }, { write }) {
       const writes: Write[] = [
@@ -63,6 +61,13 @@ export const services = defineController<Service, ServiceInput, ServicePlan, Wri
         );
       }
       await write(writes);
+    },
+    async releaseAddress(_, { object, write }) {
+      const { namespace = '', name = '', resourceVersion } = object.metadata;
+      const body = { metadata: { resourceVersion }, status: { loadBalancer: { ingress: null } } };
+      await write([
+        { verb: 'patch', resource: SERVICES, subresource: 'status', namespace, name, patch: { type: 'merge', body } },
+      ]);
     },
   },
 });

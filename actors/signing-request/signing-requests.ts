@@ -9,8 +9,7 @@ import { SIGNING_REQUESTS } from '#src/api/resources.ts';
 import { expiryOf, readSigningRequest, type RequestedNames } from '#src/base/signing-request.ts';
 import { untilExpiredMs } from '#src/base/stored-time.ts';
 import type { WatchedNow, Plan } from '../plan.ts';
-import { setup } from 'xstate';
-import type { AboutState, StateOf } from '../life.ts';
+import type { StateTable } from '../life.ts';
 
 const HEAD = { apiVersion: 'certificates.k8s.io/v1', kind: 'CertificateSigningRequest' };
 const REVIEWS = { group: 'authorization.k8s.io', version: 'v1', resource: 'subjectaccessreviews' };
@@ -37,7 +36,7 @@ function controllerOf(context: ControllerContext): Controller {
     wakes: [],
     observe: (request) => request,
     plan: planSigningRequest,
-    life: signingRequestMachine,
+    life: SIGNING_REQUEST_STATES,
     perform: {
       review: ({ subresource }, act) => approve(context, act, subresource),
       async sign({ validityMs }, { object, write }) {
@@ -207,22 +206,15 @@ function usagesOf(usages: readonly string[], purpose: string): string | undefine
 }
 
 /** The life of a CertificateSigningRequest: a verdict is final. */
-export const signingRequestMachine = setup({ types: { meta: {} as AboutState } }).createMachine({
-  id: 'certificateSigningRequest',
-  initial: 'pending',
-  states: {
-    reviewing: {
-      meta: { waitsFor: 'automatic approval' },
-      on: { LEFT_TO_OTHERS: 'pending', APPROVED: 'signing', DENIED: 'answered', EXPIRED: 'removing' },
-    },
-    pending: {
-      meta: { waitsFor: 'an administrator to approve or deny it' },
-      on: { MAY_APPROVE_ITSELF: 'reviewing', APPROVED: 'signing', DENIED: 'answered', EXPIRED: 'removing' },
-    },
-    signing: { on: { SIGNED: 'answered', EXPIRED: 'removing' } },
-    answered: { meta: { waitsFor: 'garbage collection', isSettled: true }, on: { EXPIRED: 'removing' } },
-    removing: {},
+export const SIGNING_REQUEST_STATES = {
+  pending: {
+    waitsFor: 'an administrator to approve or deny it',
+    next: ['reviewing', 'signing', 'answered', 'removing'],
   },
-});
+  reviewing: { waitsFor: 'automatic approval', next: ['pending', 'signing', 'answered', 'removing'] },
+  signing: { next: ['answered', 'removing'] },
+  answered: { waitsFor: 'garbage collection', isSettled: true, next: ['removing'] },
+  removing: { next: [] },
+} satisfies StateTable;
 
-type SigningRequestState = StateOf<typeof signingRequestMachine>;
+type SigningRequestState = keyof typeof SIGNING_REQUEST_STATES;

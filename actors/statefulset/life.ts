@@ -1,53 +1,28 @@
 /** The lives of a StatefulSet and of the Pod at one of its ordinals. */
-import { setup } from 'xstate';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { hasEnded, isEnding } from '#src/api/pod-state.ts';
-import type { AboutState, StateOf } from '../life.ts';
+import type { StateTable } from '../life.ts';
 
-export const statefulSetMachine = setup({
-  types: { meta: {} as AboutState<{ waitsFor?: string | undefined }> },
-}).createMachine({
-  id: 'statefulSet',
-  initial: 'lasting',
-  states: {
-    lasting: {
-      initial: 'idle',
-      on: {
-        PODS_TO_ADOPT_OR_RELEASE: '.claiming',
-        NEW_TEMPLATE: '.recording',
-        WRONG_PODS: '.scaling',
-        OLD_PODS: '.updating',
-        POD_UNAVAILABLE: '.waiting',
-        ALL_AVAILABLE: '.idle',
-        DELETED: 'ending',
-      },
-      states: {
-        claiming: {},
-        recording: { meta: { waitsFor: 'its ControllerRevision to be stored' } },
-        scaling: { meta: { waitsFor: 'its Pods to be created or deleted' } },
-        updating: { meta: { waitsFor: ({ waitsFor }) => waitsFor ?? 'old Pods to be deleted' } },
-        waiting: { meta: { waitsFor: ({ waitsFor }) => waitsFor ?? 'a change' } },
-        idle: { meta: { isSettled: true } },
-      },
-    },
-    ending: { meta: { waitsFor: 'its Pods to terminate' } },
-  },
-});
+export const STATEFUL_SET_STATES = {
+  claiming: {},
+  recording: { waitsFor: 'its ControllerRevision to be stored' },
+  scaling: { waitsFor: 'its Pods to be created or deleted' },
+  updating: { waitsFor: ({ waitsFor }) => waitsFor ?? 'old Pods to be deleted' },
+  waiting: { waitsFor: ({ waitsFor }) => waitsFor ?? 'a change' },
+  idle: { isSettled: true },
+  ending: { waitsFor: 'its Pods to terminate', next: [] },
+} satisfies StateTable<{ waitsFor?: string | undefined }>;
 
-export type StatefulSetState = StateOf<typeof statefulSetMachine>;
+export type StatefulSetState = keyof typeof STATEFUL_SET_STATES;
 
 /** A Pod never comes back from its end: its ordinal gets another one, with a life of its own. */
-export const ordinalMachine = setup({}).createMachine({
-  id: 'ordinal',
-  initial: 'present',
-  states: {
-    present: { on: { ENDED: 'ended', DELETED: 'ending' } },
-    ended: { on: { DELETED: 'ending' } },
-    ending: {},
-  },
-});
+export const ORDINAL_STATES = {
+  present: { next: ['ended', 'ending'] },
+  ended: { next: ['ending'] },
+  ending: { next: [] },
+} satisfies StateTable;
 
-export type OrdinalState = StateOf<typeof ordinalMachine>;
+export type OrdinalState = keyof typeof ORDINAL_STATES;
 
 export function ordinalStateOf(pod: Pod): OrdinalState {
   if (isEnding(pod)) return 'ending';

@@ -2,7 +2,7 @@
 import type { Act } from '#actors/controllers/acts.ts';
 import { owned, type Wake } from '#actors/controllers/wakes.ts';
 import type { NewPod, StatefulSetFacts, StatefulSetIntent, StatefulSetPlan } from '#actors/statefulset/facts.ts';
-import { ordinalMachine, statefulSetMachine } from '#actors/statefulset/life.ts';
+import { ORDINAL_STATES, STATEFUL_SET_STATES } from '#actors/statefulset/life.ts';
 import { planStatefulSet } from '#actors/statefulset/plan.ts';
 import { ownerOf } from '#actors/statefulset/identity.ts';
 import { controllerReference, type KubeObject } from '#src/api/object.ts';
@@ -34,8 +34,8 @@ export const statefulSets = defineController<StatefulSet, StatefulSetFacts, Stat
     };
   },
   plan: planStatefulSet,
-  life: statefulSetMachine,
-  partLife: ordinalMachine,
+  life: STATEFUL_SET_STATES,
+  partLife: ORDINAL_STATES,
   perform: {
     ...revisionPerformers<StatefulSet>({ apiVersion: 'apps/v1', kind: 'StatefulSet' }),
     async claimPods({ adopt, disown }, act) {

@@ -2,8 +2,7 @@
 import type { VolumeAttachment } from '#src/api/objects/storage.ts';
 import { formatTime } from '#src/api/object.ts';
 import type { Now, Plan } from '../plan.ts';
-import { setup } from 'xstate';
-import type { AboutState, StateOf } from '../life.ts';
+import type { StateTable } from '../life.ts';
 
 /** Keeps it until the driver has detached the volume. */
 export const ATTACHMENT_FINALIZER = 'csi.kontiki/attachment';
@@ -52,24 +51,15 @@ export function planAttachment(
 const registered = 'its driver to be registered on a node';
 
 /** The life of a VolumeAttachment: a volume on its way to a node and, once it is deleted, away from it. */
-export const attachmentMachine = setup({
-  types: { meta: {} as AboutState<{ intents: readonly unknown[] }> },
-}).createMachine({
-  id: 'volumeAttachment',
-  initial: 'waiting',
-  states: {
-    waiting: { meta: { waitsFor: registered }, on: { DRIVER_REGISTERED: 'attaching', DELETED: 'detaching' } },
-    attaching: {
-      meta: { waitsFor: 'its driver to attach the volume' },
-      on: { ATTACHED: 'settled', DRIVER_GONE: 'waiting', DELETED: 'detaching' },
-    },
-    settled: { meta: { isSettled: true }, on: { DETACHED: 'attaching', DELETED: 'detaching' } },
-    detaching: {
-      meta: { waitsFor: ({ intents }) => (intents.length === 0 ? registered : 'its driver to detach the volume') },
-      on: { DETACHED: 'detached' },
-    },
-    detached: { meta: { isSettled: true } },
+export const ATTACHMENT_STATES = {
+  waiting: { waitsFor: registered, next: ['attaching', 'detaching'] },
+  attaching: { waitsFor: 'its driver to attach the volume', next: ['settled', 'waiting', 'detaching'] },
+  settled: { isSettled: true, next: ['attaching', 'detaching'] },
+  detaching: {
+    waitsFor: ({ intents }) => (intents.length === 0 ? registered : 'its driver to detach the volume'),
+    next: ['detached'],
   },
-});
+  detached: { isSettled: true, next: [] },
+} satisfies StateTable<{ intents: readonly unknown[] }>;
 
-type AttachmentState = StateOf<typeof attachmentMachine>;
+type AttachmentState = keyof typeof ATTACHMENT_STATES;

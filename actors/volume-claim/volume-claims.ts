@@ -1,7 +1,7 @@
 /** PersistentVolumeClaims: each gets a volume. actors/volume-claim/volume-claims.ts plans each of them. */
 import type { Wake } from '#actors/controllers/wakes.ts';
 import { BOUND_BY_CONTROLLER } from '#actors/persistent-volume/plan.ts';
-import { claimMachine, type ClaimState } from '#actors/volume-claim/life.ts';
+import { CLAIM_STATES, type ClaimState } from '#actors/volume-claim/life.ts';
 import { refusalOf, volumeOf } from '#actors/volume-claim/local-path.ts';
 import { capabilityOf, RESIZE_PENDING } from '#src/api/csi-volumes.ts';
 import type { PersistentVolume, PersistentVolumeClaim, StorageClass } from '#src/api/objects/storage.ts';
@@ -237,7 +237,7 @@ export const volumeClaims = defineController<PersistentVolumeClaim, ClaimFacts, 
     };
   },
   plan: planClaim,
-  life: claimMachine,
+  life: CLAIM_STATES,
   perform: {
     async protectClaim(_, { object, write }) {
       await write([patch(object, { metadata: { finalizers: [CLAIM_PROTECTION] } })]);

@@ -16,7 +16,12 @@ const COMMON: Texts = {
   ending: 'terminating',
 };
 
-const REPLICA_SET: Texts = { scalingUp: 'creating Pods', scalingDown: 'deleting Pods', settled: 'all Pods created' };
+const REPLICA_SET: Texts = {
+  scalingUp: 'creating Pods',
+  rampingUp: 'creating Pods in batches',
+  scalingDown: 'deleting Pods',
+  settled: 'all Pods created',
+};
 const ENDPOINTS: Texts = { writing: 'updating endpoints' };
 
 /** The dashboard's charts have room for about 27 characters. */
@@ -65,6 +70,7 @@ const STATES: Readonly<Record<string, Texts>> = {
     claiming: 'adopting ReplicaSets',
     annotating: 'recording the revision',
     creating: 'creating a ReplicaSet',
+    renaming: 'resolving a name collision',
     scaling: 'scaling ReplicaSets',
     pruning: 'deleting old ReplicaSets',
     paused: 'paused',
@@ -96,6 +102,7 @@ const STATES: Readonly<Record<string, Texts>> = {
     healthy: 'healthy',
     recovering: 'recovering',
     marking: 'setting Ready to Unknown',
+    silent: 'silent',
     tainting: 'updating taints',
     markingPods: 'marking Pods not ready',
     evicting: 'evicting Pods',
@@ -103,7 +110,10 @@ const STATES: Readonly<Record<string, Texts>> = {
     suspended: 'evictions suspended',
     held: 'evictions rate-limited',
     notReady: 'not ready',
+    shuttingDown: 'shutting down',
     unreachable: 'unreachable',
+    tainted: 'unreachable and tainted',
+    removed: 'removed or out of service',
   },
   PersistentVolume: { available: 'available', bound: 'bound', released: 'released' },
   PersistentVolumeClaim: {
@@ -117,7 +127,17 @@ const STATES: Readonly<Record<string, Texts>> = {
   ReplicaSet: REPLICA_SET,
   ReplicationController: REPLICA_SET,
   ResourceClaim: { pending: 'pending', allocated: 'allocated', releasing: 'deallocating' },
-  Service: { ...ENDPOINTS, 'without Pods': 'no matching Pods', 'without ready Pods': 'no ready endpoints' },
+  Service: {
+    ...ENDPOINTS,
+    serving: 'serving',
+    noEndpoints: 'no ready endpoints',
+    onlyTerminating: 'only terminating endpoints',
+    external: 'alias of an external name',
+    awaitingAddress: 'waiting for an address',
+    releasingLoadBalancer: 'releasing its address',
+    'without Pods': 'no matching Pods',
+    'without ready Pods': 'no ready endpoints',
+  },
   StatefulSet: {
     scaling: 'creating or deleting Pods',
     updating: 'rolling update',
@@ -146,17 +166,8 @@ const EVENTS: Texts = {
   DELETE: 'deletion requested',
   START: 'start requested',
   STOP: 'stop requested',
-  HEARD_AGAIN: 'heartbeat resumed',
-  SILENT: 'no heartbeat',
-  STAYS_SILENT: 'still no heartbeat',
-  ALL_NODES_SILENT: 'no heartbeat from any node',
-  PODS_COUNT_AS_READY: 'Pods still marked ready',
-  TOLERATION_OVER: 'toleration expired',
-  REPLICAS_TO_MOVE: 'replica counts differ',
-  WRONG_PODS: 'Pods missing or in excess',
-  LEFT_TO_OTHERS: 'needs manual approval',
-  MAY_APPROVE_ITSELF: 'can be approved automatically',
-  TIME_TO_LOOK_AGAIN: 'scheduled check',
+  DONE: 'writes done',
+  REFUSED: 'a write failed',
 };
 
 /** States that `why` gives an object without asking its controller. */
@@ -175,6 +186,12 @@ export const stateText = (kind: string, state: string): string => describedState
 export const eventText = (event: string): string =>
   EVENTS[event] ?? event.replaceAll(/[._]/g, ' ').toLowerCase().replace(/\bpod/, 'Pod');
 
+/** The guards that held in a machine's last decision and the actions that followed, by their names in the charts; '' if none. */
+export function decisionText({ guards = [], actions = [] }: { guards?: string[]; actions?: string[] }): string {
+  if (guards.length + actions.length === 0) return '';
+  return `${guards.length === 0 ? 'no guard held' : guards.join(', ')} → ${actions.join(', ') || 'nothing to do'}`;
+}
+
 /** The state of a link in the answer of `why`. It is a sentence already, unless it begins with the state of a machine. */
 export function linkStateText(link: { kind: string; state: string; actor?: { state: string } | undefined }): string {
   return link.state.replace(/^[^;,]+/, (first) =>
@@ -185,8 +202,16 @@ export function linkStateText(link: { kind: string; state: string; actor?: { sta
 /** A transition of an object of `kind`. Those of a Pod include its containers', with events such as `web.STARTED`. */
 export function transitionText(
   kind: string,
-  { event, from, to, cause }: { event: string; from: string; to: string; cause?: string | undefined },
+  transition: {
+    event: string;
+    from: string;
+    to: string;
+    lifecycleFrom?: string;
+    lifecycleTo?: string;
+    cause?: string | undefined;
+  },
 ): string {
+  const { event, cause, lifecycleFrom: from = transition.from, lifecycleTo: to = transition.to } = transition;
   const [, container, own = event] = /^([a-z\d-]+)\.(.+)$/.exec(event) ?? [];
   const states = [from, to].filter((state) => state !== '');
   const change = states.map((state) => stateText(container === undefined ? kind : 'Container', state)).join(' → ');

@@ -201,7 +201,7 @@ const COMMANDS: Record<string, Command> = {
     looks: true,
   },
   actors: {
-    summary: 'show the running state machines, what they wait for, and their last transitions',
+    summary: 'show the running state machines, what they wait for, and their last decisions and transitions',
     forms: async () => [{ names: '', flags: (await import('./commands/actors.ts')).FLAGS }],
     run: async (args) => (await import('./commands/actors.ts')).actorsCommand(args),
     looks: true,

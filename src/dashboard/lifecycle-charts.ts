@@ -1,40 +1,32 @@
-/** The state machines of objects as data, by kind, for the charts in the page. The build reads this file; nodes do not. */
+/** The machines and tables of states as data, by kind, for the charts in the page. The build reads this file; nodes do not. */
 import { type Graph, graphOf } from '#actors/chart.ts';
-import { deploymentMachine } from '#actors/deployment/life.ts';
-import { jobMachine } from '#actors/job/life.ts';
 import { containerMachine } from '#actors/container/container.ts';
-import { daemonSetMachine } from '#actors/daemonset/daemon-sets.ts';
-import { namespaceMachine } from '#actors/namespace/life.ts';
-import { nodeMachine } from '#actors/node/plan.ts';
-import { volumeMachine } from '#actors/persistent-volume/life.ts';
+import { DAEMON_SET_STATES } from '#actors/daemonset/daemon-sets.ts';
+import { lifeOf } from '#actors/life.ts';
+import { MACHINES } from '#actors/lifecycles.ts';
+import { NAMESPACE_STATES } from '#actors/namespace/life.ts';
+import { VOLUME_STATES } from '#actors/persistent-volume/life.ts';
 import { podMachine } from '#actors/pod/pod.ts';
-import { replicaSetMachine } from '#actors/replicaset/life.ts';
-import { deviceClaimMachine } from '#actors/resource-claim/resource-claims.ts';
-import { serviceMachine } from '#actors/service/life.ts';
-import { signingRequestMachine } from '#actors/signing-request/signing-requests.ts';
-import { statefulSetMachine } from '#actors/statefulset/life.ts';
-import { attachmentMachine } from '#actors/volume-attachment/plan.ts';
-import { claimMachine } from '#actors/volume-claim/life.ts';
+import { DEVICE_CLAIM_STATES } from '#actors/resource-claim/resource-claims.ts';
+import { SIGNING_REQUEST_STATES } from '#actors/signing-request/signing-requests.ts';
+import { STATEFUL_SET_STATES } from '#actors/statefulset/life.ts';
+import { ATTACHMENT_STATES } from '#actors/volume-attachment/plan.ts';
+import { CLAIM_STATES } from '#actors/volume-claim/life.ts';
 
-const MACHINES = {
+const LIVES = {
   Pod: podMachine,
   Container: containerMachine,
-  DaemonSet: daemonSetMachine,
-  Deployment: deploymentMachine,
-  Job: jobMachine,
-  Namespace: namespaceMachine,
-  Node: nodeMachine,
-  PersistentVolume: volumeMachine,
-  PersistentVolumeClaim: claimMachine,
-  ReplicaSet: replicaSetMachine,
-  ReplicationController: replicaSetMachine,
-  ResourceClaim: deviceClaimMachine,
-  Service: serviceMachine,
-  CertificateSigningRequest: signingRequestMachine,
-  StatefulSet: statefulSetMachine,
-  VolumeAttachment: attachmentMachine,
+  ...MACHINES,
+  CertificateSigningRequest: SIGNING_REQUEST_STATES,
+  DaemonSet: DAEMON_SET_STATES,
+  Namespace: NAMESPACE_STATES,
+  PersistentVolume: VOLUME_STATES,
+  PersistentVolumeClaim: CLAIM_STATES,
+  ResourceClaim: DEVICE_CLAIM_STATES,
+  StatefulSet: STATEFUL_SET_STATES,
+  VolumeAttachment: ATTACHMENT_STATES,
 };
 
 export function livesOfPage(): Record<string, Graph> {
-  return Object.fromEntries(Object.entries(MACHINES).map(([kind, machine]) => [kind, graphOf(machine)]));
+  return Object.fromEntries(Object.entries(LIVES).map(([kind, source]) => [kind, graphOf(lifeOf(source))]));
 }

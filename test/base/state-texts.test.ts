@@ -1,6 +1,6 @@
 /** The descriptions that readers get for the states of the state machines. */
 import test from 'ava';
-import { describedState, linkStateText, transitionText } from '#src/base/state-texts.ts';
+import { decisionText, describedState, linkStateText, transitionText } from '#src/base/state-texts.ts';
 import { livesOfPage } from '#src/dashboard/lifecycle-charts.ts';
 import { controlPlane } from '#test/support/control-plane.ts';
 
@@ -8,7 +8,9 @@ test('every state of every controller, of a Pod and of a container has a descrip
   const { controllers } = await controlPlane();
   const states = [
     ...controllers.lives().flatMap(({ kind, life }) => [...life.states.keys()].map((name) => ({ kind, name }))),
-    ...Object.entries(livesOfPage()).flatMap(([kind, graph]) => graph.states.map(({ name }) => ({ kind, name }))),
+    ...Object.entries(livesOfPage()).flatMap(([kind, graph]) =>
+      graph.states.flatMap(({ name, isChoice }) => (isChoice ? [] : [{ kind, name }])),
+    ),
   ];
   controllers.close();
   t.true(states.length > 100);
@@ -37,4 +39,11 @@ test('of the state in an explanation, only the name of a machine state is replac
   t.is(linkStateText({ kind: 'ReplicaSet', state }), 'all Pods created; 1 Pod was evicted');
   t.is(linkStateText({ kind: 'Job', state: 'waiting', actor: { state: 'waiting' } }), 'back-off after a failure');
   t.is(linkStateText({ kind: 'Job', state: 'waiting' }), 'waiting');
+});
+
+test('a transition and a decision are shown by the names of the machine', (t) => {
+  const transition = { event: 'OBSERVED', from: 'writing', to: 'settled', lifecycleTo: 'serving' };
+  t.is(transitionText('Service', transition), 'updating endpoints → serving');
+  t.is(decisionText({ guards: ['hasTooFewPods'], actions: ['createPods'] }), 'hasTooFewPods → createPods');
+  t.is(decisionText({}), '');
 });

@@ -54,9 +54,7 @@ test('every arrow of a life leads from a state or a group to a state', (t) => {
   for (const [kind, { initial, states, arrows }] of Object.entries(livesOfPage())) {
     const known = new Set(states.flatMap(({ name, group }) => [name, group]));
     t.true(known.has(initial), kind);
-    for (const { from, to, events } of arrows) {
-      t.true(known.has(from) && known.has(to), `${kind}: ${from} → ${to}`);
-      t.true(events.length > 0);
-    }
+    for (const { from, to } of arrows)
+      t.true((from === '*' || known.has(from)) && known.has(to), `${kind}: ${from} → ${to}`);
   }
 });

@@ -35,6 +35,8 @@ export async function controlPlane(
     | 'metrics'
     | 'readApi'
     | 'more'
+    | 'machines'
+    | 'onRefusal'
     | 'onTransition'
     | 'signRequest'
     | 'wholeCopies'

@@ -1,51 +1,87 @@
-/** The text of docs/reference/lifecycles.md: a chart of every kind whose objects have a life, and the states of the others. */
-import { chartOf, listOf } from '#actors/chart.ts';
-import { indexMachine } from '#actors/job/life.ts';
+/** The text of docs/reference/lifecycles.md: a chart of every machine, and the states of the other kinds. */
+import type { AnyStateMachine } from 'xstate';
+import { ANY_STATE, chartOf, graphOf, listOf } from '#actors/chart.ts';
 import { containerMachine } from '#actors/container/container.ts';
+import { INDEX_STATES } from '#actors/job/life.ts';
+import { type Life, lifeOf } from '#actors/life.ts';
+import { replaceableNames } from '#actors/lifecycles.ts';
+import { planMachine } from '#actors/machine.ts';
 import { podMachine } from '#actors/pod/pod.ts';
-import { ordinalMachine } from '#actors/statefulset/life.ts';
+import { ORDINAL_STATES } from '#actors/statefulset/life.ts';
 import { controlPlane } from './control-plane.ts';
 
 const INTRODUCTION = `# Lifecycles
 
-\`kontiki actors\` shows which state the objects at work are in, \`kontiki why TYPE/NAME\` what one waits for. The charts on this page
-are drawn from the state machines that the program follows; \`npx node test/scripts/charts.ts\` writes it.
+\`kontiki actors\` shows the state of each object with pending work, and its machine's last decision. \`kontiki why TYPE/NAME\` shows
+what one waits for. \`npx node test/scripts/charts.ts\` writes this page from the machines that the program runs. A transition reads
+\`EVENT [guard] / actions\`.
 
 ## On the node
 
-The kubelet leads each Pod, and each of its containers, through a sequence.
+The kubelet runs one machine for each Pod, and one for each of its containers.
 `;
 
 const LEADER = `## On the leader
 
-A controller looks at an object when something about it changed, and records its state. It waits to see its own writes
-before it looks again (\`catchingUp\`), and retries refused writes after a delay (\`backingOff\`). So a new leader goes on
-from whatever is stored.
-
-Between two looks an object may pass through several states. A state that no arrows lead to is impossible: it is reported in the log as
-an \`impossible transition\`, with the object, both states and the event, and the controller goes on from what it sees.
+The machines of all controllers share the transitions below. An actor observes its object when something about it changed or a
+timer fired, but only after it has seen its own writes. Every observation begins at \`observing\`, so a new leader decides the same
+from the stored objects. \`writeStatus\` writes only if the status differs and the step has no other intent.
 `;
 
-const DUTIES = `## Duties
-
-These objects have no lifecycle: any state may follow any other.
+const OWN_MACHINES = `Five kinds fill in \`observing\` with choices of their own. Their guards are tried in the order of the numbers. An experiment can
+[replace](../developers/laboratory.md#lifecycles) the guards, actions and delays. Where a state has a former name, \`--json\` has that
+name in \`state\`, \`from\` and \`to\`, and the chart's name in \`lifecycleState\`, \`lifecycleFrom\` and \`lifecycleTo\`.
 `;
+
+const TABLES = `## Tables of states
+
+For these kinds a pure function names the state and the intents, and the shared machine carries them out. Any state may follow one
+that lists no \`next\`. Between two observations an object may pass through several states. A state that it cannot have reached is
+logged as an \`impossible transition\`, and the controller continues from what it observed.
+`;
+
+const draw = (chart: string): string => `\`\`\`mermaid\n${chart}\n\`\`\`\n`;
+const whole = (machine: AnyStateMachine): string => draw(chartOf(graphOf(lifeOf(machine))));
+const codes = (names: readonly string[]): string => names.map((name) => `\`${name}\``).join(', ');
+
+function machineSection(kinds: string, life: Life): string {
+  const graph = graphOf(life);
+  const timers = graph.arrows.find(({ from, event }) => from === ANY_STATE && event === 'OBSERVED')?.actions ?? [];
+  const renamed = [...life.states].filter(([, { formerName }]) => formerName !== undefined);
+  const former = [...Map.groupBy(renamed, ([, { formerName }]) => formerName)].map(
+    ([formerName, states]) => `\`${formerName}\` for ${codes(states.map(([name]) => name))}`,
+  );
+  const facts = [
+    `- Delays: ${codes(replaceableNames(life.machine!, 'delays'))}.`,
+    ...(timers.length > 0 ? [`- Every observation starts ${codes(timers)}.`] : []),
+    ...(former.length > 0 ? [`- Former names: ${former.join('; ')}.`] : []),
+  ];
+  const chart = chartOf(graph, ({ from }) => from === ANY_STATE || from === 'backingOff');
+  return `### ${kinds}\n\n${draw(chart)}\n${facts.join('\n')}\n`;
+}
 
 export async function lifecyclesPage(): Promise<string> {
   const { controllers } = await controlPlane();
   const lives = controllers.lives().toSorted((a, b) => (a.kind < b.kind ? -1 : 1));
   controllers.close();
-  const draw = (title: string, machine: Parameters<typeof chartOf>[0]): string =>
-    `### ${title}\n\n\`\`\`mermaid\n${chartOf(machine)}\n\`\`\`\n`;
+  const machines = Map.groupBy(
+    lives.filter(({ life }) => life.machine !== undefined),
+    ({ life }) => life.machine,
+  );
+  const tables = [
+    ...lives.filter(({ life }) => life.machine === undefined),
+    { kind: 'The Pod at an ordinal of a StatefulSet', life: lifeOf(ORDINAL_STATES) },
+    { kind: 'An index of an indexed Job', life: lifeOf(INDEX_STATES) },
+  ];
   return [
     INTRODUCTION,
-    draw('Pod', podMachine),
-    draw('Container', containerMachine),
+    `### Pod\n\n${whole(podMachine)}`,
+    `### Container\n\n${whole(containerMachine)}`,
     LEADER,
-    ...lives.flatMap(({ kind, life: { machine } }) => (machine === undefined ? [] : [draw(kind, machine)])),
-    draw('The Pod at an ordinal of a StatefulSet', ordinalMachine),
-    draw('An index of an indexed Job', indexMachine),
-    DUTIES,
-    ...lives.flatMap(({ kind, life }) => (life.machine === undefined ? [`### ${kind}\n\n${listOf(life)}\n`] : [])),
+    whole(planMachine),
+    OWN_MACHINES,
+    ...[...machines.values()].map((same) => machineSection(same.map(({ kind }) => kind).join(' and '), same[0]!.life)),
+    TABLES,
+    ...tables.map(({ kind, life }) => `### ${kind}\n\n${listOf(life)}\n`),
   ].join('\n');
 }

@@ -2,7 +2,6 @@
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { lifeOf } from '#actors/life.ts';
-import { serviceMachine } from '#actors/service/life.ts';
 import type { Intent } from '#actors/plan.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { createActorHost, type ActorHost } from '#actors/controllers/actor-host.ts';
@@ -29,9 +28,9 @@ export async function manyActors(count: number): Promise<ManyActors> {
   const host = createActorHost<Intent>({
     kind: {
       kind: 'Trial',
-      life: lifeOf(serviceMachine),
+      life: lifeOf({ writing: {}, settled: { isSettled: true } }),
       object: (key) => objects.get(key),
-      plan(key) {
+      observe(key) {
         if (!objects.has(key)) return undefined;
         return written.has(key)
           ? { state: 'settled', intents: [] }

@@ -3,7 +3,7 @@ import {
   ATTACHMENT_FINALIZER,
   type AttachmentFacts,
   type AttachmentIntent,
-  attachmentMachine,
+  ATTACHMENT_STATES,
   type AttachmentPlan,
   planAttachment,
 } from '#actors/volume-attachment/plan.ts';
@@ -40,7 +40,7 @@ export const volumeAttachments = defineController<VolumeAttachment, AttachmentFa
     };
   },
   plan: planAttachment,
-  life: attachmentMachine,
+  life: ATTACHMENT_STATES,
   perform: {
     async protect(_, { object, write, context }) {
       const metadata = {

@@ -1,5 +1,5 @@
-/** `kontiki actors`: the live actors of every node, with their state and last transitions. */
-import { stateText } from '#src/base/state-texts.ts';
+/** `kontiki actors`: the live actors of every node, with their state, last decision and last transitions. */
+import { decisionText, stateText } from '#src/base/state-texts.ts';
 import { stepText } from '#src/node/health/why/print.ts';
 import { askNode, noAnswer, readCredentials } from '../local/admin.ts';
 import { layoutOf, readCluster } from '../local/layout.ts';
@@ -13,6 +13,9 @@ interface ActorRow {
   namespace: string;
   name: string;
   state: string;
+  lifecycleState?: string;
+  guards?: string[];
+  actions?: string[];
   waitsFor: string;
   transitions: { at: string; event: string; from: string; to: string; cause?: string }[];
 }
@@ -34,8 +37,10 @@ export async function actorsCommand(args: string[]): Promise<number> {
   if (isSilent) throw noAnswer(shape);
   for (const row of rows) {
     console.log(
-      `${row.node}  ${row.kind} ${row.namespace ? `${row.namespace}/` : ''}${row.name}  ${stateText(row.kind, row.state)}${row.waitsFor ? `  waits for ${row.waitsFor}` : ''}`,
+      `${row.node}  ${row.kind} ${row.namespace ? `${row.namespace}/` : ''}${row.name}  ${stateText(row.kind, row.lifecycleState ?? row.state)}${row.waitsFor ? `  waits for ${row.waitsFor}` : ''}`,
     );
+    const decision = decisionText(row);
+    if (decision !== '') console.log(`      last decision: ${decision}`);
     for (const step of row.transitions.slice(-3)) console.log(`      ${stepText(row.kind, step)}`);
   }
   if (rows.length === 0) console.log('no active actors: no object has pending work');

@@ -1,8 +1,8 @@
-/** The state machine of an object as a chart, with its current state and the events that lead on. */
+/** The state machine of an object as a chart, with its current state, and the guards and actions of its transitions. */
 import lives, { type Graph } from 'virtual:lives';
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { eventText, stateText, transitionText } from '#src/base/state-texts.ts';
+import { decisionText, eventText, stateText, transitionText } from '#src/base/state-texts.ts';
 import type { Kind } from '../cluster/kinds.ts';
 import type { KubeObject } from '../cluster/live-object.ts';
 import { reachable } from '../parts/reachable.ts';
@@ -22,9 +22,12 @@ export function LifeTab({ kind, object }: { kind: Kind; object: KubeObject }): J
   const steps = link?.transitions ?? [];
   // An object that needs nothing has no running actor, so it is in the settled state.
   const settled = graph.states.find(({ isSettled }) => isSettled)?.name;
-  const current = [link?.actor?.state, steps.findLast(({ to }) => names.has(to))?.to, settled].find(
+  const actor = link?.actor;
+  const past = steps.map(({ to, lifecycleTo = to }) => lifecycleTo).toReversed();
+  const current = [actor?.lifecycleState ?? actor?.state, ...past, settled].find(
     (name) => name !== undefined && names.has(name),
   );
+  const decision = actor === undefined ? '' : decisionText(actor);
   const state = graph.states.find(({ name }) => name === current);
   return (
     <div class="life">
@@ -40,23 +43,74 @@ export function LifeTab({ kind, object }: { kind: Kind; object: KubeObject }): J
             </>
           )}
         </p>
+        {decision !== '' && <p class="soft">Last decision: {decision}</p>}
         <Chart kind={kind.kind} graph={graph} current={current} />
       </section>
+      <Transitions kind={kind.kind} graph={graph} />
       <Steps kind={kind.kind} steps={steps} />
     </div>
   );
 }
 
-const eventsText = (events: readonly string[]): string => events.map(eventText).join(', ');
+type Arrow = Graph['arrows'][number];
+
+/** The source of the transitions that a machine takes in any state. */
+const ANY_STATE = '*';
+
+/** When a transition is taken; '' for a table, which does not say. */
+function conditionOf({ from, event, guard }: Arrow, { states }: Graph): string {
+  if (event !== undefined) return `${eventText(event) || 'observed'}${guard === undefined ? '' : `, if ${guard}`}`;
+  if (guard !== undefined) return `if ${guard}`;
+  return states.some(({ name, isChoice }) => name === from && isChoice) ? 'otherwise' : '';
+}
+
+/** All transitions of a machine. Those from one state are in the order in which they are tried. */
+function Transitions({ kind, graph }: { kind: string; graph: Graph }): JSX.Element | null {
+  if (graph.arrows.every((arrow) => conditionOf(arrow, graph) === '')) return null;
+  const actionsOf = ({ to, actions, isEntering }: Arrow): string[] => {
+    const entry = graph.states.find(({ name }) => name === to)?.actions ?? [];
+    return isEntering ? [...actions, ...entry] : actions;
+  };
+  return (
+    <section class="card">
+      <h2>Guards and actions</h2>
+      <div class="scroll-x" ref={reachable}>
+        <table class="plain tight" aria-label="Guards and actions">
+          <thead>
+            <tr>
+              <th>From</th>
+              <th>When</th>
+              <th>To</th>
+              <th>Actions</th>
+            </tr>
+          </thead>
+          <tbody>
+            {graph.arrows.map((arrow, at) => (
+              <tr key={at}>
+                <td>{arrow.from === ANY_STATE ? 'any state' : stateText(kind, arrow.from)}</td>
+                <td>{conditionOf(arrow, graph)}</td>
+                <td>{stateText(kind, arrow.to)}</td>
+                <td>{actionsOf(arrow).join(', ')}</td>
+              </tr>
+            ))}
+          </tbody>
+        </table>
+      </div>
+    </section>
+  );
+}
 
 function Chart({ kind, graph, current }: { kind: string; graph: Graph; current: string | undefined }): JSX.Element {
   const textOf = (state: string): string => stateText(kind, state);
   const layout = layoutOf(graph, textOf);
   const [looked, setLooked] = useState<string>();
   const focus = looked ?? current;
-  const group = graph.states.find(({ name }) => name === focus)?.group;
+  const { group, isChoice = false } = graph.states.find(({ name }) => name === focus) ?? {};
   const isFrom = (from: string): boolean => from === focus || from === group;
-  const leaving = graph.arrows.filter(({ from, to }) => isFrom(from) && to !== focus);
+  const own = graph.arrows.filter(({ from }) => isFrom(from));
+  const isInherited = ({ from, event }: Arrow): boolean =>
+    from === ANY_STATE && !isChoice && !own.some((one) => one.event === event && one.guard === undefined);
+  const leaving = [...own, ...graph.arrows.filter(isInherited)].filter(({ to }) => to !== focus);
   return (
     <>
       <div class="scroll-x" ref={reachable}>
@@ -81,7 +135,7 @@ function Chart({ kind, graph, current }: { kind: string; graph: Graph; current: 
               key={box.name}
               box={box}
               text={textOf(box.name)}
-              events={layout.entering.get(box.name)}
+              isChoice={graph.states.some(({ name, isChoice: is }) => is && name === box.name)}
               isCurrent={box.name === current}
               isNext={leaving.some(({ to }) => to === box.name) && group === undefined}
               look={setLooked}
@@ -91,12 +145,13 @@ function Chart({ kind, graph, current }: { kind: string; graph: Graph; current: 
       </div>
       <h3>From {focus === undefined ? 'there' : textOf(focus)}</h3>
       <ul class="leaving">
-        {leaving.map(({ to, events }) => (
-          <li key={to}>
-            <b>{textOf(to)}</b> <span class="soft">{eventsText(events)}</span>
+        {leaving.map((arrow, at) => (
+          <li key={at}>
+            <b>{textOf(arrow.to)}</b> <span class="soft">{conditionOf(arrow, graph)}</span>
           </li>
         ))}
-        {leaving.length === 0 && <li class="soft">no further transitions</li>}
+        {group !== undefined && <li class="soft">any other state in the frame</li>}
+        {leaving.length === 0 && group === undefined && <li class="soft">no further transitions</li>}
       </ul>
     </>
   );
@@ -116,29 +171,24 @@ function Arrows({ layout, isFrom }: { layout: Layout; isFrom: (name: string) => 
 function StateBox(props: {
   box: Box;
   text: string;
-  events: readonly string[] | undefined;
+  isChoice: boolean;
   isCurrent: boolean;
   isNext: boolean;
   look: (name: string | undefined) => void;
 }): JSX.Element {
-  const { box, text, events, isCurrent, isNext, look } = props;
+  const { box, text, isChoice, isCurrent, isNext, look } = props;
   const { name, x, y, width, height } = box;
   const middle = x + width / 2;
   return (
     <g
-      class={`box${isCurrent ? ' current' : ''}${isNext ? ' next' : ''}`}
+      class={`box${isChoice ? ' choice' : ''}${isCurrent ? ' current' : ''}${isNext ? ' next' : ''}`}
       onMouseEnter={() => look(name)}
       onMouseLeave={() => look(undefined)}
     >
       <rect x={x} y={y} width={width} height={height} rx="8" />
-      <text x={middle} y={y + (events === undefined ? height / 2 + 4 : 17)}>
+      <text x={middle} y={y + height / 2 + 4}>
         {text}
       </text>
-      {events !== undefined && (
-        <text x={middle} y={y + 31} class="event">
-          {eventsText(events)}
-        </text>
-      )}
     </g>
   );
 }
@@ -174,14 +224,12 @@ interface Layout {
   states: Box[];
   groups: Box[];
   arrows: { from: string; to: string; path: string }[];
-  /** Events that lead to a state from any other state of its group. They are written into the state's box. */
-  entering: Map<string, string[]>;
 }
 
 const LETTER = 7.2;
 const HEIGHT = 32;
-/** The size of a state in a group, which has its events below the name. */
-const INNER = { width: 208, height: 42 };
+/** The size of a state in a group. */
+const INNER = { width: 208, height: HEIGHT };
 const GAP = { x: 36, y: 22 };
 const MARGIN = 14;
 /** Arrows within a column, and those back from the first column, bend outwards by this distance. */
@@ -202,7 +250,13 @@ function layoutOf(graph: Graph, textOf: (state: string) => string): Layout {
     const rows = Math.ceil(inner / columns);
     return { width: columns * (INNER.width + MARGIN) + MARGIN, height: rows * (INNER.height + MARGIN) + MARGIN };
   };
-  const columns = columnsOf(graph, units, unitOf);
+  // A machine begins by observing, so the transition from any state is drawn from the first. One line stands for all between two states.
+  const drawn = graph.arrows.map(({ from, to, event }) => ({
+    from: from === ANY_STATE && event === 'OBSERVED' ? graph.initial : from,
+    to,
+  }));
+  const lines = [...new Map(drawn.map((line) => [`${line.from}>${line.to}`, line])).values()];
+  const columns = columnsOf({ initial: graph.initial, lines }, units, unitOf);
   const heightOf = (column: readonly string[]): number =>
     column.reduce((sum, unit) => sum + sizeOf(unit).height + GAP.y, -GAP.y);
   const height = Math.max(...columns.map(heightOf)) + 2 * MARGIN;
@@ -220,16 +274,12 @@ function layoutOf(graph: Graph, textOf: (state: string) => string): Layout {
   }
   const groups = [...places.values()].filter(({ name }) => !groupOf.has(name));
   const inside = groups.flatMap((group) => innerBoxes(graph, group));
-  const isInner = (from: string, to: string): boolean => unitOf(to) === unitOf(from) && groupOf.get(to) !== undefined;
   return {
     width: x - GAP.x + BEND,
     height,
     states: [...[...places.values()].filter(({ name }) => groupOf.has(name)), ...inside],
     groups,
-    entering: new Map(
-      graph.arrows.filter(({ from, to }) => isInner(from, to)).map(({ to, events }) => [to, events] as const),
-    ),
-    arrows: graph.arrows.flatMap(({ from, to }) => {
+    arrows: lines.flatMap(({ from, to }) => {
       const [start, end] = [places.get(unitOf(from)), places.get(unitOf(to))];
       if (start === undefined || end === undefined || start === end) return [];
       return [{ from, to, path: pathOf(start, end) }];
@@ -238,9 +288,13 @@ function layoutOf(graph: Graph, textOf: (state: string) => string): Layout {
 }
 
 /** The column of a state is the length of the longest path to it; arrows that lead back are ignored. */
-function columnsOf(graph: Graph, units: readonly string[], unitOf: (name: string) => string): string[][] {
+function columnsOf(
+  graph: { initial: string; lines: readonly { from: string; to: string }[] },
+  units: readonly string[],
+  unitOf: (name: string) => string,
+): string[][] {
   const next = (unit: string): string[] =>
-    graph.arrows.filter(({ from }) => unitOf(from) === unit).map(({ to }) => unitOf(to));
+    graph.lines.filter(({ from }) => unitOf(from) === unit).map(({ to }) => unitOf(to));
   /** Sorted so that each state comes before those that follow it. */
   const ordered: string[] = [];
   const forward: [from: string, to: string][] = [];

@@ -17,6 +17,8 @@ export interface Step {
   event: string;
   from: string;
   to: string;
+  lifecycleFrom?: string;
+  lifecycleTo?: string;
   cause?: string;
 }
 
@@ -28,7 +30,7 @@ export interface Explanation {
     name: string;
     state: string;
     waitsFor?: string;
-    actor?: { state: string; waitsFor: string };
+    actor?: { state: string; waitsFor: string; lifecycleState?: string; guards?: string[]; actions?: string[] };
     transitions: readonly Step[];
     placement?: {
       fits: readonly { node: string }[];

@@ -1,5 +1,5 @@
 /** What a host does when an object is where its life cannot have led it. */
-import { indexMachine, jobMachine, type JobState } from '#actors/job/life.ts';
+import { INDEX_STATES, jobMachine } from '#actors/job/life.ts';
 import test from 'ava';
 import type { Plan } from '#actors/plan.ts';
 import { lifeOf } from '#actors/life.ts';
@@ -13,24 +13,24 @@ test('an impossible transition is reported with the object, both states and the 
   const world = createWorld();
   const clock = world.clock();
   const log = createSimLog(clock);
-  let plan: Plan<never, JobState> = { state: 'running', intents: [] };
+  let plan: Plan<never> = { state: 'running', intents: [] };
   const object = { kind: 'Job', metadata: { name: 'sum', namespace: 'default' } };
   const host = createActorHost<never>({
     kind: {
       kind: 'Job',
-      life: lifeOf(jobMachine),
-      partLife: lifeOf(indexMachine),
+      life: lifeOf(Object.fromEntries(lifeOf(jobMachine).states)),
+      partLife: lifeOf(INDEX_STATES),
       object: () => object,
-      plan: () => plan,
+      observe: () => plan,
       perform: async () => undefined,
     },
     clock,
     log,
     informerFor: () => undefined,
   });
-  const see = async (state: JobState, parts: [number, string][] = []): Promise<object[]> => {
+  const see = async (state: string, parts: [number, string][] = []): Promise<object[]> => {
     const before = log.lines.length;
-    plan = { state, intents: [], parts: new Map(parts) };
+    plan = { state, intents: [], parts: new Map(parts), active: [] } as Plan<never>;
     host.changed('default/sum', { resource: JOBS, type: 'MODIFIED', object, previous: object });
     await settle(world, new Promise<void>((resolve) => void clock.after(1_000, resolve)));
     t.is(host.view('default/sum')?.state, state);

@@ -80,7 +80,7 @@ test('a refusal is tried again after a while, and `kontiki actors` says why', as
   await plane.pass(1_000);
   const [actor] = plane.controllers.listActors();
   t.like(actor, { kind: 'PriorityClass', name: 'high', state: 'backingOff' });
-  t.regex(actor?.waitsFor ?? '', /exceeded quota|the next attempt/);
+  t.regex(actor?.waitsFor ?? '', /^retry after: .* is forbidden: .*quota/);
   await plane.run(plane.admin.delete(quotas, 'q', { namespace: 'default' }));
   await plane.pass(60_000);
   t.deepEqual(plane.controllers.listActors(), []);

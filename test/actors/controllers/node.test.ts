@@ -146,6 +146,20 @@ test('a silent node becomes Unknown, its Pods not ready, then evicted; when it s
   t.true(view?.transitions.some(({ to }) => to === 'recovering'));
 });
 
+test('a node that reports its shutdown is shuttingDown, and still notReady for programs', async (t) => {
+  const c = await cluster(['n1', 'n2']);
+  c.controllers.start(1);
+  const conditions = [{ type: 'Ready', status: 'False', reason: 'KubeletNotReady', message: 'node is shutting down' }];
+  await c.run(
+    c.admin.patch(NODES, 'n1', { type: 'strategic', body: { status: { conditions } } }, { subresource: 'status' }),
+  );
+  await c.pass(1_000);
+  t.like(c.controllers.viewActor({ kind: 'Node', namespace: '', name: 'n1' }), {
+    state: 'notReady',
+    lifecycleState: 'shuttingDown',
+  });
+});
+
 test('a node that joined with longer times is not silent before its own Lease has run out', async (t) => {
   const c = await cluster(['n1', 'n2', 'n3']);
   c.controllers.start(1);

@@ -200,6 +200,26 @@ test('each load balancer has an address of its own, and one that goes leaves its
   t.false((await addresses()).includes(undefined));
 });
 
+test('a deleted Service that a finalizer holds releases its address, for which another one waits', async (t) => {
+  const plane = await controlPlane({ balancerAddresses: ['192.0.2.10-192.0.2.10'] });
+  const place = { namespace: 'default' };
+  const stateOf = (name: string) => plane.controllers.viewActor({ kind: 'Service', name, ...place });
+  const addressOf = async (name: string) =>
+    (await plane.run(plane.admin.get<Service>(SERVICES, name, place))).status?.loadBalancer?.ingress?.[0]?.ip;
+  plane.controllers.start(1);
+  for (const name of ['a', 'b']) {
+    const metadata = { name, ...place, finalizers: ['example.org/hold'] };
+    await plane.run(plane.admin.create(SERVICES, { ...service({ type: 'LoadBalancer' }), metadata }));
+    await plane.pass(1_000);
+  }
+  t.like(stateOf('a'), { state: 'settled', lifecycleState: 'noEndpoints' });
+  t.like(stateOf('b'), { state: 'settled', lifecycleState: 'awaitingAddress' });
+  await plane.run(plane.admin.delete(SERVICES, 'a', place));
+  await plane.pass(1_000);
+  t.deepEqual([await addressOf('a'), await addressOf('b')], [undefined, '192.0.2.10']);
+  t.deepEqual(plane.controllers.listActors(), []);
+});
+
 test('with two families a Service has slices of each; the older form has the first', (t) => {
   const uid = (name: string): Pod => ({ ...pod(name), metadata: { ...pod(name).metadata, uid: name } });
   const both: Pod = {

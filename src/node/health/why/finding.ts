@@ -7,6 +7,11 @@ import type { Explanation, Look, Named, Placement, Step } from './read-objects.t
 /** The report of an object's actor: a controller's on the leader, or a kubelet's. */
 export interface ActorSaid {
   state: string;
+  /** The machine's name of the state, where `state` is that of an earlier release. */
+  lifecycleState?: string;
+  /** The guards that held in its machine's last decision, and the actions that followed. */
+  guards?: string[];
+  actions?: string[];
   waitsFor: string;
   transitions: readonly Step[];
   /** The time for which the leader has heard nothing from this Node; absent while it answers. */

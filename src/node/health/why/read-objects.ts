@@ -18,6 +18,9 @@ export interface Step {
   event: string;
   from: string;
   to: string;
+  /** The machine's names of the states, where `from` and `to` are those of an earlier release. */
+  lifecycleFrom?: string;
+  lifecycleTo?: string;
   cause?: string;
   /** The object that `cause` names. */
   about?: { group: string; resource: string; namespace?: string; name: string };
@@ -137,7 +140,7 @@ export interface Link {
   state: string;
   waitsFor?: string;
   /** The state of its machine (docs/reference/lifecycles.md); absent: nothing is at work on it, or its node does not answer. */
-  actor?: { state: string; waitsFor: string };
+  actor?: { state: string; waitsFor: string; lifecycleState?: string; guards?: string[]; actions?: string[] };
   /** The last changes of its state, oldest first. */
   transitions: readonly Step[];
   /** The answers of the nodes, for a Pod without one. */

@@ -96,12 +96,22 @@ async function linkOf(named: Named, sources: Sources, look: Look): Promise<{ lin
     name,
     state,
     ...(waitsFor === undefined ? {} : { waitsFor }),
-    ...(said === undefined || said.state === '' ? {} : { actor: { state: said.state, waitsFor: said.waitsFor } }),
+    ...(said === undefined || said.state === '' ? {} : { actor: actorOf(said) }),
     transitions: await visibleSteps(said?.transitions ?? [], look),
     ...(placement === undefined ? {} : { placement }),
     ...(warning === undefined || mentions(waitsFor, warning) ? {} : { warning }),
   };
   return { link, finding };
+}
+
+function actorOf({ state, waitsFor, lifecycleState, guards, actions }: ActorSaid): NonNullable<Link['actor']> {
+  return {
+    state,
+    waitsFor,
+    ...(lifecycleState && { lifecycleState }),
+    ...(guards && { guards }),
+    ...(actions && { actions }),
+  };
 }
 
 async function findingOf(

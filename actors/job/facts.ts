@@ -1,0 +1,355 @@
+/**
+ * The facts from which a Job's machine (life.ts) decides: Pods that are missing, in surplus or counted, and its status. Pure.
+ * After kubernetes/pkg/controller/job (syncJob, manageJob) and ttlafterfinished, 1.36.
+ * Read next: accounting.ts (the count of ended Pods).
+ */
+import { controllerOf, deepEqual, findCondition, formatTime, isConditionTrue } from '#src/api/object.ts';
+import type { Job, JobCondition, JobStatus } from '#src/api/objects/jobs.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
+import { isActive, isReady } from '#src/api/pod-state.ts';
+import { labelSelectorMatcher } from '#src/api/selectors.ts';
+import { untilDueMs, untilExpiredMs } from '#src/base/stored-time.ts';
+import type { Note, Observation, WatchedNow } from '../plan.ts';
+import { BURST_PODS } from '../replicaset/plan.ts';
+import { rankForDeletion } from '../replicaset/ranking.ts';
+import { type Account, accountOf, type Ending, failuresOfIndex } from './accounting.ts';
+import { completionIndexOf, finishedAtMs, isFailed, isIndexed, isTerminating, isTracked, waitsForEnd } from './pods.ts';
+import { judgeFailure, judgeSuccess } from './policies.ts';
+
+/** The back-off after the first failure in a row; each further failure doubles it. */
+export const POD_BACKOFF_MS = 10_000;
+export const POD_BACKOFF_MS_MAX = 600_000;
+const MANAGER = 'kubernetes.io/job-controller';
+const TOO_MANY: Note = {
+  type: 'Warning',
+  reason: 'TooManySucceededPods',
+  message: 'Too many succeeded pods running after completion count reached',
+};
+
+export interface JobInput {
+  readonly job: Job;
+  /** Owned by it, or without an owner in its namespace. */
+  readonly pods: readonly Pod[];
+}
+
+/** The place of a new Pod of an indexed Job. */
+export interface Place {
+  readonly index: number;
+  /** The Pod that failed there last, if that is passed to its successor. */
+  readonly after: Pod | undefined;
+}
+
+export interface JobFacts extends Observation, Shortfall {
+  readonly job: Job;
+  /** Another controller manages its Pods. */
+  readonly isManagedElsewhere: boolean;
+  /** The stored status is Complete or Failed. */
+  readonly isFinished: boolean;
+  /** The stored status says why the Job ends, while its Pods may still run. */
+  readonly hasOutcome: boolean;
+  /** The counts or conditions differ from the stored ones. */
+  readonly hasUnstoredCounts: boolean;
+  readonly active: readonly Pod[];
+  readonly adopt: readonly Pod[];
+  readonly disown: readonly Pod[];
+  /** Pods whose finalizer is no longer needed. */
+  readonly releasable: readonly Pod[];
+  readonly surplus: readonly Pod[];
+  /** The time until activeDeadlineSeconds have passed. */
+  readonly deadlineInMs: number | undefined;
+  /** The time until a finished Job is to be deleted; undefined: never. */
+  readonly expiresInMs: number | undefined;
+}
+
+interface Shortfall {
+  /** The number of Pods to create. */
+  readonly missing: number;
+  /** Their places, if the Job is indexed. */
+  readonly places: readonly Place[] | undefined;
+  /** The time until they may be created. */
+  readonly backoffMs: number;
+}
+
+const NO_SHORTFALL: Shortfall = { missing: 0, places: undefined, backoffMs: 0 };
+
+export function jobFacts({ job, pods }: JobInput, now: WatchedNow): JobFacts {
+  const { spec, status } = job;
+  const isManagedElsewhere = spec === undefined || (spec.managedBy ?? MANAGER) !== MANAGER;
+  const finished = status?.conditions?.find(
+    (one) => (one.type === 'Complete' || one.type === 'Failed') && one.status === 'True',
+  );
+  const ending = endingOf(status);
+  const facts: JobFacts = {
+    job,
+    isManagedElsewhere,
+    isFinished: finished !== undefined,
+    hasOutcome: ending !== undefined,
+    hasUnstoredCounts: false,
+    active: [],
+    adopt: [],
+    disown: [],
+    releasable: [],
+    surplus: [],
+    ...NO_SHORTFALL,
+    deadlineInMs: undefined,
+    // The time to live applies to every Job, whoever manages its Pods.
+    expiresInMs: finished && untilExpiryMs(job, finished, now),
+  };
+  if (isManagedElsewhere) return facts;
+  if (finished !== undefined) {
+    // Nothing is counted any more.
+    const tracked = pods.filter((pod) => controllerOf(pod)?.uid === job.metadata.uid && isTracked(pod));
+    return { ...facts, releasable: tracked.slice(0, BURST_PODS) };
+  }
+  const { owned, adopt, disown } = claimsOf(job, pods);
+  const active = owned.filter(isActive);
+  // Counts would be wrong until all Pods that count are the Job's.
+  if (adopt.length + disown.length > 0) return { ...facts, active, adopt, disown };
+  const work: Work = { job, pods: owned, active, account: accountOf(job, owned, ending), nowMs: now.nowMs };
+  const { next, notes } = statusOf(work, ending);
+  const wanted = wantedPods(work);
+  const deadlineInMs = deadlineOf(job) - now.nowMs;
+  return {
+    ...facts,
+    hasUnstoredCounts: !deepEqual(essence(status), essence(next)),
+    active,
+    releasable: work.account.releasable.slice(0, BURST_PODS),
+    surplus: surplusOf(work, Math.max(0, active.length - wanted)),
+    ...shortfallOf(work, wanted),
+    deadlineInMs: deadlineInMs > 0 && Number.isFinite(deadlineInMs) ? deadlineInMs : undefined,
+    status: deepEqual(status, next) ? undefined : next,
+    notes,
+    parts: indexStatesOf(work),
+  };
+}
+
+export type IndexState = 'running' | 'retrying' | 'succeeded' | 'failed';
+
+interface Work {
+  job: Job;
+  pods: readonly Pod[];
+  active: readonly Pod[];
+  account: Account;
+  nowMs: number;
+}
+
+/** The state of each index that has a Pod, if the Job is indexed. */
+function indexStatesOf({ job, pods, account }: Work): ReadonlyMap<number, IndexState> | undefined {
+  if (!isIndexed(job)) return undefined;
+  const states = new Map<number, IndexState>();
+  for (const pod of pods) {
+    const index = completionIndexOf(job, pod);
+    if (index === undefined) continue;
+    if (account.completed.has(index)) states.set(index, 'succeeded');
+    else if (account.failedIndexes.has(index)) states.set(index, 'failed');
+    else if (isActive(pod)) states.set(index, 'running');
+    else if (!states.has(index)) states.set(index, 'retrying');
+  }
+  return states;
+}
+
+function claimsOf(job: Job, pods: readonly Pod[]): { owned: Pod[]; adopt: Pod[]; disown: Pod[] } {
+  const matcher = labelSelectorMatcher(job.spec?.selector);
+  const claims = { owned: [] as Pod[], adopt: [] as Pod[], disown: [] as Pod[] };
+  const isDeleting = job.metadata.deletionTimestamp !== undefined;
+  for (const pod of pods) {
+    const controller = controllerOf(pod);
+    const isSelected = matcher.matches(pod.metadata.labels);
+    if (controller?.uid === job.metadata.uid) (isSelected || isDeleting ? claims.owned : claims.disown).push(pod);
+    else if (controller === undefined && isSelected && isActive(pod) && !isDeleting) claims.adopt.push(pod);
+  }
+  return claims;
+}
+
+function untilExpiryMs({ spec, metadata }: Job, finished: JobCondition, now: WatchedNow): number | undefined {
+  const ttlSeconds = spec?.ttlSecondsAfterFinished;
+  if (ttlSeconds === undefined || metadata.deletionTimestamp !== undefined) return undefined;
+  const leftMs = untilExpiredMs(Date.parse(finished.lastTransitionTime ?? ''), ttlSeconds * 1000, now);
+  // The condition does not say when the Job ended.
+  return Number.isNaN(leftMs) ? undefined : leftMs;
+}
+
+function endingOf(status: JobStatus | undefined): Ending {
+  if (isConditionTrue(status?.conditions, 'SuccessCriteriaMet')) return 'success';
+  return isConditionTrue(status?.conditions, 'FailureTarget') ? 'failure' : undefined;
+}
+
+/** The part of the status that must be stored before the Job proceeds. The rest (active, ready …) only describes. */
+function essence(status: JobStatus | undefined): unknown {
+  const { conditions = [], succeeded = 0, failed = 0, completedIndexes = '', failedIndexes = '' } = status ?? {};
+  const { succeeded: a = [], failed: b = [] } = status?.uncountedTerminatedPods ?? {};
+  return [conditions, succeeded, failed, completedIndexes, failedIndexes, a, b];
+}
+
+function statusOf(work: Work, ending: Ending): { next: JobStatus; notes: Note[] } {
+  const { job, pods, active, account, nowMs } = work;
+  const now = formatTime(nowMs);
+  const conditions = [...(job.status?.conditions ?? [])];
+  const notes: Note[] = [];
+  const say = (type: string, reason: string, message: string, status = 'True'): void => {
+    const at = conditions.findIndex((one) => one.type === type);
+    const condition = { type, status, lastProbeTime: now, lastTransitionTime: now, reason, message };
+    if (at < 0) conditions.push(condition);
+    else conditions[at] = condition;
+  };
+  let { startTime, completionTime } = job.status ?? {};
+  const terminating = pods.filter(isTerminating).length;
+  const isSuspended = job.spec?.suspend === true;
+  if (ending !== undefined) {
+    const why = findCondition(conditions, ending === 'success' ? 'SuccessCriteriaMet' : 'FailureTarget');
+    const { reason = '', message = '' } = why ?? {};
+    if (account.isSettled && active.length + terminating === 0) {
+      say(ending === 'success' ? 'Complete' : 'Failed', reason, message);
+      if (ending === 'success') {
+        completionTime = now;
+        if (account.succeeded > (job.spec?.completions ?? Number.POSITIVE_INFINITY)) notes.push(TOO_MANY);
+        notes.push({ type: 'Normal', reason: 'Completed', message: 'Job completed' });
+      } else notes.push({ type: 'Warning', reason, message });
+    }
+  } else {
+    const end = endOf(work);
+    if (end !== undefined) say(end.type, end.reason, end.message);
+    else if (isSuspended !== isConditionTrue(conditions, 'Suspended') && job.metadata.deletionTimestamp === undefined) {
+      const [reason, message] = isSuspended ? ['JobSuspended', 'Job suspended'] : ['JobResumed', 'Job resumed'];
+      say('Suspended', reason, message, isSuspended ? 'True' : 'False');
+      notes.push({ type: 'Normal', reason: isSuspended ? 'Suspended' : 'Resumed', message });
+      // The start time counts from when the Job runs again; until then its template may change where its Pods run.
+      startTime = isSuspended ? undefined : now;
+    }
+  }
+  if (!isSuspended) startTime ??= now;
+  const next: JobStatus = {
+    ...(conditions.length > 0 ? { conditions } : {}),
+    ...(startTime === undefined ? {} : { startTime }),
+    ...(completionTime === undefined ? {} : { completionTime }),
+    ...(active.length > 0 ? { active: active.length } : {}),
+    ...account.counters,
+    terminating,
+    ready: active.filter(isReady).length,
+  };
+  return { next, notes };
+}
+
+/** The condition that ends the Job, if any. The checks are in Kubernetes' order, since several may hold at once. */
+function endOf({
+  job,
+  pods,
+  active,
+  account,
+  nowMs,
+}: Work): { type: string; reason: string; message: string } | undefined {
+  const { spec } = job;
+  const fails = (reason: string, message: string) => ({ type: 'FailureTarget', reason, message });
+  const succeeds = (reason: string, message: string) => ({ type: 'SuccessCriteriaMet', reason, message });
+  const failed = pods.filter((pod) => isFailed(job, pod));
+  const verdict = failed.map((pod) => judgeFailure(job, pod).failsJob).find((message) => message !== undefined);
+  if (verdict !== undefined) return fails('PodFailurePolicy', verdict);
+  const limit = spec?.backoffLimit ?? 6;
+  if (account.failed > limit || (isRestarting(job) && restartsOf(pods) >= Math.max(1, limit)))
+    return fails('BackoffLimitExceeded', 'Job has reached the specified backoff limit');
+  if (nowMs >= deadlineOf(job)) return fails('DeadlineExceeded', 'Job was active longer than specified deadline');
+  const { completions } = spec ?? {};
+  const lost = account.failedIndexes.count;
+  if (lost > (spec?.maxFailedIndexes ?? Number.POSITIVE_INFINITY))
+    return fails('MaxFailedIndexesExceeded', 'Job has exceeded the specified maximal number of failed indexes');
+  if (lost > 0 && lost + account.completed.count >= (completions ?? 0))
+    return fails('FailedIndexes', 'Job has failed indexes');
+  const enough = isIndexed(job) ? judgeSuccess(job, account.completed) : undefined;
+  if (enough !== undefined) return succeeds('SuccessPolicy', enough);
+  const isComplete = completions === undefined ? account.succeeded > 0 : account.succeeded >= completions;
+  if (!isComplete || active.length > 0) return undefined;
+  return succeeds('CompletionsReached', 'Reached expected number of succeeded pods');
+}
+
+function isRestarting({ spec }: Job): boolean {
+  return spec?.template.spec?.restartPolicy === 'OnFailure';
+}
+
+function restartsOf(pods: readonly Pod[]): number {
+  return pods
+    .filter(({ status }) => status?.phase === 'Running' || status?.phase === 'Pending')
+    .flatMap(({ status }) => [...(status?.initContainerStatuses ?? []), ...(status?.containerStatuses ?? [])])
+    .reduce((sum, { restartCount }) => sum + restartCount, 0);
+}
+
+function deadlineOf({ spec, status }: Job): number {
+  const startedMs = Date.parse(status?.startTime ?? '');
+  if (spec?.activeDeadlineSeconds === undefined || spec.suspend === true || Number.isNaN(startedMs))
+    return Number.POSITIVE_INFINITY;
+  return startedMs + spec.activeDeadlineSeconds * 1000;
+}
+
+function wantedPods({ job, active, account }: Work): number {
+  const { parallelism = 1, completions, suspend } = job.spec ?? {};
+  if (suspend === true) return 0;
+  // Without `completions`, the first success means that the work is done and the others finish by themselves.
+  if (completions === undefined) return account.succeeded > 0 ? active.length : parallelism;
+  return Math.max(0, Math.min(parallelism, completions - account.succeeded));
+}
+
+function shortfallOf(work: Work, wanted: number): Shortfall {
+  const { job, pods, active, nowMs } = work;
+  const waiting = waitsForEnd(job) ? pods.filter(isTerminating) : [];
+  const missing = Math.min(wanted - active.length - waiting.length, BURST_PODS);
+  if (missing <= 0) return NO_SHORTFALL;
+  const jobWaitMs = job.spec?.backoffLimitPerIndex === undefined ? backoffMs(job, pods, nowMs) : 0;
+  if (!isIndexed(job)) return { missing, places: undefined, backoffMs: jobWaitMs };
+  const taken = new Set([...active, ...waiting].flatMap((pod) => completionIndexOf(job, pod) ?? []));
+  const free = placesFor(work, { missing, taken });
+  if (free.length === 0) return NO_SHORTFALL;
+  // Each index has its own back-off: those that are due first go first.
+  const indexWaitMs = Math.min(...free.map(({ waitMs }) => waitMs));
+  const places = free.filter(({ waitMs }) => waitMs === indexWaitMs);
+  return { missing: places.length, places, backoffMs: jobWaitMs > 0 ? jobWaitMs : indexWaitMs };
+}
+
+function placesFor(
+  { job, account, nowMs }: Work,
+  { missing, taken }: { missing: number; taken: ReadonlySet<number> },
+): (Place & { waitMs: number })[] {
+  const end = job.spec?.completions ?? 0;
+  const over = account.completed.union(account.failedIndexes);
+  return over.firstMissing(missing, { end, taken }).map((index) => {
+    const after = account.lastFailures.get(index);
+    const waitMs = after === undefined ? 0 : remainingMs(failuresOfIndex(job, after), finishedAtMs(after), nowMs);
+    return { index, after, waitMs };
+  });
+}
+
+/** In an indexed Job, Pods without an index of their own are deleted first. */
+function surplusOf({ job, active, nowMs }: Work, atLeast: number): Pod[] {
+  const places = new Set<unknown>(isIndexed(job) ? active.map((pod) => completionIndexOf(job, pod)) : active);
+  if (atLeast === 0 && places.size === active.length && !places.has(undefined)) return [];
+  const ranked = rankForDeletion(active, nowMs);
+  if (!isIndexed(job)) return ranked.slice(0, Math.min(atLeast, BURST_PODS));
+  const seen = new Set<number>();
+  const misplaced = new Set<Pod>();
+  // The last in rank is kept.
+  for (const pod of ranked.toReversed()) {
+    const index = completionIndexOf(job, pod);
+    if (index === undefined || seen.has(index)) misplaced.add(pod);
+    else seen.add(index);
+  }
+  const others = ranked.filter((pod) => !misplaced.has(pod)).slice(0, Math.max(0, atLeast - misplaced.size));
+  return [...misplaced, ...others].slice(0, BURST_PODS);
+}
+
+/** The time until the next Pod may be made. The back-off doubles with each failure since the last success. */
+function backoffMs(job: Job, pods: readonly Pod[], nowMs: number): number {
+  let succeededMs = 0;
+  const failures: number[] = [];
+  for (const pod of pods) {
+    if (pod.status?.phase === 'Succeeded') succeededMs = Math.max(succeededMs, finishedAtMs(pod));
+    // Pods that this controller deleted are no longer tracked.
+    else if (isFailed(job, pod) && (isTracked(pod) || pod.metadata.deletionTimestamp === undefined))
+      failures.push(finishedAtMs(pod));
+  }
+  const since = failures.filter((atMs) => atMs > succeededMs);
+  return since.length === 0 ? 0 : remainingMs(since.length, Math.max(...since), nowMs);
+}
+
+function remainingMs(failures: number, lastMs: number, nowMs: number): number {
+  if (failures === 0) return 0;
+  const wholeMs = Math.min(POD_BACKOFF_MS * 2 ** (failures - 1), POD_BACKOFF_MS_MAX);
+  return untilDueMs(lastMs, wholeMs, nowMs);
+}

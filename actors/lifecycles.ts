@@ -1,0 +1,131 @@
+/**
+ * Replaces guards, actions and delays of the controllers' machines with those of an experiment's module, through xstate's
+ * `provide`. The module is somebody's own code, so its names are checked when it is loaded, and its answers when they are given.
+ * Read next: machine.ts (what guards, actions and delays get), docs/developers/laboratory.md.
+ */
+import type { AnyStateMachine } from 'xstate';
+import { Fault, messageOf } from '#src/base/fault.ts';
+import { isRecord } from '#src/base/is-record.ts';
+import { deploymentMachine } from './deployment/life.ts';
+import { jobMachine } from './job/life.ts';
+import { nodeMachine } from './node/life.ts';
+import { replicaSetMachine } from './replicaset/life.ts';
+import { BURST_PODS } from './replicaset/plan.ts';
+import { serviceMachine } from './service/life.ts';
+
+/** The kinds whose controllers run on a machine of their own. */
+export const MACHINES: Readonly<Record<string, AnyStateMachine>> = {
+  Deployment: deploymentMachine,
+  Job: jobMachine,
+  Node: nodeMachine,
+  ReplicaSet: replicaSetMachine,
+  ReplicationController: replicaSetMachine,
+  Service: serviceMachine,
+};
+
+const SECTIONS = ['guards', 'actions', 'delays'] as const;
+type Section = (typeof SECTIONS)[number];
+
+/** What a function of a module must return, and the check for it. */
+function answerOf(
+  section: Section,
+  { root }: AnyStateMachine,
+): { wanted: string; isValid: (answer: unknown, name: string) => boolean } {
+  if (section === 'guards') return { wanted: 'true or false', isValid: (answer) => typeof answer === 'boolean' };
+  if (section === 'delays')
+    return {
+      wanted: 'a number of milliseconds from 0 on',
+      // Without `retry` a back-off would never end.
+      isValid: (answer, name) =>
+        answer === undefined ? name !== 'retry' : Number.isFinite(answer) && (answer as number) >= 0,
+    };
+  const { intents } = root.meta as { intents: unknown[] };
+  const isCount = (count: unknown): boolean =>
+    Number.isInteger(count) && (count as number) > 0 && (count as number) <= BURST_PODS;
+  const isIntent = (one: unknown): boolean =>
+    isRecord(one) && intents.includes(one['kind']) && (one['kind'] !== 'createPods' || isCount(one['count']));
+  const counts = intents.includes('createPods') ? `; the count of createPods is from 1 to ${BURST_PODS}` : '';
+  return {
+    wanted: `undefined, or an intent whose kind is one of ${intents.join(', ')}${counts}`,
+    isValid: (answer) => answer === undefined || [answer].flat().every(isIntent),
+  };
+}
+
+export interface ModuleHost {
+  /** Calls a function of the module. */
+  run?: <T>(call: () => T) => T;
+  /** A function of the module has thrown, or has returned an invalid value. The step that called it fails. */
+  onFault?: (why: string) => void;
+}
+
+/**
+ * The machines for `ControllersSetup.machines`. `exported` is `{ ReplicaSet: { guards, actions, delays }, … }`.
+ * Faults: LAB_LIFECYCLE.
+ */
+export function machinesFrom(exported: unknown, host: ModuleHost = {}): Record<string, AnyStateMachine> {
+  if (!isRecord(exported) || Object.keys(exported).length === 0)
+    refuse("a module with lifecycles must have 'export default { ReplicaSet: { guards, actions, delays } }'");
+  const machines = Object.entries(exported).map(([kind, sections]) => {
+    const machine = Object.hasOwn(MACHINES, kind) ? MACHINES[kind] : undefined;
+    if (machine === undefined)
+      refuse(`'${kind}' has no machine that can be replaced; these have: ${Object.keys(MACHINES).join(', ')}`);
+    if (!isRecord(sections)) refuse(`${kind} must be an object with ${SECTIONS.join(', ')}`);
+    const implementations = Object.entries(sections).map(([section, given]) => {
+      if (!isSection(section)) refuse(`${kind} has '${section}'; it can have ${SECTIONS.join(', ')}`);
+      if (!isRecord(given)) refuse(`${kind}.${section} must be an object with functions by name`);
+      return [section, checked(given, { kind, section, machine, host })];
+    });
+    return [kind, machine.provide(Object.fromEntries(implementations) as never)];
+  });
+  return Object.fromEntries(machines) as Record<string, AnyStateMachine>;
+}
+
+/** The names that a module can give. Actions that change the context are xstate's own objects, and stay. */
+export function replaceableNames({ implementations }: AnyStateMachine, section: Section): string[] {
+  const all = Object.entries(implementations[section] as Record<string, object>);
+  return all.filter(([, one]) => !('resolve' in one)).map(([name]) => name);
+}
+
+function checked(
+  given: Record<string, unknown>,
+  { kind, section, machine, host }: { kind: string; section: Section; machine: AnyStateMachine; host: ModuleHost },
+): Record<string, (situation: object) => unknown> {
+  const { run = (call) => call(), onFault } = host;
+  const { wanted, isValid } = answerOf(section, machine);
+  const names = replaceableNames(machine, section);
+  const functions = Object.entries(given).map(([name, own]) => {
+    const path = `${kind}.${section}.${name}`;
+    if (!names.includes(name)) refuse(`${path} does not exist; the ${section} of ${kind} are ${names.join(', ')}`);
+    if (typeof own !== 'function' && !(section === 'delays' && isValid(own, name)))
+      refuse(`${path} is ${textOf(own)}; it must be a function${section === 'delays' ? `, or ${wanted}` : ''}`);
+    const fail = (why: string): never => {
+      onFault?.(why);
+      refuse(why);
+    };
+    const call = (situation: object): unknown => {
+      let answer: unknown;
+      try {
+        answer = typeof own === 'function' ? run(() => own(situation) as unknown) : own;
+      } catch (error) {
+        fail(`${path} threw: ${messageOf(error)}`);
+      }
+      return isValid(answer, name) ? answer : fail(`${path} returned ${textOf(answer)}; it must return ${wanted}`);
+    };
+    return [name, call] as const;
+  });
+  return Object.fromEntries(functions);
+}
+
+const isSection = (name: string): name is Section => (SECTIONS as readonly string[]).includes(name);
+
+function textOf(value: unknown): string {
+  if (value instanceof Promise) return 'a promise';
+  if (typeof value === 'string') return `'${value}'`;
+  if (!isRecord(value)) return Array.isArray(value) ? `[${value.map(textOf).join(', ')}]` : String(value);
+  const fields = Object.entries(value).map(([name, one]) => `${name}: ${one instanceof Object ? '…' : textOf(one)}`);
+  return `{ ${fields.join(', ')} }`;
+}
+
+function refuse(why: string): never {
+  throw new Fault('LAB_LIFECYCLE', why, 'never');
+}

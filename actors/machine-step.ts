@@ -1,0 +1,122 @@
+/**
+ * One step of a controller's machine, as a value: a snapshot and an event in; the next snapshot, intents and timers out. No actor
+ * of xstate is ever started.
+ * Imports: xstate.
+ */
+import {
+  type ActorLogic,
+  type AnyActorScope,
+  type AnyEventObject,
+  type AnyMachineSnapshot,
+  type AnyStateMachine,
+  createActor,
+  type Snapshot,
+} from 'xstate';
+import { assert } from '#src/base/fault.ts';
+import type { LifecycleEvent, WriteStatus } from './machine.ts';
+import type { Intent, Observation, Plan } from './plan.ts';
+
+/** Why a machine is in its state, by the names in its chart. */
+export interface Decision {
+  /** The guards that held, in their order. */
+  readonly guards: string[];
+  /** The actions that returned an intent. */
+  readonly actions: string[];
+}
+
+export interface MachineStep<I extends Intent> extends Decision {
+  snapshot: AnyMachineSnapshot;
+  intents: (I | WriteStatus)[];
+  /** The earliest of the timers after which the object is observed again. */
+  wakeAfterMs: number | undefined;
+  /** The time until TIMER.retry. */
+  retryAfterMs: number | undefined;
+}
+
+export class MachineStepper<I extends Intent> {
+  /** Snapshots never change, so all actors of a machine begin with this one. */
+  readonly initial: AnyMachineSnapshot;
+  readonly #machine: AnyStateMachine;
+  readonly #scope: AnyActorScope;
+  /** The step that is being made. Steps are synchronous. */
+  #current: MachineStep<I> | undefined;
+
+  constructor(machine: AnyStateMachine) {
+    this.#machine = machine;
+    this.#scope = {
+      ...unstartedScope(),
+      actionExecutor: (action) => this.#current && this.#execute(this.#current, action),
+    };
+    this.#scope.system.inspect((inspected) => {
+      if (inspected.type !== '@xstate.microstep') return;
+      for (const { guard } of inspected._transitions) if (typeof guard === 'string') this.#current?.guards.push(guard);
+    });
+    this.initial = machine.getInitialSnapshot(this.#scope) as AnyMachineSnapshot;
+  }
+
+  step(snapshot: AnyMachineSnapshot, event: LifecycleEvent): MachineStep<I> {
+    const step: MachineStep<I> = {
+      snapshot,
+      intents: [],
+      guards: [],
+      actions: [],
+      wakeAfterMs: undefined,
+      retryAfterMs: undefined,
+    };
+    this.#current = step;
+    step.snapshot = this.#machine.transition(snapshot, event, this.#scope) as AnyMachineSnapshot;
+    // The intents refer to Pods, which are not to be kept alive here.
+    this.#current = undefined;
+    return step;
+  }
+
+  #execute(step: MachineStep<I>, { type, params, info, exec }: Parameters<AnyActorScope['actionExecutor']>[0]): void {
+    if (type === 'timer') {
+      const name = params as unknown as string;
+      const delay: unknown = this.#machine.implementations.delays[name];
+      const delayMs = (typeof delay === 'function' ? delay(info) : delay) as number | undefined;
+      if (name === 'retry') step.retryAfterMs = delayMs;
+      else if (delayMs !== undefined) step.wakeAfterMs = Math.min(delayMs, step.wakeAfterMs ?? delayMs);
+      return;
+    }
+    if (type === 'writeStatus' && step.intents.length > 0) return;
+    const result = exec?.(info, params) as I | I[] | undefined;
+    if (result === undefined) return;
+    const intents = Array.isArray(result) ? result : [result];
+    step.intents.push(...intents);
+    if (intents.length > 0) step.actions.push(type);
+  }
+}
+
+/** What a new leader decides from these facts, as a plan. Its state has the name that programs know. */
+export function planOf<I extends Intent>(machine: AnyStateMachine, facts: Observation): Plan<I> {
+  const stepper = new MachineStepper<I>(machine);
+  const { snapshot, intents, wakeAfterMs } = stepper.step(stepper.initial, { type: 'OBSERVED', facts });
+  const state = snapshot.value as string;
+  const write = intents.find((intent): intent is WriteStatus => intent.kind === 'writeStatus');
+  return {
+    state: (machine.states[state]?.meta as { formerName?: string } | undefined)?.formerName ?? state,
+    intents: intents.filter((intent): intent is I => intent !== write),
+    status: write?.status ?? facts.status,
+    notes: facts.notes ?? [],
+    parts: facts.parts,
+    wakeAfterMs,
+  };
+}
+
+/** The scope in which machines make their transitions. The library's function `transition` makes an actor for each step to get one. */
+function unstartedScope(): AnyActorScope {
+  let given: AnyActorScope | undefined;
+  const idle: Snapshot<undefined> = { status: 'active', output: undefined, error: undefined };
+  const logic: ActorLogic<Snapshot<undefined>, AnyEventObject> = {
+    getInitialSnapshot(actorScope) {
+      given = actorScope;
+      return idle;
+    },
+    transition: () => idle,
+    getPersistedSnapshot: () => idle,
+  };
+  createActor(logic);
+  assert(given, 'xstate gives a scope to each actor when it is made');
+  return given;
+}

@@ -1,0 +1,165 @@
+/**
+ * What the machines of all controllers share. An observation leads through the choices of `observing` to a state, whose actions
+ * return intents. The host carries them out and answers with DONE or REFUSED.
+ *
+ *   catchingUp ─OBSERVED→ observing ─[guards]→ (a state of the kind) ─DONE→ catchingUp
+ *                                                    └─REFUSED→ backingOff ─TIMER.retry→ catchingUp
+ *
+ * Every observation begins at `observing`, whatever the state was, and the context holds only what may be lost. So a new leader,
+ * which begins in `catchingUp` with an empty context, reaches the same decision from the stored objects.
+ * Imports: xstate.
+ * Read next: replicaset/life.ts (an example), machine-step.ts (one step), controllers/actor-host.ts (the host).
+ */
+import { type AnyStateMachine, assign, createMachine } from 'xstate';
+import type { AboutState } from './life.ts';
+import type { Failure, Intent, Observation, Plan } from './plan.ts';
+
+/** The first wait after an intent was refused; it doubles with each further refusal. */
+const RETRY_MIN_MS = 200;
+/** The first wait after a refusal that only says that a copy was old: by then it is newer, and others wait for the write. */
+const STALE_RETRY_MIN_MS = 10;
+const RETRY_MAX_MS = 60_000;
+
+/** The context of every machine. */
+export interface Attempts {
+  /** Refusals since the last success. */
+  readonly failures: number;
+  /** The last refusal that did not come from an old copy. */
+  readonly failure: Failure | undefined;
+}
+
+export type LifecycleEvent<Facts = Observation> =
+  /** The host sends it only once the actor's own writes are in its copies. */
+  | { readonly type: 'OBSERVED'; readonly facts: Facts }
+  /** `facts`: those from which the intents were decided. */
+  | { readonly type: 'DONE'; readonly facts: Facts; readonly intents: readonly Intent[] }
+  /** `isStale`: a conflict or a vanished object, which only says that a copy was old. */
+  | { readonly type: 'REFUSED'; readonly failure: Failure; readonly isStale: boolean }
+  | { readonly type: 'TIMER.retry' };
+
+/** The argument of a kind's guards, actions and delays. They run for OBSERVED and DONE only. */
+export interface Situation<Facts, Context = object> {
+  readonly context: Attempts & Context;
+  readonly event: { readonly facts: Facts; readonly intents?: readonly Intent[] };
+}
+
+/** Starts a timer with the named delay. `retry` sends TIMER.retry; after any other the object is observed again. */
+export const timer = <const Delay extends string>(delay: Delay) => ({ type: 'timer' as const, params: delay });
+
+type Actions<Action, Delay> = readonly (Action | 'writeStatus' | { type: 'timer'; params: Delay })[];
+
+interface TransitionConfig<Guard, Action, Delay> {
+  readonly guard?: Guard;
+  readonly target: string;
+  readonly actions?: Actions<Action, Delay>;
+  readonly reenter?: true;
+}
+
+/** The part of xstate's configuration of a state that lifecycles use. A state has `meta`; a choice has `always`. */
+interface StateConfig<Facts, Guard, Action, Delay> {
+  readonly meta?: AboutState<Facts>;
+  readonly entry?: Actions<Action, Delay>;
+  readonly always?: readonly TransitionConfig<Guard, Action, Delay>[];
+  readonly on?: { readonly DONE: readonly TransitionConfig<Guard, Action, Delay>[] };
+}
+
+interface LifecycleConfig<
+  Facts,
+  I extends Intent,
+  Context,
+  Guard extends string,
+  Action extends string,
+  Update extends string,
+  Delay extends string,
+> {
+  readonly id: string;
+  /** The kinds of intent that its controller carries out, apart from `writeStatus`. */
+  readonly intents?: readonly I['kind'][];
+  readonly context?: Context;
+  readonly guards: Record<Guard, (situation: Situation<Facts, Context>) => boolean>;
+  /** Each returns its intent or intents, or undefined if there is nothing to do. */
+  readonly actions: Record<
+    Action,
+    (situation: Situation<Facts, Context>) => I | readonly I[] | WriteStatus | undefined
+  >;
+  /** Actions that change the context. */
+  readonly updates?: Record<Update, (situation: Situation<Facts, Context>) => Partial<Context>>;
+  /** In milliseconds; undefined starts no timer. */
+  readonly delays?: Record<Delay, (situation: Situation<Facts, Context>) => number | undefined>;
+  /** The timers that every observation starts, also during a back-off. */
+  readonly timers?: readonly NoInfer<Delay>[];
+  readonly states: NoInfer<Record<string, StateConfig<Facts, Guard, Action | Update, Delay>>>;
+}
+
+/** It is left out of a step that has other intents, so that a status never overtakes the writes that it reports. */
+export interface WriteStatus {
+  readonly kind: 'writeStatus';
+  readonly status: object;
+}
+
+/** Returns the function that makes the machine of a kind. Its `states` must include the choice `observing`. */
+export function setupLifecycle<Facts extends Observation, I extends Intent, Context extends object = object>() {
+  return <Guard extends string, Action extends string, Update extends string = never, Delay extends string = never>(
+    config: LifecycleConfig<Facts, I, Context, Guard, Action, Update, Delay>,
+  ): AnyStateMachine => {
+    const { id, context, guards, actions, updates, delays, states } = config;
+    const timers = (config.timers ?? []).map(timer);
+    const changes = Object.entries({ ...updates, countRefusal, forgetRefusals });
+    const assignments = Object.fromEntries(changes.map(([name, change]) => [name, assign(change as never)]));
+    const chart = {
+      id,
+      context: { failures: 0, failure: undefined, ...context },
+      meta: { intents: [...(config.intents ?? []), 'writeStatus'] },
+      initial: 'catchingUp',
+      on: {
+        OBSERVED: { target: '.observing', actions: timers },
+        DONE: { target: '.catchingUp', actions: 'forgetRefusals' },
+        REFUSED: { target: '.backingOff', actions: 'countRefusal' },
+      },
+      states: {
+        catchingUp: {},
+        ...states,
+        // Only the status is written, which gives the reason. That it was written says nothing about the refused intent.
+        backingOff: {
+          entry: timer('retry'),
+          on: { OBSERVED: { actions: ['writeStatus', ...timers] }, DONE: {}, 'TIMER.retry': 'catchingUp' },
+        },
+      },
+    };
+    const implementations = {
+      guards,
+      actions: { ...actions, ...assignments, writeStatus },
+      delays: { ...delays, retry },
+    };
+    // LifecycleConfig has checked the names and types, which xstate's own types cannot do for a generic kind.
+    return createMachine(chart as never, implementations as never);
+  };
+}
+
+function writeStatus({ event: { facts } }: Situation<Observation>): WriteStatus | undefined {
+  return facts.status === undefined ? undefined : { kind: 'writeStatus', status: facts.status };
+}
+
+function countRefusal(refused: { context: Attempts; event: Extract<LifecycleEvent, { type: 'REFUSED' }> }): Attempts {
+  const { context, event } = refused;
+  return { failures: context.failures + 1, failure: event.isStale ? context.failure : event.failure };
+}
+
+function forgetRefusals(): Attempts {
+  return { failures: 0, failure: undefined };
+}
+
+function retry({ context: { failures, failure } }: { context: Attempts }): number {
+  const firstMs = failure === undefined ? STALE_RETRY_MIN_MS : RETRY_MIN_MS;
+  return Math.min(firstMs * 2 ** (failures - 1), RETRY_MAX_MS);
+}
+
+/** The machine of the kinds that have a table of states: their plan has decided, and this carries it out. */
+export const planMachine = setupLifecycle<Plan<Intent>, Intent>()({
+  id: 'plan',
+  guards: {},
+  actions: { performPlan: ({ event }) => event.facts.intents },
+  delays: { untilDue: ({ event }) => event.facts.wakeAfterMs },
+  timers: ['untilDue'],
+  states: { observing: { entry: ['performPlan', 'writeStatus'] } },
+});

@@ -1,0 +1,92 @@
+/** Lifecycles whose guards, actions or delays come from a module. */
+import test from 'ava';
+import { machinesFrom } from '#actors/lifecycles.ts';
+import type { Situation } from '#actors/machine.ts';
+import type { ReplicaSetFacts } from '#actors/replicaset/plan.ts';
+import type { ReplicaSet } from '#src/api/objects/workloads.ts';
+import { PODS, REPLICA_SETS } from '#src/api/resources.ts';
+import { controlPlane } from '#test/support/control-plane.ts';
+
+const namespace = 'default';
+
+/** A ReplicaSet of five Pods under a replaced lifecycle, after `ms`. */
+async function replicaSetWith(sections: object, { ms = 1000, podSpec = {} } = {}) {
+  const faults: string[] = [];
+  let refusals = 0;
+  const machines = machinesFrom({ ReplicaSet: sections }, { onFault: (why) => void faults.push(why) });
+  const plane = await controlPlane({}, { machines, onRefusal: () => void (refusals += 1) });
+  plane.controllers.start(1);
+  await plane.pass(500);
+  const labels = { app: 'web' };
+  const template = { metadata: { labels }, spec: { containers: [{ name: 'c', image: 'i' }], ...podSpec } };
+  const spec = { replicas: 5, selector: { matchLabels: labels }, template };
+  const set: ReplicaSet = { apiVersion: 'apps/v1', kind: 'ReplicaSet', metadata: { name: 'web', namespace }, spec };
+  await plane.run(plane.admin.create(REPLICA_SETS, set));
+  await plane.pass(ms);
+  const { items } = await plane.run(plane.admin.list(PODS, { namespace }));
+  const view =
+    faults.length > 0 ? undefined : plane.controllers.viewActor({ kind: 'ReplicaSet', namespace, name: 'web' });
+  plane.controllers.close();
+  return { pods: items.length, refusals, faults, view };
+}
+
+const REFUSED = { priorityClassName: 'missing' };
+
+test('a replaced guard changes what the controller does', async (t) => {
+  t.like(await replicaSetWith({}), { pods: 5 });
+  t.like(await replicaSetWith({ guards: { hasTooFewPods: () => false } }), { pods: 0, view: { state: 'settled' } });
+});
+
+test('a replaced action gives the intent that is carried out', async (t) => {
+  const createPods = ({ event }: Situation<ReplicaSetFacts>) =>
+    event.facts.missing === 5 ? { kind: 'createPods', count: 2 } : undefined;
+  t.like(await replicaSetWith({ actions: { createPods } }), {
+    pods: 2,
+    view: { state: 'scalingUp', guards: ['hasTooFewPods'] },
+  });
+});
+
+test('a replaced delay is the timer of the back-off', async (t) => {
+  const options = { ms: 3500, podSpec: REFUSED };
+  // The burst of five, and then one Pod for each retry: after 0.2, 0.6, 1.4 and 3 s, or after 2 s.
+  t.like(await replicaSetWith({}, options), { refusals: 5 + 4 });
+  t.like(await replicaSetWith({ delays: { retry: 2000 } }, options), { refusals: 5 + 1 });
+});
+
+test('an actor shows its last decision, and a new state also under the name that programs know', async (t) => {
+  const { view } = await replicaSetWith({}, { podSpec: REFUSED });
+  t.like(view, { state: 'backingOff', guards: ['hasTooFewPods', 'shouldStartSlowly'], actions: ['createBatch'] });
+  t.like(view?.transitions.at(-1), { from: 'scalingUp', lifecycleFrom: 'rampingUp', to: 'backingOff' });
+});
+
+for (const [sections, why] of [
+  [{ guards: { isDeleted: () => 'no' } }, /^ReplicaSet.guards.isDeleted returned 'no'; it must return true or false$/],
+  [{ guards: { isDeleted: () => Promise.resolve(false) } }, /returned a promise/],
+  [{ guards: { isDeleted: () => JSON.parse('{') as unknown } }, /^ReplicaSet.guards.isDeleted threw: /],
+  [{ actions: { createPods: () => 3 } }, /createPods returned 3; it must return undefined, or an intent/],
+  [
+    { actions: { createPods: () => ({ kind: 'makePods' }) } },
+    /returned { kind: 'makePods' }; .* is one of claimPods, /,
+  ],
+  [{ actions: { createPods: () => ({ kind: 'createPods', count: 1e9 }) } }, /the count of createPods is from 1 to 500/],
+  [{ delays: { untilAvailable: () => Number.NaN } }, /returned NaN; it must return a number of milliseconds/],
+] as const) {
+  test(`a module's mistake is reported, and nothing is written: ${why.source}`, async (t) => {
+    const { faults, pods } = await replicaSetWith(sections);
+    t.regex(faults[0] ?? '', why);
+    t.is(pods, 0);
+  });
+}
+
+for (const [exported, message] of [
+  [undefined, /must have 'export default/],
+  [{ StatefulSet: {} }, /'StatefulSet' has no machine that can be replaced; these have: Deployment, /],
+  [{ Job: { guard: {} } }, /Job has 'guard'; it can have guards, actions, delays/],
+  [{ Job: { guards: { isDone: () => true } } }, /Job.guards.isDone does not exist; the guards of Job are isFinished, /],
+  [{ Job: { guards: { isFinished: true } } }, /Job.guards.isFinished is true; it must be a function/],
+  [{ Job: { delays: { retry: '1s' } } }, /Job.delays.retry is '1s'; it must be a function, or a number/],
+] as const) {
+  test(`a module is refused when it is loaded: ${message.source}`, (t) => {
+    t.throws(() => machinesFrom(exported), { code: 'LAB_LIFECYCLE', message });
+  });
+}
