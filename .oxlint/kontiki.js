@@ -103,7 +103,7 @@ const MAY_IMPORT = {
   'lab/controllers': ['base', 'api', 'lab', 'pkg:yaml'],
   // The API server and the controllers, without nodes around them.
   'lab/sim/controllers': ['base', 'api', 'consensus', 'client', 'actors', 'server', 'lab'],
-  'lab/sim': ['base', 'api', 'consensus', 'client', 'federation', 'volumes', 'node', 'lab'],
+  'lab/sim': ['base', 'api', 'consensus', 'client', 'federation', 'volumes', 'node', 'lab', 'actors/lifecycles.ts'],
 };
 
 const WHY = {

@@ -10,8 +10,11 @@ export interface World {
   tier: (typeof TIERS)[number];
   /** The clusters of the tier of federations, each in a site of its own. */
   sites?: readonly SiteOf[];
-  /** The Deployment of whole nodes. `cpu` is the request of each Pod in millicores. */
-  pods: { replicas: number; cpu: number };
+  /**
+   * The Deployment of whole nodes. `cpu` is the request of each Pod in millicores, `quota` the most Pods in its namespace, and
+   * `rollouts` how often its template is changed.
+   */
+  pods: { replicas: number; cpu: number; quota?: number; rollouts?: number };
   /** Of the tier of the scheduler. */
   workload?: WorkloadOf;
   /** Voters, n1 to n9. */
@@ -132,6 +135,8 @@ export interface Variant {
   core?: CoreChoice | undefined;
   /** For whole nodes: the path of a module with a scheduling policy (actors/scheduler/policy.ts); undefined: the built-in rules. */
   policy?: string | undefined;
+  /** For whole nodes: the path of a module with guards, actions or delays of controllers (actors/lifecycles.ts). */
+  lifecycle?: string | undefined;
   /** Planted mistakes (docs/developers/raft-traps.md). */
   mutations: string[];
   /** The variant's value for each field of `vary`. */

@@ -33,6 +33,9 @@ export const MEASURES: Readonly<Record<string, Measure>> = {
   lostPods: { unit: '', meaning: 'Pods that were missing, all times together' },
   mostLostPods: { unit: '', meaning: 'the most Pods that were missing at one time' },
   missingPodSeconds: { unit: 's', meaning: 'how long Pods were missing, summed over them' },
+  rolloutMs: { unit: 'ms', meaning: 'from a change of the template until all Pods are new and available, each time' },
+  unfinishedRollouts: { unit: '', meaning: 'rollouts that had not finished at the end' },
+  refusedCreates: { unit: '', meaning: 'creates of controllers that the API refused, as a quota does' },
   freeNodes: {
     unit: '',
     meaning: 'nodes that run and have no Pod, on average over the time: they could be switched off',

@@ -64,6 +64,7 @@ export function readExperiment(path: string, text: string, subject: Subject): Ex
     'rules',
     'core',
     'policy',
+    'lifecycle',
     'vary',
     'variants',
     'safety',
@@ -105,7 +106,7 @@ function worldFrom(
   const names = namesIn({ members, ...sites });
   const world: World = {
     tier,
-    pods: podsOf(top.pods),
+    pods: podsOf(top.pods, tier),
     members,
     ...(top.leader.isGiven ? { leader: top.leader.choice(names, names[0] ?? 'n1') } : {}),
     ...(tier === 'scheduler' ? { workload: workloadOf(top.workload, subject) } : {}),
@@ -158,11 +159,15 @@ function locatedFile(field: Field, { locate }: Subject): string | undefined {
 
 const nameOf = (path: string): string => path.replace(/^.*[\\/]/, '').replace(/\.ya?ml$/, '');
 
-function podsOf(field: Field): World['pods'] {
-  const { replicas, cpu } = field.fields(['replicas', 'cpu']);
+function podsOf(field: Field, tier: World['tier']): World['pods'] {
+  const { replicas, cpu, quota, rollouts } = field.fields(['replicas', 'cpu', 'quota', 'rollouts']);
+  for (const one of [quota, rollouts]) if (one.isGiven && tier === 'federation') one.refuse("belongs to 'tier: nodes'");
+  const count = replicas.number(6, { min: 1, max: 500, whole: true });
   return {
-    replicas: replicas.number(6, { min: 1, max: 500, whole: true }),
+    replicas: count,
     cpu: cpu.number(100, { min: 0, max: 64_000, whole: true }),
+    ...(quota.isGiven ? { quota: quota.number(count, { min: count, max: 10_000, whole: true }) } : {}),
+    ...(rollouts.isGiven ? { rollouts: rollouts.number(0, { min: 0, max: 1000, whole: true }) } : {}),
   };
 }
 
@@ -372,7 +377,7 @@ type Draft = Variant & { varied: (readonly [path: string, value: Field])[] };
 
 /** The variants: listed one by one, or every combination of the values in `vary`. Settings at the top apply to all of them. */
 function variantsOf(
-  top: Record<'settings' | 'rules' | 'core' | 'policy' | 'vary' | 'variants', Field>,
+  top: Record<'settings' | 'rules' | 'core' | 'policy' | 'lifecycle' | 'vary' | 'variants', Field>,
   subject: Subject,
 ): Draft[] {
   const base = {
@@ -380,6 +385,7 @@ function variantsOf(
     rules: rulesOf(top.rules, subject),
     core: coreOf(top.core, subject),
     policy: rulesOf(top.policy, subject),
+    lifecycle: rulesOf(top.lifecycle, subject),
   };
   const axes = [...top.vary.entries()].map(([name, field]) => ({ name, field }));
   const names = [...MODULES, ...Object.keys(subject.settings)];
@@ -409,12 +415,10 @@ function variantsOf(
 }
 
 /** The name of a single variant. */
-const plainName = ({ settings, rules, core, policy }: Variant): string =>
-  rules === undefined && core === undefined && policy === undefined && Object.keys(settings).length === 0
-    ? TODAY
-    : 'as written';
+const plainName = ({ settings, rules, core, policy, lifecycle }: Variant): string =>
+  (rules ?? core ?? policy ?? lifecycle) === undefined && Object.keys(settings).length === 0 ? TODAY : 'as written';
 
-const MODULES = ['rules', 'core', 'policy'];
+const MODULES = ['rules', 'core', 'policy', 'lifecycle'];
 
 function varied(one: Draft, axis: string, given: { short: string | undefined; value: Field }, subject: Subject): Draft {
   const { value } = given;
@@ -438,15 +442,25 @@ const moduleName = (path: string): string =>
 
 function variantOf(
   field: Field,
-  base: Pick<Variant, 'settings' | 'rules' | 'core' | 'policy'>,
+  base: Pick<Variant, 'settings' | 'rules' | 'core' | 'policy' | 'lifecycle'>,
   subject: Subject,
 ): Draft {
-  const given = field.fields(['name', 'settings', 'rules', 'core', 'policy', 'mutations', ...WORLD_FIELDS]);
+  const given = field.fields([
+    'name',
+    'settings',
+    'rules',
+    'core',
+    'policy',
+    'lifecycle',
+    'mutations',
+    ...WORLD_FIELDS,
+  ]);
   if (!given.name.isGiven) field.fail("needs a 'name'");
   return {
     name: given.name.text('?'),
     settings: { ...base.settings, ...settingsOf(given.settings, subject) },
     policy: given.policy.isGiven ? rulesOf(given.policy, subject) : base.policy,
+    lifecycle: given.lifecycle.isGiven ? rulesOf(given.lifecycle, subject) : base.lifecycle,
     rules: given.rules.isGiven ? rulesOf(given.rules, subject) : base.rules,
     core: given.core.isGiven ? coreOf(given.core, subject) : base.core,
     mutations: given.mutations

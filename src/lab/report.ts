@@ -146,7 +146,7 @@ function curvesOf(results: Results, measure: string, y: string): Drawing | undef
   const othersOf = ({ factors }: Variant): string =>
     Object.entries(factors)
       .filter(([name]) => name !== axis)
-      .map(([name, value]) => (name === 'rules' || name === 'policy' ? value : `${name}=${value}`))
+      .map(([name, value]) => (['rules', 'policy', 'lifecycle'].includes(name) ? value : `${name}=${value}`))
       .join(' ');
   const series = [...Map.groupBy(variants, othersOf)].flatMap(([name, alike]): Series[] => {
     const points = alike

@@ -42,6 +42,7 @@ const FIELDS = {
   rules: ['consensus'],
   core: ['consensus'],
   policy: ['nodes', 'scheduler'],
+  lifecycle: ['nodes'],
 } as const satisfies Record<string, readonly Tier[]>;
 type TierField = keyof typeof FIELDS;
 const isTierField = (name: string): name is TierField => Object.hasOwn(FIELDS, name);

@@ -32,7 +32,9 @@ export interface ServerServices {
 }
 
 export interface ControllerManagerSetup
-  extends Pick<ControllersSetup, 'clock' | 'random' | 'log' | 'metrics'>, Pick<SchedulerSetup, 'policies'> {
+  extends
+    Pick<ControllersSetup, 'clock' | 'random' | 'log' | 'metrics' | 'machines' | 'onRefusal'>,
+    Pick<SchedulerSetup, 'policies'> {
   clientOf: (user: string) => Client;
   cache: Cache;
   /** For the records of replicated volumes, which are no API objects. */
@@ -79,6 +81,8 @@ export function createControllerManager(setup: ControllerManagerSetup): Controll
   const controllers = createControllers({
     ...{ ...common, ...services },
     client: paced(clientOf('system:kube-controller-manager')),
+    machines: setup.machines,
+    onRefusal: setup.onRefusal,
     config: {
       ...{ rootCa, balancerAddresses, isHeard },
       nodeMonitorGraceMs: times.nodeGraceMs,

@@ -27,6 +27,7 @@ export function controllersOf(ground: Ground, metricApis: OwnMetricApis | undefi
   const services = servicesOf(ground, metricApis);
   const setup: ControllerManagerSetup = {
     ...{ clientOf, cache, clock, random, log, metrics, policies, services, scheduler, times },
+    ...options.controllers,
     reader: replica.reads,
     balancerAddresses: config.network.loadBalancer,
     rootCa: own.keys.trust.serving,

@@ -1,4 +1,5 @@
 /** The options that a node is built from: its ports, its settings, and facts about its host. */
+import type { ControllersSetup } from '#actors/controllers/controllers.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Fault } from '#src/base/fault.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
@@ -102,4 +103,6 @@ export interface NodeOptions {
   replica?: Partial<ReplicaSettings>;
   /** Changes to today's rules of consensus, for experiments (docs/developers/laboratory.md). */
   rules?: Partial<RaftRules> | undefined;
+  /** Replaced lifecycles, for experiments. They apply to controllers in the node's own thread. */
+  controllers?: Pick<ControllersSetup, 'machines' | 'onRefusal'> | undefined;
 }

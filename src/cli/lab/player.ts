@@ -37,7 +37,7 @@ export class Player {
     try {
       if (run.hunt !== undefined) return await hunt(run);
       rules = await rulesFrom(variant.rules);
-      if (run.world.tier === 'nodes') return await withNodes(run, await exportOf(variant.policy));
+      if (run.world.tier === 'nodes') return await withNodes(run);
       if (run.world.tier === 'federation') return await withSites(run);
       if (run.world.tier === 'scheduler') return await withWorkload(run, await exportOf(variant.policy));
     } catch (error) {
@@ -77,10 +77,12 @@ function handOverTo(member: string, group: SimGroup, warmupMs: number): void {
     });
 }
 
-async function withNodes(run: Run, policy: unknown): Promise<Outcome> {
+async function withNodes(run: Run): Promise<Outcome> {
+  const policy = await exportOf(run.variant.policy);
+  const lifecycle = await exportOf(run.variant.lifecycle);
   // Imported on demand: this is most of the program, and runs of the consensus tier do not need it.
   const { playWithNodes } = await import('#src/lab/sim/lab/nodes-run.ts');
-  return await withTurns((settle) => playWithNodes(run, policy, settle));
+  return await withTurns((settle) => playWithNodes(run, policy, settle, lifecycle));
 }
 
 async function withWorkload(run: Run, policy: unknown): Promise<Outcome> {

@@ -139,7 +139,7 @@ export async function playAll(campaign: Campaign, options: WorkersOptions = {}):
       });
       if (answer.outcome !== undefined) campaign.done(answer.outcome);
       progress();
-      if ((run.variant.rules ?? run.variant.policy) !== undefined) readings += 1;
+      if ((run.variant.rules ?? run.variant.policy ?? run.variant.lifecycle) !== undefined) readings += 1;
       if (readings >= READINGS_MAX) end();
     }
     end();

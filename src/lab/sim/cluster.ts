@@ -9,6 +9,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { Policies } from '#src/base/ports/policies.ts';
 import { parseNodeConfig } from '#src/node/config.ts';
 import { createNode } from '#src/node/node.ts';
+import type { NodeOptions } from '#src/node/options.ts';
 import type { Companions } from '#src/base/ports/companions.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
@@ -72,6 +73,7 @@ export interface SimClusterOptions {
   settle: () => Promise<void>;
   mutations?: readonly ReplicaMutation[];
   replica?: Partial<ReplicaSettings>;
+  controllers?: NodeOptions['controllers'];
   /** Runs scheduling policies of users. */
   policies?: Policies | undefined;
   /** The companion processes of a node, from its other ports; default: it can start none. */
@@ -312,6 +314,7 @@ class Cluster extends Stage<Promise<boolean>> implements SimCluster {
         walSegmentBytes: 256 * 1024,
         ...(mutations ? { mutations: new Set(mutations) } : {}),
         ...(replica ? { replica } : {}),
+        controllers: this.#options.controllers,
       }),
     };
     return process;

@@ -3,6 +3,7 @@
  * tier of nodes checks after every event is checked here, too.
  * Read next: cluster.ts (the nodes), run.ts (the same for consensus alone).
  */
+import { machinesFrom } from '#actors/lifecycles.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
 import { faultsOf, type PlannedFault } from '#src/lab/chance.ts';
@@ -10,7 +11,7 @@ import type { Ending, Outcome, Run } from '#src/lab/experiment.ts';
 import type { FaultKind } from '#src/lab/faults.ts';
 import type { NodeTimes } from '#src/node/config.ts';
 import { ApiClient } from '../api-client.ts';
-import { createSimCluster, type SimCluster } from '../cluster.ts';
+import { createSimCluster, type SimCluster, type SimClusterOptions } from '../cluster.ts';
 import { Faults } from '../engine.ts';
 import type { Violation } from '../history.ts';
 import { beginNodeFault, cutBetween } from '../node-faults.ts';
@@ -21,9 +22,11 @@ import { type ApiHost, ApiLoad } from './api-load.ts';
 import { OF_PROCESSES } from './faults.ts';
 import { ownCode } from './own-code.ts';
 import { createSimPolicies } from './policies.ts';
+import { Rollouts } from './rollouts.ts';
 import { hostsIn, RunningPods } from './running-pods.ts';
 
 const deploymentsPath = '/apis/apps/v1/namespaces/default/deployments';
+const quotasPath = '/api/v1/namespaces/default/resourcequotas';
 const retryMs = 200;
 const readyMs = 120_000;
 const policyFile = 'policy.ts';
@@ -42,12 +45,28 @@ export const NODE_FAULTS: readonly FaultKind[] = [
   'slow-disk',
 ];
 
-/** `policy` is the export of the variant's module, if it names one. */
-export async function playWithNodes(run: Run, policy: unknown, settle: () => Promise<void>): Promise<Outcome> {
+/** `policy` and `lifecycle` are the exports of the variant's modules, if it names any. Faults: LAB_LIFECYCLE. */
+export async function playWithNodes(
+  run: Run,
+  policy: unknown,
+  settle: () => Promise<void>,
+  lifecycle?: unknown,
+): Promise<Outcome> {
   const { world, variant, seed } = run;
-  /** Failures of the policy. After one the built-in rules would be measured, so the run does not count. */
-  const policyFaults = new Set<string>();
-  const cluster = clusterFor(run, { policy, settle, onPolicyFault: (why) => void policyFaults.add(why) });
+  /** Failures of the variant's modules. After one something else would be measured, so the run does not count. */
+  const moduleFaults = new Set<string>();
+  const onFault = (why: string): void => void moduleFaults.add(why);
+  const own = ownCode(seed, () => cluster.world.nowMs());
+  let refusedCreates = 0;
+  const cluster: SimCluster = clusterFor(run, policy, {
+    settle,
+    onPolicyFault: (why) => onFault(`the built-in rules placed Pods instead: ${why}`),
+    controllers: {
+      machines: variant.lifecycle === undefined ? undefined : machinesFrom(lifecycle, { run: own, onFault }),
+      onRefusal: ({ verb }) => void (refusedCreates += verb === 'create' ? 1 : 0),
+    },
+  });
+  const rollouts = world.pods.rollouts ? new Rollouts(cluster, `${deploymentsPath}/web`) : undefined;
   const planned = faultsOf(world, seed);
   const pods = new RunningPods(hostsIn(cluster), world.pods.replicas);
   const told = { missed: 0, idle: 0 };
@@ -58,19 +77,23 @@ export async function playWithNodes(run: Run, policy: unknown, settle: () => Pro
   await cluster.play(async () => {
     await cluster.up();
     await deploy(cluster, world.pods, schedulerOf(policy));
-    const isReady = (): boolean => policyFaults.size > 0 || pods.running() === world.pods.replicas;
+    const isReady = (): boolean => moduleFaults.size > 0 || pods.running() === world.pods.replicas;
     if (!(await cluster.until(isReady, readyMs)))
       cluster.report({ kind: 'liveness', message: `the Pods did not run within ${readyMs} ms` });
     beganMs = cluster.world.nowMs();
     pods.begin();
+    refusedCreates = 0;
+    rollouts
+      ?.play(world.pods.rollouts ?? 0)
+      .catch((error: unknown) => cluster.report({ kind: 'mistake', message: messageOf(error) }));
     if (isAsked)
       load.play(world, seed).catch((error: unknown) => cluster.report({ kind: 'mistake', message: messageOf(error) }));
     faults.start(planned);
-    await cluster.until(() => cluster.violations.length + policyFaults.size > 0, world.durationMs);
+    await cluster.until(() => cluster.violations.length + moduleFaults.size > 0, world.durationMs);
     pods.end();
-    if (isAsked && policyFaults.size === 0) await judge(cluster, load);
+    if (isAsked && moduleFaults.size === 0) await judge(cluster, load);
   });
-  const [ending, why] = endingOf(cluster.violations, [...policyFaults]);
+  const [ending, why] = endingOf(cluster.violations, [...moduleFaults]);
   const trace = createTrace();
   trace.text(JSON.stringify(planned));
   return {
@@ -86,10 +109,13 @@ export async function playWithNodes(run: Run, policy: unknown, settle: () => Pro
       freeNodes: pods.freeNodes,
       missedFaults: told.missed,
       idleFaults: told.idle,
+      ...(world.pods.quota === undefined ? {} : { refusedCreates }),
+      ...(rollouts && { unfinishedRollouts: (world.pods.rollouts ?? 0) - rollouts.finishedMs.length }),
       ...(isAsked ? load.values() : {}),
     },
     samples: {
       replacedMs: pods.replacedMs,
+      ...(rollouts && { rolloutMs: rollouts.finishedMs }),
       ...(isAsked ? { writeMs: load.writesMs, readMs: load.readsMs } : {}),
     },
     gaps: pods.gaps.map(([fromMs, toMs]) => [fromMs - beganMs, toMs - beganMs]),
@@ -101,18 +127,18 @@ export async function playWithNodes(run: Run, policy: unknown, settle: () => Pro
 
 function clusterFor(
   { world, variant, seed }: Run,
-  options: { policy: unknown; settle: () => Promise<void>; onPolicyFault: (why: string) => void },
+  policy: unknown,
+  options: Pick<SimClusterOptions, 'settle' | 'onPolicyFault' | 'controllers'>,
 ): SimCluster {
   const hasPolicy = variant.policy !== undefined;
   const policies = createSimPolicies(ownCode(seed, () => cluster.world.nowMs()));
-  if (hasPolicy) policies.put(policyFile, options.policy);
+  if (hasPolicy) policies.put(policyFile, policy);
   const cluster: SimCluster = createSimCluster({
     seed,
     nodes: world.members,
-    settle: options.settle,
     policies,
     mutations: variant.mutations as ReplicaMutation[],
-    onPolicyFault: options.onPolicyFault,
+    ...options,
   });
   for (const { config } of cluster.nodes) {
     config.times = { ...config.times, ...timesOf(variant.settings) };
@@ -122,15 +148,12 @@ function clusterFor(
 }
 
 /** How a run with these violations ended, and why. */
-export function endingOf(violations: readonly Violation[], policyFaults: readonly string[] = []): [Ending, string[]] {
+export function endingOf(violations: readonly Violation[], moduleFaults: readonly string[] = []): [Ending, string[]] {
   const [first] = violations;
   const why = violations.slice(0, whyMax).map(({ kind, message }) => `${kind}: ${message.split('\n')[0]}`);
-  if (first !== undefined && first.kind !== 'liveness') return ['unsafe', why];
-  if (policyFaults.length > 0)
-    return [
-      'broken-rule',
-      policyFaults.slice(0, whyMax).map((fault) => `the built-in rules placed Pods instead: ${fault}`),
-    ];
+  if (first !== undefined && first.kind !== 'liveness' && !(first.kind === 'mistake' && moduleFaults.length > 0))
+    return ['unsafe', why];
+  if (moduleFaults.length > 0) return ['broken-rule', moduleFaults.slice(0, whyMax)];
   return first === undefined ? ['measured', []] : ['stuck', why];
 }
 
@@ -176,7 +199,7 @@ function schedulerOf(policy: unknown): { schedulerName?: string } {
 
 async function deploy(
   cluster: SimCluster,
-  { replicas, cpu }: Run['world']['pods'],
+  { replicas, cpu, quota }: Run['world']['pods'],
   more: { schedulerName?: string },
 ): Promise<void> {
   const client = new ApiClient(cluster, 'operator');
@@ -195,9 +218,22 @@ async function deploy(
       },
     },
   };
+  if (quota !== undefined) {
+    const spec = { hard: { pods: String(quota) } };
+    await create(cluster, client, quotasPath, {
+      apiVersion: 'v1',
+      kind: 'ResourceQuota',
+      metadata: { name: 'pods' },
+      spec,
+    });
+  }
+  await create(cluster, client, deploymentsPath, body);
+}
+
+async function create(cluster: SimCluster, client: ApiClient, path: string, body: object): Promise<void> {
   let isThere = false;
   const ask = async (): Promise<void> => {
-    const { status } = await client.send('POST', deploymentsPath, body);
+    const { status } = await client.send('POST', path, body);
     if (status === 201 || status === 409) isThere = true;
     else cluster.world.after(retryMs, () => void ask());
   };

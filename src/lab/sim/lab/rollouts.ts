@@ -1,0 +1,48 @@
+/** Rolls the Deployment of an experiment out again and again, and measures how long each rollout takes. */
+import type { Deployment } from '#src/api/objects/workloads.ts';
+import { ApiClient } from '../api-client.ts';
+import type { SimCluster } from '../cluster.ts';
+
+/** The resolution of the measured times. */
+const POLL_MS = 25;
+
+export class Rollouts {
+  /** The durations of the rollouts that have finished. */
+  readonly finishedMs: number[] = [];
+  readonly #cluster: SimCluster;
+  readonly #path: string;
+
+  /** `path` is the Deployment's. */
+  constructor(cluster: SimCluster, path: string) {
+    this.#cluster = cluster;
+    this.#path = path;
+  }
+
+  /** The cluster must be up. Each rollout begins when the one before has finished. */
+  async play(count: number): Promise<void> {
+    const { world } = this.#cluster;
+    const client = new ApiClient(this.#cluster, 'rollouts');
+    for (let rollout = 1; rollout <= count; rollout += 1) {
+      const beganMs = world.nowMs();
+      const patch = { spec: { template: { metadata: { annotations: { rollout: String(rollout) } } } } };
+      while ((await client.send('PATCH', this.#path, patch, 'application/merge-patch+json')).status !== 200)
+        await this.#pause();
+      while (!(await this.#isFinished(client, rollout))) await this.#pause();
+      this.finishedMs.push(world.nowMs() - beganMs);
+    }
+  }
+
+  /** As `kubectl rollout status` decides it. */
+  async #isFinished(client: ApiClient, rollout: number): Promise<boolean> {
+    const answer = await client.send('GET', this.#path);
+    if (answer.status !== 200) return false;
+    const { metadata, spec, status } = answer.body as Deployment;
+    const isCurrent = spec?.template.metadata?.annotations?.['rollout'] === String(rollout);
+    const counts = [status?.replicas, status?.updatedReplicas, status?.availableReplicas];
+    return isCurrent && status?.observedGeneration === metadata.generation && counts.every((n) => n === spec.replicas);
+  }
+
+  #pause(): Promise<void> {
+    return new Promise((resolve) => void this.#cluster.world.after(POLL_MS, resolve));
+  }
+}

@@ -1,0 +1,44 @@
+/** Experiments with whole nodes whose controllers run on replaced lifecycles. */
+import { fileURLToPath } from 'node:url';
+import test from 'ava';
+import { experimentIn } from '#src/cli/lab/file.ts';
+import { settled } from '#src/cli/sim/event-loop.ts';
+import type { Outcome } from '#src/lab/experiment.ts';
+import { playWithNodes } from '#src/lab/sim/lab/nodes-run.ts';
+
+const path = fileURLToPath(new URL('../../cluster-config/experiments/trial.yaml', import.meta.url));
+const FILE = `
+tier: nodes
+members: 1
+pods: { replicas: 8, cpu: 10, quota: 9, rollouts: 1 }
+duration: 10s
+lifecycle: ./rules/slow-start.ts#never
+`;
+
+function playWith(lifecycle: object): Promise<Outcome> {
+  const { world, variants } = experimentIn(path, FILE);
+  return playWithNodes({ world, variant: variants[0]!, seed: 1 }, undefined, settled, lifecycle);
+}
+
+test.serial('a rollout under a quota is measured with the lifecycle of the variant', async (t) => {
+  let retries = 0;
+  const retry = (): number => {
+    retries += 1;
+    return 100;
+  };
+  const { ending, values, samples } = await playWith({ ReplicaSet: { delays: { retry } } });
+  t.like({ ending, ...values }, { ending: 'measured', unfinishedRollouts: 0 });
+  t.is(samples['rolloutMs']?.length, 1);
+  t.true(retries > 0 && values['refusedCreates']! > 0);
+});
+
+test.serial('a run whose lifecycle throws does not count, and says where', async (t) => {
+  const isPaused = ({ facts }: { facts: { paused: boolean } }): boolean => facts.paused;
+  const { ending, why } = await playWith({ Deployment: { guards: { isPaused } } });
+  t.is(ending, 'broken-rule');
+  t.regex(why[0] ?? '', /^Deployment.guards.isPaused threw: /);
+});
+
+test('a lifecycle in another tier is refused', (t) => {
+  t.throws(() => experimentIn(path, 'lifecycle: ./rules/slow-start.ts#never'), { message: /belongs to 'tier: nodes'/ });
+});
