@@ -1,7 +1,6 @@
 /** Implements `Client` inside the process of the registry: the same verbs, with objects instead of bytes. */
 import type { KubeObject, ObjectList } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
-import { waitInLine } from '#src/base/shared-slices.ts';
 import { Slices } from '#src/base/slices.ts';
 import { byteLengthOf } from '#src/base/store/command.ts';
 import { writingVerbs, type Client, type ListOptions, type ObjectWatch, type WatchEvent } from '#src/client/client.ts';
@@ -84,7 +83,9 @@ function objectWatch<T extends KubeObject>(
       if (waiting.length === 0) waiting.push(...((await raw.next()) ?? []));
       const event = waiting.shift();
       if (event === undefined) return undefined;
-      if (event.type !== 'BOOKMARK' && byteLengthOf(event.object.value) >= LARGE_BYTES) await waitInLine(core.clock);
+      // Not in the line of lists: behind a hundred of them, the node's cache would fall out of the history.
+      if (event.type !== 'BOOKMARK' && byteLengthOf(event.object.value) >= LARGE_BYTES)
+        await new Promise<void>((resolve) => core.clock.soon(resolve));
       return objectEvent<T>(event, isLean);
     },
     requestBookmark: () => {
