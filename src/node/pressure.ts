@@ -78,8 +78,7 @@ export function createPressureWatch(options: {
   let seenMembers = '';
 
   async function look(): Promise<void> {
-    const { role, voters, votersOutgoing, learners } = membership.status();
-    const leads = role === 'leader';
+    const leads = membership.status().role === 'leader';
     const busy = busyCause();
     const culprit = busy === undefined || leads ? undefined : options.culprit();
     observe(problems, BUSY_SERVER, culprit && `${busy}; ${culprit}`);
@@ -93,7 +92,7 @@ export function createPressureWatch(options: {
     const cause = limit !== undefined && part >= WARNING_PART ? await storeCause(limit) : undefined;
     observe(problems, STORE_FILLS, part < FULL_PART ? cause : undefined);
     observe(problems, STORE_FULL, part < FULL_PART ? undefined : cause);
-    if (leads) await forgetFormerServers([...voters, ...votersOutgoing, ...learners]);
+    if (leads) await forgetFormerServers();
   }
 
   async function storeCause({ quotaBytes, server }: StoreLimit): Promise<string> {
@@ -108,7 +107,10 @@ export function createPressureWatch(options: {
   }
 
   /** The quota of a server that was removed must not limit the others. */
-  async function forgetFormerServers(members: readonly string[]): Promise<void> {
+  async function forgetFormerServers(): Promise<void> {
+    // Members and records are read in one turn: a server that joins in between would look like a former one.
+    const { voters, votersOutgoing, learners } = membership.status();
+    const members = [...voters, ...votersOutgoing, ...learners];
     if (members.join() === seenMembers) return;
     for (const [name, { member = name, store: note, run }] of listNodes(store))
       if (note !== undefined && !members.includes(member)) await options.records.forgetStoreNote(name, run);
