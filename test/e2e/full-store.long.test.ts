@@ -101,7 +101,9 @@ async function onServers(
     const program = main(lab);
     const asNobody = ['--reuid=65534', '--regid=65534', '--clear-groups', process.execPath, program];
     const kontiki = (...args: string[]) => lab.exec('setpriv', ...asNobody, ...args, '--data', lab.data);
-    const { code, stdout, stderr } = await kontiki(...lab.upCommand);
+    // The earlier release does not know this flag, and with the process runtime the nodes run on the machine without it.
+    const up = lab.upCommand.toSpliced(lab.upCommand.indexOf('--nodes-in'), 2);
+    const { code, stdout, stderr } = await kontiki(...up);
     if (code !== 0) throw new Error(stdout + stderr);
     servers = new SmallServers(lab);
     await servers.api.must('POST', '/api/v1/namespaces', { metadata: { name: 'tenant' } });
