@@ -1,5 +1,6 @@
 /** Answers as indented JSON or as YAML, for clients that ask for a human-readable form. */
 import { encodeProtobufObject } from '#src/api/protobuf-encode.ts';
+import { parseExactJson } from '#src/base/exact-integers.ts';
 import type { HttpRequest } from '#src/base/ports/http.ts';
 import { utf8 } from '#src/server/registry/bytes.ts';
 import { prefersProtobuf, prefersYaml, PROTOBUF_TYPE } from './negotiate.ts';
@@ -9,8 +10,6 @@ import { booleanOf } from './query.ts';
 const REFORMED_BYTES_MAX = 512 * 1024;
 /** Clients whose output is read by humans, as in Kubernetes. */
 const INTERACTIVE_AGENTS = ['curl', 'Wget', 'Mozilla/5.0'];
-
-const LONG_NUMBER = /[:[,]-?[\d.]{16,}/;
 
 /** Sends JSON in the requested form: indented (`?pretty=true`, browsers, curl), as YAML or as protobuf. */
 export function inAskedForm(
@@ -25,10 +24,7 @@ export function inAskedForm(
   const pretty = booleanOf(query, 'pretty') ?? INTERACTIVE_AGENTS.some((one) => agent.startsWith(one));
   const protobuf = prefersProtobuf(request.headers['accept']);
   if (!yaml && !pretty && !protobuf) return { contentType, body };
-  const text = new TextDecoder().decode(body);
-  // A number that JavaScript cannot hold must not change.
-  if (LONG_NUMBER.test(text)) return { contentType, body };
-  const value = JSON.parse(text) as unknown;
+  const value = parseExactJson(body);
   if (protobuf) {
     const encoded = encodeProtobufObject(value as Record<string, unknown>);
     return encoded === undefined ? { contentType, body } : { contentType: PROTOBUF_TYPE, body: encoded };

@@ -188,6 +188,20 @@ test('a WatchList as Table marks its end in a row, and selectors turn changes in
   t.like(JSON.parse(marked[0] ?? ''), { type: 'BOOKMARK', object: { kind: 'Table', rows: { length: 1 } } });
 });
 
+test('long numbers, in a string or not, come back exactly and in the form that was asked for', async (t) => {
+  const f = await withMaps(0);
+  const body = { metadata: { name: 'ids' }, data: { config: '{"id":1234567890123456}' } };
+  await f.ask({ method: 'POST', url: MAPS, body });
+  const pods = '/api/v1/namespaces/default/pods';
+  const spec = { terminationGracePeriodSeconds: 9_007_199_254_740_993n, containers: [{ name: 'c', image: 'i' }] };
+  await f.ask({ method: 'POST', url: pods, body: { metadata: { name: 'p' }, spec } });
+  for (const url of [`${MAPS}/ids`, `${pods}/p`])
+    for (const accept of ['application/yaml', 'application/vnd.kubernetes.protobuf'])
+      t.is((await f.ask({ url, headers: { accept } })).headers['content-type'], accept);
+  const yaml = await f.ask({ url: `${pods}/p`, headers: { accept: 'application/yaml' } });
+  t.regex(yaml.text, /terminationGracePeriodSeconds: 9007199254740993\n/);
+});
+
 test('answers for people: YAML, indented JSON, HEAD; 405 for what is no verb', async (t) => {
   const f = await withMaps(1);
   const yaml = await f.ask({ url: `${MAPS}/m0`, headers: { accept: 'application/yaml' } });
