@@ -3,6 +3,7 @@
  * program, since the name of a ReplicaSet is made of it. FNV-1a over canonical JSON, written in the letters that
  * Kubernetes uses for names (no vowels, no words). The value itself is ours: nothing compares it with kube's.
  */
+import { withImplied } from '#src/api/always-written.ts';
 import type { PodTemplateSpec } from '#src/api/objects/pod.ts';
 
 const ALPHABET = 'bcdfghjklmnpqrstvwxz2456789';
@@ -13,8 +14,9 @@ const ALPHABET = 'bcdfghjklmnpqrstvwxz2456789';
  * Kubernetes uses for names (no vowels, no words). The value itself is ours: nothing compares it with kube's.
  */
 export function templateHash(template: PodTemplateSpec | undefined, collisionCount = 0): string {
+  const text = canonical(withImplied('io.k8s.api.core.v1.PodTemplateSpec', template));
   let hash = 0xcbf29ce484222325n;
-  for (const byte of new TextEncoder().encode(`${canonical(template)}${collisionCount > 0 ? collisionCount : ''}`)) {
+  for (const byte of new TextEncoder().encode(`${text}${collisionCount > 0 ? collisionCount : ''}`)) {
     hash = BigInt.asUintN(64, (hash ^ BigInt(byte)) * 0x100000001b3n);
   }
   // Folded: FNV's high and low halves alone are weak for inputs that differ in the last letters only.

@@ -13,10 +13,22 @@ interface Member {
   name: string;
   /** The value to write; undefined: the field may be absent, and only its content is completed. */
   empty: (() => unknown) | undefined;
+  /** What the field means when it is absent. */
+  implied: string | undefined;
   shape: FieldFacts['shape'];
   /** The full name of the struct below; undefined: a leaf. */
   below: string | undefined;
 }
+
+/**
+ * Values that earlier releases stored for absent fields, and Kubernetes does not. Stored objects keep them, so whatever compares two
+ * specs must take both forms as equal: otherwise the next apply of an unchanged manifest would restart Pods, or be refused.
+ */
+const IMPLIED: Readonly<Record<string, Readonly<Record<string, string>>>> = {
+  'io.k8s.api.core.v1.TopologySpreadConstraint': { nodeAffinityPolicy: 'Honor', nodeTaintsPolicy: 'Ignore' },
+  'io.k8s.api.core.v1.TypedLocalObjectReference': { apiGroup: '' },
+  'io.k8s.api.core.v1.TypedObjectReference': { apiGroup: '' },
+};
 
 const PLANS = new Map<string, readonly Member[]>();
 
@@ -25,19 +37,30 @@ export function writeAlways(typeName: string, object: unknown, only?: 'structs')
   if (findType(typeName) !== undefined && isRecord(object)) write(planOf(typeName), object, only);
 }
 
-/** Returns true if both mean the same, although a release or client that leaves empty fields out wrote one of them. */
+/** Returns a copy with the values that its absent fields imply. It is for comparisons and hashes, and is never stored. */
+export function withImplied<T>(typeName: string, object: T): T {
+  const copy = deepCopy(object);
+  if (findType(typeName) !== undefined && isRecord(copy)) write(planOf(typeName), copy, 'implied');
+  return copy;
+}
+
+/** Returns true if both mean the same, although one of them leaves out empty fields or implied values. */
 export function equalAsWritten(typeName: string, a: unknown, b: unknown): boolean {
   if (deepEqual(a, b)) return true;
-  const [left, right] = [deepCopy(a), deepCopy(b)];
+  const [left, right] = [withImplied(typeName, a), withImplied(typeName, b)];
   writeAlways(typeName, left);
   writeAlways(typeName, right);
   return deepEqual(left, right);
 }
 
-function write(plan: readonly Member[], object: Json, only?: 'structs'): void {
-  for (const { name, empty, shape, below } of plan) {
+function write(plan: readonly Member[], object: Json, only?: 'structs' | 'implied'): void {
+  for (const { name, empty, implied, shape, below } of plan) {
     let value = object[name];
     if (value === undefined) {
+      if (only === 'implied') {
+        if (implied !== undefined) object[name] = implied;
+        continue;
+      }
       if (empty === undefined || (only === 'structs' && (below === undefined || shape !== 'single'))) continue;
       value = empty();
       object[name] = value;
@@ -54,8 +77,9 @@ function planOf(typeName: string): readonly Member[] {
     plan = fieldsOf(typeName).flatMap((field): Member[] => {
       const { name, shape, type } = field;
       const below = findType(type) === undefined ? undefined : type;
-      const empty = field.always ? emptyOf(field) : undefined;
-      return empty === undefined && below === undefined ? [] : [{ name, empty, shape, below }];
+      const implied = IMPLIED[typeName]?.[name];
+      const empty = field.always && implied === undefined ? emptyOf(field) : undefined;
+      return (empty ?? implied ?? below) === undefined ? [] : [{ name, empty, implied, shape, below }];
     });
     PLANS.set(typeName, plan);
   }

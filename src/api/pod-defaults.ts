@@ -30,10 +30,6 @@ export function defaultPodSpec(spec: PodSpec, where: 'pod' | 'template'): void {
   for (const container of spec.containers ?? []) defaultContainer(container, spec, where);
   for (const container of spec.ephemeralContainers ?? []) defaultContainer(container, spec, where);
   if (where === 'pod') defaultPodResources(spec);
-  for (const constraint of spec.topologySpreadConstraints ?? []) {
-    constraint.nodeAffinityPolicy ??= 'Honor';
-    constraint.nodeTaintsPolicy ??= 'Ignore';
-  }
 }
 
 function defaultPodResources(spec: Partial<PodSpec>): void {

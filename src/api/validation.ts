@@ -3,6 +3,7 @@
  * rules.ts assigns them to kinds, and fields/ has tables by type. Rules get objects that were decoded by type and defaulted, but required fields may still be
  * missing.
  */
+import { withImplied } from './always-written.ts';
 import { ApiError, type StatusCause } from './api-error.ts';
 import { decodeObject } from './decode.ts';
 import type { Kind } from './kind.ts';
@@ -91,14 +92,14 @@ export function validateUpdate(kind: Kind, updated: KubeObject, current: KubeObj
   const causes = causesOfUpdate(kind, updated, current, subresource);
   if (causes.length === 0 || kind.custom !== undefined) return causes;
   // Empty and absent are equal, as for Kubernetes' Semantic.DeepEqual. A request has lost its empty fields when it was decoded, but an
-  // object that a controller wrote may have kept them. Only a refusal pays for this.
+  // object that a controller wrote may have kept them. So are an absent field and its implied value. Only a refusal pays for this.
   const again = causesOfUpdate(kind, decoded(kind, updated), decoded(kind, current), subresource);
   return causes.filter(({ field }) => again.some((cause) => cause.field === field));
 }
 
 function decoded({ typeName }: Kind, object: KubeObject): KubeObject {
   try {
-    return decodeObject(object, typeName, { fieldValidation: 'Ignore' }).object;
+    return withImplied(typeName, decodeObject(object, typeName, { fieldValidation: 'Ignore' }).object);
   } catch {
     return object; // It is validated as it is.
   }

@@ -107,7 +107,7 @@ function conditionOf(conditions: readonly DefinitionCondition[] | undefined, typ
 
 /** Sets the status that the server gives a definition. `taken` has the names of the other definitions in its group. */
 export function acceptDefinition(definition: Definition, others: readonly TakenNames[], now: string): void {
-  const { spec, metadata } = definition;
+  const { spec } = definition;
   const status = { ...definition.status };
   const conflict = conflictOf(spec.names, others);
   const names: DefinitionCondition =
@@ -140,13 +140,12 @@ export function acceptDefinition(definition: Definition, others: readonly TakenN
   status.storedVersions = stored.includes(storage) ? stored : [...stored, storage];
   status.conditions = conditions;
   definition.status = status;
-  if (metadata.deletionTimestamp === undefined && !(metadata.finalizers ?? []).includes(CLEANUP_FINALIZER)) {
-    metadata.finalizers = [...(metadata.finalizers ?? []), CLEANUP_FINALIZER];
-  }
 }
 
-/** The condition that a deleted definition has while its objects go. */
+/** The finalizer and the condition that a deleted definition has while its objects go. */
 export function withTerminating(definition: Definition, now: string): void {
+  const { finalizers = [] } = definition.metadata;
+  if (!finalizers.includes(CLEANUP_FINALIZER)) definition.metadata.finalizers = [...finalizers, CLEANUP_FINALIZER];
   const condition = {
     type: 'Terminating',
     status: 'True',

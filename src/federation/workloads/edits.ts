@@ -1,4 +1,5 @@
 /** How a copy differs from the form that it was given, and the steps that bring it back to that form. Pure. */
+import { withImplied } from '#src/api/always-written.ts';
 import { EDITABLE } from '#src/api/copy-changes.ts';
 import { applyDefaults } from '#src/api/defaults.ts';
 import type { Kind } from '#src/api/kinds.ts';
@@ -13,7 +14,7 @@ export function editOf(kind: Kind, form: KubeObject, stored: KubeObject): object
   if (!EDITABLE.has(kind.kind)) return undefined;
   const given = deepCopy(form);
   applyDefaults(kind, given);
-  return differenceOf(comparable(given), comparable(stored)) as object | undefined;
+  return differenceOf(comparable(kind, given), comparable(kind, stored)) as object | undefined;
 }
 
 /** On a copy: what its cluster adds by itself, for example through a webhook, as a merge patch. It is not propagated. */
@@ -35,12 +36,12 @@ export function excessOf(kind: Kind, form: KubeObject, stored: KubeObject): obje
   if (!EDITABLE.has(kind.kind)) return undefined;
   const given = deepCopy(form);
   applyDefaults(kind, given);
-  return differenceOf(comparable(stored), comparable(given)) as object | undefined;
+  return differenceOf(comparable(kind, stored), comparable(kind, given)) as object | undefined;
 }
 
 /** Annotations are ignored: programs use them for things that concern one cluster. */
-function comparable(object: KubeObject): object {
-  const { metadata = {}, apiVersion: _version, kind: _kind, ...fields } = asSent(object);
+function comparable({ typeName }: Kind, object: KubeObject): object {
+  const { metadata = {}, apiVersion: _version, kind: _kind, ...fields } = asSent(withImplied(typeName, object));
   const { [HOME_LABEL]: _home, ...labels } = metadata.labels ?? {};
   return { ...fields, metadata: { labels } };
 }

@@ -82,7 +82,7 @@ function takenNames(view: StoreView, kind: Kind, definition: Definition): TakenN
   return [...fixed, ...stored];
 }
 
-/** Adds the condition Terminating to a definition that is being deleted. */
+/** Adds the cleanup finalizer and the condition Terminating to a definition that is being deleted. */
 export function markTerminating(kind: Kind, object: NamedObject, nowMs: number): void {
   if (isDefinitionKind(kind)) withTerminating(object as unknown as Definition, formatTime(nowMs));
 }

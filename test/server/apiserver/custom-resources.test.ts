@@ -127,11 +127,11 @@ test('a definition is established at once and served', async (t) => {
   const made = await f.ask({ method: 'POST', url: CRDS, body: definition() });
   t.is(made.status, 201, made.text);
   const { metadata, spec, status } = made.json as {
-    metadata: { finalizers: string[] };
+    metadata: { finalizers?: string[] };
     spec: unknown;
     status: { conditions: { type: string; status: string }[] };
   };
-  t.deepEqual(metadata.finalizers, ['customresourcecleanup.apiextensions.k8s.io']);
+  t.is(metadata.finalizers, undefined);
   t.like(spec, { names: { singular: 'widget', listKind: 'WidgetList' }, conversion: { strategy: 'None' } });
   t.like(status, { storedVersions: ['v1'], acceptedNames: { kind: 'Widget' } });
   t.deepEqual(
