@@ -15,7 +15,6 @@ import { assert } from '#src/base/fault.ts';
 import { type Cache, type CacheSetup, createCache, type MetadataOnly } from '#src/client/cache.ts';
 import {
   byController,
-  byCsiSidecar,
   byNamespace,
   byNode,
   byOwner,
@@ -66,7 +65,6 @@ export interface Informers {
 export const OWNER = 'owner';
 export const NAMESPACE = 'namespace';
 export const NODE = 'node';
-export const CSI_SIDECAR = 'csiSidecar';
 export const SERVICE = 'service';
 export const VOLUME_SOURCE = 'volumeSource';
 export const SELECTOR = 'selector';
@@ -120,7 +118,6 @@ export function createInformers(
       [CONTROLLER]: byController,
       [NAMESPACE]: byNamespace,
       [NODE]: byNode,
-      [CSI_SIDECAR]: byCsiSidecar,
     }),
     nodes: hold<Node>(resources.NODES),
     namespaces: hold<Namespace>(resources.NAMESPACES),

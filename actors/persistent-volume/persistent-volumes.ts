@@ -86,7 +86,7 @@ function removalOf(volume: PersistentVolume, informers: Informers): Pick<VolumeF
   if (attachments.some((one) => one.spec.source.persistentVolumeName === metadata.name && isFromHere(one)))
     return { isAttached: true };
   if (metadata.finalizers?.includes(CSI_FINALIZER) !== true) return {};
-  return { remover: makerOf(informers, { driver: spec.csi.driver, ability: 'create' }) };
+  return { remover: makerOf(informers, { driver: spec.csi.driver, ability: 'create', volume }) };
 }
 
 /** A deleted volume waits until it is detached, and for its driver. */

@@ -359,7 +359,7 @@ function makersFor(claim: PersistentVolumeClaim, informers: Informers): NonNulla
   const volume = informers.whole<PersistentVolume>(PERSISTENT_VOLUMES).get(undefined, spec?.volumeName ?? '');
   const driver = volume?.spec?.csi?.driver;
   if (driver === undefined || driver === LOCAL_PATH) return {};
-  return { expand: makerOf(informers, { driver, ability: 'expand', sidecar: 'csi-resizer' }) };
+  return { expand: makerOf(informers, { driver, ability: 'expand', sidecar: 'csi-resizer', volume }) };
 }
 
 /** A driver that comes may make what was waited for. */

@@ -40,16 +40,3 @@ export const bySelector = ({ metadata: { namespace = '' }, spec }: Service): str
     .map(([key, value]) => selectorKey(namespace, key, value));
 
 export const selectorKey = (namespace: string, key: string, value: string): string => `${namespace}/${key}=${value}`;
-
-/** Images of the programs that do the controller's part of a CSI driver, and of the controller of snapshots. */
-const CSI_SIDECARS = ['csi-provisioner', 'csi-attacher', 'csi-resizer', 'csi-snapshotter', 'snapshot-controller'];
-
-/** Finds the few Pods that run such a program. */
-export const byCsiSidecar = ({ spec }: Pod): string[] =>
-  (spec?.containers ?? []).flatMap(({ image = '' }) => {
-    // This function runs with every change of every Pod.
-    if (!image.includes('csi-') && !image.includes('snapshot-controller')) return [];
-    // Copies in other registries have the old registry in their names.
-    const name = /(?:mirrored-sig-storage-)?([^/:@]+)(?:[:@][^/]*)?$/.exec(image)?.[1] ?? '';
-    return CSI_SIDECARS.includes(name) ? [name] : [];
-  });

@@ -1,6 +1,6 @@
 /**
  * The controller's part of CSI drivers. In Kubernetes, the driver's sidecars do it (csi-provisioner, csi-attacher,
- * csi-resizer, csi-snapshotter). If none of them runs, the leader has a node with the driver do it. docs/volumes.md.
+ * csi-resizer, csi-snapshotter). For a driver without them (sidecars.ts), the leader has a node with the driver do it. docs/volumes.md.
  */
 import { ATTACHMENT_FINALIZER } from '#actors/volume-attachment/plan.ts';
 import {
@@ -13,21 +13,20 @@ import {
 import { isConditionTrue } from '#src/api/object.ts';
 import type { Secret } from '#src/api/objects/namespace.ts';
 import type { Node } from '#src/api/objects/node.ts';
-import type { CSINode, SecretReference, TopologySelectorTerm, VolumeAttachment } from '#src/api/objects/storage.ts';
+import type {
+  CSINode,
+  PersistentVolume,
+  SecretReference,
+  TopologySelectorTerm,
+  VolumeAttachment,
+} from '#src/api/objects/storage.ts';
 import { CSI_NODES, SECRETS } from '#src/api/resources.ts';
-import { isAllowed, REPLICATED } from '#src/api/volume-binding.ts';
+import { isAllowed, reaches, REPLICATED } from '#src/api/volume-binding.ts';
 import { SERVER_LABEL } from '#src/api/well-known.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { ControllerContext } from '../context.ts';
-import { CSI_SIDECAR, type Informers } from '../informers.ts';
-
-export type Sidecar =
-  | 'csi-provisioner'
-  | 'csi-attacher'
-  | 'csi-resizer'
-  | 'csi-snapshotter'
-  /** Serves all drivers. */
-  | 'snapshot-controller';
+import type { Informers } from '../informers.ts';
+import { followSidecars, isLeftToSidecar, type Sidecar } from './sidecars.ts';
 
 /**
  * A node whose driver does this part; undefined: none, or a program in the cluster does it (`sidecar`; absent if it was begun here,
@@ -42,13 +41,17 @@ export function makerOf(
     sidecar?: Sidecar | undefined;
     preferred?: string | undefined;
     allowed?: readonly TopologySelectorTerm[] | undefined;
+    /** The existing volume that the call is about. Only a node that reaches it is asked. */
+    volume?: PersistentVolume | undefined;
   },
 ): string | undefined {
+  const holders = of.driver === REPLICATED ? undefined : holdersOf(informers, of.volume);
   const able = informers
     .whole<CSINode>(CSI_NODES)
     .list()
     .filter((one) => abilitiesOf(one, of.driver).includes(of.ability) && isReady(informers, one.metadata.name ?? ''))
     .map(({ metadata }) => metadata.name ?? '')
+    .filter((name) => holders?.has(name) ?? true)
     .toSorted();
   if (able.length === 0 || (of.sidecar !== undefined && isLeftToSidecar(informers, of.driver, of.sidecar)))
     return undefined;
@@ -63,23 +66,25 @@ export function makerOf(
   return server ?? able.find((name) => name === of.preferred) ?? able.find(isInPlace) ?? able[0];
 }
 
-/** Returns true if a sidecar does this part for the driver. The built-in driver has no sidecars: one that runs is another driver's. */
-export function isLeftToSidecar(informers: Pick<Informers, 'pods'>, driver: string, sidecar: Sidecar): boolean {
-  return driver !== REPLICATED && hasSidecar(informers, sidecar);
+/**
+ * The nodes that reach a volume, ready or not; undefined: any node may be asked. A driver that keeps its volumes on their nodes reports
+ * success when it is asked elsewhere to delete one, so the call has to wait for one of these. If none is left in the cluster, another
+ * node can still delete what is not local, such as a disk in a zone.
+ */
+function holdersOf({ nodes }: Informers, volume: PersistentVolume | undefined): Set<string> | undefined {
+  if (volume?.spec?.nodeAffinity === undefined) return undefined;
+  const names = nodes.list().flatMap((node) => (reaches(volume, node) ? (node.metadata.name ?? '') : []));
+  return names.length === 0 ? undefined : new Set(names);
 }
 
-/** Returns true if a Pod runs this sidecar, by its image. The driver that it serves is not visible from here. */
-export function hasSidecar({ pods }: Pick<Informers, 'pods'>, sidecar: Sidecar): boolean {
-  return pods.byIndex(CSI_SIDECAR, sidecar).length > 0;
-}
-
-/** Calls `changed` when another node may be able to ask a driver: the driver comes or goes, or its node is ready again. */
+/** Calls `changed` when `makerOf` may have another answer: a driver or its sidecars come or go, or a node is ready again or gone. */
 export function followDrivers(informers: Informers, changed: () => void): void {
   informers.whole<CSINode>(CSI_NODES).onChange(changed);
   const isUp = (node: Node | undefined): boolean => isConditionTrue(node?.status?.conditions, 'Ready');
-  informers.nodes.onChange((_type, node, previous) => {
-    if (isUp(node) && !isUp(previous)) changed();
+  informers.nodes.onChange((type, node, previous) => {
+    if (type === 'DELETED' || (isUp(node) && !isUp(previous))) changed();
   });
+  followSidecars(informers, changed);
 }
 
 const isReady = ({ nodes }: Informers, name: string): boolean =>

@@ -3,8 +3,9 @@
  * Kubernetes the driver's csi-snapshotter sidecar asks; where it runs, this is left to it. After
  * external-snapshotter/pkg/sidecar-controller, 8.
  */
+import { writeAlways } from '#src/api/always-written.ts';
 import { abilitiesOf } from '#src/api/csi-volumes.ts';
-import { reaches } from '#src/api/volume-binding.ts';
+import { decodeObject } from '#src/api/decode.ts';
 import { formatTime } from '#src/api/object.ts';
 import type { CSINode, PersistentVolume, SecretReference } from '#src/api/objects/storage.ts';
 import { CSI_NODES, PERSISTENT_VOLUMES } from '#src/api/resources.ts';
@@ -19,14 +20,18 @@ import {
   type VolumeSnapshotClass,
   type VolumeSnapshotContent,
 } from '#src/api/snapshots.ts';
+import { REPLICATED } from '#src/api/volume-binding.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import { exactInteger } from '#src/base/exact-integers.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { ControllerContext } from '../context.ts';
 import { findStored } from '../find-stored.ts';
-import { callDriver, isLeftToSidecar, makerOf, secretOf } from './calls.ts';
+import { callDriver, makerOf, secretOf } from './calls.ts';
+import { isLeftToSidecar } from './sidecars.ts';
 
 const PREFIX = 'csi.storage.k8s.io/';
+/** An annotation of a content: the node affinity of its volume as JSON. A snapshot often outlives its volume. */
+const NODE_AFFINITY = 'csi.kontiki/node-affinity';
 /** A driver that hangs holds up its own snapshots, and not those of others. */
 const DRIVER_CALLS_MAX = 8;
 const BUSY_MS = 1_000;
@@ -72,11 +77,19 @@ export function createContentDuty(
     const { driver, deletionPolicy } = content.spec;
     const isEnding = deletionTimestamp !== undefined;
     waiting.delete(name);
+    const volume = volumeOf(context, content);
+    const affinity = volume?.spec?.nodeAffinity;
+    const isNoted = content.metadata.annotations?.[NODE_AFFINITY] !== undefined;
+    if (affinity !== undefined && !isNoted && !isEnding && driver !== REPLICATED) {
+      // The write brings the content back.
+      await patch(duty, content, { metadata: { annotations: { [NODE_AFFINITY]: JSON.stringify(affinity) } } });
+      return;
+    }
     if (!isWanted(content)) return;
     // The driver may be long gone.
     if (isEnding && deletionPolicy === 'Retain' && !isLeftToSidecar(informers, driver, 'csi-snapshotter'))
       return await release(duty, content);
-    const node = nodeFor(context, content);
+    const node = makerOf(informers, { driver, ability: 'snapshot', sidecar: 'csi-snapshotter', volume });
     if (node === undefined) {
       waiting.add(name);
       return;
@@ -125,19 +138,27 @@ function isWanted({ metadata, spec, status }: VolumeSnapshotContent): boolean {
   return finalizers.includes(CONTENT_IS_BOUND) && (isUnbound || annotations[BEING_DELETED] !== undefined);
 }
 
-/** A node whose driver can be asked; first one that reaches the volume, since some drivers keep volumes where they are. */
-function nodeFor(context: ControllerContext, { spec }: VolumeSnapshotContent): string | undefined {
-  const { informers } = context;
+/** The volume of which the snapshot is taken; if that is gone, one with its node affinity. */
+function volumeOf(
+  { informers }: ControllerContext,
+  { metadata, spec }: VolumeSnapshotContent,
+): PersistentVolume | undefined {
   const { driver, source } = spec;
   const volume = informers
     .whole<PersistentVolume>(PERSISTENT_VOLUMES)
     .list()
     .find(({ spec: one }) => one?.csi?.driver === driver && one.csi.volumeHandle === source.volumeHandle);
-  const preferred =
-    volume?.spec?.nodeAffinity === undefined
-      ? undefined
-      : informers.nodes.list().find((node) => reaches(volume, node))?.metadata.name;
-  return makerOf(informers, { driver, ability: 'snapshot', sidecar: 'csi-snapshotter', preferred });
+  const noted = metadata.annotations?.[NODE_AFFINITY];
+  if (volume !== undefined || noted === undefined) return volume;
+  try {
+    const typeName = 'io.k8s.api.core.v1.PersistentVolume';
+    const given = { metadata: {}, spec: { nodeAffinity: JSON.parse(noted) as unknown } };
+    const { object } = decodeObject(given, typeName, { fieldValidation: 'Ignore' });
+    writeAlways(typeName, object);
+    return object as unknown as PersistentVolume;
+  } catch {
+    return undefined; // The annotation was overwritten, and says nothing.
+  }
 }
 
 /** `atWork`: the driver has to be asked again. A failure is recorded in the content's status and its Events. */

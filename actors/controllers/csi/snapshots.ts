@@ -34,7 +34,6 @@ import {
 import { isBound, LOCAL_PATH } from '#src/api/volume-binding.ts';
 import type { MetadataOnly } from '#src/client/cache.ts';
 import type { EventNote } from '#src/client/event-recorder.ts';
-import { byCsiSidecar } from '#src/client/indices.ts';
 import type { Informer } from '#src/client/informer.ts';
 import { Fault } from '#src/base/fault.ts';
 import { objectKey } from '#src/client/object-copy.ts';
@@ -42,7 +41,8 @@ import type { ControllerContext } from '../context.ts';
 import { keyedLoop, type ControlLoop } from '../control-loop.ts';
 import { findStored } from '../find-stored.ts';
 import { NAMESPACE, VOLUME_SOURCE } from '../informers.ts';
-import { followDrivers, hasSidecar } from './calls.ts';
+import { followDrivers } from './calls.ts';
+import { otherSnapshotControllerMs } from './sidecars.ts';
 import { createContentDuty, snapshotSecretOf, type Duty } from './snapshot-contents.ts';
 
 /** Most of them may wait for a driver; snapshot-contents.ts sees to it that one driver has not all. */
@@ -69,7 +69,10 @@ export function keepSnapshots(context: ControllerContext): ControlLoop {
     const subject = key.slice(0, colon) as Subject;
     const [namespace, name] = split(key.slice(colon + 1));
     const duty = { context, term };
-    const isOurs = !hasSidecar(informers, 'snapshot-controller');
+    const otherMs = otherSnapshotControllerMs(informers, context.clock.wallMs());
+    const isOurs = otherMs === 0;
+    // What the other controller leaves is ours once it has gone.
+    if (!isOurs) loop.lookAfter(key, otherMs);
     if (subject === 'claim') {
       const claim = claims.get(namespace, name);
       if (isOurs && claim !== undefined) await releaseClaim(duty, claim);
@@ -138,10 +141,6 @@ export function keepSnapshots(context: ControllerContext): ControlLoop {
   });
   followDrivers(informers, () => {
     for (const name of contents.waiting()) look('content', name);
-  });
-  informers.pods.onChange((type, pod) => {
-    // Where a program of the cluster did this, what it left is ours.
-    if (type === 'DELETED' && byCsiSidecar(pod).length > 0) loop.refresh();
   });
   return loop;
 }

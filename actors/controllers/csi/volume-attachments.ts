@@ -14,7 +14,8 @@ import type { Act } from '../acts.ts';
 import { defineController } from '../define-controller.ts';
 import type { Informers } from '../informers.ts';
 import type { Wake } from '../wakes.ts';
-import { callDriver, followDrivers, isLeftToSidecar, makerOf, secretOf, capabilityOnNode } from './calls.ts';
+import { callDriver, followDrivers, makerOf, secretOf, capabilityOnNode } from './calls.ts';
+import { isLeftToSidecar } from './sidecars.ts';
 
 /**
  * The annotation of a VolumeAttachment with the driver's id of the node, as csi-attacher writes it. It is needed when the node

@@ -6,8 +6,10 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { Event } from '#src/api/objects/event.ts';
 import type { PersistentVolume, PersistentVolumeClaim, VolumeAttachment } from '#src/api/objects/storage.ts';
 import {
+  CSI_DRIVERS,
   CSI_NODES,
   EVENTS,
+  LEASES,
   NODES,
   PERSISTENT_VOLUMES,
   PODS,
@@ -15,15 +17,20 @@ import {
   VOLUME_ATTACHMENTS,
   VOLUME_CLAIMS,
 } from '#src/api/resources.ts';
-import { hasSidecar } from '#actors/controllers/csi/calls.ts';
-import type { Informers } from '#actors/controllers/informers.ts';
-import { byCsiSidecar } from '#src/client/indices.ts';
 import { controlPlane } from '#test/support/control-plane.ts';
 import { TestDriver } from '#test/support/csi-driver.ts';
 
 const place = { namespace: 'default' };
 
-async function lab(image = 'nginx', driverName = 'disk.example.com') {
+type Created = readonly [typeof PODS, KubeObject];
+const listed = (name: string, sidecars: string): Created => [
+  CSI_DRIVERS,
+  { metadata: { name, annotations: { 'csi.kontiki/sidecars': sidecars } } },
+];
+const lease = (namespace: string, name: string): Created => [LEASES, { metadata: { name, namespace } }];
+
+/** `before`: objects that exist when the claim is created. */
+async function lab(before: readonly Created[] = [], driverName = 'disk.example.com') {
   const driver = new TestDriver(driverName);
   const asked: string[] = [];
   const requests: object[] = [];
@@ -57,11 +64,7 @@ async function lab(image = 'nginx', driverName = 'disk.example.com') {
     allowVolumeExpansion: true,
     parameters: { kind: 'fast', 'csi.storage.k8s.io/fstype': 'ext4' },
   });
-  await create(PODS, {
-    apiVersion: 'v1',
-    metadata: { name: 'other', ...place },
-    spec: { containers: [{ name: 'c', image }] },
-  });
+  for (const [resource, object] of before) await create(resource, object);
   controllers.start(1);
   await pass(1_000);
   await create(VOLUME_CLAIMS, {
@@ -177,45 +180,63 @@ test('a driver hears where a volume has to be: what the class allows, or where i
   t.true(items.some(({ message }) => message?.includes('allowedTopologies stand for 1001 places') === true));
 });
 
-test('where csi-provisioner and csi-attacher run, the work is theirs', async (t) => {
-  const l = await lab('registry.example.com/sig-storage/csi-provisioner:v5.2.0');
-  await l.pass(20_000);
-  t.deepEqual(l.asked, []);
-  t.is((await l.claim()).status?.phase, 'Pending');
-  t.is((await l.claim()).metadata.annotations?.['volume.kubernetes.io/storage-provisioner'], l.driver.name);
-});
-
-for (const sidecar of ['csi-provisioner', 'csi-attacher', 'csi-resizer'])
-  test(`replicated volumes are created, attached and expanded while another driver's ${sidecar} runs`, async (t) => {
-    const l = await lab(`registry.example.com/sig-storage/${sidecar}:v5`, REPLICATED);
-    const volumes = [{ name: 'v', persistentVolumeClaim: { claimName: 'data' } }];
-    const spec = { nodeName: 'n1', containers: [{ name: 'c', image: 'i' }], volumes };
-    await l.create(PODS, { apiVersion: 'v1', metadata: { name: 'user', ...place }, spec });
+for (const [how, before] of [
+  ['its CSIDriver lists csi-provisioner', [listed('disk.example.com', 'csi-attacher, csi-provisioner')]],
+  ['its csi-provisioner has a Lease in kube-system', [lease('kube-system', 'disk-example-com')]],
+] as const)
+  test(`a claim is left to the driver if ${how}, and provisioned when that is withdrawn`, async (t) => {
+    const l = await lab(before);
+    await l.pass(20_000);
+    t.deepEqual(l.asked, []);
+    t.is((await l.claim()).metadata.annotations?.['volume.kubernetes.io/storage-provisioner'], l.driver.name);
+    const [[resource, { metadata }]] = before;
+    await l.run(l.admin.delete(resource, metadata?.name ?? '', { namespace: metadata?.namespace ?? '' }));
     await l.pass(2_000);
     t.is((await l.claim()).status?.phase, 'Bound');
-    const body = { spec: { resources: { requests: { storage: '2Gi' } } } };
-    await l.run(l.admin.patch(VOLUME_CLAIMS, 'data', { type: 'merge', body }, place));
-    await l.pass(2_000);
-    t.deepEqual(
-      l.asked.map((call) => call.split(' ')[1]),
-      ['CreateVolume', 'ControllerPublishVolume', 'ControllerExpandVolume'],
-    );
   });
 
-test('whether such a program runs is known without a look at all Pods', (t) => {
-  const images = [
-    'web:1',
-    'r.example.com:5000/sig-storage/csi-attacher@sha256:ab',
-    'csi-resizer',
-    'csi-provisioner/web',
-    'rancher/mirrored-sig-storage-snapshot-controller:v8',
-  ];
-  const podOf = (image: string) => ({ metadata: {}, spec: { containers: [{ name: 'c', image }] } });
-  const found = images.flatMap((image) => byCsiSidecar(podOf(image)));
-  t.deepEqual(found, ['csi-attacher', 'csi-resizer', 'snapshot-controller']);
-  const byIndex = (_: string, name: string) => found.filter((one) => one === name);
-  const pods = { byIndex, list: () => t.fail('all Pods were looked at') } as unknown as Informers['pods'];
-  t.deepEqual([hasSidecar({ pods }, 'csi-resizer'), hasSidecar({ pods }, 'csi-provisioner')], [true, false]);
+const sidecarPod = {
+  metadata: { name: 'nfs', ...place },
+  spec: { containers: [{ name: 'c', image: 'sig-storage/csi-provisioner:v5' }] },
+};
+for (const [what, before, driver] of [
+  ['a Pod with the image of a sidecar', [[PODS, sidecarPod]]],
+  ["a Lease in a user's namespace", [lease('default', 'disk-example-com')]],
+  [
+    'the sidecars of another driver',
+    [listed('nfs.example.com', 'csi-provisioner'), lease('kube-system', 'nfs-example-com')],
+  ],
+  [
+    'a Lease that its CSIDriver overrules',
+    [listed('disk.example.com', 'none'), lease('kube-system', 'disk-example-com')],
+  ],
+  ['a Lease with the name of the built-in driver', [lease('kube-system', 'replicated-kontiki')], REPLICATED],
+] as const)
+  test(`a claim is provisioned despite ${what}`, async (t) => {
+    t.is((await (await lab(before, driver)).claim()).status?.phase, 'Bound');
+  });
+
+test('a volume that is on one node is expanded and deleted there, and waits while that node is not ready', async (t) => {
+  const l = await lab();
+  const { admin, run, pass } = l;
+  const term = { matchExpressions: [{ key: 'kubernetes.io/hostname', operator: 'In', values: ['n2'] }] };
+  const body = { spec: { nodeAffinity: { required: { nodeSelectorTerms: [term] } } } };
+  await run(admin.patch(PERSISTENT_VOLUMES, (await l.volumes())[0]?.metadata.name ?? '', { type: 'merge', body }));
+  const grown = { spec: { resources: { requests: { storage: '3Gi' } } } };
+  await run(admin.patch(VOLUME_CLAIMS, 'data', { type: 'merge', body: grown }, place));
+  await pass(2_000);
+  const setReady = async (status: string): Promise<void> => {
+    const conditions = [{ type: 'Ready', status }];
+    await run(admin.patch(NODES, 'n2', { type: 'merge', body: { status: { conditions } } }, { subresource: 'status' }));
+  };
+  await setReady('False');
+  await run(admin.delete(VOLUME_CLAIMS, 'data', place));
+  await pass(5_000);
+  t.is((await l.volumes()).length, 1);
+  await setReady('True');
+  await pass(2_000);
+  t.deepEqual(l.asked, ['n2 CreateVolume', 'n2 ControllerExpandVolume', 'n2 DeleteVolume']);
+  t.deepEqual(await l.volumes(), []);
 });
 
 test('a silent node loses its volumes after six minutes', async (t) => {
@@ -360,8 +381,7 @@ test('what was attached and made here is detached and deleted here, also when pr
   await l.create(PODS, { apiVersion: 'v1', metadata: { name: 'user', ...place }, spec });
   await pass(2_000);
   t.is(driver.attached.size, 1);
-  const containers = ['csi-attacher', 'csi-provisioner'].map((name) => ({ name, image: `sig-storage/${name}:v5` }));
-  await l.create(PODS, { apiVersion: 'v1', metadata: { name: 'sidecars', ...place }, spec: { containers } });
+  await l.create(...listed(driver.name, 'csi-attacher,csi-provisioner'));
   await run(admin.delete(PODS, 'user', { ...place, gracePeriodSeconds: 0 }));
   await run(admin.delete(VOLUME_CLAIMS, 'data', place));
   await pass(20_000);

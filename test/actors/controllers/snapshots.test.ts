@@ -6,11 +6,13 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { Event } from '#src/api/objects/event.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import {
+  CSI_DRIVERS,
   CSI_NODES,
+  CUSTOM_RESOURCE_DEFINITIONS,
+  LEASES,
   EVENTS,
   NODES,
   PERSISTENT_VOLUMES,
-  PODS,
   STORAGE_CLASSES,
   VOLUME_CLAIMS,
   type ResourceRef,
@@ -36,16 +38,16 @@ const API = `${SNAPSHOT_GROUP}/v1`;
 const ABILITIES = ['create', 'attach', 'expand', 'snapshot', 'listSnapshots', 'clone'];
 
 /** A cluster with a driver and a bound claim `data`, on whose volume stands `rows`. */
-async function lab({ abilities = ABILITIES, images = ['web'] }: { abilities?: string[]; images?: string[] } = {}) {
+async function lab({ abilities = ABILITIES, sidecars = '' }: { abilities?: string[]; sidecars?: string } = {}) {
   const driver = new TestDriver('disk.example.com');
   /** Answers of the driver that are lost on the way, by call. */
   const lost = new Set<string>();
-  const requests: { method: string; request: object }[] = [];
+  const requests: { node: string; method: string; request: object }[] = [];
   const plane = await controlPlane(
     {},
     {
-      callDriver: async ({ method, request }) => {
-        requests.push({ method, request });
+      callDriver: async ({ node, method, request }) => {
+        requests.push({ node, method, request });
         const answer = driver.answer(method, request as never);
         if (lost.delete(method)) throw new Error('the plug-in does not answer');
         return await Promise.resolve(answer);
@@ -70,8 +72,7 @@ async function lab({ abilities = ABILITIES, images = ['web'] }: { abilities?: st
   });
   const disks = { apiVersion: 'storage.k8s.io/v1', metadata: { name: 'disks' }, provisioner: driver.name };
   await create(STORAGE_CLASSES, { ...disks, volumeBindingMode: 'Immediate' });
-  const containers = images.map((image, i) => ({ name: `c${i}`, image }));
-  await create(PODS, { apiVersion: 'v1', metadata: { name: 'programs', ...place }, spec: { containers } });
+  await create(CSI_DRIVERS, { metadata: { name: driver.name, annotations: { 'csi.kontiki/sidecars': sidecars } } });
   await create(SNAPSHOT_CLASSES, {
     apiVersion: API,
     kind: 'VolumeSnapshotClass',
@@ -372,16 +373,22 @@ test('as CloudNativePG uses it: a class by name, an error to read while it lasts
 });
 
 test('programs of the cluster do their part themselves', async (t) => {
-  const both = await lab({ images: ['k8s.io/sig-storage/snapshot-controller:v8', 'k8s.io/csi-snapshotter:v8'] });
+  const both = await lab();
+  const renewTime = new Date(both.clock.wallMs()).toISOString().replace('Z', '000Z');
+  await both.create(LEASES, {
+    metadata: { name: 'snapshot-controller-leader', namespace: 'kube-system' },
+    spec: { renewTime },
+  });
   await both.take('s');
   await both.pass(5_000);
   t.deepEqual([(await both.snapshot('s'))?.metadata.finalizers, await both.contents()], [undefined, []]);
-  // Once they are gone, the leader goes on.
-  await both.remove(PODS, 'programs', { ...place, gracePeriodSeconds: 0 });
+  // Once the Lease is no longer renewed, the leader goes on.
+  await both.pass(60_000);
+  await both.setReady();
   await both.pass(5_000);
   t.true((await both.snapshot('s'))?.status?.readyToUse);
 
-  const beside = await lab({ images: ['k8s.io/csi-snapshotter:v8'] });
+  const beside = await lab({ sidecars: 'csi-snapshotter' });
   await beside.take('s');
   await beside.pass(5_000);
   const [content] = await beside.contents();
@@ -399,7 +406,11 @@ test('programs of the cluster do their part themselves', async (t) => {
   await beside.pass(1_000);
   t.like((await beside.snapshot('s'))?.status, { readyToUse: true, restoreSize: '5' });
 
-  const alone = await lab({ images: ['k8s.io/sig-storage/snapshot-controller:v8'] });
+  const alone = await lab();
+  const body = { metadata: { annotations: { 'csi.kontiki/sidecars': 'snapshot-controller' } } };
+  await alone.run(
+    alone.admin.patch(CUSTOM_RESOURCE_DEFINITIONS, `volumesnapshots.${SNAPSHOT_GROUP}`, { type: 'merge', body }),
+  );
   await alone.create(SNAPSHOT_CONTENTS, {
     apiVersion: API,
     kind: 'VolumeSnapshotContent',
@@ -413,6 +424,34 @@ test('programs of the cluster do their part themselves', async (t) => {
   });
   await alone.pass(2_000);
   t.like(await alone.content('theirs'), { metadata: { finalizers: undefined }, status: { readyToUse: true } });
+});
+
+test('the snapshot of a volume on one node is deleted there, also after its volume', async (t) => {
+  const l = await lab();
+  const { admin, run } = l;
+  await l.create(NODES, { metadata: { name: 'n2' } });
+  const status = { conditions: [{ type: 'Ready', status: 'True' }] };
+  await run(admin.patch(NODES, 'n2', { type: 'merge', body: { status } }, { subresource: 'status' }));
+  const annotations = { [CONTROLLER_ANNOTATION]: JSON.stringify({ [l.driver.name]: ABILITIES }) };
+  await l.create(CSI_NODES, {
+    metadata: { name: 'n2', annotations },
+    spec: { drivers: [{ name: l.driver.name, nodeID: 'id-n2' }] },
+  });
+  const [volume] = (await run(admin.list(PERSISTENT_VOLUMES))).items;
+  const term = { matchExpressions: [{ key: 'kubernetes.io/hostname', operator: 'In', values: ['n2'] }] };
+  const body = { spec: { nodeAffinity: { required: { nodeSelectorTerms: [term] } } } };
+  await run(admin.patch(PERSISTENT_VOLUMES, volume?.metadata?.name ?? '', { type: 'merge', body }));
+  await l.take('s');
+  await l.pass(3_000);
+  await l.remove(VOLUME_CLAIMS, 'data', place);
+  await l.pass(15_000);
+  t.deepEqual((await run(admin.list(PERSISTENT_VOLUMES))).items, []);
+  await l.remove(SNAPSHOTS, 's', place);
+  await l.pass(3_000);
+  t.deepEqual(
+    l.requests.slice(1).map(({ node, method }) => `${node} ${method}`),
+    ['n2 CreateSnapshot', 'n2 DeleteVolume', 'n2 DeleteSnapshot'],
+  );
 });
 
 test('kontiki why leads from a claim over its snapshot to the driver', async (t) => {
