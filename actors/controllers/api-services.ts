@@ -13,6 +13,8 @@ import { type ControlLoop, keyedLoop } from './control-loop.ts';
 import { SERVICE } from './informers.ts';
 
 const AUTOMANAGED = 'kube-aggregator.kubernetes.io/automanaged';
+/** This group is served here without an APIService: the name belongs to metrics-server, and Helm takes over no existing object. */
+const METRICS_SERVER = 'v1beta1.metrics.k8s.io';
 /** The priorities that Kubernetes gives to the core group, its own groups and custom resources. */
 const PRIORITIES = { core: 18_000, own: 17_000, custom: 1_000 };
 const VERSION_PRIORITY = { own: 15, custom: 100 };
@@ -52,6 +54,7 @@ export function keepApiServices(context: ControllerContext): ControlLoop {
           return [`${version}.${group}`, { group, version, isCustom: custom !== undefined }];
         }),
       );
+      served.delete(METRICS_SERVER);
     }
     return served;
   };

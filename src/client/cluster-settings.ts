@@ -23,7 +23,10 @@ export const SECTIONS = {
 export type Section = keyof typeof SECTIONS;
 
 export interface ClusterSettings extends KubeObject {
-  spec?: Partial<Record<Section, object>>;
+  spec?: Partial<Record<Section, object>> & {
+    /** The API groups whose built-in definitions the cluster does without. */
+    omitDefinitions?: string[];
+  };
 }
 
 export interface SectionSettings {
@@ -63,6 +66,20 @@ export function dataOf(section: Section, value: object): Record<string, string> 
   return Object.fromEntries(Object.entries(value).map(([name, one]) => [name, String(one)]));
 }
 
+/** Faults: ApiError when the object cannot be read now. */
+export async function readSettingsObject(
+  client: Client,
+  options: { resourceVersion?: string } = {},
+): Promise<ClusterSettings | undefined> {
+  return hasSettingsKind(client)
+    ? await found(client.get<ClusterSettings>(SETTINGS, SETTINGS_NAME, options))
+    : undefined;
+}
+
+/** A cluster in which the leader has an earlier release may not have the kind yet. */
+export const hasSettingsKind = (client: Client): boolean =>
+  client.kinds().some(({ group, resource }) => group === SETTINGS.group && resource === SETTINGS.resource);
+
 /**
  * Reads a section where it counts: in the object if it is set there, otherwise in its ConfigMap. Undefined if it is in neither.
  * Faults: ApiError when an object cannot be read now.
@@ -72,10 +89,8 @@ export async function readSettings(
   section: Section,
   options: { resourceVersion?: string } = {},
 ): Promise<SectionSettings | undefined> {
-  const { group, version, resource } = SETTINGS;
-  // A cluster in which the leader has an earlier release may not have the kind yet.
-  const isServed = client.kinds().some((one) => one.group === group && one.resource === resource);
-  const own = isServed ? await found(client.get<ClusterSettings>(SETTINGS, SETTINGS_NAME, options)) : undefined;
+  const { group, version } = SETTINGS;
+  const own = await readSettingsObject(client, options);
   const value = own?.spec?.[section];
   const { name, key = '' } = SECTIONS[section];
   if (value !== undefined) {

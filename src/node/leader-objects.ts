@@ -23,6 +23,7 @@ import type { QuotaKeeper } from '#src/server/registry/quota-keeper.ts';
 import { finishBootstrap, type NodeIdentity } from './bootstrap.ts';
 import type { NodeCertificates } from './certificates.ts';
 import type { ClientAddress } from './client-address.ts';
+import { followOmittedDefinitions } from './omitted-definitions.ts';
 
 export interface DutiesOptions {
   clientOf: (user: string, ...groups: string[]) => Client;
@@ -67,6 +68,7 @@ export function createFirstObjects(
   const { clock, own } = options;
   const log = options.log.scope('duties');
   let isBootstrapped = own.newCluster === undefined;
+  const omitted = followOmittedDefinitions({ ...options, log, client: admin, leading });
 
   async function publish(term: number): Promise<void> {
     const { client, frontProxy, ended = [] } = own.keys.trust;
@@ -98,6 +100,7 @@ export function createFirstObjects(
     async look() {
       const term = leading();
       if (term !== undefined) await give(term);
+      if (leading() !== undefined) omitted.start();
       giving.stop();
     },
     failed: (error) => log.warn('failed to create the default objects; retrying', { error: messageOf(error) }),
@@ -120,7 +123,10 @@ export function createFirstObjects(
         giving.start();
       });
     },
-    stop: () => giving.stop(),
+    stop() {
+      giving.stop();
+      omitted.stop();
+    },
   };
 }
 

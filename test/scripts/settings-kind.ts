@@ -147,6 +147,11 @@ const SECTIONS: Record<Section, JsonSchema> = {
   helmRepositories: labels('Helm repositories that the dashboard may ask for charts: up to 10 names, each with a URL.'),
 };
 
+const OMIT_DEFINITIONS = list(
+  'API groups whose built-in CustomResourceDefinitions are removed, so that a chart can install its own. They stay while they have objects of yours.',
+  { type: 'string', enum: ['gateway.networking.k8s.io', 'snapshot.storage.k8s.io'] },
+);
+
 const WHOLE = `The settings of the whole cluster, in one object: kubectl edit settings ${SETTINGS_NAME}. Secrets that they name are in kube-system.`;
 const SPEC =
   'A section that is set here counts; one that is absent is read from its ConfigMap in kube-system, where earlier releases have it.';
@@ -165,7 +170,7 @@ const definition: KubeObject & { spec: object } = {
         schema: {
           openAPIV3Schema: record(WHOLE, {
             ...{ apiVersion: TEXT, kind: TEXT, metadata: { type: 'object' } },
-            spec: record(SPEC, SECTIONS),
+            spec: record(SPEC, { ...SECTIONS, omitDefinitions: OMIT_DEFINITIONS }),
           }),
         },
       },

@@ -13,8 +13,9 @@ import type { ClusterRole, RoleBinding, Subject } from '#src/api/objects/access.
 import type { ConfigMap } from '#src/api/objects/namespace.ts';
 import type { StorageClass } from '#src/api/objects/storage.ts';
 import { CONFIG_MAPS, type ResourceRef, STORAGE_CLASSES } from '#src/api/resources.ts';
-import type { Client, WriteOptions } from '#src/client/client.ts';
-import { SETTINGS } from '#src/client/cluster-settings.ts';
+import { Fault } from '#src/base/fault.ts';
+import { type Client, found, type WriteOptions } from '#src/client/client.ts';
+import { readSettingsObject, SETTINGS } from '#src/client/cluster-settings.ts';
 import { applyFirstObjects } from './first-objects.ts';
 import { covers } from './rbac.ts';
 
@@ -41,6 +42,8 @@ const DEFINITIONS: ResourceRef = {
 };
 /** The definitions of a release have this annotation. */
 const GIVEN_ANNOTATION = 'kontiki/given';
+/** A definition with this annotation was taken over by a chart. */
+const HELM_RELEASE = 'meta.helm.sh/release-name';
 
 export interface Manifests {
   /** Objects that exist, as `isThere` reports by type and name, may be left out. */
@@ -81,7 +84,9 @@ export async function giveManifests(
   const checked = { ...options, isChecked: true };
   const record = isNewCluster ? undefined : await readRecord(client);
   const isKnown = record?.data?.[RELEASE] === manifests.version;
-  const objects = await manifests.read(isKnown ? (head) => isThere(client, head) : undefined);
+  const omitted = isNewCluster ? [] : await omittedGroups(client);
+  const all = await manifests.read(isKnown ? (head) => isThere(client, head) : undefined);
+  const objects = all.filter((object) => !isDefinitionIn(omitted, object));
   const given = isNewCluster ? new Set<string>() : await givenBefore(client, record);
   const missing: KubeObject[] = [];
   for (const object of objects) {
@@ -113,6 +118,52 @@ export async function giveManifests(
   };
   await (record === undefined ? client.create(CONFIG_MAPS, next, options) : client.update(CONFIG_MAPS, next, options));
   return created;
+}
+
+const omittedGroups = async (client: Client): Promise<string[]> =>
+  (await readSettingsObject(client))?.spec?.omitDefinitions ?? [];
+
+const isDefinitionIn = (groups: readonly string[], object: KubeObject): boolean =>
+  object.kind === 'CustomResourceDefinition' && groups.includes((object as Definition).spec.group);
+
+/**
+ * Removes the built-in definitions of a group, and forgets that they and their classes were given: `giveManifests` then gives the class
+ * again once a chart has brought its kind, and the definitions once the group is no longer omitted. Returns false while definitions of the
+ * group are being deleted. Faults: MANIFEST_IN_USE if the group has objects of users, which would go with their definitions.
+ */
+export async function omitDefinitions(
+  client: Client,
+  { manifests, group }: { manifests: Manifests; group: string },
+  options: WriteOptions = {},
+): Promise<boolean> {
+  const { items } = await client.list<Definition>(DEFINITIONS);
+  const ofGroup = items.filter(({ spec }) => spec.group === group);
+  const builtIn = ofGroup.filter(
+    ({ metadata: { annotations = {}, deletionTimestamp } }) =>
+      GIVEN_ANNOTATION in annotations && !(HELM_RELEASE in annotations) && deletionTimestamp === undefined,
+  );
+  if (builtIn.length === 0) return ofGroup.every(({ metadata }) => metadata.deletionTimestamp === undefined);
+  const own = (await manifests.read()).filter(
+    (object) => isDefinitionIn([group], object) || object.apiVersion?.startsWith(`${group}/`),
+  );
+  const ownKeys = new Set(own.map(keyOf));
+  for (const { spec } of builtIn) {
+    const kind = client.kinds().find((one) => one.group === group && one.resource === spec.names.plural);
+    if (kind === undefined) continue;
+    const { items: some } = await client.list(kind, { limit: ownKeys.size + 1 });
+    const used = some.find(({ metadata }) => !ownKeys.has(`${kind.kind}.${metadata?.name}`))?.metadata;
+    if (used === undefined) continue;
+    const name = [used.namespace, used.name].filter(Boolean).join('/');
+    const why = `the ${kind.kind} ${name} would be deleted with them`;
+    throw new Fault('MANIFEST_IN_USE', `the definitions of ${group} stay: ${why}`, 'later');
+  }
+  const record = await readRecord(client);
+  if (record !== undefined) {
+    const data = Object.fromEntries(Object.entries(record.data ?? {}).filter(([key]) => !ownKeys.has(key)));
+    await client.update<ConfigMap>(CONFIG_MAPS, { ...record, data }, options);
+  }
+  for (const { metadata } of builtIn) await found(client.delete(DEFINITIONS, metadata.name ?? '', options));
+  return false;
 }
 
 async function readRecord(client: Client): Promise<ConfigMap | undefined> {

@@ -1,0 +1,91 @@
+/** The cluster setting `omitDefinitions`, with the real manifests and controllers, in virtual time. */
+import test from 'ava';
+import type { Definition } from '#src/api/custom/definition.ts';
+import type { KubeObject } from '#src/api/object.ts';
+import { API_SERVICES, CUSTOM_RESOURCE_DEFINITIONS } from '#src/api/resources.ts';
+import { SNAPSHOT_CLASSES, SNAPSHOT_GROUP, SNAPSHOTS } from '#src/api/snapshots.ts';
+import { createCache } from '#src/client/cache.ts';
+import { SETTINGS, SETTINGS_NAME } from '#src/client/cluster-settings.ts';
+import { readManifests } from '#src/host/manifests.ts';
+import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { followOmittedDefinitions } from '#src/node/omitted-definitions.ts';
+import { giveManifests } from '#src/server/registry/default-objects.ts';
+import { controlPlane } from '#test/support/control-plane.ts';
+
+const objects = (await readManifests()).filter((one) => /snapshot|settings/i.test(`${one.kind} ${one.metadata?.name}`));
+const manifests = { read: () => structuredClone(objects), version: '1' };
+const builtIn = objects.filter(({ metadata }) => metadata?.name?.endsWith(SNAPSHOT_GROUP)) as Definition[];
+
+async function lab() {
+  const plane = await controlPlane();
+  const { admin: client, run, pass, clock, log } = plane;
+  await run(giveManifests(client, { manifests, isNewCluster: true }));
+  plane.controllers.start(1);
+  const cache = createCache({ client, clock, log, random: createSimRandom(createPrng(1)) });
+  followOmittedDefinitions({ client, cache, clock, log, manifests, leading: () => 1 }).start();
+  return {
+    ...plane,
+    async omit(...omitDefinitions: string[]) {
+      await run(client.patch(SETTINGS, SETTINGS_NAME, { type: 'merge', body: { spec: { omitDefinitions } } }));
+      await pass(15_000);
+    },
+    async definitions() {
+      const { items } = await run(client.list<Definition>(CUSTOM_RESOURCE_DEFINITIONS));
+      return items.filter(({ spec }) => spec.group === SNAPSHOT_GROUP).length;
+    },
+    classes: async () => (await run(client.list(SNAPSHOT_CLASSES))).items.map(({ metadata }) => metadata?.name),
+  };
+}
+
+test("omitted definitions make room for a chart's, which stay and get the built-in class", async (t) => {
+  const l = await lab();
+  await l.omit(SNAPSHOT_GROUP);
+  t.is(await l.definitions(), 0);
+  await l.run(giveManifests(l.admin, { manifests: { ...manifests, version: '2' }, isNewCluster: false }));
+  t.is(await l.definitions(), 0, 'the next release leaves them out');
+  for (const { metadata, ...rest } of structuredClone(builtIn)) {
+    delete metadata.annotations?.['kontiki/given'];
+    await l.run(l.admin.create(CUSTOM_RESOURCE_DEFINITIONS, { ...rest, metadata }));
+  }
+  await l.pass(15_000);
+  t.deepEqual([await l.definitions(), await l.classes()], [3, ['replicated']]);
+});
+
+test('definitions come back with their class when the setting no longer omits them', async (t) => {
+  const l = await lab();
+  await l.omit(SNAPSHOT_GROUP);
+  await l.omit();
+  t.deepEqual([await l.definitions(), await l.classes()], [3, ['replicated']]);
+});
+
+test("definitions stay while they have a user's object, and a problem names it", async (t) => {
+  const l = await lab();
+  const snapshot = {
+    metadata: { name: 'monday', namespace: 'default' },
+    spec: { source: { volumeSnapshotContentName: 'c' } },
+  };
+  await l.run(
+    l.admin.create(SNAPSHOTS, {
+      apiVersion: `${SNAPSHOT_GROUP}/v1`,
+      kind: 'VolumeSnapshot',
+      ...snapshot,
+    } as KubeObject),
+  );
+  await l.omit(SNAPSHOT_GROUP);
+  t.is(await l.definitions(), 3);
+  t.regex(JSON.stringify(l.log.problems.list()), /VolumeSnapshot default\/monday would be deleted/);
+});
+
+test('the APIService of metrics-server is left to its chart, also where an earlier release has created it', async (t) => {
+  const { admin, run, pass, controllers } = await controlPlane();
+  const metadata = {
+    name: 'v1beta1.metrics.k8s.io',
+    labels: { 'kube-aggregator.kubernetes.io/automanaged': 'onstart' },
+  };
+  const spec = { group: 'metrics.k8s.io', version: 'v1beta1', groupPriorityMinimum: 17_000, versionPriority: 15 };
+  await run(admin.create(API_SERVICES, { metadata, spec } as KubeObject));
+  controllers.start(1);
+  await pass(15_000);
+  const names = (await run(admin.list(API_SERVICES))).items.map((one) => one.metadata?.name);
+  t.deepEqual([names.includes('v1.apps'), names.includes(metadata.name)], [true, false]);
+});
