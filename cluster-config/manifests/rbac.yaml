@@ -341,3 +341,11 @@ metadata:
   labels: { kubernetes.io/bootstrapping: rbac-defaults }
 rules:
   - { apiGroups: [certificates.k8s.io], resources: [certificatesigningrequests/selfnodeclient], verbs: [create] }
+---
+# For `kontiki image`. A RoleBinding gives it for the Pods of one namespace, a ClusterRoleBinding for all.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: 'kontiki:image-loader'
+rules:
+  - { apiGroups: [kontiki.io], resources: [images], verbs: [list, create, delete] }

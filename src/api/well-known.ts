@@ -96,3 +96,6 @@ const KUBELET_LABELS = [
 /** Whether a node may give itself this label. The others under kubernetes.io and k8s.io, such as roles, are for administrators. */
 export const isNodesOwnLabel = (label: string): boolean =>
   !RESERVED_LABEL.test(label) || KUBELET_LABEL.test(label) || KUBELET_LABELS.includes(label);
+
+/** The ConfigMap with the images that were loaded into the cluster. Every node reads it. */
+export const LOADED_IMAGES = { namespace: 'kube-system', name: 'kontiki-loaded-images' } as const;

@@ -53,18 +53,32 @@ const PATTERNS = {
   /** Nothing answers at the registry's address. */
   network:
     /dial tcp|connection refused|connection reset|i\/o timeout|Client\.Timeout|deadline exceeded|network is unreachable|no route to host|handshake timeout|does not answer|nothing was heard|no data was received|proxyconnect/i,
+  /** The registry, or a proxy before it, answers with an error of its own. */
+  server:
+    /\b5\d\d (?:Internal Server Error|Bad Gateway|Service (?:Temporarily )?Unavailable|Gateway Time-?out)|(?:status|status code|HTTP):? 5\d\d\b/i,
+  /** The registry answers without TLS. */
+  plain: /HTTP response to HTTPS client/i,
   /** The registry answers, and its certificate is not trusted. */
-  trust: /x509:|certificate|HTTP response to HTTPS client/i,
-  login: /unauthorized|authentication required|no basic auth credentials|denied|forbidden/i,
+  trust: /x509:/i,
+  /** The image exists, but not for this processor or system. */
+  platform: /no matching manifest for|no match for platform|cannot be used on this platform/i,
+  room: /no space left on device|disk quota exceeded/i,
+  login:
+    /unauthorized|authentication required|authorization failed|no basic auth credentials|(?<!permission )denied|forbidden/i,
   /** The registry limits requests, usually those without a login. */
   often: /toomanyrequests|too many requests|rate limit/i,
-  room: /no space left on device|disk quota exceeded/i,
+  missing: /manifest unknown|name unknown|not found|HTTP 404/i,
 } as const;
 
 /** Finds out why an image could not be pulled, from the messages of container engines. */
 export type RegistryFailure = keyof typeof PATTERNS;
 
-/** Undefined for other failures, such as a missing image. */
-export function registryFailureOf(message: string): RegistryFailure | undefined {
-  return (Object.keys(PATTERNS) as RegistryFailure[]).find((kind) => PATTERNS[kind].test(message));
+/** Undefined: the message is unknown. Words in the name of `image` do not count. */
+export function registryFailureOf(message: string, image?: string): RegistryFailure | undefined {
+  const path = image === undefined ? '' : readImageReference(image).path.replace(/^library\//, '');
+  const text = PATTERNS.login.test(path) || PATTERNS.often.test(path) ? message.replaceAll(path, 'IMAGE') : message;
+  return (Object.keys(PATTERNS) as RegistryFailure[]).find((kind) => PATTERNS[kind].test(text));
 }
+
+/** The kubelet adds this to the error of a pull if the Pod would start with another pull policy. */
+export const PRESENT_IMAGE_NOTE = 'the node has an image of this name, but the pull policy is Always';

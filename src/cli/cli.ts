@@ -238,13 +238,14 @@ const COMMANDS: Record<string, Command> = {
     looks: true,
   },
   image: {
-    summary: 'list images, or load or push them to all nodes without a registry',
+    summary: 'list, load, push or remove images on all nodes, without a registry',
     forms: async () => {
-      const { GIVE_FLAGS, LIST_FLAGS } = await import('./commands/image.ts');
+      const { FLAGS, LOAD_FLAGS, PUSH_FLAGS } = await import('./commands/image.ts');
       return [
-        { names: 'ls', flags: LIST_FLAGS },
-        { names: 'load FILE', flags: GIVE_FLAGS },
-        { names: 'push IMAGE', flags: GIVE_FLAGS },
+        { names: 'ls', flags: FLAGS },
+        { names: 'load FILE', flags: LOAD_FLAGS },
+        { names: 'push IMAGE', flags: PUSH_FLAGS },
+        { names: 'rm IMAGE', flags: FLAGS },
       ];
     },
     run: async (args) => (await import('./commands/image.ts')).imageCommand(args),

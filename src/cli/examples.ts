@@ -412,17 +412,23 @@ $ kontiki net why https://shop.example/goods
 passes: Ingress default/shop, rule for shop.example and /goods`,
   },
   image: {
-    about: 'See [images without a registry](../runtimes.md#images-without-a-registry).',
+    about:
+      '`FILE` is a Docker or OCI archive, or `-` for the standard input. See [images without a registry](../runtimes.md#images-without-a-registry).',
     text: `
-$ kontiki image ls
-IMAGE            ID             SIZE       NODES
-busybox:latest   fdd4faa4f788   2.0 MB     n1,n3,n2
 $ kontiki image load app.tar
-busybox:latest: loaded
-  n2: has it already
+sent 2.1 MB; waiting for the nodes
+app:2: loaded
+  n2: given
+$ kontiki image ls
+IMAGE   ID             SIZE     NODES   LOADED FOR
+app:2   fdd4faa4f788   2.0 MB   n1,n2   all namespaces
 $ kontiki image push busybox
 busybox: loaded
-  n3: has it already`,
+  n2: has it already
+$ kontiki image rm app:2
+app:2: removed
+  n1: removed
+  n2: removed`,
   },
   'kill-leader': {
     text: `

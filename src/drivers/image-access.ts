@@ -23,6 +23,8 @@ const IMAGES_MAX = 1000;
 export interface PresentImage {
   imageId: string;
   image: string;
+  /** It was loaded into the cluster under this name, whoever has pulled it under another. */
+  isLoaded?: boolean;
 }
 
 export interface ImageAccess {
@@ -136,7 +138,7 @@ export function createImageAccess(
   }
 
   const isBrought = (present: PresentImage): boolean =>
-    policy === 'NeverVerifyPreloadedImages' && !isPulled(present, [own, ...others()]);
+    policy === 'NeverVerifyPreloadedImages' && (present.isLoaded === true || !isPulled(present, [own, ...others()]));
 
   return {
     mayUse(present, logins) {

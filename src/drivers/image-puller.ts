@@ -1,8 +1,14 @@
 /** Images by pull policy, the same for all engines: who may use what is here, which logins are tried, and what is noted of it. */
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
-import { registryFailureOf } from '#src/base/image-reference.ts';
+import { fullImageName, registryFailureOf } from '#src/base/image-reference.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import type { EnsuredImage, RegistryCredentials, Runtime } from '#src/base/ports/runtime.ts';
+import type {
+  ChooseImages,
+  EnsuredImage,
+  ImageReceipts,
+  RegistryCredentials,
+  Runtime,
+} from '#src/base/ports/runtime.ts';
 import type { PulledImages } from './engines/pulled-images.ts';
 import type { ImageAccess } from './image-access.ts';
 
@@ -25,7 +31,7 @@ export interface ImagePuller<Found extends EnsuredImage> {
 
 export function createImagePuller<Found extends EnsuredImage>(
   source: ImageSource<Found>,
-  { access, pulled, log }: { access: ImageAccess; pulled: PulledImages; log: Log },
+  { access, pulled, receipts, log }: { access: ImageAccess; pulled: PulledImages; receipts: ImageReceipts; log: Log },
 ): ImagePuller<Found> {
   /** The place of the login that was good; -1: none was needed. */
   const pulling = new Map<string, Promise<number>>();
@@ -47,7 +53,7 @@ export function createImagePuller<Found extends EnsuredImage>(
           log.debug('a login does not get the image', { image, registry: login.registry, error: messageOf(error) });
       }
     }
-    throw failures.find((error) => registryFailureOf(messageOf(error)) !== 'login') ?? failures[0];
+    throw failures.find((error) => registryFailureOf(messageOf(error), image) !== 'login') ?? failures[0];
   }
 
   /** Pods that start at once share one pull, if they have the same logins: who may have an image is for its registry to say. */
@@ -60,10 +66,34 @@ export function createImagePuller<Found extends EnsuredImage>(
     return started;
   }
 
+  /** The node may remove what it has brought. An image that has lost its name to a newer one is then known by its id. */
+  function noteArrival(image: string, before: string | undefined, now: string | undefined): void {
+    if (before === undefined) pulled.add(image);
+    else if (before !== now && pulled.has(image)) pulled.add(before);
+  }
+
+  async function loadArchive(archive: AsyncIterable<Uint8Array>, choose: ChooseImages | undefined): Promise<string[]> {
+    if (choose === undefined) return await source.load(archive);
+    // Loaded here: most nodes never get an archive.
+    const { loadChosen } = await import('./engines/image-archive.ts');
+    const before = new Map<string, string | undefined>();
+    await loadChosen(archive, {
+      load: (renamed) => source.load(renamed),
+      async choose(found) {
+        const chosen = await choose(found);
+        for (const name of chosen.flatMap(({ names }) => names)) before.set(name, (await source.look(name))?.imageId);
+        return chosen;
+      },
+    });
+    for (const [name, imageId] of before) noteArrival(name, imageId, (await source.look(name))?.imageId);
+    return [...before.keys()];
+  }
+
   const ensure: EnsureImage<Found> = async (image, policy, credentials = []) => {
     const present = await source.look(image);
     pulled.use(image);
-    if (present && policy !== 'Always' && access.mayUse({ imageId: present.imageId, image }, credentials))
+    const isLoaded = receipts.all.get(fullImageName(image))?.imageId === present?.imageId;
+    if (present && policy !== 'Always' && access.mayUse({ imageId: present.imageId, image, isLoaded }, credentials))
       return { ...present, pulled: false };
     if (policy === 'Never' && present)
       throw new Fault(
@@ -83,16 +113,16 @@ export function createImagePuller<Found extends EnsuredImage>(
       if (!got) throw new Fault('RUNTIME_IMAGE_PULL', `image '${image}' was pulled and is not there`, 'later');
       return { found: got, imageId: got.imageId, login };
     });
-    if (!present) pulled.add(image);
+    noteArrival(image, present?.imageId, found.imageId);
     if (access.isFull()) access.keepOnly(new Set((await source.list()).map(({ id }) => id)));
     return { ...found, pulled: true };
   };
 
   return {
     ensure,
-    async load(archive, granted) {
+    async load(archive, granted, choose) {
       if (granted === undefined) {
-        const names = await source.load(archive);
+        const names = await loadArchive(archive, choose);
         for (const image of names) {
           const found = await source.look(image);
           if (found) access.open({ imageId: found.imageId, image });
@@ -102,7 +132,7 @@ export function createImagePuller<Found extends EnsuredImage>(
       const { image, login } = granted;
       const before = await source.look(image);
       const { names } = await access.whilePulling(image, before?.imageId, async () => {
-        const loaded = await source.load(archive);
+        const loaded = await loadArchive(archive, choose);
         const found = await source.look(image);
         if (!found)
           throw new Fault('RUNTIME_IMAGE_LOAD', `'${image}' was not in it, but ${loaded.join(', ')}`, 'never');

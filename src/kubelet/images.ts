@@ -1,255 +1,280 @@
 /**
- * Images between nodes, over the links of the peers: they are listed, pushed to nodes that lack them, and fetched when no registry
- * answers. An image is an archive as `docker save` writes it; it has the same id on every node.
+ * Images between nodes: what `kontiki image` does on all of them, and where a Pod's image comes from when no registry answers.
+ * Read next: loaded-images.ts (the cluster's list), image-installer.ts (a node follows it), image-transfer.ts (the streams).
  */
-import type { SubjectAccessReview } from '#src/api/objects/access.ts';
-import type { ByteStream, Peers, PeerState } from '#src/base/ports/peers.ts';
-import type { Client } from '#src/client/client.ts';
-import type { Log } from '#src/base/ports/log.ts';
-import type { CredentialHolder, RegistryCredentials, Runtime } from '#src/base/ports/runtime.ts';
+import { askEach } from '#src/base/ask-each.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import { fullImageName, registryFailureOf } from '#src/base/image-reference.ts';
-import { isOneOf, isShaped, isText, misfit, optional } from '#src/base/shape.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
+import type { Peers } from '#src/base/ports/peers.ts';
+import type {
+  ArchivedImage,
+  ChooseImages,
+  ListedImage,
+  RegistryCredentials,
+  Runtime,
+} from '#src/base/ports/runtime.ts';
+import { isText } from '#src/base/shape.ts';
+import type { Client } from '#src/client/client.ts';
+import { createImageInstaller, type ImageInstaller } from './image-installer.ts';
+import { wrongImageName } from './image-name.ts';
+import { type Asking, findImage, offerImages, withArchive } from './image-transfer.ts';
+import { changeLoadedImages, engineNameOf, engineNameOfPinned, isOwnName, type LoadedImage } from './loaded-images.ts';
+import { sharedCall } from './shared-call.ts';
 
 const LIST_MS = 10_000;
-const HOLDER = {
-  kind: isOneOf('Secret', 'ServiceAccount'),
-  namespace: isText(63),
-  name: isText(253),
-  uid: isText(128),
-};
-/**
- * `for`: the holder whose Pods get the image; 'all': any Pod. Absent, as from `push`: the administrator has named the image,
- * and no right is checked.
- */
-const WANTED = { image: isText(1024), for: optional((value) => value === 'all' || isShaped(HOLDER)(value)) };
-const ANSWER_BYTES_MAX = 1024 * 1024;
+const REMOVE_MS = 60_000;
+/** Enough for an image of some gigabytes over a slow link. */
+const INSTALL_MS = 30 * 60_000;
 
 export interface NodeImages {
   node: string;
-  images: { id: string; names: string[]; bytes: number }[];
+  images: ListedImage[];
   /** The reason why there is no list. */
   error?: string;
 }
 
-/** The result of sending an image to another node. */
+/** What became of an image on one node. `later`: the node is not connected, and follows when it returns. */
 export interface Delivery {
   node: string;
-  result: 'given' | 'there' | 'failed';
+  result: 'given' | 'there' | 'removed' | 'absent' | 'later' | 'failed';
   why?: string;
 }
 
-type Asking = 'all' | CredentialHolder;
+export interface LoadOptions {
+  /** The only namespace whose Pods get the images; absent: all. */
+  namespace?: string | undefined;
+  /** Replaces the names in an archive of one image. */
+  name?: string | undefined;
+}
 
 export interface ImageExchange {
+  /** Absent: the runtime of this node has no images. */
+  readonly installer: ImageInstaller | undefined;
   list(): Promise<NodeImages[]>;
-  /** Load a file of images into this node and all others. */
-  load(archive: AsyncIterable<Uint8Array>): Promise<{ images: string[]; deliveries: Delivery[] }>;
-  /** Copy an image from a node that has it to every node that lacks it. Faults: KUBELET_NO_IMAGE. */
+  /** Loads an archive into this node and all others. Faults: KUBELET_IMAGE, RUNTIME_IMAGE_LOAD, ApiError. */
+  load(
+    archive: AsyncIterable<Uint8Array>,
+    options?: LoadOptions,
+  ): Promise<{ images: string[]; deliveries: Delivery[] }>;
+  /** Loads an image that a node has; this node's comes first. Faults: KUBELET_NO_IMAGE, and those of `load`. */
   push(image: string): Promise<Delivery[]>;
+  /** Removes a name from the list of loaded images and from all nodes. Faults: KUBELET_NO_IMAGE. */
+  remove(image: string, namespace?: string): Promise<Delivery[]>;
   /**
-   * Fetches an image from another node, and returns that node's name; undefined: no node has it for a Pod with these logins.
-   * Without `logins` the image is for all, at the wish of an administrator.
+   * Fetches an image for a Pod with these logins, if all nodes that have its name have the same image. Returns the node that gave it and
+   * its name in the engine; undefined: there is none.
    */
-  fetch(image: string, logins?: readonly RegistryCredentials[]): Promise<string | undefined>;
+  fetch(image: string, logins: readonly RegistryCredentials[]): Promise<{ node: string; name: string } | undefined>;
 }
 
 export { fullImageName as fullName } from '#src/base/image-reference.ts';
 
-const holds = (images: NodeImages['images'], image: string): NodeImages['images'][number] | undefined =>
-  images.find(({ id, names }) => id === image || names.some((name) => fullImageName(name) === fullImageName(image)));
+/** The image that a name means on all nodes that have it, and the servers among them. */
+interface Agreed {
+  id: string;
+  servers: string[];
+}
 
 export function createImageExchange(options: {
   peers: Peers;
   runtime: Runtime;
+  clock: Clock;
   log: Log;
-  /** Asks the authorizer about agents. */ client: Pick<Client, 'create'>;
+  client: Pick<Client, 'get' | 'create' | 'update'>;
 }): ImageExchange {
-  const { peers, runtime, log } = options;
-  const connected = (): PeerState[] => peers.states().filter((peer) => peer.connected && peer.name !== peers.self);
-  const others = (): string[] => connected().map(({ name }) => name);
-  /** An image that an agent gives could be another one under the same name. */
-  const servers = (): string[] => connected().flatMap(({ name, isAgent }) => (isAgent ? [] : name));
+  const { peers, runtime, log, client } = options;
+  const receipts = runtime.imageReceipts;
+  const installer = receipts && createImageInstaller({ ...options, receipts });
+  const others = () => peers.states().filter(({ name }) => name !== peers.self);
+  const connected = (): string[] => others().flatMap(({ name, connected: is }) => (is ? name : []));
+  /** An image that an agent gives could be another one under the same id. */
+  const isServer = (node: string): boolean => !others().some(({ name, isAgent }) => name === node && isAgent);
 
-  offerImages(peers, runtime, options.client);
-
-  async function imagesOf(node: string): Promise<NodeImages['images']> {
-    if (node === peers.self) return await runtime.listImages();
-    return (await peers.request(node, 'kubelet.images', null, { timeoutMs: LIST_MS })) as NodeImages['images'];
+  function requireInstaller(): ImageInstaller {
+    if (installer !== undefined) return installer;
+    const why = `the runtime of ${peers.self} has no images; run the node with docker or containerd`;
+    throw new Fault('RUNTIME_UNSUPPORTED', why, 'never');
   }
 
-  async function deliver(image: string, node: string): Promise<Delivery> {
-    try {
-      const own = holds(await runtime.listImages(), image);
-      if (holds(await imagesOf(node), image)?.id === own?.id) return { node, result: 'there' };
-      const stream = await peers.openStream(node, 'kubelet.image.load', { image });
-      await orCancel(stream, give(runtime, image, stream));
-      let answer = '';
-      for await (const chunk of chunksOf(stream)) answer += new TextDecoder().decode(chunk).slice(0, ANSWER_BYTES_MAX);
-      log.info('gave an image to another node', { image, node, loaded: answer });
-      return { node, result: 'given' };
-    } catch (error) {
-      return { node, result: 'failed', why: messageOf(error) };
-    }
+  const list = sharedCall(async (): Promise<NodeImages[]> => {
+    const { answers, away } = await askEach([peers.self, ...connected()], async (node) =>
+      node === peers.self
+        ? await runtime.listImages()
+        : ((await peers.request(node, 'kubelet.images', null, { timeoutMs: LIST_MS })) as ListedImage[]),
+    );
+    return [
+      ...answers.map(({ node, answer }) => ({ node, images: answer })),
+      ...away.map(({ node, error }) => ({ node, images: [], error: messageOf(error) })),
+    ];
+  });
+
+  const holdersOf = async (image: string): Promise<{ node: string; id: string }[]> =>
+    (await list()).flatMap(({ node, images }) => {
+      const id = findImage(images, image)?.id;
+      return id === undefined ? [] : { node, id };
+    });
+
+  async function agreeOn(image: string): Promise<Agreed | null> {
+    const holders = await holdersOf(image);
+    const id = holders[0]?.id;
+    if (id === undefined || holders.some((one) => one.id !== id)) return null;
+    return { id, servers: holders.map(({ node }) => node).filter(isServer) };
   }
 
-  /** The nodes get the image one after another: it is large, and the links have other work. */
-  async function deliverToAll(image: string): Promise<Delivery[]> {
-    const deliveries: Delivery[] = [];
-    for (const node of others()) deliveries.push(await deliver(image, node));
-    return deliveries;
-  }
-
-  async function fetchFor(
-    image: string,
-    asking: Asking | undefined,
-    granted?: { image: string; login: RegistryCredentials },
-  ): Promise<string | undefined> {
-    for (const node of servers()) {
+  /** Only a server may list the images of other nodes. */
+  async function askAgreed(image: string): Promise<Agreed | null> {
+    for (const node of [...connected().filter(isServer), peers.self]) {
       try {
-        const stream = await peers.openStream(node, 'kubelet.image.save', { image, ...(asking && { for: asking }) });
-        await orCancel(stream, runtime.loadImages(chunksOf(stream), granted));
-        stream.end();
-        log.info('got an image from another node', { image, node });
-        return node;
+        if (node === peers.self) return await agreeOn(image);
+        return (await peers.request(node, 'kubelet.image.resolve', image, { timeoutMs: 2 * LIST_MS })) as Agreed | null;
       } catch (error) {
-        if (!isFault(error, 'KUBELET_NO_IMAGE'))
-          log.debug('a node does not give an image', { image, node, error: messageOf(error) });
+        log.debug('a node does not resolve an image', { image, node, error: messageOf(error) });
       }
     }
-    return undefined;
+    return null;
   }
 
-  /** Tries one login after another, so that it is known which one was accepted. */
-  async function fetch(image: string, logins?: readonly RegistryCredentials[]): Promise<string | undefined> {
-    if (logins === undefined) return await fetchFor(image, undefined);
-    const open = await fetchFor(image, 'all');
-    if (open !== undefined) return open;
-    for (const login of logins) {
-      const node = login.holder && (await fetchFor(image, login.holder, { image, login }));
-      if (node !== undefined) return node;
-    }
-    return undefined;
+  async function removeHere(name: string): Promise<Delivery['result']> {
+    await installer?.refresh();
+    receipts?.set(name, undefined);
+    if (runtime.removeImage === undefined || !findImage(await runtime.listImages(), name)) return 'absent';
+    await runtime.removeImage(name);
+    return 'removed';
+  }
+
+  offerImages(peers, runtime, client);
+  peers.onRequest('kubelet.images', async () => await runtime.listImages());
+  peers.onRequest('kubelet.image.resolve', async (_from, image) => await agreeOn(nameIn(image)));
+  peers.onRequest('kubelet.image.remove', async (_from, name) => await removeHere(nameIn(name)));
+  peers.onRequest('kubelet.image.install', async (_from, name): Promise<Delivery['result']> => {
+    const image = (await requireInstaller().refresh()).find((one) => engineNameOf(one) === name);
+    if (image === undefined) throw new Fault('KUBELET_NO_IMAGE', `${nameIn(name)} was removed meanwhile`, 'never');
+    return (await requireInstaller().install(image)) ? 'given' : 'there';
+  });
+
+  async function askOthers(method: string, name: string, timeoutMs: number): Promise<Delivery[]> {
+    const nodes = connected();
+    const { answers, away } = await askEach(nodes, (node) => peers.request(node, method, name, { timeoutMs }));
+    const whyOf = (error: unknown): string =>
+      isFault(error, 'WIRE_NO_METHOD') ? 'it runs an earlier release; upgrade it' : messageOf(error);
+    return [
+      ...answers.map(({ node, answer }): Delivery => ({ node, result: answer as Delivery['result'] })),
+      ...away.map(({ node, error }): Delivery => ({ node, result: 'failed', why: whyOf(error) })),
+      ...others().flatMap(({ name: node }): Delivery[] => (nodes.includes(node) ? [] : [{ node, result: 'later' }])),
+    ];
+  }
+
+  /** One result for each node: a failure counts before a transfer, and that before nothing to do. */
+  async function deliver(images: readonly LoadedImage[]): Promise<Delivery[]> {
+    const rank = ({ result }: Delivery): number => ['there', 'given', 'later', 'failed'].indexOf(result);
+    const all: Delivery[] = [];
+    for (const image of images)
+      all.push(...(await askOthers('kubelet.image.install', engineNameOf(image), INSTALL_MS)));
+    return [...new Map(all.toSorted((a, b) => rank(a) - rank(b)).map((one) => [one.node, one])).values()];
+  }
+
+  async function load(archive: AsyncIterable<Uint8Array>, { namespace, name }: LoadOptions = {}) {
+    let images: string[] = [];
+    const choose: ChooseImages = async (found) => {
+      const named = namedImages(found, name);
+      images = named.flatMap(({ names }) => names);
+      return await Promise.resolve(named.map(({ digest, names }) => ({ digest, names: names.map(fullImageName) })));
+    };
+    const added = await requireInstaller().add(archive, { namespace, choose });
+    log.info('loaded images', { images: images.join(), namespace });
+    return { images, deliveries: await deliver(added) };
   }
 
   return {
-    list: () =>
-      Promise.all(
-        [peers.self, ...others()].map(async (node) => {
-          try {
-            return { node, images: await imagesOf(node) };
-          } catch (error) {
-            return { node, images: [], error: messageOf(error) };
-          }
-        }),
-      ),
-    async load(archive) {
-      const images = await runtime.loadImages(archive);
-      const deliveries: Delivery[] = [];
-      for (const image of images) deliveries.push(...(await deliverToAll(image)));
-      return { images, deliveries };
-    },
+    installer,
+    list,
+    load,
     async push(image) {
-      if (!holds(await runtime.listImages(), image) && (await fetch(image)) === undefined)
-        throw new Fault('KUBELET_NO_IMAGE', `no node has an image ${image}; see: kontiki image ls`, 'never');
-      return await deliverToAll(image);
-    },
-    fetch,
-  };
-}
-
-/** Answers the other nodes: which images are here, an image that they want, and one that they give. */
-function offerImages(peers: Peers, runtime: Runtime, client: Pick<Client, 'create'>): void {
-  /** Faults: KUBELET_IMAGE. */
-  function wantedIn(header: unknown): { image: string; for?: Asking } {
-    if (misfit(header, WANTED) !== undefined) throw new Fault('KUBELET_IMAGE', 'an image has a name', 'never');
-    return header as { image: string; for?: Asking };
-  }
-
-  async function save({ image, for: asking }: { image: string; for?: Asking }, stream: ByteStream): Promise<void> {
-    if (!holds(await runtime.listImages(), image) || !(await mayHave(runtime, image, asking)))
-      throw new Fault('KUBELET_NO_IMAGE', `${peers.self} has no image ${image}`, 'never');
-    void give(runtime, image, stream).catch((error: unknown) => stream.cancel(messageOf(error)));
-  }
-
-  peers.onRequest('kubelet.images', async () => await runtime.listImages());
-  peers.onStream('kubelet.image.save', async (_from, header, stream) => await save(wantedIn(header), stream));
-  // An agent speaks for no administrator, and only for logins that its own Pods have.
-  peers.onStream('kubelet.image.save.for-agent', async (from, header, stream) => {
-    const { image, for: asking = 'all' } = wantedIn(header);
-    // A node that has joined again is called NAME.2 on the links.
-    const [node = ''] = from.split('.');
-    if (asking !== 'all' && !(await mayRead(client, node, asking)))
-      throw new Fault(
-        'KUBELET_RIGHTS',
-        `no Pod of ${from} uses the ${asking.kind} ${asking.namespace}/${asking.name}`,
-        'never',
-      );
-    await save({ image, for: asking }, stream);
-  });
-  peers.onStream('kubelet.image.load', async (_from, _header, stream) => {
-    void (async () => {
-      try {
-        const images = await runtime.loadImages(chunksOf(stream));
-        await stream.write(new TextEncoder().encode(JSON.stringify(images)));
-        stream.end();
-      } catch (error) {
-        stream.cancel(messageOf(error));
+      requireInstaller();
+      const holders = await holdersOf(image);
+      const source = holders.find(({ node }) => node === peers.self) ?? holders.find(({ node }) => isServer(node));
+      if (source === undefined)
+        throw new Fault('KUBELET_NO_IMAGE', `no server has an image ${image}; see: kontiki image ls`, 'never');
+      if (source.node !== peers.self && holders.some(({ id }) => id !== source.id)) {
+        const why = `the nodes have different images named ${image}; on the machine with the right one run: docker save ${image} | kontiki image load -`;
+        throw new Fault('KUBELET_NO_IMAGE', why, 'never');
       }
-    })();
-    return await Promise.resolve();
-  });
-}
-
-const REVIEWS = { group: 'authorization.k8s.io', version: 'v1', resource: 'subjectaccessreviews' };
-
-async function mayRead(
-  client: Pick<Client, 'create'>,
-  node: string,
-  { kind, namespace, name }: CredentialHolder,
-): Promise<boolean> {
-  const resourceAttributes = {
-    verb: 'get',
-    resource: kind === 'Secret' ? 'secrets' : 'serviceaccounts',
-    namespace,
-    name,
+      const from = { node: source.node, wanted: { image, id: source.id } };
+      return (await withArchive(options, from, (archive) => load(archive, { name: image }))).deliveries;
+    },
+    async remove(image, namespace) {
+      const name = engineNameOf({ name: fullImageName(image), ...(namespace !== undefined && { namespace }) });
+      let isListed = false;
+      await changeLoadedImages(client, (all) => {
+        const kept = all.filter((one) => engineNameOf(one) !== name);
+        isListed = kept.length < all.length;
+        return kept;
+      });
+      const own = await removeHere(name).then(
+        (result): Delivery => ({ node: peers.self, result }),
+        (error: unknown): Delivery => ({ node: peers.self, result: 'failed', why: messageOf(error) }),
+      );
+      const deliveries = [own, ...(await askOthers('kubelet.image.remove', name, REMOVE_MS))];
+      if (isListed || deliveries.some(({ result }) => result === 'removed' || result === 'failed')) return deliveries;
+      const where = namespace === undefined ? 'the cluster' : `the namespace ${namespace}`;
+      throw new Fault('KUBELET_NO_IMAGE', `${where} has no image ${image}; see: kontiki image ls`, 'never');
+    },
+    async fetch(image, logins) {
+      if (installer === undefined) return undefined;
+      const { id, servers = [] } = (await askAgreed(image)) ?? {};
+      if (id === undefined) return undefined;
+      const name = image.includes('@') ? engineNameOfPinned(image) : image;
+      const choose: ChooseImages = (found) => Promise.resolve(namedImages(found, fullImageName(name), { isOwn: true }));
+      // One login after another is tried, so that it is known which one was accepted.
+      for (const login of [undefined, ...logins.filter(({ holder }) => holder !== undefined)]) {
+        const asking: Asking = login?.holder ?? 'all';
+        for (const node of servers.filter((one) => one !== peers.self)) {
+          try {
+            await withArchive(options, { node, wanted: { image, id, for: asking } }, (archive) =>
+              runtime.loadImages(archive, login && { image: name, login }, choose),
+            );
+            log.info('got an image from another node', { image, id, node });
+            return { node, name };
+          } catch (error) {
+            if (!isFault(error, 'KUBELET_NO_IMAGE'))
+              log.debug('a node does not give an image', { image, node, error: messageOf(error) });
+          }
+        }
+      }
+      return undefined;
+    },
   };
-  const spec = { user: `system:node:${node}`, groups: ['system:nodes', 'system:authenticated'], resourceAttributes };
-  const { status } = await client.create<SubjectAccessReview>(REVIEWS, { metadata: {}, spec });
-  return status?.allowed === true;
 }
 
-/** Returns true if the asking node's Pod may have the image. Only the holder of a login is sent, never the login itself. */
-async function mayHave(runtime: Runtime, image: string, asking: Asking | undefined): Promise<boolean> {
-  if (asking === undefined) return true;
-  const logins = asking === 'all' ? [] : [{ registry: '', username: '', password: '', holder: asking }];
-  return await runtime.ensureImage(image, 'Never', logins).then(
-    () => true,
-    () => false,
-  );
+function nameIn(payload: unknown): string {
+  if (!isText(1024)(payload)) throw new Fault('KUBELET_IMAGE', 'an image has a name', 'never');
+  return payload as string;
 }
 
-async function give(runtime: Runtime, image: string, stream: ByteStream): Promise<void> {
-  const archive = await runtime.saveImage(image);
-  stream.onClose(() => archive.cancel());
-  await archive.pump((chunk) => stream.write(chunk));
-  stream.end();
-}
-
-/** Otherwise the other side, and its engine, would wait forever. */
-async function orCancel(stream: ByteStream, work: Promise<unknown>): Promise<void> {
-  try {
-    await work;
-  } catch (error) {
-    stream.cancel(messageOf(error));
-    throw error;
+/** The images of an archive with the names that they get. `isOwn`: the node has chosen the name. Faults: KUBELET_IMAGE. */
+function namedImages(found: ArchivedImage[], name: string | undefined, { isOwn = false } = {}): ArchivedImage[] {
+  const refusal = (why: string): Fault => new Fault('KUBELET_IMAGE', why, 'never');
+  if (name !== undefined && found.length > 1)
+    throw refusal(`the archive has ${found.length} images, and --name can name only one`);
+  const named = found.map(({ digest, names }) => ({ digest, names: name === undefined ? names : [name] }));
+  const seen = new Map<string, string>();
+  for (const { digest, names } of isOwn ? [] : named) {
+    if (names.length === 0)
+      throw refusal(`the image ${digest} has no name in the archive; give it one with --name app:1`);
+    for (const one of names) {
+      if (wrongImageName(one) !== undefined || one.includes('@') || isOwnName(one))
+        throw refusal(
+          `${JSON.stringify(one.slice(0, 300))} cannot be the name of a loaded image; give one such as app:1 with --name`,
+        );
+      if (seen.getOrInsert(fullImageName(one), digest) !== digest)
+        throw refusal(`the archive has several images named ${one}`);
+    }
   }
+  return named;
 }
 
-async function* chunksOf(stream: ByteStream): AsyncGenerator<Uint8Array, void, void> {
-  for (let chunk = await stream.read(); chunk; chunk = await stream.read()) yield chunk;
-}
-
-/** No registry has answered: the network, DNS or the registry itself is unavailable. */
+/** The registry has said nothing about the image: the network, DNS or the registry itself is unavailable. */
 export const isRegistryAway = (message: string): boolean =>
-  ['name', 'network'].includes(registryFailureOf(message) ?? '');
+  ['name', 'network', 'server'].includes(registryFailureOf(message) ?? '');

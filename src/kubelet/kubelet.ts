@@ -180,7 +180,7 @@ class NodeKubelet implements Kubelet {
     this.#devicePlugins = plugins && createDevicePlugins({ plugins, clock, log, pods, changed });
     this.#devices = createDeviceDrivers({ plugins, client, log, nodeName, devicePlugins: this.#devicePlugins });
     this.#csi = plugins && createCsi({ ...options, plugins, nodeName, devices: this.#devices, changed });
-    this.images = createImageExchange({ peers, runtime: this.#runtime, log, client });
+    this.images = createImageExchange({ peers, runtime: this.#runtime, clock, log, client });
     this.#testContainer = createTestContainer({
       kubelet: () => this.#parts,
       runtime: given.runtime,
@@ -335,6 +335,7 @@ class NodeKubelet implements Kubelet {
     this.#services.start();
     this.#keeper.start();
     this.#evictor.start();
+    this.images.installer?.start();
     this.#volumeRemover.start();
     this.#csi?.start();
     this.#devicePlugins?.start();
@@ -381,6 +382,7 @@ class NodeKubelet implements Kubelet {
     this.#keeper.stop();
     this.#abandonment.stop();
     this.#evictor.stop();
+    this.images.installer?.stop();
     this.#staticPods.stop();
     this.#volumeRemover.stop();
     this.#csi?.stop();

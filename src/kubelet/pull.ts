@@ -1,11 +1,14 @@
-/** Gets an image for one Pod: from this node, from a registry with the Pod's logins, or from another node. */
+/** Gets an image for one Pod: from this node, from the cluster's loaded images, from a registry with the Pod's logins, or from another node. */
 import type { ServiceAccount } from '#src/api/objects/namespace.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { isFault, messageOf } from '#src/base/fault.ts';
+import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { PRESENT_IMAGE_NOTE } from '#src/base/image-reference.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { EnsuredImage, RegistryCredentials } from '#src/base/ports/runtime.ts';
 import type { PullingAccount } from './config.ts';
+import { findImage } from './image-transfer.ts';
 import { isRegistryAway } from './images.ts';
+import { engineNameOf, engineNameOfPinned, type LoadedImage } from './loaded-images.ts';
 import type { KubeletParts } from './parts.ts';
 import { pullLogins } from './pull-secrets.ts';
 import type { References } from './spec/environment.ts';
@@ -26,16 +29,23 @@ export interface ImageWish {
   image: string;
   policy: 'Always' | 'IfNotPresent' | 'Never';
   references: References;
+  /** The container that this one follows after a restart. */
+  replaced?: { image: string; imageId: string } | undefined;
   event: (type: 'Normal' | 'Warning', reason: string, message: string) => void;
 }
+
+/** `engineImage`: the name under which the engine holds the image, if it is not the Pod's. */
+export type PodImage = EnsuredImage & { engineImage?: string };
 
 /**
  * Gets an image, from a registry if needed. The Event about a pull is recorded once it takes long, and at the latest when it
  * has happened.
  */
-export async function getImage(kubelet: KubeletParts, wish: ImageWish): Promise<EnsuredImage> {
+export async function getImage(kubelet: KubeletParts, wish: ImageWish): Promise<PodImage> {
   const { runtime, clock } = kubelet;
   const { image, policy, event } = wish;
+  const loaded = policy === 'Always' ? undefined : await findLoaded(kubelet, wish);
+  if (loaded !== undefined) return await useLoaded(kubelet, loaded);
   const there = await ifHere(kubelet, wish);
   if (there !== undefined && there !== 'private') return there;
   let isReported = false;
@@ -61,15 +71,66 @@ export async function getImage(kubelet: KubeletParts, wish: ImageWish): Promise<
     return done;
   } catch (error) {
     if (policy !== 'Never') report();
-    // A response from the registry is final: it may have denied this Pod access to the image.
-    if (!isFault(error, 'RUNTIME_IMAGE_PULL') || !isRegistryAway(messageOf(error))) throw error;
-    const node = await kubelet.images.fetch(image, credentials);
-    if (node === undefined) throw error;
-    event('Normal', 'Pulling', `No registry answers; node ${node} gave the image "${image}"`);
-    return { ...(await runtime.ensureImage(image, 'IfNotPresent', credentials)), pulled: true };
+    if (!isFault(error, 'RUNTIME_IMAGE_PULL') && !isFault(error, 'RUNTIME_IMAGE_NEVER_PULL')) throw error;
+    return await withoutRegistry(kubelet, wish, { error, credentials });
   } finally {
     timer?.cancel();
   }
+}
+
+const findLoaded = (
+  kubelet: KubeletParts,
+  { pod, image }: ImageWish,
+  isFresh = false,
+): Promise<LoadedImage | undefined> | undefined =>
+  kubelet.images.installer?.find({ image, namespace: pod.metadata.namespace ?? '' }, isFresh);
+
+async function useLoaded({ images, runtime }: KubeletParts, loaded: LoadedImage): Promise<PodImage> {
+  const pulled = (await images.installer?.install(loaded)) ?? false;
+  const engineImage = engineNameOf(loaded);
+  return { ...(await runtime.ensureImage(engineImage, 'Never')), pulled, engineImage };
+}
+
+/**
+ * Finds the image after a pull has failed, or throws that error. A response from the registry is final: it may have denied this Pod
+ * access. While the registry is away, nothing says what a tag means now. So the policy Always, which asks for just that, is met only by a
+ * digest, a loaded image, or the image that the container ran before.
+ */
+async function withoutRegistry(
+  kubelet: KubeletParts,
+  wish: ImageWish,
+  { error, credentials }: { error: Fault; credentials: RegistryCredentials[] },
+): Promise<PodImage> {
+  const { runtime, images } = kubelet;
+  const { image, policy, event, replaced } = wish;
+  if (images.installer === undefined) throw error;
+  const isAway = error.code === 'RUNTIME_IMAGE_PULL' && isRegistryAway(error.message);
+  const loaded = await findLoaded(kubelet, wish, true);
+  if (loaded !== undefined && (isAway || policy !== 'Always')) return await useLoaded(kubelet, loaded);
+  const present = (name: string): Promise<EnsuredImage | undefined> =>
+    runtime.ensureImage(name, 'Never', credentials).catch(() => undefined); // The error of the pull is reported.
+  const isPinned = image.includes('@');
+  if (policy === 'Always') {
+    const here = await present(image);
+    if (here !== undefined && isAway) {
+      const ids = [here.imageId, ...(findImage(await runtime.listImages(), here.imageId)?.digests ?? [])];
+      if (isPinned || (replaced?.image === image && ids.includes(replaced.imageId))) return here;
+    }
+    if ((here ?? loaded) !== undefined)
+      throw new Fault(error.code, `${error.message}; ${PRESENT_IMAGE_NOTE}`, error.retry, error);
+    if (!isPinned) throw error;
+  }
+  if (!isAway) throw error;
+  const fetchedBefore = isPinned ? await present(engineNameOfPinned(image)) : undefined;
+  if (fetchedBefore !== undefined) return { ...fetchedBefore, engineImage: engineNameOfPinned(image) };
+  const fetched = await images.fetch(image, credentials);
+  if (fetched === undefined) throw error;
+  event('Normal', 'Pulling', `No registry answers; node ${fetched.node} gave the image "${image}"`);
+  return {
+    ...(await runtime.ensureImage(fetched.name, 'Never', credentials)),
+    pulled: true,
+    engineImage: fetched.name,
+  };
 }
 
 /**

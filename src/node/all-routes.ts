@@ -28,6 +28,7 @@ import { createStorage } from '#src/dashboard/storage/storage.ts';
 import type { Telemetry } from '#src/telemetry/telemetry.ts';
 import { BACKUP_GAUGE } from './backups.ts';
 import { createOverview } from './overview.ts';
+import { imageRoutes } from './image-routes.ts';
 import { clusterRoutes } from './routes.ts';
 import { createLogRoutes } from './log-routes.ts';
 import { createMetricsRoutes } from './metrics-routes.ts';
@@ -116,7 +117,11 @@ function clusterRoutesOf(
     clientAddress: clientAddressOf(config, own.identity)?.ip,
     store: () => replica.store,
     confirm: () => replica.reads.confirm({ type: 'linearizable' }, { deadlineMs: BACKUP_CONFIRM_MS }),
-    images: kubelet.images,
+    imageRoutes: imageRoutes({
+      images: kubelet.images,
+      client: ground.clientOf('system:apiserver', 'system:masters'),
+      clock: ports.clock,
+    }),
     sealing: ground.sealing,
     kinds: registry.kinds,
     rotator,

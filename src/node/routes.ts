@@ -15,7 +15,6 @@ import { clusterRoute, jsonOf, lastPartOf } from './cluster-route.ts';
 import { pause } from '#src/base/loop.ts';
 import type { HttpResponse } from '#src/base/ports/http.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
-import type { ImageExchange } from '#src/kubelet/images.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import type { Store } from '#src/consensus/store/store.ts';
@@ -52,7 +51,7 @@ interface RouteOptions {
   removeContainers: () => Promise<void>;
   /** Called when a client has received a complete backup. */
   backedUp: () => void;
-  images: ImageExchange;
+  imageRoutes: Route[];
   sealing: Sealing;
   kinds: Registry['kinds'];
   rotator: Rotator;
@@ -67,14 +66,8 @@ interface RouteOptions {
   confirm: () => Promise<unknown>;
 }
 
-function imageOf(body: unknown): string {
-  const { image } = (body ?? {}) as { image?: unknown };
-  if (typeof image === 'string' && image !== '') return image;
-  throw new Fault('CLUSTER_REQUEST', 'image: the name of an image is needed', 'never');
-}
-
 export function clusterRoutes(options: RouteOptions): Route[] {
-  const { keys, records, images, volumes, examination } = options;
+  const { keys, records, volumes, examination } = options;
   const { crypto, clock } = options.ports;
   const members = createMemberChanges(options);
   const reach = createReach(options);
@@ -111,20 +104,13 @@ export function clusterRoutes(options: RouteOptions): Route[] {
     clusterRoute('POST client-certificate', 'administrator', ({ request, identity }) =>
       issueClientFor({ crypto, keys, records, nowMs: clock.wallMs() }, identity.user, request.client?.fingerprint),
     ),
-    clusterRoute('GET images', 'administrator', async () => ({ nodes: await images.list() })),
-    clusterRoute('POST images', 'administrator', ({ request }) => {
-      if (!request.parts) throw new Fault('CLUSTER_REQUEST', 'the body of the request is the file', 'never');
-      return images.load(request.parts());
-    }),
-    clusterRoute('POST images/push', 'administrator', async ({ request }) => ({
-      deliveries: await images.push(imageOf(await jsonOf(request))),
-    })),
     // The operator takes the cluster down.
     clusterRoute('POST remove-containers', 'administrator', () => options.removeContainers()),
     ...tokenRoutes(options),
     ...createSecretsRoutes({ ...options, clusterKey: () => keysAt(keys, options.store()).clusterKey }),
     ...createCertificateRoutes(options),
     ...options.backupRoutes,
+    ...options.imageRoutes,
     // The command line recognizes a node of an earlier release by these words.
     clusterRoute('* *', 'administrator', ({ method, path }) => {
       throw new ApiError(404, 'NotFound', `there is no ${method} ${path.slice('/cluster/v1/'.length)} here`);

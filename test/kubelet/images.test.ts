@@ -1,10 +1,32 @@
-/** Images between nodes: real exchanges on engines that are maps, with links in memory. */
+/** Images between nodes: the real exchange, puller and archives, on engines that are maps and links in memory. */
+import { hash } from 'node:crypto';
+import { text } from 'node:stream/consumers';
+import { gzipSync, zstdCompressSync } from 'node:zlib';
 import test from 'ava';
-import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
-import { createImageExchange, fullName, isRegistryAway, type ImageExchange } from '#src/kubelet/images.ts';
-import type { RegistryCredentials, Runtime } from '#src/base/ports/runtime.ts';
+import { extract } from 'tar-stream';
+import { ApiError } from '#src/api/api-error.ts';
+import type { KubeObject } from '#src/api/object.ts';
 import { Fault } from '#src/base/fault.ts';
+import { fullImageName } from '#src/base/image-reference.ts';
+import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
+import type { EnsuredImage, RegistryCredentials, Runtime } from '#src/base/ports/runtime.ts';
+import type { Client } from '#src/client/client.ts';
+import { createImageReceipts } from '#src/drivers/engines/image-receipts.ts';
+import { createPulledImages } from '#src/drivers/engines/pulled-images.ts';
+import { tarBytes } from '#src/drivers/engines/tar.ts';
+import { createImageAccess } from '#src/drivers/image-access.ts';
+import { createImagePuller } from '#src/drivers/image-puller.ts';
+import { createImageExchange, fullName, isRegistryAway } from '#src/kubelet/images.ts';
+import { type LoadedImage, withImages } from '#src/kubelet/loaded-images.ts';
+import type { KubeletParts } from '#src/kubelet/parts.ts';
+import { getImage, type ImageWish } from '#src/kubelet/pull.ts';
+import { createWorld } from '#src/lab/sim/clock.ts';
+import { chunked, fileEntry, tinyImage, type TinyImage } from '#test/support/image-archives.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
+
+const v1 = await tinyImage('v1');
+const v2 = await tinyImage('v2');
+const PINNED = `app@sha256:${'1'.repeat(64)}`;
 
 /** Both ends of one stream. */
 function pair(): [ByteStream, ByteStream] {
@@ -37,106 +59,282 @@ function pair(): [ByteStream, ByteStream] {
   return [side(0), side(1)];
 }
 
-/** Each node's engine is a map from name to id. The exchange of the first. */
-function cluster(
-  engines: Record<string, Map<string, string>>,
-  /** Images that are for this one alone, and how they were loaded on the first node. */
-  { onlyFor, granted = [] }: { onlyFor?: string; granted?: unknown[] } = {},
-): ImageExchange {
-  type Handlers = {
-    requests: Map<string, (from: string, payload: unknown) => Promise<unknown>>;
-    streams: Map<string, Parameters<Peers['onStream']>[1]>;
-  };
-  const nodes = new Map<string, Handlers>(
-    Object.keys(engines).map((name) => [name, { requests: new Map(), streams: new Map() }]),
+/** An engine that maps names to images. Its registry gives `registry.image`, and is away without one. */
+function engine(registry: { image?: TinyImage }) {
+  const names = new Map<string, string>();
+  const ids = new Set<string>();
+  const tag = (name: string, id: string): void => void (names.set(fullImageName(name), id), ids.add(id));
+  const list: Runtime['listImages'] = async () =>
+    [...ids].map((id) => {
+      const all = [...names.keys()].filter((name) => names.get(name) === id);
+      return {
+        id,
+        bytes: 1,
+        names: all.filter((one) => !one.includes('@')),
+        digests: all.filter((one) => one.includes('@')),
+      };
+    });
+  const receipts = createImageReceipts(undefined);
+  const { ensure, load } = createImagePuller<EnsuredImage>(
+    {
+      list,
+      async look(image) {
+        const imageId = names.get(fullImageName(image));
+        return imageId === undefined ? undefined : { imageId, pulled: false, bytes: 1, user: '' };
+      },
+      async pull(image) {
+        if (registry.image === undefined)
+          throw new Fault('RUNTIME_IMAGE_PULL', 'dial tcp: connection refused', 'later');
+        tag(image, registry.image.digest);
+      },
+      async load(archive) {
+        const files = new Map<string, string>();
+        const entries = extract();
+        entries.end(Buffer.concat(await Array.fromAsync(archive)));
+        for await (const entry of entries) files.set(entry.header.name, await text(entry));
+        const manifest = JSON.parse(files.get('manifest.json') ?? '') as { Config: string; RepoTags: string[] }[];
+        for (const { Config, RepoTags } of manifest)
+          for (const name of RepoTags) tag(name, `sha256:${hash('sha256', files.get(Config) ?? '')}`);
+        return manifest.flatMap(({ RepoTags }) => RepoTags);
+      },
+    },
+    { access: createImageAccess(undefined), pulled: createPulledImages(), receipts, log: memoryLog() },
   );
-  const [first] = Object.entries(engines).map(([self, images]) => {
-    const own = nodes.get(self) as Handlers;
+  const calls: Partial<Runtime> = {
+    listImages: list,
+    ensureImage: ensure,
+    loadImages: load,
+    imageReceipts: receipts,
+    removeImage: async (name) => void names.delete(name),
+    async saveImage(id) {
+      const archive = await (id === v1.digest ? v1 : v2).docker();
+      return { pump: async (handle) => await handle(archive, 'stdout'), cancel: () => undefined };
+    },
+  };
+  return { runtime: calls as Runtime, tag, idOf: (name: string) => names.get(fullImageName(name)) };
+}
+
+/** The nodes a, b and c. Those in `away` have no links. */
+function cluster() {
+  const registry: { image?: TinyImage } = {};
+  const away = new Set<string>();
+  const api: { stored?: KubeObject; refusesWrites?: boolean } = {};
+  const write = async (_: unknown, object: KubeObject) => {
+    if (api.refusesWrites) throw new ApiError(503, 'ServiceUnavailable', 'no quorum');
+    return (api.stored = object);
+  };
+  const get = async () => api.stored ?? Promise.reject(new ApiError(404, 'NotFound', 'not found'));
+  const client = { get, create: write, update: write } as unknown as Client;
+  const handlers = new Map<string, (from: string, payload: unknown, stream?: ByteStream) => Promise<unknown>>();
+  const node = (self: string) => {
+    const on = (method: string, handle: never): void => void handlers.set(`${self} ${method}`, handle);
     const peers = {
       self,
-      states: () => [...nodes.keys()].map((name) => ({ name, address: '', connected: true })),
-      onRequest: (method: string, handle: never) => void own.requests.set(method, handle),
-      onStream: (method: string, handle: never) => void own.streams.set(method, handle),
-      request: async (to: string, method: string) => await nodes.get(to)?.requests.get(method)?.(self, null),
+      states: () => ['a', 'b', 'c'].map((name) => ({ name, address: '', connected: !away.has(name) })),
+      onRequest: on,
+      onStream: on,
+      request: async (to: string, method: string, payload: unknown) =>
+        await handlers.get(`${to} ${method}`)?.(self, payload),
       async openStream(to: string, method: string, header: unknown) {
         const [near, far] = pair();
-        await nodes.get(to)?.streams.get(method)?.(self, header, far);
+        await handlers.get(`${to} ${method}`)?.(self, header, far);
         return near;
       },
     } as unknown as Peers;
-    const runtime = {
-      listImages: () => Promise.resolve([...images].map(([name, id]) => ({ id, names: [name], bytes: 1 }))),
-      saveImage: (name: string) =>
-        Promise.resolve({
-          pump: async (handle: (chunk: Uint8Array, stream: 'stdout') => void | Promise<void>) => {
-            for (const part of `${name} ${images.get(name)}`.split(''))
-              await handle(new TextEncoder().encode(part), 'stdout');
-          },
-          cancel: () => undefined,
-        }),
-      ensureImage: (_image: string, _policy: string, [login]: RegistryCredentials[]) =>
-        onlyFor === undefined || login?.holder?.uid === onlyFor ? Promise.resolve({}) : Promise.reject(new Error('no')),
-      async loadImages(archive: AsyncIterable<Uint8Array>, grant?: unknown) {
-        granted.push(grant);
-        let text = '';
-        for await (const chunk of archive) text += new TextDecoder().decode(chunk);
-        const [name = '', id] = text.split(' ');
-        if (id === undefined) throw new Fault('RUNTIME_IMAGE_LOAD', 'no image was in it', 'never');
-        images.set(name, id);
-        return [name];
-      },
-    } as unknown as Runtime;
-    return createImageExchange({ peers, runtime, log: memoryLog(), client: undefined as never });
-  });
-  return first as ImageExchange;
+    const own = engine(registry);
+    const parts = { runtime: own.runtime, clock: createWorld().clock(), log: memoryLog(), client };
+    const images = createImageExchange({ ...parts, peers });
+    /** The id of the image with which a container would start. */
+    const start = async (
+      image: string,
+      { namespace = 'default', ...wish }: Partial<ImageWish> & { namespace?: string } = {},
+    ) => {
+      const kubelet = { ...parts, images, config: {}, references: () => ({}) } as unknown as KubeletParts;
+      const all = { pod: { metadata: { namespace } }, image, policy: 'IfNotPresent', event: () => undefined, ...wish };
+      const { engineImage = image } = await getImage(kubelet, all as ImageWish);
+      return own.idOf(engineImage);
+    };
+    return { ...own, images, start };
+  };
+  return { a: node('a'), b: node('b'), c: node('c'), registry, away, api };
 }
 
-const archive = async function* (text: string): AsyncGenerator<Uint8Array> {
-  yield await Promise.resolve(new TextEncoder().encode(text));
-};
-
-test('an image goes to all who lack it, from whoever has it, and a changed one replaces the old', async (t) => {
-  const engines = { a: new Map(), b: new Map([['app:1', 'new']]), c: new Map([['app:1', 'old']]) };
-  const a = cluster(engines);
-  t.deepEqual(await a.push('app:1'), [
-    { node: 'b', result: 'there' },
-    { node: 'c', result: 'given' },
-  ]);
-  for (const images of Object.values(engines)) t.is(images.get('app:1'), 'new');
-  await t.throwsAsync(a.push('none'), { code: 'KUBELET_NO_IMAGE' });
+test('while the registry is away, a container with the policy Always restarts with its own image and never with an older one', async (t) => {
+  const { a, b, c } = cluster();
+  a.tag('app', v2.digest);
+  b.tag('app', v1.digest);
+  t.is(await a.start('app', { policy: 'Always', replaced: { image: 'app', imageId: v2.digest } }), v2.digest);
+  await t.throwsAsync(b.start('app', { policy: 'Always' }), {
+    message: /connection refused; the node has an image of this name/,
+  });
+  await t.throwsAsync(c.start('app', { policy: 'Always' }), { message: /connection refused$/ });
+  t.deepEqual([a.idOf('app'), b.idOf('app'), c.idOf('app')], [v2.digest, v1.digest, undefined]);
 });
 
-test('a file of images is loaded everywhere; one that is none is refused and changes nothing', async (t) => {
-  const engines = { a: new Map(), b: new Map() };
-  const a = cluster(engines);
-  t.deepEqual(await a.load(archive('app:2 id')), { images: ['app:2'], deliveries: [{ node: 'b', result: 'given' }] });
-  t.is(engines.b.get('app:2'), 'id');
-  await t.throwsAsync(a.load(archive('junk')), { code: 'RUNTIME_IMAGE_LOAD' });
-  t.is(engines.b.size, 1);
-  t.deepEqual(
-    (await a.list()).map(({ node, images }) => [node, images.length]),
-    [
-      ['a', 1],
-      ['b', 1],
-    ],
-  );
+test('a node fetches a tag from others only if it means the same image on all of them', async (t) => {
+  const { a, b, c } = cluster();
+  a.tag('app:1', v2.digest);
+  b.tag('app:1', v1.digest);
+  await t.throwsAsync(c.start('app:1'), { code: 'RUNTIME_IMAGE_PULL' });
+  b.tag('app:1', v2.digest);
+  t.is(await c.start('app:1'), v2.digest);
 });
 
-test('a Pod gets from other nodes what its Secret has got there, and an administrator gets all', async (t) => {
-  const engines = { a: new Map(), b: new Map([['app:1', 'id']]) };
-  const granted: unknown[] = [];
-  const a = cluster(engines, { onlyFor: 'u1', granted });
+test('an image that a Pod names by digest is fetched from another node with any policy, and kept', async (t) => {
+  const { a, b, registry, away } = cluster();
+  registry.image = v1;
+  await a.start(PINNED);
+  delete registry.image;
+  t.is(await b.start(PINNED, { policy: 'Always' }), v1.digest);
+  away.add('a');
+  t.is(await b.start(PINNED), v1.digest);
+});
+
+test('a private image is fetched only for the Secret that has pulled it', async (t) => {
+  const { a, b, registry } = cluster();
   const login = (uid: string): RegistryCredentials => ({
     registry: 'r',
-    username: 'me',
+    username: uid,
     password: 'secret',
     holder: { kind: 'Secret', namespace: 'default', name: 'pull', uid },
   });
-  t.is(await a.fetch('app:1', []), undefined);
-  t.is(await a.fetch('app:1', [login('u2')]), undefined);
-  t.is(await a.fetch('app:1', [login('u2'), login('u1')]), 'b');
-  t.is(await a.fetch('app:1'), 'b');
-  t.deepEqual(granted.slice(-2), [{ image: 'app:1', login: login('u1') }, undefined]);
+  registry.image = v1;
+  await b.runtime.ensureImage('app:1', 'Always', [login('u1')]);
+  t.is(await a.images.fetch('app:1', [login('u2')]), undefined);
+  t.deepEqual(await a.images.fetch('app:1', [login('u2'), login('u1')]), { node: 'b', name: 'app:1' });
+  await t.throwsAsync(a.runtime.ensureImage('app:1', 'Never'), { code: 'RUNTIME_IMAGE_PRIVATE' });
+});
+
+test('a loaded image replaces its name on all nodes, and on one that was away before its next container starts', async (t) => {
+  const { a, b, c, away } = cluster();
+  await a.images.load(chunked(await v1.docker('app:1')));
+  away.add('c');
+  t.deepEqual(await b.images.load(chunked(await v2.docker('app:1'))), {
+    images: ['app:1'],
+    deliveries: [
+      { node: 'a', result: 'given' },
+      { node: 'c', result: 'later' },
+    ],
+  });
+  t.deepEqual([a.idOf('app:1'), c.idOf('app:1')], [v2.digest, v1.digest]);
+  away.clear();
+  t.is(await c.start('app:1'), v2.digest);
+  t.is(await c.start('app:1', { policy: 'Always' }), v2.digest, 'also while the registry is away');
+});
+
+test('a node that starts gets the loaded images without a Pod that needs them', async (t) => {
+  const { a, c, away } = cluster();
+  away.add('c');
+  await a.images.load(chunked(await v1.docker('app:1')));
+  away.clear();
+  const { promise, resolve } = Promise.withResolvers<void>();
+  const receipts = c.runtime.imageReceipts!;
+  receipts.set = () => resolve();
+  c.images.installer?.start();
+  await promise;
+  c.images.installer?.stop();
+  t.is(c.idOf('app:1'), v1.digest);
+});
+
+test('a Pod waits with the reason if no connected node has its loaded image', async (t) => {
+  const { a, c, away } = cluster();
+  c.tag('app:1', v1.digest);
+  away.add('c');
+  await a.images.load(chunked(await v2.docker('app:1')));
+  away.add('a').add('b').delete('c');
+  await t.throwsAsync(c.start('app:1'), { code: 'RUNTIME_IMAGE_PULL', message: /no connected node has it/ });
+});
+
+test('a tag that is pulled after a load is not set back to the loaded image', async (t) => {
+  const { a, registry } = cluster();
+  await a.images.load(chunked(await v1.docker('app:latest')));
+  registry.image = v2;
+  await a.start('app', { policy: 'Always' });
+  t.is(await a.start('app'), v2.digest);
+});
+
+test('the image of a namespace reaches only its Pods, whatever name the archive has', async (t) => {
+  const { a, b, registry } = cluster();
+  await a.images.load(chunked(await v1.docker('app:1')));
+  await a.images.load(chunked(await v2.docker('app:1', 'localhost:5000/nginx:1')), { namespace: 'shop' });
+  registry.image = v1;
+  for (const image of ['app:1', 'localhost:5000/nginx:1']) {
+    t.is(await b.start(image, { namespace: 'shop' }), v2.digest);
+    t.is(await b.start(image, { namespace: 'other' }), v1.digest);
+  }
+  const forged = await v2.docker('other.namespace.kontiki.invalid/docker.io/library/app:1');
+  await t.throwsAsync(a.images.load(chunked(forged), { namespace: 'shop' }), { message: /cannot be the name/ });
+  await a.images.remove('app:1', 'shop');
+  t.is(await b.start('app:1', { namespace: 'shop' }), v1.digest);
+  await t.throwsAsync(a.images.remove('app:1', 'shop'), { message: /the namespace shop has no image app:1/ });
+});
+
+test('a load that cannot be recorded fails, and the earlier image keeps its name', async (t) => {
+  const { a, away, api } = cluster();
+  away.add('b').add('c');
+  await a.images.load(chunked(await v1.docker('app:1')));
+  api.refusesWrites = true;
+  await t.throwsAsync(a.images.load(chunked(await v2.docker('app:1'))), { message: 'no quorum' });
+  t.is(await a.start('app:1'), v1.digest);
+});
+
+test("push takes the asked node's image, and refuses to choose between the images of others", async (t) => {
+  const { a, b, c } = cluster();
+  b.tag('app:1', v2.digest);
+  c.tag('app:1', v1.digest);
+  await t.throwsAsync(a.images.push('app:1'), { message: /different images named app:1/ });
+  await t.throwsAsync(a.images.push('none'), { code: 'KUBELET_NO_IMAGE' });
+  await b.images.push('app:1');
+  t.deepEqual([a.idOf('app:1'), c.idOf('app:1')], [v2.digest, v2.digest]);
+  t.deepEqual(
+    (await a.images.remove('app:1')).map(({ result }) => result),
+    ['removed', 'removed', 'removed'],
+  );
+});
+
+const whole = await v1.docker('app:1');
+for (const [format, archive, name] of [
+  ['gzip', gzipSync(whole)],
+  ['zstd', zstdCompressSync(whole)],
+  ['OCI with the name of containerd', await v1.oci({ 'io.containerd.image.name': 'docker.io/library/app:1' })],
+  ['OCI with the standard name', await v1.oci({ 'org.opencontainers.image.ref.name': 'app:1' })],
+  ['OCI with only a tag, and --name', await v1.oci({ 'org.opencontainers.image.ref.name': '1' }), 'app:1'],
+] as const)
+  test(`an archive is loaded: ${format}`, async (t) => {
+    const { a, b } = cluster();
+    await a.images.load(chunked(archive, 3), { name });
+    t.is(b.idOf('app:1'), v1.digest);
+  });
+
+const manifestOf = (content: string) => tarBytes([fileEntry('manifest.json', Buffer.from(content))]);
+for (const [flaw, archive, message] of [
+  ['empty', Buffer.alloc(0), /neither manifest\.json nor index\.json/],
+  ['no tar file', Buffer.from('junk'.repeat(200)), /must be a complete tar file/],
+  ['cut off', whole.subarray(0, 1000), /must be a complete tar file/],
+  ['cut off inside gzip', gzipSync(whole).subarray(0, 200), /must be a complete tar file/],
+  ['a manifest of another shape', await manifestOf('[7]'), /manifest is malformed/],
+  ['a missing file', await manifestOf('[{"Config":"../../etc/passwd"}]'), /file \.\.\/\.\.\/etc\/passwd is missing/],
+  ['no name', await v1.docker(), /has no name in the archive; give it one with --name/],
+  ['an invalid name', await v1.docker('App One'), /"App One" cannot be the name/],
+] as const)
+  test(`an archive is refused and changes nothing: ${flaw}`, async (t) => {
+    const { a, api } = cluster();
+    await t.throwsAsync(a.images.load(chunked(archive)), { message });
+    t.deepEqual([await a.runtime.listImages(), api.stored], [[], undefined]);
+    await t.notThrowsAsync(a.images.load(chunked(whole)), 'the next load does not wait for it');
+  });
+
+test('a namespace cannot fill the list of loaded images', (t) => {
+  const image = (tag: number): LoadedImage => ({
+    name: `a/b:${tag}`,
+    namespace: 'shop',
+    digest: '',
+    imageId: '',
+    loadedAt: '',
+  });
+  const full = Array.from({ length: 200 }, (_, tag) => image(tag));
+  t.is(withImages(full, [image(7)]).length, 200);
+  t.throws(() => withImages(full, [image(200)]), { message: /a namespace may have 200 loaded images/ });
 });
 
 test('names of one image are known as such; only a registry that is away is gone around', (t) => {

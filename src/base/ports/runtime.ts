@@ -123,6 +123,8 @@ export interface ContainerSpec {
   name: string;
   attempt: number;
   image: string;
+  /** The name under which the engine holds that image, if it is another. The container's state has `image`. */
+  engineImage?: string;
   /** Entrypoint; absent: the image's own. */
   command?: string[];
   args?: string[];
@@ -326,6 +328,38 @@ export interface EnsuredImage {
   user: string;
 }
 
+export interface ListedImage {
+  id: string;
+  names: string[];
+  bytes: number;
+  /** The names by digest under which it was pulled: `app@sha256:…`. */
+  digests?: string[];
+}
+
+/** An image in an archive. Its `digest`, that of its configuration, covers all its layers and is the same on every engine. */
+export interface ArchivedImage {
+  digest: string;
+  names: string[];
+}
+
+/** Gets the images of an archive, and returns those to load with their new names. If it throws, the engine stores none. */
+export type ChooseImages = (found: ArchivedImage[]) => Promise<ArchivedImage[]>;
+
+/** A node's note that it has installed one of the cluster's loaded images. */
+export interface ImageReceipt {
+  /** Tells the loads of one name apart. It is only compared, never waited for. */
+  loadedAt: string;
+  digest: string;
+  /** The engine's id of the image; most engines use the digest. */
+  imageId: string;
+}
+
+/** The receipts by the engine's name of the image. They outlive the process, and `removeUnusedImage` spares their images. */
+export interface ImageReceipts {
+  readonly all: ReadonlyMap<string, ImageReceipt>;
+  set(name: string, receipt: ImageReceipt | undefined): void;
+}
+
 export interface Runtime {
   info(): Promise<RuntimeInfo>;
   /** Cheap liveness check; rejects with RUNTIME_UNAVAILABLE. */
@@ -382,17 +416,22 @@ export interface Runtime {
     /** The logins are tried in turn, and at last the image is pulled without one. */
     credentials?: RegistryCredentials[],
   ): Promise<EnsuredImage>;
-  listImages(): Promise<{ id: string; names: string[]; bytes: number }[]>;
+  listImages(): Promise<ListedImage[]>;
   /** Write an image as an archive that `loadImages` takes, on this node or another. Faults: RUNTIME_NOT_FOUND. */
   saveImage(image: string): Promise<OutputStream>;
   /**
    * Loads an archive of images, and returns their names. All Pods may use them, or with `granted` those with this login for that
-   * image. Faults: RUNTIME_IMAGE_LOAD.
+   * image. With `choose` it may be an OCI archive or compressed, and its images count as pulled. Faults: RUNTIME_IMAGE_LOAD.
    */
   loadImages(
     archive: AsyncIterable<Uint8Array>,
     granted?: { image: string; login: RegistryCredentials },
+    choose?: ChooseImages,
   ): Promise<string[]>;
+  /** Removes a name, and the image with its last one. Absent: there are no images. Faults: RUNTIME_REFUSED if a container uses it. */
+  removeImage?(name: string): Promise<void>;
+  /** Absent: there are no images. */
+  readonly imageReceipts?: ImageReceipts;
   /**
    * Remove the least recently used image among those that this node has pulled and that no container uses. Returns its name;
    * undefined if there is none.

@@ -1,96 +1,224 @@
-/** `kontiki image ls|load|push`: images without a registry, on all nodes. */
+/** `kontiki image ls|load|push|rm`: images without a registry, on all nodes. */
 import { createReadStream, existsSync, statSync } from 'node:fs';
-import { request } from 'node:https';
-import { text } from 'node:stream/consumers';
-import { pipeline } from 'node:stream/promises';
-import type { Delivery, NodeImages } from '#src/kubelet/images.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { Fault, isFault } from '#src/base/fault.ts';
+import { fullImageName } from '#src/base/image-reference.ts';
+import type { HttpAnswer } from '#src/base/ports/http.ts';
+import { openOnce } from '#src/drivers/http/client.ts';
+import type { Delivery } from '#src/kubelet/images.ts';
+import { engineNameOf } from '#src/kubelet/loaded-images.ts';
+import type { ImageList } from '#src/node/image-routes.ts';
 import { tableOf } from '../help.ts';
-import { askAny, bestFirst, readCredentials } from '../local/admin.ts';
-import { layoutOf, readCluster } from '../local/layout.ts';
-import { DATA_FLAG, JSON_FLAG, readFlags, taskOf, textFlag } from '../usage.ts';
+import { bestFirst, readCredentials, reasonOf } from '../local/admin.ts';
+import { addressOf, layoutOf, readCluster } from '../local/layout.ts';
+import { askerOf, type LongRequest, type UserApi } from '../local/user-kubeconfig.ts';
+import { DATA_FLAG, type Flags, type FlagTable, JSON_FLAG, readFlags, taskOf, textFlag, UsageError } from '../usage.ts';
 
-export const LIST_FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
-export const GIVE_FLAGS = LIST_FLAGS;
-const LIST_MS = 30_000;
-/** Enough for an image of some gigabytes over a slow link. */
-const PUSH_MS = 30 * 60_000;
+export const PUSH_FLAGS = {
+  kubeconfig: { type: 'string', value: 'FILE', meaning: 'use this kubeconfig and its permissions' },
+  data: DATA_FLAG,
+  json: JSON_FLAG,
+} as const satisfies FlagTable;
+export const FLAGS = {
+  namespace: {
+    type: 'string',
+    short: 'n',
+    value: 'NAMESPACE',
+    meaning:
+      "the images of this namespace (default: those of the cluster if you have that right, else of the kubeconfig's namespace)",
+  },
+  ...PUSH_FLAGS,
+} as const satisfies FlagTable;
+export const LOAD_FLAGS = {
+  name: { type: 'string', value: 'IMAGE', meaning: 'load the image under this name, not that in the archive' },
+  ...FLAGS,
+} as const satisfies FlagTable;
+
+const PATH = '/cluster/v1/images';
+const ASK_MS = 120_000;
+/** Enough for an image of some gigabytes over a slow link, to the cluster and on to its nodes. */
+const LOAD_MS = 2 * 3_600_000;
+/** The time between two reports of progress, on a terminal and in a log. */
+const PROGRESS_MS = { terminal: 200, log: 5000 };
+
+const RESULTS: Record<Delivery['result'], string> = {
+  given: 'given',
+  there: 'has it already',
+  removed: 'removed',
+  absent: 'does not have it',
+  later: 'not connected; it follows when it returns',
+  failed: 'failed',
+};
 
 export async function imageCommand(args: string[]): Promise<number> {
   const [given, ...rest] = args;
-  return await { ls: list, load, push }[taskOf(given, ['ls', 'load', 'push'])](rest);
+  return await { ls: list, load, push, rm: remove }[taskOf(given, ['ls', 'load', 'push', 'rm'])](rest);
 }
 
 async function list(args: string[]): Promise<number> {
-  const flags = readFlags(args, LIST_FLAGS);
-  const layout = layoutOf(textFlag(flags, 'data', '.kontiki'));
-  const asked = { method: 'GET', path: '/cluster/v1/images', body: undefined, timeoutMs: LIST_MS };
-  const { nodes } = (await askAny(layout, readCluster(layout), asked)) as { nodes: NodeImages[] };
-  if (flags.values['json']) {
-    console.log(JSON.stringify({ nodes }, null, 2));
-    return nodes.some(({ error }) => error !== undefined) ? 1 : 0;
+  const flags = readFlags(args, FLAGS);
+  const { send, namespace } = await connect(flags, 'list');
+  const answer = (await send({ method: 'GET', path: pathWith({ namespace }), timeoutMs: ASK_MS })) as ImageList;
+  const failed = answer.nodes.filter(({ error }) => error !== undefined);
+  if (flags.values['json']) console.log(JSON.stringify(answer, null, 2));
+  else {
+    console.log(tableOf([['IMAGE', 'ID', 'SIZE', 'NODES', 'LOADED FOR'], ...rowsOf(answer)]));
+    for (const { node, error } of failed) console.error(`${node}: ${error}`);
   }
-  const found = new Map<string, { name: string; bytes: number; nodes: string[] }>();
+  return failed.length > 0 ? 1 : 0;
+}
+
+function rowsOf({ nodes, loaded = [] }: ImageList): string[][] {
+  const byEngineName = new Map(loaded.map((one) => [engineNameOf(one), one]));
+  const rows = new Map<string, { name: string; id: string; size: string; nodes: string[] }>();
   for (const { node, images } of nodes)
     for (const { id, names, bytes } of images)
-      for (const name of names.filter((one) => !one.startsWith('<none>'))) {
-        const one = found.get(`${name} ${id}`) ?? { name, bytes, nodes: [] };
-        one.nodes.push(node);
-        found.set(`${name} ${id}`, one);
-      }
-  const rows = [...found]
-    .toSorted(([a], [b]) => (a < b ? -1 : 1))
-    .map(([key, one]) => [
-      one.name,
-      (key.split(' ')[1] ?? '').replace('sha256:', '').slice(0, 12),
-      `${(one.bytes / 1e6).toFixed(1)} MB`,
-      one.nodes.join(','),
-    ]);
-  console.log(tableOf([['IMAGE', 'ID', 'SIZE', 'NODES'], ...rows]));
-  for (const { node, error } of nodes) if (error !== undefined) console.error(`${node}: ${error}`);
-  return nodes.some(({ error }) => error !== undefined) ? 1 : 0;
+      for (const name of names.filter((one) => !one.startsWith('<none>')))
+        rows
+          .getOrInsert(`${fullImageName(name)} ${id}`, { name, id, size: megabytes(bytes), nodes: [] })
+          .nodes.push(node);
+  const held = new Set(rows.values().map(({ name }) => fullImageName(name)));
+  for (const [name, { digest }] of byEngineName)
+    if (!held.has(name)) rows.set(name, { name, id: digest, size: '-', nodes: ['none'] });
+  return [...rows.values()]
+    .map(({ name, id, size, nodes: holders }) => {
+      const image = byEngineName.get(fullImageName(name));
+      const shown = image?.name.replace(/^docker\.io\/(?:library\/)?/, '') ?? name;
+      const scope = image === undefined ? '-' : (image.namespace ?? 'all namespaces');
+      return [shown, id.replace('sha256:', '').slice(0, 12), size, holders.join(','), scope];
+    })
+    .toSorted((a, b) => (a.join(' ') < b.join(' ') ? -1 : 1));
 }
 
 async function push(args: string[]): Promise<number> {
-  const flags = readFlags(args, GIVE_FLAGS, 1);
+  const flags = readFlags(args, PUSH_FLAGS, 1);
   const [image = ''] = flags.positionals;
-  const layout = layoutOf(textFlag(flags, 'data', '.kontiki'));
-  const asked = { method: 'POST', path: '/cluster/v1/images/push', body: { image }, timeoutMs: PUSH_MS };
-  const { deliveries } = (await askAny(layout, readCluster(layout), asked)) as { deliveries: Delivery[] };
-  return printDeliveries([image], deliveries, flags.values['json'] === true);
+  const { send } = await connect(flags);
+  const body = ReadableStream.from([new TextEncoder().encode(JSON.stringify({ image }))]);
+  const answer = await send({ method: 'POST', path: `${PATH}/push`, body, timeoutMs: LOAD_MS });
+  return report({ images: [image], ...(answer as { deliveries: Delivery[] }) }, 'loaded', flags);
 }
 
 async function load(args: string[]): Promise<number> {
-  const flags = readFlags(args, GIVE_FLAGS, 1);
+  const flags = readFlags(args, LOAD_FLAGS, 1);
   const [file = ''] = flags.positionals;
-  if (!existsSync(file) || !statSync(file).isFile())
+  if (file === '-' && process.stdin.isTTY)
+    throw new UsageError("'-' reads an archive from a pipe: docker save IMAGE | kontiki image load -");
+  if (file !== '-' && (!existsSync(file) || statSync(file).isDirectory()))
     throw new Fault('CLI_NO_FILE', `there is no file ${file}; \`docker save -o ${file} IMAGE\` writes one`, 'never');
-  const layout = layoutOf(textFlag(flags, 'data', '.kontiki'));
-  const [node] = await bestFirst(layout, readCluster(layout));
-  const { authorityPem: ca, certificatePem: cert, privateKeyPem: key } = readCredentials(layout);
-  const place = { host: node?.host ?? '127.0.0.1', port: node?.apiPort, path: '/cluster/v1/images' };
-  const sent = request({ ...place, method: 'POST', ca, cert, key, agent: false, timeout: PUSH_MS });
-  const answered = new Promise<{ status: number; body: string }>((resolve, reject) => {
-    sent.once('response', (response) => {
-      text(response).then((body) => resolve({ status: response.statusCode ?? 500, body }), reject);
-    });
-    sent.once('error', reject);
-  });
-  answered.catch(() => undefined); // The error is reported below.
-  // A node that refuses the file may stop reading; its answer says why.
-  await pipeline(createReadStream(file), sent).catch(() => undefined);
-  const { status, body } = await answered.catch((error: unknown) => {
-    throw new Fault('CLI_NO_ANSWER', `${node?.name ?? 'the node'} refused the file: ${messageOf(error)}`, 'later');
-  });
-  const answer = JSON.parse(body) as { message?: string; images?: string[]; deliveries?: Delivery[] };
-  if (status !== 200) throw new Fault('CLI_REFUSED', answer.message ?? `status ${status}`, 'never');
-  return printDeliveries(answer.images ?? [], answer.deliveries ?? [], flags.values['json'] === true);
+  const { send, namespace } = await connect(flags, 'create');
+  const name = flags.values['name'] as string | undefined;
+  const source = file === '-' ? process.stdin : createReadStream(file);
+  const body = withProgress(source, file === '-' ? 0 : statSync(file).size);
+  try {
+    const answer = await send({ method: 'POST', path: pathWith({ namespace, name }), body, timeoutMs: LOAD_MS });
+    return report(
+      answer as Outcome,
+      namespace === undefined ? 'loaded' : `loaded for the namespace ${namespace}`,
+      flags,
+    );
+  } finally {
+    source.destroy();
+  }
 }
 
-function printDeliveries(images: string[], deliveries: Delivery[], isJson: boolean): number {
-  if (isJson) console.log(JSON.stringify({ images, deliveries }, null, 2));
-  else console.log(`${images.join(', ')}: loaded`);
-  for (const { node, result, why } of isJson ? [] : deliveries)
-    console.log(`  ${node}: ${result === 'there' ? 'has it already' : result}${why === undefined ? '' : `: ${why}`}`);
+async function remove(args: string[]): Promise<number> {
+  const flags = readFlags(args, FLAGS, 1);
+  const [image = ''] = flags.positionals;
+  const { send, namespace } = await connect(flags, 'delete');
+  const answer = await send({ method: 'DELETE', path: pathWith({ namespace, image }), timeoutMs: ASK_MS });
+  const done = namespace === undefined ? 'removed' : `removed from the namespace ${namespace}`;
+  return report({ images: [image], ...(answer as { deliveries: Delivery[] }) }, done, flags);
+}
+
+function pathWith(query: Record<string, string | undefined>): string {
+  const given = Object.entries(query).filter((entry): entry is [string, string] => entry[1] !== undefined);
+  return given.length === 0 ? PATH : `${PATH}?${new URLSearchParams(given).toString()}`;
+}
+
+interface Connection {
+  /** Undefined: the whole cluster. */
+  namespace: string | undefined;
+  /** Faults: CLI_REFUSED, CLI_NO_ANSWER. */
+  send: (request: LongRequest) => Promise<unknown>;
+}
+
+/** Finds whom to ask. With a `verb` it also finds the namespace, and checks the right before gigabytes are sent. */
+async function connect(flags: Flags, verb?: string): Promise<Connection> {
+  const { user, namespace: usual } = askerOf(flags);
+  const named = flags.values['namespace'] as string | undefined;
+  if (user === undefined) {
+    const layout = layoutOf(textFlag(flags, 'data', '.kontiki'));
+    const [node] = await bestFirst(layout, readCluster(layout));
+    const own = { ...readCredentials(layout), isInCluster: true };
+    const open = ({ path, ...request }: LongRequest) => openOnce({ ...request, ...own, url: addressOf(node!) + path });
+    return { namespace: named, send: (request) => answerOf(open(request), node!.name) };
+  }
+  const send = (request: LongRequest) => answerOf(user.send(request), user.server);
+  if (verb === undefined || (named === undefined && (await isAllowed(user, verb))))
+    return { namespace: undefined, send };
+  if (await isAllowed(user, verb, usual)) return { namespace: usual, send };
+  const binding = `kubectl -n ${usual} create rolebinding NAME --clusterrole=kontiki:image-loader --user=USER`;
+  throw new Fault(
+    'CLI_REFUSED',
+    `you may not ${verb} images in the namespace ${usual}; an administrator allows it with: ${binding}`,
+    'never',
+  );
+}
+
+async function isAllowed(user: UserApi, verb: string, namespace?: string): Promise<boolean> {
+  const review = await user.post('/apis/authorization.k8s.io/v1/selfsubjectaccessreviews', {
+    apiVersion: 'authorization.k8s.io/v1',
+    kind: 'SelfSubjectAccessReview',
+    spec: { resourceAttributes: { group: 'kontiki.io', resource: 'images', verb, namespace } },
+  });
+  return (review as { status?: { allowed?: boolean } }).status?.allowed === true;
+}
+
+async function answerOf(opened: Promise<HttpAnswer>, who: string): Promise<unknown> {
+  try {
+    const answer = await opened;
+    const parts: Uint8Array[] = [];
+    for (let part = await answer.read(); part !== undefined; part = await answer.read()) parts.push(part);
+    // A node that refuses an archive does not read the rest of it.
+    answer.cancel();
+    const said = JSON.parse(Buffer.concat(parts).toString()) as { message?: string };
+    if (answer.status === 200) return said;
+    throw new Fault('CLI_REFUSED', said.message ?? `status ${answer.status}`, 'never');
+  } catch (error) {
+    if (isFault(error, 'CLI_REFUSED')) throw error;
+    throw new Fault('CLI_NO_ANSWER', `no answer from ${who}: ${reasonOf(error)}`, 'later', error);
+  }
+}
+
+const megabytes = (bytes: number): string => `${(bytes / 1e6).toFixed(1)} MB`;
+
+/** Passes the chunks on, and reports on stderr how much was sent. `totalBytes` is 0 for a pipe. */
+async function* withProgress(chunks: AsyncIterable<Uint8Array>, totalBytes: number): AsyncGenerator<Uint8Array> {
+  const { isTTY } = process.stderr;
+  let sentBytes = 0;
+  let shownMs = performance.now();
+  for await (const chunk of chunks) {
+    yield chunk;
+    sentBytes += chunk.length;
+    if (performance.now() - shownMs < (isTTY ? PROGRESS_MS.terminal : PROGRESS_MS.log)) continue;
+    shownMs = performance.now();
+    const total = totalBytes > 0 ? ` of ${megabytes(totalBytes)}` : '';
+    process.stderr.write(`sent ${megabytes(sentBytes)}${total}${isTTY ? '\r' : '\n'}`);
+  }
+  process.stderr.write(`sent ${megabytes(sentBytes)}; waiting for the nodes\n`);
+}
+
+interface Outcome {
+  images: string[];
+  deliveries: Delivery[];
+}
+
+function report({ images, deliveries }: Outcome, done: string, flags: Flags): number {
+  if (flags.values['json']) console.log(JSON.stringify({ images, deliveries }, null, 2));
+  else {
+    console.log(`${images.join(', ')}: ${done}`);
+    for (const { node, result, why } of deliveries)
+      console.log(`  ${node}: ${RESULTS[result]}${why === undefined ? '' : `: ${why}`}`);
+  }
   return deliveries.some(({ result }) => result === 'failed') ? 1 : 0;
 }

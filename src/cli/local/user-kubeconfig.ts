@@ -15,6 +15,9 @@ const ANSWER_BYTES_MAX = 64 * 1024 * 1024;
 type Fields = Record<string, string | undefined>;
 type Entry = { name?: string } & Record<string, unknown>;
 
+/** A request that may take long, or has a large body. */
+export type LongRequest = Pick<HttpOpenOptions, 'method' | 'body' | 'timeoutMs'> & { path: string };
+
 export interface UserApi {
   /** The namespace of the current context. */
   namespace: string | undefined;
@@ -26,6 +29,8 @@ export interface UserApi {
   get(path: string, headers?: Record<string, string>): Promise<unknown>;
   /** An answer that is read in parts. Faults: as above. */
   open(path: string): Promise<HttpAnswer>;
+  /** Any status is an answer. Faults: HTTP_*. */
+  send(request: LongRequest): Promise<HttpAnswer>;
   /** Without a body where none is given. Faults: HTTP_*, CLI_REFUSED. */
   post(path: string, body?: object, headers?: Record<string, string | string[]>): Promise<unknown>;
 }
@@ -122,6 +127,7 @@ export function openKubeconfig(...paths: string[]): UserApi {
     server,
     hasToken: credentials.certificatePem === undefined,
     open: (target) => openOnce(requestOf('GET', target)),
+    send: ({ path, ...request }) => openOnce({ ...requestOf(request.method, path), ...request }),
     get: async (target, headers) => await send('GET', target, undefined, headers),
     post: async (target, body, headers) => await send('POST', target, body, headers),
   };

@@ -11,6 +11,8 @@ const REQUESTS: ReadonlySet<string> = new Set([
   'agent.report',
   // Nodes of one machine agree on who gives way when that has too little capacity.
   'kubelet.shortage',
+  // The id of an image that no registry gives.
+  'kubelet.image.resolve',
   // The records of replicated volumes, for the process that carries them.
   'volumes.ask',
 ]);

@@ -130,7 +130,7 @@ async function configOf(
   { owner, facts, images }: CriContainerOptions,
 ): Promise<object> {
   const own = writeFiles(home, spec);
-  const image = await images.present(spec.image);
+  const image = await images.present(spec.engineImage ?? spec.image);
   const files = mountedFiles(own, spec);
   makeMountPoints({ mounts: spec.mounts, opened, files, folders: volumeFoldersOf(owner.directory, home.podUid) });
   // Files of the machine keep the labels that they have.

@@ -127,6 +127,8 @@ export function createCriRuntime(options: CriRuntimeOptions): ContainerEngine {
     listImages: images.list,
     saveImage: images.save,
     loadImages: images.load,
+    removeImage: images.remove,
+    imageReceipts: images.receipts,
     removeUnusedImage: images.removeUnused,
     imageDirectory: images.directory,
   };

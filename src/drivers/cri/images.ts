@@ -3,10 +3,17 @@ import { join } from 'node:path';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import { fullImageName } from '#src/base/image-reference.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import type { EnsuredImage, ImageVerification, RegistryCredentials, Runtime } from '#src/base/ports/runtime.ts';
+import type {
+  EnsuredImage,
+  ImageReceipts,
+  ImageVerification,
+  RegistryCredentials,
+  Runtime,
+} from '#src/base/ports/runtime.ts';
 import { exportImage, importImages, runCtr } from '../engines/ctr.ts';
 import { referenceOf } from '../engines/demo-image.ts';
 import { isDemo } from '../engines/demo-name.ts';
+import { createImageReceipts, isInstalled } from '../engines/image-receipts.ts';
 import { createPulledImages, type PulledImages, UNUSED_MS } from '../engines/pulled-images.ts';
 import { createImageAccess } from '../image-access.ts';
 import { createImagePuller, type EnsureImage } from '../image-puller.ts';
@@ -30,6 +37,7 @@ interface CriImage {
 export interface CriFound extends EnsuredImage {
   /** The name as the engine has it: `docker.io/library/app:1`. */
   name: string;
+  nameCount: number;
   /** The chain of all its layers, as the parent of a container's own. */
   layers?: string;
   stopSignal?: string;
@@ -44,6 +52,8 @@ export interface CriImages {
   present(image: string): Promise<CriFound>;
   ensure: EnsureImage<CriFound>;
   removeUnused: Runtime['removeUnusedImage'];
+  remove: (name: string) => Promise<void>;
+  receipts: ImageReceipts;
   /** The directory of the images and containers. */
   directory: () => Promise<string | undefined>;
   list: Runtime['listImages'];
@@ -62,6 +72,7 @@ export function createCriImages(
 ): CriImages {
   const { socketPath } = engine;
   const pulled = createPulledImages(directory === undefined ? undefined : join(directory, 'pulled-images.json'));
+  const receipts = createImageReceipts(directory);
   let making: Promise<void> | undefined;
 
   const look = (image: string): Promise<CriFound | undefined> => lookUp(engine, image);
@@ -79,12 +90,17 @@ export function createCriImages(
 
   async function list(): ReturnType<Runtime['listImages']> {
     const { images } = await engine.call<{ images: CriImage[] }>('ListImages', {});
-    return images.map(({ id, repoTags, size }) => ({ id, names: repoTags, bytes: size }));
+    return images.map(({ id, repoTags, repoDigests, size }) => ({
+      id,
+      names: repoTags,
+      digests: repoDigests,
+      bytes: size,
+    }));
   }
 
   const access = createImageAccess(directory, verification);
   const source = { look, pull, list, load: importImages.bind(undefined, socketPath) };
-  const { ensure, load } = createImagePuller<CriFound>(source, { access, pulled, log });
+  const { ensure, load } = createImagePuller<CriFound>(source, { access, pulled, receipts, log });
 
   const ensureAny: EnsureImage<CriFound> = async (image, policy, credentials) => {
     if (!isDemo(image)) return await ensure(image, policy, credentials);
@@ -100,7 +116,18 @@ export function createCriImages(
   return {
     present: async (image) => (await look(image)) ?? (await ensureAny(image, 'Never')),
     ensure: ensureAny,
-    removeUnused: () => removeUnused(engine, pulled),
+    removeUnused: () => removeUnused(engine, pulled, receipts),
+    async remove(name) {
+      const found = await look(name);
+      if (found === undefined) return;
+      // The CRI removes an image with all its names, and also while it is in use.
+      if (found.nameCount > 1) await runCtr(socketPath, ['images', 'rm', found.name]);
+      else if ((await usesOf(engine))(found))
+        throw new Fault('RUNTIME_REFUSED', `a container or volume uses the image ${name}`, 'later');
+      else await engine.call('RemoveImage', { image: { image: found.imageId } });
+      pulled.forget(name);
+    },
+    receipts,
     async directory() {
       const { imageFilesystems } = await engine.call<{
         imageFilesystems: { fsId: { mountpoint: string } | null }[];
@@ -151,6 +178,7 @@ async function lookUp(engine: CriEngine, image: string): Promise<CriFound | unde
       found.repoTags[0] ??
       found.repoDigests[0] ??
       found.id,
+    nameCount: found.repoTags.length,
     pulled: false,
     bytes: found.size,
     user: user === '0' ? '' : user,
@@ -160,20 +188,31 @@ async function lookUp(engine: CriEngine, image: string): Promise<CriFound | unde
   };
 }
 
-/** Removes an image that this node has pulled and no container has used for a while. Returns its name. */
-async function removeUnused(engine: CriEngine, pulled: PulledImages): Promise<string | undefined> {
+/** Returns the function that tells whether a container or a volume uses an image now. */
+async function usesOf(engine: CriEngine): Promise<(image: CriFound) => boolean> {
   const { containers } = await engine.call<{ containers: { imageRef: string }[] }>('ListContainers', {});
-  // The engine would remove the name of one that is in use.
   const inUse = new Set(containers.map(({ imageRef }) => imageRef));
-  const unused = pulled.unusedFor(UNUSED_MS);
   // Without `ctr` there are no volumes of images either.
-  const hasVolumes = unused.length > 0 && findProgram('ctr') !== undefined;
-  const mounted = layersOfViews(hasVolumes ? await runCtr(engine.socketPath, ['snapshots', 'ls']) : '');
+  const mounted = layersOfViews(findProgram('ctr') ? await runCtr(engine.socketPath, ['snapshots', 'ls']) : '');
+  return ({ imageId, layers = '' }) => inUse.has(imageId) || mounted.has(layers);
+}
+
+/** Removes an image that this node has pulled and no container has used for a while. Returns its name. */
+async function removeUnused(
+  engine: CriEngine,
+  pulled: PulledImages,
+  receipts: ImageReceipts,
+): Promise<string | undefined> {
+  const unused = pulled.unusedFor(UNUSED_MS).filter((image) => !receipts.all.has(fullImageName(image)));
+  if (unused.length === 0) return undefined;
+  // The engine would remove the name of one that is in use.
+  const isUsed = await usesOf(engine);
   for (const image of unused) {
     const found = await lookUp(engine, image);
-    if (found && (inUse.has(found.imageId) || mounted.has(found.layers ?? ''))) continue;
+    if (found && (isUsed(found) || isInstalled(receipts, found.imageId))) continue;
     pulled.forget(image);
-    if (!found) continue;
+    // An image that is recorded by its id and has a name goes by that name.
+    if (!found || (image === found.imageId && found.nameCount > 0)) continue;
     try {
       await engine.call('RemoveImage', { image: { image: found.imageId } });
     } catch (error) {

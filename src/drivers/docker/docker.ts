@@ -148,7 +148,9 @@ export function createDockerRuntime(options: DockerRuntimeOptions): ContainerEng
     ensureImage: (image, policy, credentials) => host.images.ensure(image, policy, credentials),
     listImages: () => host.images.list(),
     saveImage: (image) => host.images.save(image),
-    loadImages: (archive, granted) => host.images.load(archive, granted),
+    loadImages: (archive, granted, choose) => host.images.load(archive, granted, choose),
+    removeImage: (name) => host.images.remove(name),
+    imageReceipts: host.images.receipts,
     removeUnusedImage: () => host.images.removeUnused(),
     imageDirectory: () => readImageDirectory(engine),
   };

@@ -3,10 +3,12 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { Fault } from '#src/base/fault.ts';
+import { fullImageName } from '#src/base/image-reference.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import type { EnsuredImage, ImageVerification, Runtime } from '#src/base/ports/runtime.ts';
+import type { EnsuredImage, ImageReceipts, ImageVerification, Runtime } from '#src/base/ports/runtime.ts';
 import { referenceOf } from '../engines/demo-image.ts';
 import { isDemo } from '../engines/demo-name.ts';
+import { createImageReceipts, isInstalled } from '../engines/image-receipts.ts';
 import { createPulledImages, type PulledImages, UNUSED_MS } from '../engines/pulled-images.ts';
 import { createImageAccess } from '../image-access.ts';
 import { createImagePuller } from '../image-puller.ts';
@@ -28,6 +30,8 @@ export interface Images {
   commandOf(image: string): Promise<ImageCommand>;
   list: Runtime['listImages'];
   removeUnused: Runtime['removeUnusedImage'];
+  remove(name: string): Promise<void>;
+  receipts: ImageReceipts;
   save: Runtime['saveImage'];
   load: Runtime['loadImages'];
 }
@@ -40,6 +44,7 @@ export function createImages(engine: Engine, log: Log, directory?: string, verif
   const { calls, streams } = engine;
   const pulled = createPulledImages(directory === undefined ? undefined : join(directory, 'pulled-images.json'));
   const commands = new BoundedCache<string, ImageCommand>({ bytesMax: 4 * MIB });
+  const receipts = createImageReceipts(directory);
 
   async function look(image: string): Promise<EnsuredImage | undefined> {
     const reference = referenceOf(image);
@@ -53,7 +58,12 @@ export function createImages(engine: Engine, log: Log, directory?: string, verif
 
   async function list(): ReturnType<Runtime['listImages']> {
     const images = await call(engine, 'images', calls.listImages());
-    return images.map((image) => ({ id: image.Id, names: image.RepoTags ?? [], bytes: image.Size }));
+    return images.map((image) => ({
+      id: image.Id,
+      names: image.RepoTags ?? [],
+      digests: image.RepoDigests ?? [],
+      bytes: image.Size,
+    }));
   }
 
   const own = createOwnImages(engine, log, look);
@@ -64,7 +74,7 @@ export function createImages(engine: Engine, log: Log, directory?: string, verif
       load: (archive) => loadArchive(engine, archive),
       pull: async (image, login) => await pullImage(engine, image, login),
     },
-    { access: createImageAccess(directory, verification), pulled, log },
+    { access: createImageAccess(directory, verification), pulled, receipts, log },
   );
 
   return {
@@ -85,7 +95,13 @@ export function createImages(engine: Engine, log: Log, directory?: string, verif
       return outputOf(await archive, { raw: true });
     },
     load,
-    removeUnused: () => removeUnused(engine, pulled),
+    removeUnused: () => removeUnused(engine, pulled, receipts),
+    async remove(name) {
+      // Without force: the engine refuses if a container uses the image.
+      await callOr(engine, `remove image ${name}`, calls.getImage(name).remove(), undefined);
+      pulled.forget(name);
+    },
+    receipts,
     list,
   };
 }
@@ -112,9 +128,23 @@ async function loadArchive({ streams }: Engine, archive: AsyncIterable<Uint8Arra
 }
 
 /** Removes an image that this node has pulled and no container has used for a while. Returns its name. */
-async function removeUnused(engine: Engine, pulled: PulledImages): Promise<string | undefined> {
-  for (const image of pulled.unusedFor(UNUSED_MS)) {
+async function removeUnused(
+  engine: Engine,
+  pulled: PulledImages,
+  receipts: ImageReceipts,
+): Promise<string | undefined> {
+  const unused = pulled.unusedFor(UNUSED_MS);
+  const isId = (image: string): boolean => image.startsWith('sha256:');
+  const needsList = unused.length > 0 && (receipts.all.size > 0 || unused.some(isId));
+  const images = needsList ? await call(engine, 'images', engine.calls.listImages()) : [];
+  for (const image of unused) {
+    if (receipts.all.has(fullImageName(image))) continue;
+    const isNamed = (name: string): boolean => fullImageName(name) === fullImageName(image);
+    const found = images.find(({ Id, RepoTags }) => Id === image || RepoTags?.some(isNamed));
+    if (found !== undefined && isInstalled(receipts, found.Id)) continue;
     pulled.forget(image);
+    // It has another name, which decides whether it may go.
+    if (isId(image) && found?.RepoTags?.some((name) => !name.startsWith('<none>'))) continue;
     try {
       // The image is removed without force: the engine refuses if a container uses it.
       await engine.calls.getImage(image).remove();

@@ -60,7 +60,8 @@ export async function createLone(
   const { mate, settled } = await takePlace(lone);
   try {
     const path = mate || lone.spec.hostNetwork ? undefined : await host.gate();
-    const command = path === undefined ? [] : commandOf(spec, await host.images.commandOf(spec.image));
+    const command =
+      path === undefined ? [] : commandOf(spec, await host.images.commandOf(spec.engineImage ?? spec.image));
     // Without a command the engine reports the mistake.
     const gate = path === undefined || command.length === 0 ? undefined : { path, command };
     const joined = mate && { id: mate.id, sharesMemory: mate.isFirst && !(await hasOwnMemory(host, mate.id)) };

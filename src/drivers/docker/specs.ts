@@ -176,7 +176,7 @@ export function containerBody(
   const relabelled = mounts.filter((mount) => options.relabels && mount.isOwn && !mount.hostPath.includes(':'));
   return {
     name: nameOf([sandbox.podName, spec.name, String(spec.attempt)], options.unique),
-    Image: referenceOf(spec.image),
+    Image: referenceOf(spec.engineImage ?? spec.image),
     ...(options.hostname === undefined || sandbox.hostNetwork ? {} : { Hostname: options.hostname }),
     ...(spec.command && spec.command.length > 0 ? { Entrypoint: spec.command } : {}),
     ...(spec.args ? { Cmd: spec.args } : {}),

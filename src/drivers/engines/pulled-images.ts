@@ -1,12 +1,14 @@
 /** Records the images that a node has pulled, and when it used each last. The node may remove only these. */
 import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
+import { fullImageName } from '#src/base/image-reference.ts';
 
 /** An image that was just used may be about to be used again. */
 export const UNUSED_MS = 120_000;
 
 export interface PulledImages {
   add(image: string): void;
+  has(image: string): boolean;
   use(image: string): void;
   forget(image: string): void;
   /** Oldest first. */
@@ -17,6 +19,10 @@ export interface PulledImages {
 export function createPulledImages(file?: string): PulledImages {
   /** The last use of each image by reference, as wall clock in ms. */
   const usedAtMs = new Map<string, number>(Object.entries(readKept(file)));
+
+  /** The spelling under which the image is recorded: Pods and archives may write one name in several ways. */
+  const recorded = (image: string): string =>
+    usedAtMs.has(image) ? image : (usedAtMs.keys().find((one) => fullImageName(one) === fullImageName(image)) ?? image);
 
   function keep(): void {
     if (file === undefined) return;
@@ -31,15 +37,17 @@ export function createPulledImages(file?: string): PulledImages {
 
   return {
     add(image) {
-      usedAtMs.set(image, Date.now());
+      usedAtMs.set(recorded(image), Date.now());
       keep();
     },
+    has: (image) => usedAtMs.has(recorded(image)),
     use(image) {
       // The use is not written to disk each time: after a restart an older time may count.
-      if (usedAtMs.has(image)) usedAtMs.set(image, Date.now());
+      const name = recorded(image);
+      if (usedAtMs.has(name)) usedAtMs.set(name, Date.now());
     },
     forget(image) {
-      if (usedAtMs.delete(image)) keep();
+      if (usedAtMs.delete(recorded(image))) keep();
     },
     unusedFor: (ms) =>
       [...usedAtMs]

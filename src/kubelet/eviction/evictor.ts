@@ -170,7 +170,7 @@ export function createEvictor(options: {
 /** Removes unused images while disk space is low. Returns the resources that are free afterwards. */
 async function removeImages(measure: () => Promise<HostRoom>, runtime: Runtime, log: Log): Promise<HostRoom> {
   let now = await measure();
-  for (let removed = 0; isDiskNarrow(now) && removed < IMAGES_MAX; removed += 1) {
+  for (let removed = 0; isDiskNarrow(now, removed === 0 ? 'high' : 'low') && removed < IMAGES_MAX; removed += 1) {
     const image = await runtime.removeUnusedImage().catch((error: unknown) => {
       // This also fails on a disk that cannot be written to, and the node then has to evict Pods.
       log.warn('an image that no container uses cannot be removed', { error: messageOf(error) }, IMAGE_STAYS);

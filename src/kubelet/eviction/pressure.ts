@@ -20,11 +20,17 @@ const PIDS_PART_MIN = 0.05;
 /** The free bytes below which Pods are evicted, for a disk of this size. */
 export const diskBytesMin = (bytes: number): number => Math.min(bytes * DISK_PART_MIN, DISK_BYTES_MIN);
 
-/** Unused images are removed before their disk comes under pressure. For another disk that would free nothing. */
-export function isDiskNarrow({ disk, imageDisk = disk }: HostRoom): boolean {
+/** Kubernetes' thresholds: unused images are removed from this use of their disk on, until it is down to the second. */
+const IMAGE_DISK_USED = { high: 0.85, low: 0.8 };
+
+/** Returns true if unused images are to be removed. Only their own disk counts: on another that would free nothing. */
+export function isDiskNarrow(
+  { disk, imageDisk = disk }: HostRoom,
+  threshold: keyof typeof IMAGE_DISK_USED = 'high',
+): boolean {
   if (!imageDisk) return false;
   const { bytes, availableBytes, inodes, inodesFree } = imageDisk;
-  return availableBytes < 2 * diskBytesMin(bytes) || inodesFree < 2 * inodes * INODES_PART_MIN;
+  return bytes - availableBytes > bytes * IMAGE_DISK_USED[threshold] || inodesFree < 2 * inodes * INODES_PART_MIN;
 }
 
 /** The resources that are short, each with Kubernetes' words for how much of it there is. */

@@ -45,7 +45,7 @@ export function countedRuntime(
       const type = (OPERATIONS as Record<string, string>)[name];
       return (...given: unknown[]): unknown => {
         const work = (): Promise<unknown> => (call as Call).apply(target, given);
-        if (name === 'loadImages') return work().finally(imagesChanged);
+        if (name === 'loadImages' || name === 'removeImage') return work().finally(imagesChanged);
         if (type === undefined) return work();
         const result = metrics.operation(type, work);
         if (name === 'removeUnusedImage') return result.finally(imagesChanged);

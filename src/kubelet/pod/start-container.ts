@@ -64,7 +64,7 @@ export async function runContainer(kubelet: KubeletParts, options: RunOptions): 
     const begun = kubelet.clock.monotonicMs();
     const found = await Promise.race([getImage(kubelet, { ...options, image, policy }), options.dismissed]);
     if (!found) return { ok: false, reason: '', message: '', leftover };
-    const { pulled, bytes, user } = found;
+    const { pulled, bytes, user, engineImage } = found;
     const took = goDuration(kubelet.clock.monotonicMs() - begun);
     reportImage = () => {
       reportImage = () => undefined;
@@ -94,7 +94,10 @@ export async function runContainer(kubelet: KubeletParts, options: RunOptions): 
     // An earlier life of this node made this container and never started it: the engine may refuse a second one of this
     // attempt.
     if (options.replaced?.state === 'created') await discard(kubelet, options.replaced.id);
-    const { id, notes = [] } = await runtime.createContainer(options.sandboxId, wanted);
+    const { id, notes = [] } = await runtime.createContainer(options.sandboxId, {
+      ...wanted,
+      ...(engineImage && { engineImage }),
+    });
     made = id;
     reportImage();
     for (const note of notes) event('Warning', 'Adjusted', note);

@@ -138,7 +138,7 @@ export interface VolumeSources {
   /** The Pods of this node with what is mounted for them, by volume; absent if they are not known. */
   neighbours?: () => readonly { pod: Pod; volumePaths: ReadonlyMap<string, string> }[];
   /** Brings an image to this node for the Pod. */
-  getImage?: (image: string, policy: 'Always' | 'IfNotPresent' | 'Never') => Promise<unknown>;
+  getImage?: (image: string, policy: 'Always' | 'IfNotPresent' | 'Never') => Promise<{ engineImage?: string }>;
   /** Wall clock. With it a new mount takes what an earlier process has written, while no server answers. */
   nowMs?: () => number;
   /** The Pod runs on from an earlier life of this node, so its mounts stay as they are. */
@@ -270,8 +270,8 @@ async function makeVolume(
   if (volume.image) {
     const { reference = '', pullPolicy } = volume.image;
     const policy = pullPolicy === 'Always' || pullPolicy === 'Never' ? pullPolicy : 'IfNotPresent';
-    await getImage?.(reference, policy);
-    return (await volumes.mountImage({ podUid: common.podUid, name: common.name, image: reference })).hostPath;
+    const image = (await getImage?.(reference, policy))?.engineImage ?? reference;
+    return (await volumes.mountImage({ podUid: common.podUid, name: common.name, image })).hostPath;
   }
   if (!volume.hostPath) throw new Fault('KUBELET_VOLUME', 'this kind of volume is not supported here', 'never');
   const { type = '' } = volume.hostPath;

@@ -4,6 +4,7 @@
  * plugin/pkg/auth/authorizer/node/node_authorizer.go.
  */
 import type { ResourceRef } from '#src/api/resources.ts';
+import { LOADED_IMAGES } from '#src/api/well-known.ts';
 import { EVENTS, fits, READ, rule, WRITE, type FixedRule } from './fixed-rules.ts';
 
 /**
@@ -37,6 +38,9 @@ const selected: Condition = (node, { verb, selectedNode }) => verb !== 'get' && 
 const ownName: Condition = (node, { verb, name }) => name === node || (verb === 'create' && name === undefined);
 const ownLease: Condition = (node, question, isRelated) =>
   question.namespace === 'kube-node-lease' && ownName(node, question, isRelated);
+
+const loadedImages: Condition = (_node, { namespace, name }) =>
+  namespace === LOADED_IMAGES.namespace && name === LOADED_IMAGES.name;
 
 const CHANGE = ['update', 'patch'];
 
@@ -79,6 +83,8 @@ const RULES: readonly (readonly [FixedRule, Condition?])[] = [
   [rule('storage.k8s.io', [`volumeattachments/${REDUCED}`], ['get'])],
   // It reports whether the directory of a volume is in use or gone.
   [rule('', ['persistentvolumes'], ['patch']), related],
+  // It holds every image that was loaded into the cluster.
+  [rule('', ['configmaps'], ['get']), loadedImages],
 ];
 
 /** The position of the first rule that allows it, from 1; undefined: none does. */

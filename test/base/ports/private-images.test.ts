@@ -1,5 +1,5 @@
 /** Images of a registry that asks for a login, on each engine: who gets them, and who may use what is here already. */
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
@@ -11,6 +11,7 @@ import { createImages } from '#src/drivers/docker/images.ts';
 import type { RegistryCredentials, Runtime } from '#src/base/ports/runtime.ts';
 import { hasContainerd, startContainerd } from '#test/support/containerd.ts';
 import { hasDockerd, startDockerd } from '#test/support/dockerd.ts';
+import { chunked, tinyImage } from '#test/support/image-archives.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { needs } from '#test/support/needs.ts';
 import { BASIC, BEARER, canStartRegistry, startRegistry } from '#test/support/registry.ts';
@@ -152,6 +153,54 @@ for (const [name, isHere, make] of ENGINES) {
     await runtime.loadImages(await archiveOf(runtime, image));
     t.false((await runtime.ensureImage(image, 'Never')).pulled);
   });
+
+  onEngine(
+    `${name}: Docker and OCI archives load under the chosen names only, and keep their digests when saved`,
+    async (t) => {
+      const runtime = make(clusterOf(t)('n1'));
+      const image = await tinyImage(`formats ${name}`);
+      const namesOf = async () => (await runtime.listImages()).find(({ id }) => id === image.digest)?.names.toSorted();
+      const loadAs = (archive: AsyncIterable<Uint8Array>, tag: string) =>
+        runtime.loadImages(archive, undefined, async (found) => {
+          t.deepEqual(
+            found.map(({ digest }) => digest),
+            [image.digest],
+          );
+          if (tag === '') throw new Error('refused');
+          return [{ digest: image.digest, names: [`a.test/chosen:${tag}`] }];
+        });
+      await t.throwsAsync(loadAs(chunked(await image.docker('a.test/theirs:1')), ''), { message: 'refused' });
+      t.is(await namesOf(), undefined);
+      await loadAs(chunked(await image.oci({ 'io.containerd.image.name': 'a.test/theirs:1' })), 'oci');
+      await loadAs(chunked(await image.docker('a.test/theirs:1')), 'docker');
+      await loadAs(await archiveOf(runtime, image.digest), 'saved');
+      t.deepEqual(await namesOf(), ['a.test/chosen:docker', 'a.test/chosen:oci', 'a.test/chosen:saved']);
+      await runtime.removeImage?.('a.test/chosen:oci');
+      t.is((await runtime.ensureImage('a.test/chosen:docker', 'Never')).imageId, image.digest, 'other names stay');
+      for (const tag of ['docker', 'saved']) await runtime.removeImage?.(`a.test/chosen:${tag}`);
+      t.is(await namesOf(), undefined);
+    },
+  );
+
+  onEngine(
+    `${name}: an image that has lost its name is removed as unused, and one with a receipt is not`,
+    async (t) => {
+      const directory = clusterOf(t)('n1');
+      const tag = 'a.test/replaced:1';
+      const older = await tinyImage(`older ${name}`);
+      const newer = await tinyImage(`newer ${name}`);
+      const first = make(directory);
+      for (const image of [older, newer])
+        await first.loadImages(chunked(await image.docker(tag)), undefined, async (found) => found);
+      first.imageReceipts?.set(tag, { loadedAt: 'once', digest: newer.digest, imageId: newer.digest });
+      const file = join(directory, 'runtime/pulled-images.json');
+      writeFileSync(file, readFileSync(file, 'utf8').replaceAll(/:\d{13}/g, ':0'));
+      const later = make(directory);
+      t.deepEqual([await later.removeUnusedImage(), await later.removeUnusedImage()], [older.digest, undefined]);
+      later.imageReceipts?.set(tag, undefined);
+      t.is(await later.removeUnusedImage(), tag);
+    },
+  );
 }
 
 needs('root, unshare and the program of docker', docker !== undefined, { serial: true })(

@@ -98,6 +98,26 @@ test('short of disk, and images cannot be removed: the node says so all the same
   t.is(await nodeCondition(b, 'DiskPressure'), 'True');
 });
 
+test('unused images are removed from 85 % of the disk on, until 80 % are used', async (t) => {
+  const b = await bench(t);
+  const { unusedImages } = b.host;
+  unusedImages.push(...'abcdefghij');
+  let others = 74;
+  const disk = () => ({
+    bytes: 100_000 * MIB,
+    availableBytes: (100 - others - unusedImages.length) * 1000 * MIB,
+    inodes: 0,
+    inodesFree: 0,
+  });
+  b.room = Object.defineProperty({ ...enough }, 'disk', { get: disk, enumerable: true });
+  await b.pass(15_000);
+  t.is(unusedImages.length, 10);
+  others = 76;
+  await b.pass(15_000);
+  t.is(unusedImages.length, 4);
+  t.not(await nodeCondition(b, 'DiskPressure'), 'True');
+});
+
 test("short of the engine's disk: images go, then who has written most to its containers, not to its volumes", async (t) => {
   const bytes = 100_000 * MIB;
   const written = new Map<string, number>();

@@ -18,6 +18,7 @@ const PARTS: Readonly<Record<string, readonly string[]>> = {
     'host-ports',
     'plugins',
     'image-credentials',
+    'loaded-images',
     'volumes',
   ],
 };

@@ -10,22 +10,7 @@ import { claimsOf, isBound, SELECTED_NODE } from '#src/api/volume-binding.ts';
 import { explainHeldClaim } from './held-claims.ts';
 import type { ActorSaid, Finding, Sources } from './finding.ts';
 import type { Look, Placement } from './read-objects.ts';
-import { readImageReference, registryFailureOf } from '#src/base/image-reference.ts';
-
-/** The remedies by the reason of a container that waits. PLACE: `NAME -n NAMESPACE -c CONTAINER`. */
-const REMEDIES: Readonly<Record<string, string>> = {
-  InvalidImageName: "correct the container's `image`",
-  ImageInspectError:
-    'the container runtime on its node did not respond: start it, and the container starts automatically',
-  ErrImageNeverPull:
-    'load the image onto the node, set `imagePullPolicy: IfNotPresent`, or add the `imagePullSecrets` with which it was pulled there',
-  CrashLoopBackOff: '`kubectl logs PLACE --previous` shows its last log lines',
-  CreateContainerConfigError: 'create the missing ConfigMap, Secret or key, or mark it `optional`',
-  CreateContainerError: "correct the container's `command` or mounts",
-  RunContainerError: "correct the container's `command`; the image may not have such a program",
-};
-
-const NO_VOLUME = 'the Event FailedMount says why; the container starts as soon as the volume is mounted';
+import { imageRemedy, isStartError, mayNeedLogin, startRemedy } from './container-remedies.ts';
 
 const DEFAULT_SCHEDULER = 'default-scheduler';
 const WITHOUT_IMAGE = new Set(['ImagePullBackOff', 'ErrImagePull']);
@@ -88,14 +73,20 @@ function explainEviction(pod: Pod): Finding {
   };
 }
 
-function explainFailure({ metadata, status }: Pod): Finding {
+function explainFailure({ metadata, spec, status }: Pod): Finding {
   const ended = (status?.containerStatuses ?? []).find(({ state }) => (state?.terminated?.exitCode ?? 0) !== 0);
   const { exitCode, reason } = ended?.state?.terminated ?? {};
   const why = status?.message ?? status?.reason;
   const last = ended === undefined ? '' : `container ${ended.name} exited with code ${exitCode} (${reason ?? 'Error'})`;
+  const state = `Failed: ${why ?? (last || 'no reason was given')}`;
+  if (ended === undefined) return { state };
+  const place = placeOf(metadata, ended.name);
+  const { terminated } = ended.state ?? {};
+  if (!isStartError(terminated)) return { state, remedy: `\`kubectl logs ${place}\` shows its logs` };
+  // A container that never ran has no logs.
   return {
-    state: `Failed: ${why ?? (last || 'no reason was given')}`,
-    ...(ended === undefined ? {} : { remedy: `\`kubectl logs ${placeOf(metadata, ended.name)}\` shows its logs` }),
+    state: `${state}: ${terminated?.message ?? ''}`,
+    remedy: startRemedy(ended, { node: spec?.nodeName ?? '', place }),
   };
 }
 
@@ -203,16 +194,16 @@ function troubleOf({ metadata, spec, status }: Pod): Omit<Finding, 'state'> | un
     const { waiting } = container.state ?? {};
     if (waiting?.reason === undefined || UNDER_WAY.has(waiting.reason)) continue;
     const last = container.lastState?.terminated;
-    const ended = last === undefined ? '' : `; exited with code ${last.exitCode} (${last.reason ?? 'Error'})`;
+    const startError = isStartError(last) && last?.message ? `: ${last.message}` : '';
+    const ended =
+      last === undefined ? '' : `; exited with code ${last.exitCode} (${last.reason ?? 'Error'})${startError}`;
+    const node = spec?.nodeName ?? '';
     const message = waiting.message ? `: ${waiting.message}` : '';
     return {
       waitsFor: `container ${container.name}: ${waiting.reason}${message}${ended}`,
       remedy: WITHOUT_IMAGE.has(waiting.reason)
-        ? imageRemedy(waiting.message ?? '', { image: container.image, node: spec?.nodeName ?? '' })
-        : (waiting.message?.startsWith('volume "') === true ? NO_VOLUME : REMEDIES[waiting.reason])?.replace(
-            'PLACE',
-            placeOf(metadata, container.name),
-          ),
+        ? imageRemedy(waiting.message ?? '', { image: container.image, node })
+        : startRemedy(container, { node, place: placeOf(metadata, container.name) }),
     };
   }
   if (running !== undefined) return { waitsFor: `init container ${running.name} to finish` };
@@ -228,7 +219,8 @@ async function pullSecretTrouble(
 ): Promise<Partial<Finding>> {
   const { metadata, spec, status } = pod;
   const containers = [...(status?.initContainerStatuses ?? []), ...(status?.containerStatuses ?? [])];
-  if (!containers.some(({ state }) => WITHOUT_IMAGE.has(state?.waiting?.reason ?? ''))) return {};
+  const failed = containers.find(({ state }) => WITHOUT_IMAGE.has(state?.waiting?.reason ?? ''));
+  if (failed === undefined) return {};
   const namespace = metadata.namespace ?? '';
   for (const name of (spec?.imagePullSecrets ?? []).flatMap((one) => one.name || [])) {
     if (!(await look.mayGet({ group: '', resource: 'secrets', namespace, name }))) {
@@ -245,11 +237,9 @@ async function pullSecretTrouble(
             `correct the name in \`imagePullSecrets\`, or create it: ${create}`,
           ]
         : ['has no key .dockerconfigjson', `delete it, and create it with ${create}`];
-    const failure = registryFailureOf(waitsFor ?? '');
     return {
       waitsFor: `${waitsFor}; its pull Secret ${name} ${flaw}`,
-      // No login helps while the registry is not reached.
-      ...(failure === undefined || failure === 'login' || failure === 'often' ? { remedy: fix } : {}),
+      ...(mayNeedLogin(failed.state?.waiting?.message ?? '', failed.image) ? { remedy: fix } : {}),
     };
   }
   return {};
@@ -270,29 +260,4 @@ function gateOf({ spec, status }: Pod): string | undefined {
 
 function placeOf({ name = '', namespace = '' }: Pod['metadata'], container: string): string {
   return `${name} -n ${namespace} -c ${container}`;
-}
-
-const OTHERWISE = "correct the container's `image`, or add `imagePullSecrets` if its registry requires a login";
-const BRING = 'or load the image with `kontiki image load`';
-
-/** Suggests a remedy for a container whose image is missing, from the error of the pull. Pure. */
-export function imageRemedy(message: string, { image, node }: { image: string; node: string }): string {
-  const { registry } = readImageReference(image);
-  const [, asked] = /lookup \S+ on (\S+?):\d+:? /.exec(message) ?? [];
-  switch (registryFailureOf(message)) {
-    case 'name':
-      return `node ${node} cannot resolve ${registry}: check its resolver${asked === undefined ? '' : ` ${asked}`} (/etc/resolv.conf), ${BRING}; if the name is wrong, correct the container's \`image\``;
-    case 'network':
-      return `node ${node} cannot reach ${registry}: check its network, firewall and proxy, ${BRING}`;
-    case 'trust':
-      return `node ${node} does not trust ${registry}: add the registry's CA certificate to the container runtime there`;
-    case 'login':
-      return `add \`imagePullSecrets\` with a login that may read ${image}, or correct the container's \`image\``;
-    case 'often':
-      return `${registry} is rate limiting pulls: wait, or add \`imagePullSecrets\`, which usually raises the limit`;
-    case 'room':
-      return `free disk space on node ${node}`;
-    default:
-      return OTHERWISE;
-  }
 }

@@ -1,7 +1,8 @@
-/** What helps, by the words of Docker and containerd. */
+/** The advice for failed pulls and starts, by the messages of Docker, containerd and the kubelet. */
 import test from 'ava';
+import { PRESENT_IMAGE_NOTE } from '#src/base/image-reference.ts';
 import { isRegistryAway } from '#src/kubelet/images.ts';
-import { imageRemedy } from '#src/node/health/why/pods.ts';
+import { imageRemedy, startRemedy } from '#src/node/health/why/container-remedies.ts';
 
 const image = 'registry.example.com/team/app:1';
 
@@ -17,19 +18,62 @@ for (const [said, want, isAway] of [
     true,
   ],
   ['net/http: request canceled while waiting for connection (Client.Timeout exceeded)', /cannot reach/, true],
+  ['received unexpected HTTP status: 503 Service Unavailable', /answers with a server error/, true],
+  ['pulling from host failed with status code [manifests 1]: 502 Bad Gateway', /answers with a server error/, true],
   ['x509: certificate signed by unknown authority', /does not trust registry\.example\.com/, false],
-  ['http: server gave HTTP response to HTTPS client', /does not trust/, false],
+  ['x509: certificate has expired or is not yet valid', /is not valid for this name or at this time/, false],
+  ['http: server gave HTTP response to HTTPS client', /speaks HTTP without TLS/, false],
+  ['no matching manifest for linux/amd64 in the manifest list entries', /not built for the platform/, false],
+  ['no match for platform in manifest: not found', /not built for the platform/, false],
   ['pull access denied for team/app, repository does not exist or may require a login', /imagePullSecrets/, false],
-  ['toomanyrequests: You have reached your pull rate limit', /rate limiting/, false],
-  ['write /var/lib/docker/tmp/x: no space left on device', /free disk space on node n1/, false],
   [
-    'manifest for registry.example.com/team/app:1 not found: manifest unknown',
-    /^correct the container's `image`/,
+    `pull access denied for team/app; ${PRESENT_IMAGE_NOTE}`,
+    /^to run the image that the node has, set `imagePullPolicy/,
     false,
   ],
-  ['', /^correct the container's `image`/, false],
+  [`dial tcp: connection refused; ${PRESENT_IMAGE_NOTE}`, /^node n1 cannot reach .*imagePullPolicy/, true],
+  ['toomanyrequests: You have reached your pull rate limit', /rate limiting/, false],
+  ['write /var/lib/docker/tmp/x: no space left on device', /free disk space on node n1/, false],
+  ['manifest for registry.example.com/team/app:1 not found: manifest unknown', /has no such name or tag/, false],
 ] as const)
   test(`why an image is missing: ${said.slice(0, 60)}`, (t) => {
-    t.regex(imageRemedy(`Back-off pulling image "${image}": ErrImagePull: ${said}`, { image, node: 'n1' }), want);
+    t.regex(imageRemedy(`Back-off pulling image "${image}": ErrImagePull: ${said}`, { image, node: 'n1' }) ?? '', want);
     t.is(isRegistryAway(said), isAway);
+  });
+
+test('an unknown error of a pull gets no advice, also if the name of the image has a telling word', (t) => {
+  for (const said of ['', 'unexpected EOF', 'mkdir /var/lib/docker/tmp: permission denied'])
+    t.is(imageRemedy(said, { image, node: 'n1' }), undefined, said);
+  t.is(
+    imageRemedy('failed to pull team/forbidden-words: unexpected EOF', { image: 'team/forbidden-words', node: 'n1' }),
+    undefined,
+  );
+});
+
+for (const [reason, message, want] of [
+  ['CreateContainerConfigError', 'secret "db" not found', /^create the missing/],
+  ['CreateContainerConfigError', 'container has runAsNonRoot and image will run as root', /runAsUser/],
+  ['CreateContainerConfigError', 'missing value for "A" in subPathExpr "$(A)"', undefined],
+  ['CreateContainerError', 'No command specified', /has no ENTRYPOINT or CMD/],
+  ['CreateContainerError', 'the name is already in use', undefined],
+  ['RunContainerError', 'unable to apply cgroup configuration', undefined],
+  ['StartError', 'exec: "serve": executable file not found in $PATH', /has no such program/],
+  ['StartError', 'exec: "/app": permission denied', /is not executable/],
+  ['ContainerCannotRun', 'exec /app: exec format error', /not built for the platform of node n1/],
+  ['StartError', 'error mounting "/a" to rootfs at "/etc/hosts": not a directory', /`mountPath` or `subPath`/],
+  ['StartError', 'something new', undefined],
+  ['OOMKilled', '', /^it ran out of memory/],
+  ['Error', 'executable file not found', /^`kubectl logs web --previous`/],
+] as const)
+  test(`why a container does not start: ${reason} ${message}`, (t) => {
+    const states = /^(Create|Run)/.test(reason)
+      ? { state: { waiting: { reason, message } } }
+      : {
+          state: { waiting: { reason: 'CrashLoopBackOff' } },
+          lastState: { terminated: { reason, message, exitCode: 128 } },
+        };
+    const status = { name: 'c', image, imageID: '', ready: false, restartCount: 0, ...states };
+    const remedy = startRemedy(status, { node: 'n1', place: 'web' });
+    if (want === undefined) t.is(remedy, undefined);
+    else t.regex(remedy ?? '', want);
   });

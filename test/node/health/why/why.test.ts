@@ -79,7 +79,7 @@ test('a Deployment waits for its ReplicaSet, that for a Pod, that for an image: 
   await c.pass(1_000);
   const [pod] = (await c.run(c.admin.list<Pod>(PODS, { namespace }))).items;
   await c.bind(pod!, 'n1');
-  const waiting = { reason: 'ImagePullBackOff', message: 'Back-off pulling image "nginx:nope"' };
+  const waiting = { reason: 'ImagePullBackOff', message: 'Back-off pulling image "nginx:nope": manifest unknown' };
   const container = { name: 'c', image: 'nginx:nope', imageID: '', ready: false, restartCount: 0, state: { waiting } };
   await c.status(pod!.metadata.name ?? '', { phase: 'Pending', containerStatuses: [container] });
   await c.pass(200);

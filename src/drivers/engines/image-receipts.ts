@@ -1,0 +1,29 @@
+/** Keeps in a file which of the cluster's loaded images a node has installed. */
+import { mkdirSync } from 'node:fs';
+import { join } from 'node:path';
+import type { ImageReceipt, ImageReceipts } from '#src/base/ports/runtime.ts';
+import { isShaped, isText } from '#src/base/shape.ts';
+import { readJson, writeJson } from '../system/json-files.ts';
+
+const FILE = 'image-receipts.json';
+const isReceipt = isShaped({ loadedAt: isText(64), digest: isText(256), imageId: isText(256) });
+
+/** `directory`: the `runtime` folder of the node; absent: nothing outlives the process. A lost receipt only costs another check. */
+export function createImageReceipts(directory: string | undefined): ImageReceipts {
+  const stored = directory === undefined ? undefined : readJson<Record<string, ImageReceipt>>(join(directory, FILE));
+  const all = new Map(Object.entries(stored ?? {}).filter(([, receipt]) => isReceipt(receipt)));
+  return {
+    all,
+    set(name, receipt) {
+      if (receipt === undefined) all.delete(name);
+      else all.set(name, receipt);
+      if (directory === undefined) return;
+      mkdirSync(directory, { recursive: true });
+      writeJson(join(directory, FILE), Object.fromEntries(all));
+    },
+  };
+}
+
+/** Returns true if the image must stay however full the disk is: no registry could give it again. */
+export const isInstalled = ({ all }: ImageReceipts, imageId: string): boolean =>
+  all.values().some((receipt) => receipt.imageId === imageId);

@@ -1,0 +1,246 @@
+/**
+ * Makes a node hold the cluster's loaded images (loaded-images.ts): it fetches by digest what it lacks, also after it has joined or
+ * returned. A receipt marks each load as done, so that a tag which is later rebuilt or pulled on this node is not set back.
+ * Owns: this node's copy of the list, its receipts, and every change of a loaded image's name in the engine.
+ */
+import { isApiError } from '#src/api/api-error.ts';
+import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { createLoop } from '#src/base/loop.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
+import type { Peers } from '#src/base/ports/peers.ts';
+import type { ChooseImages, ImageReceipts, ListedImage, Runtime } from '#src/base/ports/runtime.ts';
+import type { Client } from '#src/client/client.ts';
+import { findImage, withArchive } from './image-transfer.ts';
+import {
+  changeLoadedImages,
+  engineNameOf,
+  type LoadedImage,
+  loadedFor,
+  readLoadedImages,
+  withImages,
+} from './loaded-images.ts';
+import { sharedCall } from './shared-call.ts';
+
+/** A load asks the connected nodes at once; this is for those that it missed. */
+const CHECK_MS = 30_000;
+const RETRY_MS = 2_000;
+/** A container waits this long for the list. It then starts by the last one that was read, since there may be no quorum. */
+const READ_WAIT_MS = 2_000;
+
+export interface ImageInstaller {
+  start(): void;
+  stop(): void;
+  /** The loaded image that a Pod gets for a name. `isFresh`: the list is read again even if it does not have the name. */
+  find(wanted: { image: string; namespace: string }, isFresh?: boolean): Promise<LoadedImage | undefined>;
+  /** Reads the list again. Faults: ApiError. */
+  refresh(): Promise<readonly LoadedImage[]>;
+  /** Returns true if the image had to be fetched. Faults: RUNTIME_IMAGE_PULL. */
+  install(image: LoadedImage): Promise<boolean>;
+  /** Loads an archive into this node, and enters its images into the list under the names that `choose` gives them. */
+  add(
+    archive: AsyncIterable<Uint8Array>,
+    how: { namespace: string | undefined; choose: ChooseImages },
+  ): Promise<LoadedImage[]>;
+}
+
+interface InstallerOptions {
+  peers: Peers;
+  runtime: Runtime;
+  receipts: ImageReceipts;
+  client: Pick<Client, 'get' | 'create' | 'update'>;
+  clock: Clock;
+  log: Log;
+}
+
+export function createImageInstaller(options: InstallerOptions): ImageInstaller {
+  const { peers, runtime, receipts, client, clock, log } = options;
+  let list: readonly LoadedImage[] = [];
+  let isCurrent = false;
+  const fetching = new Map<string, Promise<void>>();
+  /** Names and receipts change in turn, so that a slow fetch cannot undo a later load. */
+  let lastTurn: Promise<void> = Promise.resolve();
+
+  /** Resolves with the function that ends the turn. */
+  async function takeTurn(): Promise<() => void> {
+    const before = lastTurn;
+    const { promise, resolve } = Promise.withResolvers<void>();
+    lastTurn = promise;
+    await before;
+    return resolve;
+  }
+
+  /** Counts this node's writes of the list: a read that began before one is outdated. */
+  let writes = 0;
+  const refresh = sharedCall(async () => {
+    const writesBefore = writes;
+    try {
+      const read = await readLoadedImages(client).catch((error: unknown) => {
+        // A server of an earlier release does not let an agent read the list, and keeps none.
+        if (isApiError(error, 'Forbidden')) return list;
+        throw error;
+      });
+      if (writes === writesBefore) list = read;
+      isCurrent = true;
+      return list;
+    } catch (error) {
+      isCurrent = false;
+      throw error;
+    }
+  });
+
+  /** Only the end of the load takes a turn: until the manifest comes, the engine changes no name. */
+  async function loadInTurn<T>(
+    archive: AsyncIterable<Uint8Array>,
+    choose: ChooseImages,
+    finish: () => Promise<T>,
+  ): Promise<T> {
+    let turn: Promise<() => void> | undefined;
+    try {
+      await runtime.loadImages(archive, undefined, async (found) => {
+        await (turn = takeTurn());
+        return await choose(found);
+      });
+      return await finish();
+    } finally {
+      void turn?.then((end) => end());
+    }
+  }
+
+  /** Faults: RUNTIME_IMAGE_LOAD. */
+  async function idOf(name: string): Promise<string> {
+    const held = findImage(await runtime.listImages(), name);
+    if (held === undefined)
+      throw new Fault('RUNTIME_IMAGE_LOAD', `the engine took ${name} and does not have it`, 'never');
+    return held.id;
+  }
+
+  const note = (image: LoadedImage, imageId: string): void =>
+    receipts.set(engineNameOf(image), { loadedAt: image.loadedAt, digest: image.digest, imageId });
+  const isSameLoad = (a: Pick<LoadedImage, 'digest' | 'loadedAt'> | undefined, b: LoadedImage): boolean =>
+    a?.digest === b.digest && a.loadedAt === b.loadedAt;
+  const listed = (name: string): LoadedImage | undefined => list.find((one) => engineNameOf(one) === name);
+
+  async function fetchFrom(node: string, image: LoadedImage): Promise<void> {
+    const name = engineNameOf(image);
+    const { digest } = image;
+    const choose: ChooseImages = async (found) => {
+      if (!found.some((one) => one.digest === digest))
+        throw new Fault('KUBELET_NO_IMAGE', `${node} gave another image`, 'never');
+      if (!isSameLoad(listed(name), image))
+        throw new Fault('RUNTIME_IMAGE_PULL', `${image.name} was loaded again or removed meanwhile`, 'later');
+      return await Promise.resolve([{ digest, names: [name] }]);
+    };
+    await withArchive(options, { node, wanted: { image: name, digest } }, (archive) =>
+      loadInTurn(archive, choose, async () => note(image, await idOf(name))),
+    );
+    log.info('installed a loaded image', { image: name, digest, from: node });
+  }
+
+  /** Any node may give it, because the digest is checked. */
+  async function fetch(image: LoadedImage): Promise<void> {
+    const others = peers.states().filter(({ name, connected }) => connected && name !== peers.self);
+    let why = 'no connected node has it';
+    for (const node of [peers.self, ...others.map(({ name }) => name)]) {
+      try {
+        return await fetchFrom(node, image);
+      } catch (error) {
+        if (isFault(error, 'RUNTIME_IMAGE_PULL')) throw error;
+        if (!isFault(error, 'KUBELET_NO_IMAGE')) why = `from ${node}: ${messageOf(error)}`;
+      }
+    }
+    throw new Fault(
+      'RUNTIME_IMAGE_PULL',
+      `failed to get the loaded image ${image.name} (${image.digest}): ${why}`,
+      'later',
+    );
+  }
+
+  async function install(image: LoadedImage, images?: readonly ListedImage[]): Promise<boolean> {
+    const name = engineNameOf(image);
+    const held = findImage(images ?? (await runtime.listImages()), name);
+    if (held !== undefined && isSameLoad(receipts.all.get(name), image)) return false;
+    if (held !== undefined && [image.digest, image.imageId].includes(held.id)) {
+      if (isSameLoad(listed(name), image)) note(image, held.id);
+      return false;
+    }
+    const key = `${name} ${image.loadedAt}`;
+    await fetching.getOrInsertComputed(key, () => fetch(image).finally(() => fetching.delete(key)));
+    return true;
+  }
+
+  async function installAll(): Promise<void> {
+    await refresh();
+    // These images are now removed like pulled ones, when the disk fills.
+    const names = new Set(list.map(engineNameOf));
+    for (const name of [...receipts.all.keys()]) if (!names.has(name)) receipts.set(name, undefined);
+    if (list.length === 0) return;
+    const images = await runtime.listImages();
+    const failures: unknown[] = [];
+    for (const image of list) await install(image, images).catch((error: unknown) => failures.push(error));
+    if (failures.length > 0) throw failures[0];
+  }
+
+  const loop = createLoop({
+    clock,
+    log,
+    look: installAll,
+    pauseMs: CHECK_MS,
+    retryMs: RETRY_MS,
+    retryMsMax: CHECK_MS,
+    problem: {
+      part: 'loaded-images',
+      effect: 'Pods that need a loaded image may not start on this node.',
+      remedy: "Start a node that has the image, load it again, or remove it with 'kontiki image rm'.",
+      afterMs: 2 * CHECK_MS,
+      needsLeader: true,
+    },
+  });
+
+  return {
+    start: () => loop.start(0),
+    stop: () => loop.stop(),
+    refresh,
+    install,
+    async find(wanted, isFresh = false) {
+      if (isCurrent && !isFresh && loadedFor(list, wanted) === undefined) return undefined;
+      const { promise, resolve } = Promise.withResolvers<unknown>();
+      const timer = clock.after(READ_WAIT_MS, () => resolve(undefined));
+      refresh().then(resolve, resolve);
+      await promise;
+      timer.cancel();
+      return loadedFor(list, wanted);
+    },
+    async add(archive, { namespace, choose }) {
+      let added: LoadedImage[] = [];
+      const rename: ChooseImages = async (found) => {
+        const loadedAt = new Date(clock.wallMs()).toISOString();
+        const chosen = (await choose(found)).map(({ digest, names }) =>
+          names.map((name): LoadedImage => ({
+            name,
+            ...(namespace !== undefined && { namespace }),
+            digest,
+            imageId: digest,
+            loadedAt,
+          })),
+        );
+        added = chosen.flat();
+        // Without a quorum, or room in the list, no name changes.
+        withImages(await refresh(), added);
+        // If the list cannot be written after all, the next check brings the earlier image back.
+        for (const name of added.map(engineNameOf)) {
+          const receipt = receipts.all.get(name);
+          if (receipt !== undefined) receipts.set(name, { ...receipt, loadedAt: '' });
+        }
+        return chosen.flatMap((same) => (same[0] ? { digest: same[0].digest, names: same.map(engineNameOf) } : []));
+      };
+      return await loadInTurn(archive, rename, async () => {
+        for (const image of added) image.imageId = await idOf(engineNameOf(image));
+        list = await changeLoadedImages(client, (all) => withImages(all, added));
+        writes += 1;
+        for (const image of added) note(image, image.imageId);
+        return added;
+      });
+    },
+  };
+}

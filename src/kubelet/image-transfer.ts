@@ -1,0 +1,183 @@
+/**
+ * Moves images over the links between nodes. An image is always asked for by its digest or id: a tag may mean another image on each
+ * node. Owns: the stream `kubelet.image.save`, and who may get what through it.
+ */
+import type { SubjectAccessReview } from '#src/api/objects/access.ts';
+import { Fault, messageOf } from '#src/base/fault.ts';
+import { fullImageName, repositoryOf } from '#src/base/image-reference.ts';
+import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
+import type { CredentialHolder, ListedImage, Runtime } from '#src/base/ports/runtime.ts';
+import { isOneOf, isShaped, isText, misfit, optional } from '#src/base/shape.ts';
+import type { Client } from '#src/client/client.ts';
+import { engineNameOfPinned } from './loaded-images.ts';
+
+export type Asking = 'all' | CredentialHolder;
+
+export interface WantedImage {
+  image: string;
+  /** The digest of a loaded image, which every node gets. */
+  digest?: string;
+  /** For any other image: the id that the name must have on the giving node. */
+  id?: string;
+  /** The holder whose Pods get the image; 'all': any Pod. Absent: the administrator has named the image, and no right is checked. */
+  for?: Asking;
+}
+
+const HOLDER = {
+  kind: isOneOf('Secret', 'ServiceAccount'),
+  namespace: isText(63),
+  name: isText(253),
+  uid: isText(128),
+};
+const WANTED = {
+  image: isText(1024),
+  digest: optional(isText(256)),
+  id: optional(isText(256)),
+  for: optional((value) => value === 'all' || isShaped(HOLDER)(value)),
+};
+
+/** Finds an image by its name, id or digest in a registry. `name` is what the engine knows it by. */
+export function findImage(images: readonly ListedImage[], image: string): (ListedImage & { name: string }) | undefined {
+  const isPinned = image.includes('@');
+  const name = isPinned ? engineNameOfPinned(image) : image;
+  const fullName = fullImageName(name);
+  const named = images.find(({ id, names }) => id === image || names.some((one) => fullImageName(one) === fullName));
+  if (named !== undefined || !isPinned) return named && { ...named, name };
+  const isSame = (one: string): boolean =>
+    one.split('@')[1] === image.split('@')[1] && repositoryOf(one) === repositoryOf(image);
+  const pulled = images.find(({ digests = [] }) => digests.some(isSame));
+  return pulled && { ...pulled, name: image };
+}
+
+/** Opens the archive of an image on a node, which may be this one, and gives it to `take`. Faults: KUBELET_NO_IMAGE, WIRE_*. */
+export async function withArchive<T>(
+  { peers, runtime }: { peers: Peers; runtime: Runtime },
+  { node, wanted }: { node: string; wanted: WantedImage },
+  take: (archive: AsyncIterable<Uint8Array>) => Promise<T>,
+): Promise<T> {
+  if (node === peers.self) {
+    const { readable, writable } = new TransformStream<Uint8Array, Uint8Array>();
+    const writer = writable.getWriter();
+    const archive = await runtime.saveImage(await idToGive(runtime, node, wanted));
+    archive
+      .pump((chunk) => writer.write(chunk))
+      .then(
+        () => writer.close(),
+        (error: unknown) => writer.abort(error),
+      )
+      .catch(() => undefined); // The reader has gone.
+    return await take(readable).finally(() => archive.cancel());
+  }
+  const stream = await peers.openStream(node, 'kubelet.image.save', wanted);
+  try {
+    const taken = await take(chunksOf(stream));
+    stream.end();
+    return taken;
+  } catch (error) {
+    // Otherwise the other side, and its engine, would wait forever.
+    stream.cancel(messageOf(error));
+    throw error;
+  }
+}
+
+/** Faults: KUBELET_NO_IMAGE. */
+async function idToGive(
+  runtime: Runtime,
+  node: string,
+  { image, digest, id, for: asking }: WantedImage,
+): Promise<string> {
+  const images = await runtime.listImages();
+  const missing = new Fault('KUBELET_NO_IMAGE', `${node} has no image ${image}`, 'never');
+  if (digest !== undefined) {
+    const receipts = [...(runtime.imageReceipts?.all.values() ?? [])];
+    const receipt = receipts.find((one) => one.digest === digest && findImage(images, one.imageId) !== undefined);
+    if (receipt === undefined) throw missing;
+    return receipt.imageId;
+  }
+  const held = findImage(images, image);
+  if (held === undefined) throw missing;
+  // An earlier release asks by the tag alone. That is answered only for `image push`.
+  if (id === undefined && asking === undefined) return image;
+  if (held.id !== id || !(await mayHave(runtime, held.name, asking))) throw missing;
+  return held.id;
+}
+
+/** Answers the other nodes: an image that they want, and one that a server of an earlier release gives. */
+export function offerImages(peers: Peers, runtime: Runtime, client: Pick<Client, 'create'>): void {
+  /** Faults: KUBELET_IMAGE. */
+  function wantedIn(header: unknown): WantedImage {
+    if (misfit(header, WANTED) !== undefined) throw new Fault('KUBELET_IMAGE', 'an image has a name', 'never');
+    return header as WantedImage;
+  }
+
+  async function save(wanted: WantedImage, stream: ByteStream): Promise<void> {
+    const id = await idToGive(runtime, peers.self, wanted);
+    void give(runtime, id, stream).catch((error: unknown) => stream.cancel(messageOf(error)));
+  }
+
+  peers.onStream('kubelet.image.save', async (_from, header, stream) => await save(wantedIn(header), stream));
+  // An agent speaks for no administrator, and only for logins that its own Pods have.
+  peers.onStream('kubelet.image.save.for-agent', async (from, header, stream) => {
+    const { for: asking = 'all', ...wanted } = wantedIn(header);
+    // A node that has joined again is called NAME.2 on the links.
+    const [node = ''] = from.split('.');
+    if (asking !== 'all' && !(await mayRead(client, node, asking)))
+      throw new Fault(
+        'KUBELET_RIGHTS',
+        `no Pod of ${from} uses the ${asking.kind} ${asking.namespace}/${asking.name}`,
+        'never',
+      );
+    await save({ ...wanted, for: asking }, stream);
+  });
+  peers.onStream('kubelet.image.load', async (_from, _header, stream) => {
+    void (async () => {
+      try {
+        const images = await runtime.loadImages(chunksOf(stream));
+        await stream.write(new TextEncoder().encode(JSON.stringify(images)));
+        stream.end();
+      } catch (error) {
+        stream.cancel(messageOf(error));
+      }
+    })();
+    return await Promise.resolve();
+  });
+}
+
+const REVIEWS = { group: 'authorization.k8s.io', version: 'v1', resource: 'subjectaccessreviews' };
+
+async function mayRead(
+  client: Pick<Client, 'create'>,
+  node: string,
+  { kind, namespace, name }: CredentialHolder,
+): Promise<boolean> {
+  const resourceAttributes = {
+    verb: 'get',
+    resource: kind === 'Secret' ? 'secrets' : 'serviceaccounts',
+    namespace,
+    name,
+  };
+  const spec = { user: `system:node:${node}`, groups: ['system:nodes', 'system:authenticated'], resourceAttributes };
+  const { status } = await client.create<SubjectAccessReview>(REVIEWS, { metadata: {}, spec });
+  return status?.allowed === true;
+}
+
+/** Returns true if the asking node's Pod may have the image. Only the holder of a login is sent, never the login itself. */
+async function mayHave(runtime: Runtime, image: string, asking: Asking | undefined): Promise<boolean> {
+  if (asking === undefined) return true;
+  const logins = asking === 'all' ? [] : [{ registry: '', username: '', password: '', holder: asking }];
+  return await runtime.ensureImage(image, 'Never', logins).then(
+    () => true,
+    () => false,
+  );
+}
+
+async function give(runtime: Runtime, image: string, stream: ByteStream): Promise<void> {
+  const archive = await runtime.saveImage(image);
+  stream.onClose(() => archive.cancel());
+  await archive.pump((chunk) => stream.write(chunk));
+  stream.end();
+}
+
+async function* chunksOf(stream: ByteStream): AsyncGenerator<Uint8Array, void, void> {
+  for (let chunk = await stream.read(); chunk; chunk = await stream.read()) yield chunk;
+}

@@ -1,0 +1,127 @@
+/**
+ * The cluster's list of the images that `kontiki image load` has brought. It binds each name to a digest, and is stored in a ConfigMap
+ * that nodes may read. Read next: image-installer.ts, which makes a node follow it.
+ */
+import { isApiError } from '#src/api/api-error.ts';
+import type { ConfigMap } from '#src/api/objects/namespace.ts';
+import { CONFIG_MAPS } from '#src/api/resources.ts';
+import { LOADED_IMAGES } from '#src/api/well-known.ts';
+import { Fault } from '#src/base/fault.ts';
+import { fullImageName, readImageReference } from '#src/base/image-reference.ts';
+import type { ImageReceipt } from '#src/base/ports/runtime.ts';
+import { isShaped, isText, optional } from '#src/base/shape.ts';
+import { type Client, found } from '#src/client/client.ts';
+
+const KEY = 'images.json';
+/** These fit into one ConfigMap, and no namespace can take them all. */
+const IMAGES_MAX = 1000;
+const NAMESPACE_IMAGES_MAX = 200;
+const WRITE_ATTEMPTS_MAX = 10;
+/** Names that only nodes give to images are in this domain, which never resolves (RFC 2606). */
+const OWN_DOMAIN = '.kontiki.invalid';
+
+/** `imageId` is the id on the node that took the archive. */
+export interface LoadedImage extends ImageReceipt {
+  /** In full: `docker.io/library/app:2`. */
+  name: string;
+  /** The only namespace whose Pods get this image for the name; absent: all. */
+  namespace?: string;
+}
+
+const isLoadedImage = isShaped({
+  name: isText(1024),
+  namespace: optional(isText(63)),
+  digest: isText(256),
+  imageId: isText(256),
+  loadedAt: isText(64),
+});
+
+/**
+ * The name under which engines hold a loaded image. An engine has one set of names for all Pods, so the image of a namespace gets a name
+ * of that namespace. It can then neither replace nor forestall an image that others run.
+ */
+export function engineNameOf({ name, namespace }: Pick<LoadedImage, 'name' | 'namespace'>): string {
+  return namespace === undefined ? name : ownName(`${namespace}.namespace`, name, readImageReference(name).version);
+}
+
+/** The name for an image that Pods name by its digest in a registry. An engine forgets that digest in an archive. */
+export function engineNameOfPinned(image: string): string {
+  return ownName('pinned', image, `:${image.slice(image.lastIndexOf(':') + 1)}`);
+}
+
+function ownName(host: string, image: string, tag: string): string {
+  const { registry, path } = readImageReference(image);
+  const from = registry.toLowerCase().replaceAll(/[[\]]/g, '0').replaceAll(/:+/g, '_');
+  return `${host}${OWN_DOMAIN}/${from}/${path}${tag}`;
+}
+
+export const isOwnName = (image: string): boolean =>
+  readImageReference(image).registry.toLowerCase().endsWith(OWN_DOMAIN);
+
+/** The image that a Pod of this namespace gets for the name: that of the namespace before that of the cluster. */
+export function loadedFor(
+  all: readonly LoadedImage[],
+  { image, namespace }: { image: string; namespace: string },
+): LoadedImage | undefined {
+  const name = fullImageName(image);
+  const named = all.filter((one) => one.name === name);
+  return named.find((one) => one.namespace === namespace) ?? named.find((one) => one.namespace === undefined);
+}
+
+/** The list with these images in place of those that had their names. Faults: KUBELET_IMAGE if it would be too long. */
+export function withImages(all: readonly LoadedImage[], added: readonly LoadedImage[]): LoadedImage[] {
+  const next = [...new Map([...all, ...added].map((one) => [engineNameOf(one), one])).values()];
+  const namespace = added[0]?.namespace;
+  const tooMany = (whose: string, most: number): Fault =>
+    new Fault(
+      'KUBELET_IMAGE',
+      `${whose} may have ${most} loaded images; remove old ones with 'kontiki image rm'`,
+      'never',
+    );
+  if (next.length > IMAGES_MAX) throw tooMany('a cluster', IMAGES_MAX);
+  if (namespace !== undefined && next.filter((one) => one.namespace === namespace).length > NAMESPACE_IMAGES_MAX)
+    throw tooMany('a namespace', NAMESPACE_IMAGES_MAX);
+  return next;
+}
+
+const readMap = (client: Pick<Client, 'get'>): Promise<ConfigMap | undefined> =>
+  found(client.get<ConfigMap>(CONFIG_MAPS, LOADED_IMAGES.name, { namespace: LOADED_IMAGES.namespace }));
+
+function imagesIn(map: ConfigMap | undefined): LoadedImage[] {
+  try {
+    const all: unknown = JSON.parse(map?.data?.[KEY] ?? '[]');
+    if (Array.isArray(all) && all.every(isLoadedImage)) return all as LoadedImage[];
+  } catch {
+    // Reported below.
+  }
+  const place = `${KEY} of the ConfigMap ${LOADED_IMAGES.namespace}/${LOADED_IMAGES.name}`;
+  throw new Fault(
+    'KUBELET_IMAGE',
+    `${place} is no list of images; restore it, or delete it and load the images again`,
+    'never',
+  );
+}
+
+/** Faults: ApiError, KUBELET_IMAGE. */
+export const readLoadedImages = async (client: Pick<Client, 'get'>): Promise<LoadedImage[]> =>
+  imagesIn(await readMap(client));
+
+/** Stores and returns what `change` makes of the list. Faults: ApiError, KUBELET_IMAGE. */
+export async function changeLoadedImages(
+  client: Pick<Client, 'get' | 'create' | 'update'>,
+  change: (all: LoadedImage[]) => LoadedImage[],
+): Promise<LoadedImage[]> {
+  for (let attempt = 1; ; attempt += 1) {
+    const stored = await readMap(client);
+    const next = change(imagesIn(stored));
+    const metadata = stored?.metadata ?? { ...LOADED_IMAGES };
+    const map: ConfigMap = { apiVersion: 'v1', kind: 'ConfigMap', metadata, data: { [KEY]: JSON.stringify(next) } };
+    try {
+      await (stored === undefined ? client.create(CONFIG_MAPS, map) : client.update(CONFIG_MAPS, map));
+      return next;
+    } catch (error) {
+      const isOutdated = isApiError(error, 'Conflict') || isApiError(error, 'AlreadyExists');
+      if (!isOutdated || attempt >= WRITE_ATTEMPTS_MAX) throw error;
+    }
+  }
+}

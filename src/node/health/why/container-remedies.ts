@@ -1,0 +1,125 @@
+/**
+ * Advice for a container that gets no image or does not start, from the error of the engine or the kubelet. An error that is not known
+ * here gets no advice: a guess sends the user the wrong way. Pure.
+ */
+import type { ContainerStatus } from '#src/api/objects/pod.ts';
+import { PRESENT_IMAGE_NOTE, readImageReference, registryFailureOf } from '#src/base/image-reference.ts';
+
+const LOAD = 'or load the image with `kontiki image load`';
+const USE_PRESENT =
+  'to run the image that the node has, set `imagePullPolicy: IfNotPresent` (for the tag `latest` the default is Always)';
+
+/** Returns true if a login could end this failure of a pull. */
+export function mayNeedLogin(message: string, image: string): boolean {
+  return ['login', 'often', 'missing'].includes(registryFailureOf(message, image) ?? '');
+}
+
+/** The advice for the error of a pull. */
+export function imageRemedy(message: string, about: { image: string; node: string }): string | undefined {
+  if (message.includes('failed to get the loaded image '))
+    return 'load the image again with `kontiki image load`, or start a node that has it; `kontiki image ls` lists them';
+  const remedy = registryRemedy(message, about);
+  if (!message.includes(PRESENT_IMAGE_NOTE)) return remedy;
+  const isUnknownThere = ['login', 'missing'].includes(registryFailureOf(message, about.image) ?? '');
+  return remedy === undefined || isUnknownThere ? USE_PRESENT : `${remedy}; ${USE_PRESENT}`;
+}
+
+function registryRemedy(message: string, { image, node }: { image: string; node: string }): string | undefined {
+  const { registry } = readImageReference(image);
+  const [, resolver] = /lookup \S+ on (\S+?):\d+:? /.exec(message) ?? [];
+  switch (registryFailureOf(message, image)) {
+    case 'name':
+      return `node ${node} cannot resolve ${registry}: check its resolver${resolver === undefined ? '' : ` ${resolver}`} (/etc/resolv.conf), ${LOAD}; if the name is wrong, correct the container's \`image\``;
+    case 'network':
+      return `node ${node} cannot reach ${registry}: check its network, firewall and proxy, ${LOAD}`;
+    case 'server':
+      return `the registry ${registry} answers with a server error: check the registry and any proxy before it; the pull is retried`;
+    case 'plain':
+      return `${registry} speaks HTTP without TLS: give it a certificate, or allow it as an insecure registry in the container runtime of node ${node}`;
+    case 'trust':
+      return /expired|not yet valid|valid for|IP SANs|Common Name/.test(message)
+        ? `the certificate of ${registry} is not valid for this name or at this time: replace it, or check the clock of node ${node}`
+        : `node ${node} does not trust ${registry}: add the registry's CA certificate to the container runtime there`;
+    case 'platform':
+      return `the image is not built for the platform of node ${node}: ${OTHER_PLATFORM}`;
+    case 'login':
+      return `add \`imagePullSecrets\` with a login that may read ${image}, or correct the container's \`image\``;
+    case 'often':
+      return `${registry} is rate limiting pulls: wait, or add \`imagePullSecrets\`, which usually raises the limit`;
+    case 'room':
+      return `free disk space on node ${node}`;
+    case 'missing':
+      return `correct the container's \`image\`: ${registry} has no such name or tag; or push it there, ${LOAD}`;
+    case undefined:
+      return undefined;
+  }
+}
+
+const OTHER_PLATFORM =
+  'build it with `docker build --platform`, or select other nodes by the label `kubernetes.io/arch`';
+
+/** The advice by the reason of a waiting container, where the reason has one cause. */
+const BY_REASON: Readonly<Record<string, string>> = {
+  InvalidImageName: "correct the container's `image`",
+  ImageInspectError:
+    'the container runtime on its node did not respond: start it, and the container starts automatically',
+  ErrImageNeverPull:
+    'load the image with `kontiki image load`, set `imagePullPolicy: IfNotPresent`, or add the `imagePullSecrets` with which it was pulled there',
+};
+
+/** The advice by the error of a start. The first match counts. */
+const BY_ERROR: readonly (readonly [RegExp, string])[] = [
+  [/^volume "/, 'the Event FailedMount says why; the container starts as soon as the volume is mounted'],
+  [
+    /(?:configmap|secret)s? "[^"]*" not found|couldn't find key /i,
+    'create the missing ConfigMap, Secret or key, or mark it `optional`',
+  ],
+  [
+    /runAsNonRoot|non-root policy/,
+    'set `securityContext.runAsUser` to a number other than 0, or build the image with a numeric `USER`',
+  ],
+  [/no space left on device/, 'free disk space on node NODE'],
+  [
+    /exec format error/,
+    `the program is not built for the platform of node NODE: ${OTHER_PLATFORM}; a script needs a first line with #!`,
+  ],
+  [/no command specified/i, 'the image has no ENTRYPOINT or CMD: give the container a `command`'],
+  [
+    /executable file not found|exec: "[^"]*": stat .*no such file/,
+    "correct the container's `command`: the image has no such program",
+  ],
+  [
+    /exec: "[^"]*": (?:permission denied|is a directory)/,
+    "the container's `command` is not executable: correct it, or run `chmod +x` in the image",
+  ],
+  [
+    /unable to find user|no users found/,
+    "the image's `USER` is not in its /etc/passwd: correct the image, or set `securityContext.runAsUser`",
+  ],
+  [
+    /error mounting .*not a directory/,
+    'a `volumeMount` puts a directory on a file, or a file on a directory: correct its `mountPath` or `subPath`',
+  ],
+  [/memory limit too low|Minimum memory limit/i, "raise the container's `resources.limits.memory`"],
+];
+
+type Terminated = NonNullable<ContainerStatus['state']>['terminated'];
+
+/** Returns true if the container's program never ran. The message then is the engine's error, and there are no logs. */
+export const isStartError = (end: Terminated): boolean =>
+  end?.reason === 'StartError' || end?.reason === 'ContainerCannotRun';
+
+/** The advice for a container that has its image and does not run. `place`: `NAME -n NAMESPACE -c CONTAINER`. */
+export function startRemedy(
+  { state, lastState }: ContainerStatus,
+  { node, place }: { node: string; place: string },
+): string | undefined {
+  const { reason = 'CrashLoopBackOff', message = '' } = state?.waiting ?? {};
+  const byError = (error: string): string | undefined =>
+    BY_ERROR.find(([pattern]) => pattern.test(error))?.[1].replace('NODE', node);
+  if (reason !== 'CrashLoopBackOff') return BY_REASON[reason] ?? byError(message);
+  const end = state?.terminated ?? lastState?.terminated;
+  if (isStartError(end)) return byError(end?.message ?? '');
+  const logs = `\`kubectl logs ${place} --previous\` shows its last log lines`;
+  return end?.reason === 'OOMKilled' ? `it ran out of memory: check its \`resources.limits.memory\`; ${logs}` : logs;
+}

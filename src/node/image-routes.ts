@@ -1,0 +1,151 @@
+/** /cluster/v1/images, for `kontiki image`. Roles give these routes as the resource `images` of `kontiki.io`, in a namespace or in all. */
+import type { Pod } from '#src/api/objects/pod.ts';
+import { hasEnded } from '#src/api/pod-state.ts';
+import { NAMESPACES, PODS } from '#src/api/resources.ts';
+import { Fault } from '#src/base/fault.ts';
+import { fullImageName } from '#src/base/image-reference.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Client } from '#src/client/client.ts';
+import type { ImageExchange, NodeImages } from '#src/kubelet/images.ts';
+import { engineNameOf, type LoadedImage, loadedFor, readLoadedImages } from '#src/kubelet/loaded-images.ts';
+import type { Asked, Call, Need, Route } from '#src/server/apiserver/route.ts';
+import { clusterRoute, jsonOf } from './cluster-route.ts';
+
+const IMAGES = { group: 'kontiki.io', version: 'v1', resource: 'images' };
+const LOADS_AT_ONCE_MAX = 8;
+/** An upload ends when its client sends nothing for this long. */
+const UPLOAD_IDLE_MS = 300_000;
+const PODS_A_PAGE = 500;
+
+export interface ImageList {
+  nodes: NodeImages[];
+  /** Absent in the answer of an earlier release. */
+  loaded?: LoadedImage[];
+}
+
+const namespaceOf = ({ query }: Asked): string | undefined => query.get('namespace') || undefined;
+const inNamespace = (verb: string): Need => [
+  'signed-in',
+  (asked) => [{ verb, resource: IMAGES, namespace: namespaceOf(asked) }],
+];
+
+/** `client` may read all Pods and namespaces. */
+export function imageRoutes({
+  images,
+  client,
+  clock,
+}: {
+  images: ImageExchange;
+  client: Client;
+  clock: Clock;
+}): Route[] {
+  let loads = 0;
+
+  async function list(call: Call): Promise<ImageList> {
+    const namespace = namespaceOf(call);
+    const nodes = await images.list();
+    if (namespace === undefined) {
+      // The administrator sees what the nodes have also while there is no quorum.
+      const loaded = await readLoadedImages(client).catch(() => undefined);
+      return { nodes, ...(loaded && { loaded }) };
+    }
+    const loaded = (await readLoadedImages(client)).filter((one) => (one.namespace ?? namespace) === namespace);
+    const shown = new Set(loaded.map(engineNameOf));
+    const visible = (node: NodeImages): NodeImages['images'] =>
+      node.images.flatMap(({ id, bytes, names: all }) => {
+        const names = all.filter((name) => shown.has(fullImageName(name)));
+        return names.length === 0 ? [] : { id, names, bytes };
+      });
+    return { nodes: nodes.map((node) => ({ ...node, images: visible(node) })), loaded };
+  }
+
+  async function load(call: Call): Promise<unknown> {
+    const { request, query } = call;
+    const namespace = namespaceOf(call);
+    if (!request.parts) throw new Fault('CLUSTER_REQUEST', 'the body of the request is the file', 'never');
+    if (namespace !== undefined) await client.get(NAMESPACES, namespace);
+    if (loads >= LOADS_AT_ONCE_MAX)
+      throw new Fault('CLUSTER_REQUEST', `this node is loading ${loads} archives; try again later`, 'later');
+    loads += 1;
+    try {
+      return await images.load(untilIdle(request.parts(), clock), { namespace, name: query.get('name') ?? undefined });
+    } finally {
+      loads -= 1;
+    }
+  }
+
+  async function remove(call: Call): Promise<unknown> {
+    const image = imageOf({ image: call.query.get('image') });
+    const namespace = namespaceOf(call);
+    const pod = await podWith(client, { image, namespace });
+    if (pod !== undefined)
+      throw new Fault(
+        'CLUSTER_REQUEST',
+        `the Pod ${pod} uses ${image}; give it another image or delete it first`,
+        'never',
+      );
+    return { deliveries: await images.remove(image, namespace) };
+  }
+
+  // It reads any image of any node, so a right in one namespace is not enough.
+  const everywhere: Need = ['signed-in', () => [{ verb: 'create', resource: IMAGES }]];
+  const routes = [
+    clusterRoute('GET images', inNamespace('list'), list),
+    clusterRoute('POST images', inNamespace('create'), load),
+    clusterRoute('DELETE images', inNamespace('delete'), remove),
+    clusterRoute('POST images/push', everywhere, async ({ request }) => ({
+      deliveries: await images.push(imageOf(await jsonOf(request))),
+    })),
+  ];
+  return routes.map((route) => ({ ...route, lasts: true }));
+}
+
+function imageOf(body: unknown): string {
+  const { image } = (body ?? {}) as { image?: unknown };
+  if (typeof image === 'string' && image !== '') return image;
+  throw new Fault('CLUSTER_REQUEST', 'image: the name of an image is needed', 'never');
+}
+
+/** Finds a Pod that could not restart without the image; `NAMESPACE/NAME`. */
+async function podWith(
+  client: Client,
+  { image, namespace }: { image: string; namespace: string | undefined },
+): Promise<string | undefined> {
+  const loaded = await readLoadedImages(client);
+  const name = fullImageName(image);
+  const isUser = (pod: Pod): boolean => {
+    const { containers = [], initContainers = [], volumes = [] } = pod.spec ?? {};
+    const named = [
+      ...[...containers, ...initContainers].map((one) => one.image),
+      ...volumes.map((one) => one.image?.reference),
+    ];
+    if (hasEnded(pod) || !named.some((one) => one !== undefined && fullImageName(one) === name)) return false;
+    return loadedFor(loaded, { image, namespace: pod.metadata.namespace ?? '' })?.namespace === namespace;
+  };
+  let next = '';
+  do {
+    const page = await client.list<Pod>(PODS, {
+      limit: PODS_A_PAGE,
+      ...(namespace && { namespace }),
+      ...(next && { continue: next }),
+    });
+    const user = page.items.find(isUser)?.metadata;
+    if (user !== undefined) return `${user.namespace}/${user.name}`;
+    next = page.metadata.continue ?? '';
+  } while (next !== '');
+  return undefined;
+}
+
+async function* untilIdle(parts: AsyncIterable<Uint8Array>, clock: Clock): AsyncGenerator<Uint8Array> {
+  const reader = parts[Symbol.asyncIterator]();
+  for (;;) {
+    const { promise, resolve, reject } = Promise.withResolvers<IteratorResult<Uint8Array>>();
+    const timer = clock.after(UPLOAD_IDLE_MS, () =>
+      reject(new Fault('CLUSTER_REQUEST', `no data came for ${UPLOAD_IDLE_MS / 1000} s`, 'never')),
+    );
+    reader.next().then(resolve, reject);
+    const next = await promise.finally(() => timer.cancel());
+    if (next.done) return;
+    yield next.value;
+  }
+}

@@ -1,0 +1,44 @@
+/** Who may use /cluster/v1/images, and the list behind it. */
+import test from 'ava';
+import { LOADED_IMAGES } from '#src/api/well-known.ts';
+import { readManifests } from '#src/host/manifests.ts';
+import { imageRoutes } from '#src/node/image-routes.ts';
+import { findRoute, type Permissions } from '#src/server/apiserver/route.ts';
+import { nodeRuleOf } from '#src/server/registry/node-authorizer.ts';
+import { CLUSTER_ROLES, CONFIG_MAPS } from '#src/api/resources.ts';
+import type { KubeObject } from '#src/api/object.ts';
+import { apiFixture } from '#test/support/api-fixture.ts';
+
+const RBAC = 'rbac.authorization.k8s.io';
+
+test('the image loader of a namespace may list, load and remove its images, and no others', async (t) => {
+  const { admin, registry, clock, run } = await apiFixture();
+  const role = (await readManifests()).find(({ metadata }) => metadata?.name === 'kontiki:image-loader');
+  await run(admin.create(CLUSTER_ROLES, role ?? {}));
+  const binding = {
+    metadata: { name: 'ci', namespace: 'default' },
+    roleRef: { apiGroup: RBAC, kind: 'ClusterRole', name: 'kontiki:image-loader' },
+    subjects: [{ apiGroup: RBAC, kind: 'User', name: 'ci' }],
+  };
+  await run(admin.create({ group: RBAC, version: 'v1', resource: 'rolebindings' }, binding as KubeObject));
+  const routes = imageRoutes({ images: undefined as never, client: admin, clock });
+  const ask = (method: string, path: string, query: string) => (): void => {
+    const [, permissions] = findRoute(routes, { method, url: path })!.needs as readonly ['signed-in', Permissions];
+    const [permission] = permissions({ method, path, query: new URLSearchParams(query) });
+    if ('resource' in permission) registry.requireAllowed({ ...permission, identity: { user: 'ci', groups: [] } });
+  };
+  for (const method of ['GET', 'POST', 'DELETE']) {
+    t.notThrows(ask(method, '/cluster/v1/images', 'namespace=default'));
+    for (const query of ['', 'namespace=', 'namespace=kube-system']) t.throws(ask(method, '/cluster/v1/images', query));
+  }
+  t.throws(ask('POST', '/cluster/v1/images/push', 'namespace=default'));
+});
+
+test('a node may read the list of loaded images, and may not change it', (t) => {
+  const may = (verb: string, name: string): boolean =>
+    nodeRuleOf('a1', { verb, resource: CONFIG_MAPS, ...LOADED_IMAGES, name }) !== undefined;
+  t.deepEqual(
+    [may('get', LOADED_IMAGES.name), may('update', LOADED_IMAGES.name), may('get', 'backups')],
+    [true, false, false],
+  );
+});
