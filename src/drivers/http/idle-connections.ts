@@ -28,6 +28,16 @@ export function endIdleConnections(server: Http2SecureServer, times: IdleTimes):
     if (connection !== undefined && !('ping' in connection)) connection.destroy();
   });
   server.on('session', (session) => lookAfter(session, times));
+  server.on('secureConnection', (socket: Socket) => socket.once('end', () => cutUnlessClosed(socket, times.pingMs)));
+}
+
+/**
+ * When a client resets its connection during the end of the TLS handshake, Node's next write to it never completes. The socket reads
+ * its end, but waits for that write and never closes (Node 26.14). Everything that was opened for its request would stay, too.
+ */
+function cutUnlessClosed(socket: Socket, graceMs: number): void {
+  const timer = setTimeout(() => socket.destroy(), graceMs);
+  socket.once('close', () => clearTimeout(timer));
 }
 
 /** A timer of ours: a session's own does not start again once it has fired (Node 26.10). */

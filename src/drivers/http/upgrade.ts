@@ -4,7 +4,7 @@ import type { Socket } from 'node:net';
 import type { WebSocketServer } from 'ws';
 import type { HttpHeaders, HttpUpgrade } from '#src/base/ports/http.ts';
 import { requestOf } from './request.ts';
-import { rawStreamOf, webSocketOf } from './upgraded-connections.ts';
+import { CLOSED_WEB_SOCKET, rawStreamOf, webSocketOf, whenClosed } from './upgraded-connections.ts';
 
 export function plainAnswer(status: number, headers: HttpHeaders, body: Uint8Array): Buffer {
   const lines = [`HTTP/1.1 ${status} ${status === 101 ? 'Switching Protocols' : 'Refused'}`];
@@ -27,6 +27,8 @@ export function upgradeOf(
         // ws answers with the first protocol of the request's header: leave only the chosen one.
         if (protocol === undefined) delete request.headers['sec-websocket-protocol'];
         else request.headers['sec-websocket-protocol'] = protocol;
+        // If the client has gone or its handshake is malformed, ws closes the socket and never calls back.
+        whenClosed(socket, () => resolve(CLOSED_WEB_SOCKET));
         sockets.handleUpgrade(request, socket, head, (webSocket) => resolve(webSocketOf(webSocket)));
       });
     },

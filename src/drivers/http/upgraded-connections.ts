@@ -10,6 +10,26 @@ const RAW_END_GRACE_MS = 10_000;
  */
 const CLOSE_GRACE_MS = 30_000;
 
+/** The close code for a connection that ended without a close frame (RFC 6455 §7.4.1). */
+const ABNORMAL_CLOSURE = 1006;
+
+/** Stands for a WebSocket whose client left before it was accepted, so that its user cleans up as after any other close. */
+export const CLOSED_WEB_SOCKET: HttpWebSocket = {
+  send: () => undefined,
+  bufferedBytes: () => 0,
+  onMessage: () => undefined,
+  onClose: (handle) => queueMicrotask(() => handle(ABNORMAL_CLOSURE, '')),
+  pause: () => undefined,
+  resume: () => undefined,
+  close: () => undefined,
+};
+
+/** Also calls `handle` if the socket is closed already: a client may leave while its request is authorized. */
+export function whenClosed(socket: Socket, handle: () => void): void {
+  if (socket.destroyed) queueMicrotask(handle);
+  else socket.once('close', () => handle());
+}
+
 /**
  * Each message leaves in TLS records of its own: the next one is handed to the socket when the one before has left.
  * Node puts writes that wait for one another into one record, and a client that waits for its socket to become readable
@@ -37,7 +57,10 @@ export function webSocketOf(socket: WebSocket): HttpWebSocket {
       enqueue(message.length, (sent) => socket.send(message, { binary: !options?.text }, sent)),
     bufferedBytes: () => waitingBytes + socket.bufferedAmount,
     onMessage: (handle) => socket.on('message', (data: Buffer, isBinary) => handle(data, !isBinary)),
-    onClose: (handle) => socket.on('close', (code, reason) => handle(code, reason.toString())),
+    onClose(handle) {
+      if (socket.readyState === socket.CLOSED) CLOSED_WEB_SOCKET.onClose(handle);
+      else socket.on('close', (code, reason) => handle(code, reason.toString()));
+    },
     pause: () => socket.pause(),
     resume: () => socket.resume(),
     close(code, reason) {
@@ -66,7 +89,7 @@ export function rawStreamOf(socket: Socket): RawStream {
         : new Promise((resolve) => waiting.push(resolve)),
     onData: (handle) => socket.on('data', handle),
     onEnd: (handle) => socket.on('end', handle),
-    onClose: (handle) => socket.on('close', handle),
+    onClose: (handle) => whenClosed(socket, handle),
     pause: () => void socket.pause(),
     resume: () => void socket.resume(),
     end: () => {
