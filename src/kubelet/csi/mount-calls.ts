@@ -115,13 +115,17 @@ export async function unpublish({ note, driver, folder }: Mount): Promise<void> 
   const targetPath = folder.pathFor(driver.plugin, note.target);
   await driver.call('csi.v1.Node/NodeUnpublishVolume', { volumeId: note.handle, targetPath }, CALL_MS);
   await folder.removeEmpty(note.target);
-  await folder.removeEmpty(parentOf(note.target));
+  let parent = parentOf(note.target);
+  await folder.removeEmpty(parent);
+  // The Pod's own folder goes with its last volume.
+  while ((parent = parentOf(parent)).startsWith('pods/')) await folder.removeEmpty(parent);
 }
 
 export async function unstage({ note, driver, folder }: Mount): Promise<void> {
   const stagingTargetPath = folder.pathFor(driver.plugin, note.staging);
   await driver.call('csi.v1.Node/NodeUnstageVolume', { volumeId: note.handle, stagingTargetPath }, CALL_MS);
   await folder.removeEmpty(note.staging);
+  await folder.removeEmpty(parentOf(note.staging));
 }
 
 export async function expand(

@@ -117,7 +117,10 @@ export class VolumesProcess {
         await this.#writers.stage(volume);
         this.#growth.check(volume.id);
       },
-      unstage: (id, path) => this.#writers.unstage(id, path),
+      unstage: async (id, path) => {
+        await this.#writers.unstage(id, path);
+        await this.#machine.disk.removeEmptyFolder(path).catch(() => undefined); // It may never have been made.
+      },
       unbind: (id, path) => this.#writers.unbind(id, path),
       seal: (id, path) => this.#writers.seal(id, path),
       inTurn: (id, work) => this.#serialized(`${id}/files`, work),

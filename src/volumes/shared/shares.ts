@@ -34,6 +34,7 @@ const [PATIENCE_MS, NO_COPY_MS] = [2000, 1500];
 /** Short enough that the kubelet gets the reason before its own timeout. */
 const STAGE_MS = 90_000;
 const START_MS = 20_000;
+const UNSTAGE_RETRY_MS = 5000;
 const READ_AHEAD_KB = 1024;
 /** The time for pending requests before another process takes over. */
 const RELEASE_MS = 5000;
@@ -580,11 +581,21 @@ export class Shares {
   /** No home starts here until `end` is done. */
   async #end(id: string, end: () => Promise<void>): Promise<void> {
     if (this.#ending.has(id)) return;
-    const ending = end().catch((error: unknown) => this.#host.log(`${id} is still mounted here: ${messageOf(error)}`));
+    const ending = end().catch((error: unknown) => {
+      this.#host.log(`${id} is still mounted here: ${messageOf(error)}`);
+      this.#clock.after(UNSTAGE_RETRY_MS, () => this.#unstageAgain(id));
+    });
     this.#ending.set(id, ending);
     await ending;
     this.#homes.delete(id);
     this.#ending.delete(id);
+  }
+
+  /** An unmount fails if this node is replaced while it syncs. Without a home, nothing else would ever ask for it again. */
+  #unstageAgain(id: string): void {
+    if (this.#isStopped || this.#homes.has(id)) return;
+    this.#mountedBefore.delete(id);
+    void this.#end(id, () => this.#host.unstage(id, this.#pathOf(id)));
   }
 }
 
