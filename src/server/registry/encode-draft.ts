@@ -1,11 +1,13 @@
 /** The last step of a write: a draft becomes the conditions and operations of a transaction. */
 import { convertToStored } from '#src/api/convert.ts';
+import { isDefinitionKind } from '#src/api/custom/definition.ts';
 import { type Kind, unattendedWarnings } from '#src/api/kinds.ts';
 import { deepEqual } from '#src/api/object.ts';
 import type { Namespace } from '#src/api/objects/namespace.ts';
 import { warningsOf } from '#src/api/warnings.ts';
 import type { Operation } from '#src/base/store/command.ts';
 import { type Draft, isPodKind } from './admission/attributes.ts';
+import { releaseGroupKey } from './admission/definition-names.ts';
 import { releaseQuota } from './admission/resource-quota.ts';
 import { decodeValue, splitAroundRevision } from './bytes.ts';
 import type { Uses } from './core.ts';
@@ -71,14 +73,15 @@ function planChanged(draft: Draft<Uses<'clock' | 'lookups'>>, old: NamedObject):
   const conditions: Plan['conditions'] = [{ type: 'modRevision', key, revision: draft.revision }];
   if (isFinished(kind, result)) {
     const endpoints = isServiceKind(kind) ? deleteEndpointsOf(draft, old) : undefined;
+    const group = isDefinitionKind(kind) ? releaseGroupKey(draft.view, kind, old) : undefined;
     // An update answers with what it has made of the object, a delete with the object as it was, or a Pod with its marks.
     return {
       ...unchanged,
       outcome: 'removed',
       removedBytes: draft.bytes,
       object: draft.object ?? (isPodKind(kind) ? result : old),
-      conditions: [...conditions, ...(endpoints?.conditions ?? [])],
-      operations: [...removalOf(draft, old), ...(endpoints?.operations ?? [])],
+      conditions: [...conditions, ...(endpoints?.conditions ?? []), ...(group?.conditions ?? [])],
+      operations: [...removalOf(draft, old), ...(endpoints?.operations ?? []), ...(group?.operations ?? [])],
     };
   }
   const put: Operation = { type: 'put', key, ...splitAroundRevision(convertToStored(kind, result)) };

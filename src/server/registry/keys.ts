@@ -37,7 +37,7 @@ export function nodePortKey(protocol: string, port: number): Key {
   return `/kontiki/node-ports/${protocol.toLowerCase()}/${port}`;
 }
 
-/** Written with every definition of the group. It stays when the definitions are gone. */
+/** Written with every definition of the group. It goes with the last of them. */
 export function definitionNamesKey(group: string): Key {
   return `/kontiki/definition-names/${group}`;
 }

@@ -1,8 +1,12 @@
 /** DefinitionNames: makes simultaneous writes of the definitions of one group conflict. */
 import { isDefinitionKind, type Definition } from '#src/api/custom/definition.ts';
+import type { Kind } from '#src/api/kinds.ts';
 import { deepEqual } from '#src/api/object.ts';
+import type { Condition, Operation } from '#src/base/store/command.ts';
+import type { StoreView } from '#src/base/store/view.ts';
 import { markerBytes } from '../bytes.ts';
-import { definitionNamesKey } from '../keys.ts';
+import { definitionNamesKey, objectRange } from '../keys.ts';
+import type { NamedObject } from '../raw.ts';
 import type { AdmissionPlugin } from './attributes.ts';
 
 /**
@@ -16,13 +20,31 @@ export const definitionNames: AdmissionPlugin = {
     if (!isDefinitionKind(kind) || object === undefined) return undefined;
     const { spec } = object as unknown as Definition;
     if (old !== undefined && deepEqual((old as unknown as Definition).spec, spec)) return undefined;
-    const key = definitionNamesKey(spec.group);
-    const known = view.get(key);
-    return {
-      conditions: [
-        known === undefined ? { type: 'absent', key } : { type: 'modRevision', key, revision: known.modRevision },
-      ],
-      operations: [{ type: 'put', key, ...markerBytes({ group: spec.group }) }],
-    };
+    return writeGroupKey(view, spec.group, 'put');
   },
 };
+
+/** For the removal of a definition: the key of its group goes with the last one. */
+export function releaseGroupKey(view: StoreView, kind: Kind, removed: NamedObject): GroupKeyWrite {
+  const { group } = (removed as unknown as Definition).spec;
+  const { items } = view.range({ ...objectRange(kind, undefined), limit: 0 });
+  // A definition is named PLURAL.GROUP.
+  const ofGroup = items.filter(({ key }) => key.slice(key.indexOf('.', key.lastIndexOf('/')) + 1) === group);
+  return writeGroupKey(view, group, ofGroup.length > 1 ? 'put' : 'delete');
+}
+
+interface GroupKeyWrite {
+  conditions: Condition[];
+  operations: Operation[];
+}
+
+function writeGroupKey(view: StoreView, group: string, type: 'put' | 'delete'): GroupKeyWrite {
+  const key = definitionNamesKey(group);
+  const known = view.get(key);
+  return {
+    conditions: [
+      known === undefined ? { type: 'absent', key } : { type: 'modRevision', key, revision: known.modRevision },
+    ],
+    operations: [type === 'put' ? { type, key, ...markerBytes({ group }) } : { type, key }],
+  };
+}
