@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import snappy from 'snappyjs';
 import { randomInt } from 'node:crypto';
 import { Backoff } from '#src/base/backoff.ts';
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -92,7 +93,7 @@ class Sink {
   readonly #external: Labels;
   readonly #queue: Queue;
   readonly #keeps: (name: string) => boolean;
-  readonly #known = new Map<string, boolean>();
+  readonly #known = new BoundedCache<string, boolean>({ bytesMax: 8 * MIB });
   #waiting: Written[] = [];
   #gather: Timer | undefined;
   #retry: Timer | undefined;

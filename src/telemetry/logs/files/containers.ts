@@ -5,7 +5,7 @@
  */
 import { statSync } from 'node:fs';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { messageOf } from '#src/base/fault.ts';
+import { isFault, messageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { AskedOutput, PodFacts, PodName } from '#src/telemetry/pod-facts.ts';
@@ -216,6 +216,8 @@ class Reader {
 
   #failed(followed: Followed, error: unknown): undefined {
     const { run } = followed;
+    // The container was removed between two polls, as every container is in the end.
+    if (isFault(error, 'RUNTIME_NOT_FOUND')) return undefined;
     if (!followed.isAsked && (error as NodeJS.ErrnoException).code === 'EACCES') {
       this.#askEngine(followed);
       return undefined;

@@ -68,6 +68,7 @@ export function createSender(options: SenderOptions): Sender {
     const lines: SentLine[] = [];
     const next = new Map<number, number>();
     let chars = 0;
+    for (const id of cursor.keys()) if (id !== KNOWN && !history.sources.has(id)) cursor.delete(id);
     for (const source of history.sources.values()) {
       const from = cursor.get(source.id) ?? 0;
       if (from >= source.next) continue;
