@@ -9,6 +9,7 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { ENDPOINT_SLICES, SERVICES } from '#src/api/resources.ts';
 import { SERVICE_NAME_LABEL, SERVICE_LABEL } from '#src/api/well-known.ts';
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { createEventRecorder, type EventRecorder } from '#src/client/event-recorder.ts';
 import { getRecord } from '#src/cluster/record-data.ts';
@@ -81,7 +82,7 @@ class ServiceRounds {
   /** Whether this cluster's acceptance roles have been created. */
   #isReady = false;
   /** Exports that are not accepted here, so that each is reported once. */
-  readonly #unaccepted = new Set<string>();
+  readonly #unaccepted = new BoundedCache<string, true>({ bytesMax: 4 * MIB });
   /** The table last sent to the relays; undefined if unknown, because another node led the cluster. */
   #table: string | undefined;
   /** An earlier leader has imported something. */
@@ -193,8 +194,8 @@ class ServiceRounds {
 
   #warnUnaccepted(namespace: KubeObject, key: ServiceKey, cluster: ClusterName): void {
     const text = `cluster ${cluster} exports the Service ${key}`;
-    if (this.#unaccepted.has(text)) return;
-    this.#unaccepted.add(text);
+    if (this.#unaccepted.get(text)) return;
+    this.#unaccepted.set(text, true);
     const { name = '' } = namespace.metadata ?? {};
     const message = `${text}; it does not resolve here, since this namespace is not shared with the federation; '${acceptCommand({ namespace: name })}' changes that`;
     const subject = { ...namespace, apiVersion: 'v1', kind: 'Namespace' };
