@@ -293,8 +293,13 @@ export interface ExecSession {
   cancel(): void;
   /** End the session, and leave the process running. Absent if the process cannot outlive its session. */
   detach?(): void;
-  /** `isStartFailure`: the command never ran, and the output has the engine's reason. Other engines reject with RUNTIME_START_FAILED. */
-  exited: Promise<{ exitCode: number; isStartFailure?: boolean }>;
+  exited: Promise<{
+    exitCode: number;
+    /** The command never ran, and the output has the engine's reason. Other engines reject with RUNTIME_START_FAILED. */
+    isStartFailure?: boolean;
+    /** Set by an engine that enforces `timeoutMs` itself, and ignores `cancel`. */
+    isLate?: boolean;
+  }>;
 }
 
 /** A login for a registry: the host (and path) that it is for, as in a Docker configuration. */

@@ -1,12 +1,13 @@
 /**
  * The commands of probes and hooks. containerd leaves the command of a cut stream running, but with ExecSync it kills the command
- * itself when the time is up.
+ * itself when the time is up. It counts from the command's start, so a busy engine does not make a healthy container fail its probe.
  */
-import { Fault, isFault } from '#src/base/fault.ts';
+import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import type { ExecSession } from '#src/base/ports/runtime.ts';
 import type { CriEngine } from './client.ts';
 
 const KILLED = 137;
+const TIMED_OUT = /timeout \S+ exceeded/;
 /** The time for the engine to start and to kill the command. */
 const MARGIN_MS = 30_000;
 
@@ -14,25 +15,27 @@ interface Result {
   stdout: Uint8Array | null;
   stderr: Uint8Array | null;
   exitCode: number;
+  isLate?: boolean;
 }
 
 export function execWithin(
   engine: CriEngine,
   { containerId, command, timeoutMs }: { containerId: string; command: string[]; timeoutMs: number },
 ): ExecSession {
-  const { promise: result, resolve, reject } = Promise.withResolvers<Result>();
   // The engine counts whole seconds, and takes 0 for no limit.
   const timeout = Math.max(1, Math.ceil(timeoutMs / 1000));
-  engine
+  const result = engine
     .call<Result>('ExecSync', { containerId, cmd: command, timeout }, timeout * 1000 + MARGIN_MS)
-    .then(resolve, (error: unknown) =>
-      reject(
-        isFault(error, 'RUNTIME_REFUSED') ? new Fault('RUNTIME_START_FAILED', error.message, 'never', error) : error,
-      ),
-    );
-  const exited = result.then(({ exitCode }) => ({ exitCode }));
+    .catch((error: unknown): Result => {
+      if (TIMED_OUT.test(messageOf(error))) return { stdout: null, stderr: null, exitCode: KILLED, isLate: true };
+      throw isFault(error, 'RUNTIME_REFUSED')
+        ? new Fault('RUNTIME_START_FAILED', error.message, 'never', error)
+        : error;
+    });
+  const exited = result.then(({ exitCode, isLate = false }) => ({ exitCode, isLate }));
   exited.catch(() => undefined); // The caller gets the error where it awaits the end.
-  const cancel = (): void => resolve({ stdout: null, stderr: null, exitCode: KILLED });
+  // The session lasts until the engine answers. Otherwise the next probe would start beside this one, and slow the engine further.
+  const cancel = (): void => undefined;
   return {
     output: {
       async pump(handle) {

@@ -4,7 +4,6 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Runtime } from '#src/base/ports/runtime.ts';
 
 const OUTPUT_CHARACTERS_MAX = 10 * 1024;
-const KILLED = 137;
 
 export interface CommandResult {
   exitCode: number;
@@ -34,10 +33,8 @@ export async function runCommand(
     }),
   ]);
   timer.cancel();
-  if (isLate && (exit.status === 'rejected' || pumped.status === 'rejected'))
-    return { exitCode: KILLED, output, isLate };
   if (exit.status === 'rejected') throw exit.reason;
   if (pumped.status === 'rejected') throw pumped.reason;
   if (exit.value.isStartFailure) throw new Fault('RUNTIME_START_FAILED', output.trim(), 'never');
-  return { exitCode: exit.value.exitCode, output, isLate };
+  return { exitCode: exit.value.exitCode, output, isLate: exit.value.isLate ?? isLate };
 }
