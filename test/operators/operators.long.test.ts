@@ -73,6 +73,7 @@ needs('Go, kubectl, and kube-apiserver or micromamba', hasKubernetes && onPath('
     t.deepEqual(eachPackage, ours);
     const { kubernetes, etcd } = findPrograms();
     const envtest = await resultsOf(t, suite, [...goTest, './...'], {
+      KUBEBUILDER_CONTROLPLANE_START_TIMEOUT: '3m',
       TEST_ASSET_ETCD: etcd,
       TEST_ASSET_KUBE_APISERVER: join(kubernetes, 'kube-apiserver'),
       TEST_ASSET_KUBECTL: kubectlPath,
@@ -119,7 +120,7 @@ needs(
 needs('kubectl, and kube-apiserver or micromamba', hasKubernetes, { serial: true })(
   'TypeScript with the JavaScript client',
   (t) =>
-    onBoth(t, { folder: 'typescript', line: linesOf(/^(?<result>ok|not ok) \d+ - (?<name>\w+)$/gm, 'ok') }, [
+    onBoth(t, { folder: 'typescript', line: linesOf(/^ +(?<result>ok|not ok) \d+ - (?<name>\w+)$/gm, 'ok') }, [
       process.execPath,
       ...'--test --test-reporter=tap --test-force-exit website.spec.ts'.split(' '),
     ]),

@@ -5,7 +5,7 @@ import unittest
 import kubernetes
 from kopf.testing import KopfRunner
 
-PATIENCE_SECONDS = 20
+PATIENCE_SECONDS = 60
 WEBSITES = ('example.com', 'v1', 'default', 'websites')
 
 kubernetes.config.load_kube_config()

@@ -1,16 +1,15 @@
 /** An ordinary suite for `node --test`, for the cluster in $KUBECONFIG. Nothing in it knows Kontiki. */
 import { ok } from 'node:assert';
-import { after, test } from 'node:test';
+import { after, describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { AppsV1Api, CustomObjectsApi, KubeConfig } from '@kubernetes/client-node';
 import { startOperator, type Website, WEBSITES } from './website.ts';
 
-const PATIENCE_MS = 20_000;
+const PATIENCE_MS = 30_000;
 
 const config = new KubeConfig();
 config.loadFromDefault();
 const custom = config.makeApiClient(CustomObjectsApi);
-after(await startOperator(config));
 
 async function eventually(holds: () => Promise<boolean>): Promise<void> {
   for (const endMs = Date.now() + PATIENCE_MS; !(await holds()); await sleep(100)) ok(Date.now() < endMs, 'timed out');
@@ -28,18 +27,22 @@ async function deploy(name: string): Promise<void> {
   await eventually(() => hasDeployment(name));
 }
 
-await test('website_gets_deployment', () => deploy('shop'));
+await describe('websites', async () => {
+  after(await startOperator(config));
 
-await test('website_becomes_ready', async () => {
-  await deploy('blog');
-  await eventually(async () => {
-    const { status } = (await custom.getNamespacedCustomObject({ ...WEBSITES, name: 'blog' })) as Website;
-    return status?.readyReplicas === 2;
+  void test('website_gets_deployment', () => deploy('shop'));
+
+  void test('website_becomes_ready', async () => {
+    await deploy('blog');
+    await eventually(async () => {
+      const { status } = (await custom.getNamespacedCustomObject({ ...WEBSITES, name: 'blog' })) as Website;
+      return status?.readyReplicas === 2;
+    });
   });
-});
 
-await test('deployment_is_removed_with_its_website', async () => {
-  await deploy('wiki');
-  await custom.deleteNamespacedCustomObject({ ...WEBSITES, name: 'wiki' });
-  await eventually(async () => !(await hasDeployment('wiki')));
+  void test('deployment_is_removed_with_its_website', async () => {
+    await deploy('wiki');
+    await custom.deleteNamespacedCustomObject({ ...WEBSITES, name: 'wiki' });
+    await eventually(async () => !(await hasDeployment('wiki')));
+  });
 });

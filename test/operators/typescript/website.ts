@@ -45,9 +45,13 @@ export async function startOperator(config: KubeConfig): Promise<() => Promise<u
   const deployments = makeInformer(config, `/apis/apps/v1/namespaces/${namespace}/deployments`, () =>
     apps.listNamespacedDeployment({ namespace }),
   );
-  const complain = (error: Error): void => console.error(error.message);
-  sites.on('add', (site) => void deploy(site).catch(complain));
-  deployments.on('update', (deployment) => void report(deployment).catch(complain));
+  // One at a time, or an older status could overwrite a newer one.
+  let queue = Promise.resolve();
+  const enqueue = (work: () => Promise<void>): void => {
+    queue = queue.then(work).catch((error: Error) => console.error(error.message));
+  };
+  sites.on('add', (site) => enqueue(() => deploy(site)));
+  deployments.on('update', (deployment) => enqueue(() => report(deployment)));
   await Promise.all([sites.start(), deployments.start()]);
   return () => Promise.all([sites.stop(), deployments.stop()]);
 }
