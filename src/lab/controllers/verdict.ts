@@ -62,7 +62,8 @@ export function doubtsOf(verdict: Verdict, unjudgedMax: number): Doubt[] {
 export function outcomeOf({ expect }: Pick<Variant, 'expect'>, verdict: Verdict, unjudgedMax: number): Outcome {
   const kinds = verdict.findings.map(({ fault }) => fault?.kind);
   if (kinds.includes(undefined) || (expect.length === 0 && kinds.length > 0)) return 'failed';
-  if (expect.length > 0 && expect.every((kind) => kinds.includes(kind))) return 'passed';
+  const hasExpected = expect.length > 0 && expect.every((kind) => kinds.includes(kind));
+  if (hasExpected && !verdict.isInterrupted) return 'passed';
   if (doubtsOf(verdict, unjudgedMax).length > 0) return 'not-judged';
   return expect.length === 0 ? 'passed' : 'failed';
 }

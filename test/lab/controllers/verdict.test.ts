@@ -179,6 +179,7 @@ test.serial('a finding is reported at once, and an interrupted experiment keeps 
   const verdict = await play(target, { signal: stop.signal, onFinding: async () => stop.abort() });
   t.deepEqual([placesOf(verdict), verdict.notPlayed.length], [['create configmaps first'], 1]);
   t.is(outcomeOf(variant, verdict, 0), 'failed');
+  t.is(outcomeOf({ expect: ['crash'] }, verdict, 0), 'not-judged');
   t.regex(
     junitOf([{ title: 'a', variant, verdict, tookMs: 1 }], 0),
     /<failure message="ConfigMap\/second: 0 existing, without faults 1">/,
