@@ -19,6 +19,9 @@ process.env['GOMEMLIMIT'] ??= '512MiB';
 // Threads that look for work take a tenth of its time.
 process.env['GOMAXPROCS'] ??= '1';
 
+// No test may find, stop or install a node of the developer's own machine.
+process.env['KONTIKI_SYSTEMD'] = 'off';
+
 // The events are an experiment of AVA's, and it says so each time: only CI asks for them.
 const results = process.env['TEST_RESULTS'];
 const observed =

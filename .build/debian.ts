@@ -6,8 +6,8 @@ import { pathToFileURL } from 'node:url';
 import type * as Program from '../src/cli/cli.ts';
 import { completionFor } from '../src/cli/commands/completion.ts';
 import { JOINED, RELEASED, ROOT } from '../src/cli/joined.ts';
+import { PACKAGE_UNIT } from '../src/cli/machine/unit.ts';
 import { appendFiles, packFolder, tarFolder } from './packing.ts';
-import { UNIT } from './unit.ts';
 
 const NAMES = { x64: 'amd64', arm64: 'arm64' };
 /** The command of a program that is unpacked already. */
@@ -58,7 +58,7 @@ export async function debianPackage(options: {
     writeFileSync(join(tree, path), text, { mode });
   };
   write('data/usr/bin/kontiki', COMMAND, 0o755);
-  write('data/usr/lib/systemd/system/kontiki.service', UNIT);
+  write('data/usr/lib/systemd/system/kontiki.service', PACKAGE_UNIT);
   write('data/etc/kontiki/node.yaml', SETTINGS);
   const { describeCommands } = (await import(pathToFileURL(join(folder, JOINED_PROGRAM)).href)) as typeof Program;
   const commands = await describeCommands();

@@ -27,7 +27,7 @@ interface Command {
 // A command's module is imported when the command is called: reading modules is most of what a command costs.
 const COMMANDS: Record<string, Command> = {
   up: {
-    summary: 'start a cluster on this machine (what npm start does)',
+    summary: "start a cluster on this machine (what npm start does), or this machine's node",
     forms: async () => [(await import('./commands/up.ts')).upForm()],
     run: async (args) => (await import('./commands/up.ts')).upCommand(args),
   },
@@ -174,8 +174,11 @@ const COMMANDS: Record<string, Command> = {
     run: async (args) => (await import('./commands/snapshot.ts')).snapshotCommand(args),
   },
   backup: {
-    summary: 'list the scheduled backups, or write one now',
-    forms: async () => [{ names: 'list|now', flags: (await import('./commands/backup.ts')).FLAGS }],
+    summary: 'schedule backups to a folder or bucket, list them, or write one now',
+    forms: async () => [
+      { names: 'schedule PLACE', flags: (await import('./commands/backup-schedule.ts')).SCHEDULE_FLAGS },
+      { names: 'list|now', flags: (await import('./commands/backup.ts')).FLAGS },
+    ],
     run: async (args) => (await import('./commands/backup.ts')).backupCommand(args),
   },
   restore: {
@@ -188,14 +191,14 @@ const COMMANDS: Record<string, Command> = {
   },
   recover: {
     summary: 'rebuild the cluster from the surviving data after a permanent loss of quorum',
-    forms: async () => [{ names: 'DIR [DIR ...]', flags: (await import('./commands/recover.ts')).FLAGS }],
+    forms: async () => [{ names: '[DIR ...]', flags: (await import('./commands/recover.ts')).FLAGS }],
     run: async (args) => (await import('./commands/recover.ts')).recoverCommand(args),
   },
   wal: {
     summary: "read or check a stopped node's log",
     forms: async () => [
-      { names: 'dump DIR', flags: (await import('./commands/wal.ts')).DUMP_FLAGS },
-      { names: 'verify DIR', flags: (await import('./commands/wal.ts')).VERIFY_FLAGS },
+      { names: 'dump [DIR]', flags: (await import('./commands/wal.ts')).DUMP_FLAGS },
+      { names: 'verify [DIR]', flags: (await import('./commands/wal.ts')).VERIFY_FLAGS },
     ],
     run: async (args) => (await import('./commands/wal.ts')).walCommand(args),
     looks: true,
@@ -339,6 +342,11 @@ const COMMANDS: Record<string, Command> = {
       { names: '--plan [FILE]', flags: (await import('./commands/upgrade.ts')).PLAN_FLAGS },
     ],
     run: async (args) => (await import('./commands/upgrade.ts')).upgradeCommand(args),
+  },
+  uninstall: {
+    summary: 'take this machine out of its cluster, and remove its node, data and program',
+    forms: async () => [{ names: '', flags: (await import('./commands/uninstall.ts')).FLAGS }],
+    run: async (args) => (await import('./commands/uninstall.ts')).uninstallCommand(args),
   },
   completion: {
     summary: 'print a shell completion script',

@@ -11,7 +11,7 @@ interface Example {
 export const EXAMPLES: Record<string, Example> = {
   up: {
     about:
-      'Without `--detach` it runs until Ctrl-C. `--host` makes this machine the first of [several](../operations.md#several-machines).',
+      'Without `--detach` it runs until Ctrl-C. `--host` makes this machine the first of [several](../operations.md#several-machines); from then on, `up` starts that node.',
     text: `
 $ kontiki up --detach
   ✔ preflight   node 26.14.0 · docker 20.10.24+dfsg1 · disk sync p99 0.4 ms
@@ -140,7 +140,8 @@ $ kontiki join kontiki1.f43b2bc5d4c4….93ee7edf16ac…@192.0.2.1:6443
   ✔ preflight   node 26.14.0 · docker 28.5.1 · disk sync p99 2.4 ms   0.2 s
   ✔ node        b serves the API at https://192.0.2.2:6443 (pid 15246), joined through 192.0.2.1:6443   4.1 s
   ✔ cluster     leader a; 2 voters, this node among them   4.1 s
-    kubeconfig  export KUBECONFIG=/home/ada/.kontiki/kubeconfig
+  ✔ systemd     kontiki.service starts the node at boot; data in /var/lib/kontiki, settings in /etc/kontiki/node.yaml   4.2 s
+    kubeconfig  export KUBECONFIG=/var/lib/kontiki/kubeconfig
     next        on another machine, within an hour:
 kontiki join kontiki1.f43b2bc5d4c4….cf540a01ee9b…@192.0.2.2:6443`,
   },
@@ -278,8 +279,13 @@ start it with: kontiki up --data NEWDIR
   },
   backup: {
     about:
-      'See [scheduled backups](../operations.md#scheduled-backups). `now` waits until the backup is complete, including its volumes.',
+      'See [scheduled backups](../operations.md#scheduled-backups). `schedule` and `now` wait until the backup is complete, including its volumes.',
     text: `
+$ kontiki backup schedule /mnt/backups --key cluster.key
+a writes a backup to /mnt/backups at '0 3 * * *'
+cluster.key decrypts every backup of this cluster; copy it off these machines
+backup: the last good one is 1s old, /mnt/backups/kontiki-650a23bb-20261221T101531Z.backup (718027 bytes); the next at 2026-12-22T03:00:00Z
+…
 $ kontiki backup list
 /mnt/backups
 TAKEN                 OBJECTS   NAME
@@ -310,7 +316,7 @@ apply these changes to the namespace shop? [y/N] y
   …
 shop is restored, and its Pods are ready, after 14.2 s
 'kontiki restore shop --undo' reverts this; 'kontiki restore shop --forget' deletes the saved state
-$ kontiki restore --cluster --from /mnt/backups --key cluster.key --host 192.0.2.1 --data DIR
+$ kontiki restore --cluster --from /mnt/backups --key cluster.key --host 192.0.2.1
 …
 the cluster is restored: its objects and 2 volumes; all Pods are ready
 …`,
@@ -553,6 +559,22 @@ $ kontiki upgrade kontiki-linux-x64
   ✔ a hands over leadership: b leads now
   ✔ the node is ready with 0.4.0+1f0c2aa after 4.1 s; the previous release is kept until the next upgrade
   ✔ the cluster is healthy: continue with the next machine`,
+  },
+  uninstall: {
+    about:
+      'See [uninstall](../operations.md#uninstall). Without a terminal it changes nothing unless you give `--yes`.',
+    text: `
+$ kontiki uninstall --yes
+this removes:
+   member     c leaves its cluster, and its Pods start elsewhere
+   node       its process, containers, mounts, network links and packet rules
+   unit       kontiki.service
+   data       /var/lib/kontiki, with this node's copies of volumes
+   settings   /etc/kontiki
+   program    /usr/local/bin/kontiki
+   program    /var/lib/kontiki-program
+  c has left its cluster
+  Kontiki is uninstalled`,
   },
   completion: {
     about:

@@ -2,9 +2,11 @@
  * Reads flags. The error for a wrong flag names it, its value and a correct value. A command's flags are a table that is read
  * here and printed by help.ts.
  */
+import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { messageOf } from '#src/base/fault.ts';
 import { ALL_ADDRESSES, isHost } from '#src/node/addresses.ts';
+import { defaultData, LOCAL_DATA, nodeData } from './machine/default-data.ts';
 
 /** The command line is wrong; the usage line is printed with it. */
 export class UsageError extends Error {}
@@ -17,6 +19,8 @@ export interface Flag {
   value?: string;
   /** The value when the flag is left out. */
   default?: string;
+  /** Looks for the value when the flag is left out; `default` counts if it finds none. */
+  find?: () => string | undefined;
   /** All values that the flag takes, where they are few. */
   choices?: readonly string[];
   /** The flag may be repeated; `listFlag` reads it. */
@@ -31,9 +35,12 @@ export type FlagTable = Readonly<Record<string, Flag>>;
 export const DATA_FLAG = {
   type: 'string',
   value: 'DIR',
-  default: '.kontiki',
-  meaning: 'the data directory of the local cluster or of one node',
+  default: LOCAL_DATA,
+  find: defaultData,
+  meaning: "the data directory; not needed for this machine's node",
 } as const satisfies Flag;
+/** For commands that act on one node, and never on a local cluster. */
+export const NODE_DATA_FLAG = { ...DATA_FLAG, find: nodeData } as const satisfies Flag;
 export const RUNTIMES = ['auto', 'docker', 'containerd', 'process'] as const;
 export const RUNTIME_FLAG = {
   type: 'string',
@@ -108,7 +115,7 @@ function refuseDoubtful(tokens: readonly Token[], table: FlagTable): void {
 
 /** The given value, else the default of the table, which the help shows too. */
 const valueOf = ({ values, table }: Flags, name: string): string | boolean | undefined =>
-  values[name] ?? table?.[name]?.default;
+  values[name] ?? table?.[name]?.find?.() ?? table?.[name]?.default;
 
 /**
  * A whole number within bounds; `fallback` where the table has no default. Only decimal digits are taken: 0x10 or 1e3 is more
@@ -188,6 +195,10 @@ export function listFlag({ given = [] }: Flags, name: string): string[] | undefi
   const values = given.flatMap((flag) => (flag.name === name ? (flag.value ?? []) : []));
   return values.length === 0 ? undefined : values;
 }
+
+/** The end of a command that a message shows, for a data directory: nothing where the command finds it by itself. */
+export const dataWords = (directory: string): string =>
+  resolve(directory) === resolve(defaultData()) ? '' : ` --data ${shellWord(directory)}`;
 
 /** Quotes a path for a shell, because readers copy the commands that a message shows. */
 export function shellWord(path: string): string {

@@ -3,12 +3,20 @@
  * Lines for the journal get a priority.
  */
 import { execFile } from 'node:child_process';
-import { fstatSync, readFileSync } from 'node:fs';
+import { existsSync, fstatSync, readFileSync } from 'node:fs';
 import { Fault } from '#src/base/fault.ts';
 
 /** systemd kills a unit that has not ended after 90 s, unless it is configured otherwise. */
 const STOP_MS = 120_000;
 const ASK_MS = 5000;
+
+/** The unit of an installed node sets this variable (src/node/founding.ts). Earlier releases would refuse a flag. */
+export const INSTALLED_VARIABLE = 'KONTIKI_INSTALLED';
+
+export const isInstalledNode = (): boolean => process.env[INSTALLED_VARIABLE] === '1';
+
+/** This directory exists while systemd runs the machine: sd_booted(3). */
+export const hasSystemd = (): boolean => existsSync('/run/systemd/system');
 
 export interface Unit {
   /** `kontiki.service` */
@@ -54,25 +62,63 @@ export async function unitOf(pid: number): Promise<Unit | undefined> {
 }
 
 /** Faults: CLI_FORBIDDEN. */
-export const stopUnit = async (unit: Unit): Promise<void> => await order(unit, 'stop');
+export const restartUnit = async (unit: Unit): Promise<void> => await orderUnit(unit, 'restart');
 
 /** Faults: CLI_FORBIDDEN. */
-export const restartUnit = async (unit: Unit): Promise<void> => await order(unit, 'restart');
-
-async function order(unit: Unit, verb: 'stop' | 'restart'): Promise<void> {
+export async function orderUnit(unit: Unit, verb: 'start' | 'stop' | 'restart' | 'enable' | 'disable'): Promise<void> {
   const { why } = await systemctl(unit, STOP_MS, '--no-ask-password', verb);
   if (why === undefined) return;
   const command = `systemctl ${unit.isOfUser ? '--user ' : ''}${verb} ${unit.name}`;
   throw new Fault('CLI_FORBIDDEN', `systemd manages this node, and '${command}' failed: ${why}`, 'never');
 }
 
-async function systemctl(
-  { name, isOfUser }: Unit,
-  timeout: number,
-  ...words: string[]
-): Promise<{ stdout: string; why?: string }> {
+/** Makes systemd read the machine's unit files again. Faults: CLI_FORBIDDEN. */
+export async function reloadUnits(): Promise<void> {
+  const { why } = await call('systemctl', ['--no-ask-password', 'daemon-reload'], STOP_MS);
+  if (why !== undefined) throw new Fault('CLI_FORBIDDEN', `'systemctl daemon-reload' failed: ${why}`, 'never');
+}
+
+export interface UnitState {
+  /** 0: it has no process at the moment. */
+  pid: number;
+  /** It runs, or systemd is about to restart it. */
+  isActive: boolean;
+  /** It starts at boot. */
+  isEnabled: boolean;
+}
+
+/** Faults: CLI_FORBIDDEN. */
+export async function stateOf(unit: Unit): Promise<UnitState> {
+  const { stdout, why } = await systemctl(unit, STOP_MS, 'show', '--property=MainPID,ActiveState,UnitFileState');
+  if (why !== undefined) throw new Fault('CLI_FORBIDDEN', `'systemctl show ${unit.name}' failed: ${why}`, 'never');
+  return {
+    pid: Number(/^MainPID=(\d+)$/m.exec(stdout)?.[1] ?? 0),
+    isActive: !/^ActiveState=(inactive|failed)$/m.test(stdout),
+    isEnabled: /^UnitFileState=enabled$/m.test(stdout),
+  };
+}
+
+/** What the unit's own processes have logged last; empty if the journal cannot be read. */
+export async function lastLinesOf({ name, isOfUser }: Unit, count: number): Promise<string> {
+  // The last words of a process may still be on their way.
+  await call('journalctl', ['--sync'], ASK_MS);
+  const match = `_SYSTEMD_${isOfUser ? 'USER_' : ''}UNIT=${name}`;
+  const args = [match, `--lines=${count}`, '--output=cat', '--no-pager', '--quiet'];
+  return (await call('journalctl', args, ASK_MS)).stdout.trimEnd();
+}
+
+interface Outcome {
+  stdout: string;
+  /** Why the program failed. */
+  why?: string;
+}
+
+const systemctl = async ({ name, isOfUser }: Unit, timeoutMs: number, ...words: string[]): Promise<Outcome> =>
+  await call('systemctl', [...(isOfUser ? ['--user'] : []), ...words, name], timeoutMs);
+
+async function call(program: string, args: string[], timeout: number): Promise<Outcome> {
   return await new Promise((resolve) => {
-    execFile('systemctl', [...(isOfUser ? ['--user'] : []), ...words, name], { timeout }, (error, stdout, stderr) =>
+    execFile(program, args, { timeout }, (error, stdout, stderr) =>
       resolve(error === null ? { stdout } : { stdout, why: stderr.trim() || error.message }),
     );
   });

@@ -42,7 +42,7 @@ import { createImageDirectory } from './image-directory.ts';
 import { lockedKeys } from './locked-keys.ts';
 import { forwardedPodPorts } from '#src/drivers/system/node-container.ts';
 import { hostRoutes, ipsForEngine, systemFacts } from './machine.ts';
-import { isToJournal, journalLine } from './supervisor.ts';
+import { isInstalledNode, isToJournal, journalLine } from './supervisor.ts';
 import { readManifestFile } from './user-files.ts';
 
 /** Quick enough for a whole disk, in threads of its own. */
@@ -134,6 +134,7 @@ function hostFacts({ data, ip }: HostOptions, imageDirectory: () => Promise<stri
     memoryLimitBytes: process.constrainedMemory() || totalmem(),
     diskBytes: hostDiskBytes(data),
     pid: process.pid,
+    isInstalled: isInstalledNode(),
     commit: commitOf(),
     ip,
     ...ipsForEngine(),

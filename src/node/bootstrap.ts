@@ -21,6 +21,7 @@ import { joinCluster } from '#src/cluster/join.ts';
 import { kubeconfigText } from '#src/cluster/kubeconfig.ts';
 import { removeLog } from '#src/consensus/wal/repair.ts';
 import { apiHostOf, CONSENSUS_DIRECTORY, type NodeConfig } from './config.ts';
+import { AWAITS_JOIN, MAY_FOUND, requireMayFound } from './founding.ts';
 import { type ClusterRanges, rangeConflicts } from './range-conflicts.ts';
 
 const RANGE_CONFLICT: ProblemKind = {
@@ -50,9 +51,11 @@ interface BootstrapOptions {
   config: NodeConfig;
   mode: 'routed' | 'loopback';
   routes: string[];
+  /** The node runs as the machine's installed unit. */
+  isInstalled?: boolean | undefined;
 }
 
-/** Faults: CONFIG_INVALID, CLUSTER_FOREIGN_DIRECTORY, CLUSTER_TOKEN, CLUSTER_JOIN_REFUSED, HTTP_*. */
+/** Faults: CONFIG_INVALID, CLUSTER_EMPTY_DIRECTORY, CLUSTER_FOREIGN_DIRECTORY, CLUSTER_TOKEN, CLUSTER_JOIN_REFUSED, HTTP_*. */
 export async function bootstrapOrJoin(options: BootstrapOptions): Promise<NodeIdentity> {
   const { ports, config } = options;
   const known = await readIdentity(ports.disk, config.name);
@@ -102,7 +105,14 @@ function rangesFor(
   return { pods: pods ?? chosen.pods, services: services ?? chosen.services };
 }
 
-async function bootstrap({ ports, config, mode, routes }: BootstrapOptions): Promise<NodeIdentity> {
+async function bootstrap({
+  ports,
+  config,
+  mode,
+  routes,
+  isInstalled = false,
+}: BootstrapOptions): Promise<NodeIdentity> {
+  await requireMayFound(ports.disk, isInstalled);
   const subnets = await subnetsOf(ports);
   const ranges = rangesFor(config.ranges, (taken) =>
     // Begin the search at a random place, so that two clusters on one host seldom want the same.
@@ -196,6 +206,7 @@ export async function finishBootstrap(
   server: string,
 ): Promise<void> {
   await writeClusterAccess(ports.disk, newCluster, server);
+  for (const name of [MAY_FOUND, AWAITS_JOIN]) if (await ports.disk.exists(name)) await ports.disk.remove(name);
   await ports.disk.remove('birth.json');
   await ports.disk.syncDirectory('');
 }
@@ -221,7 +232,7 @@ async function incarnationOf(ports: Pick<Ports, 'disk' | 'random'>): Promise<str
 /** Removes the record of the joining, before a replica says its first word. */
 export async function firstStartSucceeded(disk: Disk): Promise<void> {
   if (!(await disk.exists(JOINING))) return;
-  if (await disk.exists(FORMER)) await disk.remove(FORMER);
+  for (const name of [FORMER, AWAITS_JOIN]) if (await disk.exists(name)) await disk.remove(name);
   await disk.remove(JOINING);
   await disk.syncDirectory('');
 }

@@ -53,6 +53,7 @@ export async function openLinks(
     config,
     mode: info.network === 'netns' ? 'routed' : 'loopback',
     routes: options.host.routes ?? [],
+    isInstalled: options.host.isInstalled,
   });
   await prepare?.(own);
   const { identity, keys } = own;

@@ -28,6 +28,8 @@ export interface HostFacts {
   /** The size of the disk with the node's data; absent: unknown. */
   diskBytes?: number;
   pid: number;
+  /** The node runs as the machine's installed unit (founding.ts). */
+  isInstalled?: boolean;
   /** The full commit from which this program was built; absent: unknown. */
   commit?: string | undefined;
   /** IPv4 of this machine towards the others; absent: the host of the API is one. */

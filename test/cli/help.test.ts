@@ -77,7 +77,7 @@ test.serial('help about help is the list of all commands', async (t) => {
 test.serial('what is looked for here and is elsewhere, and a task that there is not', async (t) => {
   const cases: [words: string[], message: RegExp][] = [
     [['drain', 'n1'], /^kontiki: unknown command 'drain'; use 'kubectl drain'\n/],
-    [['backup'], /^kontiki backup: a subcommand is missing; it must be one of list, now\n/],
+    [['backup'], /^kontiki backup: a subcommand is missing; it must be one of schedule, list, now\n/],
     [
       ['wal', 'frob'],
       /^kontiki wal: 'frob' is not a subcommand; it must be one of dump, verify\nusage: npm run -s kontiki -- wal dump/,

@@ -3,10 +3,10 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
-import { UNIT } from '../../.build/unit.ts';
 import { describeCommands } from '#src/cli/cli.ts';
 import { commandHelp } from '#src/cli/help.ts';
 import { AGENT_FLAGS, MEMORY_SETTINGS, NODE_FLAGS } from '#src/cli/local/processes.ts';
+import { PACKAGE_UNIT } from '#src/cli/machine/unit.ts';
 import { KUBERNETES_TIMES } from '#src/node/config.ts';
 import { REPLICA_MUTATIONS } from '#src/consensus/replica/replica.ts';
 import { lifecyclesPage } from '#test/support/lifecycles-page.ts';
@@ -113,22 +113,19 @@ test('the settings page has every time, with its default', (t) => {
     t.regex(page, new RegExp(`^\\| \`times\\.${name}\` +\\| ${ms.toLocaleString('en-US')} +\\|`, 'm'));
 });
 
-test('systemd and the executable file run a node as the local cluster does', (t) => {
+test('the executable file runs a node as the local cluster does', (t) => {
   const flags = NODE_FLAGS.join(' ');
   const settings = Object.entries(MEMORY_SETTINGS).map(([name, value]) => `${name}=${value}`);
-  const page = read('docs/operations.md');
-  t.true(page.includes(`/node ${flags} \\\n`));
-  t.true(page.includes(`Environment=${settings.join(' ')}\n`));
   const start = read('.build/start.sh');
   t.true(start.includes(`/node" ${flags} "`));
   t.true(start.includes(`/node" ${AGENT_FLAGS.join(' ')} "`));
   t.true(start.includes(`export ${settings.join(' ')}\n`));
 });
 
-test('the unit on the page is that of the Debian package, but for its command and comments', (t) => {
+test('the unit on the page is that of the Debian package, but for its comments', (t) => {
   const unit = /^```ini\n(.*?)^```$/ms.exec(read('docs/operations.md'))?.[1] ?? '';
-  const without = (text: string): string => text.replace(/^(ExecStart=|Description=|#).*\n/gm, '');
-  t.is(without(unit), without(UNIT));
+  const without = (text: string): string => text.replace(/^(Description=|#).*\n/gm, '');
+  t.is(without(unit), without(PACKAGE_UNIT));
 });
 
 test('every mistake that can be planted is explained', (t) => {

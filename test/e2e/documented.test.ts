@@ -2,7 +2,7 @@
  * The lines of README.md, docs/operations.md, docs/first-week.md and docs/developers/simulator.md, as a newcomer types them one after the other in a fresh
  * clone. What is not run here is in NOT_RUN, with the reason.
  */
-import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import {
@@ -129,6 +129,10 @@ needs('root, network namespaces, git and kubectl', canRun, { serial: true })(
   },
 );
 
+/** These machines have no systemd, so commands do not find their node. */
+const withData = (line: string, directory: string): string =>
+  line.startsWith('kontiki ') ? line.replace(/ >.*|$/, (redirection) => ` --data ${directory}${redirection}`) : line;
+
 /** The first section of the operator's page: each address of the loopback device is a machine. */
 async function severalMachines(t: ExecutionContext, place: Place): Promise<void> {
   const { lab } = place;
@@ -142,8 +146,8 @@ async function severalMachines(t: ExecutionContext, place: Place): Promise<void>
   );
   const token = join(lab.data, 'token');
   const start = async (line: string, directory: string, ...more: string[]): Promise<string> => {
-    const command = line.replace('kontiki', `${process.execPath} src/main.ts`).replace('DIR', directory);
-    const options = ['--runtime process', ...more].join(' ');
+    const command = line.replace('kontiki', `${process.execPath} src/main.ts`);
+    const options = [`--data ${directory}`, '--runtime process', ...more].join(' ');
     const { code, stdout, stderr } = await lab.exec('bash', '-c', `cd ${place.clone} && ${command} ${options}`);
     t.is(code, 0, stdout + stderr);
     return stdout.trimEnd().split('\n').at(-1) ?? '';
@@ -174,7 +178,7 @@ async function severalMachines(t: ExecutionContext, place: Place): Promise<void>
   t.true((await lab.kubectl('--kubeconfig', join(a, 'kubeconfig'), 'get', 'nodes')).stdout.includes('\nb '));
   const here = { ...place, kubeconfig: join(a, 'kubeconfig') };
   await firstWeek(t, here, a);
-  const isLast = (line: string): boolean => line.startsWith('kontiki down ');
+  const isLast = (line: string): boolean => line === 'kontiki down';
   for (const line of others.toSorted((one, other) => Number(isLast(one)) - Number(isLast(other)))) {
     const given = line.includes(' TOKEN@')
       ? (await lab.tool('token', 'create', '--once', '--data', b)).stdout.trim()
@@ -182,7 +186,7 @@ async function severalMachines(t: ExecutionContext, place: Place): Promise<void>
     await type(
       t,
       here,
-      line.replace('DIR', a).replace('FILE', `${token}.new`).replace('TOKEN@192.0.2.1', `${given}@192.0.2.2`),
+      withData(line, a).replace('FILE', `${token}.new`).replace('TOKEN@192.0.2.1', `${given}@192.0.2.2`),
     );
   }
   t.is(readFileSync(`${token}.new`, 'utf8').split('.')[0], 'kontiki1');
@@ -195,15 +199,13 @@ async function firstWeek(t: ExecutionContext, place: Place, a: string): Promise<
   const page = readFileSync(join(PROJECT, 'docs/first-week.md'), 'utf8');
   const backups = join(lab.data, 'backups');
   mkdirSync(backups);
-  const [, settings = ''] = /^```yaml\n(# settings\.yaml\n.*?)^```$/ms.exec(page) ?? [];
-  writeFileSync(join(clone, 'settings.yaml'), settings.replace('/mnt/backups', backups).replace('NAME', 'a'));
   const [, certificate = ''] = /^```sh\n(openssl .*?)^```$/ms.exec(page) ?? [];
   t.is((await lab.exec('bash', '-c', `cd ${clone} && ${certificate}`)).code, 0);
-  const lines = linesOf('docs/first-week.md').filter((line) => !/^kontiki (up|join|snapshot) /.test(line)); // typed above, and by recovery.test.ts
+  const lines = linesOf('docs/first-week.md').filter((line) => !/^kontiki (up --host|join) /.test(line)); // typed above
   t.true(lines.length > 9);
   for (const line of lines) {
     const kubeconfig = line.includes(' -n shop ') ? join(clone, 'jane.kubeconfig') : place.kubeconfig;
-    await type(t, { ...place, kubeconfig }, line.replace('DIR', a));
+    await type(t, { ...place, kubeconfig }, withData(line.replace('/mnt/backups', backups), a));
   }
-  await eventually('the first backup', 30_000, async () => readdirSync(backups).length > 0);
+  t.true(readdirSync(backups).some((name) => name.endsWith('.backup')));
 }

@@ -17,6 +17,8 @@ const BOOT_MS = 120_000;
 const COMMAND_MS = 600_000;
 const OUTPUT_BYTES_MAX = 16 * 1024 * 1024;
 const PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
+/** By default a whole group gets the processor time of one process. A node without a group of its own has about four. */
+const CPU_SHARES = 4 * 1024;
 const LOOPS_PER_MACHINE = 6;
 /** Far above the devices that the host hands out. */
 const LOOP_NUMBERS = { from: 2000, to: 4000 };
@@ -150,6 +152,8 @@ function createMachine({ id, name, address, lan, tree, disk, loops, shares }: Ma
       for (const link of ['lo', 'eth0']) ip('-n', id, 'link', 'set', link, 'up');
       const groups = controlGroups(id);
       for (const group of groups) makeGroup(group);
+      for (const weight of groups.map((group) => join(group, 'cpu.shares')).filter(existsSync))
+        writeFileSync(weight, String(CPU_SHARES));
       const script = [...groups.map((group) => `echo $$ >${group}/cgroup.procs`), 'exec "$@"'].join('; ');
       const unshare = ['unshare', '--mount', '--uts', '--ipc', '--pid', '--cgroup', '--fork', '--kill-child'];
       const command = ['nsenter', `--net=/run/netns/${id}`, ...unshare, join(PROJECT, 'test/support/boot-systemd.sh')];

@@ -1,4 +1,4 @@
-/** `kontiki backup list|now`: what the schedule has written, and one more. */
+/** `kontiki backup schedule|list|now`: sets up backups, lists them, and writes one more. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Listed } from '#src/backups/restores.ts';
 import { Fault } from '#src/base/fault.ts';
@@ -7,6 +7,7 @@ import { askNewer, bestFirst } from '../local/admin.ts';
 import { type Backups, describeBackups, scheduledBackups } from '../local/backups.ts';
 import { layoutOf, readCluster, type Layout } from '../local/layout.ts';
 import { DATA_FLAG, JSON_FLAG, readFlags, taskOf, textFlag } from '../usage.ts';
+import { SCHEDULE_FLAGS, scheduleBackups } from './backup-schedule.ts';
 
 const ANSWER_MS = 60_000;
 const LOOK_MS = 1000;
@@ -19,11 +20,13 @@ export const FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
 
 export async function backupCommand(args: string[]): Promise<number> {
   const [given, ...rest] = args;
-  const task = taskOf(given, ['list', 'now']);
-  const flags = readFlags(rest, FLAGS);
+  const task = taskOf(given, ['schedule', 'list', 'now']);
+  const flags = task === 'schedule' ? readFlags(rest, SCHEDULE_FLAGS, 1) : readFlags(rest, FLAGS);
   const layout = layoutOf(textFlag(flags, 'data', DATA_FLAG.default));
   const isJson = flags.values['json'] === true;
-  return await { list, now }[task](layout, isJson);
+  // A schedule is proved by its first backup.
+  if (task === 'schedule') await scheduleBackups(layout, flags);
+  return await (task === 'list' ? list : now)(layout, isJson);
 }
 
 const ask = async (layout: Layout, method: string): Promise<unknown> =>

@@ -3,13 +3,18 @@ import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { Finding } from '#src/cluster/findings.ts';
 import type { Examination } from '#src/node/examination.ts';
-import { isFault, type Fault } from '#src/base/fault.ts';
+import { isFault, type Fault, messageOf } from '#src/base/fault.ts';
+import { holderPidOf } from '#src/drivers/disk/lock.ts';
+import { isThere } from '#src/host/cluster-files.ts';
 import { askAny, askNode, readCredentials } from '../local/admin.ts';
 import { agentStatusIn } from '../local/agent-status.ts';
 import { layoutOf, readCluster, type Layout, type Shape } from '../local/layout.ts';
 import { findingLines, gathered, hasErrors } from '../machine/findings.ts';
-import { DATA_FLAG, JSON_FLAG, readFlags, textFlag } from '../usage.ts';
+import { hasIdentity, hasSupervisor } from '../machine/machine.ts';
+import { findSupervisor } from '../machine/supervisor.ts';
+import { DATA_FLAG, dataWords, JSON_FLAG, readFlags, textFlag } from '../usage.ts';
 import { readProblemsFile } from '#src/host/problems-file.ts';
+import { stateOf } from '#src/host/supervisor.ts';
 import { healthFindings } from '#src/node/health/findings.ts';
 import { clusterStatus, type ClusterStatus } from './status.ts';
 
@@ -18,7 +23,7 @@ const TIMEOUT_MS = 60_000;
 const OWN_TIMEOUT_MS = 10_000;
 const HERE = 'this machine';
 /** No node can be asked, so this machine is examined by the command itself. */
-const ALONE = ['CLI_NO_CLUSTER', 'CLI_NO_ANSWER', 'CLI_NO_KUBECONFIG'];
+const ALONE = ['CLI_NO_CLUSTER', 'CLI_NO_ANSWER', 'CLI_NO_KUBECONFIG', 'CLI_AGENT'];
 
 export const FLAGS = {
   data: DATA_FLAG,
@@ -29,14 +34,18 @@ export const FLAGS = {
 export async function doctorCommand(args: string[]): Promise<number> {
   const flags = readFlags(args, FLAGS);
   const layout = layoutOf(textFlag(flags, 'data', DATA_FLAG.default));
-  const nodes = await examined(layout);
+  const { nodes, own } = await examined(layout);
+  for (const finding of await bootFindings(layout)) (nodes[own] ??= []).push(finding);
   const all = Object.values(nodes).flat();
   if (flags.values['json'] === true) console.log(JSON.stringify({ nodes }, null, 2));
-  else print(nodes, flags.values['quiet'] === true);
+  else print(nodes, own, flags.values['quiet'] === true);
   return hasErrors(all) ? 1 : 0;
 }
 
-async function examined(layout: Layout): Promise<Examination['nodes']> {
+/** `own` is the name of this machine's findings. */
+async function examined(layout: Layout): Promise<{ nodes: Examination['nodes']; own: string }> {
+  // First, since no other machine can tell why this one's node is silent.
+  const here = await examineSilentNode(layout);
   try {
     const shape = readCluster(layout);
     const request = { method: 'GET', path: '/cluster/v1/examination', body: undefined, timeoutMs: TIMEOUT_MS };
@@ -51,11 +60,70 @@ async function examined(layout: Layout): Promise<Examination['nodes']> {
       }),
     );
     for (const { name, problems } of await agentProblems(layout, shape)) nodes[name] ??= healthFindings({ problems });
-    return nodes;
+    const own = shape.partial ? (shape.nodes[0]?.name ?? HERE) : HERE;
+    // That the others cannot reach a stopped node says nothing of ports or of the network.
+    if (here !== undefined) return { nodes: { ...withoutPathsTo(own, nodes), [own]: here }, own };
+    return { nodes, own };
   } catch (error) {
     if (!isFault(error) || !ALONE.includes(error.code)) throw error;
-    return { ...lastKnown(layout), [HERE]: [clusterFinding(error), ...(await examineAlone(layout))] };
+    const isExplained = here !== undefined && error.code === 'CLI_NO_CLUSTER';
+    const cluster = isExplained || error.code === 'CLI_AGENT' ? [] : [clusterFinding(error)];
+    const findings = [...cluster, ...(here ?? (await examineAlone(layout)))];
+    return { nodes: { ...lastKnown(layout), [HERE]: findings }, own: HERE };
   }
+}
+
+/** Undefined if the directory has no single node, or that node runs and examines the machine itself. */
+async function examineSilentNode(layout: Layout): Promise<Finding[] | undefined> {
+  const { directory } = layout;
+  if (isThere(layout.shapeFile) || !(hasSupervisor(directory) || hasIdentity(directory))) return undefined;
+  const isRunning = (await holderPidOf(directory)) !== undefined;
+  if (isRunning && (agentStatusIn(directory) !== undefined || (await ownNodeAnswers(layout)))) return undefined;
+  const supervisor = await findSupervisor(directory);
+  const { movedFindings } = await import('../machine/preflight.ts');
+  const moved = await movedFindings(directory, supervisor?.settings).catch((error: unknown): Finding[] => [
+    { check: 'settings', level: 'error', measured: messageOf(error) },
+  ]);
+  const last = (await supervisor?.lastLogLines(1)) ?? '';
+  const log = supervisor?.unit === undefined ? 'its log' : `'journalctl -u ${supervisor.unit.name}'`;
+  const start = supervisor === undefined ? 'start it as before' : `'kontiki up${dataWords(directory)}' starts it`;
+  const node: Finding = {
+    check: 'node',
+    level: 'error',
+    measured: isRunning ? "this machine's node runs, but does not answer" : "this machine's node is not running",
+    ...(last === '' ? {} : { effect: `its last log line: ${last}` }),
+    remedy: isRunning ? `see ${log}` : `${start}; if it exits again, see ${log}`,
+  };
+  return [...moved, node, ...(await examineAlone(layout))];
+}
+
+/** A node that could start at boot, and would not. */
+async function bootFindings({ directory }: Layout): Promise<Finding[]> {
+  const supervisor = hasSupervisor(directory) ? await findSupervisor(directory) : undefined;
+  if (supervisor === undefined) return [];
+  const warning = { check: 'boot', level: 'warning', measured: "this machine's node does not start at boot" } as const;
+  const { unit } = supervisor;
+  if (unit !== undefined)
+    return (await stateOf(unit)).isEnabled ? [] : [{ ...warning, remedy: `systemctl enable ${unit.name}` }];
+  const { lastHostOf } = await import('../machine/preflight.ts');
+  const { whyNoUnit } = await import('../machine/install.ts');
+  const host = lastHostOf(directory);
+  if (host === undefined || whyNoUnit({ host, isBackground: false }) !== undefined) return [];
+  return [{ ...warning, remedy: `'kontiki up --host ${host}${dataWords(directory)}' gives it to systemd` }];
+}
+
+async function ownNodeAnswers(layout: Layout): Promise<boolean> {
+  if (!hasIdentity(layout.directory) || !isThere(layout.kubeconfig)) return false;
+  const [own] = readCluster(layout).nodes;
+  const request = { method: 'GET', path: '/cluster/v1/status', timeoutMs: OWN_TIMEOUT_MS };
+  return own !== undefined && (await askNode(readCredentials(layout), own, request)) !== undefined;
+}
+
+function withoutPathsTo(node: string, nodes: Examination['nodes']): Examination['nodes'] {
+  const paths = ['ports of', 'packets to', 'link to'].map((check) => `${check} ${node}`);
+  return Object.fromEntries(
+    Object.entries(nodes).map(([name, findings]) => [name, findings.filter(({ check }) => !paths.includes(check))]),
+  );
 }
 
 const agentProblems = async (layout: Layout, shape: Shape): Promise<ClusterStatus['health']> =>
@@ -92,10 +160,11 @@ function nearestOf(directory: string): string {
   return nearest;
 }
 
-function print(nodes: Examination['nodes'], isQuiet: boolean): void {
+function print(nodes: Examination['nodes'], own: string, isQuiet: boolean): void {
   const all = Object.values(nodes).flat();
   const width = Math.max(...all.map(({ check }) => check.length));
-  for (const [name, findings] of gathered(nodes)) {
+  const ownFirst = [...gathered(nodes)].toSorted(([a], [b]) => Number(b === own) - Number(a === own));
+  for (const [name, findings] of ownFirst) {
     const shown = findings.filter(({ level }) => !isQuiet || level === 'error' || level === 'warning');
     if (shown.length === 0) continue;
     console.log(name);

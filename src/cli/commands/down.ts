@@ -4,12 +4,15 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import { holderPidOf } from '#src/drivers/disk/lock.ts';
 import { isThere } from '#src/host/cluster-files.ts';
-import { stopUnit, unitOf } from '#src/host/supervisor.ts';
+import { stateOf, type Unit } from '#src/host/supervisor.ts';
 import { noteDown } from '../local/down-notice.ts';
 import { type Layout, layoutOf, readShape } from '../local/layout.ts';
 import { endProcess, runningPid, startTimeOf } from '../local/processes.ts';
 import { removeRemains } from '../local/leftovers.ts';
-import { DATA_FLAG, readFlags, textFlag } from '../usage.ts';
+import { hasSupervisor } from '../machine/machine.ts';
+import { findSupervisor } from '../machine/supervisor.ts';
+import { asTyped } from '../self.ts';
+import { DATA_FLAG, dataWords, readFlags, textFlag } from '../usage.ts';
 import { endsContainer } from './own-container.ts';
 
 export const STOP_GRACE_MS = 20_000;
@@ -27,7 +30,8 @@ export async function downCommand(args: string[]): Promise<number> {
   const flags = readFlags(args, FLAGS);
   const layout = layoutOf(textFlag(flags, 'data', ''));
   const keep = flags.values['keep'] === true;
-  const isNode = ['identity.json', 'lock'].some((name) => isThere(join(layout.directory, name)));
+  const isNode =
+    hasSupervisor(layout.directory) || ['identity.json', 'lock'].some((name) => isThere(join(layout.directory, name)));
   if (isNode && !isThere(layout.shapeFile)) return await endServer(layout.directory, keep);
   const code = await stopAll(layout, { keep });
   await noteDown(layout);
@@ -61,28 +65,42 @@ function printKilled(name: string): void {
   console.error(`  ! ${name} did not stop within ${STOP_GRACE_MS / 1000} s and was killed`);
 }
 
-/** Ends a node that was started with `kontiki server`. Its data directory tells its name. */
 async function endServer(directory: string, keep: boolean): Promise<number> {
-  const name = basename(directory);
   const pid = await holderPidOf(directory);
   if (pid !== undefined && endsContainer(pid)) return await endContainer(directory, pid, keep);
+  const { unit, isClean } = await stopNode(directory, keep);
+  const by = unit === undefined ? '' : ` by its unit ${unit.name}`;
+  const ended = pid === undefined ? 'no node was running' : `stopped the node (pid ${pid})${by}`;
+  console.log(`  ${ended}${keep || !isClean ? '' : '; its containers and their network are removed, its data stays'}`);
+  if (unit !== undefined && (await stateOf(unit)).isEnabled)
+    console.log(asTyped(`  'kontiki up${dataWords(directory)}' starts it again, and so does a reboot`));
+  return isClean ? 0 : 1;
+}
+
+/**
+ * Ends the one node of a data directory: by its unit, or else by a signal, since it may have been started by hand. Without `keep`
+ * its containers, mounts and network go, too.
+ */
+export async function stopNode(
+  directory: string,
+  keep: boolean,
+): Promise<{ unit: Unit | undefined; isClean: boolean }> {
+  const pid = await holderPidOf(directory);
   const started = pid === undefined ? undefined : startTimeOf(pid);
-  const unit = pid === undefined ? undefined : await unitOf(pid);
-  if (unit !== undefined) await stopUnit(unit);
-  else if (pid !== undefined && started !== undefined) {
+  const supervisor = await findSupervisor(directory);
+  const unit = supervisor?.unit;
+  // Also without a process: systemd may be about to start the next one.
+  if (unit !== undefined) await supervisor?.stop();
+  if (pid !== undefined && started !== undefined && startTimeOf(pid) === started) {
     signal(pid, 'SIGTERM');
     if (!(await hasEnded(pid, started, STOP_GRACE_MS))) {
-      printKilled(name);
+      printKilled(basename(directory));
       signal(pid, 'SIGKILL');
       if (!(await hasEnded(pid, started, KILLED_MS)))
         throw new Fault('CLI_TIMEOUT', `process ${pid} did not exit; it may be blocked on a hung disk`, 'later');
     }
   }
-  const isClean = keep || (await removeRemains([{ directory, runtime: 'auto' }]));
-  const by = unit === undefined ? '' : ` by its unit ${unit.name}`;
-  const ended = pid === undefined ? 'no node was running' : `stopped the node (pid ${pid})${by}`;
-  console.log(`  ${ended}${keep || !isClean ? '' : '; its containers and their network are removed, its data stays'}`);
-  return isClean ? 0 : 1;
+  return { unit, isClean: keep || (await removeRemains([{ directory, runtime: 'auto' }])) };
 }
 
 /**

@@ -2,30 +2,24 @@
 import type { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { isLoopbackAddress } from '#src/cluster/reach.ts';
+import { troubleAt } from '#src/host/own-addresses.ts';
+import { ALL_ADDRESSES } from '#src/node/addresses.ts';
 import { requireLinux } from '../container/placement.ts';
 import { layoutOf } from '../local/layout.ts';
 import { joinAnew } from '../machine/anew.ts';
-import { settingsFor, startMachine } from '../machine/machine.ts';
+import { startNewNode } from '../machine/first-start.ts';
+import { settingsFor } from '../machine/machine.ts';
+import { directoryFor, nameFlag, NEW_NODE_FLAGS, portsAndRuntime, wishOf } from '../machine/node-flags.ts';
+import type { Settings } from '../machine/preflight.ts';
+import { settingsIn } from '../machine/settings-file.ts';
+import { findSupervisor } from '../machine/supervisor.ts';
 import { asTyped } from '../self.ts';
-import {
-  ADDRESS_FLAGS,
-  choiceFlag,
-  DATA_FLAG,
-  type Flags,
-  hostFlag,
-  portFlags,
-  readFlags,
-  RUNTIME_FLAG,
-  RUNTIMES,
-  textFlag,
-  UsageError,
-} from '../usage.ts';
-import { addressTowards, ownName } from './own-address.ts';
+import { hostFlag, readFlags, textFlag, UsageError } from '../usage.ts';
+import { addressTowards } from './own-address.ts';
 
 const API_PORT = 6443;
 
 export const FLAGS = {
-  data: { ...DATA_FLAG, meaning: "this node's data directory" },
   name: { type: 'string', value: 'NAME', meaning: "the node's name (default: the host name)" },
   host: {
     type: 'string',
@@ -33,13 +27,11 @@ export const FLAGS = {
     meaning:
       'name or IPv4 address at which the others reach this machine (default: the address on the route to the cluster)',
   },
-  port: ADDRESS_FLAGS.port,
-  'peer-port': ADDRESS_FLAGS['peer-port'],
-  runtime: RUNTIME_FLAG,
+  ...NEW_NODE_FLAGS,
   agent: { type: 'boolean', meaning: 'join as an agent, which only runs Pods' },
   anew: {
     type: 'boolean',
-    meaning: 'rejoin with the node in DIR after its removal or a restore; its volumes are kept',
+    meaning: "rejoin with this machine's node after its removal or a restore; its volumes are kept",
   },
 } as const;
 
@@ -48,31 +40,36 @@ export async function joinCommand(args: string[]): Promise<number> {
   requireLinux('a node that joins other machines');
   const { token, host, port } = targetIn(await targetFrom(flags.positionals[0] ?? '', process.stdin));
   if (flags.values['anew'] === true) {
-    const other = ['name', 'host', 'port', 'peer-port', 'runtime'].find((name) => flags.values[name] !== undefined);
+    const other = ['name', 'host', 'port', 'peer-port', 'runtime', 'background'].find(
+      (name) => flags.values[name] !== undefined,
+    );
     if (other !== undefined) throw new UsageError(`--${other} cannot be changed with --anew; leave it out`);
-    const layout = layoutOf(textFlag(flags, 'data', DATA_FLAG.default));
+    const layout = layoutOf(textFlag(flags, 'data', ''));
     return await joinAnew(layout, { server: `https://${host}:${port}`, token }, flags.values['agent'] === true);
   }
-  const own = flags.values['host'] === undefined ? await addressTowards(host) : hostFlag(flags);
-  if (own === undefined) throw new UsageError(`there is no route to ${host}; correct the address after the @`);
+  const isGiven = flags.values['host'] !== undefined;
+  const routed = isGiven ? hostFlag(flags) : await addressTowards(host);
+  if (routed === undefined) throw new UsageError(`there is no route to ${host}; correct the address after the @`);
+  const directory = directoryFor(flags, wishOf(flags, routed));
+  // After the loss of its disk, the node is what its settings still say.
+  const earlier = settingsIn((await findSupervisor(directory))?.settings);
+  const own = isGiven ? routed : ((await keptHost(earlier)) ?? routed);
   const settings = settingsFor({
-    name: nameFlag(flags),
+    name: nameFlag(flags, earlier),
     host: own,
-    ...portFlags(flags),
-    runtime: choiceFlag(flags, 'runtime', 'auto', RUNTIMES),
+    ...portsAndRuntime(flags, earlier),
     join: { server: `https://${host}:${port}`, token },
-    isAgent: flags.values['agent'] === true,
+    isAgent: flags.values['agent'] === true || earlier.role === 'agent',
   });
   if (isLoopbackAddress(settings.peer.advertise) !== isLoopbackAddress(`${host}:${port}`))
     throw new UsageError(`--host is ${own}, which ${host} cannot reach; give the address of this machine`);
-  return await startMachine(textFlag(flags, 'data', DATA_FLAG.default), settings);
+  return await startNewNode(directory, settings, wishOf(flags, own));
 }
 
-/** Faults: UsageError. */
-export function nameFlag(flags: Flags): string {
-  const name = textFlag(flags, 'name', ownName());
-  if (name === '') throw new UsageError("this machine's host name is not a valid node name; give one with --name");
-  return name;
+/** The node's earlier address, if the machine still has it. */
+async function keptHost({ api }: Partial<Settings>): Promise<string | undefined> {
+  if (api?.host === undefined || api.host === ALL_ADDRESSES) return undefined;
+  return (await troubleAt(api.host, 0)) === undefined ? api.host : undefined;
 }
 
 /** `-` is the first line of the input: other users of this machine see the words of a command, and the token is one of them. */

@@ -1,10 +1,13 @@
 /** What `kontiki server` and `kontiki agent` read before their node starts. */
 import { join } from 'node:path';
+import { USED_TOKEN } from '#src/cluster/join.ts';
 import { isThere } from '#src/host/cluster-files.ts';
 import { hostIpOf } from '#src/host/machine.ts';
 import { requireOwnAddresses } from '#src/host/own-addresses.ts';
+import { isInstalledNode } from '#src/host/supervisor.ts';
 import type { HostOptions } from '#src/host/world.ts';
 import { parseNodeConfig } from '#src/node/config.ts';
+import { requireMayFound } from '#src/node/founding.ts';
 import { removeUsedToken } from '../machine/used-token.ts';
 import { readFlags, textFlag, UsageError, type Flags } from '../usage.ts';
 import { FILE_FLAGS, PLAIN_FLAGS, settingsFrom } from './node-settings.ts';
@@ -16,6 +19,11 @@ export async function startOf(args: string[], role?: 'agent'): Promise<HostOptio
   const data = textFlag(flags, 'data', '');
   if (data === '') throw new UsageError("--data DIR is required: this node's data directory");
   const config = parseNodeConfig(settingsFrom(flags, data));
+  // The node checks again under its lock. This refusal comes before anything is written into the directory, which may be a mount point.
+  const cannotJoin =
+    config.join === undefined ? config.role !== 'agent' : config.join.token === USED_TOKEN && isInstalledNode();
+  if (cannotJoin && !isThere(join(data, 'identity.json')))
+    await requireMayFound({ exists: (name) => Promise.resolve(isThere(join(data, name))) }, isInstalledNode());
   const ip = await hostIpOf(config);
   if (config.join !== undefined && !isThere(join(data, 'identity.json')))
     await requireOwnAddresses([

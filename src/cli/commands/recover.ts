@@ -10,10 +10,17 @@ import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createDataplane } from '#src/drivers/dataplane/dataplane.ts';
 import { createRandom } from '#src/drivers/random.ts';
+import { stateOf } from '#src/host/supervisor.ts';
 import { nodeAddressOf } from '#src/kubelet/addresses.ts';
 import { beginAnew, type Held, isDisputed, look, mostComplete } from '#src/node/recover.ts';
 import { copyDurably, type OpenDirectory, openDirectory, PODS_OF_LOST, quietLog } from '../local/data-directory.ts';
-import { JSON_FLAG, readFlags, shellWord, textFlag, UsageError } from '../usage.ts';
+import { layoutOf } from '../local/layout.ts';
+import { identityIn } from '../machine/anew.ts';
+import { nodeData } from '../machine/default-data.ts';
+import { hasIdentity, hasSupervisor } from '../machine/machine.ts';
+import { findSupervisor, type Supervisor } from '../machine/supervisor.ts';
+import { asTyped } from '../self.ts';
+import { dataWords, JSON_FLAG, readFlags, shellWord, textFlag, UsageError } from '../usage.ts';
 import { leaderOf, QUORUM_LEFT, type Report, reportOf, tableIn } from './recover-report.ts';
 
 export const FLAGS = {
@@ -48,20 +55,42 @@ interface Outcome {
 export async function recoverCommand(args: string[]): Promise<number> {
   const flags = readFlags(args, FLAGS, 'any');
   // Each directory is opened once: a second attempt would find the lock that this command already holds.
-  const directories = [...new Set(flags.positionals.map(realPathOf))];
+  const named = flags.positionals.length > 0 ? flags.positionals : [nodeData() ?? []].flat();
+  const directories = [...new Set(named.map(realPathOf))];
   if (directories.length === 0) throw new UsageError('name the surviving data directories');
   const given = textFlag(flags, 'use', '');
   const use = given === '' ? undefined : realPathOf(given);
   if (use !== undefined && !directories.includes(use))
     throw new UsageError(`--use is '${given}'; it must be one of the given directories`);
   const opened: OpenDirectory[] = [];
+  const isSet = (name: keyof typeof FLAGS): boolean => flags.values[name] === true;
+  const paused: Supervisor[] = [];
   try {
-    for (const directory of directories) opened.push(await openDirectory(directory));
-    const isSet = (name: keyof typeof FLAGS): boolean => flags.values[name] === true;
+    for (const directory of directories) {
+      paused.push(...(await pauseUnit(directory, isSet('force'))));
+      opened.push(await openDirectory(directory));
+    }
     return await recover(opened, { use, yes: isSet('yes'), force: isSet('force'), isJson: isSet('json') });
   } finally {
     for (const { disk } of opened) await disk.unlock();
+    for (const supervisor of paused) await supervisor.start();
   }
+}
+
+/**
+ * Stops the directory's unit if it is active, and returns it: systemd would start even a failing node again at any moment.
+ * Faults: CLI_CLUSTER_LIVES, so that a node of a working cluster is not stopped for nothing.
+ */
+async function pauseUnit(directory: string, force: boolean): Promise<Supervisor[]> {
+  const supervisor = hasIdentity(directory) ? await findSupervisor(directory) : undefined;
+  if (supervisor?.unit === undefined || !(await stateOf(supervisor.unit)).isActive) return [];
+  const leader = force ? undefined : await leaderOf(directory, identityIn(layoutOf(directory)));
+  if (leader !== undefined) {
+    const message = `this cluster is running, and ${leader} leads it, so there is nothing to recover; if this node fails, let it rejoin (see 'A lost disk' in docs/repair.md)`;
+    throw new Fault('CLI_CLUSTER_LIVES', `${message}; to create a second cluster anyway, add --force`, 'never');
+  }
+  await supervisor.stop();
+  return [supervisor];
 }
 
 async function recover(opened: OpenDirectory[], choice: Choice): Promise<number> {
@@ -151,10 +180,12 @@ async function beginFrom(
   const ports = { log: quietLog(), random: createRandom(), crypto: createCrypto(), clock: createClock() };
   const fresh = await beginAnew(best, held, ports);
   await removeOldNetwork(identity);
-  say(`${identity.nodeName} is the only voter of cluster ${fresh.clusterId} now; start it as before`);
+  say(
+    `${identity.nodeName} is the only voter of cluster ${fresh.clusterId} now; ${hasSupervisor(path) ? asTyped(`'kontiki up${dataWords(path)}' starts it`) : 'start it as before'}`,
+  );
   say('agents reconnect within a minute if this node has the address of a former server');
   say('to rejoin the other servers with their volumes, run on each:');
-  say(`  kontiki join TOKEN@HOST:PORT --data DIR --anew    (the token is in ${path}/join-token)`);
+  say(`  kontiki join TOKEN@HOST:PORT --anew    (the token is in ${path}/join-token)`);
   say(PODS_OF_LOST);
   return { cluster: fresh.clusterId, node: identity.nodeName, copy };
 }

@@ -29,29 +29,22 @@ import { createRandom } from '#src/drivers/random.ts';
 import { isThere, makeClusterDirectory } from '#src/host/cluster-files.ts';
 import { GIT_IGNORE } from '#src/host/git-ignore.ts';
 import { writeOutput } from '#src/host/output-file.ts';
+import { ALL_ADDRESSES } from '#src/node/addresses.ts';
 import { isNodeName, NODE_NAME } from '#src/node/config.ts';
 import { applyAlone } from '#src/node/rebuild.ts';
 import { tableOf } from '../help.ts';
 import { askAny } from '../local/admin.ts';
 import { layoutOf, readCluster, type Layout } from '../local/layout.ts';
-import { isMachine, settingsFor, startMachine } from '../machine/machine.ts';
+import { isMachine, settingsFor } from '../machine/machine.ts';
+import { startAt } from '../machine/moved.ts';
+import { directoryFor, NEW_NODE_FLAGS, portsAndRuntime, wishOf } from '../machine/node-flags.ts';
 import { preflightMachine } from '../machine/preflight.ts';
 import { buildRestoredNode, type RestoredNode } from '../machine/restored-node.ts';
+import { settingsIn } from '../machine/settings-file.ts';
+import { startNode } from '../machine/start.ts';
+import { findSupervisor, requireSupervisor } from '../machine/supervisor.ts';
 import { asTyped } from '../self.ts';
-import {
-  ADDRESS_FLAGS,
-  choiceFlag,
-  DATA_FLAG,
-  type Flags,
-  hostFlag,
-  portFlags,
-  readFlags,
-  RUNTIME_FLAG,
-  RUNTIMES,
-  shellWord,
-  textFlag,
-  UsageError,
-} from '../usage.ts';
+import { ADDRESS_FLAGS, dataWords, type Flags, hostFlag, readFlags, textFlag, UsageError } from '../usage.ts';
 import { confirm, keysFor, sizeOf, sourceOf, type Source } from './restore-source.ts';
 
 /** In the data directory: this command has made it, from the backup that the file names. */
@@ -70,10 +63,9 @@ export const CLUSTER_FLAGS = {
   },
   key: { type: 'string', value: 'FILE', meaning: "the cluster's key, from 'kontiki secrets key FILE'" },
   backup: { type: 'string', value: 'FILE', meaning: 'the name of a backup there (default: the newest)' },
-  data: { ...DATA_FLAG, meaning: 'the data directory of the new node; empty, or that of an interrupted restore' },
   name: { type: 'string', value: 'NODE', meaning: 'the name of the node (default: the one that wrote the backup)' },
-  ...ADDRESS_FLAGS,
-  runtime: RUNTIME_FLAG,
+  host: ADDRESS_FLAGS.host,
+  ...NEW_NODE_FLAGS,
   'dry-run': { type: 'boolean', meaning: 'only show the plan' },
   yes: { type: 'boolean', meaning: 'do not ask for confirmation' },
 } as const;
@@ -91,7 +83,7 @@ export async function restoreCluster(args: string[]): Promise<number> {
   const from = textFlag(flags, 'from', '');
   if (from === '') throw new UsageError('--cluster needs --from, the folder or bucket of the backups');
   const source = sourceOf(from, textFlag(flags, 'backup', ''));
-  const layout = layoutOf(textFlag(flags, 'data', DATA_FLAG.default));
+  const layout = layoutOf(directoryFor(flags, wishOf(flags, hostFlag(flags))));
   const { directory } = layout;
   const begun = begunIn(directory);
   if (begun !== undefined) {
@@ -100,11 +92,7 @@ export async function restoreCluster(args: string[]): Promise<number> {
     console.log(`${directory} has the objects of ${begun}; its restore continues with the volumes and the final check`);
     if (flags.values['dry-run'] === true) return 0;
   } else {
-    const address = {
-      host: hostFlag(flags),
-      ...portFlags(flags),
-      runtime: choiceFlag(flags, 'runtime', 'auto', RUNTIMES),
-    };
+    const address = { host: hostFlag(flags), ...portsAndRuntime(flags) };
     const loaded = await loadBackup(source, flags);
     const node = { name: loaded.node, ...address };
     for (const line of describePlan(loaded, { ...node, directory })) console.log(line);
@@ -116,7 +104,14 @@ export async function restoreCluster(args: string[]): Promise<number> {
     await prepare(directory, loaded, node);
   }
   console.log('');
-  if ((await holderPidOf(directory)) === undefined) await startMachine(directory);
+  if ((await holderPidOf(directory)) === undefined) {
+    const supervisor = await requireSupervisor(directory);
+    // A hand-written unit may have no settings file.
+    const host = settingsIn(supervisor.settings).api?.host;
+    await (host === undefined || host === ALL_ADDRESSES
+      ? startNode(supervisor)
+      : startAt(supervisor, wishOf(flags, host)));
+  }
   return report(await follow(layout, source), directory);
 }
 
@@ -126,10 +121,10 @@ function begunIn(directory: string): string | undefined {
   if (!statSync(directory).isDirectory())
     throw new Fault('CLI_NOT_EMPTY', `${directory} is a file; name a new directory with --data`, 'never');
   const entries = contentsOf(directory);
-  if (entries.includes(MARKER) && isMachine(directory)) return readFileSync(join(directory, MARKER), 'utf8').trim();
   // The settings are written last, and a node that has ever run has made `runtime`.
-  const isHalfBuilt = entries.includes(MARKER) && !entries.includes('runtime');
-  if (entries.length === 0 || isHalfBuilt) return undefined;
+  const isBuilt = isMachine(directory) || entries.includes('runtime');
+  if (entries.includes(MARKER)) return isBuilt ? readFileSync(join(directory, MARKER), 'utf8').trim() : undefined;
+  if (entries.length === 0) return undefined;
   const message = `${directory} is not empty, and a restore never overwrites a node; name a new directory with --data`;
   throw new Fault('CLI_NOT_EMPTY', message, 'never');
 }
@@ -218,8 +213,9 @@ function describeFate(one: VolumeFate): [string, string] {
 async function prepare(directory: string, loaded: Loaded, node: RestoredNode): Promise<void> {
   const { backup, header, clusterKey, store, operations } = loaded;
   await makeClusterDirectory(directory);
+  await (await findSupervisor(directory))?.stop();
   // A wrong address or a port in use must show before it is written into certificates.
-  await preflightMachine(directory, '', settingsFor(node));
+  await preflightMachine(directory, undefined, settingsFor(node));
   if ((await holderPidOf(directory)) !== undefined || begunIn(directory) !== undefined)
     throw new Fault('CLI_NOT_EMPTY', `another command is using ${directory}; wait for that one`, 'later');
   for (const name of contentsOf(directory)) if (name !== MARKER) rmSync(join(directory, name), { recursive: true });
@@ -282,7 +278,7 @@ function report({ restored, failed, lost, exposed, unready }: ClusterOutcome, di
       : []),
     ...(exposed.length > 0 ? [`these volumes lack copies until more machines have joined: ${exposed.join(', ')}`] : []),
     asTyped(
-      `to add a machine, get a token with 'kontiki token create --data ${shellWord(directory)}', and run 'kontiki join' there`,
+      `to add a machine, get a token with 'kontiki token create${dataWords(directory)}', and run 'kontiki join' there`,
     ),
   ];
   for (const line of lines) console.log(line);

@@ -37,18 +37,19 @@ function pathOf(from: string): Source {
     : { place: { directory: dirname(path) }, backup: basename(path) };
 }
 
-function bucketOf(from: string): Source {
-  if (!URL.canParse(from)) throw new UsageError(`--from is '${from}'; it must be https://HOST/BUCKET/PREFIX/`);
+/** `name` is what the user knows the address as. Faults: UsageError. */
+export function bucketOf(from: string, name = '--from'): Source & { place: Extract<Source['place'], { s3: unknown }> } {
+  if (!URL.canParse(from)) throw new UsageError(`${name} is '${from}'; it must be https://HOST/BUCKET/PREFIX/`);
   const { origin, pathname } = new URL(from);
   const [, bucket = '', ...rest] = decodeURIComponent(pathname).split('/');
   const last = rest.at(-1) ?? '';
   const isFile = last.endsWith('.backup');
   const folders = (isFile ? rest.slice(0, -1) : rest).filter((part) => part !== '');
   if (bucket === '')
-    throw new UsageError(`--from is '${from}'; it must be https://HOST/BUCKET/ or https://HOST/BUCKET/PREFIX/`);
+    throw new UsageError(`${name} is '${from}'; it must be https://HOST/BUCKET/ or https://HOST/BUCKET/PREFIX/`);
   const { AWS_ACCESS_KEY_ID: id, AWS_SECRET_ACCESS_KEY: secret, AWS_REGION: region = 'us-east-1' } = process.env;
   if (!id || !secret)
-    throw new UsageError('--from names a bucket: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY (and AWS_REGION)');
+    throw new UsageError(`${name} names a bucket: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY (and AWS_REGION)`);
   const prefix = folders.map((part) => `${part}/`).join('');
   return {
     place: { s3: { endpoint: origin, bucket, prefix, region }, id, secret },

@@ -9,9 +9,11 @@ import { writeClusterFile } from '#src/host/cluster-files.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
 import { askAll, askAny } from '../local/admin.ts';
 import { addressOf, layoutOf, readCluster, type Layout } from '../local/layout.ts';
-import { identityIn, type Joining, OF_MEMBERSHIP, untilJoined, writeJoining } from '../machine/anew.ts';
-import { nodeOfMachine } from '../machine/node-of-machine.ts';
-import { DATA_FLAG, readFlags, taskOf, textFlag, UsageError } from '../usage.ts';
+import { identityIn, type Joining, OF_MEMBERSHIP, prepareJoin } from '../machine/anew.ts';
+import { forgetToken } from '../machine/settings-file.ts';
+import { startNode } from '../machine/start.ts';
+import { requireSupervisor, settingsFileOf, whileStopped } from '../machine/supervisor.ts';
+import { NODE_DATA_FLAG, readFlags, taskOf, textFlag, UsageError } from '../usage.ts';
 import { targetFrom, targetIn } from './join.ts';
 import { checkToken } from '#src/cluster/join.ts';
 import { createClock } from '#src/drivers/clock.ts';
@@ -21,7 +23,7 @@ import { createHttp } from '#src/drivers/http/http.ts';
 const TIMEOUT_MS = 20_000;
 const TOKEN_SECONDS = 3600;
 
-export const FLAGS = { data: { ...DATA_FLAG, meaning: "this node's data directory" } } as const;
+export const FLAGS = { data: NODE_DATA_FLAG } as const;
 
 type Role = 'server' | 'agent';
 
@@ -29,29 +31,28 @@ export async function roleCommand(args: string[]): Promise<number> {
   const [given, ...rest] = args;
   const role = taskOf(given, ['server', 'agent']);
   const flags = readFlags(rest, FLAGS, 'optional');
-  const layout = layoutOf(textFlag(flags, 'data', DATA_FLAG.default));
+  const layout = layoutOf(textFlag(flags, 'data', ''));
   const identity = identityIn(layout);
   if ((identity.role ?? 'server') === role) throw new UsageError(`${identity.nodeName} is ${named(role)} already`);
-  const node = await nodeOfMachine(layout.directory);
+  const supervisor = await requireSupervisor(layout.directory);
+  const file = settingsFileOf(supervisor);
   const [target] = flags.positionals;
   const joining =
     target === undefined ? await ownToken(layout, role) : joiningOf(await targetFrom(target, process.stdin));
   if (target !== undefined) await requireGoodToken(joining, role);
   if (role === 'agent') await endMembership(layout, identity.nodeName);
-  await node.stop();
-  await writeJoining(node.settings, role, joining);
-  if (role === 'server') await writeClusterFile(join(layout.directory, FORMER), `${identity.incarnation}\n`);
-  for (const name of OF_MEMBERSHIP) rmSync(join(layout.directory, name), { recursive: true, force: true });
-  const joined = async (): Promise<void> => {
-    await node.start();
-    await untilJoined(layout);
-  };
-  await joined().catch((error: unknown) => {
+  await whileStopped(supervisor, async () => {
+    await prepareJoin({ directory: layout.directory, file }, role, joining);
+    if (role === 'server') await writeClusterFile(join(layout.directory, FORMER), `${identity.incarnation}\n`);
+    for (const name of OF_MEMBERSHIP) rmSync(join(layout.directory, name), { recursive: true, force: true });
+  });
+  await startNode(supervisor).catch((error: unknown) => {
     console.error(
-      `  ! ${identity.nodeName} is not in the cluster now: fix the following, then start its node again; its containers keep running`,
+      `  ! ${identity.nodeName} is not in the cluster now: fix the following, then run 'kontiki up'; its containers keep running`,
     );
     throw error;
   });
+  await forgetToken(file);
   console.log(`  ${identity.nodeName} is ${named(role)} now; its containers kept running`);
   return 0;
 }

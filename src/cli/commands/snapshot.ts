@@ -303,7 +303,7 @@ async function restore(args: string[]): Promise<number> {
       `or, under a supervisor: ${KONTIKI} server --data ${shellWord(directory)} --name ${name} --host ${host} --port ${port} --peer-port ${peerPort}`,
     );
     console.log(
-      `to rejoin the old nodes with their volumes, run 'kontiki join TOKEN@${host}:${port} --data DIR --anew' on each; the token is in ${directory}/join-token`,
+      `to rejoin the old nodes with their volumes, run 'kontiki join TOKEN@${host}:${port} --anew' on each; the token is in ${directory}/join-token`,
     );
     console.log('agents reconnect automatically if this machine has the address of a former server');
     console.log(`${directory}/kubeconfig is for kubectl; the old kubeconfig also keeps working`);

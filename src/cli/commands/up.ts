@@ -52,8 +52,10 @@ import {
   freePortFrom,
   requireFreePorts,
 } from '../local/preflight.ts';
-import { isMachine } from '../machine/machine.ts';
-import { upMachine } from '../machine/up-machine.ts';
+import { hasSupervisor } from '../machine/machine.ts';
+import { NEW_NODE_FLAGS } from '../machine/node-flags.ts';
+import { INSTALLED_DATA } from '../machine/unit.ts';
+import { directoryOfUp, upMachine } from '../machine/up-machine.ts';
 import { asTyped, ownFile } from '../self.ts';
 import { PLAIN_FLAGS } from './node-settings.ts';
 import { clusterStatus, removedText, type ClusterStatus } from './status.ts';
@@ -73,7 +75,6 @@ interface LocalDefaults {
   common: CommonSettings;
 }
 
-const DATA = '.kontiki';
 const LOCAL = fileURLToPath(new URL('../../../cluster-config/local.yaml', import.meta.url));
 const NODES = { min: 1, max: 9 };
 const PORTS = { min: 1, max: 65_535 - PEER_PORT_OFFSET - NODES.max };
@@ -117,7 +118,10 @@ function defaultsIn(path: string): LocalDefaults {
 
 const flagsOf = ({ nodes, port, runtime }: LocalDefaults): FlagTable => ({
   nodes: { type: 'string', value: 'COUNT', default: String(nodes), meaning: 'how many nodes, from 1 to 9' },
-  data: { ...DATA_FLAG, meaning: 'the data directory; an existing cluster is resumed' },
+  data: {
+    ...DATA_FLAG,
+    meaning: `the data directory, which is resumed; ${INSTALLED_DATA} for a node that systemd runs`,
+  },
   port: {
     type: 'string',
     value: 'PORT',
@@ -152,7 +156,7 @@ const flagsOf = ({ nodes, port, runtime }: LocalDefaults): FlagTable => ({
   host: {
     type: 'string',
     value: 'HOST',
-    meaning: 'start one background node that other machines can join at this address',
+    meaning: 'start one node that other machines can join at this address; as root, systemd runs it',
   },
   peers: {
     ...PLAIN_FLAGS.peers,
@@ -164,6 +168,7 @@ const flagsOf = ({ nodes, port, runtime }: LocalDefaults): FlagTable => ({
     meaning: 'with --host: a free IPv4 address in this network, shared by the servers for kubectl',
   },
   name: { type: 'string', value: 'NAME', meaning: "with --host: the node's name (default: the host name)" },
+  background: { ...NEW_NODE_FLAGS.background, meaning: `with --host: ${NEW_NODE_FLAGS.background.meaning}` },
 });
 
 /** The ports of a cluster with `count` nodes, from `port` on. */
@@ -187,7 +192,7 @@ export function upForm(): Form {
 /** Replaces `--port 0` with the port of the cluster that is resumed, or with one from which all needed ports are free. */
 async function choosePort(layout: Layout, flags: Flags, defaults: LocalDefaults): Promise<void> {
   if (flags.values['port'] !== '0') return;
-  if (flags.values['host'] !== undefined || isMachine(layout.directory))
+  if (flags.values['host'] !== undefined || hasSupervisor(layout.directory))
     throw new UsageError('--port 0 is for a local cluster; other machines need a fixed port to join');
   const isResumed = flags.values['fresh'] !== true && [layout.shapeFile, layout.containerFile].some(isWritten);
   const count = integerFlag(flags, 'nodes', defaults.nodes, NODES);
@@ -409,21 +414,21 @@ export async function upCommand(args: string[]): Promise<number> {
   const file = textFlag(readFlags(args, builtIn), 'config', '');
   const defaults = defaultsIn(file === '' ? LOCAL : file);
   const flags = readFlags(args, flagsOf(defaults));
-  const layout = layoutOf(textFlag(flags, 'data', DATA));
+  const layout = layoutOf(directoryOfUp(flags));
   if (isThere(layout.directory) && !statSync(layout.directory).isDirectory())
     throw new UsageError(`--data is ${layout.directory}, which is a file; name a directory`);
   await choosePort(layout, flags, defaults);
   newShape(flags, defaults);
   const wanted = choiceFlag(flags, 'nodes-in', 'auto', PLACEMENTS);
-  if (flags.values['host'] !== undefined || isMachine(layout.directory)) {
+  if (flags.values['host'] !== undefined || hasSupervisor(layout.directory)) {
     if (wanted === 'container' || isThere(layout.containerFile))
       throw new UsageError('a node that other machines join runs on the machine, not in a container');
     if (flags.values['json'] === true)
       throw new UsageError("--json is for a local cluster; 'kontiki status --json' describes this machine's node");
     requireLinux('a node that other machines join');
-    return await upMachine(layout, flags);
+    return await upMachine(layout.directory, flags);
   }
-  const lone = ['address-for-clients', 'name', 'peers'].find((name) => flags.values[name] !== undefined);
+  const lone = ['address-for-clients', 'name', 'peers', 'background'].find((name) => flags.values[name] !== undefined);
   if (lone !== undefined)
     throw new UsageError(`--${lone} is for a node that other machines join; add --host, the address of this machine`);
   const onReady = flags.values['json'] === true ? reserveOutputForJson(layout) : undefined;

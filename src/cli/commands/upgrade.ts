@@ -12,25 +12,26 @@ import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { holderPidOf } from '#src/drivers/disk/lock.ts';
 import { isThere } from '#src/host/cluster-files.ts';
 import { readUnlocked } from '#src/host/locked-keys.ts';
-import { restartUnit, type Unit, unitOf } from '#src/host/supervisor.ts';
+import { restartUnit } from '#src/host/supervisor.ts';
 import type { NodeStatus } from '#src/node/node.ts';
 import { askAny, askNode, readCredentials } from '../local/admin.ts';
 import { agentStatusIn } from '../local/agent-status.ts';
 import { type Layout, layoutOf, readCluster } from '../local/layout.ts';
 import { startTimeOf, waitFor } from '../local/processes.ts';
-import { isMachine } from '../machine/machine.ts';
+import { unitsOfDirectory } from '../machine/installed-units.ts';
+import { hasIdentity, isMachine } from '../machine/machine.ts';
+import { findSupervisor } from '../machine/supervisor.ts';
 import { healthOf } from '../upgrade/health.ts';
 import { install, installedProgram } from '../upgrade/installed.ts';
 import { showPlan, wayDown } from '../upgrade/plan.ts';
 import { readRelease, type Release } from '../upgrade/release-file.ts';
-import { DATA_FLAG, integerFlag, JSON_FLAG, readFlags, textFlag } from '../usage.ts';
+import { DATA_FLAG, integerFlag, JSON_FLAG, NODE_DATA_FLAG, readFlags, textFlag } from '../usage.ts';
 
-const DATA_OF_UNIT = '/var/lib/kontiki';
 const COMMAND_MS = 300_000;
 const TRANSFER_MS = 20_000;
 
 export const FLAGS = {
-  data: { ...DATA_FLAG, meaning: `the node's data directory (if it has no node: ${DATA_OF_UNIT})` },
+  data: NODE_DATA_FLAG,
   wait: {
     type: 'string',
     value: 'SECONDS',
@@ -42,7 +43,7 @@ export const FLAGS = {
 
 export const PLAN_FLAGS = {
   plan: { type: 'boolean', meaning: 'only show what an upgrade of all machines would do' },
-  data: FLAGS.data,
+  data: DATA_FLAG,
   json: JSON_FLAG,
 } as const;
 
@@ -52,8 +53,11 @@ export async function upgradeCommand(args: string[]): Promise<number> {
   if (args.includes('--plan')) return await plan(args);
   const flags = readFlags(args, FLAGS, 1);
   const waitMs = integerFlag(flags, 'wait', 120, { min: 1, max: 3600 }) * 1000;
-  const installed = installedProgram();
-  const layout = layoutOf(directoryIn(textFlag(flags, 'data', DATA_FLAG.default)));
+  const directory = textFlag(flags, 'data', DATA_FLAG.default);
+  // The unit may run a copy of the file that was typed.
+  const [program, ...others] = unitsOfDirectory(directory)[0]?.program ?? [];
+  const installed = installedProgram(others.length === 0 ? program : undefined);
+  const layout = layoutOf(directoryIn(directory));
   const release = await readRelease(resolve(flags.positionals[0] ?? ''));
   const isAgent = agentStatusIn(layout.directory) !== undefined;
   const before = await runningNode(layout);
@@ -132,10 +136,8 @@ async function handOver(layout: Layout, { replica, name }: NodeStatus): Promise<
   say('✔', `${name} hands over leadership: ${message}`);
 }
 
-function directoryIn(given: string): string {
-  const hasNode = (directory: string): boolean => isThere(join(directory, 'identity.json'));
-  const directory = !hasNode(given) && given === DATA_FLAG.default && hasNode(DATA_OF_UNIT) ? DATA_OF_UNIT : given;
-  if (hasNode(directory)) return directory;
+function directoryIn(directory: string): string {
+  if (hasIdentity(directory)) return directory;
   const what = isThere(join(directory, 'cluster.json'))
     ? `${directory} is a local cluster: 'kontiki down', replace the program, 'kontiki up'`
     : `${directory} has no node; name its data directory with --data`;
@@ -159,8 +161,7 @@ export function requireReadable(release: Release, node: Pick<NodeStatus, 'replic
  * KEY_FILE.
  */
 async function restarterOf({ directory }: Layout, program: string): Promise<() => Promise<void>> {
-  const pid = await holderPidOf(directory);
-  const unit: Unit | undefined = pid === undefined ? undefined : await unitOf(pid);
+  const unit = (await findSupervisor(directory))?.unit;
   if (unit !== undefined) return async () => await restartUnit(unit);
   if (!isMachine(directory)) {
     const message = `the node in ${directory} was started by hand, or does not run: no systemd unit can restart it`;

@@ -10,7 +10,8 @@ import { endOf, readLog, type ReadLog } from '#src/node/stopped-node-data.ts';
 import { tableOf } from '../help.ts';
 import { missingOf, openDirectory, type OpenDirectory } from '../local/data-directory.ts';
 import { asTyped } from '../self.ts';
-import { integerFlag, JSON_FLAG, readFlags, shellWord, taskOf } from '../usage.ts';
+import { nodeData } from '../machine/default-data.ts';
+import { type Flags, integerFlag, JSON_FLAG, readFlags, shellWord, taskOf, UsageError } from '../usage.ts';
 import type { Found } from '#src/consensus/wal/segments.ts';
 
 const SHOWN_DEFAULT = 100;
@@ -28,11 +29,17 @@ export async function walCommand(args: string[]): Promise<number> {
   return await { dump, verify }[taskOf(given, ['dump', 'verify'])](rest);
 }
 
+function directoryIn({ positionals: [given] }: Flags): string {
+  const directory = given ?? nodeData();
+  if (directory === undefined) throw new UsageError('one name must be given: the data directory of a node');
+  return directory;
+}
+
 async function dump(args: string[]): Promise<number> {
-  const flags = readFlags(args, DUMP_FLAGS, 1);
+  const flags = readFlags(args, DUMP_FLAGS, 'optional');
   const from = integerFlag(flags, 'from', 0, { min: 0, max: Number.MAX_SAFE_INTEGER });
   const limit = integerFlag(flags, 'limit', SHOWN_DEFAULT, { min: 1, max: Number.MAX_SAFE_INTEGER });
-  const opened = await openDirectory(flags.positionals[0] ?? '');
+  const opened = await openDirectory(directoryIn(flags));
   try {
     const log = await readLog(opened);
     const { entries, snapshot } = log;
@@ -127,9 +134,9 @@ function operationText(operation: Operation): string {
 
 /** Exit code 0 when the log is intact, 1 when it is damaged. */
 async function verify(args: string[]): Promise<number> {
-  const flags = readFlags(args, VERIFY_FLAGS, 1);
+  const flags = readFlags(args, VERIFY_FLAGS, 'optional');
   const isJson = flags.values['json'] === true;
-  const opened = await openDirectory(flags.positionals[0] ?? '');
+  const opened = await openDirectory(directoryIn(flags));
   try {
     const log = await readLog(opened);
     if (log.sound !== undefined) await checkSnapshot(opened, log.sound);

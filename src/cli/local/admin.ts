@@ -188,7 +188,7 @@ export function noAnswer(shape: Shape, why: readonly string[] = []): Fault {
   const seen = why.length === 0 ? '' : ` (${why.join('; ')})`;
   const isOne = shape.nodes.length === 1;
   const remedy = shape.partial
-    ? `start ${isOne ? 'it' : 'one of them'} again, or name another in the kubeconfig`
+    ? `start ${isOne ? 'it' : 'one of them'} again ('kontiki up' on its machine), or name another in the kubeconfig`
     : `'kontiki start ${isOne ? names : 'NAME'}' starts ${isOne ? 'it' : `one, '${START}' all of them`}`;
   const who = isOne ? `${names} does not answer` : `none of ${names} answers`;
   return new Fault('CLI_NO_ANSWER', `${who}${seen}; ${remedy}`, 'later');

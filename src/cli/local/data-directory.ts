@@ -65,7 +65,7 @@ export async function openDirectory(given: string): Promise<OpenDirectory> {
     if (isFault(error, 'DISK_LOCKED'))
       throw new Fault(
         'DISK_LOCKED',
-        `${path} is in use by a running node; stop that first (${error.message.split('; ')[0]})`,
+        `${path} is in use by a running node; stop that first, as 'kontiki down --keep' does (${error.message.split('; ')[0]})`,
         'never',
         error,
       );

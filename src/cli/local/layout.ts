@@ -21,6 +21,7 @@ import { Fault, messageOf } from '#src/base/fault.ts';
 import { isThere, isWritten } from '#src/host/cluster-files.ts';
 import { type Server, serversIn } from '#src/host/kubeconfig-file.ts';
 import { AGENT_STATUS, API_ADDRESS } from '#src/host/last-addresses.ts';
+import { unitsOfDirectory } from '../machine/installed-units.ts';
 import { START } from '../self.ts';
 
 /** A file in the data directory of each node that belongs to a cluster. */
@@ -94,12 +95,7 @@ export function readShape(layout: Layout): Shape {
       const message = `the nodes of the cluster in ${layout.directory} run in a container, and this command needs them on the machine`;
       throw new Fault('CLI_IN_CONTAINER', `${message}; name another directory with --data`, 'never');
     }
-    const instead = isThere(join(layout.directory, IDENTITY))
-      ? ", but the data of one node; 'kontiki server' starts it, 'kontiki down' stops it"
-      : isThere(join(layout.directory, LOCK))
-        ? ' yet: its node has neither created nor joined one; see its log'
-        : `; start one with ${START}, or name its directory with --data`;
-    throw new Fault('CLI_NO_CLUSTER', `there is no cluster in ${layout.directory}${instead}`, 'never');
+    throw new Fault('CLI_NO_CLUSTER', `there is no cluster in ${layout.directory}${insteadOfCluster(layout)}`, 'never');
   }
   if (!isWritten(layout.shapeFile)) {
     const why = 'the machine lost power soon after the first start';
@@ -114,6 +110,15 @@ export function readShape(layout: Layout): Shape {
     const message = `${layout.shapeFile}, which names the nodes and their ports, cannot be read: ${messageOf(error)}`;
     throw new Fault('CLI_SHAPE_BROKEN', `${message}; ${remedy}`, 'never', error);
   }
+}
+
+function insteadOfCluster({ directory }: Layout): string {
+  const isInstalled = unitsOfDirectory(directory).length > 0;
+  if (isThere(join(directory, IDENTITY)))
+    return `, but the data of one node; 'kontiki ${isInstalled ? 'up' : 'server'}' starts it, 'kontiki down' stops it`;
+  if (isInstalled) return ", though this machine's node should have its data there; run 'kontiki doctor'";
+  if (isThere(join(directory, LOCK))) return ' yet: its node has neither created nor joined one; see its log';
+  return `; start one with ${START}, or name its directory with --data`;
 }
 
 function checkedShape(shape: unknown): Shape {

@@ -5,7 +5,6 @@
  */
 import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { Identity } from '#src/cluster/identity.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { removeNodeNetwork, type NodeRemains } from '#src/drivers/dataplane/leftovers.ts';
@@ -14,7 +13,6 @@ import { createContainerLogs } from '#src/drivers/container-logs.ts';
 import { unlinkFromHost } from '#src/drivers/plugins/host-links.ts';
 import { unmountBelow } from '#src/drivers/plugins/unmount.ts';
 import { removeSecretMemory } from '#src/drivers/volumes/secret-memory.ts';
-import { createDisk } from '#src/drivers/disk/disk.ts';
 import { createLog } from '#src/drivers/log/log.ts';
 import { chooseRuntime } from '#src/drivers/runtime.ts';
 import { HOLDER_FILE, RELAY_FOLDER } from '#src/federation/services/relay-keeper.ts';
@@ -22,11 +20,8 @@ import { dismissProxy } from '#src/host/waiting-proxy.ts';
 import { endVolumeProcess } from '#src/drivers/volume-process.ts';
 import { cleanUp } from '#src/volumes/process/device.ts';
 import { isFault, messageOf } from '#src/base/fault.ts';
+import { takeLock } from './directory-lock.ts';
 import type { Shape } from './layout.ts';
-
-/** The kernel keeps the lock of a process until its last thread has ended, on a busy machine for seconds. */
-const LOCK_GONE_MS = 10_000;
-const POLL_MS = 50;
 
 export interface EndedNode {
   /** The node's data directory, which tells its name. */
@@ -119,22 +114,14 @@ function identityIn(directory: string): Identity | undefined {
 
 /** Holds the node's lock meanwhile, because a supervisor may start the node again at any moment. */
 async function whileLocked(directory: string, work: () => Promise<void>): Promise<void> {
-  const disk = createDisk(directory);
-  let isLocked = false;
-  for (const endMs = performance.now() + LOCK_GONE_MS; !isLocked;) {
-    try {
-      await disk.lock();
-      isLocked = true;
-    } catch (error) {
-      if (!isFault(error, 'DISK_LOCKED')) break; // The disk is full: containers must end nevertheless.
-      if (performance.now() > endMs) throw error;
-      await sleep(POLL_MS);
-    }
-  }
+  const release = await takeLock(directory).catch((error: unknown) => {
+    if (isFault(error, 'DISK_LOCKED')) throw error;
+    return undefined; // The disk is full: containers must end nevertheless.
+  });
   try {
     await work();
   } finally {
-    if (isLocked) await disk.unlock();
+    await release?.();
   }
 }
 

@@ -14,6 +14,9 @@ import { writeClusterFile } from '#src/host/cluster-files.ts';
 import { isAgentSettings, joinedFolder, OF_NODE } from '../joined.ts';
 import type { Layout } from './layout.ts';
 
+/** The file with which Node starts this program. */
+export const MAIN = fileURLToPath(new URL('../../main.ts', import.meta.url));
+
 const POLL_MS = 30;
 /** A killed process that has a low priority on a busy machine needs a while to end. */
 const KILLED_MS = 30_000;
@@ -104,13 +107,12 @@ export async function spawnServer(layout: Layout, node: string): Promise<number>
   if (running !== undefined) return running;
   makeSpaceToStart(layout.data(node));
   const log = openSync(layout.log(node), 'a', 0o600);
-  const main = fileURLToPath(new URL('../../main.ts', import.meta.url));
   const isAgent = isAgentSettings(layout.settings(node));
   const child = spawn(
     process.execPath,
     [
       ...(isAgent ? AGENT_FLAGS : NODE_FLAGS),
-      main,
+      MAIN,
       isAgent ? 'agent' : 'server',
       '--config',
       layout.settings(node),

@@ -62,7 +62,7 @@ export function kubeconfigsOf({ values }: Pick<Flags, 'values'>): string[] | und
 export function askerOf(flags: Flags): { user: UserApi | undefined; namespace: string } {
   const paths = kubeconfigsOf(flags);
   const user = paths && openKubeconfig(...paths);
-  const isOwn = paths?.length === 1 && resolve(paths[0]!) === layoutOf(DATA_FLAG.default).kubeconfig;
+  const isOwn = paths?.length === 1 && resolve(paths[0]!) === layoutOf(DATA_FLAG.find()).kubeconfig;
   return {
     user: isOwn && flags.values['kubeconfig'] === undefined ? undefined : user,
     namespace: textFlag(flags, 'namespace', user?.namespace ?? 'default'),

@@ -5,23 +5,22 @@
  */
 import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { Fault } from '#src/base/fault.ts';
 import type { Identity } from '#src/cluster/identity.ts';
-import { isThere } from '#src/host/cluster-files.ts';
+import { isThere, writeClusterFile } from '#src/host/cluster-files.ts';
 import { AGENT_STATUS } from '#src/host/last-addresses.ts';
-import { writeOutput } from '#src/host/output-file.ts';
-import { readSettingsDocument, readTextFile } from '#src/host/user-files.ts';
-import { READY_DEADLINE_MS } from '../local/first-start.ts';
+import { AWAITS_JOIN, MAY_FOUND } from '#src/node/founding.ts';
 import type { Layout } from '../local/layout.ts';
-import { waitFor } from '../local/processes.ts';
 import { shellWord } from '../usage.ts';
-import { nodeOfMachine, type RunningNode } from './node-of-machine.ts';
+import { IDENTITY } from './machine.ts';
+import { editSettings, forgetToken } from './settings-file.ts';
+import { startNode } from './start.ts';
+import { findSupervisor, settingsFileOf, whileStopped } from './supervisor.ts';
 
-export const IDENTITY = 'identity.json';
 /** What a data directory has of its membership. The identity goes last: until then a command can be repeated. */
 export const OF_MEMBERSHIP = [
   ...['consensus', 'cleaned', 'federation', 'telemetry'],
-  ...['lists', AGENT_STATUS],
+  ...['lists', AGENT_STATUS, MAY_FOUND],
   ...['boots', 'copy', 'birth.json', 'joining', 'join-token', 'admin.json', 'kubeconfig', 'pki.json', IDENTITY],
 ];
 
@@ -35,24 +34,26 @@ export function identityIn({ directory, shapeFile }: Layout): Identity {
   throw new Fault('CLI_NO_NODE', `${directory} ${what}; name the data directory of a node with --data`, 'never');
 }
 
-/** Comments in the file stay. Faults: CONFIG_INVALID, CLI_CANNOT_WRITE. */
-export async function writeJoining(file: string, role: 'server' | 'agent', joining: Joining): Promise<void> {
-  const settings = readSettingsDocument(file).document;
-  try {
+/**
+ * Makes the next start of a stopped node a join. Call it before the membership is removed: from then on the directory never founds
+ * a cluster. Returns the function that undoes it. Faults: CONFIG_INVALID, CLI_CANNOT_WRITE.
+ */
+export async function prepareJoin(
+  { directory, file }: { directory: string; file: string },
+  role: 'server' | 'agent',
+  joining: Joining,
+): Promise<() => Promise<void>> {
+  const restoreSettings = await editSettings(file, (settings) => {
     if (role === 'agent') settings.set('role', role);
     else settings.delete('role');
     settings.set('join', joining);
-    await writeOutput(file, settings.toString(), { isSecret: true });
-  } catch (error) {
-    throw new Fault('CONFIG_INVALID', `the role cannot be written to ${file}: ${messageOf(error)}`, 'never', error);
-  }
+  });
+  await writeClusterFile(join(directory, AWAITS_JOIN), '');
+  return async () => {
+    rmSync(join(directory, AWAITS_JOIN), { force: true });
+    await restoreSettings();
+  };
 }
-
-/** systemd does not wait for it. */
-export const untilJoined = async ({ directory }: Layout): Promise<true> =>
-  await waitFor('the node to join the cluster', READY_DEADLINE_MS, () =>
-    Promise.resolve(isThere(join(directory, IDENTITY)) ? true : undefined),
-  );
 
 /** Returns the folder with what was put aside. */
 export function putAside(directory: string, now = new Date()): string {
@@ -72,35 +73,32 @@ function putBack(directory: string, aside: string): void {
 export async function joinAnew(layout: Layout, joining: Joining, asAgent: boolean): Promise<number> {
   const { directory } = layout;
   const { nodeName, role } = identityIn(layout);
-  const node = await nodeHere(directory);
-  const settings = readTextFile(node.settings);
-  await node.stop();
-  const aside = putAside(directory);
+  const supervisor = await findSupervisor(directory);
+  if (supervisor === undefined) throw startedByHand(directory);
+  const file = settingsFileOf(supervisor);
+  const { undo, aside } = await whileStopped(supervisor, async () => ({
+    undo: await prepareJoin({ directory, file }, asAgent ? 'agent' : (role ?? 'server'), joining),
+    aside: putAside(directory),
+  }));
   try {
-    await writeJoining(node.settings, asAgent ? 'agent' : (role ?? 'server'), joining);
-    await node.start();
-    await untilJoined(layout);
+    await startNode(supervisor);
   } catch (error) {
-    await node.stop().catch(() => undefined); // It may have ended by itself.
-    putBack(directory, aside);
-    await writeOutput(node.settings, settings, { isSecret: true });
+    await whileStopped(supervisor, async () => {
+      putBack(directory, aside);
+      await undo();
+    });
     console.error(
       `  ! ${nodeName} is stopped, and its directory is unchanged; its containers keep running. Fix the following:`,
     );
     throw error;
   }
+  await forgetToken(file);
   console.log(`  ${nodeName} has rejoined with its volumes; its old membership data is in`);
   console.log(`  ${shellWord(aside)}: delete it once you have checked that nothing is missing`);
   return 0;
 }
 
-/** Faults: CLI_NO_RESTART. */
-async function nodeHere(directory: string): Promise<RunningNode> {
-  try {
-    return await nodeOfMachine(directory);
-  } catch (error) {
-    if (!isFault(error, 'CLI_NO_RESTART')) throw error;
-    const remedy = `start it, or by hand: stop it, remove all in ${directory} but runtime, volumes, kubelet and logs, and start it with the new join token`;
-    throw new Fault(error.code, `${error.message.split(';')[0]}; ${remedy}`, 'never', error);
-  }
+function startedByHand(directory: string): Fault {
+  const remedy = `stop it, remove all in ${directory} but runtime, volumes, kubelet and logs, and start it with the new join token`;
+  return new Fault('CLI_NO_RESTART', `the node in ${directory} was started by hand; ${remedy}`, 'never');
 }

@@ -1,5 +1,6 @@
 /** Examines this machine before its node starts. Only what cannot work is refused; the rest gives warnings. */
 import { createServer } from 'node:net';
+import { join } from 'node:path';
 import { Fault, isFault } from '#src/base/fault.ts';
 import type { Finding } from '#src/cluster/findings.ts';
 import { troubleFrom } from '#src/cluster/join.ts';
@@ -7,12 +8,14 @@ import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { whyNotRouted } from '#src/drivers/dataplane/dataplane.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
+import { isThere } from '#src/host/cluster-files.ts';
 import { examineMachine } from '#src/host/examination/examination.ts';
 import { openPorts } from '#src/host/examination/network.ts';
+import { API_ADDRESS } from '#src/host/last-addresses.ts';
 import { troubleAt } from '#src/host/own-addresses.ts';
-import { readSettings } from '#src/host/user-files.ts';
+import { readSettings, readTextFile } from '#src/host/user-files.ts';
 import { KUBERNETES_TIMES, type NodeConfig } from '#src/node/config.ts';
-import { shellWord } from '../usage.ts';
+import { dataWords } from '../usage.ts';
 import { findingLines, hasErrors } from './findings.ts';
 
 const NAME_WIDTH = 11;
@@ -36,7 +39,7 @@ export async function examineHere(data: string, runtime: NodeConfig['runtime'] =
 }
 
 /** Prints warnings. `file` has the settings of a node that was there before, `settings` are those of a first start. Faults: CLI_PREFLIGHT; those of a join that would be refused. */
-export async function preflightMachine(data: string, file: string, settings?: Settings): Promise<void> {
+export async function preflightMachine(data: string, file: string | undefined, settings?: Settings): Promise<void> {
   const findings = [
     ...(await examineHere(data, settings?.runtime)),
     ...(settings === undefined ? await movedFindings(data, file) : await portFindings(settings)),
@@ -50,27 +53,35 @@ export async function preflightMachine(data: string, file: string, settings?: Se
 }
 
 /** A machine that has another address than at the last start of its node. */
-async function movedFindings(data: string, file: string): Promise<Finding[]> {
-  const { api } = readSettings(file) as Settings;
-  if ((await troubleAt(api.host, 0)) !== 'EADDRNOTAVAIL') return [];
+export async function movedFindings(data: string, file: string | undefined): Promise<Finding[]> {
+  // The flags of a hand-written unit are not known here.
+  const given = file === undefined ? undefined : (readSettings(file) as Partial<Settings> | null)?.api?.host;
+  const host = given ?? lastHostOf(data);
+  if (host === undefined || (await troubleAt(host, 0)) !== 'EADDRNOTAVAIL') return [];
   return [
     {
       check: 'address',
       level: 'error',
-      measured: `this machine no longer has the address ${api.host} of its node`,
-      remedy: `'ip address' lists this machine's addresses: 'kontiki up --data ${shellWord(data)} --host ADDRESS'; when all machines have new ones, see 'New addresses' in docs/repair.md`,
+      measured: `this machine no longer has the address ${host} of its node`,
+      remedy: `'ip address' lists this machine's addresses: 'kontiki up --host ADDRESS${dataWords(data)}'; when all machines have new ones, see 'New addresses' in docs/repair.md`,
     },
   ];
 }
 
-async function portFindings({ api, peer, join }: Settings): Promise<Finding[]> {
+/** Where the node served its API at its last start. */
+export function lastHostOf(data: string): string | undefined {
+  const file = join(data, API_ADDRESS);
+  return isThere(file) ? readTextFile(file).trim().replace(/:\d+$/, '') : undefined;
+}
+
+async function portFindings({ api, peer, join: joining }: Settings): Promise<Finding[]> {
   const places = [
     { ...api, use: 'the API', flag: '--port' },
     { ...peer, use: 'links between nodes', flag: '--peer-port' },
   ];
   const taken = await Promise.all(places.map(ownPortFinding));
-  if (join === undefined || hasErrors(taken)) return taken;
-  return [...taken, ...(await reachedFinding(join, peer))];
+  if (joining === undefined || hasErrors(taken)) return taken;
+  return [...taken, ...(await reachedFinding(joining, peer))];
 }
 
 async function ownPortFinding(place: { host: string; port: number; use: string; flag: string }): Promise<Finding> {
@@ -100,8 +111,8 @@ async function reachedFinding(
   await new Promise<void>((resolve) => listener.listen(peer.port, peer.host, resolve));
   const check = 'from others';
   try {
-    const joining = { http: createHttp(), crypto: createCrypto(), clock: createClock(), server, token };
-    const trouble = await troubleFrom(joining, peer.advertise);
+    const ports = { http: createHttp(), crypto: createCrypto(), clock: createClock(), server, token };
+    const trouble = await troubleFrom(ports, peer.advertise);
     if (trouble === undefined) return [{ check, level: 'ok', measured: `${server} reaches ${peer.advertise}` }];
     return [
       {

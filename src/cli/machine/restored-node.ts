@@ -1,5 +1,4 @@
 /** Builds the data directory of a new one-node cluster from the state of a backup. */
-import { stringify } from 'yaml';
 import type { BackupHeader } from '#src/backups/backup.ts';
 import type { Identity } from '#src/cluster/identity.ts';
 import type { Store } from '#src/consensus/store/store.ts';
@@ -9,11 +8,12 @@ import { createDisk } from '#src/drivers/disk/disk.ts';
 import { createRandom } from '#src/drivers/random.ts';
 import { ignoreDirectory } from '#src/host/git-ignore.ts';
 import { lockedKeys } from '#src/host/locked-keys.ts';
-import { writeOutput } from '#src/host/output-file.ts';
 import type { NodeConfig } from '#src/node/config.ts';
 import { rebuild } from '#src/node/rebuild.ts';
 import { quietLog } from '../local/data-directory.ts';
 import { layoutOfMachine, settingsFor } from './machine.ts';
+import { applyFirstSettings, editSettings } from './settings-file.ts';
+import { findSupervisor } from './supervisor.ts';
 
 export interface RestoredNode {
   name: string;
@@ -30,6 +30,9 @@ export async function buildRestoredNode(
 ): Promise<Identity> {
   const { store, header, clusterKey, knownRevision, node } = from;
   const { name, host, port, peerPort } = node;
+  // A unit may be waiting for this directory's data.
+  const supervisor = await findSupervisor(directory);
+  await supervisor?.stop();
   const disk = lockedKeys(createDisk(directory), createCrypto());
   await disk.lock();
   ignoreDirectory(directory);
@@ -46,7 +49,8 @@ export async function buildRestoredNode(
       knownRevision,
     });
     // As for a node that 'up --host' has made, so that 'up' starts it, too.
-    await writeOutput(layoutOfMachine(directory).settings(''), stringify(settingsFor(node)), { isSecret: true });
+    const file = supervisor?.settings ?? layoutOfMachine(directory).settings('');
+    await editSettings(file, (settings) => applyFirstSettings(settings, settingsFor(node)));
     return identity;
   } finally {
     await disk.unlock();

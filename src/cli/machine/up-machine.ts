@@ -1,42 +1,69 @@
 /** `kontiki up --host` and `kontiki up` where a node of several machines is: the first start, a later one, and one at another address. */
-import { readSettings } from '#src/host/user-files.ts';
-import { nameFlag } from '../commands/join.ts';
 import { peersOf } from '../commands/node-settings.ts';
-import type { Layout } from '../local/layout.ts';
 import { rangeSettingsHere } from '../local/range-flags.ts';
-import { choiceFlag, type Flags, hostFlag, portFlags, RUNTIMES, textFlag, UsageError } from '../usage.ts';
-import { isMachine, layoutOfMachine, settingsFor, startMachine } from './machine.ts';
-import { startMoved } from './moved.ts';
-import type { Settings } from './preflight.ts';
+import { type Flags, hostFlag, textFlag, UsageError } from '../usage.ts';
+import { LOCAL_DATA } from './default-data.ts';
+import { startNewNode } from './first-start.ts';
+import { hasIdentity, hasSupervisor, settingsFor } from './machine.ts';
+import { startAt } from './moved.ts';
+import { directoryFor, nameFlag, portsAndRuntime, wishOf } from './node-flags.ts';
+import { settingsIn } from './settings-file.ts';
+import { requireData, startNode } from './start.ts';
+import { findSupervisor, settingsFileOf } from './supervisor.ts';
+
+const LOCAL_FLAGS = ['nodes', 'config', 'keep'];
+
+/** Without `--data`, `up` means this machine's node, unless the user asks for a local cluster or cannot start that node. */
+export function directoryOfUp(flags: Flags): string {
+  const { values } = flags;
+  if (values['host'] !== undefined) return directoryFor(flags, wishOf(flags, hostFlag(flags)));
+  const found = textFlag(flags, 'data', LOCAL_DATA);
+  if (values['data'] !== undefined) return found;
+  const isLocal = [...LOCAL_FLAGS, 'fresh', 'nodes-in', 'port', 'json'].some((name) => values[name] !== undefined);
+  if (isLocal || found === LOCAL_DATA) return LOCAL_DATA;
+  if (process.getuid?.() === 0) return hasSupervisor(found) ? found : LOCAL_DATA;
+  console.error(`  ! only root can start this machine's node in ${found}; starting a separate local cluster`);
+  return LOCAL_DATA;
+}
 
 /** This machine as the first of several, or what it was before. */
-export async function upMachine({ directory }: Layout, flags: Flags): Promise<number> {
-  const local = ['nodes', 'config', 'fresh', 'keep'].find((name) => flags.values[name] !== undefined);
+export async function upMachine(directory: string, flags: Flags): Promise<number> {
+  const hasHost = flags.values['host'] !== undefined;
+  // Here --fresh deletes nothing: it only allows a new cluster where a node has lost its data.
+  const isFresh = flags.values['fresh'] === true;
+  const local =
+    LOCAL_FLAGS.find((name) => flags.values[name] !== undefined) ??
+    (isFresh && (!hasHost || hasIdentity(directory)) ? 'fresh' : undefined);
   if (local !== undefined)
     throw new UsageError(`--${local} is for a local cluster; leave it out for a node that others join`);
   const peers = peersOf(textFlag(flags, 'peers', ''));
   const ranges = await rangeSettingsHere(flags, { nodes: 1, data: directory });
-  if (isMachine(directory)) {
-    if (flags.values['host'] === undefined) return await startMachine(directory);
-    requireSame(layoutOfMachine(directory).settings(''), flags);
-    return await startMoved(directory, { host: hostFlag(flags), peers });
+  const wish = wishOf(flags, hostFlag(flags));
+  const supervisor = await findSupervisor(directory);
+  if (supervisor !== undefined && !isFresh) {
+    requireData(supervisor);
+    if (hasHost) {
+      requireSame(settingsFileOf(supervisor), flags);
+      await startAt(supervisor, wish, peers);
+    } else await startNode(supervisor);
+    return 0;
   }
   if (Object.keys(peers).length > 0)
     throw new UsageError(`--peers is for a node that has moved, and ${directory} has none; leave it out`);
+  const earlier = settingsIn(supervisor?.settings);
   const settings = settingsFor({
-    name: nameFlag(flags),
-    host: hostFlag(flags),
-    ...portFlags(flags),
-    runtime: choiceFlag(flags, 'runtime', 'auto', RUNTIMES),
+    name: nameFlag(flags, earlier),
+    host: wish.host,
+    ...portsAndRuntime(flags, earlier),
     clientAddress: textFlag(flags, 'address-for-clients', ''),
   });
-  return await startMachine(directory, { ...settings, ...ranges });
+  return await startNewNode(directory, { ...settings, ...ranges }, wish);
 }
 
 /** What a node has had since its first start. Faults: UsageError for a flag that names something else. */
 function requireSame(file: string, { values }: Flags): void {
-  const { name, api, runtime, network } = readSettings(file) as Settings;
-  const kept = { name, port: String(api.port), runtime, 'address-for-clients': network?.clientAddress };
+  const { name, api, runtime = 'auto', network } = settingsIn(file);
+  const kept = { name, port: String(api?.port), runtime, 'address-for-clients': network?.clientAddress };
   for (const [flag, value] of Object.entries(kept))
     if (values[flag] !== undefined && values[flag] !== value)
       throw new UsageError(

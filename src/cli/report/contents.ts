@@ -19,8 +19,9 @@ import { readSettings } from '#src/host/user-files.ts';
 import { askAny } from '../local/admin.ts';
 import { readCluster, type Layout } from '../local/layout.ts';
 import { findEngine } from '../local/preflight.ts';
+import { flagIn } from '../machine/installed-units.ts';
 import { layoutOfMachine } from '../machine/machine.ts';
-import { settingsIn } from '../machine/node-of-machine.ts';
+import { findSupervisor } from '../machine/supervisor.ts';
 import { createRedactor, withoutSecretFields } from './redact.ts';
 import { keysIn, valuesOfSecrets } from './secret-values.ts';
 
@@ -31,9 +32,6 @@ const OUTPUT_BYTES_MAX = 32 * 1024 * 1024;
 const TOOL_TIMEOUT_MS = 10_000;
 /** Longer than `kontiki doctor` waits for the nodes. */
 const COMMAND_TIMEOUT_MS = 90_000;
-/** Of the Debian package. */
-const PACKAGE_SETTINGS = '/etc/kontiki/node.yaml';
-const PACKAGE_DATA = '/var/lib/kontiki';
 
 /** The programs that nodes call, each with the flag that prints its version. */
 const TOOLS = {
@@ -136,9 +134,9 @@ async function localNodes(layout: Layout, given: { settings: string; log: string
       }));
   if (!isThere(directory)) return [];
   const own = layoutOfMachine(directory);
-  const usual = directory === PACKAGE_DATA && !existsSync(own.settings('')) ? PACKAGE_SETTINGS : own.settings('');
-  const settings =
-    given.settings || (settingsIn((await commandLineOf(directory).catch(() => undefined)) ?? []) ?? usual);
+  const running = flagIn((await commandLineOf(directory).catch(() => undefined)) ?? [], '--config');
+  const supervised = (await findSupervisor(directory).catch(() => undefined))?.settings;
+  const settings = given.settings || (running ?? supervised ?? own.settings(''));
   return [{ folder: 'node', data: directory, settings, log: given.log || own.log('') }];
 }
 

@@ -13,10 +13,9 @@ import {
 } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { Fault } from '#src/base/fault.ts';
+import { PACKAGE_COMMAND, PACKAGE_HOME } from '../machine/unit.ts';
 import type { Release } from './release-file.ts';
 
-/** Where the Debian package has the program. */
-const PACKAGE_HOME = '/usr/lib/kontiki';
 const INSTALL_MS = 300_000;
 
 interface Installed {
@@ -34,7 +33,7 @@ export function installedProgram(file = process.env['KONTIKI_FILE']): Installed 
       'never',
     );
   const whole = resolve(file);
-  return { file: whole, form: whole === '/usr/bin/kontiki' && existsSync(PACKAGE_HOME) ? 'package' : 'executable' };
+  return { file: whole, form: whole === PACKAGE_COMMAND && existsSync(PACKAGE_HOME) ? 'package' : 'executable' };
 }
 
 /** Puts the release in place. Returns a function that brings the old one back. Faults: CLI_CANNOT_INSTALL. */

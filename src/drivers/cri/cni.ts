@@ -22,6 +22,18 @@ export interface CniPlaces {
   programs: string;
 }
 
+/** Where containerd looks unless it is configured otherwise. */
+export const DEFAULT_CNI_PLACES: CniPlaces = { configs: '/etc/cni/net.d', programs: '/opt/cni/bin' };
+
+/** The files that `installPlugin` has written there. */
+export function installedPluginFiles({ configs, programs }: CniPlaces): string[] {
+  const isOurs = (path: string): boolean => existsSync(path) && readFileSync(path, 'utf8') === PLUGIN;
+  return [
+    [join(configs, CONFIG)].filter(existsSync),
+    [NAME, 'loopback'].map((name) => join(programs, name)).filter(isOurs),
+  ].flat();
+}
+
 /** Returns true if another plug-in connects the Pods of this machine. */
 export function hasOtherNetwork({ configs }: CniPlaces): boolean {
   const [first] = existsSync(configs)

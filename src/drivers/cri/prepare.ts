@@ -1,7 +1,7 @@
 /** Finds out what the driver has to know of containerd, and loads the images that it needs, before the first Pod. */
 import type { Log } from '#src/base/ports/log.ts';
 import type { CriEngine } from './client.ts';
-import { type CniPlaces, hasOtherNetwork, installPlugin } from './cni.ts';
+import { type CniPlaces, DEFAULT_CNI_PLACES, hasOtherNetwork, installPlugin } from './cni.ts';
 import { createCriImages } from './images.ts';
 import { SLICE } from './specs.ts';
 
@@ -40,9 +40,9 @@ export async function prepareCri(engine: CriEngine, log: Log): Promise<CriFacts>
     containerd?: { defaultRuntimeName?: string; runtimes?: Record<string, { options?: { SystemdCgroup?: boolean } }> };
   };
   const places: CniPlaces = {
-    configs: config.cni?.confDir ?? '/etc/cni/net.d',
+    configs: config.cni?.confDir ?? DEFAULT_CNI_PLACES.configs,
     // From version 2 on there may be several directories, and the old field is there but empty.
-    programs: config.cni?.binDirs?.at(-1) ?? (config.cni?.binDir || '/opt/cni/bin'),
+    programs: config.cni?.binDirs?.at(-1) ?? (config.cni?.binDir || DEFAULT_CNI_PLACES.programs),
   };
   if (config.sandboxImage) await createCriImages(engine, log).ensurePause(config.sandboxImage);
   const network = hasOtherNetwork(places) ? 'bridge' : 'netns';

@@ -1,0 +1,109 @@
+/** `kontiki backup schedule PLACE --key FILE`: everything that a restore will need, in one command. */
+import { resolve, sep } from 'node:path';
+import { readBackupKey } from '#src/backups/backup-key.ts';
+import { type BackupSettings, checkBackupSettings } from '#src/backups/settings.ts';
+import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { SETTINGS, SETTINGS_NAME, SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
+import { isThere } from '#src/host/cluster-files.ts';
+import { writeOutput } from '#src/host/output-file.ts';
+import { readTextFile } from '#src/host/user-files.ts';
+import { type Api, openApi } from '../check/api.ts';
+import { type Layout, readCluster } from '../local/layout.ts';
+import { DATA_FLAG, type Flags, integerFlag, textFlag, UsageError } from '../usage.ts';
+import { bucketOf } from './restore-source.ts';
+import { keyOfCluster } from './secrets.ts';
+
+const SECRET = 'backups-s3';
+
+export const SCHEDULE_FLAGS = {
+  key: {
+    type: 'string',
+    value: 'FILE',
+    meaning: "required: write the cluster's key, which a restore needs, to this file",
+  },
+  at: {
+    type: 'string',
+    value: 'CRON',
+    meaning: "when, as five cron fields (default: as it is set, or '0 3 * * *' UTC)",
+  },
+  keep: { type: 'string', value: 'COUNT', meaning: 'how many backups to keep (default: as it is set, or 14)' },
+  node: {
+    type: 'string',
+    value: 'NAME',
+    meaning: 'the node that writes (default: this one, or for a bucket the leader)',
+  },
+  data: DATA_FLAG,
+} as const;
+
+/** Saves the key and stores the schedule. Settings of backups that the flags do not name stay. */
+export async function scheduleBackups(layout: Layout, flags: Flags): Promise<void> {
+  const [place = ''] = flags.positionals;
+  const keyFile = textFlag(flags, 'key', '');
+  if (keyFile === '') throw new UsageError('--key FILE is required: without the key no backup can be restored');
+  const bucket = /^https?:\/\//.test(place) ? bucketOf(place, 'the place') : undefined;
+  const directory = resolve(place);
+  if (bucket === undefined && resolve(keyFile).startsWith(directory + sep))
+    throw new UsageError(
+      `--key is ${keyFile}, beside the backups, where every reader could decrypt them; name another folder`,
+    );
+  const shape = readCluster(layout);
+  const key = await keyOfCluster(layout);
+  const api = await openApi(layout, shape);
+  const path = `/apis/${SETTINGS.group}/${SETTINGS.version}/${SETTINGS.resource}/${SETTINGS_NAME}`;
+  const present = (await api.get<{ spec?: { backups?: Partial<BackupSettings> } }>(path)).spec?.backups;
+  const node = textFlag(flags, 'node', bucket === undefined ? (shape.nodes[0]?.name ?? '') : '');
+  const secretKey = (name: string): { secret: string; key: string } => ({ secret: SECRET, key: name });
+  const backups = {
+    schedule: textFlag(flags, 'at', present?.schedule ?? '0 3 * * *'),
+    ...(flags.values['keep'] !== undefined && { keep: integerFlag(flags, 'keep', 0, { min: 1, max: 10_000 }) }),
+    // In a merge patch, null removes a field.
+    node: node === '' ? null : node,
+    directory: bucket === undefined ? directory : null,
+    s3: bucket ? { ...bucket.place.s3, accessKeyId: secretKey('id'), secretAccessKey: secretKey('key') } : null,
+  };
+  try {
+    checkBackupSettings(Object.fromEntries(Object.entries(backups).filter(([, value]) => value !== null)));
+  } catch (error) {
+    throw new UsageError(messageOf(error).replace(/^'?schedule'?/, '--at'));
+  }
+  if (node !== '') await requireNode(api, node);
+
+  await saveKey(keyFile, key);
+  if (bucket !== undefined) await storeCredentials(api, { id: bucket.place.id, key: bucket.place.secret });
+  await api.text('PATCH', path, { spec: { backups } });
+  const writer = node === '' ? 'the leader' : node;
+  console.log(`${writer} writes a backup to ${bucket === undefined ? directory : place} at '${backups.schedule}'`);
+  console.log(`${keyFile} decrypts every backup of this cluster; copy it off these machines`);
+}
+
+async function requireNode(api: Api, node: string): Promise<void> {
+  const names = (await api.list<{ metadata: { name: string } }>('/api/v1/nodes')).map(({ metadata }) => metadata.name);
+  if (!names.includes(node)) throw new UsageError(`--node is '${node}'; it must be one of ${names.join(', ')}`);
+}
+
+/** The command can be repeated, but it never overwrites another key. Faults: CLI_FILE_EXISTS. */
+async function saveKey(file: string, key: string): Promise<void> {
+  if (!isThere(file)) return await writeOutput(file, key, { isSecret: true });
+  if (!holdsKey(file, key))
+    throw new Fault(
+      'CLI_FILE_EXISTS',
+      `${file} exists, and does not hold this cluster's key; name another file`,
+      'never',
+    );
+}
+
+function holdsKey(file: string, key: string): boolean {
+  try {
+    return readBackupKey(readTextFile(file), file) === readBackupKey(key, file);
+  } catch {
+    return false; // It is something else.
+  }
+}
+
+async function storeCredentials(api: Api, stringData: { id: string; key: string }): Promise<void> {
+  const path = `/api/v1/namespaces/${SETTINGS_NAMESPACE}/secrets`;
+  await api.text('POST', path, { metadata: { name: SECRET }, stringData }).catch(async (error: unknown) => {
+    if (!isFault(error, 'CLI_EXISTS')) throw error;
+    await api.text('PATCH', `${path}/${SECRET}`, { stringData });
+  });
+}

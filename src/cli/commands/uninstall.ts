@@ -1,0 +1,97 @@
+/**
+ * `kontiki uninstall`: takes this machine's node out of its cluster, and removes all that Kontiki has put on the machine. It shows
+ * the list first. It can be repeated after an interruption, since the program goes last.
+ * Read next: uninstall/risks.ts (when it refuses), uninstall/remains.ts (what it removes).
+ */
+import { Fault, messageOf } from '#src/base/fault.ts';
+import { isThere } from '#src/host/cluster-files.ts';
+import { tableOf } from '../help.ts';
+import { askAny } from '../local/admin.ts';
+import { type Layout, layoutOf, readCluster } from '../local/layout.ts';
+import { findSupervisor } from '../machine/supervisor.ts';
+import { INSTALLED_DATA } from '../machine/unit.ts';
+import { asTyped } from '../self.ts';
+import { findRemains } from '../uninstall/remains.ts';
+import { type Membership, standingOf } from '../uninstall/risks.ts';
+import { NODE_DATA_FLAG, readFlags, textFlag, UsageError } from '../usage.ts';
+import { stopNode } from './down.ts';
+import { confirm } from './restore-source.ts';
+
+const TIMEOUT_MS = 20_000;
+
+export const FLAGS = {
+  data: { ...NODE_DATA_FLAG, default: INSTALLED_DATA },
+  'dry-run': { type: 'boolean', meaning: 'only show what would be removed' },
+  yes: { type: 'boolean', meaning: 'do not ask for confirmation' },
+  force: { type: 'boolean', meaning: 'even if data or the quorum is lost, as on the last machine of a cluster' },
+} as const;
+
+export async function uninstallCommand(args: string[]): Promise<number> {
+  const flags = readFlags(args, FLAGS);
+  const isSet = (name: keyof typeof FLAGS): boolean => flags.values[name] === true;
+  const layout = layoutOf(textFlag(flags, 'data', ''));
+  const { directory } = layout;
+  if (process.getuid?.() !== 0) throw new Fault('CLI_FORBIDDEN', 'only root can uninstall a node', 'never');
+  if (isThere(layout.shapeFile) || isThere(layout.containerFile))
+    throw new UsageError(`${directory} is a local cluster; run 'kontiki down', and delete that directory`);
+  const isNode = (await findSupervisor(directory)) !== undefined || isThere(`${directory}/lock`);
+  if (flags.values['data'] !== undefined && !isNode)
+    throw new UsageError(`--data is ${directory}, which has no node; name the data directory of one, or leave it out`);
+
+  const { membership, risks } = await standingOf(layout);
+  const { parts, kept } = await findRemains(directory);
+  const rows = [
+    ...(membership?.canLeave
+      ? [['member', `${membership.name} leaves its cluster, and its Pods start elsewhere`]]
+      : []),
+    ...(isNode ? [['node', 'its process, containers, mounts, network links and packet rules']] : []),
+    ...parts.map(({ kind, what }) => [kind, what]),
+  ];
+  if (rows.length === 0) {
+    console.log('Kontiki is not installed on this machine');
+    return 0;
+  }
+  console.log(`this removes:\n${tableOf(rows.map((row) => ['', ...row]))}`);
+  for (const one of kept) console.log(`it keeps ${one}`);
+  for (const risk of risks) console.log(asTyped(`LOSS ${risk}`));
+  if (risks.length > 0 && !isSet('force'))
+    throw new Fault('CLI_WOULD_LOSE', 'nothing was changed; to accept these losses, add --force', 'never');
+  if (isSet('dry-run')) return 0;
+  if (!isSet('yes') && !(await confirm('remove all this?'))) {
+    console.error('nothing was changed; to do it, add --yes');
+    return 1;
+  }
+
+  // The cluster checks quorum and volumes once more, as they are now.
+  if (membership?.canLeave && membership.isMember) await leave(layout, membership, isSet('force'));
+  if (isNode && !(await stopNode(directory, false)).isClean)
+    throw new Fault(
+      'CLI_NOT_CLEAN',
+      'the node is stopped, and its files stay; fix that, and repeat the command',
+      'later',
+    );
+  // Only now: a running node would create its Node again.
+  if (membership?.canLeave) await deleteNode(layout, membership.name);
+  for (const part of parts) await part.remove();
+  console.log('  Kontiki is uninstalled');
+  if (membership?.canLeave === false && membership.hasOthers) {
+    const { name } = membership;
+    console.log(`  if its cluster lives on, run there: kontiki member remove ${name} && kubectl delete node ${name}`);
+  }
+  return 0;
+}
+
+async function leave(layout: Layout, { name }: Membership, isForced: boolean): Promise<void> {
+  const body = { action: 'remove', name, force: true, leaveVolumes: isForced };
+  const request = { method: 'POST', path: '/cluster/v1/members', body, timeoutMs: TIMEOUT_MS };
+  await askAny(layout, readCluster(layout), request);
+  console.log(`  ${name} has left its cluster`);
+}
+
+async function deleteNode(layout: Layout, name: string): Promise<void> {
+  const request = { method: 'DELETE', path: `/api/v1/nodes/${name}`, body: {}, timeoutMs: TIMEOUT_MS };
+  await askAny(layout, readCluster(layout), request).catch((error: unknown) => {
+    if (!messageOf(error).includes('not found'))
+      console.error(`  ! the Node was not deleted (${messageOf(error)}); run 'kubectl delete node ${name}'`);
+  });
+}

@@ -1,0 +1,74 @@
+/** The first start of this machine's node: `kontiki up --host` founds a cluster, and `kontiki join` joins one. */
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { Fault } from '#src/base/fault.ts';
+import { isThere, makeClusterDirectory, writeClusterFile } from '#src/host/cluster-files.ts';
+import { MAY_FOUND } from '#src/node/founding.ts';
+import { askAny } from '../local/admin.ts';
+import { layoutOf, readCluster } from '../local/layout.ts';
+import { dataWords, shellWord } from '../usage.ts';
+import { chooseSupervisor, type Wish } from './install.ts';
+import { hasIdentity } from './machine.ts';
+import type { Settings } from './preflight.ts';
+import { applyFirstSettings, editSettings, forgetToken } from './settings-file.ts';
+import { checkMachine, createStartLines, runNode } from './start.ts';
+import { findSupervisor, settingsFileOf, whileStopped } from './supervisor.ts';
+
+const TOKEN_SECONDS = 3600;
+const TIMEOUT_MS = 15_000;
+
+/** A start that fails before the node is a member leaves neither settings nor a unit. Faults: CLI_NODE_THERE, CLI_PREFLIGHT. */
+export async function startNewNode(directory: string, settings: Settings, wish: Wish): Promise<number> {
+  await requireEmpty(directory);
+  const line = createStartLines();
+  const choice = await chooseSupervisor(directory, wish);
+  const { supervisor } = choice;
+  const file = settingsFileOf(supervisor);
+  await makeClusterDirectory(directory);
+  // A node without data may be trying again and again, and hold the ports.
+  await (await findSupervisor(directory))?.stop();
+  await checkMachine(directory, { first: settings }, line);
+
+  const permit = join(directory, MAY_FOUND);
+  const undoSteps: (() => Promise<void>)[] = [];
+  let address: string | undefined;
+  try {
+    undoSteps.push(await choice.install());
+    await whileStopped(supervisor, async () => {
+      undoSteps.push(await editSettings(file, (document) => applyFirstSettings(document, settings)));
+      if (settings.join === undefined) await writeClusterFile(permit, '');
+      else rmSync(permit, { force: true });
+    });
+    address = await runNode(supervisor, { line, why: choice.why, joinedThrough: settings.join?.server });
+  } catch (error) {
+    if (hasIdentity(directory)) throw error;
+    await supervisor.stop().catch(() => undefined); // The unit may not exist yet.
+    rmSync(permit, { force: true });
+    for (const undo of undoSteps.toReversed()) await undo();
+    throw error;
+  }
+  await forgetToken(file);
+  if (address === undefined) return 0;
+  const layout = layoutOf(directory);
+  const { token } = (await askAny(layout, readCluster(layout), {
+    method: 'POST',
+    path: '/cluster/v1/join-tokens',
+    body: { lifeSeconds: TOKEN_SECONDS },
+    timeoutMs: TIMEOUT_MS,
+  })) as { token: string };
+  line(' ', 'next', 'on another machine, within an hour:');
+  console.log(`kontiki join ${token}@${address}`);
+  return 0;
+}
+
+/** Faults: CLI_NODE_THERE. */
+async function requireEmpty(directory: string): Promise<void> {
+  const there = (what: string): Fault => new Fault('CLI_NODE_THERE', `${directory} has ${what}`, 'never');
+  if (isThere(layoutOf(directory).shapeFile)) throw there('a local cluster; name another directory with --data');
+  if (!hasIdentity(directory)) return;
+  if ((await findSupervisor(directory)) === undefined)
+    throw there(`the data of a node; 'kontiki server --data ${shellWord(directory)} --name NAME' starts it again`);
+  throw there(
+    `a node already; 'kontiki up${dataWords(directory)}' starts it again, and --anew rejoins it with its volumes`,
+  );
+}

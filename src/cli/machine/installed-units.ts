@@ -1,0 +1,126 @@
+/**
+ * Finds the nodes that systemd runs on this machine, from the unit files: a stopped node has no process to ask. Every command
+ * without `--data` may come here, so this only reads files.
+ */
+import { existsSync, readdirSync, readFileSync, realpathSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { hasSystemd } from '#src/host/supervisor.ts';
+import { UNIT_NAME } from './unit.ts';
+
+/** The folder for the administrator's units. */
+export const ADMIN_UNITS = '/etc/systemd/system';
+/** In the order of their precedence. */
+const UNIT_FOLDERS = [ADMIN_UNITS, '/run/systemd/system', '/usr/lib/systemd/system', '/lib/systemd/system'];
+
+export interface InstalledUnit {
+  name: string;
+  /** The unit file, then its drop-ins. */
+  files: string[];
+  /** The words of `ExecStart` that start Kontiki. */
+  program: string[];
+  data: string;
+  /** Undefined: the unit gives the settings as flags. */
+  settings: string | undefined;
+}
+
+/** `KONTIKI_SYSTEMD=off` keeps commands away from the machine's node: they neither look for one nor install one. Tests set it. */
+export const isSystemdOff = (): boolean => process.env['KONTIKI_SYSTEMD'] === 'off';
+
+/** The units that start a node, `kontiki.service` first. */
+export function installedUnits(): InstalledUnit[] {
+  return isSystemdOff() || !hasSystemd() ? [] : unitsIn(UNIT_FOLDERS);
+}
+
+/** The units that run a node in this data directory. */
+export const unitsOfDirectory = (directory: string): InstalledUnit[] =>
+  installedUnits().filter((unit) => isSamePath(unit.data, directory) && hasNode(unit));
+
+/** Units with other names are looked for only in the first folder. */
+export function unitsIn(folders: readonly string[]): InstalledUnit[] {
+  const others = namesIn(folders[0] ?? '').filter((name) => name.endsWith('.service'));
+  return [...new Set([UNIT_NAME, ...others])].flatMap((name) => {
+    const file = folders.map((folder) => join(folder, name)).find((path) => existsSync(path));
+    if (file === undefined) return [];
+    const dropIns = folders.flatMap((folder) =>
+      namesIn(join(folder, `${name}.d`))
+        .filter((one) => one.endsWith('.conf'))
+        .map((one) => ({ one, path: join(folder, `${name}.d`, one) })),
+    );
+    const files = [file, ...dropIns.toSorted((a, b) => (a.one < b.one ? -1 : 1)).map(({ path }) => path)];
+    const node = nodeIn(files.map((path) => textOf(path) ?? '').join('\n'));
+    return node === undefined ? [] : [{ name, files, ...node }];
+  });
+}
+
+/** False for the package's unit before the first `up` or `join`: its settings file has only comments. */
+export function hasNode({ settings }: InstalledUnit): boolean {
+  if (settings === undefined) return true;
+  // Other users cannot read the settings of a node.
+  return existsSync(settings) && /^\s*[^#\s]/m.test(textOf(settings) ?? 'unreadable');
+}
+
+export const isSamePath = (a: string, b: string): boolean => realPathOf(a) === realPathOf(b);
+
+/** The value of a flag in a command line. */
+export function flagIn(words: readonly string[], flag: string): string | undefined {
+  const at = words.indexOf(flag);
+  return at === -1 ? words.find((word) => word.startsWith(`${flag}=`))?.slice(flag.length + 1) : words[at + 1];
+}
+
+/** Undefined if the unit starts something else, or takes its paths from variables. */
+function nodeIn(unit: string): Omit<InstalledUnit, 'name' | 'files'> | undefined {
+  const lines = unit
+    .replaceAll(/^\s*[#;].*\n/gm, '')
+    .replaceAll('\\\n', ' ')
+    .split('\n');
+  const last = (key: string): string =>
+    lines.flatMap((line) => new RegExp(`^\\s*${key}\\s*=(.*)`).exec(line)?.[1] ?? []).at(-1) ?? '';
+  const words = wordsOf(last('ExecStart').replace(/^\s*[-+!:]*/, ''));
+  const at = words.findIndex((word) => word === 'server' || word === 'agent');
+  const program = words.slice(0, Math.max(at, 0));
+  const folder = last('WorkingDirectory').trim().replace(/^-/, '') || '/';
+  if (![...program, folder].some((word) => word.includes('kontiki'))) return undefined;
+  const data = flagIn(words, '--data');
+  const settings = flagIn(words, '--config');
+  if (
+    at === -1 ||
+    data === undefined ||
+    [data, settings ?? ''].some((path) => /[$%]/.test(path.replaceAll(/\$\$|%%/g, '')))
+  )
+    return undefined;
+  const pathOf = (word: string): string => resolve(folder, unescaped(word));
+  return { program: program.map(unescaped), data: pathOf(data), settings: settings && pathOf(settings) };
+}
+
+const unescaped = (word: string): string => word.replaceAll(/([$%])\1/g, '$1');
+
+const wordsOf = (line: string): string[] =>
+  (line.match(/(?:"(?:\\.|[^"\\])*"|'[^']*'|[^\s"'])+/g) ?? []).map((word) =>
+    word.replaceAll(/"((?:\\.|[^"\\])*)"|'([^']*)'/g, (_all, double?: string, single?: string) =>
+      double === undefined ? (single ?? '') : double.replaceAll(/\\(.)/g, '$1'),
+    ),
+  );
+
+function namesIn(folder: string): string[] {
+  try {
+    return readdirSync(folder);
+  } catch {
+    return []; // It does not exist.
+  }
+}
+
+function textOf(path: string): string | undefined {
+  try {
+    return readFileSync(path, 'utf8');
+  } catch {
+    return undefined; // It belongs to another user, or is a dangling link.
+  }
+}
+
+function realPathOf(path: string): string {
+  try {
+    return realpathSync(path);
+  } catch {
+    return resolve(path); // It does not exist yet.
+  }
+}

@@ -1,0 +1,59 @@
+/** The flags that describe a new node, for `up --host`, `join` and `restore --cluster`. */
+import { resolve } from 'node:path';
+import type { NodeConfig } from '#src/node/config.ts';
+import { ownName } from '../commands/own-address.ts';
+import {
+  ADDRESS_FLAGS,
+  choiceFlag,
+  type Flags,
+  type FlagTable,
+  NODE_DATA_FLAG,
+  portFlags,
+  RUNTIME_FLAG,
+  RUNTIMES,
+  textFlag,
+  UsageError,
+} from '../usage.ts';
+import { LOCAL_DATA, nodeData } from './default-data.ts';
+import { whyNoUnit, type Wish } from './install.ts';
+import type { Settings } from './preflight.ts';
+import { INSTALLED_DATA } from './unit.ts';
+
+export const NEW_NODE_FLAGS = {
+  data: { ...NODE_DATA_FLAG, meaning: `the node's data directory; ${INSTALLED_DATA} for a node that systemd runs` },
+  port: ADDRESS_FLAGS.port,
+  'peer-port': ADDRESS_FLAGS['peer-port'],
+  runtime: RUNTIME_FLAG,
+  background: { type: 'boolean', meaning: 'run the node as a background process, and install no systemd unit' },
+} as const satisfies FlagTable;
+
+export const wishOf = (flags: Flags, host: string): Wish => ({
+  host,
+  isBackground: flags.values['background'] === true,
+});
+
+/** The directory of `--data`, of the node that this machine has, or the usual one for a new node. */
+export function directoryFor({ values }: Flags, wish: Wish): string {
+  const given = values['data'];
+  if (typeof given === 'string') return resolve(given);
+  return resolve(nodeData() ?? (whyNoUnit(wish) === undefined ? INSTALLED_DATA : LOCAL_DATA));
+}
+
+/** What a flag does not give is as in `earlier`: the settings of this machine's node before it lost its data. */
+export function portsAndRuntime(
+  flags: Flags,
+  earlier: Partial<Settings> = {},
+): { port: number; peerPort: number; runtime: NodeConfig['runtime'] } {
+  const kept = { port: earlier.api?.port, 'peer-port': earlier.peer?.port, runtime: earlier.runtime };
+  if (flags.values['port'] !== undefined) kept['peer-port'] = undefined;
+  const values = { ...flags.values };
+  for (const [name, value] of Object.entries(kept)) if (value !== undefined) values[name] ??= String(value);
+  return { ...portFlags({ ...flags, values }), runtime: choiceFlag({ ...flags, values }, 'runtime', 'auto', RUNTIMES) };
+}
+
+/** Faults: UsageError. */
+export function nameFlag(flags: Flags, earlier: Partial<Settings>): string {
+  const name = textFlag(flags, 'name', earlier.name ?? ownName());
+  if (name === '') throw new UsageError("this machine's host name is not a valid node name; give one with --name");
+  return name;
+}

@@ -1,0 +1,164 @@
+/** Starts this machine's node through its supervisor, waits until it serves, and prints what it has observed. */
+import { join } from 'node:path';
+import { Fault } from '#src/base/fault.ts';
+import { USED_TOKEN } from '#src/cluster/join.ts';
+import { holderPidOf } from '#src/drivers/disk/lock.ts';
+import { isThere } from '#src/host/cluster-files.ts';
+import { stateOf } from '#src/host/supervisor.ts';
+import { MAY_FOUND } from '#src/node/founding.ts';
+import type { NodeStatus } from '#src/node/node.ts';
+import { askAll } from '../local/admin.ts';
+import { agentStatusIn } from '../local/agent-status.ts';
+import { READY_DEADLINE_MS } from '../local/first-start.ts';
+import { printHealth } from '../local/health-lines.ts';
+import { layoutOf, readCluster } from '../local/layout.ts';
+import { diskSyncP99, findEngine } from '../local/preflight.ts';
+import { waitFor } from '../local/processes.ts';
+import { asTyped, KONTIKI } from '../self.ts';
+import { dataWords, shellWord } from '../usage.ts';
+import { whyNoUnit } from './install.ts';
+import { hasIdentity } from './machine.ts';
+import type { Settings } from './preflight.ts';
+import { settingsIn } from './settings-file.ts';
+import type { Supervisor } from './supervisor.ts';
+
+type Line = (mark: string, name: string, text: string) => void;
+
+/** Each ✔ has the time since this call. */
+export function createStartLines(): Line {
+  const begunMs = performance.now();
+  return (mark, name, text) => {
+    const seconds = mark === '✔' ? `   ${((performance.now() - begunMs) / 1000).toFixed(1)} s` : '';
+    console.log(`  ${mark} ${name.padEnd(11)} ${text}${seconds}`);
+  };
+}
+
+/**
+ * Starts a node that has its settings; a running one is left alone. `why`: the reason why it has no unit.
+ * Faults: CLI_EMPTY_NODE, CLI_PREFLIGHT, CLI_NODE_DIED, CLI_TIMEOUT.
+ */
+export async function startNode(supervisor: Supervisor, why?: string): Promise<void> {
+  requireData(supervisor);
+  const line = createStartLines();
+  await checkMachine(supervisor.directory, { file: supervisor.settings }, line);
+  await runNode(supervisor, { line, why });
+}
+
+/** Faults: CLI_EMPTY_NODE if the node has lost its data, and has no way to join. */
+export function requireData({ directory, settings }: Supervisor): void {
+  if (hasIdentity(directory) || isThere(join(directory, MAY_FOUND))) return;
+  const joining = settingsIn(settings).join;
+  if (joining !== undefined && joining.token !== USED_TOKEN) return;
+  const data = dataWords(directory);
+  throw new Fault(
+    'CLI_EMPTY_NODE',
+    `this machine has a node, but ${directory} has none of its data. If its disk is not mounted, mount it; ` +
+      `if the disk is lost, run 'kontiki join TOKEN@HOST:PORT${data}' (see 'A lost disk' in docs/repair.md); ` +
+      `for a new cluster, run 'kontiki up --host ADDRESS --fresh${data}'`,
+    'never',
+  );
+}
+
+/** `first`: the settings of a first start; `file`: those of a node that has run before. Faults: CLI_PREFLIGHT. */
+export async function checkMachine(
+  directory: string,
+  { first, file }: { first?: Settings; file?: string | undefined },
+  line: Line,
+): Promise<void> {
+  const { text: engine } = await findEngine();
+  const sync = diskSyncP99(directory).toFixed(1);
+  line('✔', 'preflight', `node ${process.versions.node} · ${engine} · disk sync p99 ${sync} ms`);
+  const { preflightMachine } = await import('./preflight.ts');
+  await preflightMachine(directory, file, first);
+}
+
+/** Returns the address of the node's API; undefined for an agent. */
+export async function runNode(
+  supervisor: Supervisor,
+  { line, why, joinedThrough }: { line: Line; why?: string | undefined; joinedThrough?: string | undefined },
+): Promise<string | undefined> {
+  const { directory, settings } = supervisor;
+  const isFirst = !hasIdentity(directory);
+  const isAgent = settingsIn(settings).role === 'agent' || agentStatusIn(directory) !== undefined;
+  const pid = await supervisor.start();
+  let address: string | undefined;
+  if (isAgent) {
+    await untilAgentRuns(supervisor, { pid, isFirst });
+    printAgent(directory, pid, line);
+    await printHealth(() => Promise.resolve([agentStatusIn(directory) ?? []].flat()), line);
+  } else {
+    const status = await untilReady(supervisor);
+    address = status.apis?.[status.name] ?? '';
+    const through = joinedThrough === undefined ? '' : `, joined through ${joinedThrough.replace('https://', '')}`;
+    line('✔', 'node', `${status.name} serves the API at https://${address} (pid ${status.pid})${through}`);
+    line('✔', 'cluster', `leader ${status.replica.leader ?? '-'}; ${sharesOf(status)}`);
+    await printHealth(async () => [await untilReady(supervisor)], line);
+  }
+  await printSupervisor(supervisor, why, line);
+  if (isAgent) return undefined;
+  line(' ', 'kubeconfig', `export KUBECONFIG=${shellWord(layoutOf(directory).kubeconfig)}`);
+  line(' ', 'try', `${KONTIKI} status${dataWords(directory)}`);
+  return address;
+}
+
+async function printSupervisor(supervisor: Supervisor, why: string | undefined, line: Line): Promise<void> {
+  const { unit, settings, directory } = supervisor;
+  if (unit !== undefined) {
+    const files = `data in ${directory}${settings === undefined ? '' : `, settings in ${settings}`}`;
+    if ((await stateOf(unit)).isEnabled) line('✔', 'systemd', `${unit.name} starts the node at boot; ${files}`);
+    else line('!', 'systemd', `${unit.name} does not start at boot; 'systemctl enable ${unit.name}' changes that`);
+    return;
+  }
+  const host = settingsIn(settings).api?.host ?? '127.0.0.1';
+  const reason = why ?? whyNoUnit({ host, isBackground: false });
+  const data = ` --data ${shellWord(directory)}`;
+  const text =
+    reason === undefined
+      ? `the node does not start at boot; 'kontiki up --host ${host}${data}' gives it to systemd`
+      : `run 'kontiki up${data}' after a reboot: the node has no unit, since ${reason}`;
+  line(' ', 'reboot', asTyped(text));
+}
+
+/** An agent that has joined before runs its Pods also while no server answers. */
+async function untilAgentRuns(
+  supervisor: Supervisor,
+  { pid, isFirst }: { pid: number; isFirst: boolean },
+): Promise<void> {
+  await waitFor('the start of this agent', READY_DEADLINE_MS, async () => {
+    await supervisor.requireAlive();
+    const status = agentStatusIn(supervisor.directory);
+    // A unit that starts `kontiki.js` has another main process than the node.
+    const isOfNow = status !== undefined && [pid, await holderPidOf(supervisor.directory)].includes(status.pid);
+    return isOfNow && (status.ready || !isFirst) ? true : undefined;
+  });
+}
+
+function printAgent(directory: string, pid: number, line: Line): void {
+  const { name, server, apis } = agentStatusIn(directory) ?? { name: '', server: undefined, apis: {} };
+  line('✔', 'agent', `${name} runs Pods (pid ${pid}), connected to ${server ?? 'no server yet'}`);
+  const [first] = Object.values(apis);
+  line(
+    ' ',
+    'kubeconfig',
+    `an agent has none; 'kontiki kubeconfig' on a server (https://${first ?? 'HOST:PORT'}) prints one`,
+  );
+}
+
+function sharesOf({ replica }: NodeStatus): string {
+  const isVoter = replica.voters.includes(replica.self);
+  const count = `${replica.voters.length} voter${replica.voters.length === 1 ? '' : 's'}`;
+  return isVoter ? `${count}, this node among them` : `${count}; this node is a standby until its vote is needed`;
+}
+
+async function untilReady(supervisor: Supervisor): Promise<NodeStatus> {
+  const layout = layoutOf(supervisor.directory);
+  return await waitFor('the start of this node', READY_DEADLINE_MS, async () => {
+    await supervisor.requireAlive();
+    if (!isThere(layout.kubeconfig) || !hasIdentity(layout.directory)) return undefined;
+    const shape = readCluster(layout);
+    const [own] = shape.nodes;
+    const { answers } = await askAll(layout, { ...shape, nodes: own === undefined ? [] : [own] });
+    // A first node may be ready a moment before the cluster knows its address, which the next machine needs.
+    return [...answers.values()].find(({ ready, name, apis }) => ready && apis?.[name] !== undefined);
+  });
+}

@@ -1,0 +1,130 @@
+/**
+ * The one owner of a node's process: its systemd unit, or else the background process that `up --host` and `join` start. Commands
+ * start and stop the node, and find its settings, only through this interface.
+ * Read next: installed-units.ts (how the unit is found), install.ts (how a node gets one), start.ts.
+ */
+import { readFileSync, readlinkSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { Fault } from '#src/base/fault.ts';
+import { holderPidOf } from '#src/drivers/disk/lock.ts';
+import { lastLinesOf, orderUnit, stateOf, type Unit, unitOf } from '#src/host/supervisor.ts';
+import { takeLock } from '../local/directory-lock.ts';
+import { requireAlive } from '../local/first-start.ts';
+import { endProcess, logTail, spawnServer, startTimeOf } from '../local/processes.ts';
+import { flagIn, unitsOfDirectory } from './installed-units.ts';
+import { isMachine, layoutOfMachine, STOP_GRACE_MS } from './machine.ts';
+
+const LOG_LINES = 5;
+
+export interface Supervisor {
+  /** The node's data directory. */
+  directory: string;
+  /** Undefined for a background process. */
+  unit: Unit | undefined;
+  /** The node's one settings file; undefined if its unit gives the settings as flags. */
+  settings: string | undefined;
+  /** Starts the node unless it runs, and returns its pid. Does not wait until it is ready. */
+  start(): Promise<number>;
+  /** Ends the node, and keeps it from being restarted. Its containers keep running. */
+  stop(): Promise<void>;
+  /** Faults: CLI_NODE_DIED, with the last log lines, if the process that `start` returned has ended. */
+  requireAlive(): Promise<void>;
+  lastLogLines(count: number): Promise<string>;
+}
+
+/** Undefined if the directory has no node, or one that was started by hand. */
+export async function findSupervisor(given: string): Promise<Supervisor | undefined> {
+  const directory = resolve(given);
+  const pid = await holderPidOf(directory);
+  const running = pid === undefined ? undefined : await unitOf(pid);
+  const units = unitsOfDirectory(directory);
+  if (running !== undefined) {
+    const known = running.isOfUser ? undefined : units.find(({ name }) => name === running.name);
+    return unitSupervisor(directory, running, known === undefined ? settingsOfProcess(pid!) : known.settings);
+  }
+  for (const { name, settings } of units) {
+    const unit = { name, isOfUser: false };
+    // An operator who has disabled the unit has given the node back to its background process.
+    const { isActive, isEnabled } = await stateOf(unit);
+    if (isActive || isEnabled || !isMachine(directory)) return unitSupervisor(directory, unit, settings);
+  }
+  return isMachine(directory) ? backgroundSupervisor(directory) : undefined;
+}
+
+/** Faults: CLI_NO_RESTART. */
+export async function requireSupervisor(directory: string): Promise<Supervisor> {
+  const supervisor = await findSupervisor(directory);
+  if (supervisor !== undefined) return supervisor;
+  const message = `the node in ${directory} was started by hand, and no systemd unit can restart it`;
+  throw new Fault('CLI_NO_RESTART', `${message}; start it with a unit, or begin with 'kontiki join'`, 'never');
+}
+
+/** For commands that change the settings. Faults: CLI_NO_RESTART. */
+export function settingsFileOf({ settings, unit }: Supervisor): string {
+  if (settings !== undefined) return settings;
+  const message = `${unit?.name} starts the node with flags instead of a settings file`;
+  throw new Fault(
+    'CLI_NO_RESTART',
+    `${message}; change the unit, or give it --config FILE (see docs/settings.md)`,
+    'never',
+  );
+}
+
+/** Stops the node, and holds the lock of its directory during `change`. Faults: DISK_LOCKED if another process keeps it. */
+export async function whileStopped<T>(supervisor: Supervisor, change: () => Promise<T> | T): Promise<T> {
+  await supervisor.stop();
+  const release = await takeLock(supervisor.directory);
+  try {
+    return await change();
+  } finally {
+    await release();
+  }
+}
+
+export function backgroundSupervisor(directory: string): Supervisor {
+  const layout = layoutOfMachine(directory);
+  const node = 'of this machine';
+  return {
+    directory: layout.directory,
+    unit: undefined,
+    settings: layout.settings(node),
+    start: async () => await spawnServer(layout, node),
+    stop: async () => void (await endProcess(layout, node, STOP_GRACE_MS)),
+    requireAlive: async () => await Promise.resolve(requireAlive(layout, node)),
+    lastLogLines: async (count) => await Promise.resolve(logTail(layout, node, count)),
+  };
+}
+
+export function unitSupervisor(directory: string, unit: Unit, settings: string | undefined): Supervisor {
+  // An earlier release may have started a background process in the unit's directory.
+  const stray = backgroundSupervisor(directory);
+  let pid = 0;
+  return {
+    directory,
+    unit,
+    settings,
+    async start() {
+      await stray.stop();
+      // Between two attempts a failing unit counts as started, and `start` would wait for the next.
+      await orderUnit(unit, (await stateOf(unit)).pid === 0 ? 'restart' : 'start');
+      ({ pid } = await stateOf(unit));
+      return pid;
+    },
+    async stop() {
+      await orderUnit(unit, 'stop');
+      await stray.stop();
+    },
+    async requireAlive() {
+      if (pid !== 0 && startTimeOf(pid) !== undefined) return;
+      const lines = await lastLinesOf(unit, LOG_LINES);
+      const message = `the node exited while starting; last log lines (journalctl -u ${unit.name}):\n${lines}`;
+      throw new Fault('CLI_NODE_DIED', message, 'never');
+    },
+    lastLogLines: async (count) => await lastLinesOf(unit, count),
+  };
+}
+
+function settingsOfProcess(pid: number): string | undefined {
+  const given = flagIn(readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0'), '--config');
+  return given && resolve(readlinkSync(`/proc/${pid}/cwd`), given);
+}

@@ -1,0 +1,72 @@
+/** The systemd unit of an installed node, and the places of its files. The Debian package ships the same text. */
+import { INSTALLED_VARIABLE } from '#src/host/supervisor.ts';
+
+export const UNIT_NAME = 'kontiki.service';
+export const INSTALLED_DATA = '/var/lib/kontiki';
+export const INSTALLED_SETTINGS = '/etc/kontiki/node.yaml';
+/** Only root can read it, since the address of a proxy may hold a password. */
+export const INSTALLED_ENVIRONMENT = '/etc/kontiki/environment';
+export const PACKAGE_COMMAND = '/usr/bin/kontiki';
+/** Where the Debian package has the program. */
+export const PACKAGE_HOME = '/usr/lib/kontiki';
+
+/** The first line of each unit file that Kontiki may overwrite. */
+export const UNIT_HEADER = "# Written by Kontiki. To change it, use 'systemctl edit kontiki'.";
+
+export interface UnitOptions {
+  /** The words that start Kontiki. */
+  program: readonly string[];
+  data: string;
+  environment?: Readonly<Record<string, string>>;
+}
+
+export function unitText({ program, data, environment = {} }: UnitOptions): string {
+  const variables = Object.entries(environment).map(([name, value]) => quoted(`${name}=${value}`));
+  return `${UNIT_HEADER}
+[Unit]
+Description=Kontiki
+Wants=network-online.target
+After=network-online.target docker.service containerd.service
+RequiresMountsFor=${quoted(data)}
+# With a limit systemd would give up a node that fails five times because the network or another node comes late.
+StartLimitIntervalSec=0
+
+[Service]
+ExecStart=${commandLine(program, data)}
+# An empty data directory then means a lost disk, not a new cluster.
+Environment=${[`${INSTALLED_VARIABLE}=1`, ...variables].join(' ')}
+EnvironmentFile=-${INSTALLED_ENVIRONMENT}
+Restart=always
+RestartSec=2
+# Containers of the process runtime are processes of this unit: they outlive the node, and one that runs out of memory does not end it.
+KillMode=process
+OOMPolicy=continue
+TasksMax=infinity
+
+[Install]
+WantedBy=multi-user.target
+`;
+}
+
+export const PACKAGE_UNIT = unitText({ program: [PACKAGE_COMMAND], data: INSTALLED_DATA });
+
+/** A drop-in that gives the package's unit another data directory, so that the package can still update the rest. */
+export const dataDropIn = (data: string): string => `${UNIT_HEADER}
+[Unit]
+RequiresMountsFor=${quoted(data)}
+
+[Service]
+ExecStart=
+ExecStart=${commandLine([PACKAGE_COMMAND], data)}
+`;
+
+function commandLine(program: readonly string[], data: string): string {
+  const words = [...program, 'server', '--data', data, '--config', INSTALLED_SETTINGS];
+  return words.map((word) => quoted(word).replaceAll('$', '$$$$')).join(' ');
+}
+
+/** See "Quoting" in systemd.syntax(7), and "Specifiers" in systemd.unit(5). */
+function quoted(word: string): string {
+  const text = word.replaceAll('%', '%%');
+  return /^[\w@%+=:,./-]+$/.test(text) ? text : `"${text.replaceAll(/["\\]/g, '\\$&')}"`;
+}

@@ -1,0 +1,89 @@
+/** What a cluster would lose with this machine: the last copy of a volume, or its quorum. What cannot be checked counts as lost. */
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { memberNameOf } from '#src/cluster/identity.ts';
+import { nodeOf } from '#src/cluster/member-names.ts';
+import { LIVE_MS } from '#src/cluster/voters.ts';
+import type { ReplicaStatus } from '#src/consensus/replica/replica.ts';
+import { isThere } from '#src/host/cluster-files.ts';
+import type { VolumesView } from '#src/node/volumes.ts';
+import { lostWith } from '#src/volumes/records/reports.ts';
+import { askAny } from '../local/admin.ts';
+import { type Layout, readCluster } from '../local/layout.ts';
+import { viewOf } from '../local/view.ts';
+import { identityIn } from '../machine/anew.ts';
+import { hasIdentity } from '../machine/machine.ts';
+
+const TIMEOUT_MS = 20_000;
+
+export interface Membership {
+  /** The node's name. */
+  name: string;
+  /** The cluster answers, and can go on without this node. */
+  canLeave: boolean;
+  /** False if it was removed before. */
+  isMember: boolean;
+  /** False if this node is known to be the only one. */
+  hasOthers: boolean;
+}
+
+/** `membership` is undefined if no cluster has a node that belongs to this directory. */
+export async function standingOf(layout: Layout): Promise<{ membership?: Membership; risks: string[] }> {
+  const { directory } = layout;
+  const local = localVolumesIn(directory).map(
+    (name) => `the local-path volume ${name} exists only here; copy its files, or delete its claim`,
+  );
+  const unchecked = replicatedCopiesIn(directory).map(
+    (name) => `the copy of the replicated volume ${name} may be the last one; 'kontiki volume' on a server shows that`,
+  );
+  if (!hasIdentity(directory)) return { risks: [...local, ...unchecked] };
+  const identity = identityIn(layout);
+  const name = identity.nodeName;
+  const unknown = { name, canLeave: false, isMember: true, hasOthers: true };
+  // An agent has no vote, and no right to ask.
+  if (identity.role === 'agent') return { membership: unknown, risks: [...local, ...unchecked] };
+
+  const leader = isThere(layout.kubeconfig) ? (await viewOf(layout, readCluster(layout))).leader : undefined;
+  // A restored cluster accepts the same certificates, and may have another machine with this name.
+  if (leader?.clusterId !== identity.clusterId) {
+    const quorum = `no leader of this node's cluster answers, so it may need the vote and the log of ${name}; start its nodes first`;
+    return { membership: unknown, risks: [quorum, ...local, ...unchecked] };
+  }
+  const members = [...leader.replica.voters, ...leader.replica.learners];
+  const member = memberNameOf(identity);
+  const isMember = members.includes(member);
+  // Another machine has joined under this name, and what the cluster says of that name is not about this one.
+  if (!isMember && members.some((one) => nodeOf(one) === name)) return { risks: [...local, ...unchecked] };
+
+  const request = { method: 'GET', path: '/cluster/v1/volumes', body: undefined, timeoutMs: TIMEOUT_MS };
+  const { volumes } = (await askAny(layout, readCluster(layout), request)) as VolumesView;
+  const copies = volumes
+    .flatMap((volume) => lostWith(name, volume))
+    .map((lost) => `${name} has ${lost}; move it first with 'kontiki volume move'`);
+  const quorum = quorumRisk(leader.replica, member);
+  const membership = { name, canLeave: quorum === undefined, isMember, hasOthers: members.length > 1 };
+  return { membership, risks: [...(quorum === undefined ? [] : [quorum]), ...local, ...copies] };
+}
+
+/** Undefined if the other voters are a quorum without `member`, in the view of the leader. */
+export function quorumRisk(
+  { self, voters, progress }: Pick<ReplicaStatus, 'self' | 'voters' | 'progress'>,
+  member: string,
+): string | undefined {
+  if (!voters.includes(member)) return undefined;
+  const others = voters.filter((one) => one !== member);
+  if (others.length === 0) return `${nodeOf(member)} is the last voter: the cluster and all its objects end with it`;
+  const silent = others.filter((one) => one !== self && (progress[one]?.lastContactMs ?? Infinity) > LIVE_MS);
+  if (2 * silent.length < others.length) return undefined;
+  return `the cluster has no quorum without ${nodeOf(member)}; bring back ${silent.map(nodeOf).join(', ')} first`;
+}
+
+const namesIn = (folder: string): string[] => (isThere(folder) ? readdirSync(folder) : []);
+
+function localVolumesIn(directory: string): string[] {
+  const folder = join(directory, 'runtime/volumes');
+  return namesIn(folder).filter((name) => name.startsWith('pvc-') && namesIn(join(folder, name)).length > 0);
+}
+
+const replicatedCopiesIn = (directory: string): string[] =>
+  ['copies', 'set-aside'].flatMap((folder) => namesIn(join(directory, 'volumes', folder)));

@@ -1,0 +1,31 @@
+/**
+ * Decides whether a server with an empty data directory and no `join` may found a cluster. A new cluster at the address of an old
+ * member looks to its operator like the loss of all data. So an installed node founds one only when `kontiki up` has asked for it,
+ * and no node does in a directory that is about to rejoin, whichever supervisor starts it.
+ */
+import { Fault } from '#src/base/fault.ts';
+import type { Disk } from '#src/base/ports/disk.ts';
+
+/** A file that `kontiki up` puts into the data directory. It is removed when the cluster exists. */
+export const MAY_FOUND = 'may-found';
+/** A file that exists from the moment a command empties the directory until its node has joined again. */
+export const AWAITS_JOIN = 'awaits-join';
+
+/** Faults: CLUSTER_EMPTY_DIRECTORY. */
+export async function requireMayFound(disk: Pick<Disk, 'exists'>, isInstalled: boolean): Promise<void> {
+  if (await disk.exists(MAY_FOUND)) return;
+  if (await disk.exists(AWAITS_JOIN))
+    throw new Fault(
+      'CLUSTER_EMPTY_DIRECTORY',
+      "this data directory is waiting to rejoin its cluster, and the setting 'join' is missing; run 'kontiki join TOKEN@HOST:PORT'",
+      'later',
+    );
+  if (isInstalled)
+    throw new Fault(
+      'CLUSTER_EMPTY_DIRECTORY',
+      "the data directory is empty, and only 'kontiki up' creates a cluster. If its disk is not mounted, mount it; " +
+        "if the disk is lost, run 'kontiki join TOKEN@HOST:PORT' (see 'A lost disk' in docs/repair.md); " +
+        "for a new cluster, run 'kontiki up --host ADDRESS --fresh'",
+      'later',
+    );
+}

@@ -1,0 +1,82 @@
+/** How a stopped node is found from unit files. test/e2e/installed.long.test.ts gives the same files to a real systemd. */
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import test, { type ExecutionContext } from 'ava';
+import { whyNoUnit, withVariables } from '#src/cli/machine/install.ts';
+import { hasNode, type InstalledUnit, unitsIn } from '#src/cli/machine/installed-units.ts';
+import { dataDropIn, PACKAGE_UNIT, unitText } from '#src/cli/machine/unit.ts';
+
+function folderWith(t: ExecutionContext, files: Record<string, string>): string {
+  const root = mkdtempSync(join(tmpdir(), 'kt-units-'));
+  t.teardown(() => rmSync(root, { recursive: true }));
+  for (const [name, text] of Object.entries(files)) {
+    mkdirSync(dirname(join(root, name)), { recursive: true });
+    writeFileSync(join(root, name), text);
+  }
+  return root;
+}
+
+function unitsOf(t: ExecutionContext, files: Record<string, string>): InstalledUnit[] {
+  const root = folderWith(t, files);
+  return unitsIn([join(root, 'etc'), join(root, 'lib')]);
+}
+
+for (const data of ['/var/lib/kontiki', '/srv/my node', '/srv/100%$HOME', String.raw`/srv/a"b\c'd`])
+  test(`a unit that is written for ${data} is read back with that directory`, (t) => {
+    const program = ['/opt/my kontiki/node', '--flag=1', '/opt/my kontiki/src/main.ts'];
+    t.like(unitsOf(t, { 'etc/kontiki.service': unitText({ program, data }) }), [
+      { name: 'kontiki.service', program, data, settings: '/etc/kontiki/node.yaml' },
+    ]);
+  });
+
+test("a drop-in changes the data directory of the package's unit", (t) => {
+  const files = { 'lib/kontiki.service': PACKAGE_UNIT, 'etc/kontiki.service.d/data.conf': dataDropIn('/srv/k') };
+  t.like(unitsOf(t, files), [{ program: ['/usr/bin/kontiki'], data: '/srv/k' }]);
+});
+
+test("a masked unit hides the package's", (t) => {
+  t.deepEqual(unitsOf(t, { 'lib/kontiki.service': PACKAGE_UNIT, 'etc/kontiki.service': '' }), []);
+});
+
+test('a hand-written unit is found under another name, with continued lines and relative paths', (t) => {
+  const unit = `[Service]
+WorkingDirectory=/opt/kontiki
+# ExecStart=/usr/bin/kontiki server --data /old
+ExecStart=/usr/bin/node \\
+  src/main.ts agent --data=state --name a
+`;
+  t.like(unitsOf(t, { 'etc/cluster.service': unit }), [
+    { name: 'cluster.service', data: '/opt/kontiki/state', settings: undefined },
+  ]);
+});
+
+test('units of other programs, and paths from variables, are not taken for nodes', (t) => {
+  const files = {
+    'etc/other.service': '[Service]\nExecStart=/usr/bin/other server --data /var/lib/kontiki-like\n',
+    'etc/backup.service': '[Service]\nExecStart=/usr/bin/kontiki backup now --data /var/lib/kontiki\n',
+    'etc/kontiki.service': '[Service]\nExecStart=/usr/bin/kontiki server --data $DATA\n',
+  };
+  t.deepEqual(unitsOf(t, files), []);
+});
+
+test('a unit has a node only when its settings file has more than comments', (t) => {
+  const root = folderWith(t, { sample: '# name: a\n\n', real: '# mine\nname: a\n' });
+  const has = (file: string): boolean =>
+    hasNode({ name: '', files: [], program: [], data: '', settings: join(root, file) });
+  t.deepEqual(['missing', 'sample', 'real'].map(has), [false, false, true]);
+});
+
+test("the unit inherits the proxy and the engine, and keeps the operator's own lines", (t) => {
+  const environment = { HTTPS_PROXY: 'http://u:p$"@proxy:3128', DOCKER_HOST: '', AWS_SECRET_ACCESS_KEY: 'secret' };
+  t.is(
+    withVariables('HTTPS_PROXY=old\nOWN=1\n', environment),
+    String.raw`OWN=1
+HTTPS_PROXY="http://u:p\$\"@proxy:3128"
+`,
+  );
+});
+
+test('no test installs a unit on the machine that runs it', (t) => {
+  t.is(whyNoUnit({ host: '192.0.2.1', isBackground: false }), 'KONTIKI_SYSTEMD is off');
+});

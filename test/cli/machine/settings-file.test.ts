@@ -1,0 +1,41 @@
+/** What commands change in the settings file of a node. */
+import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import test, { type ExecutionContext } from 'ava';
+import { settingsFor } from '#src/cli/machine/machine.ts';
+import { applyFirstSettings, editSettings, settingsIn } from '#src/cli/machine/settings-file.ts';
+
+const FIRST = settingsFor({ name: 'a', host: '192.0.2.1', port: 6443, peerPort: 7443, runtime: 'auto' });
+
+function fileWith(t: ExecutionContext, text?: string): string {
+  const folder = mkdtempSync(join(tmpdir(), 'kt-settings-'));
+  t.teardown(() => rmSync(folder, { recursive: true }));
+  if (text !== undefined) writeFileSync(join(folder, 'node.yaml'), text, { mode: 0o644 });
+  return join(folder, 'node.yaml');
+}
+
+test("a first start fills the package's file of comments, hides it from other users, and can be undone", async (t) => {
+  const file = fileWith(t, '# name: sample\n');
+  const undo = await editSettings(file, (settings) => applyFirstSettings(settings, FIRST));
+  t.deepEqual(settingsIn(file), FIRST);
+  t.is(statSync(file).mode & 0o777, 0o600);
+  await undo();
+  t.is(readFileSync(file, 'utf8'), '# name: sample\n');
+});
+
+test("a new cluster keeps the operator's settings, and drops the old role and join", async (t) => {
+  const earlier =
+    'name: b\nrole: agent\napi: { host: 192.0.2.9, workers: 0 }\njoin: { token: used }\nlabels: { rack: one }\n';
+  const file = fileWith(t, earlier);
+  await editSettings(file, (settings) => applyFirstSettings(settings, FIRST));
+  t.deepEqual(settingsIn(file), { ...FIRST, api: { ...FIRST.api, workers: 0 }, labels: { rack: 'one' } });
+});
+
+test('undoing the first settings removes a file that did not exist', async (t) => {
+  const file = fileWith(t);
+  const undo = await editSettings(file, (settings) => applyFirstSettings(settings, FIRST));
+  t.deepEqual(settingsIn(file), FIRST);
+  await undo();
+  t.false(existsSync(file));
+});

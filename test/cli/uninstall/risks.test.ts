@@ -1,0 +1,43 @@
+/** When `kontiki uninstall` refuses. The command itself runs only on the machines of test/e2e/installed.long.test.ts. */
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import test from 'ava';
+import { layoutOf } from '#src/cli/local/layout.ts';
+import { quorumRisk, standingOf } from '#src/cli/uninstall/risks.ts';
+
+/** `a` leads, and `b` is uninstalled. */
+const cases: [voters: string, silent: string, risk: RegExp | undefined][] = [
+  ['abc', '', undefined],
+  ['abc', 'b', undefined],
+  ['abc', 'c', /no quorum without b; bring back c first/],
+  ['ab', '', undefined],
+  ['abcde', 'c', undefined],
+  ['abcde', 'cd', /bring back c, d first/],
+  ['acd', 'c', undefined],
+  ['b', '', /b is the last voter/],
+];
+for (const [voters, silent, risk] of cases)
+  test(`b ${risk ? 'may not' : 'may'} leave the voters ${voters} while '${silent}' are silent`, (t) => {
+    const names = voters.split('');
+    const progress = Object.fromEntries(
+      names.map((name) => [name, { lastContactMs: silent.includes(name) ? 60_000 : 0 }]),
+    );
+    const found = quorumRisk({ self: 'a', voters: names, progress } as Parameters<typeof quorumRisk>[0], 'b');
+    if (risk === undefined) t.is(found, undefined);
+    else t.regex(found ?? '', risk);
+  });
+
+test('a server whose cluster does not answer risks its vote and every volume with files', async (t) => {
+  const directory = mkdtempSync(join(tmpdir(), 'kt-uninstall-'));
+  t.teardown(() => rmSync(directory, { recursive: true }));
+  for (const folder of ['runtime/volumes/pvc-empty', 'runtime/volumes/pvc-used/file', 'volumes/copies/pvc-copy'])
+    mkdirSync(join(directory, folder), { recursive: true });
+  writeFileSync(join(directory, 'identity.json'), JSON.stringify({ nodeName: 'b', clusterId: 'one' }));
+  const { membership, risks } = await standingOf(layoutOf(directory));
+  t.false(membership?.canLeave);
+  t.deepEqual(
+    risks.map((risk) => /no leader|pvc-\w+/.exec(risk)?.[0]),
+    ['no leader', 'pvc-used', 'pvc-copy'],
+  );
+});

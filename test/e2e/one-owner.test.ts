@@ -1,0 +1,70 @@
+/** What keeps a node with one owner and one cluster, as far as it shows without systemd. installed.long.test.ts has the rest. */
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { prepareJoin, putAside } from '#src/cli/machine/anew.ts';
+import { canMakeNetns, MAIN, type Output } from '#test/support/lab.ts';
+import { needs } from '#test/support/needs.ts';
+import { createQuickLab } from '#test/support/quick-commands.ts';
+
+needs('root, for namespaces', canMakeNetns())(
+  "commands find the machine's node, doctor examines it while it is stopped, and its empty directory founds no cluster",
+  async (t) => {
+    t.timeout(900_000);
+    const lab = await createQuickLab({ runtime: 'process' });
+    const directory = join(lab.data, 'node');
+    const file = join(directory, 'settings.yaml');
+    const kontiki = (...args: string[]): Promise<Output> => lab.tool(...args, '--data', directory);
+    t.teardown(async () => {
+      await kontiki('down');
+      await lab.close();
+    });
+    const up = await kontiki(
+      'up',
+      '--host',
+      '127.0.0.1',
+      '--port',
+      String(lab.port),
+      '--name',
+      'a',
+      '--runtime',
+      'process',
+    );
+    t.is(up.code, 0, up.stderr);
+    t.regex(up.stdout, /reboot +run '.* up --data .*' after a reboot/);
+
+    // A machine without systemd, whose /var/lib/kontiki is this directory.
+    const machine = `mount -t tmpfs none /run; mount -t tmpfs none /var/lib; mkdir /var/lib/kontiki; mount --bind ${directory} /var/lib/kontiki`;
+    const commands = ['status', 'upgrade --plan'].map((words) => `${process.execPath} ${MAIN} ${words}`).join('; ');
+    const found = await lab.exec(
+      'unshare',
+      '--mount',
+      'sh',
+      '-ec',
+      `${machine}; cd /var; unset KONTIKI_SYSTEMD; ${commands}`,
+    );
+    t.regex(found.stdout, /^leader a[^]*\n1 +a +leader/, found.stderr);
+
+    await kontiki('down');
+    const settings = readFileSync(file, 'utf8');
+    writeFileSync(file, settings.replaceAll('127.0.0.1', '192.0.2.77'));
+    const doctor = await kontiki('doctor', '--quiet');
+    t.regex(doctor.stdout, /^this machine\n[^]*✘ address +this machine no longer has the address 192\.0\.2\.77/);
+    t.regex(doctor.stdout, /✘ node +this machine's node is not running/);
+
+    // As in the middle of `join --anew`, when a supervisor with other settings starts the node.
+    const others = join(lab.data, 'others.yaml');
+    for (const path of [file, others]) writeFileSync(path, settings);
+    const undo = await prepareJoin({ directory, file }, 'server', { server: 'https://127.0.0.1:1', token: 'none' });
+    putAside(directory);
+    const start = [process.execPath, MAIN, 'server', '--data', directory, '--config', others];
+    t.regex((await lab.exec('timeout', '60', ...start)).stderr, /waiting to rejoin its cluster/);
+
+    await undo();
+    t.regex(
+      (await lab.exec('env', 'KONTIKI_INSTALLED=1', 'timeout', '60', ...start)).stderr,
+      /the data directory is empty/,
+    );
+    t.regex((await kontiki('up')).stderr, /has none of its data/);
+    t.false(existsSync(join(directory, 'identity.json')));
+  },
+);
