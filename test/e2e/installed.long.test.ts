@@ -1,15 +1,35 @@
-/** Machines with a real systemd as process 1. */
+/**
+ * Follows docs/first-week.md and the procedures of docs/repair.md word for word, on three machines with a real systemd as process 1.
+ * Read next: installed-steps.ts.
+ */
+import { messageOf } from '#src/base/fault.ts';
 import { needs } from '#test/support/needs.ts';
-import { createSystemdMachines, whyNoSystemdMachines } from '#test/support/systemd-machines.ts';
+import { whyNoSystemdMachines } from '#test/support/systemd-machines.ts';
+import { Site } from './installed-site.ts';
+import { REPAIR, STEPS, WEEK } from './installed-steps.ts';
+import { Manual } from './manual-lines.ts';
 
 const missing = whyNoSystemdMachines();
 
-needs(missing ?? 'systemd machines', missing === undefined)('a machine keeps its disk across a reboot', async (t) => {
-  const machines = await createSystemdMachines(['a']);
-  t.teardown(() => machines.close());
-  const [a] = machines.all;
-  await a!.shell('touch kept /run/lost');
-  await a!.reboot();
-  const { stdout } = await a!.shell('ps -p 1 -o comm=; systemctl is-active docker; ls kept /run/lost');
-  t.is(stdout, 'systemd\nactive\nkept\n');
-});
+needs(missing ?? 'machines with systemd', missing === undefined)(
+  'installed nodes go through the first week and every repair, and keep one owner, one cluster and all data',
+  async (t) => {
+    t.timeout(3_600_000);
+    const site = await Site.create(t);
+    const manual = new Manual();
+    for (const step of STEPS) {
+      const beganMs = performance.now();
+      try {
+        await step.run(site, manual);
+        if (step.isPartial !== true) {
+          await site.verify();
+          await site.write();
+        }
+      } catch (error) {
+        throw new Error(`${step.title}: ${messageOf(error)}\n${await site.journals()}`, { cause: error });
+      }
+      t.log(`${step.title} (${Math.round((performance.now() - beganMs) / 1000)} s)`);
+    }
+    for (const page of [WEEK, REPAIR]) t.deepEqual(manual.untaken(page), [], `every command of ${page} has a step`);
+  },
+);

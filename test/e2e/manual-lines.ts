@@ -1,0 +1,45 @@
+/** Reads the commands of the manual's pages, for tests that type them word for word, and knows which of them no test has taken. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { PROJECT } from '#test/support/lab.ts';
+
+const pageOf = (name: string): string => readFileSync(join(PROJECT, 'docs', name), 'utf8');
+
+/** The commands in the fenced blocks of a text, without comments. */
+function commandsIn(text: string): string[] {
+  return [...text.matchAll(/^```(\w*)\n(.*?)^```$/gms)]
+    .flatMap(([, language, block = '']) => (language === '' || language === 'sh' ? block.split(/(?<!\\)\n/) : []))
+    .map((line) => line.replace(/ +# .*/, '').trim())
+    .filter((line) => line !== '');
+}
+
+export class Manual {
+  readonly #taken = new Set<string>();
+
+  /** The commands below a heading, up to the next heading. */
+  commands(page: string, heading: string): string[] {
+    const commands = commandsIn(this.#section(page, heading));
+    for (const command of commands) this.#taken.add(`${page}: ${command}`);
+    return commands;
+  }
+
+  /** A command that stands in the running text below a heading, by its beginning. */
+  inText(page: string, heading: string, start: string): string {
+    const spans = [...this.#section(page, heading).matchAll(/`([^`\n]+)`/g)].map(([, span = '']) => span);
+    const found = spans.find((span) => span.startsWith(start));
+    if (found === undefined) throw new Error(`'${heading}' in ${page} has no command that begins with '${start}'`);
+    return found;
+  }
+
+  /** The commands of a page that `commands` has not returned. */
+  untaken = (page: string): string[] =>
+    commandsIn(pageOf(page)).filter((command) => !this.#taken.has(`${page}: ${command}`));
+
+  #section(page: string, heading: string): string {
+    const section = pageOf(page)
+      .split(/^(?=#+ )/m)
+      .find((part) => part.replace(/^#+ /, '').startsWith(heading));
+    if (section === undefined) throw new Error(`${page} has no heading '${heading}'`);
+    return section;
+  }
+}
