@@ -333,6 +333,10 @@ export const STEPS: Step[] = [
       t.regex(await site.type(a, `${kubectl} get pod web`), /^web +1\/1 +Running +0 /m);
       await a.reboot();
       await site.until(a, 'kontiki status', /^leader a/);
+      // Another file starts the node, and does not replace its program.
+      const inode = await site.type(a, 'stat -c %i /usr/local/bin/kontiki');
+      await site.type(a, `${EXECUTABLE} up --host 192.0.2.1`);
+      t.is(await site.type(a, 'stat -c %i /usr/local/bin/kontiki'), inode);
       await site.type(a, "touch '/srv/my node/notes'; kontiki uninstall --yes --force");
       t.is(await site.type(a, "ls -A '/srv/my node'"), 'notes\n');
     },

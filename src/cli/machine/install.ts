@@ -7,7 +7,8 @@ import { writeClusterFile } from '#src/host/cluster-files.ts';
 import { hasSystemd, orderUnit, reloadUnits, stateOf } from '#src/host/supervisor.ts';
 import { ROOT } from '../joined.ts';
 import { MAIN, MEMORY_SETTINGS, NODE_FLAGS } from '../local/processes.ts';
-import { ADMIN_UNITS, installedUnits, isSamePath, isSystemdOff } from './installed-units.ts';
+import { ADMIN_UNITS, installedUnits, isSamePath, isSystemdOff, unitsOfDirectory } from './installed-units.ts';
+import { hasIdentity } from './machine.ts';
 import { backgroundSupervisor, findSupervisor, type Supervisor, unitSupervisor } from './supervisor.ts';
 import {
   dataDropIn,
@@ -74,7 +75,13 @@ function sharesWithInit(entry: string): boolean {
 export async function chooseSupervisor(directory: string, wish: Wish): Promise<Choice> {
   const present = await findSupervisor(directory);
   const why = whyNoUnit(wish) ?? (await whyTaken(directory));
-  if (present?.unit !== undefined && (why !== undefined || present.unit.name !== UNIT_NAME || !isOwnUnit()))
+  // Only `kontiki upgrade` may give a member another program, whichever file the user has typed.
+  const isWorking =
+    hasIdentity(directory) && unitsOfDirectory(directory).some(({ program }) => existsSync(program[0] ?? ''));
+  if (
+    present?.unit !== undefined &&
+    (isWorking || why !== undefined || present.unit.name !== UNIT_NAME || !isOwnUnit())
+  )
     return { supervisor: present, install: async () => await enable(present) };
   if (why !== undefined)
     return { supervisor: backgroundSupervisor(directory), why, install: () => Promise.resolve(nothingToUndo) };
