@@ -56,7 +56,7 @@ interface Tree {
   filesIn: ReadonlyMap<string, readonly string[]>;
 }
 
-/** What stands in quotes: `'./NAME'`, `'#src/NAME'`, `'docs/x.md'`, or a folder such as `'../fixtures/'`. */
+/** What stands in quotes: `'./NAME'`, `'#src/NAME'`, `'docs/PAGE'`, or a folder such as `'../fixtures/'`. */
 function namedBy(file: string, source: string, { files, filesIn }: Tree): Set<string> {
   const named = new Set<string>();
   const code = source.replace(/^(?:import|export) type [^;]*;/gm, '').replace(/\/\*.*?\*\//gs, '');
