@@ -16,6 +16,7 @@ import type { Alike } from './alike.ts';
 import type { RegistryConfig, SettingsChecks } from './config.ts';
 import type { Contention } from './contention.ts';
 import type { Programs } from './programs.ts';
+import { FinalRefusal } from './final-refusal.ts';
 import type { WebhookFailures } from './admission/webhook-failures.ts';
 import type { QuickBindings } from './quick-binding.ts';
 import type { DecodedCache } from './raw.ts';
@@ -118,9 +119,6 @@ export async function viewOf(core: RegistryCore, freshness: Freshness): Promise<
     throw error;
   }
 }
-
-/** A refusal that does not depend on the state of the store, and so needs no confirmation. */
-export class FinalRefusal extends ApiError {}
 
 /**
  * A refusal that depends on one object alone. If the confirmed state has the same version of it, the refusal holds and no
