@@ -3,18 +3,10 @@
  * of xstate is ever started.
  * Imports: xstate.
  */
-import {
-  type ActorLogic,
-  type AnyActorScope,
-  type AnyEventObject,
-  type AnyMachineSnapshot,
-  type AnyStateMachine,
-  createActor,
-  type Snapshot,
-} from 'xstate';
-import { assert } from '#src/base/fault.ts';
+import type { AnyActorScope, AnyMachineSnapshot, AnyStateMachine } from 'xstate';
 import type { LifecycleEvent, WriteStatus } from './machine.ts';
 import type { Intent, Observation, Plan } from './plan.ts';
+import { unstartedScope } from './unstarted-scope.ts';
 
 /** Why a machine is in its state, by the names in its chart. */
 export interface Decision {
@@ -102,21 +94,4 @@ export function planOf<I extends Intent>(machine: AnyStateMachine, facts: Observ
     parts: facts.parts,
     wakeAfterMs,
   };
-}
-
-/** The scope in which machines make their transitions. The library's function `transition` makes an actor for each step to get one. */
-function unstartedScope(): AnyActorScope {
-  let given: AnyActorScope | undefined;
-  const idle: Snapshot<undefined> = { status: 'active', output: undefined, error: undefined };
-  const logic: ActorLogic<Snapshot<undefined>, AnyEventObject> = {
-    getInitialSnapshot(actorScope) {
-      given = actorScope;
-      return idle;
-    },
-    transition: () => idle,
-    getPersistedSnapshot: () => idle,
-  };
-  createActor(logic);
-  assert(given, 'xstate gives a scope to each actor when it is made');
-  return given;
 }

@@ -11,6 +11,7 @@
  * Read next: replicaset/life.ts (an example), machine-step.ts (one step), controllers/actor-host.ts (the host).
  */
 import { type AnyStateMachine, assign, createMachine } from 'xstate';
+import { backoffMs } from '#src/base/backoff.ts';
 import type { AboutState } from './life.ts';
 import type { Failure, Intent, Observation, Plan } from './plan.ts';
 
@@ -151,7 +152,7 @@ function forgetRefusals(): Attempts {
 
 function retry({ context: { failures, failure } }: { context: Attempts }): number {
   const firstMs = failure === undefined ? STALE_RETRY_MIN_MS : RETRY_MIN_MS;
-  return Math.min(firstMs * 2 ** (failures - 1), RETRY_MAX_MS);
+  return backoffMs({ firstMs, maxMs: RETRY_MAX_MS }, failures);
 }
 
 /** The machine of the kinds that have a table of states: their plan has decided, and this carries it out. */

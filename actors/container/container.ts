@@ -11,6 +11,7 @@
  * Read next: outcome.ts (what follows from an exit).
  */
 import { assign, setup } from 'xstate';
+import { backoffMs as exponentialMs } from '#src/base/backoff.ts';
 import { mayRestart, type RestartPolicy, type RestartRule, type StopCause } from './outcome.ts';
 import { stepperOf, type MachineState, type Stepper } from './stepper.ts';
 
@@ -218,5 +219,5 @@ function runningState(stopCause: StopCause | undefined): string {
 
 /** The back-off after this attempt, if all attempts have failed in a row. */
 function backoffOf(attempt: number): number {
-  return attempt === 0 ? 0 : Math.min(BACKOFF_MAX_MS, BACKOFF_FIRST_MS * 2 ** Math.min(attempt - 1, 10));
+  return attempt === 0 ? 0 : exponentialMs({ firstMs: BACKOFF_FIRST_MS, maxMs: BACKOFF_MAX_MS }, attempt);
 }

@@ -4,17 +4,9 @@
  * answers with events.
  * Imports: xstate.
  */
-import {
-  createActor,
-  type ActorLogic,
-  type AnyActorScope,
-  type AnyEventObject,
-  type AnyMachineSnapshot,
-  type AnyStateMachine,
-  type Snapshot,
-} from 'xstate';
-import { assert } from '#src/base/fault.ts';
+import type { AnyActorScope, AnyEventObject, AnyMachineSnapshot, AnyStateMachine } from 'xstate';
 import type { Intent } from '../plan.ts';
+import { unstartedScope } from '#actors/unstarted-scope.ts';
 
 /** The state of a machine between two events, as plain data. */
 export interface MachineState<Context = unknown> {
@@ -59,24 +51,4 @@ export function stepperOf<Context, Event extends { type: string }, I extends Int
       return { state: next, intents, changed: after !== before };
     },
   };
-}
-
-/**
- * The scope in which a machine makes its transitions, as xstate gives it to the logic of each actor. The library's function
- * `transition` makes a whole actor for each step to get one.
- */
-function unstartedScope(): AnyActorScope {
-  let scope: AnyActorScope | undefined;
-  const idle: Snapshot<undefined> = { status: 'active', output: undefined, error: undefined };
-  const logic: ActorLogic<Snapshot<undefined>, AnyEventObject> = {
-    getInitialSnapshot(given) {
-      scope = given;
-      return idle;
-    },
-    transition: () => idle,
-    getPersistedSnapshot: () => idle,
-  };
-  createActor(logic);
-  assert(scope, 'xstate gives a scope to each actor when it is made');
-  return scope;
 }

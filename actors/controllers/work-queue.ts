@@ -2,6 +2,7 @@
  * Keys that want attention, each handled by one worker at a time. A key that changes while it is handled is
  * handled again; changes in between are one. Bounded by the number of objects, since a key waits at most once.
  */
+import { backoffMs } from '#src/base/backoff.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { Slices } from '#src/base/slices.ts';
@@ -154,7 +155,7 @@ export function createWorkQueue(setup: QueueSetup): WorkQueue {
     if (error !== undefined) {
       meters.retried();
       log.problems.failed(problem, messageOf(error), name);
-      delayMs = Math.min(KEY_RETRY_MIN_MS * 2 ** (key.failures - 1), KEY_RETRY_MAX_MS);
+      delayMs = backoffMs({ firstMs: KEY_RETRY_MIN_MS, maxMs: KEY_RETRY_MAX_MS }, key.failures);
       log.warn('handling failed; trying again', { queue: setup.name, key: name, delayMs, error: messageOf(error) });
     } else if (!isDirty) {
       keys.delete(name);

@@ -9,6 +9,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { DaemonSet } from '#src/api/objects/workloads.ts';
 import { hasEnded, isAvailable as isAvailableFor, isEnding, isReady } from '#src/api/pod-state.ts';
 import { REVISION_HASH_LABEL } from '#src/api/well-known.ts';
+import { backoffMs as exponentialMs } from '#src/base/backoff.ts';
 import { earlierEndsOf, targetOf, tolerationsOf, type Place } from './pod.ts';
 
 /** The back-off after the second end in a row on a node; it doubles from there. */
@@ -127,7 +128,7 @@ export function isAvailable({ daemonSet, nowMs }: Work, pod: Pod): boolean {
 function backoffMs(work: Work, pod: Pod): number {
   const ends = countedEnds(work, pod);
   if (ends === 0) return 0;
-  const wholeMs = Math.min(BACKOFF_MS * 2 ** (ends - 1), BACKOFF_MS_MAX);
+  const wholeMs = exponentialMs({ firstMs: BACKOFF_MS, maxMs: BACKOFF_MS_MAX }, ends);
   return Math.max(0, wholeMs - ageMs(work, pod));
 }
 

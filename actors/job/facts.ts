@@ -8,6 +8,7 @@ import type { Job, JobCondition, JobStatus } from '#src/api/objects/jobs.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { isActive, isReady } from '#src/api/pod-state.ts';
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
+import { backoffMs as exponentialMs } from '#src/base/backoff.ts';
 import { untilDueMs, untilExpiredMs } from '#src/base/stored-time.ts';
 import type { Note, Observation, WatchedNow } from '../plan.ts';
 import { BURST_PODS } from '../replicaset/plan.ts';
@@ -350,6 +351,6 @@ function backoffMs(job: Job, pods: readonly Pod[], nowMs: number): number {
 
 function remainingMs(failures: number, lastMs: number, nowMs: number): number {
   if (failures === 0) return 0;
-  const wholeMs = Math.min(POD_BACKOFF_MS * 2 ** (failures - 1), POD_BACKOFF_MS_MAX);
+  const wholeMs = exponentialMs({ firstMs: POD_BACKOFF_MS, maxMs: POD_BACKOFF_MS_MAX }, failures);
   return untilDueMs(lastMs, wholeMs, nowMs);
 }

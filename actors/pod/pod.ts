@@ -11,6 +11,7 @@
  * Imports: xstate.
  */
 import { assign, setup } from 'xstate';
+import { backoffMs } from '#src/base/backoff.ts';
 import { stepperOf, type MachineState, type Stepper } from '../container/stepper.ts';
 
 export interface PodContext {
@@ -82,7 +83,7 @@ export const podMachine = setup({
         params: ({ context }) => ({
           kind: 'timer',
           name: 'retry',
-          delayMs: Math.min(RETRY_MAX_MS, RETRY_FIRST_MS * 2 ** Math.min(context.failures - 1, 10)),
+          delayMs: backoffMs({ firstMs: RETRY_FIRST_MS, maxMs: RETRY_MAX_MS }, context.failures),
         }),
       },
       on: { 'TIMER.retry': 'preparing', EXPIRED: 'expiring', DELETE: 'terminating' },
@@ -134,7 +135,7 @@ export const podMachine = setup({
         params: ({ context }) => ({
           kind: 'timer',
           name: 'retry',
-          delayMs: Math.min(RETRY_MAX_MS, RETRY_FIRST_MS * 2 ** Math.min(context.failures - 1, 10)),
+          delayMs: backoffMs({ firstMs: RETRY_FIRST_MS, maxMs: RETRY_MAX_MS }, context.failures),
         }),
       },
       on: { 'TIMER.retry': 'cleaning' },

@@ -22,6 +22,7 @@ import {
 } from '#src/api/snapshots.ts';
 import { REPLICATED } from '#src/api/volume-binding.ts';
 import { isApiError } from '#src/api/api-error.ts';
+import { backoffMs } from '#src/base/backoff.ts';
 import { exactInteger } from '#src/base/exact-integers.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { ControllerContext } from '../context.ts';
@@ -110,7 +111,7 @@ export function createContentDuty(
       const failures = last?.failures ?? 0;
       if (result === 'done') resting.delete(name);
       else if (result === 'atWork') rest(0, Math.min(Math.max(ageMs / 10, READY_MIN_MS), READY_MAX_MS));
-      else rest(failures + 1, Math.min(RETRY_MIN_MS * 2 ** failures, RETRY_MAX_MS));
+      else rest(failures + 1, backoffMs({ firstMs: RETRY_MIN_MS, maxMs: RETRY_MAX_MS }, failures + 1));
     } finally {
       const left = (calls.get(driver) ?? 1) - 1;
       if (left > 0) calls.set(driver, left);
