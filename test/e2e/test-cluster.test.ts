@@ -64,6 +64,24 @@ test.serial('two clusters run at once, each with its own manifests and controlle
   t.true(await isReady(partial, 'statefulsets'));
 });
 
+test.serial('a pretended container that has ended has the reason that a kubelet gives', async (t) => {
+  const apply = ['0', '1'].map((code) => ({
+    apiVersion: 'v1',
+    kind: 'Pod',
+    metadata: { name: `exit-${code}` },
+    spec: { restartPolicy: 'Never', containers: [{ name: 'job', image: `exit:${code}` }] },
+  }));
+  const { get } = await clusterOf(t, { apply });
+  const ended = () => get('/api/v1/namespaces/default/pods?fieldSelector=status.phase!=Pending');
+  await eventually('both Pods have ended', 20_000, async () => (await ended()).items?.length === 2);
+  t.like(
+    (await ended()).items,
+    ['Completed', 'Error'].map((reason) => ({
+      status: { containerStatuses: [{ state: { terminated: { reason } } }] },
+    })),
+  );
+});
+
 test.serial('a webhook that the test serves on loopback is called, also behind a proxy', async (t) => {
   process.env['HTTPS_PROXY'] = 'http://127.0.0.1:9';
   const { api } = await clusterOf(t, { nodes: 0, without: 'all' }).finally(() => delete process.env['HTTPS_PROXY']);

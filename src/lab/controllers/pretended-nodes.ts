@@ -203,10 +203,11 @@ export class PretendedNodes<T extends Seen = Seen> {
 function statusOf(pod: Seen, { state, ip, now }: { state: string; ip: string; now: string }): object {
   const [what = '', number = '0'] = state.split(':');
   const ready = what === 'ready';
+  const reason = number === '0' ? 'Completed' : 'Error';
   const container = {
     nopull: { waiting: { reason: 'ImagePullBackOff' } },
     restarts: { waiting: { reason: 'CrashLoopBackOff' } },
-    exit: { terminated: { exitCode: Number(number), startedAt: now, finishedAt: now } },
+    exit: { terminated: { exitCode: Number(number), reason, startedAt: now, finishedAt: now } },
   }[what] ?? { running: { startedAt: now } };
   const condition = (type: string, isSo: boolean) => {
     const status = isSo ? 'True' : 'False';
