@@ -37,7 +37,7 @@
  *   npm run bench -- volumes --second FOLDER      the second copy lies there: on another disk it is as on a machine of its own
  *   npm run bench -- database [--quick] [--trials 20]      PostgreSQL on a replicated volume loses its node 20 times; 20 minutes, needs root
  *   npm run bench -- outage [--only reboot,upgrade,engine,crash]      what clients of PostgreSQL and of a site notice of these events;
- *     4 minutes, needs root, dockerd and PostgreSQL (outage.ts)
+ *     4 minutes, needs root, dockerd, PostgreSQL and busybox (outage.ts)
  *   npm run bench -- node [--quick] [--only starts,restart,idle]      Pods beside docker run and Swarm, 5 minutes; needs Docker
  *
  * On a shared machine trust the processor time of an operation: rates and latencies change by 2 to 5 times with other work, and not

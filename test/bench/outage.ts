@@ -10,6 +10,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { findProgram } from '#src/drivers/system/commands.ts';
 import { devicesBelow, missingHere } from '#src/volumes/process/device.ts';
 import { eventually } from '#test/support/lab.ts';
 import { createMachines, type Machine, type Machines, whyNoMachines } from '#test/support/machines.ts';
@@ -19,8 +20,10 @@ import type { ClientsReport } from './outage-clients.ts';
 
 const DATABASE_PORT = 30_432;
 const IMAGE = 'bench/postgres:1';
+const BUSYBOX = findProgram('busybox');
 const POSTGRES_ID = 999;
-const WAIT_MS = 120_000;
+/** Enough for a machine with much other work. */
+const WAIT_MS = 600_000;
 /** Clients run for this long before an event, and after the cluster has dealt with it. */
 const MARGIN_MS = 3000;
 
@@ -125,7 +128,7 @@ metadata: { name: site }
 spec: { defaultBackend: { service: { name: site, port: { number: 80 } } } }
 `;
 
-/** One Pod of the site, which prefers this node. */
+/** One Pod of the site, which prefers this node. Its server ends at once on SIGTERM, so it must have no traffic by then. */
 const sitePod = (name: string, node: string): string => `
 apiVersion: apps/v1
 kind: Deployment
@@ -143,14 +146,18 @@ spec:
               preference: { matchExpressions: [{ key: kubernetes.io/hostname, operator: In, values: [${node}] }] }
       containers:
         - name: site
-          image: kontiki/demo
-          readinessProbe: { httpGet: { path: /healthz, port: 8080 }, periodSeconds: 2 }
+          image: ${IMAGE}
+          command: [/bin/sh, -c, 'echo hello > /index.html; trap exit TERM; ${BUSYBOX} httpd -f -p 8080 & wait']
+          readinessProbe: { httpGet: { path: /, port: 8080 }, periodSeconds: 2 }
 `;
 
 export async function outageBench({ only }: { only: readonly string[] }): Promise<void> {
   const unknown = only.find((name) => !(name in EVENTS));
   if (unknown !== undefined) throw new Error(`--only is '${unknown}'; it takes ${Object.keys(EVENTS).join(', ')}`);
-  const missing = whyNoMachines() ?? missingHere() ?? (postgresFolder === undefined ? 'PostgreSQL' : undefined);
+  const missing =
+    whyNoMachines() ??
+    missingHere() ??
+    (postgresFolder === undefined || BUSYBOX === undefined ? 'PostgreSQL and busybox' : undefined);
   if (missing !== undefined) throw new Error(`this benchmark needs ${missing}`);
   const folder = mkdtempSync(join(tmpdir(), 'kt-outage-'));
   writeFileSync(join(folder, 'systemctl'), '#!/bin/sh\necho stopping\n', { mode: 0o755 });
@@ -272,7 +279,7 @@ async function deploy(machines: Machines, archive: string): Promise<void> {
   if (code !== 0) throw new Error(stderr);
 }
 
-/** The files of an image with this machine's PostgreSQL. Returns the path of the archive. */
+/** The files of an image with this machine's PostgreSQL and busybox. Returns the path of the archive. */
 function packImage(folder: string): string {
   const run = (program: string, ...args: string[]): string => execFileSync(program, args, { encoding: 'utf8' });
   const configured = (flag: string): string => run(join(postgresFolder!, 'pg_config'), flag).trim();
@@ -280,7 +287,7 @@ function packImage(folder: string): string {
   const programs = ['/bin/sh', '/bin/chown', ...['postgres', 'initdb'].map((name) => join(postgresFolder!, name))];
   const libraries = new Set(run('ldd', ...programs).match(/\/\S+(?= \(0x)/g));
   const zones = ['/usr/share/zoneinfo/UTC', '/usr/share/zoneinfo/Etc/UTC'];
-  const files = [...programs, ...modules, ...libraries, ...zones, configured('--sharedir')];
+  const files = [BUSYBOX!, ...programs, ...modules, ...libraries, ...zones, configured('--sharedir')];
   writeFileSync(join(folder, 'passwd'), `postgres:x:${POSTGRES_ID}:${POSTGRES_ID}::/:/bin/sh\n`);
   const archive = join(folder, 'postgres.tar');
   const own = ['-C', folder, '--transform', 's,^passwd$,etc/passwd,', 'passwd'];
