@@ -134,6 +134,30 @@ real('a volume leaves its node although the file system is still mounted in a co
   }),
 );
 
+real(
+  'a container that keeps writing while its volume is unstaged gets errors, and the next node has all that it synced',
+  (t) =>
+    inWorld(t, ['n1', 'n2'], async (first, second) => {
+      await create(first!, 'fenced', 2);
+      const path = await first!.publish('fenced');
+      const writes =
+        'cd "$0"; n=1; while echo $n >> lines && sync lines; do echo $n; n=$((n + 1)); sleep 0.05; done; echo refused';
+      const container = spawn('unshare', ['--mount', '--propagation', 'private', 'sh', '-c', writes, path]);
+      let synced = '';
+      container.stdout.on('data', (text: Buffer) => (synced += text.toString()));
+      try {
+        await until('the first synced line', () => synced !== '');
+        await first!.withdraw('fenced');
+        await until('a refused write', () => synced.endsWith('refused\n'));
+        const lines = readFileSync(join(await second!.publish('fenced'), 'lines'), 'utf8');
+        t.true(lines.startsWith(synced.replace('refused\n', '')));
+      } finally {
+        container.kill('SIGKILL');
+      }
+      await second!.withdraw('fenced');
+    }),
+);
+
 real('a volume is made, mounted, written, grown and mounted again with its data', (t) =>
   inWorld(t, ['n1'], async (node) => {
     await create(node!, 'grown', 1);
