@@ -12,8 +12,8 @@ import type { PodWorker } from './pod/pod-worker.ts';
 import { CRITICAL_PRIORITY } from './preemption.ts';
 import { isStatic } from './static-pods.ts';
 
-/** All steps together. The rest of the node then has 15 s, and systemd waits for 90 s. */
-export const SHUTDOWN_MS_MAX = 72_000;
+/** All steps together. Leadership and the rest of the node take up to 22 s more, and systemd waits for 90 s. */
+export const SHUTDOWN_MS_MAX = 67_000;
 /** The longest grace period of Pods of ordinary priority, then of critical ones. */
 const ORDINARY_MS = 40_000;
 const CRITICAL_MS = 20_000;
