@@ -29,7 +29,10 @@ const containersOf = (site: Site, machine: SystemdMachine): Promise<string> =>
 
 /** The machine's data disk is replaced by an empty one while it is off. */
 async function loseDataDisk(site: Site, machine: SystemdMachine): Promise<void> {
-  await site.type(machine, `kontiki down; rm -r ${DATA}; mkdir ${DATA}`);
+  await site.type(machine, 'kontiki down');
+  // The Ingress proxy finishes its requests and its log after `down` has returned.
+  await site.until(machine, "! pgrep -f '[s]rc/main\\.[jt]s'");
+  await site.type(machine, `rm -r ${DATA}; mkdir ${DATA}`);
   await machine.reboot();
 }
 

@@ -4,6 +4,7 @@ import { existsSync, lstatSync, readdirSync, realpathSync, rmdirSync, rmSync } f
 import { basename, dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { Fault, messageOf } from '#src/base/fault.ts';
+import { PROXY_FOLDER } from '#src/base/ports/socket-handover.ts';
 import { DEFAULT_CNI_PLACES, installedPluginFiles } from '#src/drivers/cri/cni.ts';
 import { connectEngine } from '#src/drivers/docker/engine.ts';
 import { GIT_IGNORE } from '#src/host/git-ignore.ts';
@@ -33,6 +34,7 @@ const OF_NODE = new Set([
   ...'runtime volumes kubelet logs lock audit static-pods settings.yaml node.pid problems.json'.split(' '),
   ...'api-address peer-address restored-from awaits-join former relay .examination'.split(' '),
   GIT_IGNORE,
+  PROXY_FOLDER,
 ]);
 const isOfNode = (name: string): boolean =>
   OF_NODE.has(name) || /^before-join-|^(node|ingress-access|audit)\.log|\.sock$/.test(name);
