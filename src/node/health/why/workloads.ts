@@ -154,7 +154,25 @@ async function explainCronJob(cronJob: CronJob, look: Look, said: ActorSaid | un
   };
 }
 
-async function explainService({ metadata, spec }: Service, look: Look, said: ActorSaid | undefined): Promise<Finding> {
+/** A problem of the Pods comes first: the cluster IP and node ports work without a load balancer. */
+async function explainService(service: Service, look: Look, said: ActorSaid | undefined): Promise<Finding> {
+  const finding = await explainEndpoints(service, look, said);
+  const { spec, status, metadata } = service;
+  const hasAddress = (status?.loadBalancer?.ingress ?? []).length > 0;
+  const needsAddress = spec?.type === 'LoadBalancer' && !hasAddress && metadata.deletionTimestamp === undefined;
+  if (!needsAddress || finding.waitsFor !== undefined) return finding;
+  const remedy =
+    spec.loadBalancerClass === undefined
+      ? 'set `network.loadBalancer` on every node to a pool with a free address, or install a load balancer'
+      : `check that the load balancer of the class ${spec.loadBalancerClass} is installed and running`;
+  return { ...finding, waitsFor: 'a load balancer to give it an address', remedy };
+}
+
+async function explainEndpoints(
+  { metadata, spec }: Service,
+  look: Look,
+  said: ActorSaid | undefined,
+): Promise<Finding> {
   const selector = Object.entries(spec?.selector ?? {});
   if (selector.length === 0) return { state: said?.state ?? 'settled' };
   const selected = (await look.list<Pod>('pods', metadata.namespace ?? '')).filter(({ metadata: { labels } }) =>

@@ -580,3 +580,26 @@ test('a rolling update that waits for a ReadWriteOnce claim names the old Pod an
   t.true(text.includes(`claim data, which is ReadWriteOnce and used by Pod ${old!.metadata.name} on node n1`), text);
   t.regex(text, /Suggested fix: .*Recreate/);
 });
+
+test('a LoadBalancer Service with a ready Pod waits for its address until it has one', async (t) => {
+  const c = await lab();
+  const services = { group: '', version: 'v1', resource: 'services' };
+  const labels = { app: 'front' };
+  const pod = { apiVersion: 'v1', kind: 'Pod', metadata: { name: 'front', namespace, labels }, spec };
+  await c.run(c.admin.create(PODS, pod));
+  await c.status('front', { conditions: [{ type: 'Ready', status: 'True' }] });
+  for (const [name, more] of Object.entries({ pool: {}, other: { loadBalancerClass: 'example.org/lb' } })) {
+    const spec = { type: 'LoadBalancer', selector: labels, ports: [{ port: 80 }], ...more };
+    const service = { apiVersion: 'v1', kind: 'Service', metadata: { name, namespace }, spec };
+    await c.run(c.admin.create(services, service));
+  }
+  await c.pass(1_000);
+  const waiting = await c.why('svc/pool');
+  t.like(waiting.chain[0], { state: 'serving with 1 of 1 Pods', waitsFor: 'a load balancer to give it an address' });
+  t.regex(waiting.remedy ?? '', /network\.loadBalancer/);
+  t.regex((await c.why('svc/other')).remedy ?? '', /example\.org\/lb/);
+
+  const body = { status: { loadBalancer: { ingress: [{ ip: '192.0.2.200' }] } } };
+  await c.run(c.admin.patch(services, 'other', { type: 'merge', body }, { namespace, subresource: 'status' }));
+  t.is((await c.why('svc/other')).remedy, undefined);
+});
