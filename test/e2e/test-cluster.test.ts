@@ -201,6 +201,19 @@ test.serial('after kill -9 of run, the cluster, its files and the processes of t
   await eventually('nothing is left', 10_000, () => isClean(place));
 });
 
+test.serial('after kill -9 of a run that an older Node has started, nothing is left', async (t) => {
+  const place = await placeOf(t);
+  const older = `--import=data:text/javascript,Object.defineProperty(process.versions,'node',{value:'20.0.0'})`;
+  const command: Place['command'] = (...args) =>
+    place.command(...args).flatMap((word) => (word === MAIN ? [older, join(PROJECT, 'src/kontiki.js')] : [word]));
+  const run = await waiting({ ...place, command });
+  const runs = place.left().processes.filter((one) => one.command.includes('kontiki.js run'));
+  t.is(runs.length, 2, 'the older Node is the parent of our own');
+  process.kill(runs.find((one) => one.command.includes(older))!.pid, 'SIGKILL');
+  await eventually('nothing is left', 10_000, () => isClean(place));
+  await run.exited;
+});
+
 test.serial("after kill -9 of the cluster's process, run fails and leaves nothing", async (t) => {
   const place = await placeOf(t);
   const run = await waiting(place);
