@@ -80,7 +80,7 @@ export class Claim {
   /** The Pod that runs where it is wanted. */
   get pod(): Pod | undefined {
     const pod = this.wantedOn === undefined ? undefined : this.#kubelets.get(this.#sim.node(this.wantedOn))!.pod;
-    return pod?.hasCrashed === false && !pod.isReplaced ? pod : undefined;
+    return pod?.hasCrashed === false && !pod.isReplaced && !pod.isUnstoppable ? pod : undefined;
   }
 
   /** Nothing is left to attach, mount or unmount. */
@@ -143,6 +143,8 @@ export class Claim {
     const { pod, wants, mayBeStaged } = kubelet;
     if (!wants) return mayBeStaged ? this.#unmount(node, kubelet) : undefined;
     if (pod === undefined) return this.#mount(node, kubelet);
+    // It stays in the API until it is fenced, so it has no successor before that, on this node either.
+    if (pod.isUnstoppable) return this.#unmount(node, kubelet);
     const mount = node.kernel.mounts.get(this.#paths.targetPath);
     // The volume process unmounts a file system that has failed. A Pod that got an error from a block device is replaced.
     if (mount?.device !== pod.device || pod.device.isAborted) return this.#mount(node, kubelet);
@@ -181,11 +183,12 @@ export class Claim {
     if (pod?.isUnstoppable === false) {
       pod.stop();
       while (!pod.isIdle) await this.#sim.sleep(100);
+      kubelet.pod = undefined;
     }
-    kubelet.pod = undefined;
     const writeBacks = pod?.writeBacks;
     await node.call('Node/NodeUnpublishVolume', this.#paths);
     await node.call('Node/NodeUnstageVolume', this.#paths);
+    kubelet.pod = undefined;
     kubelet.mayBeStaged = false;
     this.#checkUnmounted(kernel);
     if (pod?.isUnstoppable === true)
