@@ -102,6 +102,7 @@ function together([name, folders]) {
 /** Of those that wait, and of those with a cluster, these take longest, and begin first. */
 const LONGEST = [
   'e2e/broken-machines',
+  'e2e/same-life',
   'volumes/process',
   'compat/clients',
   'dashboard/pages',
