@@ -4,7 +4,7 @@
  */
 import { createRequire, registerHooks } from 'node:module';
 import { fileURLToPath } from 'node:url';
-import { beginFile } from './serial.ts';
+import test, { beginFile } from './serial.ts';
 
 const SERIAL = new URL('serial.ts', import.meta.url).href;
 const TESTS = new URL('../', import.meta.url);
@@ -21,7 +21,14 @@ export function together(files: string[]): void {
   const load = createRequire(import.meta.url);
   for (const file of files) {
     beginFile(file.replace('.test.ts', ''));
-    load(fileURLToPath(new URL(file, TESTS)));
+    try {
+      load(fileURLToPath(new URL(file, TESTS)));
+    } catch (error) {
+      // AVA would report only the exit code of the process, and the other files would not run.
+      test('the file loads', () => {
+        throw error;
+      });
+    }
   }
   hooks.deregister();
 }
