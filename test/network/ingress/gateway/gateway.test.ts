@@ -221,10 +221,11 @@ test('definitions that go and come back are followed again', async (t) => {
   const c = await lab();
   await c.give();
   const ofDefinitions = ref('customresourcedefinitions', 'apiextensions.k8s.io');
+  await c.run(c.admin.delete(ofDefinitions, `gateways.${GROUP}`));
+  // No controller runs here that would remove the finalizer.
   await c.run(
     c.admin.patch(ofDefinitions, `gateways.${GROUP}`, { type: 'merge', body: { metadata: { finalizers: null } } }),
   );
-  await c.run(c.admin.delete(ofDefinitions, `gateways.${GROUP}`));
   await c.pass(1000);
   await c.give();
   await c.gateway('web');
