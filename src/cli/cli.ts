@@ -8,7 +8,7 @@
 import { isFault, messageOf } from '#src/base/fault.ts';
 import type { KeepCode } from '#src/host/compiled.ts';
 import { containerClusterOf } from './container/routing.ts';
-import { commandHelp, type Form, usageLine } from './help.ts';
+import { type CommandGroup, commandHelp, commandList, type Form, usageLine } from './help.ts';
 import { UsageError } from './usage.ts';
 import { asTyped } from './self.ts';
 
@@ -16,6 +16,7 @@ import { asTyped } from './self.ts';
 const ENDED_BY_SIGPIPE = 141;
 
 interface Command {
+  group: CommandGroup;
   summary: string;
   /** Each way to call it, with the flags that it reads. */
   forms: readonly Form[] | (() => Promise<readonly Form[]>);
@@ -27,53 +28,63 @@ interface Command {
 // A command's module is imported when the command is called: reading modules is most of what a command costs.
 const COMMANDS: Record<string, Command> = {
   up: {
+    group: 'cluster',
     summary: "start a cluster on this machine (what npm start does), or this machine's node",
     forms: async () => [(await import('./commands/up.ts')).upForm()],
     run: async (args) => (await import('./commands/up.ts')).upCommand(args),
   },
   down: {
+    group: 'cluster',
     summary: 'stop the nodes that up or server started, and remove their containers and networks; the data stays',
     forms: async () => [{ names: '', flags: (await import('./commands/down.ts')).FLAGS }],
     run: async (args) => (await import('./commands/down.ts')).downCommand(args),
   },
   run: {
+    group: 'testing',
     summary: 'run a command, such as a test suite, with a throw-away cluster: kontiki run -- go test ./...',
     forms: async () => [(await import('./commands/run.ts')).FORM],
     run: async (args) => (await import('./commands/run.ts')).runCommand(args),
   },
   start: {
+    group: 'cluster',
     summary: 'start one stopped node',
     forms: async () => [{ names: 'NAME', flags: (await import('./commands/lifecycle.ts')).START_FLAGS }],
     run: async (args) => (await import('./commands/lifecycle.ts')).startCommand(args),
   },
   stop: {
+    group: 'cluster',
     summary: 'stop one node; its containers keep running',
     forms: async () => [{ names: 'NAME', flags: (await import('./commands/lifecycle.ts')).FLAGS }],
     run: async (args) => (await import('./commands/lifecycle.ts')).stopCommand(args),
   },
   status: {
+    group: 'inspect',
     summary: 'show the leader, nodes and problems; exit 0 only if there is a leader',
     forms: async () => [{ names: '', flags: (await import('./commands/status.ts')).FLAGS }],
     run: async (args) => (await import('./commands/status.ts')).statusCommand(args),
     looks: true,
   },
   doctor: {
+    group: 'inspect',
     summary: "check the machines' disks, clocks, ports and limits; exit 1 on errors",
     forms: async () => [{ names: '', flags: (await import('./commands/doctor.ts')).FLAGS }],
     run: async (args) => (await import('./commands/doctor.ts')).doctorCommand(args),
     looks: true,
   },
   check: {
+    group: 'inspect',
     summary: 'test network, Services, DNS, Ingress and volumes with real Pods on every node; exit 1 on a failure',
     forms: async () => [{ names: '', flags: (await import('./commands/check.ts')).FLAGS }],
     run: async (args) => (await import('./commands/check.ts')).checkCommand(args),
   },
   report: {
+    group: 'inspect',
     summary: 'write one archive for a bug report: versions, problems, settings and recent logs, without keys',
     forms: async () => [{ names: '[FILE]', flags: (await import('./commands/report.ts')).FLAGS }],
     run: async (args) => (await import('./commands/report.ts')).reportCommand(args),
   },
   member: {
+    group: 'members',
     summary: 'list, promote, demote or remove members',
     forms: async () => [
       { names: 'list', flags: (await import('./commands/member.ts')).FLAGS },
@@ -83,6 +94,7 @@ const COMMANDS: Record<string, Command> = {
     run: async (args) => (await import('./commands/member.ts')).memberCommand(args),
   },
   role: {
+    group: 'members',
     summary: "make this machine's node a server or an agent; its Pods keep running",
     forms: async () => {
       const { FLAGS } = await import('./commands/role.ts');
@@ -94,21 +106,25 @@ const COMMANDS: Record<string, Command> = {
     run: async (args) => (await import('./commands/role.ts')).roleCommand(args),
   },
   'transfer-leader': {
+    group: 'members',
     summary: 'hand leadership to another voter',
     forms: async () => [{ names: '[NAME]', flags: (await import('./commands/member.ts')).FLAGS }],
     run: async (args) => (await import('./commands/member.ts')).transferLeaderCommand(args),
   },
   'cluster-version': {
+    group: 'members',
     summary: 'show the version of the log format, or lower it before a downgrade',
     forms: async () => [{ names: '[NUMBER]', flags: (await import('./commands/member.ts')).FLAGS }],
     run: async (args) => (await import('./commands/member.ts')).clusterVersionCommand(args),
   },
   join: {
+    group: 'cluster',
     summary: 'add this machine to a cluster: kontiki join TOKEN@HOST:PORT',
     forms: async () => [{ names: 'TOKEN@HOST:PORT', flags: (await import('./commands/join.ts')).FLAGS }],
     run: async (args) => (await import('./commands/join.ts')).joinCommand(args),
   },
   token: {
+    group: 'members',
     summary: 'create, list or withdraw join tokens',
     forms: async () => [
       { names: 'create', flags: (await import('./commands/token.ts')).CREATE_FLAGS },
@@ -118,22 +134,26 @@ const COMMANDS: Record<string, Command> = {
     run: async (args) => (await import('./commands/token.ts')).tokenCommand(args),
   },
   federation: {
+    group: 'members',
     summary: 'create, join, inspect or leave a federation of clusters',
     forms: async () => (await import('./commands/federation.ts')).FORMS,
     run: async (args) => (await import('./commands/federation.ts')).federationCommand(args),
   },
   'join-token': {
+    group: 'members',
     summary: "print the cluster's permanent join token; 'token create' makes ones that expire",
     forms: async () => [{ names: '', flags: (await import('./commands/lifecycle.ts')).FLAGS }],
     run: async (args) => (await import('./commands/lifecycle.ts')).joinTokenCommand(args),
   },
   kubeconfig: {
+    group: 'access',
     summary: 'print a kubeconfig whose default context is a live node',
     forms: async () => [{ names: '', flags: (await import('./commands/kubeconfig.ts')).FLAGS }],
     run: async (args) => (await import('./commands/kubeconfig.ts')).kubeconfigCommand(args),
     looks: true,
   },
   secrets: {
+    group: 'access',
     summary: 'manage the encryption of Secrets, or export the backup key',
     forms: async () => {
       const { FLAGS, KEY_FLAGS } = await import('./commands/secrets.ts');
@@ -147,6 +167,7 @@ const COMMANDS: Record<string, Command> = {
     run: async (args) => (await import('./commands/secrets.ts')).secretsCommand(args),
   },
   access: {
+    group: 'access',
     summary: 'create, list or withdraw kubeconfigs for users',
     forms: async () => [
       { names: 'create NAME', flags: (await import('./commands/access.ts')).CREATE_FLAGS },
@@ -156,6 +177,7 @@ const COMMANDS: Record<string, Command> = {
     run: async (args) => (await import('./commands/access.ts')).accessCommand(args),
   },
   certs: {
+    group: 'access',
     summary: 'show when certificates expire, or rotate the trust roots',
     forms: async () => [
       { names: 'status', flags: (await import('./commands/certs.ts')).FLAGS },
@@ -164,6 +186,7 @@ const COMMANDS: Record<string, Command> = {
     run: async (args) => (await import('./commands/certs.ts')).certsCommand(args),
   },
   snapshot: {
+    group: 'data',
     summary: 'save, verify, rehearse or restore the whole state',
     forms: async () => [
       { names: 'save FILE', flags: (await import('./commands/snapshot.ts')).SAVE_FLAGS },
@@ -174,6 +197,7 @@ const COMMANDS: Record<string, Command> = {
     run: async (args) => (await import('./commands/snapshot.ts')).snapshotCommand(args),
   },
   backup: {
+    group: 'data',
     summary: 'schedule backups to a folder or bucket, list them, or write one now',
     forms: async () => [
       { names: 'schedule PLACE', flags: (await import('./commands/backup-schedule.ts')).SCHEDULE_FLAGS },
@@ -182,6 +206,7 @@ const COMMANDS: Record<string, Command> = {
     run: async (args) => (await import('./commands/backup.ts')).backupCommand(args),
   },
   restore: {
+    group: 'data',
     summary: 'restore one namespace, or after the loss of all machines the whole cluster, with its volumes',
     forms: async () => [
       { names: 'NAMESPACE', flags: (await import('./commands/restore.ts')).FLAGS },
@@ -190,11 +215,13 @@ const COMMANDS: Record<string, Command> = {
     run: async (args) => (await import('./commands/restore.ts')).restoreCommand(args),
   },
   recover: {
+    group: 'data',
     summary: 'rebuild the cluster from the surviving data after a permanent loss of quorum',
     forms: async () => [{ names: '[DIR ...]', flags: (await import('./commands/recover.ts')).FLAGS }],
     run: async (args) => (await import('./commands/recover.ts')).recoverCommand(args),
   },
   wal: {
+    group: 'data',
     summary: "read or check a stopped node's log",
     forms: async () => [
       { names: 'dump [DIR]', flags: (await import('./commands/wal.ts')).DUMP_FLAGS },
@@ -204,35 +231,41 @@ const COMMANDS: Record<string, Command> = {
     looks: true,
   },
   actors: {
+    group: 'inspect',
     summary: 'show the running state machines, what they wait for, and their last decisions and transitions',
     forms: async () => [{ names: '', flags: (await import('./commands/actors.ts')).FLAGS }],
     run: async (args) => (await import('./commands/actors.ts')).actorsCommand(args),
     looks: true,
   },
   why: {
+    group: 'inspect',
     summary: 'explain what an object waits for, and how to fix it: kontiki why pod/web',
     forms: async () => [{ names: 'TYPE/NAME', flags: (await import('./commands/why.ts')).FLAGS }],
     run: async (args) => (await import('./commands/why.ts')).whyCommand(args),
     looks: true,
   },
   changes: {
+    group: 'inspect',
     summary: 'list changes to objects within the last day',
     forms: async () => [{ names: '', flags: (await import('./commands/changes.ts')).FLAGS }],
     run: async (args) => (await import('./commands/changes.ts')).changesCommand(args),
     looks: true,
   },
   'can-i': {
+    group: 'inspect',
     summary: 'check a permission, and show the deciding rule or the missing binding',
     forms: async () => [{ names: 'VERB RESOURCE [NAME]', flags: (await import('./commands/can-i.ts')).FLAGS }],
     run: async (args) => (await import('./commands/can-i.ts')).canICommand(args),
     looks: true,
   },
   ui: {
+    group: 'inspect',
     summary: 'open the dashboard in the browser, signed in',
     forms: async () => [{ names: '', flags: (await import('./commands/ui.ts')).FLAGS }],
     run: async (args) => (await import('./commands/ui.ts')).uiCommand(args),
   },
   net: {
+    group: 'inspect',
     summary: 'trace a connection or an Ingress request, and show what routes or blocks it',
     forms: async () => [
       { names: 'why POD SERVICE:PORT|POD:PORT|URL', flags: (await import('./commands/net.ts')).FLAGS },
@@ -241,6 +274,7 @@ const COMMANDS: Record<string, Command> = {
     looks: true,
   },
   image: {
+    group: 'data',
     summary: 'list, load, push or remove images on all nodes, without a registry',
     forms: async () => {
       const { FLAGS, LOAD_FLAGS, PUSH_FLAGS } = await import('./commands/image.ts');
@@ -254,6 +288,7 @@ const COMMANDS: Record<string, Command> = {
     run: async (args) => (await import('./commands/image.ts')).imageCommand(args),
   },
   volume: {
+    group: 'data',
     summary: 'list replicated volumes and their copies; add, move, remove or compare copies',
     forms: async () => {
       const { FLAGS, TASKS } = await import('./commands/volume.ts');
@@ -263,79 +298,94 @@ const COMMANDS: Record<string, Command> = {
     run: async (args) => (await import('./commands/volume.ts')).volumeCommand(args),
   },
   'kill-leader': {
+    group: 'testing',
     summary: 'kill -9 the leader, to watch the cluster survive',
     forms: async () => [{ names: '', flags: (await import('./commands/lifecycle.ts')).FLAGS }],
     run: async (args) => (await import('./commands/lifecycle.ts')).killLeaderCommand(args),
   },
   server: {
+    group: 'cluster',
     summary: 'run one node in the foreground',
     forms: async () => (await import('./commands/node-settings.ts')).FORMS,
     run: async (args, keepCode) => (await import('./commands/server.ts')).serverCommand(args, keepCode),
   },
   agent: {
+    group: 'cluster',
     summary: 'run one agent, a node that only runs Pods, in the foreground',
     forms: async () => (await import('./commands/node-settings.ts')).FORMS,
     run: async (args) => (await import('./commands/agent.ts')).agentCommand(args),
   },
   'api-worker': {
+    group: 'internal',
     summary: 'internal, started by servers: an API worker',
     forms: [{ names: '', flags: {} }],
     run: async () => (await import('./commands/api-worker.ts')).apiWorkerCommand(),
   },
   'controller-process': {
+    group: 'internal',
     summary: 'internal, started by the leader: controllers and scheduler',
     forms: [{ names: '', flags: {} }],
     run: async () => (await import('./commands/controller-process.ts')).controllerProcessCommand(),
   },
   ingress: {
+    group: 'internal',
     summary: 'internal, started by nodes: the Ingress proxy',
     forms: [{ names: '', flags: {} }],
     run: async () => (await import('./commands/ingress.ts')).ingressCommand(),
   },
   'test-cluster': {
+    group: 'internal',
     summary: 'internal, started by run and startCluster: a throw-away cluster',
     forms: [{ names: '', flags: {} }],
     run: async (args, keepCode) => (await import('./commands/test-cluster.ts')).testClusterCommand(args, keepCode),
   },
   'federation-relay': {
+    group: 'internal',
     summary: 'internal, started by nodes: the relay to Services of other clusters',
     forms: [{ names: '', flags: {} }],
     run: async () => (await import('./commands/federation.ts')).federationRelayCommand(),
   },
   logs: {
+    group: 'inspect',
     summary: 'search container logs on all nodes, including deleted Pods (docs/metrics.md)',
     forms: async () => [{ names: '[POD]', flags: (await import('./commands/logs.ts')).FLAGS }],
     run: async (args) => (await import('./commands/logs.ts')).logsCommand(args),
     looks: true,
   },
   telemetry: {
+    group: 'internal',
     summary: 'internal, started by nodes: the store for metrics and logs',
     forms: [{ names: '', flags: {} }],
     run: async () => (await import('./commands/telemetry.ts')).telemetryCommand(),
   },
   volumes: {
+    group: 'internal',
     summary: 'internal, started by nodes: the server for replicated volumes',
     forms: [{ names: 'DIR', flags: {} }],
     run: async (args) => (await import('./commands/volumes.ts')).volumesCommand(args),
   },
   config: {
+    group: 'cluster',
     summary: "check a node's settings file (docs/settings.md)",
     forms: async () => [{ names: 'check FILE', flags: (await import('./commands/check-settings.ts')).FLAGS }],
     run: async (args) => (await import('./commands/check-settings.ts')).checkSettingsCommand(args),
   },
   sim: {
+    group: 'testing',
     summary: 'run a whole cluster in virtual time from a seed',
     forms: async () => [{ names: '', flags: (await import('./sim/sim.ts')).FLAGS }],
     run: async (args) => (await import('./sim/sim.ts')).simCommand(args),
     looks: true,
   },
   lab: {
+    group: 'testing',
     summary: 'run experiments that measure the effect of a setting or rule over many seeds',
     forms: async () => (await import('./lab/lab.ts')).FORMS,
     run: async (args) => (await import('./lab/lab.ts')).labCommand(args),
     looks: true,
   },
   upgrade: {
+    group: 'cluster',
     summary: "upgrade this machine's node, and roll back if it does not become ready",
     forms: async () => [
       { names: 'FILE', flags: (await import('./commands/upgrade.ts')).FLAGS },
@@ -344,34 +394,27 @@ const COMMANDS: Record<string, Command> = {
     run: async (args) => (await import('./commands/upgrade.ts')).upgradeCommand(args),
   },
   uninstall: {
+    group: 'cluster',
     summary: 'take this machine out of its cluster, and remove its node, data and program',
     forms: async () => [{ names: '', flags: (await import('./commands/uninstall.ts')).FLAGS }],
     run: async (args) => (await import('./commands/uninstall.ts')).uninstallCommand(args),
   },
   completion: {
+    group: 'program',
     summary: 'print a shell completion script',
     forms: [{ names: 'bash|zsh|fish', flags: {} }],
     run: async (args) => (await import('./commands/completion.ts')).completionCommand(args, await describeCommands()),
     looks: true,
   },
   version: {
+    group: 'program',
     summary: 'print the versions of Kontiki, its Kubernetes API and Node',
     forms: async () => [{ names: '', flags: (await import('./commands/version.ts')).FLAGS }],
     run: async (args) => (await import('./commands/version.ts')).versionCommand(args),
   },
 };
 
-function help(): string {
-  const width = Math.max(...Object.keys(COMMANDS).map((name) => name.length));
-  const lines = Object.entries(COMMANDS).map(([name, command]) => `  ${name.padEnd(width)}  ${command.summary}`);
-  return [
-    'kontiki: a Kubernetes-compatible cluster in one program',
-    '',
-    ...lines,
-    '',
-    "'kontiki COMMAND --help' shows the flags.",
-  ].join('\n');
-}
+const help = (): string => commandList(COMMANDS);
 
 const formsOf = async ({ forms }: Command): Promise<readonly Form[]> =>
   typeof forms === 'function' ? await forms() : forms;

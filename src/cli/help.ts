@@ -35,6 +35,31 @@ export function commandHelp(command: string, summary: string, forms: readonly Fo
   return [`kontiki ${command}: ${summary}`, ...parts].join('\n\n');
 }
 
+const GROUP_TITLES = {
+  cluster: 'Start, stop and upgrade nodes',
+  inspect: 'Inspect and troubleshoot',
+  members: 'Members and federation',
+  access: 'Access and keys',
+  data: 'Images, volumes, backups and repair',
+  testing: 'Tests and experiments',
+  program: 'This program',
+};
+
+/** Nodes start the `internal` commands themselves, so `kontiki help` leaves them out. */
+export type CommandGroup = keyof typeof GROUP_TITLES | 'internal';
+
+/** The text of `kontiki help`. */
+export function commandList(commands: Readonly<Record<string, { group: CommandGroup; summary: string }>>): string {
+  const listed = Object.entries(commands).filter(([, { group }]) => group !== 'internal');
+  const width = Math.max(...listed.map(([name]) => name.length));
+  const groups = Object.entries(GROUP_TITLES).map(([key, title]) => {
+    const members = listed.filter(([, { group }]) => group === key);
+    return [`${title}:`, ...members.map(([name, { summary }]) => `  ${name.padEnd(width)}  ${summary}`)].join('\n');
+  });
+  const head = 'kontiki: a Kubernetes-compatible cluster in one program';
+  return [head, ...groups, "'kontiki COMMAND --help' shows the flags."].join('\n\n');
+}
+
 /** Rows of text in columns, as kubectl prints them. */
 export function tableOf(rows: string[][]): string {
   const widths = (rows[0] ?? []).map((_, column) => Math.max(...rows.map((row) => (row[column] ?? '').length)));

@@ -160,3 +160,10 @@ test('nobody reads the output: a command that does something does it, and says n
   const [said, [code]] = await Promise.all([text(child.stderr), once(child, 'close')]);
   t.deepEqual([said, code], ['', 0]);
 });
+
+test.serial('help groups the commands by task and leaves out internal ones, which still have their own help', async (t) => {
+  const { text: list } = await kontiki('help');
+  t.regex(list, /^Inspect and troubleshoot:\n {2}status /m);
+  t.notRegex(list, /api-worker|internal/);
+  t.regex((await kontiki('help', 'api-worker')).text, /^kontiki api-worker: internal/);
+});
