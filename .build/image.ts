@@ -122,7 +122,8 @@ interface Blob {
 
 /** `diffId` is the digest of the layer before its compression. */
 async function writeLayer(path: string, entries: TarEntry[], isQuick: boolean): Promise<Blob & { diffId: string }> {
-  const [plain, packed] = [createHash('sha256'), createHash('sha256')];
+  const plain = createHash('sha256');
+  const packed = createHash('sha256');
   const noting = (hash: typeof plain): Transform =>
     new Transform({
       transform(chunk: Buffer, _encoding, done) {

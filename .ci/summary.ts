@@ -38,7 +38,8 @@ export function summarize(first: FileResult[], again: FileResult[], status: numb
     failed += 1;
   }
   const sum = (key: 'passed' | 'skipped'): number => last.reduce((total, result) => total + result[key], 0);
-  const [passed, skipped] = [sum('passed'), sum('skipped')];
+  const passed = sum('passed');
+  const skipped = sum('skipped');
   lines.push(`${passed} passed, ${failed} failed${skipped > 0 ? `, ${skipped} skipped` : ''}`);
   return { lines, ok: failed === 0 && passed > 0 };
 }

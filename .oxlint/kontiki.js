@@ -3,6 +3,7 @@
  * only a port may do. Each message gives the reason and the replacement.
  */
 import { FILE_RULES } from './files.js';
+import { LAYOUT_RULES } from './layout.js';
 
 /**
  * Room → the rooms that it may import, from the lowest to the highest; 'pkg:' entries are npm packages, and 'base/*' is what lies
@@ -409,5 +410,6 @@ export default {
     'whole-files': wholeFiles,
     'one-way-out': oneWayOut,
     ...FILE_RULES,
+    ...LAYOUT_RULES,
   },
 };

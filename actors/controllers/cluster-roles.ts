@@ -11,10 +11,6 @@ import { type ControlLoop, keyedLoop } from './control-loop.ts';
 
 const MANAGER = 'clusterrole-aggregation-controller';
 
-/**
- * Aggregated ClusterRoles: the rules of all roles that their selectors find are written into them.
- * After pkg/controller/clusterroleaggregation, 1.36.
- */
 export function aggregateClusterRoles(context: ControllerContext): ControlLoop {
   const { client, informers } = context;
   const roles = informers.whole<ClusterRole>(CLUSTER_ROLES);

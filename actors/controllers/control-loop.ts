@@ -114,7 +114,9 @@ export function everySweep(
   const log = context.log.scope('sweeps');
   let office = 0;
   const loop = createLoop({
-    ...{ clock, look: () => sweep(office), pauseMs: config.sweepMs },
+    clock,
+    look: () => sweep(office),
+    pauseMs: config.sweepMs,
     failed: (error) => log.warn('a sweep failed; the next one tries again', { sweep: name, error: messageOf(error) }),
     log,
     problem: {

@@ -182,7 +182,8 @@ export function createControllers(setup: ControllersSetup): Controllers {
   const config = { ...DEFAULT_CONFIG, ...setup.config };
   const writerOf = (writer: Client): ControllerContext['write'] =>
     createOnce({
-      ...{ client: writer, random },
+      client: writer,
+      random,
       write: writeInLots({ client: writer, clock, onRefusal: setup.onRefusal }),
       caughtUp: (resource) => informers.metadata(resource)?.caughtUp(),
     });

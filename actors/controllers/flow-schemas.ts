@@ -17,7 +17,6 @@ interface Facts {
   isThere: boolean;
 }
 
-/** FlowSchemas report whether the priority level that they name exists: the column MISSINGPL of kubectl. */
 export const flowSchemas = defineController<FlowSchema, Facts, Plan<never>, never>({
   kind: 'FlowSchema',
   apiVersion: 'flowcontrol.apiserver.k8s.io/v1',

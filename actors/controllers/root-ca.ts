@@ -12,10 +12,6 @@ import { type ControlLoop, keyedLoop } from './control-loop.ts';
 const CA_MAP = 'kube-root-ca.crt';
 const NOTE = 'Contains a CA bundle that can be used to verify the kube-apiserver when using internal endpoints.';
 
-/**
- * Publishes the CA of the API in a ConfigMap of every namespace, for its Pods.
- * After kubernetes/pkg/controller/certificates/rootcacertpublisher, 1.36.
- */
 export function publishRootCa(context: ControllerContext): ControlLoop {
   const { informers, client, config } = context;
   const { namespaces, configMaps } = informers;

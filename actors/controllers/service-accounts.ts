@@ -7,7 +7,6 @@ import { type ControlLoop, keyedLoop } from './control-loop.ts';
 
 const NAME = 'default';
 
-/** Every namespace has a ServiceAccount `default`. After kubernetes/pkg/controller/serviceaccount, 1.36. */
 export function keepServiceAccounts(context: ControllerContext): ControlLoop {
   const { informers, client } = context;
   const { namespaces, serviceAccounts } = informers;

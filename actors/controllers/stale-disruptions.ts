@@ -15,10 +15,6 @@ export const STALE_AFTER_MS = 120_000;
 /** A Pod that a kubelet evicts may take any time to end. */
 const BY_KUBELET = 'TerminationByKubelet';
 
-/**
- * Resets the disruption condition of a Pod that was marked but never deleted. Otherwise a later failure of its own would
- * count as a disruption. After pkg/controller/disruption (stalePodDisruption), 1.36.
- */
 export function endStaleDisruptions(context: ControllerContext): ControlLoop {
   const { informers, clock, write } = context;
   /** The time until a DisruptionTarget condition is stale; undefined if there is none, or it is true. */

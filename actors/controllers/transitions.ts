@@ -170,7 +170,8 @@ export class Transitions {
         rest >>= count;
         return value;
       };
-      const [from, to] = [this.#states.word(take(BITS.state)), this.#states.word(take(BITS.state))];
+      const from = this.#states.word(take(BITS.state));
+      const to = this.#states.word(take(BITS.state));
       const event = this.#events.word(take(BITS.event));
       const says = NEWS[take(BITS.news) - 1]?.says;
       const step = { at: formatTime(seconds * 1000), event, from, to };

@@ -8,11 +8,6 @@ import type { PodTemplateSpec } from '#src/api/objects/pod.ts';
 
 const ALPHABET = 'bcdfghjklmnpqrstvwxz2456789';
 
-/**
- * The short name of a Pod template: equal templates give equal names on every node and in every version of this
- * program, since the name of a ReplicaSet is made of it. FNV-1a over canonical JSON, written in the letters that
- * Kubernetes uses for names (no vowels, no words). The value itself is ours: nothing compares it with kube's.
- */
 export function templateHash(template: PodTemplateSpec | undefined, collisionCount = 0): string {
   const text = canonical(withImplied('io.k8s.api.core.v1.PodTemplateSpec', template));
   let hash = 0xcbf29ce484222325n;

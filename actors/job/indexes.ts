@@ -2,9 +2,6 @@
  * Completion indexes as a Job's status writes them: `1,3-5,7`. They are kept as ranges, since a Job may have 100,000 of them.
  */
 
-/**
- * Completion indexes as a Job's status writes them: `1,3-5,7`. They are kept as ranges, since a Job may have 100,000 of them.
- */
 export class Indexes {
   /** Ascending, neither touching nor overlapping; both ends included. */
   readonly #ranges: readonly (readonly [number, number])[];

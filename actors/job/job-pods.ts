@@ -13,7 +13,6 @@ import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { objectKey } from '#src/client/object-copy.ts';
 import { release } from './jobs.ts';
 
-/** Releases Pods whose Job is gone: their end will not be counted, so the finalizer that waits for that is removed. */
 export function releaseJobPods(context: ControllerContext): ControlLoop {
   const { informers, client, write } = context;
   const jobs = informers.whole<Job>(JOBS);

@@ -77,7 +77,9 @@ export function createSilenceMeter(setup: {
   }
 
   const loop = createLoop({
-    ...{ clock, look, pauseMs: pauseMs() },
+    clock,
+    look,
+    pauseMs: pauseMs(),
     log,
     failed: (error: unknown) => log.debug('the silence of nodes is not confirmed yet', { error: messageOf(error) }),
     problem: {

@@ -18,10 +18,6 @@ const AWAITED_MAX = 2;
 /** Batches in doubt; with more of them, others would only come to doubt, too. */
 const IN_DOUBT_MAX = 16;
 
-/**
- * Tracks the batches of bindings on their way to the store. The next Pods wait for the answer to the last batches, so that they
- * go in large ones. Batches in doubt, whose answer may take minutes, do not hold them up.
- */
 export class InFlight {
   readonly #log: Log;
   /** The batches whose end is still open. */

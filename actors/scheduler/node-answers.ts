@@ -94,7 +94,8 @@ export class NodeAnswers {
   ): { asked: number; counts: number[] } {
     const { versions } = this.#board;
     const counts: number[] = [0];
-    let [askedAt, codes] = [this.#askedAt, this.#codes];
+    let askedAt = this.#askedAt;
+    let codes = this.#codes;
     let asked = 0;
     for (let at = from; asked < slots.length; at += 1) {
       if (at === slots.length) at = 0;

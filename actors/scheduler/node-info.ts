@@ -25,7 +25,8 @@ export class NodeBoard {
   /** Room for slots below `length`. */
   grow(length: number): void {
     if (length <= this.versions.length) return;
-    const [versionsBefore, countsBefore] = [this.versions, this.podCounts];
+    const versionsBefore = this.versions;
+    const countsBefore = this.podCounts;
     this.versions = new Float64Array(2 * length);
     this.versions.set(versionsBefore);
     this.podCounts = new Int32Array(2 * length);

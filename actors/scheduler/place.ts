@@ -42,7 +42,9 @@ export function findNode(pod: PodInfo, snapshot: Snapshot, profile: Profile, sea
   const { obstacle, only, answers, by } = checks;
   const refused = new Map<NodeInfo, Refusal>();
   const unfit = (refusals: Unfit['refusals']): Unfit => ({
-    ...{ nodes: nodes.length, refusals, by },
+    nodes: nodes.length,
+    refusals,
+    by,
     ...(obstacle === undefined ? {} : { obstacle }),
     refusalOf: (node) => refused.get(node) ?? (only === undefined ? answers.refusalAt(node.slot) : undefined),
   });

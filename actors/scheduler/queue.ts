@@ -51,7 +51,8 @@ export class SchedulingQueue {
   }
 
   get counts(): { active: number; backoff: number; unschedulable: number } {
-    let [active, backoff] = [0, 0];
+    let active = 0;
+    let backoff = 0;
     for (const waiters of this.#ready.values()) active += waiters.size;
     for (const { isWanted } of this.#parked.values()) if (isWanted) backoff += 1;
     return { active, backoff, unschedulable: this.#parked.size - backoff };

@@ -360,7 +360,8 @@ export class Snapshot {
 
 /** Returns true if the change does not matter for placement. In the status only the end of a resize matters. */
 function isSamePlacement({ pod, requests }: PodInfo, now: Pod): boolean {
-  const [before, after] = [pod.metadata, now.metadata];
+  const before = pod.metadata;
+  const after = now.metadata;
   return (
     before.uid === after.uid &&
     before.generation === after.generation &&

@@ -14,7 +14,6 @@ interface Entry extends HeldTerm {
   holders: Map<string, number>;
 }
 
-/** Terms about other Pods that Pods already placed hold, counted by domain: a new Pod asks each distinct term once. */
 export class TermIndex {
   readonly #entries = new Map<string, Entry>();
 

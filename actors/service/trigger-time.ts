@@ -21,7 +21,8 @@ export function triggerTimeOf(
     new Map(
       slices.flatMap(({ endpoints = [] }) => endpoints.map((one) => [one.targetRef?.uid, one.conditions?.serving])),
     );
-  const [shown, written] = [servingIn(before), servingIn(after)];
+  const shown = servingIn(before);
+  const written = servingIn(after);
   return pods
     .filter((pod) => written.has(pod.metadata.uid) && shown.get(pod.metadata.uid) !== isReady(pod))
     .flatMap((pod) => findCondition(pod.status?.conditions, 'Ready')?.lastTransitionTime ?? [])

@@ -32,11 +32,6 @@ interface Ranks {
   surplus: readonly Pod[];
 }
 
-/**
- * Chooses the Pods of a StatefulSet that come and go next: missing Pods from the lowest ordinal, then surplus Pods from the
- * highest, then Pods of an older template. With OrderedReady it is one Pod at a time, and only while all Pods before it are
- * available.
- */
 export function nextSteps(scene: Scene): Steps {
   const ranks = ranksOf(scene);
   const mending = mend(scene, ranks);

@@ -12,7 +12,6 @@ import { split, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import { ephemeralClaimName, strangerTo } from '#src/api/volume-binding.ts';
 import { objectKey } from '#src/client/object-copy.ts';
 
-/** Volumes that a Pod describes whole, with the claim (`ephemeral`): each gets a claim that is the Pod's and goes with it. */
 export function makeEphemeralClaims(context: ControllerContext): ControlLoop {
   const { informers, write } = context;
   const claims = informers.whole<PersistentVolumeClaim>(VOLUME_CLAIMS);

@@ -176,7 +176,8 @@ function planUnbound({ claim, volumes, storageClass, defaultClass, node, maker, 
 }
 
 function wantsMore(claim: PersistentVolumeClaim, volume: PersistentVolume): boolean {
-  const [wanted, there] = [claim.spec?.resources?.requests?.['storage'], volume.spec?.capacity?.['storage']];
+  const wanted = claim.spec?.resources?.requests?.['storage'];
+  const there = volume.spec?.capacity?.['storage'];
   return compareQuantity(parseQuantity(wanted ?? '0'), parseQuantity(there ?? '0')) > 0;
 }
 

@@ -25,7 +25,8 @@ export function parseAddressRange(text: string): AddressRange | undefined {
     return usable({ first: first + edge, last: first + size - 1 - edge });
   }
   const [from = '', to = from, ...more] = text.split('-').map((part) => part.trim());
-  const [first, last] = [numberOf(from), numberOf(to)];
+  const first = numberOf(from);
+  const last = numberOf(to);
   return first === undefined || last === undefined || first > last || more.length > 0
     ? undefined
     : usable({ first, last });

@@ -47,7 +47,8 @@ export function withImplied<T>(typeName: string, object: T): T {
 /** Returns true if both mean the same, although one of them leaves out empty fields or implied values. */
 export function equalAsWritten(typeName: string, a: unknown, b: unknown): boolean {
   if (deepEqual(a, b)) return true;
-  const [left, right] = [withImplied(typeName, a), withImplied(typeName, b)];
+  const left = withImplied(typeName, a);
+  const right = withImplied(typeName, b);
   writeAlways(typeName, left);
   writeAlways(typeName, right);
   return deepEqual(left, right);

@@ -19,11 +19,6 @@ const CONDITIONS = `${PREFIX}conditions`;
 const CURRENT_METRICS = `${PREFIX}current-metrics`;
 const TYPES = 'io.k8s.api.autoscaling.v2.';
 
-/**
- * Converts HorizontalPodAutoscalers between autoscaling/v1 and v2, the stored version. Fields that v1 lacks travel in the
- * annotations that Kubernetes uses, so that a client of v1 can write back what it read without loss.
- * Source: Kubernetes 1.36 pkg/apis/autoscaling/v1/conversion.go.
- */
 export function hpaToV2(object: V1): V2 {
   const { spec, status, metadata } = object;
   const annotations = { ...metadata?.annotations };
@@ -174,8 +169,11 @@ function metricToV1(metric: MetricSpec | MetricStatus, side: Side): Json {
       [`${side}AverageUtilization`]: valueOf(source)['averageUtilization'],
       [`${side}AverageValue`]: valueOf(source)['averageValue'],
     });
-  const [resource, container] = [part(metric, 'resource'), part(metric, 'containerResource')];
-  const [pods, object, external] = [part(metric, 'pods'), part(metric, 'object'), part(metric, 'external')];
+  const resource = part(metric, 'resource');
+  const container = part(metric, 'containerResource');
+  const pods = part(metric, 'pods');
+  const object = part(metric, 'object');
+  const external = part(metric, 'external');
   return withoutUndefined({
     type,
     resource: usage(resource),
@@ -218,8 +216,11 @@ function metricFromV1(value: unknown, side: Side): Json | undefined {
       name: source['name'],
       [side]: values(source[`${side}AverageUtilization`], source[`${side}AverageValue`]),
     };
-  const [resource, container] = [part(value, 'resource'), part(value, 'containerResource')];
-  const [pods, object, external] = [part(value, 'pods'), part(value, 'object'), part(value, 'external')];
+  const resource = part(value, 'resource');
+  const container = part(value, 'containerResource');
+  const pods = part(value, 'pods');
+  const object = part(value, 'object');
+  const external = part(value, 'external');
   return withoutUndefined({
     type: (value as Json)['type'],
     resource: usage(resource),

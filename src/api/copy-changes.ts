@@ -76,7 +76,8 @@ export function notedChanges(
     const left = changesAfter(changes, sent);
     return left.length === 0 ? undefined : JSON.stringify(left);
   }
-  const [from, to] = [spoken(old), spoken(object)];
+  const from = spoken(old);
+  const to = spoken(object);
   // A copy can be scaled to the number that it has anyway: that number is meant for all clusters.
   const same = isScaled ? { spec: { replicas: (to['spec'] as { replicas?: number }).replicas } } : undefined;
   const patch = deepEqual(from, to)

@@ -139,7 +139,8 @@ class Decoder {
       return this.#field(field, value);
     // Validation refuses a list of schemas.
     if (name === 'items' ? Array.isArray(value) : typeof value === 'boolean') return value;
-    const [unknown, depth] = [this.unknown.length, this.#path.length];
+    const unknown = this.unknown.length;
+    const depth = this.#path.length;
     try {
       return this.struct(typeOf(SCHEMA), value);
     } catch (error) {

@@ -9,10 +9,6 @@ import { MIRROR_ANNOTATION } from './well-known.ts';
 
 type Ports = Pick<Container, 'name' | 'ports'>;
 
-/**
- * What every node may know of a Pod, wherever it runs: enough for packet rules and for the names of DNS. An agent gets its own Pods
- * whole and others in this form; code that uses this type needs no more.
- */
 export interface NetworkPod {
   apiVersion?: string;
   kind?: string;
@@ -36,11 +32,20 @@ export function networkPodOf({ apiVersion, kind, metadata, spec, status }: Pod):
     apiVersion: apiVersion ?? 'v1',
     kind: kind ?? 'Pod',
     metadata: {
-      ...{ name, namespace, uid, resourceVersion, creationTimestamp, deletionTimestamp, labels },
+      name,
+      namespace,
+      uid,
+      resourceVersion,
+      creationTimestamp,
+      deletionTimestamp,
+      labels,
       ...(mirror === undefined ? {} : { annotations: { [MIRROR_ANNOTATION]: mirror } }),
     } as ObjectMeta,
     spec: {
-      ...{ nodeName, hostNetwork, dnsPolicy, dnsConfig },
+      nodeName,
+      hostNetwork,
+      dnsPolicy,
+      dnsConfig,
       containers: containers.map(portsOf),
       ...(initContainers === undefined ? {} : { initContainers: initContainers.map(portsOf) }),
     } as NetworkPod['spec'] & object,

@@ -5,7 +5,6 @@ import { compareQuantity, parseQuantity } from './quantity.ts';
 
 const COUNTED = ['cpu', 'memory'];
 
-/** The quality of service of a Pod, from its requests and limits for cpu and memory. Pure. */
 export type QosClass = 'Guaranteed' | 'Burstable' | 'BestEffort';
 
 /** Resources of the whole Pod (KEP-2837) replace those of its containers. */

@@ -133,7 +133,8 @@ function roundUp(nano: bigint, unit: bigint): bigint {
 
 /** Writes a quantity in the largest unit that leaves no rest. */
 export function binaryQuantity(bytes: number): string {
-  let [value, unit] = [Math.floor(bytes / 1024), 0];
+  let value = Math.floor(bytes / 1024);
+  let unit = 0;
   while (value > 0 && value % 1024 === 0 && unit < 3) [value, unit] = [value / 1024, unit + 1];
   return `${value}${['Ki', 'Mi', 'Gi', 'Ti'][unit]}`;
 }

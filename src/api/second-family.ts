@@ -28,7 +28,8 @@ export function baseOf({ address, prefix, family }: Cidr): bigint {
 
 /** `range` must be one that `ipv6RangesFault` accepts. */
 export function secondAddress(range: string, ipv4: string): string {
-  const [outer, inner] = [parseCidr(range), parseCidr(`${ipv4}/32`)];
+  const outer = parseCidr(range);
+  const inner = parseCidr(`${ipv4}/32`);
   return outer && inner ? formatIpv6(baseOf(outer) | inner.address) : '';
 }
 
@@ -48,6 +49,7 @@ export function ipv6RangeFault(name: keyof Ipv6Ranges, text: unknown): string | 
 }
 
 export function overlap(a: string, b: string): boolean {
-  const [one, other] = [parseCidr(a), parseCidr(b)];
+  const one = parseCidr(a);
+  const other = parseCidr(b);
   return one !== undefined && other !== undefined && (isWithin(one, other) || isWithin(other, one));
 }

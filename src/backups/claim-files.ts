@@ -9,7 +9,8 @@ import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import type { Archives, Volumes } from '#src/base/ports/volumes.ts';
 import { contentOf, PAGE_BYTES, saveVolume, type Piece, type VolumeIndex, type VolumeStore } from './volumes.ts';
 
-const [PACK, UNPACK] = ['backups.files.pack', 'backups.files.unpack'];
+const PACK = 'backups.files.pack';
+const UNPACK = 'backups.files.unpack';
 const CHUNK_BYTES = 64 * 1024;
 
 /** The directory of a PersistentVolume. */

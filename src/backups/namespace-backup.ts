@@ -79,7 +79,10 @@ export async function readNamespace(
     ({ spec }) => getRecord<VolumeRecord>(store, VOLUME_RECORDS + (spec?.csi?.volumeHandle ?? '')) ?? [],
   );
   return {
-    ...{ header, name, namespace, objects },
+    header,
+    name,
+    namespace,
+    objects,
     around: whole.filter(({ kind }) => !['namespaces', 'persistentvolumes'].includes(kind.resource)),
     volumes: new Map(volumes.map((volume) => [volume.metadata.name ?? '', volume])),
     copies: new Map(records.map(({ id, wanted }) => [id, wanted])),

@@ -143,7 +143,11 @@ export function itemsOf(stored: readonly Stored[], to: string): Item[] {
     if (isMadeByOthers(one, withSelector) || hasEnded(one) || isSnapshot(one)) continue;
     const { volumeName = '' } = (isClaim(one) && (object as PersistentVolumeClaim).spec) || {};
     items.push({
-      ...{ kind, title: titleOf(kind, name), object: cleaned(one, to), uid, owners: ownerReferences },
+      kind,
+      title: titleOf(kind, name),
+      object: cleaned(one, to),
+      uid,
+      owners: ownerReferences,
       ...(volumeName !== '' && { volumeName }),
     });
   }
@@ -211,9 +215,11 @@ function cleaned({ kind, object }: Stored, to: string): Item['object'] {
   if (kind.resource === 'secrets' && (object as Secret).type === ACCOUNT_TOKEN_TYPE) delete rest['data'];
   return {
     ...rest,
-    ...{ apiVersion: kind.apiVersion, kind: kind.kind },
+    apiVersion: kind.apiVersion,
+    kind: kind.kind,
     metadata: {
-      ...{ name: name ?? '', namespace: to },
+      name: name ?? '',
+      namespace: to,
       ...(Object.keys(labels).length === 0 ? {} : { labels }),
       ...(Object.keys(kept).length === 0 ? {} : { annotations: kept }),
     },
@@ -285,11 +291,13 @@ export function differencesOf({ kind, object: before, owners: had }: Item, { obj
 function membersOf(a: unknown, b: unknown): [name: string, a: unknown, b: unknown][] | undefined {
   const isList = Array.isArray(a ?? b);
   // What is absent has no members: an annotation may hold more than should be shown.
-  const [left, right] = [a ?? (isList ? [] : {}), b ?? (isList ? [] : {})];
+  const left = a ?? (isList ? [] : {});
+  const right = b ?? (isList ? [] : {});
   if (typeof left !== 'object' || typeof right !== 'object' || Array.isArray(left) !== Array.isArray(right))
     return undefined;
   if (!Array.isArray(left) || !Array.isArray(right)) {
-    const [before, after] = [left as Loose, right as Loose];
+    const before = left as Loose;
+    const after = right as Loose;
     const names = new Set([...Object.keys(before), ...Object.keys(after)]);
     return [...names].map((name) => [name, before[name], after[name]]);
   }

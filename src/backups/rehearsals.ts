@@ -76,7 +76,9 @@ export async function rehearse(
 ): Promise<Rehearsal> {
   const beganMs = clock.monotonicMs();
   const resultOf = (isGood: boolean, why?: string): Rehearsal => ({
-    ...{ namespace, isGood, ms: Math.round(clock.monotonicMs() - beganMs) },
+    namespace,
+    isGood,
+    ms: Math.round(clock.monotonicMs() - beganMs),
     ...(why === undefined ? {} : { why }),
   });
 
@@ -145,7 +147,9 @@ async function shield(client: Client): Promise<void> {
   const names = dns.map((ip) => ({ ipBlock: { cidr: `${ip}/${ip.includes(':') ? 128 : 32}` } }));
   const ports = ['UDP', 'TCP'].map((protocol) => ({ protocol, port: 53 }));
   const policy = {
-    ...{ apiVersion: 'networking.k8s.io/v1', kind: 'NetworkPolicy', metadata: { name: 'rehearsal' } },
+    apiVersion: 'networking.k8s.io/v1',
+    kind: 'NetworkPolicy',
+    metadata: { name: 'rehearsal' },
     spec: {
       podSelector: {},
       policyTypes: ['Ingress', 'Egress'],
@@ -155,12 +159,20 @@ async function shield(client: Client): Promise<void> {
   };
   await client.create(NETWORK_POLICIES, policy, { namespace: REHEARSAL_NAMESPACE });
   const priority = {
-    ...{ apiVersion: 'scheduling.k8s.io/v1', kind: 'PriorityClass', metadata: { name: QUIET_CLASS } },
-    ...{ value: -1_000_000, preemptionPolicy: 'Never', description: 'copies that show whether a backup is good' },
+    apiVersion: 'scheduling.k8s.io/v1',
+    kind: 'PriorityClass',
+    metadata: { name: QUIET_CLASS },
+    value: -1_000_000,
+    preemptionPolicy: 'Never',
+    description: 'copies that show whether a backup is good',
   };
   const storage = {
-    ...{ apiVersion: 'storage.k8s.io/v1', kind: 'StorageClass', metadata: { name: QUIET_CLASS } },
-    ...{ provisioner: LOCAL_PATH, reclaimPolicy: 'Delete', volumeBindingMode: 'WaitForFirstConsumer' },
+    apiVersion: 'storage.k8s.io/v1',
+    kind: 'StorageClass',
+    metadata: { name: QUIET_CLASS },
+    provisioner: LOCAL_PATH,
+    reclaimPolicy: 'Delete',
+    volumeBindingMode: 'WaitForFirstConsumer',
   };
   for (const [resource, object] of [
     [PRIORITY_CLASSES, priority],

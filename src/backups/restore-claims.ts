@@ -190,9 +190,11 @@ function fillOf(
   const nodeName = node?.metadata.name ?? '';
   const host = { key: HOSTNAME_LABEL, operator: 'In', values: [node?.metadata.labels?.[HOSTNAME_LABEL] ?? nodeName] };
   const volume: PersistentVolume = {
-    ...{ apiVersion: 'v1', kind: 'PersistentVolume' },
+    apiVersion: 'v1',
+    kind: 'PersistentVolume',
     metadata: {
-      ...{ name: id, ...(labels && { labels }) },
+      name: id,
+      ...(labels && { labels }),
       annotations: {
         [PROVISIONED_BY_ANNOTATION]: driver,
         [FILLED_BY_RESTORE]: '',

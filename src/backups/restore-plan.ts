@@ -150,7 +150,8 @@ function movesOf(wanted: readonly Item[], facts: RestoreFacts, notes: string[]):
   const moves: Move[] = [];
   for (const target of targets) {
     const { title } = target;
-    const [now, there] = [stored.get(title), present.get(title)];
+    const now = stored.get(title);
+    const there = present.get(title);
     if (now !== undefined && there === undefined && !isLeaving(now) && !isPod(now)) {
       notes.push(`${title} stays as it is: it has finished, or belongs to a controller now`);
       continue;
@@ -193,7 +194,11 @@ const usesAny = (one: Stored, claims: ReadonlySet<string>): boolean =>
 
 function volumeStepsOf(moves: readonly Move[], { volumes, to, live = [] }: RestoreFacts) {
   const steps: Record<'unused' | 'retain' | 'reserve' | 'afterClaims' | 'release', Step[]> = {
-    ...{ unused: [], retain: [], reserve: [], afterClaims: [], release: [] },
+    unused: [],
+    retain: [],
+    reserve: [],
+    afterClaims: [],
+    release: [],
   };
   /** The volumes that claims release, with the claims' names. A Pending claim may name a volume that belongs to another. */
   const given = new Map<string, string>();
@@ -247,7 +252,8 @@ function stopsOf(moves: readonly Move[], { live = [] }: RestoreFacts): { stop: S
   const claims = [...deleted].filter(isClaim);
   const names = new Set(claims.map(nameOf));
   const ours = new Set(moves.flatMap(({ now }) => now ?? []));
-  const [paused, stops] = [new Set<Stored>(), new Set<string>()];
+  const paused = new Set<Stored>();
+  const stops = new Set<string>();
   const ownersOf = (pod: Stored): Stored[] => {
     const chain = [pod];
     for (let next = byUid.get(controllerOf(pod.object)?.uid ?? ''); next !== undefined && !chain.includes(next);) {
@@ -295,7 +301,8 @@ function createsClaim({ kind, object }: Stored, claim: string): boolean {
 /** Whether the retention policy of a StatefulSet would delete claims when it becomes `next`, or is deleted. */
 function mayDeleteClaims({ kind, object }: Stored, next: Item | undefined): boolean {
   if (kind.custom !== undefined || kind.resource !== 'statefulsets') return false;
-  const [before, after] = [(object as StatefulSet).spec, (next?.object as StatefulSet | undefined)?.spec];
+  const before = (object as StatefulSet).spec;
+  const after = (next?.object as StatefulSet | undefined)?.spec;
   if (after === undefined) return before?.persistentVolumeClaimRetentionPolicy?.whenDeleted === 'Delete';
   const isSmaller =
     (after.replicas ?? 1) < (before?.replicas ?? 1) || after.ordinals?.start !== before?.ordinals?.start;
@@ -318,7 +325,9 @@ function deletionsOf(moves: readonly Move[], { ending }: Stop, { live = [] }: Re
     for (const { one } of dependents.get(uid) ?? []) if (!staying.has(one)) doomed.add(uidOf(one));
   const disowned = new Set([...staying].filter((one) => ownersOf(one).some((uid) => doomed.has(uid))));
   const deletion = (one: Stored): Step => ({
-    ...{ type: 'delete', target: targetOf(one), isReplaced: replaced.has(one) },
+    type: 'delete',
+    target: targetOf(one),
+    isReplaced: replaced.has(one),
     ...(isClaim(one) && { volumeName: volumeNameOf(one) }),
     ...(one.kind.custom && dependents.get(uidOf(one))?.some((own) => staying.has(own.one)) && { orphans: true }),
   });
@@ -337,7 +346,8 @@ function deletionsOf(moves: readonly Move[], { ending }: Stop, { live = [] }: Re
 }
 
 function writesOf(moves: readonly Move[], disowned: ReadonlySet<Stored>, paused: ReadonlySet<string>): Step[] {
-  const [writes, owns]: [Step[], Step[]] = [[], []];
+  const writes: Step[] = [];
+  const owns: Step[] = [];
   for (const { item, now, fields, isRecreated, claim } of moves) {
     if (item === undefined) continue;
     if (claim?.type === 'keep') writes.push({ type: 'keepClaim', claim: nameOf(item), why: claim.why });
@@ -364,7 +374,8 @@ function missingDataOf(wanted: readonly Item[], moves: readonly Move[], facts: R
 
 function snapshotNotes({ backup, live = [], isQuiet }: RestoreFacts): string[] {
   if (isQuiet) return [];
-  const [then, now] = [backup.objects.filter(isSnapshot), live.filter(isSnapshot)];
+  const then = backup.objects.filter(isSnapshot);
+  const now = live.filter(isSnapshot);
   const lacking = (these: Stored[], others: Stored[]): string[] =>
     these.filter((one) => !others.some((other) => uidOf(other) === uidOf(one))).map(nameOf);
   return [

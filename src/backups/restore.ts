@@ -178,7 +178,10 @@ async function planReturn(options: RestoreOptions, undo?: Undo): Promise<Restore
         'later',
       );
     const state = {
-      ...{ number, source, atMs: clock.wallMs(), namespaceUid: namespace.metadata.uid ?? '' },
+      number,
+      source,
+      atMs: clock.wallMs(),
+      namespaceUid: namespace.metadata.uid ?? '',
       ...(continues !== undefined && { continues }),
       ...(undo && { undoes: undo.number }),
     };
@@ -239,14 +242,23 @@ async function observe(
   const all = [...wanted, ...itemsOf(live ?? [], to)];
   const nodes = (await client.list<Node>(NODES, { isLean: true })).items;
   return {
-    ...{ backup, to, live, keepsNew, keepsVolumes, isQuiet, missing, contents, ...more },
+    backup,
+    to,
+    live,
+    keepsNew,
+    keepsVolumes,
+    isQuiet,
+    missing,
+    contents,
+    ...more,
     volumes: new Map((await volumesOf(client)).map((volume) => [volume.metadata.name ?? '', volume])),
     copies: (contents.size > 0 && (await options.volumes.copies?.())) || new Map(),
     classes: (await client.list<StorageClass>(STORAGE_CLASSES)).items,
     nodes: nodes.filter(({ status }) => isConditionTrue(status?.conditions, 'Ready')),
     outsideOwners: isQuiet ? new Set() : await outsideOwnersOf(client, all),
     immutable: new Set(),
-    ...{ savedCount: states.length, nextSave: (last?.number ?? 0) + 1 },
+    savedCount: states.length,
+    nextSave: (last?.number ?? 0) + 1,
     ...(first && { interrupted: { first: first.number, last: last!.number, objects } }),
   };
 }

@@ -307,7 +307,8 @@ export function createRestores(options: {
       .toSorted()
       .toReversed();
     const backups = names.map(async (name) => ({
-      ...{ name, takenAt: new Date(takenAt(clusterId, name) ?? 0).toISOString() },
+      name,
+      takenAt: new Date(takenAt(clusterId, name) ?? 0).toISOString(),
       bytes: (await target.open(name)).size,
     }));
     return { place: target.place, backups: await Promise.all(backups) };

@@ -66,7 +66,11 @@ export function s3Target(options: {
     const request = { method, url, query, headers, body, atMs: clock.wallMs() };
     const { url: asked, headers: own } = signed(request, credentials, (bytes) => crypto.sha256(bytes));
     return await http.fetch({
-      ...{ method, url: asked, headers: own, timeoutMs: REQUEST_MS, bodyBytesMax: ANSWER_BYTES_MAX },
+      method,
+      url: asked,
+      headers: own,
+      timeoutMs: REQUEST_MS,
+      bodyBytesMax: ANSWER_BYTES_MAX,
       ...(body.length === 0 ? {} : { body }),
       ...(authority === undefined ? { systemAuthorities: true } : { authorityPem: authority }),
     });

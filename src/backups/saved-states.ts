@@ -92,7 +92,8 @@ export async function writeSaved(
 ): Promise<void> {
   const namespace = of.namespace.metadata?.name ?? '';
   const items = itemsOf(of.live, namespace);
-  const [uids, named] = [new Set(items.map(({ uid }) => uid)), new Set(items.map(({ volumeName }) => volumeName))];
+  const uids = new Set(items.map(({ uid }) => uid));
+  const named = new Set(items.map(({ volumeName }) => volumeName));
   const body: Body = {
     namespace: of.namespace,
     objects: of.live
@@ -153,15 +154,22 @@ export async function readSaved(
   }
   const body = parseExactJson(Buffer.concat(chunks)) as Body;
   const kinds = new Map(client.kinds().map((kind) => [`${kind.apiVersion} ${kind.kind}`, kind]));
-  const [objects, unserved]: [Stored[], string[]] = [[], []];
+  const objects: Stored[] = [];
+  const unserved: string[] = [];
   for (const object of body.objects) {
     const kind = kinds.get(`${object.apiVersion} ${object.kind}`);
     if (kind === undefined) unserved.push(`${object.kind} ${object.metadata?.name}`);
     else objects.push({ kind, object });
   }
   return {
-    ...{ header: { clusterId: '', takenAtMs: atMs }, name, namespace: body.namespace, objects, unserved },
-    ...{ around: [], copies: new Map(), volumes: new Map(body.volumes.map((one) => [one.metadata.name ?? '', one])) },
+    header: { clusterId: '', takenAtMs: atMs },
+    name,
+    namespace: body.namespace,
+    objects,
+    unserved,
+    around: [],
+    copies: new Map(),
+    volumes: new Map(body.volumes.map((one) => [one.metadata.name ?? '', one])),
   };
 }
 

@@ -185,7 +185,9 @@ export function createBackupSchedule(options: {
         if (kept.trouble !== undefined) log.warn('older backups were not removed', { error: kept.trouble });
         return {
           ...planned,
-          ...{ goodAt: timeOf(kept.takenAtMs), place: kept.place, bytes: String(kept.bytes) },
+          goodAt: timeOf(kept.takenAtMs),
+          place: kept.place,
+          bytes: String(kept.bytes),
           ...(directory !== undefined && kept.isWithData !== undefined && { disk: kept.isWithData ? 'data' : 'other' }),
           ...(kept.trouble && { trouble: kept.trouble.slice(0, ERROR_LENGTH_MAX) }),
           node: kept.node,
@@ -288,7 +290,9 @@ export function createBackupSchedule(options: {
         const uncovered = await uncoveredBy(set.text);
         // Meanwhile a rehearsal may have ended, or somebody may have asked for a backup of a later moment.
         known = await amend(now, (meanwhile) => ({
-          ...{ ...taken, ...uncovered, ...rehearsalOf(meanwhile) },
+          ...taken,
+          ...uncovered,
+          ...rehearsalOf(meanwhile),
           ...(meanwhile.asked !== asked && { asked: meanwhile.asked }),
         }));
         if (known.asked !== undefined) loop.soon();
@@ -306,7 +310,8 @@ export function createBackupSchedule(options: {
   }
 
   const loop = createLoop({
-    ...{ clock, pauseMs: LOOK_MS },
+    clock,
+    pauseMs: LOOK_MS,
     async look() {
       if (term !== undefined) await look(term);
     },
@@ -343,7 +348,9 @@ function setMs({ metadata }: KubeObject): number {
 
 function volumeFields({ count, usedBytes, sentBytes, failed }: SavedVolumes): Partial<BackupRecord> {
   return {
-    ...{ volumes: String(count), volumeBytes: String(usedBytes), newBytes: String(sentBytes) },
+    volumes: String(count),
+    volumeBytes: String(usedBytes),
+    newBytes: String(sentBytes),
     ...(failed.length > 0 && { missing: failed.join('; ').slice(0, ERROR_LENGTH_MAX) }),
   };
 }
@@ -359,7 +366,7 @@ const timeOf = (atMs: number): string => new Date(atMs).toISOString().replace(/\
 
 const rehearsalOf = (record: BackupRecord | undefined): BackupRecord => {
   const { rehearsedAt, rehearsed, rehearsalSeconds, rehearsalError } = record ?? {};
-  return { ...{ rehearsedAt, rehearsed, rehearsalSeconds, rehearsalError } } as BackupRecord;
+  return { rehearsedAt, rehearsed, rehearsalSeconds, rehearsalError } as BackupRecord;
 };
 
 const isRehearsalDue = ({ goodAt, error, missing, rehearsedAt }: BackupRecord, nowMs: number): boolean =>

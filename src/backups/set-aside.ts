@@ -33,7 +33,10 @@ export const policyOf = (volume: PersistentVolume): string =>
   setAsideOf(volume)?.policy ?? volume.spec?.persistentVolumeReclaimPolicy ?? 'Retain';
 
 export const claimRefOf = (namespace: string, name: string): ClaimRef => ({
-  ...{ apiVersion: 'v1', kind: 'PersistentVolumeClaim', namespace, name },
+  apiVersion: 'v1',
+  kind: 'PersistentVolumeClaim',
+  namespace,
+  name,
 });
 
 /** `kontiki volume` and `kubectl get pv` show this name. Names of namespaces have no dots. */

@@ -139,10 +139,8 @@ async function valueOf(client: Client, { secret, key }: SecretKey): Promise<stri
 /** Undefined: the backups go to a directory. @throws Error that names a Secret that is missing. */
 export async function credentialsOf(client: Client, { s3 }: BackupSettings): Promise<S3Credentials | undefined> {
   if (s3 === undefined) return undefined;
-  const [accessKeyId, secretAccessKey] = [
-    await valueOf(client, s3.accessKeyId),
-    await valueOf(client, s3.secretAccessKey),
-  ];
+  const accessKeyId = await valueOf(client, s3.accessKeyId);
+  const secretAccessKey = await valueOf(client, s3.secretAccessKey);
   return { accessKeyId, secretAccessKey, region: s3.region };
 }
 

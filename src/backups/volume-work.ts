@@ -177,7 +177,9 @@ export function createVolumeWork(options: {
     // Those of attempts of which nothing is left.
     for (const { id } of snapshots.filter(isOlder)) if (id !== base?.cut) await able().drop(volume, id);
     const { index, sentBytes } = await saveVolume(store, {
-      ...{ time, base, attempt: random.uuid().slice(0, ID_LENGTH) },
+      time,
+      base,
+      attempt: random.uuid().slice(0, ID_LENGTH),
       about: { volume, cut: snapshot.name, cutAt: snapshot.at, bytes: snapshot.bytes },
       pieces: able().read({ volume, name: snapshot.name, ...(base && { since: base.cut }) }),
     });
@@ -241,7 +243,8 @@ export function createVolumeWork(options: {
       const all = views.filter(
         ({ claim }) => claim !== undefined && !isParkedClaim(claim) && !claim.startsWith(`${REHEARSAL_NAMESPACE}/`),
       );
-      const [volumes, failed]: [TakenSnapshots['volumes'], string[]] = [[], []];
+      const volumes: TakenSnapshots['volumes'] = [];
+      const failed: string[] = [];
       const name = backupSnapshotName(clock.wallMs());
       const waiting = [...all];
       const work = async (): Promise<void> => {

@@ -241,7 +241,8 @@ class Packer {
     this.sentBytes += await writeIndex(this.#store, this.#partial, {
       ...header,
       ...(this.#since !== undefined && { since: this.#since }),
-      ...{ reached: this.#reached, extents },
+      reached: this.#reached,
+      extents,
     });
   }
 
@@ -353,7 +354,8 @@ export interface Compression {
 }
 
 /** The first byte tells whether what follows is compressed. */
-const [PLAIN, PACKED] = [0, 1];
+const PLAIN = 0;
+const PACKED = 1;
 
 const contextOf = ({ folder }: VolumeStore, name: string): string =>
   `${folder.slice(folder.lastIndexOf('/') + 1)}/${name}`;

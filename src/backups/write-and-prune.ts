@@ -78,7 +78,8 @@ export async function keepBackup(options: {
   const trouble = removed ?? swept ?? undefined;
   return {
     place: placeIn(target, name),
-    ...{ bytes, takenAtMs: nowMs },
+    bytes,
+    takenAtMs: nowMs,
     ...(trouble === undefined ? {} : { trouble }),
   };
 

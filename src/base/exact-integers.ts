@@ -3,10 +3,6 @@
  * bigint; smaller ones stay numbers. `typeof` says which, comparisons work between both, arithmetic needs `Number(…)`.
  */
 
-/**
- * Integers past 2^53, which a number would round. JSON has them (an int64 of another client), so from parsing on they are
- * bigint; smaller ones stay numbers. `typeof` says which, comparisons work between both, arithmetic needs `Number(…)`.
- */
 const INT64_MIN = -(2n ** 63n);
 const INT64_MAX = 2n ** 63n - 1n;
 

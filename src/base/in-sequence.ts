@@ -1,6 +1,5 @@
 /** Work with the same key is done in sequence, in the order of asking. */
 
-/** Work with the same key is done in sequence, in the order of asking. */
 export type InSequence = <T>(key: string, work: () => Promise<T>) => Promise<T>;
 
 export function createSequences(): InSequence {

@@ -15,7 +15,8 @@ export function ipv6Number(text: string): bigint {
   }
   const [head = '', rest] = whole.split('::');
   const groups = (part: string): string[] => (part === '' ? [] : part.split(':'));
-  const [left, right] = [groups(head), groups(rest ?? '')];
+  const left = groups(head);
+  const right = groups(rest ?? '');
   const zeros = rest === undefined ? [] : Array.from({ length: 8 - left.length - right.length }, () => '0');
   return [...left, ...zeros, ...right].reduce((number, group) => number * 65_536n + BigInt(`0x${group}`), 0n);
 }

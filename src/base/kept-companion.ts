@@ -100,7 +100,13 @@ export function keepCompanion(options: {
   }
 
   const loop = createLoop({
-    ...{ clock, log, problem, look: run, pauseMs: retryMs, retryMs, retryMsMax: options.retryMsMax },
+    clock,
+    log,
+    problem,
+    look: run,
+    pauseMs: retryMs,
+    retryMs,
+    retryMsMax: options.retryMsMax,
     failed(error: unknown, inMs: number) {
       hasFailed = true;
       log.warn(`${what} ${state === 'ended' ? 'ended; it is started again' : 'does not start'}`, {

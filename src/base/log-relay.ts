@@ -21,7 +21,8 @@ export function createLogSender(
   const problems = createProblemSender(send);
   const scope = (subsystem: string): Log =>
     logOf({
-      ...{ scope, problems },
+      scope,
+      problems,
       write(level, message, fields) {
         if (RANKS[level] >= RANKS[least]) send({ type: 'log', level, subsystem, message, fields });
       },

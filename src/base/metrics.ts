@@ -176,7 +176,12 @@ function changeOf(
   reported.set(series, { value, count, buckets: buckets && [...buckets] });
   const { name, help, type, labelNames, bounds } = family;
   return {
-    ...{ name, help, type, labelNames, bounds, labels: series.named },
+    name,
+    help,
+    type,
+    labelNames,
+    bounds,
+    labels: series.named,
     value: value - before.value,
     count: count - before.count,
     buckets: buckets?.map((sum, at) => sum - (before.buckets?.[at] ?? 0)),

@@ -1,6 +1,5 @@
 /** Texts in PEM (RFC 7468) that hold several certificates or keys, one after the other. */
 
-/** Texts in PEM (RFC 7468) that hold several certificates or keys, one after the other. */
 const BLOCK = /-----BEGIN ([A-Z0-9 ]+)-----[\s\S]*?-----END \1-----\n*/g;
 
 /** Each block as it was written, with the line ends behind it. */

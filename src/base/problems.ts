@@ -41,12 +41,10 @@ export function createProblems(clock: Pick<Clock, 'monotonicMs' | 'wallMs'>): Pr
     const { part, effect, remedy, blocks } = kind;
     return [
       {
-        ...{
-          part,
-          sinceMs: Math.round(sinceWallMs),
-          cause: shown(key === '' ? cause : `${key}: ${cause}`) + more,
-          effect,
-        },
+        part,
+        sinceMs: Math.round(sinceWallMs),
+        cause: shown(key === '' ? cause : `${key}: ${cause}`) + more,
+        effect,
         ...(remedy === undefined ? {} : { remedy }),
         ...(blocks === undefined ? {} : { blocks }),
       },

@@ -39,6 +39,7 @@ export const asTyped = (text: string): string => text.replaceAll(TOLD, `${KONTIK
 
 /** The path of a file of the program, relative to the shell's folder. */
 export function ownFile(path: string): string {
-  const [whole, near] = [`${ROOT}${path}`, relative(process.cwd(), `${ROOT}${path}`)];
+  const whole = `${ROOT}${path}`;
+  const near = relative(process.cwd(), `${ROOT}${path}`);
   return shellWord(near.startsWith('..') ? whole : near);
 }

@@ -232,7 +232,8 @@ export function parseAccessRequest(body: unknown): AccessRequest {
   if (namespace !== undefined && role === undefined)
     bad(`role is missing; in a namespace one may be view, edit, admin or a Role of it`);
   return {
-    ...{ name: name as string, lifeDays: (lifeSeconds as number) / 86_400 },
+    name: name as string,
+    lifeDays: (lifeSeconds as number) / 86_400,
     ...(role === undefined
       ? {}
       : { scope: { role: role as string, ...(namespace === undefined ? {} : { namespace: namespace as string }) } }),

@@ -20,10 +20,6 @@ export interface AccountKeys {
   isWithdrawn(fingerprint: string): boolean;
 }
 
-/**
- * The keys of ServiceAccount tokens: every node verifies tokens with the public halves, and unseals the private half when it signs
- * its first token. After a rotation the tokens of earlier keys are accepted until they expire.
- */
 export function createAccountKeys(options: {
   crypto: Crypto;
   keys: Keys;

@@ -68,7 +68,9 @@ async function tryAdmit(
   const record: NodeRecord = {
     ...(member === name ? {} : { member }),
     ...(role === undefined ? {} : { role }),
-    ...{ incarnation, peerAddress, podIndex },
+    incarnation,
+    peerAddress,
+    podIndex,
   };
   const [result] = await proposer.propose(
     [

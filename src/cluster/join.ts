@@ -230,7 +230,10 @@ export async function askWithToken(
   const { server } = asking;
   const authorityPem = await authorityOf(asking, authorityHash);
   const answer = await ask(asking, {
-    ...{ ...how, authorityPem, method: 'POST', url: server + path },
+    ...how,
+    authorityPem,
+    method: 'POST',
+    url: server + path,
     headers: { 'content-type': 'application/json' },
     body: new TextEncoder().encode(JSON.stringify({ ...body, secret })),
   });

@@ -1,6 +1,5 @@
 /** The text of a kubeconfig: the shared address as the default context, and one context per node. Pure. */
 
-/** The text of a kubeconfig: the shared address as the default context, and one context per node. Pure. */
 export interface KubeconfigInput {
   clusterName: string;
   authorityPem: string;

@@ -54,7 +54,8 @@ export function cutOff(
   links: ReadonlyMap<string, ReadonlySet<string>>,
 ): string[] {
   const areLinked = (a: string, b: string): boolean => {
-    const [ofA, ofB] = [links.get(a), links.get(b)];
+    const ofA = links.get(a);
+    const ofB = links.get(b);
     // A member that did not report its links counts as linked, because the leader is in contact with it.
     return ofA === undefined || ofB === undefined || ofA.has(b) || ofB.has(a);
   };

@@ -304,7 +304,9 @@ function agentIn(name: string, record: Readonly<NodeRecord> | undefined): Agent 
   if (record?.role !== 'agent' || record.left === true) return undefined;
   const { member = name, peerAddress, apiAddress, isAwaited } = record;
   return {
-    ...{ name, member, peerAddress },
+    name,
+    member,
+    peerAddress,
     ...(apiAddress === undefined ? {} : { apiAddress }),
     ...(isAwaited === true ? { isAwaited } : {}),
   };

@@ -87,7 +87,9 @@ export function createClusters({ registry, http }: { registry: Registry; http: P
       const length = request.headers['content-length'];
       const answer = await http
         .open({
-          ...{ ...trust, method: request.method, timeoutMs: ANSWER_MS_MAX },
+          ...trust,
+          method: request.method,
+          timeoutMs: ANSWER_MS_MAX,
           url: `${server}${asked.path}${query.length === 0 ? '' : `?${query.join('?')}`}`,
           headers: {
             ...passedOn(request.headers),
@@ -132,7 +134,8 @@ export function accessIn(name: string, bytes: Uint8Array): Access & { server: st
     return fieldsOf(found[entry]);
   };
   const context = named('contexts', 'context', config['current-context']);
-  const [cluster, user] = [named('clusters', 'cluster', context['cluster']), named('users', 'user', context['user'])];
+  const cluster = named('clusters', 'cluster', context['cluster']);
+  const user = named('users', 'user', context['user']);
   const { server, 'certificate-authority-data': authority, 'tls-server-name': serverName } = cluster;
   if (typeof server !== 'string' || !URL.canParse(server) || !server.startsWith('https://'))
     throw wrong(`names the server '${String(server)}'; it must be an https:// address`);
@@ -148,11 +151,9 @@ export function accessIn(name: string, bytes: Uint8Array): Access & { server: st
     );
   const pem = (value: unknown): string | undefined =>
     typeof value === 'string' ? new TextDecoder().decode(Uint8Array.fromBase64(value)) : undefined;
-  const [authorityPem, certificatePem, privateKeyPem] = [
-    pem(authority),
-    pem(user['client-certificate-data']),
-    pem(user['client-key-data']),
-  ];
+  const authorityPem = pem(authority);
+  const certificatePem = pem(user['client-certificate-data']);
+  const privateKeyPem = pem(user['client-key-data']);
   return {
     server: server.replace(/\/$/, ''),
     headers: typeof user['token'] === 'string' ? { authorization: `Bearer ${user['token']}` } : {},

@@ -104,8 +104,11 @@ const NONCE_BYTES = 16;
 /** Opening a port is the right of `kubectl port-forward`, and is recorded as that. */
 const toForward: Permissions = ({ query }) => [
   {
-    ...{ verb: 'create', resource: PODS, subresource: 'portforward' },
-    ...{ namespace: query.get('namespace') ?? '', name: query.get('pod') ?? '' },
+    verb: 'create',
+    resource: PODS,
+    subresource: 'portforward',
+    namespace: query.get('namespace') ?? '',
+    name: query.get('pod') ?? '',
   },
 ];
 

@@ -59,7 +59,10 @@ export function createOpenId(of: {
     // RFC 6749 §2.3.1: both are encoded as in a form before they are joined.
     const basic = (secret: string): string => btoa(`${encodeURIComponent(clientId)}:${encodeURIComponent(secret)}`);
     const answer = await http.fetch({
-      ...{ method: form === undefined ? 'GET' : 'POST', url, timeoutMs: FETCH_MS_MAX, bodyBytesMax: BYTES_MAX },
+      method: form === undefined ? 'GET' : 'POST',
+      url,
+      timeoutMs: FETCH_MS_MAX,
+      bodyBytesMax: BYTES_MAX,
       headers: {
         accept: 'application/json',
         ...(form && { 'content-type': 'application/x-www-form-urlencoded' }),
@@ -107,8 +110,11 @@ export function createOpenId(of: {
     if (refused !== null) throw new Error([refused, query.get('error_description')].filter(Boolean).join(': '));
     const { clientId } = required();
     const form = new URLSearchParams({
-      ...{ grant_type: 'authorization_code', code: query.get('code') ?? '', redirect_uri: backTo(request) },
-      ...{ client_id: clientId, code_verifier: verifier },
+      grant_type: 'authorization_code',
+      code: query.get('code') ?? '',
+      redirect_uri: backTo(request),
+      client_id: clientId,
+      code_verifier: verifier,
     });
     const { id_token: token } = await fetched((await places()).token_endpoint, form);
     if (typeof token !== 'string') throw new Error('the issuer gave no ID token');
@@ -124,7 +130,9 @@ export function createOpenId(of: {
     issuer: settings && new URL(settings.issuerUrl).host,
     async begin(request, response) {
       const { clientId, scopes = SCOPES } = required();
-      const [state, verifier, nonce] = [secret(), secret(), secret()];
+      const state = secret();
+      const verifier = secret();
+      const nonce = secret();
       const place = await places().then(
         ({ authorization_endpoint: found }) => found,
         (error: unknown) => refuse(response, messageOf(error)),
@@ -133,8 +141,13 @@ export function createOpenId(of: {
       const address = new URL(place);
       const challenge = sha256(new TextEncoder().encode(verifier));
       const asked = {
-        ...{ response_type: 'code', client_id: clientId, redirect_uri: backTo(request), scope: scopes.join(' ') },
-        ...{ state, nonce, code_challenge_method: 'S256' },
+        response_type: 'code',
+        client_id: clientId,
+        redirect_uri: backTo(request),
+        scope: scopes.join(' '),
+        state,
+        nonce,
+        code_challenge_method: 'S256',
         code_challenge: challenge.toBase64({ alphabet: 'base64url', omitPadding: true }),
       };
       for (const [name, value] of Object.entries(asked)) address.searchParams.set(name, value);
@@ -166,7 +179,10 @@ function attemptIn({ headers }: HttpRequest): string[] {
 
 function redirect(response: HttpResponse, location: string, setCookie: string): void {
   response.head(303, {
-    ...{ location, 'set-cookie': setCookie, 'cache-control': 'no-store', 'referrer-policy': 'no-referrer' },
+    location,
+    'set-cookie': setCookie,
+    'cache-control': 'no-store',
+    'referrer-policy': 'no-referrer',
   });
   response.end();
 }
@@ -174,8 +190,11 @@ function redirect(response: HttpResponse, location: string, setCookie: string): 
 /** A separate page: a reason in the URL could be forged. */
 function refuse(response: HttpResponse, why: string): void {
   response.head(403, {
-    ...{ 'content-type': 'text/html; charset=utf-8', 'cache-control': 'no-store', 'set-cookie': cookie('', 0) },
-    ...{ 'content-security-policy': "default-src 'none'", 'x-content-type-options': 'nosniff' },
+    'content-type': 'text/html; charset=utf-8',
+    'cache-control': 'no-store',
+    'set-cookie': cookie('', 0),
+    'content-security-policy': "default-src 'none'",
+    'x-content-type-options': 'nosniff',
   });
   const text = why.replace(/[&<>"']/g, (sign) => `&#${sign.charCodeAt(0)};`);
   response.end(

@@ -37,7 +37,9 @@ import { add, allocatable, podRequests, type Amounts } from '#src/api/pod-reques
 const LATELY_MS = 3_600_000;
 const REVISION = 'deployment.kubernetes.io/revision';
 
-const [SCALED, RESCALED, REMOVED] = ['ScalingReplicaSet', 'SuccessfulRescale', 'RemovingNode'];
+const SCALED = 'ScalingReplicaSet';
+const RESCALED = 'SuccessfulRescale';
+const REMOVED = 'RemovingNode';
 /** The Events from which changes are read, since no object shows them any more. */
 const SHOWN_EVENTS: readonly string[] = [SCALED, RESCALED, REMOVED];
 

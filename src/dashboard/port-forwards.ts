@@ -264,8 +264,16 @@ export function createDoors(of: {
           `${ALL_MAX} ports are open at this node; close one, or use kubectl port-forward`,
         );
       const door: OpenDoor = known ?? {
-        ...{ key, user: identity.user, place, isTls, token, entry: '', secret: newSecret() },
-        ...{ server: undefined, usedMs: clock.monotonicMs(), lasting: 0 },
+        key,
+        user: identity.user,
+        place,
+        isTls,
+        token,
+        entry: '',
+        secret: newSecret(),
+        server: undefined,
+        usedMs: clock.monotonicMs(),
+        lasting: 0,
       };
       Object.assign(door, { token, isTls, entry: newSecret(), usedMs: clock.monotonicMs() });
       door.server ??= await listen(door);

@@ -14,7 +14,9 @@ export interface MomentFacts {
 }
 
 export function momentsNow({ clock, moments, compactedRevision }: MomentFacts): MomentsNow {
-  const [nowMs, monotonicMs, oldest] = [clock.wallMs(), clock.monotonicMs(), compactedRevision()];
+  const nowMs = clock.wallMs();
+  const monotonicMs = clock.monotonicMs();
+  const oldest = compactedRevision();
   const known = moments().filter(({ revision }) => revision >= oldest && revision > 0);
   const step = Math.ceil(known.length / MOMENTS_MAX);
   const kept = known.filter((_moment, at) => (known.length - 1 - at) % step === 0);

@@ -65,7 +65,8 @@ async function passOn(client: Socket, targets: readonly string[]): Promise<strin
 
 function dial(target: string): Promise<Socket> {
   const at = target.lastIndexOf(':');
-  const [host, port] = [target.slice(0, at), Number(target.slice(at + 1))];
+  const host = target.slice(0, at);
+  const port = Number(target.slice(at + 1));
   return new Promise((resolve, reject) => {
     const socket = connect({
       host,

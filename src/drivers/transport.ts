@@ -264,8 +264,10 @@ function connectFault(address: string, error: NodeJS.ErrnoException): Fault {
 function connect(options: Parameters<Transport['connect']>[0]): Promise<Link> {
   const { identity, address } = options;
   return new Promise((resolve, reject) => {
+    // ws passes these on to tls.connect; its types do not list them all.
+    const tlsOptions = { secureContext: dialContextOf(identity), minVersion: 'TLSv1.3' } as const;
     const socket = new WebSocket(`wss://${address}${PATHS[options.kind]}`, {
-      ...{ secureContext: dialContextOf(identity), minVersion: 'TLSv1.3' },
+      ...tlsOptions,
       ...(options.serverName === undefined ? {} : { servername: options.serverName }),
       // Node names are no host names: the common name is compared below instead.
       checkServerIdentity: (() => undefined) as unknown as () => boolean,

@@ -12,7 +12,8 @@ import { PIECE_BYTES_MAX, type Answerer } from '#src/base/ports/volume-network.t
 import type { Piece } from '#src/base/ports/volume-process.ts';
 
 const HEAD_BYTES = 12;
-const [RESULT, FAULT] = [-1, -2];
+const RESULT = -1;
+const FAULT = -2;
 /** The other side is gone when it was silent for this long. Each tells that it continues while it has nothing to send. */
 const SILENT_MS = 60_000;
 const ALIVE_MS = 10_000;

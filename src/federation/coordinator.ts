@@ -89,7 +89,10 @@ export class Coordinator {
     this.#options = options;
     const { ports, proposer, reader, times } = options;
     this.#member = new ClusterMember({
-      ...{ ports, proposer, reader, times },
+      ports,
+      proposer,
+      reader,
+      times,
       membership: () => this.#membership(),
       connect: (membership, term) => this.#connect(membership, term),
       onMember: (member) => this.#opened(member),
@@ -127,7 +130,10 @@ export class Coordinator {
     const { ports, reader, release, clusterKeys } = this.#options;
     const { privateKeyPem } = await openLinkAuthority(ports.crypto, clusterKeys(), selfOf(reader.local())!);
     const links = await connectClusters({
-      ...{ ports, membership, term, release },
+      ports,
+      membership,
+      term,
+      release,
       credentials: await this.#credentialsOf(selfOf(reader.local())!),
       others: () => othersOf(reader.local()),
       onRemoved: (why) => void this.#removed(why),
@@ -193,7 +199,10 @@ export class Coordinator {
     const { known: room } = this.#room;
     return {
       ...place,
-      ...{ certificatePem, release, isWitness: false, addresses: addresses ?? nodeAddresses() },
+      certificatePem,
+      release,
+      isWitness: false,
+      addresses: addresses ?? nodeAddresses(),
       ...(room === undefined ? {} : { capacity: room }),
     };
   }
@@ -285,8 +294,13 @@ export class Coordinator {
     const invitation = parseInvitation(given['invitation']);
     const own = await this.#newSelf(given);
     const request: Omit<AdmitRequest, 'secret'> = {
-      ...{ protocol: FEDERATION_PROTOCOL, release, isWitness: false, nowMs: ports.clock.wallMs() },
-      ...{ cluster: own.cluster, certificatePem: own.certificatePem, place: own.place },
+      protocol: FEDERATION_PROTOCOL,
+      release,
+      isWitness: false,
+      nowMs: ports.clock.wallMs(),
+      cluster: own.cluster,
+      certificatePem: own.certificatePem,
+      place: own.place,
       addresses: own.addresses ?? nodeAddresses(),
     };
     const answer = await this.#again(() => askToJoin(ports, invitation, request), mayAskAgain);

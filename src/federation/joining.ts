@@ -49,7 +49,9 @@ export async function askToJoin(
 ): Promise<AdmitAnswer> {
   try {
     return (await askWithToken({ http, crypto, server }, proof, {
-      ...{ path: '/cluster/v1/federation/admit', body: request, timeoutMs: TIMEOUT_MS },
+      path: '/cluster/v1/federation/admit',
+      body: request,
+      timeoutMs: TIMEOUT_MS,
       // A name that every serving certificate has: behind NAT, a cluster has addresses that it does not know.
       serverName: 'kubernetes',
     })) as AdmitAnswer;

@@ -61,19 +61,29 @@ export async function startWitness(options: WitnessOptions): Promise<Witness> {
     onFatal(new Fault('FEDERATION_REMOVED', message, 'never'));
   };
   const links = await connectClusters({
-    ...{ ports, membership, release, onRemoved: removed },
+    ports,
+    membership,
+    release,
+    onRemoved: removed,
     // A later start has a higher number.
     term: Math.round(clock.wallMs()),
     credentials: await issueLinkCredentials(crypto, kept.key, kept),
     others: () => kept.others,
   });
-  const member = await openMember({ ...{ ports, disk, membership, times, onFatal }, peers: links.peers });
+  const member = await openMember({ ports, disk, membership, times, onFatal, peers: links.peers });
   const end = startMemberSync({
-    ...{ member, membership, clock, log: ports.log, onRemoved: removed },
+    member,
+    membership,
+    clock,
+    log: ports.log,
+    onRemoved: removed,
     facts: () =>
       Promise.resolve({
         ...kept.place,
-        ...{ isWitness: true, addresses: [], certificatePem: kept.certificatePem, release },
+        isWitness: true,
+        addresses: [],
+        certificatePem: kept.certificatePem,
+        release,
       }),
     keepOthers: async (others) => {
       kept = { ...kept, others };
@@ -101,8 +111,14 @@ async function join({ ports, invitation, as, place, release }: WitnessOptions): 
   const key = hex(ports.random.bytes(32));
   const authority = await createLinkAuthority(ports.crypto, key);
   const { others, ...membership } = await askToJoin(ports, parseInvitation(invitation), {
-    ...{ protocol: FEDERATION_PROTOCOL, cluster: as, place, release, isWitness: true, addresses: [] },
-    ...{ certificatePem: authority.certificatePem, nowMs: ports.clock.wallMs() },
+    protocol: FEDERATION_PROTOCOL,
+    cluster: as,
+    place,
+    release,
+    isWitness: true,
+    addresses: [],
+    certificatePem: authority.certificatePem,
+    nowMs: ports.clock.wallMs(),
   });
   const kept: StoredWitness = { version: 1, bond: { ...membership, cluster: as }, key, place, others, ...authority };
   await write(ports.disk, kept);

@@ -28,7 +28,10 @@ export async function runAgent(options: HostOptions): Promise<never> {
     const telemetry = createWithin(resolve(data));
     const node = createAgent({
       ports: { ...ports, relay: createRelay(), companions: telemetry.companions },
-      ...{ host, config, manifests: () => [], onFatal },
+      host,
+      config,
+      manifests: () => [],
+      onFatal,
     });
     return {
       node,
@@ -48,7 +51,8 @@ export async function runAgent(options: HostOptions): Promise<never> {
 function keepStatus(data: string, node: AgentNode, log: Log): void {
   let written = '';
   createLoop({
-    ...{ clock: quietClock, pauseMs: STATUS_MS },
+    clock: quietClock,
+    pauseMs: STATUS_MS,
     async look() {
       const text = JSON.stringify({ ...node.status(), pid: process.pid });
       if (text !== written) await writeClusterFile(join(data, AGENT_STATUS), `${text}\n`);

@@ -7,15 +7,12 @@ import { stat } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import type { HostFacts } from '#src/node/options.ts';
 
-/**
- * Finds the file system of a backup directory: one on the disk of the data is lost with it, and a share that is not mounted
- * is an empty directory there.
- */
 export const placeOf =
   (data: string): NonNullable<HostFacts['placeOf']> =>
   async (path) => {
     const unmounted = unmountedIn(textOf('/etc/fstab'), textOf('/proc/self/mounts'), path);
-    const [own, its] = [await stat(data), await stat(await nearestOf(path))];
+    const own = await stat(data);
+    const its = await stat(await nearestOf(path));
     return { isOnDataDisk: own.dev === its.dev, ...(unmounted === undefined ? {} : { unmounted }) };
   };
 

@@ -8,7 +8,6 @@ const AGAIN_MS = 60_000;
 /** An engine that hangs must not keep the node from seeing that its machine runs short. */
 const ANSWER_MS = 2000;
 
-/** Remembers the directory in which the container engine keeps its images. */
 export function createImageDirectory(
   clock: Clock,
   ask: () => Promise<string | undefined>,

@@ -36,7 +36,9 @@ export function createWithin(directory: string): Within {
         mkdirSync(own, { recursive: true, mode: 0o700 });
         let isOver = false;
         const telemetry = createTelemetryProcess({
-          ...{ clock: createClock(), directory: own, ended: () => undefined },
+          clock: createClock(),
+          directory: own,
+          ended: () => undefined,
           // The node's answers are not the work of telemetry.
           send: (message) => setImmediate(() => owner.exit(() => !isOver && on.message(message))),
         });

@@ -58,7 +58,8 @@ export function credentialsIn(text: string): Credentials | undefined {
   const file = parse(text) as { clusters?: Entry[]; users?: { name?: string; user?: Record<string, string> }[] } | null;
   const cluster = file?.clusters?.find(({ name }) => name === SHARED)?.cluster;
   const user = file?.users?.find(({ name }) => name === USER)?.user;
-  const [authority, certificate] = [cluster?.['certificate-authority-data'], user?.['client-certificate-data']];
+  const authority = cluster?.['certificate-authority-data'];
+  const certificate = user?.['client-certificate-data'];
   if (authority === undefined || certificate === undefined) return undefined;
   return {
     authorityPem: decode(authority),
@@ -70,7 +71,8 @@ export function credentialsIn(text: string): Credentials | undefined {
 /** The text with other credentials of the administrator, in all entries of this cluster. */
 export function withCredentials(text: string, { authorityPem, certificatePem, privateKeyPem }: Credentials): string {
   const document = parseDocument(text);
-  const [clusters, users] = [document.get('clusters'), document.get('users')];
+  const clusters = document.get('clusters');
+  const users = document.get('users');
   if (!isSeq<YAMLMap>(clusters) || !isSeq<YAMLMap>(users)) return text;
   const place = ['cluster', 'certificate-authority-data'];
   const before = clusters.items.find((item) => item.get('name') === SHARED)?.getIn(place);
@@ -90,7 +92,8 @@ export function withCredentials(text: string, { authorityPem, certificatePem, pr
  */
 export function withNodes(text: string, nodes: Readonly<Record<string, string>>, own: string): string | undefined {
   const document = parseDocument(text);
-  const [clusters, contexts] = [document.get('clusters'), document.get('contexts')];
+  const clusters = document.get('clusters');
+  const contexts = document.get('contexts');
   if (document.errors.length > 0 || !isSeq<YAMLMap>(clusters) || !isSeq<YAMLMap>(contexts)) return undefined;
   const shared = clusters.items.find((item) => isMap(item) && item.get('name') === SHARED);
   const authority = shared?.getIn(['cluster', 'certificate-authority-data']);

@@ -55,7 +55,9 @@ export function keepKubeconfig(options: {
     done = wanted;
   };
   createLoop({
-    ...{ clock: quietClock, look, pauseMs: CHECK_MS },
+    clock: quietClock,
+    look,
+    pauseMs: CHECK_MS,
     failed(error) {
       const why = messageOf(error);
       if (why !== reported) log.warn('the kubeconfig of this node is not up to date', { why });

@@ -17,7 +17,9 @@ export function createKubeconfigRenewal({
   node: Pick<Node, 'issueAdmin' | 'isOutdated' | 'noteKubeconfig'>;
 }): () => Promise<void> {
   const above = dirname(resolve(data));
-  const [own, shared, admin] = [join(data, 'kubeconfig'), join(above, 'kubeconfig'), join(data, 'admin.json')];
+  const own = join(data, 'kubeconfig');
+  const shared = join(above, 'kubeconfig');
+  const admin = join(data, 'admin.json');
   /** What was read last, by file: decoding it costs more than reading it. */
   const known = new Map<string, { text: string; credentials: Credentials | undefined }>();
 

@@ -16,7 +16,8 @@ const CHECK_MS = 10_000;
 /** Returns the function that restores V8's default, under which compiled code has to be saved (compiled.ts). */
 export function collectLargeHeapInSteps(): () => void {
   const loop = createLoop({
-    ...{ clock: quietClock, pauseMs: CHECK_MS },
+    clock: quietClock,
+    pauseMs: CHECK_MS,
     look() {
       if (getHeapStatistics().used_heap_size < LARGE_HEAP_BYTES) return;
       setFlagsFromString(`--${FLAG}`);

@@ -47,7 +47,8 @@ export function processFacts(): ProcessFacts {
     cpuSeconds: (user + system) / 1e6,
     residentBytes: rss,
     ...(virtualKb === undefined ? {} : { virtualBytes: Number(virtualKb) * 1024 }),
-    ...{ ...(openFiles === undefined ? {} : { openFiles }), ...(openFilesMax > 0 && { openFilesMax }) },
+    ...(openFiles === undefined ? {} : { openFiles }),
+    ...(openFilesMax > 0 && { openFilesMax }),
     startTimeSeconds: performance.timeOrigin / 1000,
     heapUsedBytes: heapUsed,
     heapTotalBytes: heapTotal,
@@ -100,6 +101,7 @@ export function ipsForEngine(): Pick<HostFacts, 'engineIp' | 'outsideIp'> {
   const { docker0 = [], ...others } = networkInterfaces();
   const first = (all: readonly NetworkInterfaceInfo[]): string | undefined =>
     all.find(({ family, internal }) => family === 'IPv4' && !internal)?.address;
-  const [engineIp, outsideIp] = [first(docker0), first(Object.values(others).flatMap((all) => all ?? []))];
+  const engineIp = first(docker0);
+  const outsideIp = first(Object.values(others).flatMap((all) => all ?? []));
   return { ...(engineIp === undefined ? {} : { engineIp }), ...(outsideIp === undefined ? {} : { outsideIp }) };
 }

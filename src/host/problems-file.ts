@@ -19,7 +19,9 @@ export function keepProblemsFile(data: string, log: Log): void {
   const path = join(data, PROBLEMS_FILE);
   let written = '';
   createLoop({
-    ...{ clock: quietClock, log, pauseMs: CHECK_MS },
+    clock: quietClock,
+    log,
+    pauseMs: CHECK_MS,
     problem: {
       part: 'data-directory',
       effect: 'The list of problems cannot be read while this node is down, and other writes may fail, too.',

@@ -28,7 +28,6 @@ interface Wanted {
   isLocal: boolean;
 }
 
-/** The objects that Pods refer to, read from the API when a Pod needs them. */
 export function createApiObjects(options: {
   client: Client;
   clock: Clock;

@@ -6,7 +6,6 @@ import type { PodFile } from './static-pods.ts';
 import type { HostRoom } from './stats/disk-meter.ts';
 import type { OwnUsage } from './stats/usage.ts';
 
-/** The settings of a kubelet. */
 export interface KubeletConfig {
   clusterId: string;
   nodeName: string;

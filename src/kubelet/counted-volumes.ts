@@ -4,7 +4,6 @@ import type { KubeletMetrics } from './metrics/kubelet-metrics.ts';
 
 const HOST_PATH = 'kubernetes.io/host-path';
 
-/** The volumes of Pods as the kubelet makes them, with each call counted by the plugin that Kubernetes has for it. */
 export function countedVolumes(
   volumes: Volumes,
   options: {

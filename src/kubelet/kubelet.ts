@@ -276,13 +276,11 @@ class NodeKubelet implements Kubelet {
   /** The parts that the worker of each Pod uses. */
   #createParts(): KubeletParts {
     const { client, clock, log, config, random, dataplane, prober, containerLogs, plugins } = this.#options;
-    const [runtime, volumes, metrics, workers, csi] = [
-      this.#runtime,
-      this.#volumes,
-      this.#kubeletMetrics,
-      this.#workers,
-      this.#csi,
-    ];
+    const runtime = this.#runtime;
+    const volumes = this.#volumes;
+    const metrics = this.#kubeletMetrics;
+    const workers = this.#workers;
+    const csi = this.#csi;
     const objects = createApiObjects({
       client,
       clock,
@@ -290,7 +288,16 @@ class NodeKubelet implements Kubelet {
       isStopped: () => this.#sync.isStopped,
     });
     return {
-      ...{ client, clock, log, config, dataplane, prober, runtime, volumes, metrics, csi },
+      client,
+      clock,
+      log,
+      config,
+      dataplane,
+      prober,
+      runtime,
+      volumes,
+      metrics,
+      csi,
       ...objects,
       podNotes: new Map(),
       devices: this.#devices,

@@ -22,10 +22,6 @@ const POD_UID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 
 type Stranger = Pick<SandboxState, 'id' | 'podUid'>;
 
-/**
- * Removes what the node holds of Pods that are no longer its own: sandboxes, containers, volumes, addresses.
- * Its caller has the proof that the Pods are gone (pod-sync.ts).
- */
 export class Leftovers {
   readonly #kubelet: KubeletParts;
   readonly #workers: ReadonlyMap<string, unknown>;

@@ -11,7 +11,6 @@ export interface LogLinks {
   clear(): void;
 }
 
-/** Shows log collectors where the logs of this node's containers are. */
 export function createLogLinks({ logs, clock }: { logs: ContainerLogs | undefined; clock: Clock }): LogLinks {
   const known = new Map<string, { log: ContainerLog; sinceMs: number }>();
   const note = (state: ContainerState): void => {

@@ -26,7 +26,6 @@ function shown({ names, bytes }: { names: string[]; bytes: number }): ContainerI
   return { names: [...all].slice(0, NAMES_MAX), sizeBytes: bytes };
 }
 
-/** `status.images` of the Node, by which the scheduler prefers nodes that need not pull. */
 export function createNodeImageList(runtime: Pick<Runtime, 'listImages'>, clock: Clock): NodeImageList {
   let known: ContainerImage[] = [];
   let readAtMs = -Infinity;

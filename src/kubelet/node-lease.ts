@@ -44,7 +44,9 @@ export function createLeaseLoop(options: {
   /** The stored Lease may have the short time. */
   let mayBeShort = false;
   const loop = createLoop({
-    ...{ clock, pauseMs: leaseRenewMs, retryMs: RETRY_MS },
+    clock,
+    pauseMs: leaseRenewMs,
+    retryMs: RETRY_MS,
     log,
     retryMsMax: Math.max(RETRY_MS, leaseRenewMs * RETRY_SHARE_MAX),
     async look() {

@@ -86,7 +86,9 @@ export function createNodeKeeper(options: NodeKeeperOptions): NodeKeeper {
   /** The callers of `update`. */
   const waiting: (() => void)[] = [];
   const loop = createLoop({
-    ...{ clock, pauseMs: 2 * config.leaseRenewMs, retryMs: RETRY_MS },
+    clock,
+    pauseMs: 2 * config.leaseRenewMs,
+    retryMs: RETRY_MS,
     async look() {
       isWriting = true;
       const served = waiting.length;

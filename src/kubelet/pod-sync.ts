@@ -76,7 +76,9 @@ export class PodSync {
     this.#parts = parts;
     const { clock, log } = parts.kubelet;
     this.#loop = createLoop({
-      ...{ clock, pauseMs: RESYNC_MS, retryMs: RESYNC_RETRY_MS },
+      clock,
+      pauseMs: RESYNC_MS,
+      retryMs: RESYNC_RETRY_MS,
       look: async () => {
         this.#isLooking = true;
         await this.#lookOnce().finally(() => (this.#isLooking = false));

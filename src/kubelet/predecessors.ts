@@ -41,7 +41,8 @@ export function predecessorOf(pod: Pod, { left, strangers }: Others): string | u
   }
   for (const { id, state, labels } of strangers) {
     if (state === 'exited' || state === 'created') continue;
-    const [space, stranger] = [labels['io.kubernetes.pod.namespace'], labels['io.kubernetes.pod.name']];
+    const space = labels['io.kubernetes.pod.namespace'];
+    const stranger = labels['io.kubernetes.pod.name'];
     // The claims of this container's Pod are no longer known, so any claim may be in use.
     if ((space === namespace && stranger === name) || claims.size > 0)
       return `container ${id.slice(0, 12)} of Pod ${space}/${stranger}, which was deleted while the node was away, still runs`;

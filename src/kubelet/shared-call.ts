@@ -1,6 +1,5 @@
 /** Callers that want the same answer at once share one call: each gets an answer whose call began after the caller had asked. */
 
-/** Callers that want the same answer at once share one call: each gets an answer whose call began after the caller had asked. */
 export function sharedCall<T>(ask: () => Promise<T>): () => Promise<T> {
   let running: Promise<unknown> | undefined;
   let next: Promise<T> | undefined;

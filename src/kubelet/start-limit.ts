@@ -8,10 +8,6 @@ const AT_ONCE_MAX = 4;
 /** A start that takes longer waits for something else than the processor: a disk, a network, an engine that hangs. */
 export const PLACE_MS = 10_000;
 
-/**
- * Only a few sandboxes and containers start at once, since each start costs processor time. A start that hangs gives up its
- * place.
- */
 export function createStartLimit(clock: Clock): <T>(start: () => Promise<T>) => Promise<T> {
   let taken = 0;
   const waiting: (() => void)[] = [];

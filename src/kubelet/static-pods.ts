@@ -131,7 +131,9 @@ export function createStaticPods(options: StaticPodOptions): StaticPods {
   }
 
   const loop = createLoop({
-    ...{ clock, look: () => files && look(files), pauseMs: POLL_MS },
+    clock,
+    look: () => files && look(files),
+    pauseMs: POLL_MS,
     failed: (error) => log.warn('static pods cannot be read', { error: messageOf(error) }),
     log,
     problem: {

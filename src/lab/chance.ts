@@ -157,7 +157,8 @@ export function normalQuantile(part: number): number {
 function normalBelow(z: number): number {
   const density = Math.exp((-z * z) / 2) / Math.sqrt(2 * Math.PI);
   if (Math.abs(z) < 3) {
-    let [sum, term] = [z, z];
+    let sum = z;
+    let term = z;
     for (let i = 3; Math.abs(term) > 1e-14; i += 2) sum += term = (term * z * z) / i;
     return 0.5 + density * sum;
   }

@@ -49,7 +49,8 @@ export function svgOf({ width, height, label, shapes }: Drawing, { isAlone = fal
     if (shape.type === 'box')
       return `<rect x="${told(shape.at[0])}" y="${told(shape.at[1])}" width="${told(shape.width)}" height="${told(shape.height)}" fill="${coloured(shape.ink)}"/>`;
     const { at, anchor, ink, isUpwards } = shape;
-    const [x, y] = [told(at[0]), told(at[1])];
+    const x = told(at[0]);
+    const y = told(at[1]);
     const place = isUpwards === true ? `transform="translate(${x} ${y}) rotate(-90)"` : `x="${x}" y="${y}"`;
     // A page's style sets the colour of texts, which only a style of their own overrules.
     const fill = ink === undefined ? (isAlone ? ` fill="${INKS.text}"` : '') : ` style="fill:${coloured(ink)}"`;

@@ -1,6 +1,5 @@
 /** The measures of an experiment. Smaller values are better unless a measure says otherwise. */
 
-/** The measures of an experiment. Smaller values are better unless a measure says otherwise. */
 export interface Measure {
   unit: string;
   meaning: string;

@@ -54,8 +54,10 @@ export function lines(
   );
   const isLog = log && least(xs) > 0 && most(xs) > 10 * least(xs);
   const scaled = (value: number): number => (isLog ? Math.log10(value) : value);
-  const [low, high] = [isLog ? scaled(least(xs)) : Math.min(0, least(xs)), scaled(most(xs)) || 1];
-  const [bottom, top] = [Math.min(yMin, least(ys)), yMax ?? (most(ys) || 1)];
+  const low = isLog ? scaled(least(xs)) : Math.min(0, least(xs));
+  const high = scaled(most(xs)) || 1;
+  const bottom = Math.min(yMin, least(ys));
+  const top = yMax ?? (most(ys) || 1);
   const placeX = (value: number): number => LEFT + ((scaled(value) - low) / (high - low || 1)) * (WIDTH - LEFT - RIGHT);
   const placeY = (value: number): number =>
     HEIGHT - BOTTOM - ((value - bottom) / (top - bottom || 1)) * (HEIGHT - BOTTOM - TOP);
@@ -75,7 +77,8 @@ export function lines(
       },
       ...(points.length <= TICKS * 4 ? points : []).flatMap(([a, b], at): Shape[] => {
         const [from = b, to = b] = bars[at] ?? [];
-        const [x1, ink] = [placeX(a), colourOf(i)];
+        const x1 = placeX(a);
+        const ink = colourOf(i);
         const ends = [from, to].filter(Number.isFinite).map((value) => placeY(Math.min(value, top)));
         const bar: Shape[] = ends.length < 2 || from === to ? [] : barOf([x1, ends[0]!], [x1, ends[1]!], ink);
         return bars.length === 0 ? [] : [{ type: 'dot', at: [x1, placeY(b)], ink }, ...bar];
@@ -111,7 +114,8 @@ function barOf([x1, y1]: Point, [x2, y2]: Point, ink: Ink): Shape[] {
 }
 
 function legendOf(names: readonly string[]): { height: number; shapes: Shape[] } {
-  let [x, y] = [LEFT, HEIGHT + 14];
+  let x = LEFT;
+  let y = HEIGHT + 14;
   const shapes = names.flatMap((name, i): Shape[] => {
     const width = SAMPLE + 8 + roomFor(name) + 18;
     if (x > LEFT && x + width > WIDTH) [x, y] = [LEFT, y + ROW];
@@ -130,7 +134,8 @@ export function means(rows: readonly { name: string; interval: Interval }[], x: 
   const ends = rows.flatMap(({ interval: { mean, low, high } }) => [mean, low, high]).filter(Number.isFinite);
   if (ends.length === 0) return undefined;
   const left = 16 + Math.min(WIDTH / 2, most(rows.map(({ name }) => roomFor(name))));
-  const [low, high] = [Math.min(0, least(ends)), most(ends) || 1];
+  const low = Math.min(0, least(ends));
+  const high = most(ends) || 1;
   const bottom = TOP + rows.length * ROW + 4;
   const place = (value: number): number => left + ((value - low) / (high - low || 1)) * (WIDTH - left - RIGHT);
   const shapes: Shape[] = [
@@ -201,7 +206,8 @@ export interface Grid {
 /** A grid with a number in each field; larger values are darker. */
 export function heatMap({ across, down, cells, unit }: Grid): Drawing {
   const known = cells.flat().filter((value) => value !== undefined);
-  const [low, high] = [least(known), most(known)];
+  const low = least(known);
+  const high = most(known);
   const width = (WIDTH - 2 * LEFT) / across.values.length;
   const height = 34;
   const parts = cells.flatMap((row, y) =>

@@ -116,7 +116,8 @@ export function pairedDifference(
 ): Interval {
   const before = new Map(outcomesOf(results, first).map((one) => [one.seed, valueOf(one, measure)]));
   const differences = outcomesOf(results, second).flatMap((one) => {
-    const [a, b] = [before.get(one.seed), valueOf(one, measure)];
+    const a = before.get(one.seed);
+    const b = valueOf(one, measure);
     return a === undefined || b === undefined ? [] : [b - a];
   });
   return interval95(differences);

@@ -16,7 +16,8 @@ export function mean(values: readonly number[]): number {
 export function quantile(sorted: readonly number[], part: number): number {
   if (sorted.length === 0) return NaN;
   const at = (sorted.length - 1) * part;
-  const [low, high] = [sorted[Math.floor(at)] ?? NaN, sorted[Math.ceil(at)] ?? NaN];
+  const low = sorted[Math.floor(at)] ?? NaN;
+  const high = sorted[Math.ceil(at)] ?? NaN;
   return low + (high - low) * (at - Math.floor(at));
 }
 

@@ -9,10 +9,6 @@ const ROW = 20;
 const COLUMN = 176;
 const MARGIN = 90;
 
-/**
- * Writes a trace as an HTML page that needs no network: a sequence diagram next to the members' states, with steps in both
- * directions. Pure.
- */
 export function tracePage(trace: RunTrace): string {
   const { members, title, isCut } = trace;
   const rows = rowsOf(trace);
@@ -57,7 +53,8 @@ interface Place {
 
 function arrowOf({ step, isArrival }: Row, { i, members, sentAt }: Place): string {
   if (step.type !== 'message') return '';
-  const [from, to] = [xOf(members.indexOf(step.from)), xOf(members.indexOf(step.to))];
+  const from = xOf(members.indexOf(step.from));
+  const to = xOf(members.indexOf(step.to));
   const title = `<title>${escape(step.text)}</title>`;
   if (isArrival)
     return `<line class="sent" x1="${from}" y1="${yOf(sentAt)}" x2="${to}" y2="${yOf(i)}" marker-end="url(#arrow)">${title}</line>`;

@@ -47,7 +47,12 @@ export function createApplier(options: {
   let awaiting: PromiseWithResolvers<void>[] = [];
 
   const loop = createLoop({
-    ...{ clock, log, problem, pauseMs: repairMs, retryMs: RETRY_MS, retryMsMax: RETRY_MAX_MS },
+    clock,
+    log,
+    problem,
+    pauseMs: repairMs,
+    retryMs: RETRY_MS,
+    retryMsMax: RETRY_MAX_MS,
     async look() {
       const mine = awaiting;
       awaiting = [];

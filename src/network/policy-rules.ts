@@ -63,7 +63,8 @@ export function podPolicies(facts: PolicyFacts, own: readonly Connected[]): PodP
         const parts = mine.flatMap((policy) => policy[direction]?.(pod) ?? []);
         return mine.some((policy) => policy[direction]) ? shared(parts) : undefined;
       };
-      const [ingress, egress] = [of('ingress'), of('egress')];
+      const ingress = of('ingress');
+      const egress = of('egress');
       return { ip, ...(ingress ? { ingress } : {}), ...(egress ? { egress } : {}) };
     })
     .filter(({ ingress, egress }) => ingress !== undefined || egress !== undefined)

@@ -229,7 +229,8 @@ function createServiceRules(options: ProxyOptions, copies: Copies): Applier & { 
       const fromMs = clock.monotonicMs();
       const isChange = hasChanged;
       hasChanged = false;
-      const [all, host] = [copies.slices.list(), hostNodesOf(copies.nodes.list(), nodeName)];
+      const all = copies.slices.list();
+      const host = hostNodesOf(copies.nodes.list(), nodeName);
       const pauses = new Slices(clock, SERVICES_PER_SLICE);
       const wanted = await inSlices(rulesFor.steps(copies.services.list(), all, host), pauses);
       const ofPods = isCarried ? await inSlices(podPorts.steps(all, host), pauses) : [];
@@ -280,7 +281,8 @@ function createBalancers(
     repairMs: pool.length === 0 ? REPAIR_MS : ANNOUNCE_MS,
     async apply() {
       if (!dataplane.owns()) return;
-      const [services, nodes] = [copies.services.list(), copies.nodes.list()];
+      const services = copies.services.list();
+      const nodes = copies.nodes.list();
       const own = machineOf(copies.nodes.get(undefined, nodeName));
       const ofService = (service: Service): EndpointSlice[] => slicesOf(copies, service);
       wasCutOff = isCutOff();
@@ -296,7 +298,8 @@ function createBalancers(
     },
   });
   const checking = createLoop({
-    ...{ clock, pauseMs: CUT_OFF_CHECK_MS },
+    clock,
+    pauseMs: CUT_OFF_CHECK_MS,
     look() {
       if (isCutOff() !== wasCutOff) applier.changed();
     },

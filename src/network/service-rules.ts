@@ -84,7 +84,8 @@ function candidatesOf(
 
 /** By address, and of one address the ready one first. */
 function inOrder(one: Candidate, other: Candidate): number {
-  const [a, b] = [one.endpoint, other.endpoint];
+  const a = one.endpoint;
+  const b = other.endpoint;
   if (a.ip !== b.ip) return a.ip < b.ip ? -1 : 1;
   return a.port - b.port || Number(other.ready) - Number(one.ready);
 }

@@ -169,7 +169,9 @@ export function createAgentDoor(options: {
   }
 
   const loop = createLoop({
-    ...{ clock, look, pauseMs: LOOK_MS },
+    clock,
+    look,
+    pauseMs: LOOK_MS,
     failed: (error) => log.warn('failed to list the agents', { error: messageOf(error) }),
     log,
     problem: {
@@ -199,8 +201,14 @@ export function openAgentApi(
 /** Most of a report is stored, so each text has a limit. */
 const TEXT = isText(512);
 const REPORT = {
-  ...{ incarnation: TEXT, run: TEXT, apiAddress: TEXT, zone: TEXT, version: TEXT },
-  ...{ boots: isCount, runs: isListOf(TEXT, 1024), unready: optional(isText(4096)) },
+  incarnation: TEXT,
+  run: TEXT,
+  apiAddress: TEXT,
+  zone: TEXT,
+  version: TEXT,
+  boots: isCount,
+  runs: isListOf(TEXT, 1024),
+  unready: optional(isText(4096)),
   keys: isShaped({ endsMs: (value) => typeof value === 'number', authority: TEXT, trustHash: TEXT }),
 };
 

@@ -159,7 +159,11 @@ function dashboardOf(
     clusters: createClusters({ registry, http: ports.http }),
     charts: createCharts({ registry, http: ports.http, clock }),
     openid: createOpenId({
-      ...{ settings: config.access?.oidc, http: ports.http, clock, random, judge: registry.judgeToken },
+      settings: config.access?.oidc,
+      http: ports.http,
+      clock,
+      random,
+      judge: registry.judgeToken,
       login: (identity, untilMs) => sessions.loginOf(identity, untilMs),
     }),
     objects,
@@ -169,14 +173,23 @@ function dashboardOf(
     network: createNetwork({ registry, objects }),
     storage: createStorage({ registry, objects, copiesOf: (volume) => volumes.copiesOf(volume) }),
     doors: createDoors({
-      ...{ clock, random, registry, gate, http: ports.http, streams: ground.peers, host: config.api.host },
+      clock,
+      random,
+      registry,
+      gate,
+      http: ports.http,
+      streams: ground.peers,
+      host: config.api.host,
       ports: ground.options.host.forwardedPorts,
       certificate: () => ground.certificates.ready(),
     }),
     past:
       telemetry &&
       createPast({
-        ...{ registry, clock, nodeName: config.name, view: () => ground.sealing.reader.local() },
+        registry,
+        clock,
+        nodeName: config.name,
+        view: () => ground.sealing.reader.local(),
         servers: () => serversOf(ground),
         askAll: (question, body, how) => telemetry.askAll(question, body, how),
       }),

@@ -77,7 +77,8 @@ export function subsetsOf(places: readonly ServerPlace[]): EndpointSubset[] {
   return byPort(places).map(([port, all]) => {
     const addresses = (wanted: boolean): { ip: string }[] =>
       all.flatMap(({ ip, isReady }) => (isReady === wanted ? [{ ip }] : []));
-    const [ready, notReady] = [addresses(true), addresses(false)];
+    const ready = addresses(true);
+    const notReady = addresses(false);
     return {
       ...(ready.length === 0 ? {} : { addresses: ready }),
       ...(notReady.length === 0 ? {} : { notReadyAddresses: notReady }),
@@ -119,7 +120,8 @@ export function createApiEndpointsKeeper(options: {
   async function look(term: number): Promise<void> {
     const nodes = await client.list<Node>(NODES, AS_APPLIED);
     const { items } = await client.list<EndpointSlice>(ENDPOINT_SLICES, {
-      ...{ ...AS_APPLIED, namespace: NAMESPACE },
+      ...AS_APPLIED,
+      namespace: NAMESPACE,
       labelSelector: `${SERVICE_NAME_LABEL}=${NAME}`,
     });
     const places = placesOf(nodes.items);
@@ -158,7 +160,8 @@ export function createApiEndpointsKeeper(options: {
   }
 
   const loop = createLoop({
-    ...{ clock, pauseMs: WATCH_OVER_MS },
+    clock,
+    pauseMs: WATCH_OVER_MS,
     async look() {
       const term = options.term();
       if (term !== undefined) await look(term);

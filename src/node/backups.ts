@@ -58,15 +58,19 @@ export function backupsOf(ground: Ground, volumes: ServerVolumes): Backups {
   const client = clientOf('system:apiserver', 'system:masters');
   const parse = (text: string): unknown => parseYaml(new TextEncoder().encode(text)).value;
   async function coverage(): Promise<Coverage> {
-    const [claims, all] = [
-      cache.whole<PersistentVolumeClaim>(VOLUME_CLAIMS),
-      cache.whole<PersistentVolume>(PERSISTENT_VOLUMES),
-    ];
+    const claims = cache.whole<PersistentVolumeClaim>(VOLUME_CLAIMS);
+    const all = cache.whole<PersistentVolume>(PERSISTENT_VOLUMES);
     await Promise.all([claims.caughtUp(), all.caughtUp()]);
     return coverageOf(claims.list(), all.list());
   }
   const work = createVolumeWork({
-    ...{ wire, peers, coverage, ports, clusterId, membership: replica.members, content: volumes.content },
+    wire,
+    peers,
+    coverage,
+    ports,
+    clusterId,
+    membership: replica.members,
+    content: volumes.content,
     compression: host.compression,
     list: async () => (await volumes.view()).volumes,
     remove: async (volume) => {
@@ -79,19 +83,39 @@ export function backupsOf(ground: Ground, volumes: ServerVolumes): Backups {
     },
   });
   const targetOf = serveBackups({
-    ...{ wire, clock, ports, chunks, clusterId, volumes: work },
-    ...{ openDirectory: host.openDirectory, placeOf: host.placeOf },
+    wire,
+    clock,
+    ports,
+    chunks,
+    clusterId,
+    volumes: work,
+    openDirectory: host.openDirectory,
+    placeOf: host.placeOf,
   });
   const restores = createRestores({
-    ...{ wire, client, clock, parse, targetOf, clusterId, membership: replica.members },
-    ...{ crypto: ports.crypto, uuid: () => ports.random.uuid(), volumes: work, keys: () => allKeys(own.keys) },
+    wire,
+    client,
+    clock,
+    parse,
+    targetOf,
+    clusterId,
+    membership: replica.members,
+    crypto: ports.crypto,
+    uuid: () => ports.random.uuid(),
+    volumes: work,
+    keys: () => allKeys(own.keys),
     replicated: async () => (await volumes.view()).volumes,
   });
   wire.onRequest(REHEARSAL_METHOD, async (_from, namespace) =>
     rehearse(String(namespace), { client, clock, restores, dataplane: ports.dataplane }),
   );
   const schedule = createBackupSchedule({
-    ...{ clock, log, wire, client, parse, coverage },
+    clock,
+    log,
+    wire,
+    client,
+    parse,
+    coverage,
     membership: replica.members,
     reportNext: (atMs) => metrics.gauge(...NEXT_GAUGE).set({}, atMs / 1000),
     reportLast(atMs) {

@@ -167,7 +167,10 @@ export function createNodeCertificates(
   }
 
   const loop = createLoop({
-    ...{ clock, look, pauseMs: LOOK_MS, retryMs: RETRY_MS },
+    clock,
+    look,
+    pauseMs: LOOK_MS,
+    retryMs: RETRY_MS,
     failed(error) {
       if (isAnyDue()) failures += 1;
       const why = messageOf(error);

@@ -34,7 +34,9 @@ export function registrySettingsOf(config: NodeConfig, { clusterId, ranges }: Id
   const { access, network, podSecurity, times, logLevel } = config;
   return {
     config: {
-      ...{ network, times, logLevel },
+      network,
+      times,
+      logLevel,
       ...(access === undefined ? {} : { access }),
       ...(podSecurity === undefined ? {} : { podSecurity }),
     },
@@ -59,10 +61,18 @@ export function companionRegistryOf(
   const { clock, random, crypto, log } = ports;
   const records = createRecords({ proposer: NO_WRITES, reader, clock });
   const opened = createSealing({
-    ...{ clock, random, crypto, log, reader, proposer: NO_WRITES, isNew: false },
+    clock,
+    random,
+    crypto,
+    log,
+    reader,
+    proposer: NO_WRITES,
+    isNew: false,
     clusterKeys: (view) => allKeys(keysAt(keys, view)).map(unhex),
     // Only the leader's key management uses these, and it never runs here.
-    ...{ commandVersion: () => 0, appliedIndex: () => 0, forgetHistory: () => undefined },
+    commandVersion: () => 0,
+    appliedIndex: () => 0,
+    forgetHistory: () => undefined,
   });
   const sealing = { reader: opened.reader, proposer: server?.proposer ?? NO_WRITES };
   const registry = registryOf({ ports, config, identity, keys, records, sealing, links: server?.links });

@@ -74,26 +74,37 @@ export function telemetryOf(
   let recorder: Recorder | undefined;
   const { maxObjectsMb } = config.telemetry;
   return createTelemetry({
-    ...{ ...common, companions: ports.companions, peers, settings: config.telemetry },
+    ...common,
+    companions: ports.companions,
+    peers,
+    settings: config.telemetry,
     pods: { ...pods, questions: { ...pods.questions, 'objects.record': () => recorder?.record() } },
     version: versionInfo(options.host.commit).gitVersion,
     follow(given) {
       const follower = followCluster({
-        ...{ ...common, ...given, cache, client: settingsClient, random: ports.random },
+        ...common,
+        ...given,
+        cache,
+        client: settingsClient,
+        random: ports.random,
         onLeadership: (handle) => replica.members.onLeadership(handle),
         readSettings: (text) => parseYaml(new TextEncoder().encode(text)).value,
       });
       serveAgents(peers, (member, question) => follower.answerAgent(nodeOf(member), question));
       if (maxObjectsMb === 0) return follower;
       recorder = createRecorder({
-        ...{ ...common, ...given, view: () => sealing.reader.local(), moments: () => replica.moments() },
+        ...common,
+        ...given,
+        view: () => sealing.reader.local(),
+        moments: () => replica.moments(),
       });
       return together(follower, recorder);
     },
     async figures(known) {
       const { node, kubelet: places } = known as { node: number; kubelet: KnownPlaces };
       return {
-        ...{ node: metrics.figures(node), kubelet: await kubelet.figures(places) },
+        node: metrics.figures(node),
+        kubelet: await kubelet.figures(places),
         pages: { ingress: ingress?.metricsText() ?? '' },
         hostIp: kubeletSettings(options, own.identity, addresses).hostIp,
         apiAddress: apiAddressOf(config),

@@ -79,12 +79,15 @@ export function createControllerManager(setup: ControllerManagerSetup): Controll
   const common = { cache, clock, random, log, metrics, wholeCopies };
   const paced = createWritePacer(clock, setup.serverBusyMs);
   const controllers = createControllers({
-    ...{ ...common, ...services },
+    ...common,
+    ...services,
     client: paced(clientOf('system:kube-controller-manager')),
     machines: setup.machines,
     onRefusal: setup.onRefusal,
     config: {
-      ...{ rootCa, balancerAddresses, isHeard },
+      rootCa,
+      balancerAddresses,
+      isHeard,
       nodeMonitorGraceMs: times.nodeGraceMs,
       podEvictionMs: times.podEvictionMs,
     },

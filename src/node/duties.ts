@@ -29,7 +29,10 @@ export function createLeaderDuties(options: DutiesOptions, controllers: Controll
   let leading: number | undefined;
   const nodes = cache.whole<Node>(NODES);
   const endpoints = createApiEndpointsKeeper({
-    ...{ client: admin, clock, log, nodes },
+    client: admin,
+    clock,
+    log,
+    nodes,
     clientAddress: options.clientAddress,
     term: () => leading,
   });

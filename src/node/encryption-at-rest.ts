@@ -43,7 +43,9 @@ export function createSealingWork(options: {
   }
 
   const loop = createLoop({
-    ...{ clock, look, pauseMs: LOOK_MS },
+    clock,
+    look,
+    pauseMs: LOOK_MS,
     failed: (error) => log.warn('older logs are not removed yet', { why: messageOf(error) }),
     log,
     problem: {

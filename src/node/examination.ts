@@ -85,7 +85,8 @@ const membersIn = ({ replica }: NodeStatus): string[] => [
 function neighboursIn(status: NodeStatus): Neighbour[] {
   const { replica, apis } = status;
   return membersIn(status).flatMap((id) => {
-    const [peer, api] = [replica.addresses[id], apis[nodeOf(id)]];
+    const peer = replica.addresses[id];
+    const api = apis[nodeOf(id)];
     if (id === replica.self || peer === undefined) return [];
     const link = status.peers.find(({ name }) => name === id);
     return [{ name: nodeOf(id), peer, ...(api === undefined ? {} : { api }), ...(link === undefined ? {} : { link }) }];

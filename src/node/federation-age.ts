@@ -56,7 +56,9 @@ class Age {
     this.#recorder = createEventRecorder({ ...options, component: 'federation' });
     this.#beganMs = options.clock.monotonicMs();
     this.#loop = createLoop({
-      ...{ clock: options.clock, look: () => this.#look(), pauseMs: LOOK_MS },
+      clock: options.clock,
+      look: () => this.#look(),
+      pauseMs: LOOK_MS,
       failed: (error) =>
         options.log.debug('failed to mark the status of other clusters as stale', { why: messageOf(error) }),
       log: options.log,

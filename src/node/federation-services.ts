@@ -51,7 +51,9 @@ export class ServicesPart {
     if (ports.companions === undefined) return;
     const advertised = config.peer.advertise.slice(0, config.peer.advertise.lastIndexOf(':'));
     this.#keeper = new RelaySupervisor({
-      ...{ companions: ports.companions, clock: ports.clock, log: ports.log.scope('federation') },
+      companions: ports.companions,
+      clock: ports.clock,
+      log: ports.log.scope('federation'),
       host: config.peer.host,
       port: config.peer.port + PORT_STEP,
       podSide: isAny(config.peer.host) ? config.peer.host : addresses.api.ip,

@@ -111,7 +111,8 @@ export class FederationPart {
     this.#ground = ground;
     const { wire, replica, options } = ground;
     const looking = createLoop({
-      ...{ clock: options.ports.clock, pauseMs: MEMBER_LOOK_MS },
+      clock: options.ports.clock,
+      pauseMs: MEMBER_LOOK_MS,
       look: () => {
         if (replica.store.get(SELF_KEY) === undefined) return;
         looking.stop();
@@ -316,7 +317,8 @@ function addressesOf({ replica }: Ground): string[] {
 
 /** Of nodes that take Pods now. The leader's scheduler holds these objects already. */
 async function capacityOf({ cache }: Ground): Promise<Capacity> {
-  const [nodes, pods] = [cache.whole<Node>(NODES), cache.whole<Pod>(PODS)];
+  const nodes = cache.whole<Node>(NODES);
+  const pods = cache.whole<Pod>(PODS);
   nodes.start();
   pods.start();
   try {

@@ -26,7 +26,16 @@ export function controllersOf(ground: Ground, metricApis: OwnMetricApis | undefi
   const { scheduler, times } = config;
   const services = servicesOf(ground, metricApis);
   const setup: ControllerManagerSetup = {
-    ...{ clientOf, cache, clock, random, log, metrics, policies, services, scheduler, times },
+    clientOf,
+    cache,
+    clock,
+    random,
+    log,
+    metrics,
+    policies,
+    services,
+    scheduler,
+    times,
     ...options.controllers,
     reader: replica.reads,
     balancerAddresses: config.network.loadBalancer,
@@ -38,7 +47,10 @@ export function controllersOf(ground: Ground, metricApis: OwnMetricApis | undefi
   const gate = createWriteGate(clock);
   const countOf = (resource: ResourceRef): number => registry.countOf(registry.kinds.find(resource)!);
   const link: LinkOptions = {
-    ...{ companions, clock, log, metrics },
+    companions,
+    clock,
+    log,
+    metrics,
     services: { ...services, ...ground.registryLinks },
     store: replica.store,
     reader: replica.reads,
@@ -47,7 +59,10 @@ export function controllersOf(ground: Ground, metricApis: OwnMetricApis | undefi
     keys: () => companionKeysOf(own.keys),
   };
   return placeControllers({
-    ...{ clock, log, mode, gate },
+    clock,
+    log,
+    mode,
+    gate,
     thread: createControllerManager({ ...setup, clientOf: (user) => gate.guard(clientOf(user)) }),
     linkOf: (changed) => createProcessLink(link, changed),
     size: () => ({ pods: countOf(PODS), nodes: countOf(NODES) }),

@@ -96,7 +96,8 @@ export function createFirstObjects(
 
   /** Until the objects are there, or this term is over. */
   const giving = createLoop({
-    ...{ clock, pauseMs: RETRY_MS },
+    clock,
+    pauseMs: RETRY_MS,
     async look() {
       const term = leading();
       if (term !== undefined) await give(term);

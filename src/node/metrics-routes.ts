@@ -106,7 +106,10 @@ export function createMetricsRoutes({
   }
 
   const route = (path: string, needs: Permissions, find: (call: Call) => Promise<Answer>): Route => ({
-    ...{ method: '*', path, needs, refusal },
+    method: '*',
+    path,
+    needs,
+    refusal,
     lasts: true,
     async answer(call) {
       const { status, type = 'application/json', body } = await find(call);

@@ -180,7 +180,13 @@ export function createNode(options: NodeOptions): Node {
   }
 
   return {
-    ...{ start, handOver, stop, status, isOutdated, noteKubeconfig, issueAdmin },
+    start,
+    handOver,
+    stop,
+    status,
+    isOutdated,
+    noteKubeconfig,
+    issueAdmin,
     inspect: () => parts?.replica,
     api: () => parts?.apiServer,
     federation: () => parts?.federation.current,

@@ -86,7 +86,8 @@ export function createOverview(options: {
     // The leader may have lost its office meanwhile.
     const now = membership.status();
     if (now.role !== 'leader') return { by: self, nodes, silent, older, survival: null };
-    const [troubles, held] = [troublesIn(now, nodes, lost), new Set(own.held)];
+    const troubles = troublesIn(now, nodes, lost);
+    const held = new Set(own.held);
     const without = (id: string): string => survivalNow(now, new Map([...troubles, [id, 'silent']]), held);
     const ifLost = Object.fromEntries(now.voters.map((id) => [id, without(id)]));
     return { by: self, nodes, silent, older, survival: survivalNow(now, troubles, held), ifLost };

@@ -105,7 +105,8 @@ export async function issueDue(
   facts: Facts,
   isNamed: boolean,
 ): Promise<Partial<Pick<Keys, 'peer' | 'serving'>>> {
-  const [lifeMs, nowMs] = [lifeMsOf(config), clock.wallMs()];
+  const lifeMs = lifeMsOf(config);
+  const nowMs = clock.wallMs();
   const lifeDays = lifeMs / DAY_MS;
   const isToRenew = (view: CertificateView): boolean => {
     const root = crypto.describeCertificate(trust[view.use].certificatePem);

@@ -118,11 +118,19 @@ export function createParts(beginning: Allied<Beginning>): Parts {
   ground.federation.open(ground);
   const { crypto, log } = ports;
   const rotator = createRotator({
-    ...{ crypto, clock, log, records },
+    crypto,
+    clock,
+    log,
+    records,
     keys: own.keys,
     membership: replica.members,
     ownKey: createOwnKeyRotation({
-      ...{ crypto, clock, log, records, random: ports.random, keys: own.keys },
+      crypto,
+      clock,
+      log,
+      records,
+      random: ports.random,
+      keys: own.keys,
       proposer: replica.writes,
       reader: replica.reads,
       membership: replica.members,
@@ -182,7 +190,10 @@ export function createParts(beginning: Allied<Beginning>): Parts {
     auditLog,
     kubelet,
     kubeletServer: createKubeletServer({
-      ...{ http: ground.access.http, clock, log: ports.log, node: config.name },
+      http: ground.access.http,
+      clock,
+      log: ports.log,
+      node: config.name,
       registry: ground.registry,
       gate: apiServer.gate,
       streams: ground.peers,
@@ -253,7 +264,12 @@ function dutiesOf(ground: Allied<Ground>, metricApis: OwnMetricApis | undefined)
   const { ports, config } = options;
   const { clock, log, disk } = ports;
   const duties: DutiesOptions = {
-    ...{ clientOf, cache, clock, log, disk, own },
+    clientOf,
+    cache,
+    clock,
+    log,
+    disk,
+    own,
     membership: replica.members,
     proposer: replica.writes,
     quotas: registry.quotas,

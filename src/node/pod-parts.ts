@@ -118,7 +118,9 @@ export function proxyOf(
   given: { client: Client; isCutOff: (() => boolean) | undefined; onApplied: () => void },
 ): Proxy {
   return createProxy({
-    ...{ ...given, cache, metrics },
+    ...given,
+    cache,
+    metrics,
     clock: ports.clock,
     random: ports.random,
     log: ports.log,

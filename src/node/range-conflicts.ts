@@ -17,7 +17,8 @@ export function rangeConflicts(
   { pods, services }: ClusterRanges,
   subnets: readonly string[],
 ): { wrong: string[]; doubtful: string[] } {
-  const [wrong, doubtful]: [string[], string[]] = [[], []];
+  const wrong: string[] = [];
+  const doubtful: string[] = [];
   if (overlaps(parseRange(pods), parseRange(services)))
     wrong.push(
       `the settings 'ranges.pods' (${pods}) and 'ranges.services' (${services}) overlap, so that Services would get addresses of Pods; choose two that do not overlap, ${FREE}`,

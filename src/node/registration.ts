@@ -108,7 +108,8 @@ export function createRegistration(options: RegistrationOptions): Registration {
   }
 
   const loop = createLoop({
-    ...{ clock, pauseMs: RETRY_MS },
+    clock,
+    pauseMs: RETRY_MS,
     async look() {
       if (await register()) loop.stop();
     },

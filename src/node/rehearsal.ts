@@ -44,7 +44,12 @@ const WEBHOOKS = ['validatingwebhookconfigurations', 'mutatingwebhookconfigurati
 export function readState(store: Store, crypto: Crypto, clusterKey: string): StoredState {
   const open = openerOf(store, crypto, clusterKey);
   const state: StoredState = {
-    ...{ objects: 0, problems: [], ready: new Map(), nodes: [], ending: new Set(), webhooks: [] },
+    objects: 0,
+    problems: [],
+    ready: new Map(),
+    nodes: [],
+    ending: new Set(),
+    webhooks: [],
   };
   const owners = new Map<string, KubeObject>();
   const pods: Pod[] = [];

@@ -242,7 +242,8 @@ function createMemberChanges(options: {
     const given = isPassedOn
       ? (payload as { name?: unknown; address?: unknown } | null)
       : { name: from, address: payload };
-    const [name, address] = [checkMemberName(given?.name), checkPeerAddress(given?.address)];
+    const name = checkMemberName(given?.name);
+    const address = checkPeerAddress(given?.address);
     const { leader, self, addresses } = membership.status();
     requireReachable({ name, address, addresses });
     if (isPassedOn || leader === undefined || leader === self) await membership.setAddress(name, address);

@@ -94,7 +94,10 @@ export function groundOf<B extends Beginning>(beginning: B): B & Ground {
     (node) => agentOf(records, node) ?? presentMember(replica.members.status(), node) ?? node,
   );
   const sealing = createSealing({
-    ...{ clock, random, log, crypto: ports.crypto },
+    clock,
+    random,
+    log,
+    crypto: ports.crypto,
     clusterKeys: (view) => allKeys(keysAt(keys, view)).map(unhex),
     proposer: replica.writes,
     reader: replica.reads,
@@ -104,11 +107,17 @@ export function groundOf<B extends Beginning>(beginning: B): B & Ground {
     forgetHistory: (revision) => replica.state.forgetHistory(revision),
   });
   const access = createAccessGuard({
-    ...{ http: ports.http, clock, log, access: records.access },
+    http: ports.http,
+    clock,
+    log,
+    access: records.access,
     isSignedOut: (person) => isSpent(replica.reads.local(), person),
   });
   const certificates = createNodeCertificates({
-    ...{ ...beginning, ports, config, records },
+    ...beginning,
+    ports,
+    config,
+    records,
     otherNames: () => otherNames(config, own.identity, replica.store),
     followOwnKey: followOwnKey({ keys, reader: replica.reads, membership: replica.members, wire, log }),
     onLook: () => access.look(),
@@ -162,7 +171,12 @@ export function registryOf({
 }): Registry {
   const { clock, random, log, crypto, http, webKeys } = ports;
   return createRegistry({
-    ...{ ...links, clock, random, log, http, webKeys },
+    ...links,
+    clock,
+    random,
+    log,
+    http,
+    webKeys,
     proposer: sealing.proposer,
     reader: sealing.reader,
     tokens: createAccountKeys({ crypto, keys, records }),

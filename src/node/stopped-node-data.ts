@@ -54,7 +54,11 @@ export async function readLog({ place, disk, path }: Leftover): Promise<ReadLog>
     const left = await salvageLog(place, names, { distrustSnapshots: false, lastCopy: true });
     const { hardState, snapshot, entries, configuration } = left;
     return {
-      ...{ hardState, snapshot, entries, configuration, diverged },
+      hardState,
+      snapshot,
+      entries,
+      configuration,
+      diverged,
       sound: undefined,
       trouble: left.isSnapshotDamaged ? `${error.message}; its snapshot is damaged as well` : error.message,
       repairTo: Math.max(left.repairTo, repairTo ?? 0),

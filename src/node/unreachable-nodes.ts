@@ -114,7 +114,9 @@ export function createSilenceWatch(options: {
   }
 
   const loop = createLoop({
-    ...{ clock, look, pauseMs: LOOK_MS },
+    clock,
+    look,
+    pauseMs: LOOK_MS,
     // The member may have no Node object yet, or this node has ceased to lead.
     failed: (error) => log.debug('failed to check which nodes answer; retrying', { error: messageOf(error) }),
     log,

@@ -129,7 +129,10 @@ export function serverVolumesOf(ground: Ground): ServerVolumes {
   const records = createVolumeRecords({ proposer: replica.writes, reader: replica.reads });
   const { clusterId } = own.identity;
   const keeper = createVolumesController({
-    ...{ records, peers, log, cluster: clusterId },
+    records,
+    peers,
+    log,
+    cluster: clusterId,
     zoneOf: (node) => nodes.get(undefined, node)?.metadata.labels?.[ZONE_LABEL],
     isAgent: (node) => presentMember(replica.members.status(), node) === undefined,
     isClaimed: (id) =>
@@ -154,7 +157,9 @@ export function serverVolumesOf(ground: Ground): ServerVolumes {
     component: 'replicated-volumes',
   });
   const notices = createVolumeNotices({
-    ...{ client, clock, events },
+    client,
+    clock,
+    events,
     claimOf: (key) => claims.get(key.split('/')[0], key.split('/')[1] ?? ''),
     nodeOf: (name) => nodes.get(undefined, name),
   });
@@ -301,7 +306,9 @@ export function serverVolumesOf(ground: Ground): ServerVolumes {
 
   const { volumeProcess } = options.ports;
   const loop = createLoop({
-    ...{ clock, look: mend, pauseMs: MEND_MS },
+    clock,
+    look: mend,
+    pauseMs: MEND_MS,
     failed: (error) => log.debug('failed to repair the copies of volumes', { error: messageOf(error) }),
     log,
     problem: {

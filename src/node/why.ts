@@ -97,7 +97,8 @@ export function createWhy(options: {
   wire.onRequest(WHY_METHOD, (_from, payload) => answer(payload as Question));
 
   async function why(query: URLSearchParams, identity: Identity): Promise<unknown> {
-    const [type, name] = [query.get('type') ?? '', query.get('name') ?? ''];
+    const type = query.get('type') ?? '';
+    const name = query.get('name') ?? '';
     if (type === '' || name === '')
       throw new ApiError(400, 'BadRequest', "'type' and 'name' must be given: ?type=pod&name=web&namespace=default");
     return await explainAs(identity, { type, name, namespace: query.get('namespace') ?? 'default' });

@@ -68,19 +68,18 @@ export function withSpans(entries: readonly LogEntry[], spans: readonly FoundSpa
   const shown = spans.map((span): SpanEntry => {
     const { namespace, pod, service, name, isError, spanId, parentId, attributes } = span;
     return {
-      ...{
-        kind: 'span',
-        time: timeOf(span.beganUs),
-        namespace,
-        pod,
-        service,
-        name,
-        isError,
-        spanId,
-        parentId,
-        attributes,
-      },
-      ...{ durationMs: (span.endedUs - span.beganUs) / 1000, depth: depthOf(spanId) },
+      kind: 'span',
+      time: timeOf(span.beganUs),
+      namespace,
+      pod,
+      service,
+      name,
+      isError,
+      spanId,
+      parentId,
+      attributes,
+      durationMs: (span.endedUs - span.beganUs) / 1000,
+      depth: depthOf(spanId),
     };
   });
   const lines = entries.filter(({ kind }) => kind === 'line');

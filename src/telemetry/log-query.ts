@@ -35,7 +35,8 @@ export function logQueryOf(query: URLSearchParams, nowMs: number): LogQuery {
     throw wrong(`limit is '${limit}'; it must be a whole number from 1 to ${LINES_MAX}`);
   const follow = query.get('follow') ?? 'false';
   if (follow !== 'true' && follow !== 'false') throw wrong(`follow is '${follow}'; it must be true or false`);
-  const [since, until] = [query.get('since'), query.get('until')];
+  const since = query.get('since');
+  const until = query.get('until');
   const sinceUs = since === null ? 0 : momentOf('since', since, nowMs);
   const untilUs = until === null ? Number.MAX_SAFE_INTEGER : momentOf('until', until, nowMs);
   if (sinceUs > untilUs) throw wrong(`since is '${since}', which is after until, '${until}'`);

@@ -64,7 +64,9 @@ export function createMetricApis({ telemetry, client, clock }: Options): MetricA
 
   async function namesOf(kind: Pick<Kind, 'group' | 'version' | 'resource'>, namespace?: string, labelSelector = '') {
     const { items } = await client.list<KubeObject>(kind, {
-      ...{ labelSelector, resourceVersion: '0', isLean: true },
+      labelSelector,
+      resourceVersion: '0',
+      isLean: true,
       ...(namespace !== undefined && { namespace }),
     });
     return items.map(({ metadata }) => metadata?.name ?? '');
@@ -107,11 +109,14 @@ export function createMetricApis({ telemetry, client, clock }: Options): MetricA
     const timestamp = formatTime(clock.wallMs());
     return found.map((one) => ({
       describedObject: {
-        ...{ kind: kind.kind, name: one, apiVersion: kind.apiVersion },
+        kind: kind.kind,
+        name: one,
+        apiVersion: kind.apiVersion,
         ...(kind.namespaced && { namespace }),
       },
       ...called,
-      ...{ timestamp, value: quantityOf(values.get(one) ?? 0) },
+      timestamp,
+      value: quantityOf(values.get(one) ?? 0),
     }));
   }
 
@@ -122,7 +127,10 @@ export function createMetricApis({ telemetry, client, clock }: Options): MetricA
     if (samples.length === 0) throw notFound(`${resource} for provided labels`);
     const timestamp = formatTime(clock.wallMs());
     return samples.map(({ metric: { __name__: _name, ...metricLabels }, value }) => ({
-      ...{ metricName: resource, metricLabels, timestamp, value: quantityOf(Number(value[1])) },
+      metricName: resource,
+      metricLabels,
+      timestamp,
+      value: quantityOf(Number(value[1])),
     }));
   }
 

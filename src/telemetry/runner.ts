@@ -41,7 +41,8 @@ export function createRunner(options: {
 }): Runner {
   const { companions, clock, log, role, nodeName, version, settings, started } = options;
   const dialogue = createDialogue({
-    ...{ clock, questions: options.questions },
+    clock,
+    questions: options.questions,
     send: (message: ToTelemetry) => companion.send(message),
   });
 
@@ -51,9 +52,14 @@ export function createRunner(options: {
   }
 
   const companion = keepCompanion({
-    ...{ companions, clock, log, command: COMMAND, what: 'the telemetry process' },
+    companions,
+    clock,
+    log,
+    command: COMMAND,
+    what: 'the telemetry process',
     needs: { folder: FOLDER, heapMbMax: HEAP_MB_MAX, isSecondary: true, hasBytes: true },
-    ...{ retryMs: RETRY_MS, retryMsMax: RETRY_MS_MAX },
+    retryMs: RETRY_MS,
+    retryMsMax: RETRY_MS_MAX,
     first() {
       started();
       return [{ type: 'begin', ...(role && { role }), nodeName, version, settings } satisfies ToTelemetry];

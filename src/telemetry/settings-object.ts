@@ -108,7 +108,8 @@ const RECEIVERS: Record<string, Fields> = {
     server: [isServer, 'smtp://HOST:PORT, or smtps://HOST:PORT'],
     user: [optional(TEXT), 'a text'],
     password: PASSWORD,
-    ...{ ca: SERVER['ca']!, ...MATCH },
+    ca: SERVER['ca']!,
+    ...MATCH,
   },
 };
 const REMOTE: Fields = {

@@ -231,7 +231,8 @@ test('a field without a text of its own is told by its type, which kubectl expla
 });
 
 test('an Event reads the same from both of its groups', (t) => {
-  const [core, events] = [kindOf('v1', 'Event')!, kindOf('events.k8s.io/v1', 'Event')!];
+  const core = kindOf('v1', 'Event')!;
+  const events = kindOf('events.k8s.io/v1', 'Event')!;
   t.is(core.storagePrefix, events.storagePrefix);
   const given = {
     apiVersion: 'events.k8s.io/v1',

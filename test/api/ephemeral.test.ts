@@ -82,7 +82,8 @@ for (const [what, before, after, want] of [
 }
 
 test('a Pod with something that is refused by now can still be debugged', (t) => {
-  const [current, updated] = [pod(), pod(debug())];
+  const current = pod();
+  const updated = pod(debug());
   for (const { spec } of [current, updated]) if (spec) spec.tolerations = [{ key: 'a', operator: 'Near', value: '1' }];
   t.deepEqual(told(updated, current), []);
 });

@@ -47,7 +47,8 @@ for (const kind of KINDS) {
   test(`${name}: defaults settle, rules and rows take anything`, (t) => {
     fc.assert(
       fc.property(arbitraryObject(kind.typeName), arbitraryObject(kind.typeName), (first, second) => {
-        const [object, other] = [decoded(kind, first), decoded(kind, second)];
+        const object = decoded(kind, first);
+        const other = decoded(kind, second);
         applyDefaults(kind, object);
         applyDefaults(kind, other);
         const once = plain(object);
@@ -110,10 +111,8 @@ function cpuFirst(metrics: Json[]): Json[] {
 }
 
 test('an autoscaler read and written back as v1 is what it was as v2', (t) => {
-  const [v1, v2] = [
-    kindNamed('autoscaling/v1', 'HorizontalPodAutoscaler'),
-    kindNamed('autoscaling/v2', 'HorizontalPodAutoscaler'),
-  ];
+  const v1 = kindNamed('autoscaling/v1', 'HorizontalPodAutoscaler');
+  const v2 = kindNamed('autoscaling/v2', 'HorizontalPodAutoscaler');
   fc.assert(
     fc.property(
       fc.array(metricSpec, { minLength: 1, maxLength: 4 }),

@@ -319,11 +319,10 @@ const texts = (set: FieldSet): string[] =>
 test('field sets are sets', (t) => {
   fc.assert(
     fc.property(paths, paths, (left, right) => {
-      const [a, b] = [setOf(left), setOf(right)];
-      const [x, y] = [
-        new Set(left.map((one) => JSON.stringify(one))),
-        new Set(right.map((one) => JSON.stringify(one))),
-      ];
+      const a = setOf(left);
+      const b = setOf(right);
+      const x = new Set(left.map((one) => JSON.stringify(one)));
+      const y = new Set(right.map((one) => JSON.stringify(one)));
       t.deepEqual(texts(union(a, b)), [...x.union(y)].toSorted());
       t.deepEqual(texts(intersection(a, b)), [...x.intersection(y)].toSorted());
       t.deepEqual(texts(difference(a, b)), [...x.difference(y)].toSorted());
@@ -443,7 +442,9 @@ test('items with the same key are one value: it has one manager, and an apply ke
     }) as KubeObject;
   const envOf = (object: KubeObject) =>
     plain((object as { spec: { containers: { env: unknown }[] } }).spec.containers[0]?.env);
-  const [first, second, other] = [{ name: 'A', value: '1' }, { name: 'A', value: '2' }, { name: 'B' }];
+  const first = { name: 'A', value: '1' };
+  const second = { name: 'A', value: '2' };
+  const other = { name: 'B' };
   const applied = applyConfiguration(POD, undefined, withEnv(first), writer('ann'));
   const twice = updated(POD, applied, withEnv(first, second), writer('bob'));
   t.deepEqual(fieldsOf(twice, 'bob'), {

@@ -41,7 +41,12 @@ test('a list is written as one of its own type, a Status too', (t) => {
     items,
   };
   const status = {
-    ...{ kind: 'Status', apiVersion: 'v1', metadata: {}, status: 'Failure', message: 'm', reason: 'NotFound' },
+    kind: 'Status',
+    apiVersion: 'v1',
+    metadata: {},
+    status: 'Failure',
+    message: 'm',
+    reason: 'NotFound',
     details: { name: 'x', kind: 'pods', causes: [{ reason: 'R', message: 'c', field: 'f' }] },
     code: 404,
   };

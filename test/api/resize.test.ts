@@ -109,7 +109,9 @@ test('a Pod does not grow beyond what its node has', async (t) => {
   await f.ask({ method: 'POST', url: '/api/v1/namespaces/default/pods', body });
   const grow = async (cpu: string) =>
     await f.ask({
-      ...{ method: 'PATCH', url: `${POD}/resize`, body: container({ requests: { cpu } }) },
+      method: 'PATCH',
+      url: `${POD}/resize`,
+      body: container({ requests: { cpu } }),
       headers: { 'content-type': 'application/strategic-merge-patch+json' },
     });
   t.is((await grow('2')).status, 200);

@@ -19,7 +19,8 @@ test('a container that is changed leaves the rest of the list to others', (t) =>
 });
 
 test('a container that is removed is removed, and the order is kept', (t) => {
-  const [before, after] = [web({}, [{ name: 'a' }, { name: 'b' }]), web({}, [{ name: 'b' }, { name: 'c' }])];
+  const before = web({}, [{ name: 'a' }, { name: 'b' }]);
+  const after = web({}, [{ name: 'b' }, { name: 'c' }]);
   t.deepEqual(applyStrategicMerge(before, strategicDifference(before, after, DEPLOYMENT), DEPLOYMENT), after);
   t.is(strategicDifference(after, structuredClone(after), DEPLOYMENT), undefined);
 });

@@ -36,7 +36,8 @@ test('of several clusters those that the key opens are meant, the latest first',
     { cluster: 'c', day: 3, index: 9, key: OTHER_KEY },
   );
   const nowMs = 30 * DAY_MS;
-  const [a, b] = [backupName('a', DAY_MS), backupName('b', 2 * DAY_MS)];
+  const a = backupName('a', DAY_MS);
+  const b = backupName('b', 2 * DAY_MS);
   t.deepEqual(await lastBackups(place, { keys: [KEY], nowMs }), [b, a]);
   t.deepEqual(await lastBackups(place, { keys: [], own: { clusterId: 'a', keys: [KEY] }, nowMs }), [a, b]);
   await t.throwsAsync(lastBackups(place, { keys: ['ef'.repeat(32)], nowMs }), { code: 'BACKUP_KEY' });

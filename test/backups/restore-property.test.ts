@@ -176,7 +176,10 @@ function checkPromise(
   const changes = new Map(plan.changes.map((change) => [change.title.replace('.example.com', ''), change]));
   const fates = new Map(plan.volumes.map(({ claim, fate }) => [`PersistentVolumeClaim ${claim}`, fate]));
   for (const title of new Set([...before.keys(), ...after.keys(), ...changes.keys()])) {
-    const [change, fate, now, was] = [changes.get(title), fates.get(title), after.get(title), before.get(title)];
+    const change = changes.get(title);
+    const fate = fates.get(title);
+    const now = after.get(title);
+    const was = before.get(title);
     const what = `${title}, ${at}`;
     if (change?.type === 'removed') {
       t.is(now, undefined, what);

@@ -183,11 +183,9 @@ export class RestoreWorld<P extends Plane = ControlPlane> {
     const random = createSimRandom(createPrng(9));
     const follow = <T extends KubeObject>(resource: typeof PODS) =>
       createInformer<T>({ client: admin, clock, log, random, resource });
-    const [pods, claims, volumes] = [
-      follow<Pod>(PODS),
-      follow<PersistentVolumeClaim>(VOLUME_CLAIMS),
-      follow<PersistentVolume>(PERSISTENT_VOLUMES),
-    ];
+    const pods = follow<Pod>(PODS);
+    const claims = follow<PersistentVolumeClaim>(VOLUME_CLAIMS);
+    const volumes = follow<PersistentVolume>(PERSISTENT_VOLUMES);
     const round = async (): Promise<void> => {
       const work = [
         ...pods.list().map((pod) => schedule(admin, pod, (name) => claims.get(pod.metadata.namespace, name))),
@@ -212,15 +210,19 @@ export class RestoreWorld<P extends Plane = ControlPlane> {
     if (spec.volumeName !== undefined || annotations['volume.kubernetes.io/storage-provisioner'] !== REPLICATED) return;
     const id = `pvc-${uid}`;
     await this.plane.admin.create(PERSISTENT_VOLUMES, {
-      ...{ apiVersion: 'v1', kind: 'PersistentVolume' },
+      apiVersion: 'v1',
+      kind: 'PersistentVolume',
       metadata: {
         name: id,
         annotations: { 'pv.kubernetes.io/provisioned-by': REPLICATED },
         finalizers: [CSI_FINALIZER],
       },
       spec: {
-        ...{ capacity: spec.resources?.requests, accessModes: spec.accessModes, storageClassName: 'replicated' },
-        ...{ persistentVolumeReclaimPolicy: 'Delete', claimRef: { namespace, name, uid } },
+        capacity: spec.resources?.requests,
+        accessModes: spec.accessModes,
+        storageClassName: 'replicated',
+        persistentVolumeReclaimPolicy: 'Delete',
+        claimRef: { namespace, name, uid },
         csi: { driver: REPLICATED, volumeHandle: id, volumeAttributes: {} },
       },
     } as KubeObject);
@@ -270,13 +272,14 @@ export function dying(client: Client, writesMax = Infinity): Client & { writes: 
       return result;
     }) as unknown as Client[T];
   return {
-    ...{ ...client, writes, get: mortal('get', false), list: mortal('list', false) },
-    ...{
-      create: mortal('create', true),
-      update: mortal('update', true),
-      patch: mortal('patch', true),
-      delete: mortal('delete', true),
-    },
+    ...client,
+    writes,
+    get: mortal('get', false),
+    list: mortal('list', false),
+    create: mortal('create', true),
+    update: mortal('update', true),
+    patch: mortal('patch', true),
+    delete: mortal('delete', true),
     batch: () => Promise.reject(new Error('a batch would not be counted')),
   };
 }

@@ -15,7 +15,8 @@ test("a deleted volume loses a backup's snapshot that a crash has left unfinishe
       isRefused ? Promise.reject(new Error('no leader')) : Promise.resolve((record = to)),
   };
   const work = createVolumeWork({
-    ...{ wire: { onRequest: () => undefined }, ports: { clock } },
+    wire: { onRequest: () => undefined },
+    ports: { clock },
     content: createVolumeContent({ records, clock } as never),
     list: () => Promise.resolve([{ id: 'pvc-1', snapshots: 2 }]),
     coverage: () => Promise.resolve({ directories: [] }),

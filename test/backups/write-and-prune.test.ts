@@ -25,7 +25,8 @@ const rules: [title: string, rule: { keep?: number; keepDays?: number }, gone: n
 for (const [title, rule, gone] of rules)
   test(`backups stay by ${title}`, (t) => {
     const found = surplus([...names, 'notes.txt', daysAgo(90, 'another0')], daysAgo(0), {
-      ...{ clusterId: CLUSTER, now: steadyAt(NOW_MS) },
+      clusterId: CLUSTER,
+      now: steadyAt(NOW_MS),
       ...rule,
     });
     t.deepEqual(

@@ -23,7 +23,13 @@ test('a process that ends is started again, later and later, and is told all ane
   };
   let hasFirst = true;
   const kept = keepCompanion({
-    ...{ companions, clock, log: memoryLog(), command: 'relay', what: 'the relay', retryMs: 100, retryMsMax: 300 },
+    companions,
+    clock,
+    log: memoryLog(),
+    command: 'relay',
+    what: 'the relay',
+    retryMs: 100,
+    retryMsMax: 300,
     problem: DOWN,
     first: () => (hasFirst ? [{ first: true }] : Promise.reject(new Error('no key yet'))),
     message: () => undefined,
@@ -72,7 +78,13 @@ function dying(life: { ms: number }) {
   const log = memoryLog(clock);
   const inside: Problems[] = [];
   const kept = keepCompanion({
-    ...{ clock, log, command: 'relay', what: 'the relay', problem: DOWN, retryMs: 500, retryMsMax: 4000 },
+    clock,
+    log,
+    command: 'relay',
+    what: 'the relay',
+    problem: DOWN,
+    retryMs: 500,
+    retryMsMax: 4000,
     companions: {
       logFile: (name) => name,
       folder: (name) => name,

@@ -60,7 +60,8 @@ test('a round names the pause after it, and the last one stops the loop', async 
 test('after failures the pauses double up to the longest, and begin anew after a success', async (t) => {
   let failing = 5;
   const { loop, rounds, told, run } = lab({
-    ...{ retryMs: 10, retryMsMax: 40 },
+    retryMs: 10,
+    retryMsMax: 40,
     look() {
       failing -= 1;
       if (failing >= 0 || failing === -2) throw new Error(`failure ${failing}`);
@@ -122,7 +123,8 @@ test('loops that began at different times soon have their rounds together, and k
   const rounds = { second: [] as number[], five: [] as number[], short: [] as number[] };
   const begin = (name: keyof typeof rounds, pauseMs: number): void =>
     createLoop({
-      ...{ clock: shared, pauseMs },
+      clock: shared,
+      pauseMs,
       look: () => void rounds[name].push(clock.monotonicMs()),
     }).start();
   const run = async (ms: number): Promise<void> => {

@@ -26,7 +26,8 @@ test('figures say what the text says; each series keeps its place, and only new 
 });
 
 test('what another process has counted is added once; its gauges may fall', (t) => {
-  const [here, there] = [createMetrics(), createMetrics()];
+  const here = createMetrics();
+  const there = createMetrics();
   const shapes = [here, there].map((metrics) => ({
     requests: metrics.counter('requests_total', 'All requests', ['code']),
     open: metrics.gauge('open', 'Open ones'),

@@ -51,7 +51,8 @@ test('problems that block come first', (t) => {
 
 test('a cause is one short line without the credentials of URLs, and many keys are counted', (t) => {
   const { problems, causes } = lab();
-  const [first, second] = [kindOf({ afterMs: 0 }), kindOf({ afterMs: 0 })];
+  const first = kindOf({ afterMs: 0 });
+  const second = kindOf({ afterMs: 0 });
   problems.failed(first, 'POST https://me:hunter2@store.example/write?token=abc\nfailed');
   for (let key = 0; key < 5000; key += 1) problems.failed(second, 'x'.repeat(10_000), String(key));
   const [url, long = ''] = causes();

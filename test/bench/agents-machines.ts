@@ -50,7 +50,10 @@ export class Machine {
     const up = ['link set lo up', `address add ${host}/16 dev eth0`, 'link set eth0 up'];
     await ip([...up, `route add default via ${BRIDGE_IP}`], '-n', name);
     const settings = {
-      ...{ name, api: { host, port: 6443 }, peer: { host, port: 7443 }, runtime: 'process' },
+      name,
+      api: { host, port: 6443 },
+      peer: { host, port: 7443 },
+      runtime: 'process',
       ...(this.#isAgent && { role: 'agent' }),
       ...(joining && { join: joining }),
     };

@@ -92,7 +92,8 @@ const statusOf = ({ data }: Machine): AgentStatus =>
 
 /** Runs a step, and shows how long it took and the processor time of an agent meanwhile. */
 async function step(what: string, work: () => Promise<void>): Promise<void> {
-  const [beganMs, cpuBefore] = [performance.now(), meanCpuSeconds(agents)];
+  const beganMs = performance.now();
+  const cpuBefore = meanCpuSeconds(agents);
   await work();
   row([what, String(agents.length), (performance.now() - beganMs) / 1000, meanCpuSeconds(agents) - cpuBefore]);
 }
@@ -148,7 +149,10 @@ async function runPods(): Promise<void> {
       podAntiAffinity: { requiredDuringSchedulingIgnoredDuringExecution: [alone] },
     },
     tolerations: [NOT_READY_TAINT, UNREACHABLE_TAINT].map((key) => ({
-      ...{ key, operator: 'Exists', effect: 'NoExecute', tolerationSeconds: 0 },
+      key,
+      operator: 'Exists',
+      effect: 'NoExecute',
+      tolerationSeconds: 0,
     })),
   };
   const path = '/apis/apps/v1/namespaces/default/deployments';

@@ -77,7 +77,11 @@ function askerOf(server: ApiServer, organization: string): Ask {
       const sent: Record<string, string> =
         text === undefined ? {} : { 'content-type': type, 'content-length': String(body.length) };
       const request: HttpRequest = {
-        ...{ method, url, client, httpVersion: '1.1', remoteAddress: '127.0.0.1' },
+        method,
+        url,
+        client,
+        httpVersion: '1.1',
+        remoteAddress: '127.0.0.1',
         headers: { host: '127.0.0.1', accept: 'application/json', ...sent },
         body: () => Promise.resolve(body),
       };

@@ -207,7 +207,9 @@ if (positionals[0] === 'services') {
 if (positionals[0] === 'volumes') {
   const { quick, only, against: beside = '', second, files } = values;
   await volumesBench({
-    ...{ quick, only, beside },
+    quick,
+    only,
+    beside,
     ...(second !== undefined && { second }),
     ...(files !== undefined && { files: Number(files) }),
   });

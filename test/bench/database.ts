@@ -137,7 +137,9 @@ export async function databaseBench({ losses }: { losses: number }): Promise<voi
     const { address } = await whereIs(lab, NODES);
     await answer(lab, address, 'select 1');
     await lab.exec('pgbench', ...urlOf(address), '--initialize', '--quiet', '--scale', `${SCALE}`);
-    const [seconds, rates, parts]: [number[], number[], Loss['parts'][]] = [[], [], []];
+    const seconds: number[] = [];
+    const rates: number[] = [];
+    const parts: Loss['parts'][] = [];
     for (let loss = 1; loss <= losses; loss += 1) {
       const found = await lose(lab, loss);
       seconds.push(found.seconds);
@@ -228,7 +230,8 @@ async function lose(lab: Lab, loss: number): Promise<Loss> {
   );
   // It begins when a machine has time for it.
   await eventually('transactions are acknowledged', 60_000, async () => await Promise.resolve(told(lab) > before));
-  const [loadedMs, loaded] = [performance.now(), told(lab)];
+  const loadedMs = performance.now();
+  const loaded = told(lab);
   await sleep(LOAD_MS);
   const beganMs = performance.now();
   const rate = ((told(lab) - loaded) * 1000) / (beganMs - loadedMs);

@@ -132,7 +132,10 @@ function runningStatus(number: number): object {
   const types = ['PodScheduled', 'Initialized', 'ContainersReady', 'Ready'];
   const container = { name: 'c', image: 'x', imageID: 'x', ready: true, started: true, restartCount: 0 };
   return {
-    ...{ phase: 'Running', podIP: ip, podIPs: [{ ip }], startTime: now },
+    phase: 'Running',
+    podIP: ip,
+    podIPs: [{ ip }],
+    startTime: now,
     conditions: types.map((type) => ({ type, status: 'True', lastTransitionTime: now })),
     containerStatuses: [{ ...container, state: { running: { startedAt: now } } }],
   };

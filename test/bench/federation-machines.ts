@@ -85,7 +85,10 @@ async function playCluster(
   const [first, ...others] = all as [Machine, ...Machine[]];
   const settle = (machine: Machine, more: object): void => {
     const config = {
-      ...{ name: machine.name, runtime: 'process', ...settings, ...more },
+      name: machine.name,
+      runtime: 'process',
+      ...settings,
+      ...more,
       api: { host: machine.ip, port: 6443 },
       peer: { host: machine.ip, port: 7443 },
     };
@@ -139,7 +142,9 @@ function machineOf({ directory, name, address, bridge, router }: Plug): Machine 
     ip('-n', name, 'route', 'add', 'default', 'via', router);
   }
   return {
-    ...{ name, ip: address, files },
+    name,
+    ip: address,
+    files,
     inside: () => ['nsenter', `--net=/run/netns/${name}`],
     on() {
       plug();
@@ -157,7 +162,8 @@ function machineOf({ directory, name, address, bridge, router }: Plug): Machine 
       const script = `hostname ${name}; mount -t tmpfs tmpfs /run && mkdir /run/netns && "$@"; exit $?`;
       const unshare = 'unshare --mount --uts --pid --fork --mount-proc --kill-child sh -c'.split(' ');
       init = spawn('nsenter', [`--net=/run/netns/${name}`, ...unshare, script, 'sh', ...node], {
-        ...{ cwd: PROJECT, stdio: ['ignore', log, log] },
+        cwd: PROJECT,
+        stdio: ['ignore', log, log],
         // The kernel divides processor time among sessions, and a machine has processors of its own.
         detached: true,
       });

@@ -29,7 +29,9 @@ const clock = createClock();
 const ports = { clock, random: createRandom(), log: createLog({ level: 'error' }), crypto: createCrypto() };
 const own = memoryReplica({ keepsLog: false });
 const registry = createRegistry({
-  ...{ ...ports, ...own, config: { serviceCidr: '10.96.0.0/16' } },
+  ...ports,
+  ...own,
+  config: { serviceCidr: '10.96.0.0/16' },
   isFederated: () => true,
 });
 const client = registry.clientFor({ user: 'root', groups: ['system:masters'] });
@@ -39,13 +41,25 @@ const rest = async (ms: number): Promise<void> => await new Promise<void>((resol
 const room = { cpuMillis: 1e6, memoryBytes: 1e13, pods: 10_000 };
 const { certificatePem, privateKeyPem } = await ports.crypto.createAuthority({ commonName: 'c0', validityDays: 1 });
 const federation: Federation = {
-  ...{ privateKeyPem, certificateOf: () => certificatePem },
-  ...{ id: 'f', name: 'f', self: 'c0', proposer: shared.proposer, reader: shared.reader, leadingTerm: () => 1 },
+  privateKeyPem,
+  certificateOf: () => certificatePem,
+  id: 'f',
+  name: 'f',
+  self: 'c0',
+  proposer: shared.proposer,
+  reader: shared.reader,
+  leadingTerm: () => 1,
   members: () =>
     CLUSTERS.map((name) => ({
-      ...{ name, labels: {}, isSelf: name === 'c0', isLeader: name === 'c0', isVoter: true, isWitness: false },
+      name,
+      labels: {},
+      isSelf: name === 'c0',
+      isLeader: name === 'c0',
+      isVoter: true,
+      isWitness: false,
       capacity: { allocatable: room, requested: { cpuMillis: 0, memoryBytes: 0, pods: 0 } },
-      ...{ lastHeardMs: 0, release: '1' },
+      lastHeardMs: 0,
+      release: '1',
     })),
   onLeadership(handle) {
     handle(1);
@@ -88,7 +102,9 @@ const cpuMs = (): number => {
 
 /** Processor time for each second, and the most that one turn took. */
 async function measure(title: string, disturb: (i: number) => Promise<void> | undefined): Promise<void> {
-  let [longest, last, isOver] = [0, 0, false];
+  let longest = 0;
+  let last = 0;
+  let isOver = false;
   const look = (): void => {
     const now = cpuMs();
     longest = Math.max(longest, now - last);

@@ -25,7 +25,8 @@ interface Timed {
 }
 
 async function timed(...args: string[]): Promise<Timed> {
-  const [begunMs, cpuBefore] = [performance.now(), othersCpuSeconds()];
+  const begunMs = performance.now();
+  const cpuBefore = othersCpuSeconds();
   const { stdout } = await promisify(execFile)(file, args, { env, maxBuffer: 1 << 24 });
   const seconds = (performance.now() - begunMs) / 1000;
   return { seconds, cpuSeconds: othersCpuSeconds() - cpuBefore, stdout };
@@ -48,7 +49,8 @@ for (let at = 0; at < HELPS; at += 1) helps.push(await timed('help'));
 const medianOf = (what: 'seconds' | 'cpuSeconds'): number => median(helps.map((one) => one[what]));
 show('help, s', medianOf('seconds'), { cpuSeconds: medianOf('cpuSeconds'), goal: 0.2 });
 
-const [a, b] = [join(directory, 'a'), join(directory, 'b')];
+const a = join(directory, 'a');
+const b = join(directory, 'b');
 const common = ['--host', '127.0.0.1', '--runtime', 'process'];
 const startedMs = performance.now();
 const first = await timed('up', '--data', a, '--name', 'a', ...common);
@@ -58,9 +60,11 @@ const pid = (await statusOf(a)).nodes[0]?.pid ?? 0;
 await sleep(Math.max(0, startedMs + EARLY_MS - performance.now()));
 show('ten seconds after the start: resident memory of the node, MB', memoryMb(pid), { goal: 110 });
 await sleep(SETTLE_MS);
-const [cpuBefore, before] = [cpuOf(alone), await statusOf(a)];
+const cpuBefore = cpuOf(alone);
+const before = await statusOf(a);
 await sleep(IDLE_SECONDS * 1000);
-const [cpuAfter, after] = [cpuOf(alone), await statusOf(a)];
+const cpuAfter = cpuOf(alone);
+const after = await statusOf(a);
 const entries = (after.nodes[0]?.commitIndex ?? 0) - (before.nodes[0]?.commitIndex ?? 0);
 show('idle: memory of all its processes, MB', sharedMemoryOf(alone), { goal: 110 });
 show('idle: memory of the node itself, MB', sharedMemoryOf([after.nodes[0]?.pid ?? 0]));

@@ -133,7 +133,8 @@ export class Http2Connection {
     while (all.length - at >= 9) {
       const length = all.readUIntBE(at, 3);
       if (all.length - at < 9 + length) break;
-      const [type, flags] = [all[at + 3] ?? 0, all[at + 4] ?? 0];
+      const type = all[at + 3] ?? 0;
+      const flags = all[at + 4] ?? 0;
       this.#handle({
         type,
         flags,

@@ -51,9 +51,13 @@ export async function ingressChanges(page: number, directory: string, isQuick: b
     for (let i = 0; i < count; i += 1) sites.put(ingressOf(i));
     await send(true);
     const loadedMs = performance.now() - began;
-    const [own, theirs, waits]: [number[], number[], number[]] = [[], [], []];
+    const own: number[] = [];
+    const theirs: number[] = [];
+    const waits: number[] = [];
     for (let i = 0; i < (isQuick ? CHANGES.quick : CHANGES.whole); i += 1) {
-      const [mine, its, at] = [process.cpuUsage(), exactCpuSeconds(proxy.pid), performance.now()];
+      const mine = process.cpuUsage();
+      const its = exactCpuSeconds(proxy.pid);
+      const at = performance.now();
       sites.put(ingressOf(count + i));
       await send(false);
       const used = process.cpuUsage(mine);

@@ -118,7 +118,8 @@ async function compare(contenders: readonly Contender[], load: Load, rounds: num
   }
   for (let round = 0; round < rounds; round += 1)
     for (const { contender, seconds, cpu } of measured) {
-      const [used, began] = [exactCpuSeconds(contender.pid), performance.now()];
+      const used = exactCpuSeconds(contender.pid);
+      const began = performance.now();
       await ask(contender, load, load.count);
       seconds.push((performance.now() - began) / 1000);
       cpu.push(exactCpuSeconds(contender.pid) - used);

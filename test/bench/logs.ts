@@ -79,7 +79,8 @@ async function million(directory: string, count: number): Promise<void> {
     'an expression without any text': { regexp: '\\d{9}ms' },
   };
   for (const [name, sought] of Object.entries(searches)) {
-    const [cpu, elapsed] = [cpuMs(), performance.now()];
+    const cpu = cpuMs();
+    const elapsed = performance.now();
     const { lines } = await searchHistory(history, { ...all, ...sought });
     row([name, cpuMs() - cpu, performance.now() - elapsed, String(lines.length)]);
   }
@@ -89,7 +90,8 @@ async function million(directory: string, count: number): Promise<void> {
 
 /** Reads the logs of quiet containers as the process of a node does, in this process. */
 async function quiet(data: string, durationMs: number): Promise<void> {
-  const [folder, directory] = [join(data, 'logs'), join(data, 'telemetry', 'logs')];
+  const folder = join(data, 'logs');
+  const directory = join(data, 'telemetry', 'logs');
   for (const one of [join(folder, 'containers'), directory]) mkdirSync(one, { recursive: true });
   const files = Array.from({ length: CONTAINERS }, (_, at) => {
     const pod = `pods/default_quiet-${at}_uid-${at}/main`;
@@ -103,15 +105,13 @@ async function quiet(data: string, durationMs: number): Promise<void> {
     return Promise.resolve((body as PodName[]).map((pod) => ({ ...pod, labels: {}, ips: [], restarts: [] })));
   };
   const part = createLogs({
-    ...{
-      directory,
-      version: 'v0',
-      nodeName: 'n1',
-      settings: { maxSizeMb: 512, maxAgeHours: 24 },
-      clock: createClock(),
-      log,
-      askNode,
-    },
+    directory,
+    version: 'v0',
+    nodeName: 'n1',
+    settings: { maxSizeMb: 512, maxAgeHours: 24 },
+    clock: createClock(),
+    log,
+    askNode,
     askPart: () => Promise.reject(new Error('there is no other part')),
     askOthers: () => Promise.resolve({ answers: [], away: [] }),
   });
@@ -125,7 +125,8 @@ async function quiet(data: string, durationMs: number): Promise<void> {
 
 /** Processor time of this process while the containers write, in percent of a core. */
 async function shareOf(files: readonly string[], durationMs: number): Promise<number> {
-  const [cpu, begun] = [cpuMs(), performance.now()];
+  const cpu = cpuMs();
+  const begun = performance.now();
   for (let number = 0; performance.now() - begun < durationMs; number += 1) {
     const time = new Date().toISOString().replace('Z', '000000Z');
     appendFileSync(files[number % CONTAINERS] ?? '', `${time} stdout F ${lineAt(number).text}\n`);

@@ -48,7 +48,12 @@ async function startGroup(directory: string, closers: (() => Promise<void>)[]): 
     mkdirSync(join(directory, self), { recursive: true });
     const identity = { ...(await issuePeer(crypto, trust, self)), authorityPem: trust.peer.certificatePem };
     const wire = await createWire({
-      ...{ transport, clock, random, log, self, identity },
+      transport,
+      clock,
+      random,
+      log,
+      self,
+      identity,
       clusterId: 'bench',
       incarnation: random.uuid(),
       version: 'bench',
@@ -146,7 +151,8 @@ export async function clusterRun(
     };
     await feed(shape.before);
     waits.length = 0;
-    const [start, cpuStart] = [performance.now(), process.cpuUsage()];
+    const start = performance.now();
+    const cpuStart = process.cpuUsage();
     await feed(shape.measured);
     const seconds = (performance.now() - start) / 1000;
     const cpu = process.cpuUsage(cpuStart);

@@ -57,7 +57,8 @@ function slice(i: number): EndpointSlice {
 /** The longest that the loop stood still for work that was done in slices. */
 async function longestSlice(work: Iterator<unknown>): Promise<number> {
   const clock = createClock();
-  let [longestMs, beganMs] = [0, nowMs()];
+  let longestMs = 0;
+  let beganMs = nowMs();
   const note = (): void => {
     longestMs = Math.max(longestMs, nowMs() - beganMs);
   };

@@ -83,10 +83,8 @@ async function measure(count: number): Promise<(string | number)[]> {
   const { dataplane } = await createDataplane({ log });
   await dataplane.prepareNode(NETWORK);
   await dataplane.acquire();
-  const [services, slices] = [
-    Array.from({ length: count }, (_, i) => service(i)),
-    Array.from({ length: count }, (_, i) => slice(i)),
-  ];
+  const services = Array.from({ length: count }, (_, i) => service(i));
+  const slices = Array.from({ length: count }, (_, i) => slice(i));
   const text = rulesetText(NETWORK, serviceRules(services, slices, host));
   const rawMs = await timed(() => run(nft, ['-f', '-'], text));
   await run(nft, ['-f', '-'], `delete table ${table}\n`);
@@ -104,7 +102,8 @@ async function measure(count: number): Promise<(string | number)[]> {
   const rawChangeMs = median(rawChanges);
   await dataplane.release();
   const [rawSoonMs, soonMs] = await untilMet(count, log);
-  const [loads, ones] = [loadMs / rawMs, changeMs / rawChangeMs];
+  const loads = loadMs / rawMs;
+  const ones = changeMs / rawChangeMs;
   return [String(count), rawMs, loadMs, loads, rawChangeMs, changeMs, ones, rawSoonMs, soonMs];
 }
 
@@ -133,7 +132,8 @@ async function untilMet(count: number, log: ReturnType<typeof memoryLog>): Promi
   const timesOf = async (change: (next: string, last: string) => Promise<unknown>): Promise<number> => {
     const times: number[] = [];
     for (let i = 1; i <= CHANGES + 1; i += 1) {
-      const [next, last] = [servers[i % 2]!, servers[(i + 1) % 2]!];
+      const next = servers[i % 2]!;
+      const last = servers[(i + 1) % 2]!;
       times.push(
         await timed(async () => {
           await change(next, last);

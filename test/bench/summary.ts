@@ -84,12 +84,22 @@ interface Sizes {
 }
 
 const FULL: Sizes = {
-  ...{ rounds: 5, roundMs: 1000, idleMs: 30_000, settleMs: 60_000 },
-  ...{ keys: 100_000, series: 10_000, hours: 24 },
+  rounds: 5,
+  roundMs: 1000,
+  idleMs: 30_000,
+  settleMs: 60_000,
+  keys: 100_000,
+  series: 10_000,
+  hours: 24,
 };
 const QUICK: Sizes = {
-  ...{ rounds: 2, roundMs: 300, idleMs: 2000, settleMs: 5000 },
-  ...{ keys: 2000, series: 500, hours: 2 },
+  rounds: 2,
+  roundMs: 300,
+  idleMs: 2000,
+  settleMs: 5000,
+  keys: 2000,
+  series: 500,
+  hours: 2,
 };
 
 /** Rows that share what they are played on. */
@@ -243,12 +253,18 @@ interface Collector {
 
 const KNOWN: Collector[] = [
   {
-    ...{ name: 'node-exporter', program: 'prometheus-node-exporter', port: PORT + 90, series: 'node_' },
+    name: 'node-exporter',
+    program: 'prometheus-node-exporter',
+    port: PORT + 90,
+    series: 'node_',
     args: () => [`--web.listen-address=127.0.0.1:${PORT + 90}`],
   },
   {
     // go install k8s.io/kube-state-metrics/v2@latest
-    ...{ name: 'kube-state-metrics', program: 'kube-state-metrics', port: PORT + 91, series: 'kube_' },
+    name: 'kube-state-metrics',
+    program: 'kube-state-metrics',
+    port: PORT + 91,
+    series: 'kube_',
     args: ({ kubeconfig }) => [
       ...[`--kubeconfig=${kubeconfig}`, '--host=127.0.0.1', `--port=${PORT + 91}`],
       ...['--telemetry-host=127.0.0.1', `--telemetry-port=${PORT + 92}`],
@@ -256,7 +272,8 @@ const KNOWN: Collector[] = [
   },
   {
     // Debian has no other collector of logs that follows files.
-    ...{ name: 'rsyslog', program: 'rsyslogd' },
+    name: 'rsyslog',
+    program: 'rsyslogd',
     args({ logs, directory }) {
       const config = join(directory, 'rsyslog.conf');
       writeFileSync(
@@ -312,7 +329,8 @@ async function startOthers(
     prometheus = await startPrometheus('# EOF\n', ['--web.enable-lifecycle']);
     const ports = [(server.address() as AddressInfo).port, ...COLLECTORS.flatMap(({ port = [] }) => port)];
     const jobs = ports.map((port) => ({
-      ...{ job_name: String(port), honor_labels: true },
+      job_name: String(port),
+      honor_labels: true,
       static_configs: [{ targets: [`127.0.0.1:${port}`] }],
     }));
     const config = { global: { scrape_interval: `${SCRAPE_MS / 1000}s` }, scrape_configs: jobs };

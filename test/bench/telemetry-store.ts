@@ -149,7 +149,8 @@ async function run(path: string, series: number, hours: number, only?: Query): P
   const emptyMb = memoryMb();
   const store = openSeriesStore({ path, log: memoryLog(), ageMsMax: 48 * 3_600_000 });
   const endMs = START_MS + hours * 3_600_000;
-  let [spentMs, count] = [0, 0];
+  let spentMs = 0;
+  let count = 0;
   for (let time = START_MS; series > 0 && time < endMs; time += SCRAPE_MS) {
     scrape();
     const began = cpuMs();
@@ -194,7 +195,10 @@ async function refreshed(store: SeriesStore, endMs: number): Promise<number> {
   for (; nowMs < endMs; nowMs += stepMs) {
     const began = cpuMs();
     await memory.evaluate({
-      ...{ query: text, expression: readExpression(text), scope: '', source: store },
+      query: text,
+      expression: readExpression(text),
+      scope: '',
+      source: store,
       time: { startMs: START_MS, endMs: nowMs, stepMs },
       limits: { ...QUERY_LIMITS, clock },
     });

@@ -57,7 +57,8 @@ function show(
   console.log('\nProcessor ms of a query: the first answer, and the median of the next ones\n');
   titles(['', 'Kontiki, first', 'Prometheus, first', 'Kontiki', 'Prometheus']);
   for (const [at, { title }] of QUERIES.entries()) {
-    const [own, other] = [ours.queries[at], theirs?.queries[at]];
+    const own = ours.queries[at];
+    const other = theirs?.queries[at];
     row([title, own?.firstMs ?? 0, other?.firstMs ?? '-', own?.medianMs ?? 0, other?.medianMs ?? '-']);
   }
   if (ours.againMs !== undefined) row([`${QUERIES[3].title}, a step later`, '-', '-', ours.againMs, '-']);

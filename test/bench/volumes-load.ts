@@ -4,7 +4,8 @@ import { closeSync, fdatasyncSync, openSync, readSync, unlinkSync, writeSync } f
 import { join } from 'node:path';
 
 const [folder = '.', ms = '1000', mb = '64'] = process.argv.slice(2);
-const [MB, BLOCK] = [2 ** 20, 8192];
+const MB = 2 ** 20;
+const BLOCK = 8192;
 const bytes = Number(mb) * MB;
 const large = Buffer.alloc(MB, 'kontiki');
 const small = Buffer.alloc(BLOCK, 'volumes');
@@ -48,7 +49,8 @@ const direct = (block: string, count: number): number => {
   });
   return count / ((performance.now() - begun) / 1000);
 };
-const [uncachedLarge, uncachedSmall] = [direct('1M', bytes / MB), direct('8k', 2000)];
+const uncachedLarge = direct('1M', bytes / MB);
+const uncachedSmall = direct('8k', 2000);
 unlinkSync(path);
 const figures = { syncedAppends, syncedOverwrites, sequentialWrite, randomWrite, sequentialRead, randomRead };
 console.log(JSON.stringify({ ...figures, uncachedLarge, uncachedSmall }));

@@ -23,7 +23,9 @@ import type { VolumeWorld } from '../volumes/process-world.ts';
 import { row, titles } from './load.ts';
 
 const MB = 2 ** 20;
-const [FILE_BYTES, LARGE_MB, A_FOLDER] = [4096, 64, 100];
+const FILE_BYTES = 4096;
+const LARGE_MB = 64;
+const A_FOLDER = 100;
 /** ext4 makes one inode for each 16 KB. */
 const FILE_ROOM_BYTES = 20 * 1024;
 const MANY = { mount: { fsType: 'ext4' }, accessMode: { mode: 5 } };
@@ -45,7 +47,8 @@ function load(folder: string, files: number, readFrom: string): Figures {
     return (count * 1000) / (performance.now() - start);
   };
   const names = Array.from({ length: files }, (_, index) => join(`${Math.floor(index / A_FOLDER)}`, `${index}`));
-  const [work, other] = [join(folder, 'load'), join(readFrom, 'load')];
+  const work = join(folder, 'load');
+  const other = join(readFrom, 'load');
   const content = Buffer.alloc(FILE_BYTES, 'kontiki');
   const created = rate(files, () => {
     for (let at = 0; at < files; at += A_FOLDER) mkdirSync(join(work, `${at / A_FOLDER}`), { recursive: true });
@@ -58,7 +61,8 @@ function load(folder: string, files: number, readFrom: string): Figures {
   const reading = (): void => {
     for (const name of names) readFileSync(join(other, name));
   };
-  const [read, readAgain] = [rate(files, reading), rate(files, reading)];
+  const read = rate(files, reading);
+  const readAgain = rate(files, reading);
   const large = Buffer.alloc(MB, 'volumes');
   const written = rate(LARGE_MB, () => {
     const file = openSync(join(work, 'large'), 'w');
@@ -88,11 +92,9 @@ export async function sharedRows(
   await home!.call('Controller/CreateVolume', { ...request, name: 'one' });
   const local = join(world.directory, 'local');
   mkdirSync(local);
-  const [atHome, there, one] = [
-    await home!.publish('many', MANY),
-    await other!.publish('many', MANY),
-    await home!.publish('one'),
-  ];
+  const atHome = await home!.publish('many', MANY);
+  const there = await other!.publish('many', MANY);
+  const one = await home!.publish('one');
   const shared: [string, string, string][] = [
     ['shared, at its home', atHome, atHome],
     ['shared, read elsewhere', atHome, there],

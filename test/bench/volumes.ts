@@ -73,7 +73,8 @@ export async function volumesBench({
     if (only === 'files') return;
     const plain = join(world.directory, 'plain');
     mkdirSync(plain);
-    const [one, two] = [await syncsOfDisk(plain, ['a'], ms), await syncsOfDisk(plain, ['a', 'b'], ms)];
+    const one = await syncsOfDisk(plain, ['a'], ms);
+    const two = await syncsOfDisk(plain, ['a', 'b'], ms);
     console.log(
       `8 KB written in place and synced, a second: ${one.toFixed(0)} in one plain file, ${two.toFixed(0)} in two at the same time`,
     );
@@ -87,7 +88,8 @@ export async function volumesBench({
       ['loop device', `${image}.mounted`],
     ];
     for (const copies of [1, 2]) {
-      const [id, capacityRange] = [`pvc-${copies}`, { requiredBytes: VOLUME_BYTES }];
+      const id = `pvc-${copies}`;
+      const capacityRange = { requiredBytes: VOLUME_BYTES };
       await node!.call('Controller/CreateVolume', { name: id, capacityRange, parameters: { copies: String(copies) } });
       places.push([`${copies} ${copies === 1 ? 'copy' : 'copies'}`, await node!.publish(id)]);
     }

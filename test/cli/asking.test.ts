@@ -14,21 +14,33 @@ const MAIN = fileURLToPath(new URL('../../src/main.ts', import.meta.url));
 const base64 = (text: string): string => Buffer.from(text).toString('base64');
 
 const replica = {
-  ...{ self: 'n1.1', role: 'leader', leader: 'n1.1', term: 3, commitIndex: 9, appliedIndex: 9, commandVersion: 1 },
-  ...{ voters: ['n1.1'], learners: [], removed: [], alarms: [], progress: {} },
+  self: 'n1.1',
+  role: 'leader',
+  leader: 'n1.1',
+  term: 3,
+  commitIndex: 9,
+  appliedIndex: 9,
+  commandVersion: 1,
+  voters: ['n1.1'],
+  learners: [],
+  removed: [],
+  alarms: [],
+  progress: {},
 };
 const status = {
-  ...{
-    name: 'n1',
-    pid: 1,
-    version: '1',
-    clusterId: 'c',
-    ready: true,
-    replica,
-    peers: [],
-    survival: 'it survives none',
-  },
-  ...{ apis: {}, decisions: [], absent: [], zones: {}, held: [] },
+  name: 'n1',
+  pid: 1,
+  version: '1',
+  clusterId: 'c',
+  ready: true,
+  replica,
+  peers: [],
+  survival: 'it survives none',
+  apis: {},
+  decisions: [],
+  absent: [],
+  zones: {},
+  held: [],
 };
 const leaderless = { ...status, replica: { ...replica, role: 'follower', leader: undefined } };
 

@@ -17,7 +17,8 @@ test.after.always(() => rmSync(directory, { recursive: true }));
 
 /** One command line in this process: its exit code and what it printed. */
 async function kontiki(...args: string[]): Promise<{ code: number; text: string }> {
-  const [log, error] = [console.log, console.error];
+  const log = console.log;
+  const error = console.error;
   let text = '';
   console.log = console.error = (line: string) => void (text += `${line}\n`);
   try {
@@ -161,9 +162,12 @@ test('nobody reads the output: a command that does something does it, and says n
   t.deepEqual([said, code], ['', 0]);
 });
 
-test.serial('help groups the commands by task and leaves out internal ones, which still have their own help', async (t) => {
-  const { text: list } = await kontiki('help');
-  t.regex(list, /^Inspect and troubleshoot:\n {2}status /m);
-  t.notRegex(list, /api-worker|internal/);
-  t.regex((await kontiki('help', 'api-worker')).text, /^kontiki api-worker: internal/);
-});
+test.serial(
+  'help groups the commands by task and leaves out internal ones, which still have their own help',
+  async (t) => {
+    const { text: list } = await kontiki('help');
+    t.regex(list, /^Inspect and troubleshoot:\n {2}status /m);
+    t.notRegex(list, /api-worker|internal/);
+    t.regex((await kontiki('help', 'api-worker')).text, /^kontiki api-worker: internal/);
+  },
+);

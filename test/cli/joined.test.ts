@@ -91,7 +91,8 @@ test('as long as nothing is changed, the state of the sources is the same', (t) 
 test("an agent that a supervisor starts by 'server' runs by its own command", (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'kontiki-test-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
-  const [agent, server] = [join(folder, 'agent.yaml'), join(folder, 'server.yaml')];
+  const agent = join(folder, 'agent.yaml');
+  const server = join(folder, 'server.yaml');
   writeFileSync(agent, 'name: a\nrole: "agent" # of the second room\n');
   writeFileSync(server, 'name: b\nlabels:\n  role: agent\n');
   const given = (file: string): string[] => ['server', '--data', folder, '--config', file];

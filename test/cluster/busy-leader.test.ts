@@ -15,7 +15,9 @@ async function started(seed: number): Promise<{ stage: Stage; name: string; lead
 }
 
 const deployment = (name: string): object => ({
-  ...{ apiVersion: 'apps/v1', kind: 'Deployment', metadata: { name } },
+  apiVersion: 'apps/v1',
+  kind: 'Deployment',
+  metadata: { name },
   spec: {
     replicas: 50,
     selector: { matchLabels: { app: name } },

@@ -35,17 +35,24 @@ async function lab() {
   let pods: string[] = [];
   const shared = { crypto, clock, log: memoryLog(), keys, records, membership: { status } };
   const ownKey = createOwnKeyRotation({
-    ...{ ...shared, ...replica, random: createSimRandom(createPrng(2)), places: [] },
+    ...shared,
+    ...replica,
+    random: createSimRandom(createPrng(2)),
+    places: [],
   });
   const rotator = createRotator({
-    ...{ ...shared, ownKey },
+    ...shared,
+    ownKey,
     podsBefore: () => Promise.resolve(pods),
   });
   rotator.start();
   const rootOf = async (name: TrustName): Promise<RootView> =>
     (await rotator.view()).roots.find((one) => one.name === name)!;
   return {
-    ...{ clock, records, rotator, rootOf },
+    clock,
+    records,
+    rotator,
+    rootOf,
     setPods: (next: string[]) => (pods = next),
     /** The node trusts what there is, and has nothing of a former authority. */
     async report() {

@@ -49,7 +49,11 @@ async function leaderAfter(
   const notes: string[] = [];
   const note = (reason: string): Promise<void> => Promise.resolve(void notes.push(reason));
   const watch = createLeaderWatch({
-    ...{ membership, ask, clock, log: memoryLog(), note },
+    membership,
+    ask,
+    clock,
+    log: memoryLog(),
+    note,
     meter: { diskMs: (ms) => ms, linkMs: (ms) => ms },
     isDiskFull: () => full.includes('a'),
   });

@@ -100,7 +100,8 @@ const FROM_REGISTRIES = [
 
 /** CI brings them while other tests run. */
 async function prepared(part: string): Promise<void> {
-  const [ready, missing] = [`${PREPARED}${part}.ready`, `${PREPARED}${part}.missing`];
+  const ready = `${PREPARED}${part}.ready`;
+  const missing = `${PREPARED}${part}.missing`;
   const isOver = (): Promise<boolean> => Promise.resolve(existsSync(ready) || existsSync(missing));
   await eventually(`'test/compat/clients/prepare ${part}'`, PREPARED_WITHIN_MS, isOver);
   if (!existsSync(ready)) throw new Error(readFileSync(missing, 'utf8'));

@@ -100,7 +100,9 @@ async function fill({ registry, replica }: PageServer): Promise<void> {
   for (let at = 0; at < KINDS_MANY; at += 1) {
     const names = { plural: `boats${at}`, singular: `boat${at}`, kind: `Boat${at}` };
     const spec = {
-      ...{ group: `g${at % 30}.example`, scope: 'Namespaced', names },
+      group: `g${at % 30}.example`,
+      scope: 'Namespaced',
+      names,
       versions: [{ name: 'v1', served: true, storage: true, schema }],
     };
     const metadata = { name: `${names.plural}.${spec.group}` };

@@ -112,12 +112,21 @@ test('a cordoned node is told, with the time since it is', (t) => {
 
 test('certificates that have ended or end soon, with what the authority said of a new one', (t) => {
   const served = (name: string, days: number, life = 90): Served => ({
-    ...{ kind: 'Ingress', namespace: 'shop', name, uid: name, secret: 'tls', dnsNames: ['shop.example'] },
-    ...{ notBeforeMs: NOW + (days - life) * DAY_MS, notAfterMs: NOW + days * DAY_MS },
+    kind: 'Ingress',
+    namespace: 'shop',
+    name,
+    uid: name,
+    secret: 'tls',
+    dnsNames: ['shop.example'],
+    notBeforeMs: NOW + (days - life) * DAY_MS,
+    notAfterMs: NOW + days * DAY_MS,
   });
   const event = (name: string, reason: string, lastTimestamp: string): Event => ({
-    ...{ metadata: {}, involvedObject: { kind: 'Ingress', namespace: 'shop', name, uid: name } },
-    ...{ reason, lastTimestamp, message: 'the authority refuses it' },
+    metadata: {},
+    involvedObject: { kind: 'Ingress', namespace: 'shop', name, uid: name },
+    reason,
+    lastTimestamp,
+    message: 'the authority refuses it',
   });
   const certificates = [served('ended', -1), served('soon', 3), served('fine', 60), served('short', 2, 7)];
   const events = [

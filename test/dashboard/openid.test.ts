@@ -23,8 +23,11 @@ async function issuer(t: ExecutionContext) {
   const authority = await crypto.createAuthority({ commonName: 'issuer', validityDays: 1 });
   const tls = await crypto.generateKeyPair();
   const certificatePem = await crypto.issueCertificate(authority, {
-    ...{ publicKeyPem: tls.publicKeyPem, commonName: 'login', ipAddresses: ['127.0.0.1'] },
-    ...{ usages: ['server'] as const, validityDays: 1 },
+    publicKeyPem: tls.publicKeyPem,
+    commonName: 'login',
+    ipAddresses: ['127.0.0.1'],
+    usages: ['server'] as const,
+    validityDays: 1,
   });
   const { publicKey, privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
   const grants = new Map<string, Grant>();
@@ -54,7 +57,9 @@ async function issuer(t: ExecutionContext) {
   }
 
   const server = await createHttp().serve({
-    ...{ listen: [{ host: '127.0.0.1', port: 0 }], certificatePem, privateKeyPem: tls.privateKeyPem },
+    listen: [{ host: '127.0.0.1', port: 0 }],
+    certificatePem,
+    privateKeyPem: tls.privateKeyPem,
     clientAuthorityPem: authority.certificatePem,
     handle(request, response) {
       const { pathname, searchParams: query } = new URL(request.url, state.url);
@@ -64,7 +69,9 @@ async function issuer(t: ExecutionContext) {
       };
       if (pathname === '/.well-known/openid-configuration')
         json({
-          ...{ issuer: state.url, jwks_uri: `${state.url}/keys`, token_endpoint: `${state.url}/token` },
+          issuer: state.url,
+          jwks_uri: `${state.url}/keys`,
+          token_endpoint: `${state.url}/token`,
           authorization_endpoint: `${state.url}/login?tenant=a`,
         });
       else if (pathname === '/keys')
@@ -104,20 +111,16 @@ needs('chromium', CHROMIUM !== undefined)(
     t.timeout(120_000);
     const { state, authorityPem } = await issuer(t);
     const oidc = {
-      ...{
-        issuerUrl: state.url,
-        clientId: CLIENT,
-        clientSecret: SECRET,
-        usernameClaim: 'sub',
-        usernamePrefix: 'corp:',
-      },
-      ...{
-        groupsClaim: 'groups',
-        groupsPrefix: 'corp:',
-        requiredClaims: {},
-        signingAlgorithms: ['RS256'] as const,
-        authorityPem,
-      },
+      issuerUrl: state.url,
+      clientId: CLIENT,
+      clientSecret: SECRET,
+      usernameClaim: 'sub',
+      usernamePrefix: 'corp:',
+      groupsClaim: 'groups',
+      groupsPrefix: 'corp:',
+      requiredClaims: {},
+      signingAlgorithms: ['RS256'] as const,
+      authorityPem,
     };
     const server = await pageServer({ oidc });
     t.teardown(async () => await server.stop());

@@ -27,7 +27,12 @@ async function fixture(t: ExecutionContext) {
   const f = await serverFixture(({ registry, clock, log, replica: { reader } }) => {
     open = () => {
       part = createObjects({
-        ...{ directory, nodeName: 'n1', version: 'v1', settings: { maxSizeMb: 16, maxAgeHours: 24 }, clock, log },
+        directory,
+        nodeName: 'n1',
+        version: 'v1',
+        settings: { maxSizeMb: 16, maxAgeHours: 24 },
+        clock,
+        log,
         askNode: async () => await record(),
         askPart: () => Promise.reject(new Error('no other part is asked')),
         askOthers: () => Promise.resolve({ answers: [], away: [] }),
@@ -41,18 +46,30 @@ async function fixture(t: ExecutionContext) {
     record = () => recorder.record();
     return {
       extraRoutes: createDashboard({
-        ...{ registry, random: createSimRandom(createPrng(2)), files: undefined },
+        registry,
+        random: createSimRandom(createPrng(2)),
+        files: undefined,
         past: createPast({
-          ...{ registry, clock, view, nodeName: 'n1', servers: () => ['n1'] },
+          registry,
+          clock,
+          view,
+          nodeName: 'n1',
+          servers: () => ['n1'],
           askAll: (question, body) =>
             ask(question, body).then(
               (answer) => ({ answers: [{ node: 'n1', answer }], away: [] }),
               (error: unknown) => ({ answers: [], away: [{ why: String(error) }] }),
             ),
         }),
-        ...{ sessions: undefined as never, objects: undefined as never, network: undefined as never },
-        ...{ storage: undefined as never, moments: undefined as never, doors: undefined as never },
-        ...{ find: undefined as never, namespaces: undefined as never, members: undefined as never },
+        sessions: undefined as never,
+        objects: undefined as never,
+        network: undefined as never,
+        storage: undefined as never,
+        moments: undefined as never,
+        doors: undefined as never,
+        find: undefined as never,
+        namespaces: undefined as never,
+        members: undefined as never,
       }),
     };
   });
@@ -232,7 +249,8 @@ test('fields that differ are named as in YAML, lists by the names in them', (t) 
       { path: 'spec.containers[web].image', from: 'a:1', to: 'a:2' },
       { path: 'spec.containers[web].env[A]', to: '{"name":"A","value":"1"}' },
     ],
-    ...{ more: 0, isStatus: false },
+    more: 0,
+    isStatus: false,
   });
   t.like(fieldChanges(pod('a:1', 'Pending'), pod('a:1', 'Running')), { isStatus: true });
 });
@@ -299,7 +317,8 @@ test('a right in a namespace does not reach the objects of an earlier namespace 
   await f.run(f.admin.patch(namespaces, 'team', finalize, { subresource: 'finalize' }));
   await f.run(f.admin.create(namespaces, { metadata: { name: 'team' } }, {}));
   await create('both');
-  const [group, version] = ['rbac.authorization.k8s.io', 'v1'];
+  const group = 'rbac.authorization.k8s.io';
+  const version = 'v1';
   const metadata = { name: 'view', ...team };
   const rules = [{ apiGroups: [''], resources: ['configmaps'], verbs: ['list'] }];
   await f.run(f.admin.create({ group, version, resource: 'roles' }, { metadata, rules } as never, {}));

@@ -54,7 +54,10 @@ async function fixture(ports?: number[]) {
       tls ? Promise.reject(new Error('no TLS there')) : dial(port),
   };
   const doors = createDoors({
-    ...{ http, clock: createClock(), random: createRandom(), host: '127.0.0.1' },
+    http,
+    clock: createClock(),
+    random: createRandom(),
+    host: '127.0.0.1',
     ports,
     registry: registry as never,
     gate: () => gateOf({ registry: registry as never, clock: createClock(), log: createLog({ level: 'error' }) }),
@@ -117,7 +120,9 @@ test('a node in a container opens only the ports that are forwarded to the brows
       t,
       createServer((_request, response) => response.end()),
     );
-  const [taken, other, free] = [await site(), await site(), await freePort()];
+  const taken = await site();
+  const other = await site();
+  const free = await freePort();
   const { open } = await fixture([taken, free]);
   t.is((await open(taken)).port, free);
   await t.throwsAsync(open(other), { message: /2 ports are open in this cluster/ });

@@ -116,7 +116,8 @@ test('the owner of a certificate ends all their sessions, and may sign in again 
     return f.tokenOf(await f.ask({ method: 'POST', url: '/ui/session', ...f.bearer(login) }));
   };
   const statusWith = async (token: string) => (await f.ask({ url: '/ui/api/namespaces', ...f.bearer(token) })).status;
-  const [lost, other] = [await signIn(), await signIn()];
+  const lost = await signIn();
+  const other = await signIn();
   t.is(await statusWith(lost), 200);
   await f.pass(10);
   t.is(
@@ -259,9 +260,16 @@ test('an opened port is in the audit log, as the right of port-forward that it i
         random,
       },
       extraRoutes: createDashboard({
-        ...{ registry, random, files: undefined, sessions: createSessions({ keys, clock, random, registry }) },
-        ...{ objects: undefined as never, network: undefined as never, storage: undefined as never },
-        ...{ moments: undefined as never, find: undefined as never, namespaces: undefined as never },
+        registry,
+        random,
+        files: undefined,
+        sessions: createSessions({ keys, clock, random, registry }),
+        objects: undefined as never,
+        network: undefined as never,
+        storage: undefined as never,
+        moments: undefined as never,
+        find: undefined as never,
+        namespaces: undefined as never,
         members: undefined as never,
         doors: {
           open: (_identity, { port }) =>
@@ -280,7 +288,9 @@ test('an opened port is in the audit log, as the right of port-forward that it i
     .filter((one) => 'stage' in one && one.stage === 'ResponseComplete');
   t.is(done.length, 2);
   t.like(done[0], {
-    ...{ verb: 'create', user: { username: 'admin' }, responseStatus: { code: 200 } },
+    verb: 'create',
+    user: { username: 'admin' },
+    responseStatus: { code: 200 },
     objectRef: { resource: 'pods', subresource: 'portforward', namespace: 'shop', name: 'web-1' },
   });
   t.like(done[1], { responseStatus: { code: 403 } });

@@ -25,7 +25,10 @@ test('of a long history moments are left out evenly, and the newest stays', (t) 
 });
 
 const row = (name: string, uid: string, version = '1'): ThenRow => ({
-  ...{ namespace: 'shop', name, uid, version },
+  namespace: 'shop',
+  name,
+  uid,
+  version,
   createdMs: 0,
   cells: [name],
 });

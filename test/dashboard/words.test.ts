@@ -92,11 +92,12 @@ for (const form of FORMS)
 
 test('a record of Helm is read as it was written; the user has the last word on values', async (t) => {
   const release = {
-    ...{ name: 'shop', namespace: 'default', version: 3, info: { status: 'deployed' } },
-    ...{
-      chart: { values: { image: { tag: '1', pull: 'Always' }, debug: true } },
-      config: { image: { tag: '2' }, debug: null },
-    },
+    name: 'shop',
+    namespace: 'default',
+    version: 3,
+    info: { status: 'deployed' },
+    chart: { values: { image: { tag: '1', pull: 'Always' }, debug: true } },
+    config: { image: { tag: '2' }, debug: null },
   };
   const record = await recordOf(release, 1_000);
   t.like(record, { type: 'helm.sh/release.v1', metadata: { name: 'sh.helm.release.v1.shop.v3' } });

@@ -25,14 +25,20 @@ test.before(async () => {
   const own = await crypto.issueCertificate(
     { ...issuing!, certificatePem: signed },
     {
-      ...{ publicKeyPem: keys.publicKeyPem, commonName: 'hook', usages: ['server'], validityDays: 1 },
-      ...{ dnsNames: ['hook.default.svc'], ipAddresses: ['127.0.0.1', '192.0.2.7'] },
+      publicKeyPem: keys.publicKeyPem,
+      commonName: 'hook',
+      usages: ['server'],
+      validityDays: 1,
+      dnsNames: ['hook.default.svc'],
+      ipAddresses: ['127.0.0.1', '192.0.2.7'],
     },
   );
   pems = { root: root!.certificatePem, issuing: signed, own, stranger: stranger!.certificatePem };
   const server = await http.serve({
     listen: [{ host: '127.0.0.1', port: 0 }],
-    ...{ certificatePem: own + signed, privateKeyPem: keys.privateKeyPem, clientAuthorityPem: pems.root },
+    certificatePem: own + signed,
+    privateKeyPem: keys.privateKeyPem,
+    clientAuthorityPem: pems.root,
     handle(_request, response) {
       response.head(200, {});
       response.end();

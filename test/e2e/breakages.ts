@@ -84,7 +84,8 @@ const childOf = ({ lab }: Machine, command: string): Promise<number> =>
 
 /** Mounts over the folder of telemetry, and has its process start there. */
 async function coverTelemetry(machine: Machine, mount: string): Promise<string> {
-  const [pid, folder] = [await childOf(machine, 'telemetry'), join(machine.data, 'telemetry')];
+  const pid = await childOf(machine, 'telemetry');
+  const folder = join(machine.data, 'telemetry');
   await machine.sh(`mount ${mount} ${folder}`);
   process.kill(pid, 'SIGKILL');
   return folder;
@@ -120,7 +121,9 @@ export const BREAKAGES: Breakage[] = [
   {
     title: 'the rules are flushed',
     apply: async ({ sh }) => (await sh(`${NFT} flush ruleset`), NOTHING),
-    ...{ cause: /the rules of Services were removed/, serves: true, concernsServices: true },
+    cause: /the rules of Services were removed/,
+    serves: true,
+    concernsServices: true,
   },
   {
     title: 'the chain of a Service is flushed',
@@ -136,7 +139,9 @@ export const BREAKAGES: Breakage[] = [
       await sh("for link in $(ip -o link | grep -o ' kt[0-9a-f]*'); do ip link del $link; done"),
       NOTHING
     ),
-    ...{ cause: /the link .* was removed/, serves: true, concernsServices: true },
+    cause: /the link .* was removed/,
+    serves: true,
+    concernsServices: true,
   },
   {
     title: 'the routes to Pods are deleted',
@@ -144,12 +149,16 @@ export const BREAKAGES: Breakage[] = [
       await sh("for pod in $(ip route | grep -o '^[0-9.]* '); do ip route del $pod; done"),
       NOTHING
     ),
-    ...{ cause: /the link or route of the Pod/, serves: true, concernsServices: true },
+    cause: /the link or route of the Pod/,
+    serves: true,
+    concernsServices: true,
   },
   {
     title: 'forwarding is switched off',
     apply: async ({ sh }) => (await sh('echo 0 > /proc/sys/net/ipv4/ip_forward'), NOTHING),
-    ...{ cause: /ip_forward was set to 0/, serves: true, concernsServices: true },
+    cause: /ip_forward was set to 0/,
+    serves: true,
+    concernsServices: true,
   },
   {
     title: 'the folder of telemetry is read-only, so its process dies at each start',
@@ -158,7 +167,8 @@ export const BREAKAGES: Breakage[] = [
       const folder = await coverTelemetry(machine, '-t tmpfs -o ro tmpfs');
       return () => machine.sh(`umount -l ${folder}`);
     },
-    ...{ cause: /telemetry.*(EROFS|read-only)/, serves: true },
+    cause: /telemetry.*(EROFS|read-only)/,
+    serves: true,
   },
   {
     title: 'the disk of telemetry is full',
@@ -169,32 +179,39 @@ export const BREAKAGES: Breakage[] = [
       await machine.sh(`cat /dev/zero > ${folder}/filler; true`);
       return () => machine.sh(`rm ${folder}/filler`);
     },
-    ...{ cause: /telemetry.*ENOSPC/, serves: true },
+    cause: /telemetry.*ENOSPC/,
+    serves: true,
   },
   {
     title: 'the container engine hangs',
     lab: { runtime: 'docker' },
     apply: ({ engine }) => Promise.resolve(engine.freeze()),
-    ...{ cause: /container runtime is down/ },
+    cause: /container runtime is down/,
   },
   {
     title: 'the container engine does not see the mounts of the node',
     // Every node of this test has a mount namespace of its own, so there is nothing to break, and nothing to repair.
     lab: { runtime: 'docker' },
     apply: async ({ lab }) => (await lab.apply(WITH_VOLUME), NOTHING),
-    ...{ cause: /engine does not see the volume/, serves: true, stays: true },
+    cause: /engine does not see the volume/,
+    serves: true,
+    stays: true,
   },
   {
     title: 'the kernel refuses all rules of Services',
     isEarly: true,
     apply: (machine) => refusing(machine, 'dnat ip to'),
-    ...{ cause: /Operation not supported.*userspace proxy/s, serves: true, concernsServices: true },
+    cause: /Operation not supported.*userspace proxy/s,
+    serves: true,
+    concernsServices: true,
   },
   {
     title: 'the kernel refuses sets with intervals',
     isEarly: true,
     apply: (machine) => refusing(machine, '@allowed'),
-    ...{ cause: /Operation not supported.*All other Services work/s, serves: true, concernsServices: true },
+    cause: /Operation not supported.*All other Services work/s,
+    serves: true,
+    concernsServices: true,
   },
   {
     title: 'the kernel refuses the rules of one Service',
@@ -203,7 +220,9 @@ export const BREAKAGES: Breakage[] = [
       await machine.lab.kubectl('expose', 'deploy/hello', '--name=odd', '--port=7777', '--target-port=8080');
       return repair;
     },
-    ...{ cause: /Service default\/odd.*Operation not supported/, serves: true, concernsServices: true },
+    cause: /Service default\/odd.*Operation not supported/,
+    serves: true,
+    concernsServices: true,
   },
   {
     title: 'the kernel refuses all rules, and a NetworkPolicy forbids the proxy',
@@ -213,12 +232,16 @@ export const BREAKAGES: Breakage[] = [
       await machine.sh(`${NFT} flush ruleset`);
       return repair;
     },
-    ...{ cause: /Operation not supported/, blocks: true, concernsServices: true },
+    cause: /Operation not supported/,
+    blocks: true,
+    concernsServices: true,
   },
   {
     title: 'nft fails',
     apply: (machine) => failing(machine, 'nft'),
-    ...{ cause: /nft is out of order.*keeps its old rules/s, serves: true, concernsServices: true },
+    cause: /nft is out of order.*keeps its old rules/s,
+    serves: true,
+    concernsServices: true,
   },
   {
     title: 'nft is missing',
@@ -233,12 +256,16 @@ export const BREAKAGES: Breakage[] = [
       await machine.lab.kubectl('run', 'late', '--image=kontiki/demo');
       return repair;
     },
-    ...{ cause: /ip is out of order/, serves: true, blocks: true, concernsServices: true },
+    cause: /ip is out of order/,
+    serves: true,
+    blocks: true,
+    concernsServices: true,
   },
   {
     title: 'nsenter fails',
     apply: (machine) => failing(machine, 'nsenter'),
-    ...{ cause: /nsenter is out of order/, serves: true },
+    cause: /nsenter is out of order/,
+    serves: true,
   },
   {
     title: 'conntrack fails',
@@ -247,17 +274,23 @@ export const BREAKAGES: Breakage[] = [
       await machine.lab.kubectl('expose', 'deploy/hello', '--name=udp', '--port=53', '--protocol=UDP');
       return repair;
     },
-    ...{ cause: /conntrack is out of order/, serves: true, concernsServices: true },
+    cause: /conntrack is out of order/,
+    serves: true,
+    concernsServices: true,
   },
   {
     title: 'a firewall drops forwarded packets',
     apply: (machine) => firewall(machine, 'forward priority 10; policy drop'),
-    ...{ cause: /policy drop of the chain c in the table inet wall/, blocks: true, concernsServices: true },
+    cause: /policy drop of the chain c in the table inet wall/,
+    blocks: true,
+    concernsServices: true,
   },
   {
     title: 'a firewall drops DNS queries',
     apply: (machine) => firewall(machine, 'input priority 10; udp dport 53 drop'),
-    ...{ cause: /a query for kubernetes.default.* failed: ETIMEOUT/, serves: true, concernsServices: true },
+    cause: /a query for kubernetes.default.* failed: ETIMEOUT/,
+    serves: true,
+    concernsServices: true,
   },
   {
     title: 'a firewall keeps Pods from the API, which only a real container finds',
@@ -271,7 +304,9 @@ export const BREAKAGES: Breakage[] = [
     title: 'another program has the port of DNS',
     isEarly: true,
     apply: ({ lab }) => occupy(lab, "require('node:dgram').createSocket('udp4').bind(53, READY)"),
-    ...{ cause: /:53 is in use by another program/, serves: true, concernsServices: true },
+    cause: /:53 is in use by another program/,
+    serves: true,
+    concernsServices: true,
   },
   {
     title: 'another program has a node port, on a machine without nft',
@@ -281,7 +316,9 @@ export const BREAKAGES: Breakage[] = [
       await lab.kubectl('create', 'service', 'nodeport', 'door', '--tcp=81:8080', '--node-port=30080');
       return repair;
     },
-    ...{ cause: /Service default\/door.*EADDRINUSE/, serves: true, concernsServices: true },
+    cause: /Service default\/door.*EADDRINUSE/,
+    serves: true,
+    concernsServices: true,
   },
   {
     title: 'the proxy for Ingresses hangs',
@@ -294,7 +331,8 @@ export const BREAKAGES: Breakage[] = [
       process.kill(pid, 'SIGSTOP');
       return () => Promise.resolve(process.kill(pid, 'SIGCONT'));
     },
-    ...{ cause: /a request to the proxy for Ingresses .* failed/, serves: true },
+    cause: /a request to the proxy for Ingresses .* failed/,
+    serves: true,
   },
 ];
 

@@ -17,8 +17,13 @@ export async function controllerProcess(t: ExecutionContext, lab: Lab): Promise<
   mkdirSync(data, { recursive: true });
   const config = join(data, 'c.yaml');
   const settings = {
-    ...{ name: 'c', api: { host: '127.0.0.1', port: PORT }, peer: { port: PORT + 1 } },
-    ...{ runtime: 'process', telemetry: false, controllers: { process: 'always' }, scheduler: { shadow: POLICY } },
+    name: 'c',
+    api: { host: '127.0.0.1', port: PORT },
+    peer: { port: PORT + 1 },
+    runtime: 'process',
+    telemetry: false,
+    controllers: { process: 'always' },
+    scheduler: { shadow: POLICY },
   };
   writeFileSync(config, JSON.stringify(settings));
   const server = background(lab, process.execPath, MAIN, 'server', '--data', data, '--config', config);

@@ -104,7 +104,8 @@ test('clusters join, one is stopped, the others write on, and one leaves', async
   try {
     t.is((await lab.up()).code, 0);
     const first: Command = lab.kontiki;
-    const [second, third] = [await another(t, lab, 1), await another(t, lab, 2)];
+    const second = await another(t, lab, 1);
+    const third = await another(t, lab, 2);
     const federation = (at: Command, ...args: string[]): Promise<Output> => at('federation', ...args);
     const statusAt = async (at: Command): Promise<Status> =>
       JSON.parse((await federation(at, 'status', '--json')).stdout) as Status;

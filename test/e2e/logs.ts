@@ -10,8 +10,11 @@ import { make, read } from './reads.ts';
 
 const TRACE = '0af7651916cd43dd8448eb211c80319c';
 const SPAN = {
-  ...{ traceId: TRACE, spanId: '00f067aa0ba902b7', name: 'take order' },
-  ...{ startTimeUnixNano: '1797840000000000000', endTimeUnixNano: '1797840000005000000' },
+  traceId: TRACE,
+  spanId: '00f067aa0ba902b7',
+  name: 'take order',
+  startTimeUnixNano: '1797840000000000000',
+  endTimeUnixNano: '1797840000005000000',
 };
 const SPANS = { resourceSpans: [{ scopeSpans: [{ spans: [SPAN] }] }] };
 /** Sends a span until it is taken, writes, and fails. */
@@ -37,7 +40,9 @@ const POD = JSON.stringify({
     terminationGracePeriodSeconds: 1,
     containers: [
       {
-        ...{ name: 'main', image: 'host', command: [process.execPath, '-e', PROGRAM] },
+        name: 'main',
+        image: 'host',
+        command: [process.execPath, '-e', PROGRAM],
         env: [{ name: 'HOST_IP', valueFrom: { fieldRef: { fieldPath: 'status.hostIP' } } }],
       },
     ],

@@ -162,7 +162,8 @@ test.serial('voters, standbys, lost and removed members, moved leadership, old c
     t.regex(readFileSync(join(lab.data, `${other}.log`), 'utf8'), new RegExp(`'kontiki member remove ${other}'`));
     // Without its data, and not told to join, it begins a cluster of its own at the old address.
     const { address = '' } = (await lab.status()).nodes.find(({ name }) => name === other) ?? {};
-    const [stray, port] = [join(lab.data, 'stray'), new URL(address).port];
+    const stray = join(lab.data, 'stray');
+    const port = new URL(address).port;
     const own = ['--data', stray, '--name', other, '--port', port, '--runtime', 'process'];
     background(lab, process.execPath, MAIN, 'server', ...own);
     const strange = new RegExp(`\\n${other} is not ready: the node there belongs to another cluster`);

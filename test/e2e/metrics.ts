@@ -27,7 +27,9 @@ const POD = {
     terminationGracePeriodSeconds: 1,
     containers: [
       {
-        ...{ name: 'measured', image: 'host', command: [process.execPath, '-e', PROGRAM] },
+        name: 'measured',
+        image: 'host',
+        command: [process.execPath, '-e', PROGRAM],
         env: [{ name: 'POD_IP', valueFrom: { fieldRef: { fieldPath: 'status.podIP' } } }],
       },
     ],

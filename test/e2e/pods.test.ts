@@ -93,7 +93,9 @@ function blockObjects(path: string): object[] {
   const volume = { ...common, capacity: { storage: '1Mi' }, local: { path }, nodeAffinity };
   const claim = { ...common, volumeName: 'raw', resources: { requests: { storage: '1Mi' } } };
   const container = {
-    ...{ name: 'c', image: 'kontiki/demo', volumeDevices: [{ name: 'raw', devicePath: '/dev/data' }] },
+    name: 'c',
+    image: 'kontiki/demo',
+    volumeDevices: [{ name: 'raw', devicePath: '/dev/data' }],
     command: ['sh', '-c', 'printf new | dd of=/dev/data bs=1 seek=4 && head -c 7 /dev/data > /dev/termination-log'],
   };
   const volumes = [{ name: 'raw', persistentVolumeClaim: { claimName: 'raw' } }];
@@ -101,7 +103,9 @@ function blockObjects(path: string): object[] {
     { apiVersion: 'v1', kind: 'PersistentVolume', metadata: { name: 'raw' }, spec: volume },
     { apiVersion: 'v1', kind: 'PersistentVolumeClaim', metadata: { name: 'raw' }, spec: claim },
     {
-      ...{ apiVersion: 'v1', kind: 'Pod', metadata: { name: 'raw' } },
+      apiVersion: 'v1',
+      kind: 'Pod',
+      metadata: { name: 'raw' },
       spec: { restartPolicy: 'Never', containers: [container], volumes },
     },
   ];

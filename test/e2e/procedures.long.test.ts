@@ -147,10 +147,8 @@ class Site {
 
   /** With a block of zeros, which backups do not store, and an owner and mode of its own. */
   async write(): Promise<void> {
-    const [name, text] = [
-      `file-${randomBytes(4).toString('hex')}`,
-      randomBytes(30_000).toString('hex') + '\0'.repeat(20_000),
-    ];
+    const name = `file-${randomBytes(4).toString('hex')}`;
+    const text = randomBytes(30_000).toString('hex') + '\0'.repeat(20_000);
     const script = `text=$(mktemp); cat > $text; ${VOLUMES}; cp $text ${name}; chown 1000:2000 ${name}; chmod 640 ${name}; sync ${name} .; done; rm $text`;
     await eventually(
       'a file is written',
@@ -186,7 +184,8 @@ interface Procedure {
 
 const PROCEDURES: Procedure[] = [
   {
-    ...{ section: 'Restore a namespace', what: 'in place, and --undo' },
+    section: 'Restore a namespace',
+    what: 'in place, and --undo',
     async run(site) {
       await site.kontiki('backup', 'now');
       const then = site.files;
@@ -206,7 +205,8 @@ const PROCEDURES: Procedure[] = [
     },
   },
   {
-    ...{ section: 'A lost disk', what: 'remove all but the named folders' },
+    section: 'A lost disk',
+    what: 'remove all but the named folders',
     async run(site) {
       const [, list = ''] = /remove all but ([^.]*)\./.exec(pageOf('repair.md')) ?? [];
       const kept = [...list.matchAll(/`(\w+)`/g)].map(([, name]) => name);
@@ -219,14 +219,16 @@ const PROCEDURES: Procedure[] = [
     },
   },
   {
-    ...{ section: 'A lost disk', what: 'join --anew' },
+    section: 'A lost disk',
+    what: 'join --anew',
     async run(site) {
       await site.kontiki('member', 'remove', 'b', '--force');
       await site.joinAnew('b');
     },
   },
   {
-    ...{ section: 'A lost disk', what: 'an empty disk, and a copy of the directory' },
+    section: 'A lost disk',
+    what: 'an empty disk, and a copy of the directory',
     async run(site) {
       await site.on('b', 'down');
       renameSync(site.path('b', 'runtime/volumes'), site.path('copy'));
@@ -237,7 +239,8 @@ const PROCEDURES: Procedure[] = [
     },
   },
   {
-    ...{ section: 'Change the role of a machine', what: 'to an agent, a backup from there, and back' },
+    section: 'Change the role of a machine',
+    what: 'to an agent, a backup from there, and back',
     async run(site) {
       await site.on('b', 'role', 'agent');
       await site.compare('the change to an agent');
@@ -246,10 +249,8 @@ const PROCEDURES: Procedure[] = [
     },
   },
   {
-    ...{
-      section: 'Certificates and kubeconfigs',
-      what: "replace the cluster's key and all roots, withdraw a kubeconfig",
-    },
+    section: 'Certificates and kubeconfigs',
+    what: "replace the cluster's key and all roots, withdraw a kubeconfig",
     async run(site) {
       await site.kontiki('certs', 'rotate', 'clusterKey', '--all');
       await site.kontiki('secrets', 'rotate');
@@ -260,11 +261,13 @@ const PROCEDURES: Procedure[] = [
     },
   },
   {
-    ...{ section: 'Encrypted Secrets', what: 'remove older forms' },
+    section: 'Encrypted Secrets',
+    what: 'remove older forms',
     run: (site) => site.kontiki('secrets', 'purge'),
   },
   {
-    ...{ section: 'New addresses', what: 'one machine, and back' },
+    section: 'New addresses',
+    what: 'one machine, and back',
     async run(site) {
       for (const host of ['127.0.0.2', '127.0.0.1']) {
         await site.on('b', 'down', '--keep');
@@ -275,7 +278,8 @@ const PROCEDURES: Procedure[] = [
     },
   },
   {
-    ...{ section: 'A damaged disk', what: 'a log that is lost' },
+    section: 'A damaged disk',
+    what: 'a log that is lost',
     async run(site) {
       await site.on('b', 'down');
       rmSync(site.path('b', 'consensus'), { recursive: true });
@@ -284,7 +288,8 @@ const PROCEDURES: Procedure[] = [
     },
   },
   {
-    ...{ section: 'A lost quorum', what: 'recover, and join --anew' },
+    section: 'A lost quorum',
+    what: 'recover, and join --anew',
     async run(site) {
       for (const name of ['b', 'c', 'a']) await site.on(name, 'down');
       await site.tool('recover', site.path('a'), '--yes');
@@ -293,7 +298,8 @@ const PROCEDURES: Procedure[] = [
     },
   },
   {
-    ...{ section: 'Take a machine away', what: 'the one with the other copy' },
+    section: 'Take a machine away',
+    what: 'the one with the other copy',
     async run(site) {
       const [volume] = await site.volumes();
       const gone = volume!.copies.find(({ node }) => node !== 'b')!.node;
@@ -309,7 +315,8 @@ const PROCEDURES: Procedure[] = [
     },
   },
   {
-    ...{ section: 'Restore the cluster', what: 'a new cluster from a snapshot, with the volumes of a backup' },
+    section: 'Restore the cluster',
+    what: 'a new cluster from a snapshot, with the volumes of a backup',
     async run(site) {
       const { place } = JSON.parse(await site.kontiki('backup', 'now', '--json')) as { place: string };
       await site.kontiki('snapshot', 'save', site.path('snapshot'));

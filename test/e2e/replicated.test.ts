@@ -175,7 +175,8 @@ needs(missingHere() ?? 'root, FUSE and loop devices', missingHere() === undefine
       await eventually('the first Pod adds', 60_000, async () => await Promise.resolve(added(lost) > 0));
       t.is((await lab.apply(adder(lab, 'second', left))).code, 0);
       await eventually('both add', 60_000, async () => await Promise.resolve(added(lost) > 5 && added(left) > 5));
-      const [wroteBefore, addedBefore] = [lastWritten(lab, lost), added(lost)];
+      const wroteBefore = lastWritten(lab, lost);
+      const addedBefore = added(lost);
       writeFileSync(hurryOf(lab), '');
       await eventually(
         'they write without a pause',
@@ -184,7 +185,8 @@ needs(missingHere() ?? 'root, FUSE and loop devices', missingHere() === undefine
       );
       loseMachine(lab, lost);
       rmSync(hurryOf(lab));
-      const [lostAt, leftAt] = [added(lost), added(left)];
+      const lostAt = added(lost);
+      const leftAt = added(left);
       await eventually('it runs elsewhere', 60_000, async () => {
         const [phase, node] = (await nodeOfPod(left)).split(' ');
         return phase === 'Running' && node !== lost;

@@ -88,7 +88,8 @@ needs('root, network namespaces and kubectl', canMakeNetns() && kubectlPath !== 
       );
       const { whole, pieces } = await secretsOf(lab);
       t.true(pieces.length > 8 && pieces.every(({ length }) => length > 20));
-      const [log, settings] = [join(lab.data, 'n1.log'), join(lab.data, 'n1.yaml')];
+      const log = join(lab.data, 'n1.log');
+      const settings = join(lab.data, 'n1.yaml');
       appendFileSync(log, whole.map((one) => `planted ${one}\n`).join(''));
       appendFileSync(settings, `# was ${PASSWORD}\njoin: { server: 'https://a', token: ${whole.at(-4)} }\n`);
 

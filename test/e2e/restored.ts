@@ -140,7 +140,9 @@ const folderOf = ({ data }: Lab): string => join(data, '../backups');
 const toFolder = (directory: string): string => `schedule: '@daily'\nrehearse: false\ndirectory: ${directory}\n`;
 const settings = (text: string): string =>
   JSON.stringify({
-    ...{ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'backups', namespace: 'kube-system' } },
+    apiVersion: 'v1',
+    kind: 'ConfigMap',
+    metadata: { name: 'backups', namespace: 'kube-system' },
     data: { 'backups.yaml': text },
   });
 

@@ -23,7 +23,8 @@ spec: { terminationGracePeriodSeconds: 0, containers: [{ name: demo, image: kont
 export async function workers(t: ExecutionContext, lab: Lab): Promise<void> {
   const data = join(lab.data, 'workers');
   mkdirSync(data, { recursive: true });
-  const [config, policyFile] = [join(data, 'w.yaml'), join(data, 'audit-policy.yaml')];
+  const config = join(data, 'w.yaml');
+  const policyFile = join(data, 'audit-policy.yaml');
   writeFileSync(policyFile, POLICY);
   const api = { host: '127.0.0.1', port: PORT, workers: 1 };
   const settings = {

@@ -19,8 +19,15 @@ const request = (
   clock: NodeClock,
   more: Partial<AdmitRequest> = {},
 ): AdmitRequest => ({
-  ...{ protocol: FEDERATION_PROTOCOL, secret, cluster, certificatePem: `-----BEGIN CERTIFICATE ${cluster}` },
-  ...{ addresses: [`${cluster}:7443`], place: { region: 'eu' }, release: '1', isWitness: false, nowMs: clock.wallMs() },
+  protocol: FEDERATION_PROTOCOL,
+  secret,
+  cluster,
+  certificatePem: `-----BEGIN CERTIFICATE ${cluster}`,
+  addresses: [`${cluster}:7443`],
+  place: { region: 'eu' },
+  release: '1',
+  isWitness: false,
+  nowMs: clock.wallMs(),
   ...more,
 });
 

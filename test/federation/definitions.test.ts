@@ -18,7 +18,9 @@ async function refusalOf(resource: string, spec: object): Promise<string> {
   const f = await (known ??= cluster());
   const kind = resource === 'overridepolicies' ? 'OverridePolicy' : 'PropagationPolicy';
   const object: KubeObject & { spec: object } = {
-    ...{ apiVersion: 'policy.karmada.io/v1alpha1', kind, spec },
+    apiVersion: 'policy.karmada.io/v1alpha1',
+    kind,
+    spec,
     metadata: { name: 'x', namespace: 'default' },
   };
   const ref = { group: 'policy.karmada.io', version: 'v1alpha1', resource };

@@ -35,7 +35,9 @@ export async function found(cluster: MemoryReplica = memoryReplica({ keepsLog: f
     world,
     openMember({
       ports: { clock, random, log: memoryLog() },
-      ...{ disk, peers: network.enter('a', clock), times: FEDERATION_TIMES },
+      disk,
+      peers: network.enter('a', clock),
+      times: FEDERATION_TIMES,
       membership: { federationId: 'f', federationName: 'world', cluster: 'a', member: 'a', isFounder: true },
       onFatal: (fault) => {
         throw fault;

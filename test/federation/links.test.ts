@@ -40,7 +40,9 @@ async function open(t: ExecutionContext, of: Side, term: number): Promise<Cluste
   const links = await connectClusters({
     ports: { clock, random: createRandom(), log: memoryLog(), transport },
     membership: { federationId: FEDERATION, federationName: 'world', cluster: of.name, member: of.name },
-    ...{ term, credentials: of.credentials, release: 'test' },
+    term,
+    credentials: of.credentials,
+    release: 'test',
     others: () => of.others,
     onRemoved: (why) => void of.removed.push(why),
   });
@@ -56,7 +58,10 @@ async function listen(
   via = (link: Link, pass: (link: Link) => void): void => pass(link),
 ): Promise<string> {
   const listener = await transport.listen({
-    ...{ host: '127.0.0.1', port: 0, frameBytesMax: 1 << 23, accept: (link) => link.close('a test') },
+    host: '127.0.0.1',
+    port: 0,
+    frameBytesMax: 1 << 23,
+    accept: (link) => link.close('a test'),
     identity: { ...of.credentials, authorityPem: of.certificatePem },
     guests: {
       suffix: SUFFIX,
@@ -102,10 +107,12 @@ test('link names say who dials, and others are none', (t) => {
 });
 
 test('a cluster that cannot be dialed is asked, and gets streams; its new leader takes the place of the old one', async (t) => {
-  const [a, b] = [await side('amsterdam'), await side('berlin')];
+  const a = await side('amsterdam');
+  const b = await side('berlin');
   introduce(b, a, await listen(t, a));
   introduce(a, b);
-  const [near, far] = [await open(t, a, 1), await open(t, b, 1)];
+  const near = await open(t, a, 1);
+  const far = await open(t, b, 1);
   echo(near, 'amsterdam');
   echo(far, 'old berlin');
   t.is(await ask(far, 'amsterdam'), 'amsterdam heard a word of berlin');
@@ -123,7 +130,8 @@ test('a cluster that cannot be dialed is asked, and gets streams; its new leader
 });
 
 test('a link goes through a node that does not lead, and a removed cluster is told so', async (t) => {
-  const [a, b] = [await side('amsterdam'), await side('berlin')];
+  const a = await side('amsterdam');
+  const b = await side('berlin');
   const address = await listen(t, a, (link, pass) => {
     const arrived = (_header: unknown, stream: Parameters<typeof linkOver>[0]): Promise<void> => {
       pass(linkOver(stream, 'somewhere:1'));
@@ -133,7 +141,8 @@ test('a link goes through a node that does not lead, and a removed cluster is to
   });
   introduce(b, a, address);
   introduce(a, b);
-  const [near, far] = [await open(t, a, 1), await open(t, b, 1)];
+  const near = await open(t, a, 1);
+  const far = await open(t, b, 1);
   echo(near, 'amsterdam');
   t.is(await ask(far, 'amsterdam'), 'amsterdam heard a word of berlin');
   a.others['berlin']!.isRemoved = true;
@@ -147,7 +156,9 @@ test('a link goes through a node that does not lead, and a removed cluster is to
 });
 
 test('a certificate that is not the pinned one lets nobody in', async (t) => {
-  const [a, b, c] = [await side('amsterdam'), await side('berlin'), await side('cairo')];
+  const a = await side('amsterdam');
+  const b = await side('berlin');
+  const c = await side('cairo');
   const address = await listen(t, a);
   introduce(a, b);
   introduce(a, c);
@@ -155,7 +166,11 @@ test('a certificate that is not the pinned one lets nobody in', async (t) => {
   const identity = { ...c.credentials, authorityPem: a.certificatePem };
   const connect = (member: string): Promise<Link> =>
     transport.connect({
-      ...{ address, kind: 'peer', identity, frameBytesMax: 1000, timeoutMs: 20_000 },
+      address,
+      kind: 'peer',
+      identity,
+      frameBytesMax: 1000,
+      timeoutMs: 20_000,
       serverName: formatLinkName({ member, federationId: FEDERATION }),
     });
   (await connect('cairo')).close('it may');

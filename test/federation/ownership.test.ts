@@ -66,7 +66,10 @@ test('the leader refuses the proposal of another cluster, and says it once', asy
   const handlers = new Map<string, (from: string, payload: unknown) => Promise<unknown>>();
   const log = memoryLog();
   const peers = ownedPeers({ onRequest: (method, handle) => void handlers.set(method, handle) } as Peers, {
-    ...{ clusterOf: (member) => member.split('.')[0]!, view: () => view, log, nowMs: () => 0 },
+    clusterOf: (member) => member.split('.')[0]!,
+    view: () => view,
+    log,
+    nowMs: () => 0,
   });
   const taken: unknown[] = [];
   peers.onRequest(PROPOSE_METHOD, async (_from, payload) => await Promise.resolve(taken.push(payload)));

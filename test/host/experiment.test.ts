@@ -14,7 +14,8 @@ test('an inherited environment makes no node one of an experiment', async (t) =>
     delete process.env[EXPERIMENT];
     rmSync(root, { recursive: true });
   });
-  const [data, log] = [join(root, 'n1'), createLog({ write: () => undefined })];
+  const data = join(root, 'n1');
+  const log = createLog({ write: () => undefined });
   mkdirSync(data);
   t.is(await experimentFor(data, log), undefined);
   const tried = JSON.stringify({ settings: { electionMs: 100 } });
@@ -43,7 +44,8 @@ test('an experiment ends after a restart that has begun, and none begins behind 
   t.teardown(() => rmSync(root, { recursive: true, force: true }));
   writeFileSync(join(root, OWNER), 'made by kontiki lab\n{}\n');
   const isOn = () => existsSync(join(root, OWNER));
-  const [begun, spawned] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  const begun = Promise.withResolvers<void>();
+  const spawned = Promise.withResolvers<void>();
   const steps: string[] = [];
   const start = async () => {
     begun.resolve();

@@ -53,7 +53,8 @@ withGit('a key file is excluded once, whatever its name, and no other file is', 
 });
 
 withGit('a key is excluded in a linked worktree, and when the shell writes the file', async (t) => {
-  const [project, other] = [folder(t), join(folder(t), 'other')];
+  const project = folder(t);
+  const other = join(folder(t), 'other');
   git(project, 'init', '-q');
   git(project, 'commit', '-q', '--allow-empty', '-m', 'first');
   git(project, 'worktree', 'add', '-q', other);

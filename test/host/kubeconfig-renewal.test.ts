@@ -9,7 +9,10 @@ import { createKubeconfigRenewal } from '#src/host/kubeconfig-renewal.ts';
 
 const textOf = (certificatePem: string): string =>
   kubeconfigText({
-    ...{ clusterName: 'kontiki', authorityPem: 'CA', privateKeyPem: 'KEY', certificatePem },
+    clusterName: 'kontiki',
+    authorityPem: 'CA',
+    privateKeyPem: 'KEY',
+    certificatePem,
     defaultServer: 'https://192.0.2.1:6443',
     nodes: [{ name: 'b', server: 'https://192.0.2.2:6443' }],
   });
@@ -19,7 +22,9 @@ test('a withdrawn kubeconfig is replaced in the data directory and beside it; ot
   t.teardown(() => rmSync(above, { recursive: true }));
   const data = join(above, 'n1');
   mkdirSync(data);
-  const [own, shared, admin] = [join(data, 'kubeconfig'), join(above, 'kubeconfig'), join(data, 'admin.json')];
+  const own = join(data, 'kubeconfig');
+  const shared = join(above, 'kubeconfig');
+  const admin = join(data, 'admin.json');
   const read = (file: string): string | undefined => credentialsIn(readFileSync(file, 'utf8'))?.certificatePem;
   writeFileSync(own, textOf('first'));
   writeFileSync(shared, textOf('first'));
@@ -34,7 +39,9 @@ test('a withdrawn kubeconfig is replaced in the data directory and beside it; ot
       isOutdated: ({ certificatePem }) => outdated.has(certificatePem),
       issueAdmin: () =>
         Promise.resolve({
-          ...{ clusterName: 'kontiki', authorityPem: 'CA 2', privateKeyPem: 'KEY 2' },
+          clusterName: 'kontiki',
+          authorityPem: 'CA 2',
+          privateKeyPem: 'KEY 2',
           certificatePem: `made ${(issued += 1)}`,
         }),
     },

@@ -11,7 +11,8 @@ test('who asks while an answer is under way shares the next one, which is begun 
     return number;
   });
   const first = ask();
-  const [second, third] = [ask(), ask()];
+  const second = ask();
+  const third = ask();
   t.is(begun, 1);
   ends.shift()?.();
   t.is(await first, 1);

@@ -184,7 +184,10 @@ async function writeCredentials(directory: string, port: number, nodeAddress: st
   const issue = async (name: string, commonName: string, organizations: string[] = []) => {
     const { publicKeyPem, privateKeyPem } = await crypto.generateToolKeyPair();
     const certificatePem = await crypto.issueCertificate(authority, {
-      ...{ publicKeyPem, commonName, organizations, validityDays: 30 },
+      publicKeyPem,
+      commonName,
+      organizations,
+      validityDays: 30,
       ...(name === 'server' ? { usages: ['server'], ipAddresses } : { usages: ['client'] }),
     });
     write(`${name}.crt`, certificatePem);

@@ -56,7 +56,8 @@ async function run(program: string, words: string[], { quiet = false, isCleanup 
 }
 
 async function startKontiki(directory: string, port: number): Promise<RunningCluster> {
-  const [data, settings] = [join(directory, 'ours'), join(directory, 'ours.yaml')];
+  const data = join(directory, 'ours');
+  const settings = join(directory, 'ours.yaml');
   writeFileSync(settings, JSON.stringify({ nodes: 1, runtime: 'process', telemetry: false, port, times: TIMES }));
   const kontiki = (...words: string[]) =>
     run(process.execPath, [MAIN, ...words, '--data', data], { quiet: true, isCleanup: true });
@@ -82,7 +83,9 @@ async function runParts(names: string[]): Promise<void> {
     const code = await run(process.execPath, [join(import.meta.dirname, program), ...flags]);
     results.push({
       file: `test/kubernetes/${program}`,
-      ...{ passed: Number(code === 0), failed: Number(code !== 0), skipped: 0 },
+      passed: Number(code === 0),
+      failed: Number(code !== 0),
+      skipped: 0,
       seconds: (performance.now() - startedMs) / 1000,
       ...(code !== 0 && { failure: `exited with code ${code}; its differences are printed above` }),
     });

@@ -314,7 +314,12 @@ measures: [failoverMs]
       if (next === undefined) continue;
       const { variant, seed, hunt } = next;
       campaign.done({
-        ...{ variant: variant.name, seed, why: [], virtualMs: 1, worldHash: '', traceHash: '' },
+        variant: variant.name,
+        seed,
+        why: [],
+        virtualMs: 1,
+        worldHash: '',
+        traceHash: '',
         ...(hunt === undefined ? {} : { isHunt: true }),
         ending: variant.name === 'wrong' && seed >= (hunt === undefined ? 1 : 4) ? 'unsafe' : 'measured',
         values: { failoverMs: 100 + (seed % 7) * (variant.name === 'quick' ? 5 : 1) },

@@ -36,7 +36,9 @@ async function placeOf(t: ExecutionContext): Promise<Place> {
   const directory = dirname(lab.data);
   const flags = ['--data', lab.data, '--port', `${lab.port}`, '--findings', directory];
   return {
-    ...{ lab, directory, command: (path) => ['lab', 'run', path, ...flags] },
+    lab,
+    directory,
+    command: (path) => ['lab', 'run', path, ...flags],
     file(experiment) {
       writeFileSync(join(directory, 'experiment.yaml'), JSON.stringify(experiment));
       return join(directory, 'experiment.yaml');
@@ -84,7 +86,11 @@ test.serial('a crash between two writes is found, with its write and its differe
     place.file({ ...SHORT, setup: [...SHORT.setup, NAMESPACE], controller, faults: ['crash'], expect: ['crash'] }),
   );
   t.is(verdict?.played.length, 4);
-  t.deepEqual(verdict?.leftOut.filter((one) => !/^(Secret|Database)\/shop /.test(one)), [], 'the clusters of the lanes look alike');
+  t.deepEqual(
+    verdict?.leftOut.filter((one) => !/^(Secret|Database)\/shop /.test(one)),
+    [],
+    'the clusters of the lanes look alike',
+  );
   t.deepEqual(
     verdict?.findings.map(({ fault }) => fault?.what),
     // After the second write only the status is missing.
@@ -139,7 +145,12 @@ if (isLong) {
     const binding = { roleRef: { kind: 'Role', ...metadata }, subjects: [{ kind: 'ServiceAccount', ...metadata }] };
     const web = { containers: [{ name: 'web', image: 'kontiki/demo' }] };
     const path = place.file({
-      ...{ ...SHORT, quiet: undefined, pods: 'real', patience: '3s', faults: ['crash'], expect: ['crash'] },
+      ...SHORT,
+      quiet: undefined,
+      pods: 'real',
+      patience: '3s',
+      faults: ['crash'],
+      expect: ['crash'],
       controller: { deployment: 'default/operator', env: { MISTAKE: 'checks-only-secret' } },
       setup: [
         ...SHORT.setup,
@@ -147,7 +158,9 @@ if (isLong) {
         { apiVersion: `${rbac}/v1`, kind: 'Role', metadata, rules },
         { apiVersion: `${rbac}/v1`, kind: 'RoleBinding', metadata, ...binding },
         {
-          ...{ apiVersion: 'apps/v1', kind: 'Deployment', metadata },
+          apiVersion: 'apps/v1',
+          kind: 'Deployment',
+          metadata,
           spec: { selector: { matchLabels: labels }, template: { metadata: { labels }, spec: pod } },
         },
       ],

@@ -181,7 +181,8 @@ faults: [{ every: 1s, isolate: leader, for: 600ms }]
   // As lab run --json writes it.
   const directory = mkdtempSync(join(tmpdir(), 'kt-lab-'));
   t.teardown(() => rmSync(directory, { recursive: true }));
-  const [results, steps] = [join(directory, 'results.json'), join(directory, 'steps.json')];
+  const results = join(directory, 'results.json');
+  const steps = join(directory, 'steps.json');
   const experiment = { ...experimentOf(''), variants: [run.variant], world: run.world };
   writeFileSync(results, JSON.stringify({ experiment, outcomes: [], cases: { v: shrunk } }));
   await traceCommand([results, '--json', steps]);

@@ -42,8 +42,12 @@ test('constant changes are applied less often while the thread is busy, and a ch
   const { clock, setBusy } = busyClock(world.clock());
   let applied = 0;
   const applier = createApplier({
-    ...{ clock, log: memoryLog(), what: 'a part', problem: { part: 'a-part', effect: 'Nothing works.' } },
-    ...{ repairMs: 60_000, restMsMax: 1000 },
+    clock,
+    log: memoryLog(),
+    what: 'a part',
+    problem: { part: 'a-part', effect: 'Nothing works.' },
+    repairMs: 60_000,
+    restMsMax: 1000,
     async apply() {
       applied += 1;
       await pause(clock, 200);

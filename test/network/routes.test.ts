@@ -94,10 +94,8 @@ test('with the setting `always` the tunnel is also for machines of the subnet', 
 });
 
 test('a trial of the other way moves only the address of the self-test', (t) => {
-  const [direct, tunnelled] = [
-    'via 192.0.2.2 dev eth0 src 10.1.0.1 mtu 9000',
-    `via 10.1.2.1 dev ${tunnel} onlink src 10.1.0.1`,
-  ];
+  const direct = 'via 192.0.2.2 dev eth0 src 10.1.0.1 mtu 9000';
+  const tunnelled = `via 10.1.2.1 dev ${tunnel} onlink src 10.1.0.1`;
   const routesOf = (way: Partial<PodRoute>, settings: Partial<NodeNetwork> = {}): object =>
     Object.fromEntries(routePlan({ ...network, ...settings }, [{ ...routes[0]!, ...way }], paths).routes);
   t.deepEqual(routesOf({ triesOtherWay: true }), { '10.1.2.0/24': direct, '10.1.2.255/32': tunnelled });

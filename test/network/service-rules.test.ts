@@ -184,7 +184,8 @@ test('ports of Pods on other machines follow changes, and what has not changed i
   });
   const follow = createPodPorts();
   const at = (slices: EndpointSlice[], host = HOST): ServicePort[] => atOnce(follow.steps(slices, host));
-  const [first, second] = [slice('a', '1', '2'), slice('b', '2', '3')];
+  const first = slice('a', '1', '2');
+  const second = slice('b', '2', '3');
   const before = at([first, second]);
   t.deepEqual(
     before.map(({ id }) => id),
@@ -208,7 +209,9 @@ test('a slice that goes while another one comes takes no endpoints of a third wi
     ports: [{ name: '', port: 80, protocol: 'TCP' }],
     endpoints: [{ addresses: [`10.1.0.${i}`] }],
   });
-  const [first, second, third] = [slice(1), slice(2), slice(3)];
+  const first = slice(1);
+  const second = slice(2);
+  const third = slice(3);
   const follow = createRules();
   follow([service], [first, second]);
   t.deepEqual(ips(follow([service], [second, third])[0]?.endpoints), ['10.1.0.2', '10.1.0.3']);

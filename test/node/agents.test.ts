@@ -93,7 +93,10 @@ test('an agent becomes a server with a token and the name of its directory; with
   await stage.pass(5000);
   const asks = (more: object): Promise<{ status: number; body: unknown }> =>
     stage.call('n1', 'POST', '/cluster/v1/join', {
-      ...{ secret: token.split('.')[2], nodeName: 'a1', incarnation: 'new', peerAddress: `${stage.agent.host}:7443` },
+      secret: token.split('.')[2],
+      nodeName: 'a1',
+      incarnation: 'new',
+      peerAddress: `${stage.agent.host}:7443`,
       apiAddresses: { dnsNames: [], ipAddresses: [stage.agent.host] },
       ...more,
     });

@@ -6,10 +6,16 @@ import { cordonWarnings } from '#src/node/cordon-warnings.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 
 const node = (name: string, status = 'True', unschedulable = false): Node => ({
-  ...{ metadata: { name }, spec: { unschedulable }, status: { conditions: [{ type: 'Ready', status }] } },
+  metadata: { name },
+  spec: { unschedulable },
+  status: { conditions: [{ type: 'Ready', status }] },
 });
 const RECORD: VolumeRecord = {
-  ...{ id: 'pvc-1', bytes: 1, wanted: 2, generation: 1, snapshots: [] },
+  id: 'pvc-1',
+  bytes: 1,
+  wanted: 2,
+  generation: 1,
+  snapshots: [],
   copies: ['a', 'b'].map((name) => ({ node: name, state: 'whole' })),
 };
 const snapshotOnA = (id: string): Partial<VolumeRecord> => ({ snapshots: [{ id, at: '', bytes: 1, nodes: ['a'] }] });
@@ -31,7 +37,8 @@ for (const [title, change, other, wanted] of CASES)
 
 test('local-path volumes are named if they are bound or retained', (t) => {
   const volume = (name: string, phase: string, policy: string): object => ({
-    ...{ metadata: { name }, status: { phase } },
+    metadata: { name },
+    status: { phase },
     spec: {
       persistentVolumeReclaimPolicy: policy,
       csi: { driver: LOCAL_PATH, volumeAttributes: { [NODE_ATTRIBUTE]: 'a' } },

@@ -22,7 +22,9 @@ async function marked(stage: Stage): Promise<(string | undefined)[]> {
 }
 
 const deployment = (name: string): object => ({
-  ...{ apiVersion: 'apps/v1', kind: 'Deployment', metadata: { name } },
+  apiVersion: 'apps/v1',
+  kind: 'Deployment',
+  metadata: { name },
   spec: {
     replicas: 50,
     selector: { matchLabels: { app: name } },

@@ -9,7 +9,8 @@ import { PODS } from '#src/api/resources.ts';
 
 test('who may read the logs of one Pod sees the spans of no other, and none from before its namespace', async (t) => {
   const { registry, admin, clock, log, run } = await apiFixture();
-  const [group, version] = ['rbac.authorization.k8s.io', 'v1'];
+  const group = 'rbac.authorization.k8s.io';
+  const version = 'v1';
   const common = { apiVersion: `${group}/${version}`, metadata: { name: 'one', namespace: 'default' } };
   const rules = [{ apiGroups: [''], resources: ['pods/log'], resourceNames: ['web'], verbs: ['get'] }];
   await run(admin.create({ group, version, resource: 'roles' }, { ...common, kind: 'Role', rules }));
@@ -17,7 +18,9 @@ test('who may read the logs of one Pod sees the spans of no other, and none from
     admin.create(
       { group, version, resource: 'rolebindings' },
       {
-        ...{ ...common, kind: 'RoleBinding', roleRef: { apiGroup: group, kind: 'Role', name: 'one' } },
+        ...common,
+        kind: 'RoleBinding',
+        roleRef: { apiGroup: group, kind: 'Role', name: 'one' },
         subjects: [{ apiGroup: group, kind: 'User', name: 'ann' }],
       },
     ),
@@ -68,7 +71,8 @@ test('who may read the logs of one Pod sees the spans of no other, and none from
 
 test('who may read the logs of a namespace sees no line of an earlier namespace of its name', async (t) => {
   const { registry, admin, clock, log, run } = await apiFixture();
-  const [group, version] = ['rbac.authorization.k8s.io', 'v1'];
+  const group = 'rbac.authorization.k8s.io';
+  const version = 'v1';
   const metadata = { name: 'logs', namespace: 'default' };
   const rules = [{ apiGroups: [''], resources: ['pods/log'], verbs: ['get'] }];
   await run(admin.create({ group, version, resource: 'roles' }, { metadata, rules } as never));

@@ -6,7 +6,8 @@ import { gateOf } from '#test/support/gate.ts';
 
 test('who may ask for all metrics may not write any', async (t) => {
   const { registry, admin, run, clock, log } = await apiFixture();
-  const [group, version] = ['rbac.authorization.k8s.io', 'v1'];
+  const group = 'rbac.authorization.k8s.io';
+  const version = 'v1';
   const ref = (resource: string) => ({ group, version, resource });
   for (const [user, nonResourceURLs, verbs] of [
     ['reader', ['/prometheus/*'], ['get', 'post']],
@@ -50,7 +51,8 @@ test('who may ask for all metrics may not write any', async (t) => {
 
 test('a right in one namespace reaches back to its creation, a right in the cluster further', async (t) => {
   const { registry, admin, run, clock, log } = await apiFixture();
-  const [group, version] = ['rbac.authorization.k8s.io', 'v1'];
+  const group = 'rbac.authorization.k8s.io';
+  const version = 'v1';
   const metadata = { name: 'metrics', namespace: 'default' };
   const rules = [{ apiGroups: ['metrics.k8s.io'], resources: ['pods'], verbs: ['get'] }];
   await run(admin.create({ group, version, resource: 'roles' }, { metadata, rules } as never));

@@ -21,7 +21,8 @@ test('watches and shells of a session are cut when its kubeconfig is withdrawn',
   const cut: string[] = [];
   const answer = (name: string): HttpResponse =>
     ({ abort: () => void cut.push(name), onClose: () => undefined }) as unknown as HttpResponse;
-  const [hers, his] = [await sessionOf('lost', '1'), await sessionOf('kept', '2')];
+  const hers = await sessionOf('lost', '1');
+  const his = await sessionOf('kept', '2');
   const asked = (authorization?: string): HttpRequest =>
     ({ headers: authorization === undefined ? {} : { authorization } }) as HttpRequest;
 

@@ -37,8 +37,14 @@ async function steal(): Promise<{ stage: Stage; thief: Wire; outcome: (asked: Pr
   const thief = await settle(
     cluster.world,
     createWire({
-      ...{ clock, random: createSimRandom(createPrng(2)), log: createSimLog(clock) },
-      ...{ self: 'a1', clusterId: identity.clusterId, incarnation: identity.incarnation, version: 'test', boots: 1000 },
+      clock,
+      random: createSimRandom(createPrng(2)),
+      log: createSimLog(clock),
+      self: 'a1',
+      clusterId: identity.clusterId,
+      incarnation: identity.incarnation,
+      version: 'test',
+      boots: 1000,
       transport: cluster.network.of('a1', clock, node.host),
       identity: { ...keys.peer, authorityPem: keys.trust.peer },
       listen: { host: node.host, port: PEER_PORT },
@@ -117,8 +123,12 @@ test('a token for agents makes no server, and a used one for one node makes no s
     const { token } = (await stage.call('n1', 'POST', '/cluster/v1/join-tokens', terms)).body as { token: string };
     return async (nodeName: string, more: object): Promise<string> => {
       const { status, body } = await stage.call('n1', 'POST', '/cluster/v1/join', {
-        ...{ secret: token.split('.')[2], nodeName, incarnation: 'same', peerAddress: '10.0.9.9:7443' },
-        ...{ apiAddresses: { dnsNames: [], ipAddresses: [] }, ...more },
+        secret: token.split('.')[2],
+        nodeName,
+        incarnation: 'same',
+        peerAddress: '10.0.9.9:7443',
+        apiAddresses: { dnsNames: [], ipAddresses: [] },
+        ...more,
       });
       const { keys, message } = body as { keys?: { clusterKey: string }; message?: string };
       return status === 200 ? `joined with the key '${keys?.clusterKey}'` : `${status} ${message}`;

@@ -24,7 +24,9 @@ async function written(options: { last: number; voters?: string[]; seed?: number
       index === 1
         ? { index, term: 1, type: 'configuration', data: encodeConfiguration(configuration) }
         : {
-            ...{ index, term: 1, type: 'command' },
+            index,
+            term: 1,
+            type: 'command',
             data: encodeCommand(
               index === 2
                 ? { version: 1, type: 'openSession', session: 's' }
@@ -42,7 +44,8 @@ async function written(options: { last: number; voters?: string[]; seed?: number
 function leftOf(lab: Lab, path = 'n1'): Leftover {
   const place = { disk: lab.disk, log: lab.log, directory: 'wal', clusterId: 'c1', nodeId: 'n1' };
   // Nothing here asks whose it is.
-  const [identity, keys] = [{} as Leftover['identity'], {} as Leftover['keys']];
+  const identity = {} as Leftover['identity'];
+  const keys = {} as Leftover['keys'];
   return { path, disk: lab.disk, identity, keys, place };
 }
 

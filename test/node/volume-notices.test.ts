@@ -6,7 +6,12 @@ import type { VolumeView } from '#src/volumes/record.ts';
 import { byHand } from '../support/hand-clock.ts';
 
 const VIEW: VolumeView = {
-  ...{ id: 'pvc-1', claim: 'shop/db', bytes: 1, wanted: 1, generation: 1, loss: '' },
+  id: 'pvc-1',
+  claim: 'shop/db',
+  bytes: 1,
+  wanted: 1,
+  generation: 1,
+  loss: '',
   copies: [{ node: 'n1', state: 'whole', isThere: true }],
   setAside: [{ node: 'n2', name: 'x', writtenAt: '', usedBytes: 0 }],
   lostSnapshots: ['monday'],
@@ -26,7 +31,9 @@ test('a lost snapshot is no longer ready; set-aside and last copies get Events, 
   } as unknown as Client;
   const told: string[] = [];
   const notices = createVolumeNotices({
-    ...{ client, clock, events: { record: ({ kind }, { reason }) => void told.push(`${kind} ${reason}`) } },
+    client,
+    clock,
+    events: { record: ({ kind }, { reason }) => void told.push(`${kind} ${reason}`) },
     claimOf: () => ({ metadata: { name: 'db' } }),
     nodeOf: (name) => ({ metadata: { name }, spec: { unschedulable: true } }),
   });

@@ -112,7 +112,8 @@ test('after a year of life, the store, disks, timers and series are as large as 
     if (step === Math.floor(STEPS / 2) || step === STEPS) uses.push(await measure(stage));
   }
 
-  const [june, december] = [uses[0]!, uses[1]!];
+  const june = uses[0]!;
+  const december = uses[1]!;
   t.log({ june: { ...june.counts, heapKb: june.heapKb }, december: { ...december.counts, heapKb: december.heapKb } });
   const old = december.keys.filter((key) => Number(new RegExp(`${MARK}(\\d+)x`).exec(key)?.[1]) < STEPS - 1);
   t.deepEqual(old, [], 'no object of an earlier day is stored');

@@ -19,7 +19,9 @@ const flag = (description: string): JsonSchema => ({ type: 'boolean', descriptio
 const record = (description: string, properties: Members): JsonSchema => ({ type: 'object', description, properties });
 const list = (description: string, items: JsonSchema): JsonSchema => ({ type: 'array', description, items });
 const mapOf = (description: string, values: JsonSchema): JsonSchema => ({
-  ...{ type: 'object', description, additionalProperties: values },
+  type: 'object',
+  description,
+  additionalProperties: values,
 });
 /** A value that may be of several types. */
 const free = (description: string): JsonSchema => ({ description, 'x-kubernetes-preserve-unknown-fields': true });
@@ -166,10 +168,14 @@ const definition: KubeObject & { spec: object } = {
     scope: 'Cluster',
     versions: [
       {
-        ...{ name: SETTINGS.version, served: true, storage: true },
+        name: SETTINGS.version,
+        served: true,
+        storage: true,
         schema: {
           openAPIV3Schema: record(WHOLE, {
-            ...{ apiVersion: TEXT, kind: TEXT, metadata: { type: 'object' } },
+            apiVersion: TEXT,
+            kind: TEXT,
+            metadata: { type: 'object' },
             spec: record(SPEC, { ...SECTIONS, omitDefinitions: OMIT_DEFINITIONS }),
           }),
         },

@@ -26,7 +26,8 @@ export function pagesWithDifferences(): Map<string, string> {
   const itemsOf = (isOpen: boolean) => [
     ...new Set(listed.filter(({ open = false }) => open === isOpen).map(({ reason }) => `- ${reason}`)),
   ];
-  const [meant, open] = [itemsOf(false), itemsOf(true)];
+  const meant = itemsOf(false);
+  const open = itemsOf(true);
   const section = [
     HEADING,
     '`npm run test:kubernetes` compares answers, permissions, controllers and the scheduler with a real control plane, and Pods with a real node. This list is generated from its accepted differences. These are intended:',

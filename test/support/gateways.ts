@@ -31,7 +31,9 @@ export const gateway = (name: string, ...listeners: Partial<GatewayListener>[]):
   spec: {
     gatewayClassName: 'kontiki',
     listeners: (listeners.length === 0 ? [{}] : listeners).map((one, i) => ({
-      ...{ name: `l${i}`, port: 80, protocol: 'HTTP' },
+      name: `l${i}`,
+      port: 80,
+      protocol: 'HTTP',
       ...one,
     })),
   },
@@ -45,7 +47,7 @@ export const listenerSet = (
   metadata: metadata(name, namespace),
   spec: {
     parentRef: { name: 'gate', namespace: NAMESPACE },
-    listeners: listeners.map((one, i) => ({ ...{ name: `s${i}`, port: 80, protocol: 'HTTP' }, ...one })),
+    listeners: listeners.map((one, i) => ({ name: `s${i}`, port: 80, protocol: 'HTTP', ...one })),
   },
 });
 

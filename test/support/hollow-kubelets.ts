@@ -119,7 +119,12 @@ export class HollowKubelets {
     const types = ['PodReadyToStartContainers', 'Initialized', 'Ready', 'ContainersReady', 'PodScheduled'];
     const conditions = types.map((type) => ({ type, status: 'True', lastTransitionTime: now }));
     const containerStatuses = (spec?.containers ?? []).map(({ name, image = '' }) => ({
-      ...{ name, image, imageID: image, ready: true, started: true, restartCount: 0 },
+      name,
+      image,
+      imageID: image,
+      ready: true,
+      started: true,
+      restartCount: 0,
       state: { running: { startedAt: now } },
     }));
     return {

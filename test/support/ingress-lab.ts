@@ -183,11 +183,16 @@ export async function ingressLab(pool: string[] = []) {
     };
     const as = (user: string) => registry.clientFor({ user, groups: ['system:authenticated'] });
     const ingress = createIngress({
-      ...{ clock, log, random, companions, crypto, pool, nodeName: name, host: address },
-      ...{
-        client: as('system:ingress'),
-        cache: createCache({ client: term === undefined ? admin : late, clock, log, random }),
-      },
+      clock,
+      log,
+      random,
+      companions,
+      crypto,
+      pool,
+      nodeName: name,
+      host: address,
+      client: as('system:ingress'),
+      cache: createCache({ client: term === undefined ? admin : late, clock, log, random }),
       acme: { port: authority.port, http, client: as('system:ingress-certificates') },
       onLeadership(handle) {
         const before = lead;

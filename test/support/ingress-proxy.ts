@@ -79,13 +79,18 @@ export function routeOf(path: string, pool: string, more: Partial<Route> = {}): 
 }
 
 export const poolOf = (ports: readonly number[], more: Partial<Pool> = {}): Pool => ({
-  ...{ name: 'web:80', protocol: 'http' },
+  name: 'web:80',
+  protocol: 'http',
   endpoints: ports.map((port) => ({ host: HOST, port })),
   ...more,
 });
 
 export const listenerOf = (port: number, host = '', more: Partial<Listener> = {}): Listener => ({
-  ...{ id: `default/gateway/${host || 'all'}`, port, publicPort: port, protocol: 'http', host },
+  id: `default/gateway/${host || 'all'}`,
+  port,
+  publicPort: port,
+  protocol: 'http',
+  host,
   ...more,
 });
 
@@ -183,7 +188,10 @@ export async function signed(...names: string[]): Promise<Signed> {
 export async function certificate(name: string, secret: string, listener?: string): Promise<Certificate> {
   const { certificatePem, keyPem } = await signed(name);
   return {
-    ...{ secret, certificatePem, keyPem, names: secret === '' ? [] : [name] },
+    secret,
+    certificatePem,
+    keyPem,
+    names: secret === '' ? [] : [name],
     ...(listener === undefined ? {} : { listener }),
   };
 }

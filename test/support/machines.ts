@@ -369,7 +369,8 @@ async function makeMachines(options: MachinesOptions, turn: Ownership): Promise<
     kontiki: (...args) => first.exec(process.execPath, MAIN, ...args, '--data', dataOf(first)),
     cut(from, to, percent = 100) {
       const chance = percent < 100 ? `numgen random mod 100 < ${percent} ` : '';
-      const [a, b] = [all.indexOf(from) + 1, all.indexOf(to) + 1];
+      const a = all.indexOf(from) + 1;
+      const b = all.indexOf(to) + 1;
       // Through the router Pods travel between the addresses of machines; on the switch they have their own.
       const [family, which] =
         a !== 3 && b !== 3

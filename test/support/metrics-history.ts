@@ -26,12 +26,16 @@ export function metricsHistory(
   away: Answers['away'] = [],
 ): Pick<Telemetry, 'ask'> {
   const api = createApi({
-    ...{ clock, version: 'v1' },
+    clock,
+    version: 'v1',
     store: { select: (...asked) => memorySource(series()).select(...asked) } as SeriesStore,
     askOthers: async () => ({ answers: [], away }),
-    ...{ metadata: () => new Map(), targetsMetadata: () => Promise.resolve([]) },
+    metadata: () => new Map(),
+    targetsMetadata: () => Promise.resolve([]),
     status: {
-      ...{ startedMs: 0, limits: { maxSizeMb: 512, maxAgeHours: 24 }, settings: () => ({}) },
+      startedMs: 0,
+      limits: { maxSizeMb: 512, maxAgeHours: 24 },
+      settings: () => ({}),
       stats: () => ({ series: 0, samples: 0, bytes: 0, sinceMs: 0, outOfOrder: 0, refused: 0 }),
     },
     targets: () => ({ activeTargets: [], droppedTargets: [] }),

@@ -9,7 +9,8 @@ function around(script: string): { file: URL; page: string; from: number; to: nu
   for (const name of readdirSync(DOCS, { recursive: true, encoding: 'utf8' }).filter((one) => one.endsWith('.md'))) {
     const file = new URL(name, DOCS);
     const page = readFileSync(file, 'utf8');
-    const [from, to] = [page.indexOf(begin) + begin.length, page.indexOf(end)];
+    const from = page.indexOf(begin) + begin.length;
+    const to = page.indexOf(end);
     if (from >= begin.length && to >= from) return { file, page, from, to };
   }
   throw new Error(`no page in docs/ has a part that begins with ${begin}`);

@@ -40,7 +40,11 @@ export async function pageServer(
       sessions = own;
       return {
         extraRoutes: createDashboard({
-          ...{ registry, random, objects, sessions: own, files: createPageFiles() },
+          registry,
+          random,
+          objects,
+          sessions: own,
+          files: createPageFiles(),
           find: createFind({ registry, clock, view }),
           namespaces: (identity, listed) => namespacesOf({ registry, clock, view }, identity, listed),
           members: () => Promise.resolve({ by: 'n1', nodes: [], silent: {}, survival: null }),
@@ -50,7 +54,11 @@ export async function pageServer(
           doors: { open: () => Promise.reject(new Error('there are no Pods to open')) },
           clusters: createClusters({ registry, http }),
           openid: createOpenId({
-            ...{ settings: oidc, http, clock, random, judge: registry.judgeToken },
+            settings: oidc,
+            http,
+            clock,
+            random,
+            judge: registry.judgeToken,
             login: (identity, untilMs) => own.loginOf(identity, untilMs),
           }),
           ...more,

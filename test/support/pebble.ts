@@ -38,15 +38,22 @@ export async function startPebble(
   const authority = await crypto.createAuthority({ commonName: 'pebble', validityDays: 1 });
   const { privateKeyPem, publicKeyPem } = await crypto.generateKeyPair();
   const certificate = await crypto.issueCertificate(authority, {
-    ...{ publicKeyPem, commonName: 'localhost', dnsNames: ['localhost'], ipAddresses: [HOST] },
-    ...{ usages: ['server'], validityDays: 1 },
+    publicKeyPem,
+    commonName: 'localhost',
+    dnsNames: ['localhost'],
+    ipAddresses: [HOST],
+    usages: ['server'],
+    validityDays: 1,
   });
   const [port, managementPort, tlsPort] = await Promise.all([freePort(), freePort(), freePort()]);
   const files = { certificate: join(directory, 'cert.pem'), privateKey: join(directory, 'key.pem') };
   writeFileSync(files.certificate, certificate);
   writeFileSync(files.privateKey, privateKeyPem);
   const pebble = {
-    ...{ listenAddress: `${HOST}:${port}`, managementListenAddress: `${HOST}:${managementPort}`, httpPort, tlsPort },
+    listenAddress: `${HOST}:${port}`,
+    managementListenAddress: `${HOST}:${managementPort}`,
+    httpPort,
+    tlsPort,
     ...files,
     ...(externalAccounts === undefined
       ? {}

@@ -52,7 +52,9 @@ export async function realServer(
   const ports = { clock: createClock(), random: createRandom(), log: createLog({ level: 'error' }) };
   const replica = memoryReplica();
   const registry = createRegistry({
-    ...{ ...ports, ...replica, ...more },
+    ...ports,
+    ...replica,
+    ...more,
     config: { serviceCidr: '10.96.0.0/16', ...config },
   });
   await applyFirstObjects(registry.clientFor({ user: 'root', groups: ['system:masters'] }), firstNamespaces());

@@ -48,7 +48,9 @@ export function telemetryLab(
           on.ended('killed');
         };
         const process = createTelemetryProcess({
-          ...{ clock, directory, parts: options.parts(nodeName) },
+          clock,
+          directory,
+          parts: options.parts(nodeName),
           send: (message) => isAlive && on.message(structuredClone(message)),
           ended: () => undefined,
         });
@@ -71,7 +73,12 @@ export function telemetryLab(
     } as Partial<Peers> as Peers;
     const log = memoryLog();
     const telemetry = createTelemetry({
-      ...{ companions, clock, log, peers, nodeName, nodes: () => [...options.nodes] },
+      companions,
+      clock,
+      log,
+      peers,
+      nodeName,
+      nodes: () => [...options.nodes],
       version: 'v0.0.0',
       settings: options.settings ?? { maxSizeMb: 16, maxAgeHours: 24 },
     });

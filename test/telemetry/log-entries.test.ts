@@ -17,7 +17,10 @@ test('the parameters of a search, and what is told of wrong ones', (t) => {
   const of = (query: string) => logQueryOf(new URLSearchParams(query), NOW_MS);
   t.like(of(''), { sinceUs: 0, linesMax: 1000, follow: false });
   t.like(of('since=2h&until=2026-01-01T23:30:00Z&limit=5&search=x'), {
-    ...{ sinceUs: (NOW_MS - 2 * HOUR_MS) * 1000, untilUs: (NOW_MS - HOUR_MS / 2) * 1000, linesMax: 5, search: 'x' },
+    sinceUs: (NOW_MS - 2 * HOUR_MS) * 1000,
+    untilUs: (NOW_MS - HOUR_MS / 2) * 1000,
+    linesMax: 5,
+    search: 'x',
   });
   const wrong: [string, RegExp][] = [
     ['serach=x', /no parameter 'serach'; known are .*search/],
@@ -35,7 +38,11 @@ test('the parameters of a search, and what is told of wrong ones', (t) => {
 });
 
 const run = (pod: string, more: Partial<LoggedRun> = {}): LoggedRun => ({
-  ...{ namespace: 'shop', pod, podUid: pod, container: 'main', attempt: 0 },
+  namespace: 'shop',
+  pod,
+  podUid: pod,
+  container: 'main',
+  attempt: 0,
   ...more,
 });
 const answerOf = (node: string, runs: LoggedRun[], times: [number, number][], isCut = false): NodeAnswer => ({
@@ -43,8 +50,13 @@ const answerOf = (node: string, runs: LoggedRun[], times: [number, number][], is
   answer: { runs, lines: times.map(([at, atUs]) => ({ run: at, atUs, text: `${node} ${atUs}` })), isCut, cursor: {} },
 });
 const event = (pod: string, atMs: number): Event => ({
-  ...{ metadata: {}, reason: 'BackOff', message: 'waits', type: 'Warning', count: 3 },
-  ...{ involvedObject: { kind: 'Pod', namespace: 'shop', name: pod }, lastTimestamp: new Date(atMs).toISOString() },
+  metadata: {},
+  reason: 'BackOff',
+  message: 'waits',
+  type: 'Warning',
+  count: 3,
+  involvedObject: { kind: 'Pod', namespace: 'shop', name: pod },
+  lastTimestamp: new Date(atMs).toISOString(),
 });
 
 test('lines of all nodes are in one order, with the restarts and Events of their Pods and time', (t) => {
@@ -77,8 +89,18 @@ test('lines of all nodes are in one order, with the restarts and Events of their
 
 test('spans stand below those that called them', (t) => {
   const span = (spanId: string, parentId: string, beganUs: number) => ({
-    ...{ traceId: TRACE, spanId, parentId, name: spanId, service: 's', beganUs, endedUs: beganUs + 1500 },
-    ...{ isError: false, message: '', attributes: {}, namespace: 'shop', pod: 'a' },
+    traceId: TRACE,
+    spanId,
+    parentId,
+    name: spanId,
+    service: 's',
+    beganUs,
+    endedUs: beganUs + 1500,
+    isError: false,
+    message: '',
+    attributes: {},
+    namespace: 'shop',
+    pod: 'a',
   });
   const spans = withSpans(
     [],
@@ -105,14 +127,14 @@ test('a request of OpenTelemetry says the same as protobuf and as JSON', (t) => 
           {
             spans: [
               {
-                ...{
-                  traceId: TRACE.toUpperCase(),
-                  spanId: '00f067aa0ba902b7',
-                  parentSpanId: '00f067aa0ba902b8',
-                  name: 'GET',
-                },
-                ...{ startTimeUnixNano: '1700000000000001000', endTimeUnixNano: '1700000000000003000' },
-                ...{ status: { code: 2, message: 'no' }, attributes: [{ key: 'rows', value: { intValue: '-3' } }] },
+                traceId: TRACE.toUpperCase(),
+                spanId: '00f067aa0ba902b7',
+                parentSpanId: '00f067aa0ba902b8',
+                name: 'GET',
+                startTimeUnixNano: '1700000000000001000',
+                endTimeUnixNano: '1700000000000003000',
+                status: { code: 2, message: 'no' },
+                attributes: [{ key: 'rows', value: { intValue: '-3' } }],
               },
             ],
           },

@@ -42,7 +42,10 @@ const lines = (count: number, textOf: (at: number) => string, from = 0): Line[] 
   }));
 
 const sought = (more: Partial<Sought>): Sought => ({
-  ...{ isSought: () => true, sinceUs: 0, untilUs: Number.MAX_SAFE_INTEGER, linesMax: 1000 },
+  isSought: () => true,
+  sinceUs: 0,
+  untilUs: Number.MAX_SAFE_INTEGER,
+  linesMax: 1000,
   ...more,
 });
 
@@ -199,7 +202,8 @@ test('the oldest file goes when there is no room or its time is over; every line
 test('lines are read on in order over files in which their container was silent', async (t) => {
   const world = createWorld({ bytesMax: 1 << 30, ageMsMax: 80 * HOUR_MS });
   const history = world.open();
-  const [source, other] = [sourceIn(history, 'a'), sourceIn(history, 'b')];
+  const source = sourceIn(history, 'a');
+  const other = sourceIn(history, 'b');
   for (const [at, who] of [source, other, other, source].entries()) {
     history.append(
       who,

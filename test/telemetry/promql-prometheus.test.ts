@@ -78,7 +78,8 @@ function comparable(outcome: Outcome, text: string): unknown {
 function difference(mine: unknown, other: unknown, path = ''): string | undefined {
   if (typeof mine === 'string' && typeof other === 'string') {
     if (mine === other) return undefined;
-    const [left, right] = [Number(mine), Number(other)];
+    const left = Number(mine);
+    const right = Number(other);
     const isClose = Math.abs(left - right) <= TOLERANCE * Math.max(Math.abs(left), Math.abs(right), 1e-3);
     return isClose ? undefined : `${path}: ${mine}, not ${other}`;
   }

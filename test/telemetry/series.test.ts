@@ -106,7 +106,8 @@ test('samples of several windows come back whole, from memory, blocks, and after
     Array.from({ length: 480 }, (_, at) => [START_MS + at * 15_000, at]),
   );
   t.deepEqual(all['a'], all['b']);
-  const [from, to] = [START_MS + HOUR_MS, START_MS + HOUR_MS + 30_000];
+  const from = START_MS + HOUR_MS;
+  const to = START_MS + HOUR_MS + 30_000;
   t.deepEqual(
     (await read(store, X, from, to))['b'],
     [240, 241, 242].map((at) => [START_MS + at * 15_000, at]),
@@ -301,13 +302,15 @@ test('labels: empty ones equal missing ones, names and values are listed', async
 
 test('old samples are thinned, and counters stay right, also where they begin again', async (t) => {
   const { open } = lab(t);
-  const [whole, thin] = [open(), open({ path: `${lab(t).path}` })];
+  const whole = open();
+  const thin = open({ path: `${lab(t).path}` });
   const valueAt = (at: number): number => (at * 7) % 1001;
   const toMs = START_MS + 4 * HOUR_MS;
   fill(whole, { toMs, valueAt });
   fill(thin, { toMs, valueAt });
   for (let at = 0; at < 50; at++) thin.check(steadyAt(toMs + 3 * HOUR_MS + at));
-  const [before, after] = [(await read(whole))['a'] ?? [], (await read(thin))['a'] ?? []];
+  const before = (await read(whole))['a'] ?? [];
+  const after = (await read(thin))['a'] ?? [];
   t.true(after.length < before.length * 0.6, `${after.length} of ${before.length} samples are left`);
   const limits = { ...QUERY_LIMITS, clock: createClock() };
   const range = { startMs: START_MS + HOUR_MS, endMs: toMs - HOUR_MS, stepMs: 60_000 };
@@ -318,12 +321,14 @@ test('old samples are thinned, and counters stay right, also where they begin ag
     'resets(x_total[1h])',
     'x_total',
   ]) {
-    const [exact, thinned] = [await evaluate(query, range, whole, limits), await evaluate(query, range, thin, limits)];
+    const exact = await evaluate(query, range, whole, limits);
+    const thinned = await evaluate(query, range, thin, limits);
     const numbers = (answer: typeof exact): number[] =>
       answer.resultType === 'matrix'
         ? answer.result.flatMap(({ values }) => values.map(([, value]) => Number(value)))
         : [];
-    const [want, got] = [numbers(exact), numbers(thinned)];
+    const want = numbers(exact);
+    const got = numbers(thinned);
     t.is(got.length, want.length, query);
     // An edge that moved by one scrape changes how far the increase is stretched.
     const wrong = want.filter((value, at) => Math.abs(value - (got[at] ?? NaN)) > 0.12 * Math.abs(value) + 1e-9);

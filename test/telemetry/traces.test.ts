@@ -15,8 +15,16 @@ test('spans that cannot be kept do not keep out those that follow', (t) => {
     rmSync(directory, { recursive: true });
   });
   const span = (id: string, attributes = {}): Span => ({
-    ...{ traceId: 'a'.repeat(32), spanId: id.repeat(16), parentId: '', name: 'get', service: 'web' },
-    ...{ beganUs: 1, endedUs: 2, isError: false, message: '', attributes },
+    traceId: 'a'.repeat(32),
+    spanId: id.repeat(16),
+    parentId: '',
+    name: 'get',
+    service: 'web',
+    beganUs: 1,
+    endedUs: 2,
+    isError: false,
+    message: '',
+    attributes,
   });
   const deep: unknown = JSON.parse('['.repeat(100_000) + ']'.repeat(100_000));
   const pod = { namespace: 'shop', pod: 'web-1' };
@@ -47,8 +55,12 @@ test('a file of the first format opens whole', (t) => {
     ],
   );
   t.like(found[1], {
-    ...{ traceId, spanId: '00f067aa0ba902b7', isError: true, message: 'timeout' },
-    ...{ beganUs: beganMs * 1000 + 20_000, endedUs: beganMs * 1000 + 40_000 },
+    traceId,
+    spanId: '00f067aa0ba902b7',
+    isError: true,
+    message: 'timeout',
+    beganUs: beganMs * 1000 + 20_000,
+    endedUs: beganMs * 1000 + 40_000,
     attributes: { 'service.name': 'shop', 'db.system': 'postgresql', tags: ['a', 'ü'] },
   });
   t.is(spans.find({ traceId, namespaces: ['data'] }).length, 1);

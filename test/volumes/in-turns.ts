@@ -19,7 +19,8 @@ import { join } from 'node:path';
 import { createPrng } from '#src/lab/sim/random.ts';
 
 const FILES = 6;
-const [SHORT, LONG] = [3000, 200_000];
+const SHORT = 3000;
+const LONG = 200_000;
 
 const orNone = <T>(look: () => T): T | undefined => {
   try {
@@ -37,8 +38,10 @@ function run(folders: readonly string[], seed: number, steps: number): void {
     if (found !== wanted) throw new Error(`${what}: ${String(found).slice(0, 80)}, not ${String(wanted).slice(0, 80)}`);
   };
   for (let step = 0; step < steps; step += 1) {
-    const [folder, name] = [folders[random.below(2)]!, `f${random.below(FILES)}`];
-    const [path, known] = [join(folder, name), files.get(name)];
+    const folder = folders[random.below(2)]!;
+    const name = `f${random.below(FILES)}`;
+    const path = join(folder, name);
+    const known = files.get(name);
     const text = String.fromCharCode(97 + random.below(26)).repeat(
       1 + random.below(random.below(4) === 0 ? LONG : SHORT),
     );
@@ -65,7 +68,8 @@ function run(folders: readonly string[], seed: number, steps: number): void {
       appendFileSync(path, text);
       files.set(name, known + text);
     } else if (what === 8) {
-      const [file, at] = [openSync(path, 'r+'), random.below(known.length + 1)];
+      const file = openSync(path, 'r+');
+      const at = random.below(known.length + 1);
       writeSync(file, text, at);
       closeSync(file);
       files.set(name, known.slice(0, at) + text + known.slice(at + text.length));

@@ -186,7 +186,12 @@ export class VolumeNode {
             },
           }),
       },
-      ...{ cluster, clock: createClock(), log: memoryLog(), nodeName: this.name, host: '127.0.0.1', port: 0 },
+      cluster,
+      clock: createClock(),
+      log: memoryLog(),
+      nodeName: this.name,
+      host: '127.0.0.1',
+      port: 0,
       certificates: () => world.certificates.get(this.name)!,
     });
     carrier.start();

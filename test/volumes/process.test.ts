@@ -73,15 +73,13 @@ real('an agent opens no volume on another node that it neither carries nor uses'
   const heard: string[] = [];
   const ignored = (): void => undefined;
   const thief = new Links(machine, {
-    ...{
-      received: ignored,
-      answererFor: () => async function* () {},
-      lost: ignored,
-      left: ignored,
-      asked: ignored,
-      opened: ignored,
-      log: ignored,
-    },
+    received: ignored,
+    answererFor: () => async function* () {},
+    lost: ignored,
+    left: ignored,
+    asked: ignored,
+    opened: ignored,
+    log: ignored,
     answered: (_node, id, { type }) => void heard.push(`${id} ${type}`),
     filesAnswered: (_node, id) => void heard.push(`${id} files`),
   });
@@ -445,10 +443,8 @@ real('a snapshot keeps its content while the volume changes, and new volumes beg
       for await (const piece of content) size += piece.bytes.length;
       return size;
     };
-    const [all, changed] = [
-      await sizeOf(third!.content.read({ volume: 'cut', name: 's2' })),
-      await sizeOf(third!.content.read({ volume: 'cut', name: 's2', since: 's1' })),
-    ];
+    const all = await sizeOf(third!.content.read({ volume: 'cut', name: 's2' }));
+    const changed = await sizeOf(third!.content.read({ volume: 'cut', name: 's2', since: 's1' }));
     t.true(all < 20 * MB, `${all}`);
     t.true(changed > 5 * MB && changed < all, `${changed} of ${all}`);
 
@@ -660,7 +656,8 @@ real(
 test('the data of a write stays as it is until it is freed, whatever is freed and read meanwhile', (t) => {
   const memory = new RequestMemory();
   const lent = new Map<number, Buffer>();
-  let [seed, place] = [7, memory.place()];
+  let seed = 7;
+  let place = memory.place();
   const chance = (below: number): number => (seed = (seed * 48_271) % 2_147_483_647) % below;
   for (let request = 1; request < 2000; request += 1) {
     // The next place was given before this one is freed, as Node does it.
@@ -763,22 +760,23 @@ test('a copy that the records name no more is kept for a day, and used again whe
 
 test('processes whose messages have another form are not spoken to, and the log says why', async (t) => {
   const [one, two] = [...(await certificatesOf('n1', 'n2')).values()];
-  const [said, received]: [string[], string[]] = [[], []];
+  const said: string[] = [];
+  const received: string[] = [];
   const ignored = (): void => undefined;
   const events: LinkEvents = {
     received: (from, volume, message) => void received.push(`${from} ${volume} ${message.type}`),
-    ...{
-      answered: ignored,
-      answererFor: () => async function* () {},
-      lost: ignored,
-      left: ignored,
-      asked: ignored,
-      filesAnswered: ignored,
-    },
-    ...{ opened: ignored, log: (line: string) => void said.push(line) },
+    answered: ignored,
+    answererFor: () => async function* () {},
+    lost: ignored,
+    left: ignored,
+    asked: ignored,
+    filesAnswered: ignored,
+    opened: ignored,
+    log: (line: string) => void said.push(line),
   };
   const told = ' runs another release: copies there wait until both nodes have the same';
-  const [home, writer] = [new Links(machine, events), new Links(machine, events)];
+  const home = new Links(machine, events);
+  const writer = new Links(machine, events);
   t.teardown(() => [home, writer].forEach((links) => links.close()));
   const port = await home.listen(one!, 0);
   // The first release with replicated volumes names no protocol, and means another thing by the same bytes.

@@ -92,7 +92,14 @@ test('locks: who would wait for somebody who waits for it hears of the deadlock;
   const granted: string[] = [];
   const locks = new LockTable((ticket) => granted.push(ticket));
   const lock = (client: string, file: bigint, kind: Lock['kind'] = 'fcntl', isExclusive = true): Lock => ({
-    ...{ client, owner: '1', file, kind, isExclusive, start: 0, end: END, pid: 1 },
+    client,
+    owner: '1',
+    file,
+    kind,
+    isExclusive,
+    start: 0,
+    end: END,
+    pid: 1,
   });
   t.true(locks.take(lock('n1', 1n)) && locks.take(lock('n2', 2n)));
   t.is(locks.wait('a', lock('n1', 2n)), 'waits');
@@ -407,7 +414,8 @@ test('what nobody syncs is due after five seconds, once at a time, and a slow di
   t.false(isDue(1_000_000), 'all is synced');
 });
 
-const [FOLDER, FILES] = [2n, 2000];
+const FOLDER = 2n;
+const FILES = 2000;
 const ATTRIBUTES_OF_A_FILE = Buffer.alloc(ATTRIBUTES);
 ATTRIBUTES_OF_A_FILE.writeBigUInt64LE(4n, 8);
 ATTRIBUTES_OF_A_FILE.writeUInt32LE(0o100644, 60);

@@ -310,7 +310,10 @@ async function patch(
   const { name = '', uid = '' } = metadata;
   const body = { ...change, metadata: { uid, ...change.metadata } };
   await context.write(term, {
-    ...{ verb: 'patch', resource: SNAPSHOT_CONTENTS, name, patch: { type: 'merge', body } },
+    verb: 'patch',
+    resource: SNAPSHOT_CONTENTS,
+    name,
+    patch: { type: 'merge', body },
     ...(subresource === undefined ? {} : { subresource }),
   });
 }
@@ -321,10 +324,8 @@ export function snapshotSecretOf(
   { metadata, spec }: VolumeSnapshotContent,
   purpose = 'snapshotter',
 ): SecretReference | undefined {
-  const [name, namespace] = [
-    parameters[`${PREFIX}${purpose}-secret-name`],
-    parameters[`${PREFIX}${purpose}-secret-namespace`],
-  ];
+  const name = parameters[`${PREFIX}${purpose}-secret-name`];
+  const namespace = parameters[`${PREFIX}${purpose}-secret-namespace`];
   if (name === undefined) return undefined;
   const filled = (template: string): string =>
     template

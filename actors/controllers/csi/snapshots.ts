@@ -162,7 +162,10 @@ async function releaseClaim({ context, term }: Duty, claim: PersistentVolumeClai
   if (isTaken) return;
   const body = { metadata: { uid, '$deleteFromPrimitiveList/finalizers': [CLAIM_IS_SOURCE] } };
   await context.write(term, {
-    ...{ verb: 'patch', resource: VOLUME_CLAIMS, namespace, name },
+    verb: 'patch',
+    resource: VOLUME_CLAIMS,
+    namespace,
+    name,
     patch: { type: 'strategic', body },
   });
 }
@@ -230,7 +233,10 @@ async function makeContent(duty: Duty, snapshot: VolumeSnapshot): Promise<Volume
   if (!isHeld(claim)) {
     const body = { metadata: { uid: claim.metadata.uid, finalizers: [CLAIM_IS_SOURCE] } };
     await context.write(term, {
-      ...{ verb: 'patch', resource: VOLUME_CLAIMS, namespace, name: claimName },
+      verb: 'patch',
+      resource: VOLUME_CLAIMS,
+      namespace,
+      name: claimName,
       patch: { type: 'strategic', body },
     });
   }

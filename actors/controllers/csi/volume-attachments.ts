@@ -23,7 +23,6 @@ import { isLeftToSidecar } from './sidecars.ts';
  */
 const NODE_ID = 'csi.alpha.kubernetes.io/node-id';
 
-/** VolumeAttachments of drivers that have no csi-attacher. Decided in actors/volume-attachment/plan.ts. */
 export const volumeAttachments = defineController<VolumeAttachment, AttachmentFacts, AttachmentPlan, AttachmentIntent>({
   kind: 'VolumeAttachment',
   apiVersion: 'storage.k8s.io/v1',

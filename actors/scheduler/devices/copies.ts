@@ -25,7 +25,8 @@ export function createDeviceCopies(cache: Cache, onChange: () => void): DeviceCo
   claims.onChange((type, claim, previous) => {
     if (type === 'DELETED') devices.removeClaim(claim);
     else devices.setClaim(claim);
-    const [before, now] = [previous?.status, claim.status];
+    const before = previous?.status;
+    const now = claim.status;
     const isFreed = before?.allocation !== undefined && now?.allocation === undefined;
     const isLeft = (before?.reservedFor?.length ?? 0) > (now?.reservedFor?.length ?? 0);
     if (type === 'DELETED' || previous === undefined || isFreed || isLeft) onChange();

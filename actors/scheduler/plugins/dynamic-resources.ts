@@ -17,7 +17,6 @@ const TOO_MANY: Refusal = { reasons: ['too many combinations of devices to try']
 export const CLAIM_ELSEWHERE = 'resourceclaim not available on the node';
 const DEVICES_ELSEWHERE: Refusal = { reasons: [CLAIM_ELSEWHERE], unresolvable: true };
 
-/** Devices that a Pod's ResourceClaims ask for. Names and reasons are kube-scheduler's (Kubernetes 1.36 dynamicresources). */
 export const dynamicResources: Plugin = {
   name: 'DynamicResources',
   filter(pod, { devices }) {

@@ -6,7 +6,6 @@ const MEGABYTE = 1024 * 1024;
 const SMALL_BYTES = 23 * MEGABYTE;
 const LARGE_BYTES_PER_IMAGE = 1_000 * MEGABYTE;
 
-/** Prefers nodes that have the images already, by their size, and less for those that only few nodes have. */
 export const imageLocality: Plugin = {
   name: 'ImageLocality',
   score({ pod: { spec } }, snapshot) {

@@ -62,7 +62,8 @@ export const interPodAffinity: Plugin = {
         return sum;
       },
       normalize(scores) {
-        let [least, most] = [Infinity, -Infinity];
+        let least = Infinity;
+        let most = -Infinity;
         for (const score of scores) {
           least = Math.min(least, score);
           most = Math.max(most, score);

@@ -4,7 +4,6 @@ import type { Plugin } from '../framework.ts';
 
 const TAKEN = { reasons: ["node(s) didn't have free ports for the requested pod ports"], unresolvable: false };
 
-/** Ports of the host can be taken once; 0.0.0.0 collides with every address. */
 export const nodePorts: Plugin = {
   name: 'NodePorts',
   remembered: ['filter'],

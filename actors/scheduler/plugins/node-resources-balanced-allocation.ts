@@ -1,7 +1,6 @@
 /** Prefers nodes on which CPU and memory fill up evenly, so that neither is left over. */
 import type { Plugin } from '../framework.ts';
 
-/** Prefers nodes on which CPU and memory fill up evenly, so that neither is left over. */
 export const nodeResourcesBalancedAllocation: Plugin = {
   name: 'NodeResourcesBalancedAllocation',
   remembered: ['score'],

@@ -96,7 +96,8 @@ export function mostAllocated(weights: ResourceWeights = { cpu: 1, memory: 1 }):
     ...common,
     score: ({ scored, requests }) => ({
       score({ allocatable, used, scored: usedScored }) {
-        let [sum, weights] = [0, 0];
+        let sum = 0;
+        let weights = 0;
         for (const [name, weight] of counted) {
           const offered = allocatable[name] ?? 0;
           const isBasic = name === 'cpu' || name === 'memory';

@@ -6,7 +6,6 @@ import type { Plugin } from '../framework.ts';
 const TAINT = { key: UNSCHEDULABLE_TAINT, effect: 'NoSchedule' };
 const CORDONED = { reasons: ['node(s) were unschedulable'], unresolvable: true };
 
-/** Cordoned nodes take only Pods that tolerate it. */
 export const nodeUnschedulable: Plugin = {
   name: 'NodeUnschedulable',
   remembered: ['filter'],

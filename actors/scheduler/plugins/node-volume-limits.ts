@@ -20,10 +20,6 @@ const NO_DRIVER = { reasons: ['node(s) did not have the CSI driver of a volume']
 /** Volumes by a name of their own, with the driver that each is of. */
 type Volumes = Map<string, string>;
 
-/**
- * Limits the volumes of each CSI driver on a node to the number in its CSINode.
- * Source: Kubernetes 1.36 nodevolumelimits/csi.go.
- */
 export const nodeVolumeLimits: Plugin = {
   name: 'NodeVolumeLimits',
   filter({ claims }, { storage }): NodeFilter | undefined {

@@ -14,7 +14,6 @@ const REASON = "node(s) didn't match pod topology spread constraints";
 const NO_LABEL = { reasons: [`${REASON} (missing required label)`], unresolvable: true };
 const UNEVEN = { reasons: [REASON], unresolvable: false };
 
-/** Even numbers of Pods in each domain: topologySpreadConstraints, and without them Pods of one owner by score. */
 export const podTopologySpread: Plugin = {
   name: 'PodTopologySpread',
   filter(pod, snapshot) {
@@ -87,8 +86,10 @@ const ZONE_SKEW_MAX = 5;
 function siblingScore({ ownerUid }: PodInfo, snapshot: Snapshot, fits: readonly NodeInfo[]): NodeScore | undefined {
   if (ownerUid === undefined) return undefined;
   const there = snapshot.siblings(ownerUid);
-  const [hostWeight, zoneWeight] = [weightOf(fits.length), weightOf(snapshot.zones)];
-  const [inHost, inZone] = [HOST_SKEW_MAX - 1, ZONE_SKEW_MAX - 1];
+  const hostWeight = weightOf(fits.length);
+  const zoneWeight = weightOf(snapshot.zones);
+  const inHost = HOST_SKEW_MAX - 1;
+  const inZone = ZONE_SKEW_MAX - 1;
   return {
     score({ host, zoneKey }) {
       if (there === undefined) return zoneKey === undefined ? inHost : inHost + inZone;
@@ -104,7 +105,8 @@ function siblingScore({ ownerUid }: PodInfo, snapshot: Snapshot, fits: readonly 
 
 /** The fewest points become the most; nodes that do not count get none. */
 function normalize(scores: number[], counts?: (index: number) => boolean): void {
-  let [least, most] = [Infinity, 0];
+  let least = Infinity;
+  let most = 0;
   for (let i = 0; i < scores.length; i += 1) {
     if (counts?.(i) === false) continue;
     const score = scores[i] ?? 0;

@@ -5,7 +5,6 @@ import { normalizeByMax, type Plugin } from '../framework.ts';
 // The message names neither key nor value, as since 1.34.2 (kubernetes#134740): a taint may be meant for the operator only.
 const TAINTED = { reasons: ['node(s) had untolerated taint(s)'], unresolvable: true };
 
-/** Taints keep Pods away that do not tolerate them; PreferNoSchedule only makes a node a worse choice. */
 export const taintToleration: Plugin = {
   name: 'TaintToleration',
   remembered: ['filter'],

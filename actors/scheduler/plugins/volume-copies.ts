@@ -1,7 +1,6 @@
 /** Prefers nodes that have a whole copy of the Pod's replicated volumes: they read from their own disk. */
 import { type Plugin, SCORE_MAX } from '../framework.ts';
 
-/** Prefers nodes that have a whole copy of the Pod's replicated volumes: they read from their own disk. */
 export const volumeCopies: Plugin = {
   name: 'VolumeCopies',
   score({ claims }, { storage }) {

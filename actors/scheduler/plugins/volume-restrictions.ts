@@ -8,7 +8,6 @@ const TAKEN = {
   unresolvable: false,
 };
 
-/** A claim with ReadWriteOncePod is for one Pod at a time, in the whole cluster. */
 export const volumeRestrictions: Plugin = {
   name: 'VolumeRestrictions',
   filter({ claims }, snapshot) {

@@ -7,7 +7,6 @@ const KEYS = [ZONE_LABEL, REGION_LABEL, BETA_ZONE_LABEL, BETA_REGION_LABEL];
 /** The separator between the zones of a volume that several zones reach. */
 const SEPARATOR = '__';
 
-/** Volumes that carry labels of a zone or region are reached from there only. */
 export const volumeZone: Plugin = {
   name: 'VolumeZone',
   filter({ claims }, { storage }) {

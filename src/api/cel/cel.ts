@@ -119,7 +119,8 @@ export function compile(expression: string, options: CompileOptions): Compiled {
 }
 
 function mayYield(type: CelType, wanted: CelType): boolean {
-  const [given, kind] = [outerKind(type), outerKind(wanted)];
+  const given = outerKind(type);
+  const kind = outerKind(wanted);
   return given === 'dyn' || kind === 'dyn' || given === kind;
 }
 

@@ -155,7 +155,8 @@ class Checker {
 
   #conditional(expr: Expr & { op: 'conditional' }, locals: Locals): CelType {
     this.#wantBool(expr.test, locals, '_?_:_');
-    const [then, otherwise] = [this.typeOf(expr.then, locals), this.typeOf(expr.otherwise, locals)];
+    const then = this.typeOf(expr.then, locals);
+    const otherwise = this.typeOf(expr.otherwise, locals);
     if (this.#declared.isStrict && !this.#comparable(then, otherwise))
       this.#noOverload(expr.at, '_?_:_', ['bool', then, otherwise]);
     return common([then, otherwise]);
@@ -228,7 +229,8 @@ class Checker {
   }
 
   #comparable(a: CelType, b: CelType): boolean {
-    const [x, y] = [outerKind(a), outerKind(b)];
+    const x = outerKind(a);
+    const y = outerKind(b);
     if (x === 'dyn' || y === 'dyn' || x === 'null_type' || y === 'null_type') return true;
     if (x !== y) return !this.#declared.isStrict && NUMBERS.has(x) && NUMBERS.has(y);
     const areLists = typeof a === 'object' && typeof b === 'object' && 'list' in a && 'list' in b;
@@ -274,7 +276,8 @@ function common(types: readonly CelType[]): CelType {
 }
 
 function fits(given: CelType, wanted: CelType): boolean {
-  const [a, b] = [outerKind(given), outerKind(wanted)];
+  const a = outerKind(given);
+  const b = outerKind(wanted);
   if (a === 'dyn' || b === 'dyn') return true;
   if (a !== b) return false;
   if (typeof given !== 'object' || typeof wanted !== 'object') return true;

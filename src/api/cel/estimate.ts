@@ -24,7 +24,8 @@ type Variables = ReadonlyMap<string, Extent>;
 
 const SCALAR: Extent = { kind: 'scalar', size: 1 };
 export const UNKNOWN: Extent = { kind: 'unknown', size: 0 };
-const [LIST_COST, MAP_COST] = [10, 30];
+const LIST_COST = 10;
+const MAP_COST = 30;
 
 /** The cost of a comprehension itself: once, and for each item beside its step. */
 const LOOPS: Record<ComprehensionKind, readonly [once: number, each: number]> = {
@@ -92,7 +93,8 @@ function estimate(expr: Expr, variables: Variables): Estimate {
     return { cost: value.cost + body.cost, extent: UNKNOWN };
   }
   const parts = childrenOf(expr).map((child) => estimate(child, variables));
-  const [cost, first] = [sumOf(parts), parts[0]?.extent ?? UNKNOWN];
+  const cost = sumOf(parts);
+  const first = parts[0]?.extent ?? UNKNOWN;
   switch (expr.op) {
     case 'select':
       if (first.kind === 'unknown') return { cost, extent: UNKNOWN };

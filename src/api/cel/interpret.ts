@@ -218,7 +218,8 @@ function call(expr: Expr & { op: 'call' }, scope: Scope): Eval {
 
 function equality(wanted: boolean, [left, right]: [Eval, Eval]): Eval {
   return (frame) => {
-    const [a, b] = [left(frame), right(frame)];
+    const a = left(frame);
+    const b = right(frame);
     frame.charge(1 + Math.ceil(0.1 * Math.min(deepSize(a), deepSize(b))));
     return equals(a, b) === wanted;
   };

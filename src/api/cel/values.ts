@@ -237,7 +237,8 @@ export function compareStrings(a: string, b: string): number {
 export function compare(a: CelValue, b: CelValue): number | undefined {
   if (isNumeric(a)) {
     if (!isNumeric(b)) return undefined;
-    const [x, y] = [plain(a), plain(b)];
+    const x = plain(a);
+    const y = plain(b);
     // JavaScript orders a bigint and a double exactly. Only with NaN nothing of this is true.
     return x < y ? -1 : x > y ? 1 : x >= y ? 0 : Number.NaN;
   }

@@ -174,7 +174,8 @@ function checkLists(here: Here, schema: JsonSchema): void {
   if ((listType === 'map' || listType === 'set') && schema.items?.nullable === true)
     causes.forbidden(`${path}.items.nullable`, `cannot be nullable when x-kubernetes-list-type is ${listType}`);
   if (listType !== 'map') {
-    const [at, why] = [`${path}.x-kubernetes-list-type`, 'must be map if x-kubernetes-list-map-keys is non-empty'];
+    const at = `${path}.x-kubernetes-list-type`;
+    const why = 'must be map if x-kubernetes-list-map-keys is non-empty';
     if (keys.length > 0 && listType === undefined) causes.required(at, why);
     else if (keys.length > 0) causes.invalid(at, listType, why);
     return;

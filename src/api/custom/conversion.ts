@@ -144,7 +144,8 @@ function judgeConverted(
   const object = (typeof given === 'object' && given !== null ? given : {}) as KubeObject;
   if (object.apiVersion !== apiVersion) return { problem: `expected apiVersion ${apiVersion}` };
   if (object.kind !== before.kind) return { problem: `expected kind ${before.kind ?? ''}` };
-  const [was, is] = [before.metadata ?? {}, object.metadata ?? {}];
+  const was = before.metadata ?? {};
+  const is = object.metadata ?? {};
   for (const field of ['name', 'namespace', 'uid'] as const) {
     if ((is[field] ?? was[field]) !== was[field]) return { problem: `metadata.${field} was changed` };
   }

@@ -87,7 +87,8 @@ const VERSION = /^v(\d+)(?:(alpha|beta)(\d+))?$/;
 
 /** v10, v2, v1, v11beta2, v10beta3, v3beta1, v12alpha1, foo1, foo10: stable first, newest first. */
 export function compareVersions(a: string, b: string): number {
-  const [x, y] = [rankOf(a), rankOf(b)];
+  const x = rankOf(a);
+  const y = rankOf(b);
   if (x === undefined || y === undefined) {
     if (x === undefined && y === undefined) return a < b ? -1 : a > b ? 1 : 0;
     return x === undefined ? 1 : -1;

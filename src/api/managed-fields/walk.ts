@@ -202,13 +202,15 @@ function compareParts({ before, after, schema, path, always: isAlways }: Pair, r
   };
   // Structs and lists, which make up most objects, are compared without building their parts.
   if (schema.shape === 'struct') {
-    const [mine, theirs] = [recordOf(before), recordOf(after)];
+    const mine = recordOf(before);
+    const theirs = recordOf(after);
     for (const { name, element, schema: its, always } of membersOf(schema.type))
       below(element, mine[name], theirs[name], its, always);
     return true;
   }
   if (schema.shape === 'map') {
-    const [mine, theirs] = [recordOf(before), recordOf(after)];
+    const mine = recordOf(before);
+    const theirs = recordOf(after);
     for (const key of Object.keys(mine))
       below(`f:${key}`, mine[key], Object.hasOwn(theirs, key) ? theirs[key] : undefined, schema.element, false);
     for (const key of Object.keys(theirs))
@@ -219,7 +221,8 @@ function compareParts({ before, after, schema, path, always: isAlways }: Pair, r
   const others = parts && partsOf(schema, after);
   if (parts === undefined || others === undefined) return false;
   for (const element of new Set([...parts.keys(), ...others.keys()])) {
-    const [mine, theirs] = [parts.get(element), others.get(element)];
+    const mine = parts.get(element);
+    const theirs = others.get(element);
     const known = mine ?? theirs;
     if (mine !== undefined && theirs !== undefined && (mine.schema === DUPLICATES) !== (theirs.schema === DUPLICATES)) {
       below(element, mine.value, undefined, mine.schema, false);

@@ -16,7 +16,8 @@ export function strategicDifference(from: JsonValue, to: JsonValue, typeName: st
 function differenceOf(from: JsonValue, to: JsonValue, type: TypeFacts | undefined): JsonValue {
   const patch: JsonValue = {};
   for (const key of new Set([...Object.keys(from), ...Object.keys(to)])) {
-    const [before, after] = [own(from, key), own(to, key)];
+    const before = own(from, key);
+    const after = own(to, key);
     if (deepEqual(before, after)) continue;
     if (after === undefined) patch[key] = null;
     else Object.assign(patch, changeOf(key, { before, after, field: type?.byName.get(key) }));
@@ -50,7 +51,8 @@ function itemChanges(
   after: unknown[],
   { key, type }: { key: string; type: string },
 ): { changes: JsonValue[]; order: JsonValue[] } | undefined {
-  const [old, now] = [byKey(before, key), byKey(after, key)];
+  const old = byKey(before, key);
+  const now = byKey(after, key);
   if (old === undefined || now === undefined) return undefined;
   const changes: JsonValue[] = [];
   for (const [value, item] of now) {

@@ -5,7 +5,6 @@ import { STATUS } from './subresources.ts';
 
 const GROUP = { group: 'networking.k8s.io', version: 'v1' };
 
-/** networking.k8s.io. */
 export const NETWORKING_ROWS: readonly KindRow[] = [
   {
     ...GROUP,

@@ -1,7 +1,6 @@
 /** Subresources that several kinds have. */
 import type { Subresource } from '../kind.ts';
 
-/** Subresources that several kinds have. */
 export const STATUS: Subresource = { name: 'status', verbs: ['get', 'patch', 'update'] };
 
 export const SCALE: Subresource = {

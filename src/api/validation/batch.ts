@@ -264,7 +264,8 @@ const IMMUTABLE = [
 ] as const;
 
 export function validateJobUpdate(causes: Causes, updated: Job, current: Job): void {
-  const [after, before] = [updated.spec, current.spec];
+  const after = updated.spec;
+  const before = current.spec;
   if (after === undefined || before === undefined) return;
   if (before.template?.metadata?.labels?.[JOB_UID_LABEL] !== undefined) validatePrefixedLabels(causes, updated);
   const elastic = after.completionMode === 'Indexed' && after.completions === after.parallelism;

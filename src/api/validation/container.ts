@@ -75,7 +75,8 @@ function validateDevices(
   { volumeDevices = [], volumeMounts = [] }: Container | EphemeralContainer,
   volumes: ReadonlySet<string>,
 ): void {
-  const [paths, names] = [new Set<string>(), new Set<string>()];
+  const paths = new Set<string>();
+  const names = new Set<string>();
   for (const [index, { name, devicePath }] of volumeDevices.entries()) {
     const path = `${field}.volumeDevices[${index}]`;
     if (!name) causes.required(`${path}.name`);

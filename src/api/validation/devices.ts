@@ -105,7 +105,8 @@ export function validateResourceSlice(causes: Causes, { spec }: ResourceSlice): 
 }
 
 export function validateResourceSliceUpdate(causes: Causes, updated: ResourceSlice, current: ResourceSlice): void {
-  const [after, before] = [updated.spec, current.spec];
+  const after = updated.spec;
+  const before = current.spec;
   if (after.driver !== before.driver) causes.immutable('spec.driver', after.driver);
   if (after.pool?.name !== before.pool?.name) causes.immutable('spec.pool.name', after.pool?.name);
   if (after.nodeName !== before.nodeName) causes.immutable('spec.nodeName', after.nodeName ?? '');

@@ -199,7 +199,8 @@ function validateNarrowing(causes: Causes, after: PodSpec, before: PodSpec): voi
     causes.invalid('spec.nodeSelector', after.nodeSelector, text);
   }
   const termsOf = ({ affinity }: PodSpec) => affinity?.nodeAffinity?.[REQUIRED]?.nodeSelectorTerms ?? [];
-  const [terms, oldTerms] = [termsOf(after), termsOf(before)];
+  const terms = termsOf(after);
+  const oldTerms = termsOf(before);
   const field = `spec.affinity.nodeAffinity.${REQUIRED}.nodeSelectorTerms`;
   // Terms are alternatives: one more would allow more nodes.
   if (oldTerms.length > 0 && terms.length !== oldTerms.length) {

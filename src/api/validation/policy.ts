@@ -119,7 +119,8 @@ export function validateQuota(causes: Causes, quota: ResourceQuota): void {
 }
 
 export function validateQuotaUpdate(causes: Causes, updated: ResourceQuota, current: ResourceQuota): void {
-  const [after, before] = [updated.spec?.scopes ?? [], current.spec?.scopes ?? []];
+  const after = updated.spec?.scopes ?? [];
+  const before = current.spec?.scopes ?? [];
   if (!deepEqual([...after].sort(), [...before].sort())) causes.immutable('spec.scopes', after);
 }
 

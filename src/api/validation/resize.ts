@@ -9,7 +9,6 @@ import type { Causes } from './causes.ts';
 const GROUPS = ['containers', 'initContainers'] as const;
 const RESIZABLE = ['cpu', 'memory'];
 
-/** Rules of pods/resize: cpu and memory of containers may change, nothing else. Source: Kubernetes 1.36 validation.go, ValidatePodResize. */
 export function validateResize(causes: Causes, updated: Pod, current: Pod): void {
   if (current.metadata?.annotations?.[MIRROR_ANNOTATION] !== undefined)
     causes.forbidden('', 'static pods cannot be resized');
@@ -36,7 +35,8 @@ function judgeContainer(
     causes.forbidden(at, 'resources for non-sidecar init containers are immutable');
   }
   for (const sort of ['limits', 'requests'] as const) {
-    const [was, is] = [old.resources?.[sort] ?? {}, container.resources?.[sort] ?? {}];
+    const was = old.resources?.[sort] ?? {};
+    const is = container.resources?.[sort] ?? {};
     if (Object.keys(was).some((name) => RESIZABLE.includes(name) && is[name] === undefined))
       causes.forbidden(`${at}.resources.${sort}`, `resource ${sort} cannot be removed`);
     const others = new Set([...Object.keys(was), ...Object.keys(is)].filter((name) => !RESIZABLE.includes(name)));

@@ -140,7 +140,8 @@ export function validateServiceUpdate(causes: Causes, updated: Service, current:
     if (after === '') causes.invalid('spec.clusterIPs[0]', '', 'primary clusterIP can not be unset');
     else causes.invalid('spec.clusterIPs[0]', updated.spec?.clusterIPs ?? [after], 'may not change once set');
   }
-  const [second, wanted] = [current.spec?.clusterIPs?.[1], updated.spec?.clusterIPs?.[1]];
+  const second = current.spec?.clusterIPs?.[1];
+  const wanted = updated.spec?.clusterIPs?.[1];
   if (second !== undefined && wanted !== undefined && second !== wanted)
     causes.invalid('spec.clusterIPs[1]', updated.spec?.clusterIPs, 'may not change once set');
 }

@@ -67,7 +67,8 @@ export function validateClaimUpdate(
   updated: PersistentVolumeClaim,
   current: PersistentVolumeClaim,
 ): void {
-  const [after, before] = [updated.spec ?? {}, current.spec ?? {}];
+  const after = updated.spec ?? {};
+  const before = current.spec ?? {};
   const kept: Partial<PersistentVolumeClaimSpec> = { ...after };
   const was: Partial<PersistentVolumeClaimSpec> = { ...before };
   // Binding sets the name of the volume, and a claim from before there was a default class may get one later.
@@ -85,7 +86,8 @@ export function validateClaimUpdate(
     causes.forbidden('spec', text);
   }
   if (after.volumeMode !== before.volumeMode) causes.immutable('spec.volumeMode', after.volumeMode ?? null);
-  const [size, oldSize] = [after.resources?.requests?.['storage'] ?? '0', before.resources?.requests?.['storage']];
+  const size = after.resources?.requests?.['storage'] ?? '0';
+  const oldSize = before.resources?.requests?.['storage'];
   if (oldSize === undefined || !isQuantity(size) || !isQuantity(oldSize)) return;
   if (compareQuantity(parseQuantity(size), parseQuantity(oldSize)) < 0) {
     causes.forbidden('spec.resources.requests.storage', 'field can not be less than previous value');
@@ -164,7 +166,8 @@ function isSameAffinity(
 }
 
 export function validateVolumeUpdate(causes: Causes, updated: PersistentVolume, current: PersistentVolume): void {
-  const [after, before] = [updated.spec ?? {}, current.spec ?? {}];
+  const after = updated.spec ?? {};
+  const before = current.spec ?? {};
   if (!deepEqual(sourceOf(after), sourceOf(before))) {
     causes.forbidden('spec.persistentvolumesource', 'spec.persistentvolumesource is immutable after creation');
   }

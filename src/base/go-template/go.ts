@@ -59,7 +59,8 @@ export const GO: Functions = {
   },
   index: (_, value, ...keys) => keys.reduce((one, key) => itemOf(one, key), value),
   slice: (_, value, from = 0n, to) => {
-    const [begin, end] = [Number(from), to === undefined ? undefined : Number(to)];
+    const begin = Number(from);
+    const end = to === undefined ? undefined : Number(to);
     return typeof value === 'string' ? value.slice(begin, end) : listOf(value).slice(begin, end);
   },
   not: (_, value) => !isTruthy(value),
@@ -133,7 +134,15 @@ export function sprintf(format: string, values: readonly Value[]): string {
 }
 
 const QUOTED: Readonly<Record<string, string>> = {
-  ...{ '\u0007': 'a', '\b': 'b', '\f': 'f', '\n': 'n', '\r': 'r', '\t': 't', '\v': 'v', '"': '"', '\\': '\\' },
+  '\u0007': 'a',
+  '\b': 'b',
+  '\f': 'f',
+  '\n': 'n',
+  '\r': 'r',
+  '\t': 't',
+  '\v': 'v',
+  '"': '"',
+  '\\': '\\',
 };
 
 /** As Go's `%q`. */

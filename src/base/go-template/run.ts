@@ -31,8 +31,11 @@ export interface Manner {
 }
 
 const OF_ALERTS: Manner = {
-  ...{ charactersMax: TEXT_CHARACTERS_MAX, depthMax: 50, stepsMax: 10_000 },
-  ...{ lacking: () => '', nothing: '<no value>' },
+  charactersMax: TEXT_CHARACTERS_MAX,
+  depthMax: 50,
+  stepsMax: 10_000,
+  lacking: () => '',
+  nothing: '<no value>',
 };
 
 type Run = Omit<Surroundings, 'run'>;

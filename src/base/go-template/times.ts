@@ -23,10 +23,15 @@ export function timeOf(seconds: number): Struct {
     {
       Format: (layout: Value) => formatted(date, printed(layout)),
       Unix: () => BigInt(Math.floor(ms / 1000)),
-      ...{ UTC: itself, Local: itself, String: () => text },
-      ...{ Year: () => BigInt(date.getUTCFullYear()), Day: () => BigInt(date.getUTCDate()) },
-      ...{ Month: () => MONTHS[date.getUTCMonth()], Weekday: () => DAYS[date.getUTCDay()] },
-      ...{ Hour: () => BigInt(date.getUTCHours()), Minute: () => BigInt(date.getUTCMinutes()) },
+      UTC: itself,
+      Local: itself,
+      String: () => text,
+      Year: () => BigInt(date.getUTCFullYear()),
+      Day: () => BigInt(date.getUTCDate()),
+      Month: () => MONTHS[date.getUTCMonth()],
+      Weekday: () => DAYS[date.getUTCDay()],
+      Hour: () => BigInt(date.getUTCHours()),
+      Minute: () => BigInt(date.getUTCMinutes()),
       Second: () => BigInt(date.getUTCSeconds()),
     },
     text,
@@ -34,16 +39,40 @@ export function timeOf(seconds: number): Struct {
 }
 
 function formatted(date: Date, layout: string): string {
-  const [year, month, day] = [date.getUTCFullYear(), date.getUTCMonth(), date.getUTCDate()];
-  const [hour, minute, second] = [date.getUTCHours(), date.getUTCMinutes(), date.getUTCSeconds()];
+  const year = date.getUTCFullYear();
+  const month = date.getUTCMonth();
+  const day = date.getUTCDate();
+  const hour = date.getUTCHours();
+  const minute = date.getUTCMinutes();
+  const second = date.getUTCSeconds();
   const [monthName = '', dayName = ''] = [MONTHS[month], DAYS[date.getUTCDay()]];
   const parts: Record<string, string> = {
-    ...{ January: monthName, Jan: monthName.slice(0, 3), Monday: dayName, Mon: dayName.slice(0, 3), MST: 'UTC' },
-    ...{ '2006': String(year).padStart(4, '0'), '06': two(year % 100), '01': two(month + 1), '1': String(month + 1) },
-    ...{ '02': two(day), _2: String(day).padStart(2), '2': String(day), '15': two(hour) },
-    ...{ '03': two(hour % 12 || 12), '3': String(hour % 12 || 12), '04': two(minute), '4': String(minute) },
-    ...{ '05': two(second), '5': String(second), PM: hour < 12 ? 'AM' : 'PM', pm: hour < 12 ? 'am' : 'pm' },
-    ...{ 'Z07:00': 'Z', Z0700: 'Z', '-07:00': '+00:00', '-0700': '+0000', '-07': '+00' },
+    January: monthName,
+    Jan: monthName.slice(0, 3),
+    Monday: dayName,
+    Mon: dayName.slice(0, 3),
+    MST: 'UTC',
+    '2006': String(year).padStart(4, '0'),
+    '06': two(year % 100),
+    '01': two(month + 1),
+    '1': String(month + 1),
+    '02': two(day),
+    _2: String(day).padStart(2),
+    '2': String(day),
+    '15': two(hour),
+    '03': two(hour % 12 || 12),
+    '3': String(hour % 12 || 12),
+    '04': two(minute),
+    '4': String(minute),
+    '05': two(second),
+    '5': String(second),
+    PM: hour < 12 ? 'AM' : 'PM',
+    pm: hour < 12 ? 'am' : 'pm',
+    'Z07:00': 'Z',
+    Z0700: 'Z',
+    '-07:00': '+00:00',
+    '-0700': '+0000',
+    '-07': '+00',
   };
   return layout.replaceAll(PART, (part, point?: string, places = '') => {
     if (point === undefined) return parts[part] ?? part;

@@ -5,12 +5,6 @@
  * `askedToWaitMs` returns the delay, if the authority gave one.
  */
 
-/**
- * A certificate authority that is asked by ACME (RFC 8555) and checks a name by a request to it over HTTP (HTTP-01). Every step names
- * the order by its URL, so that another node can continue where one has stopped.
- * Faults: ACME_REFUSED, when the authority says no: the same question gets the same answer. ACME_UNREACHABLE, when it may answer later;
- * `askedToWaitMs` returns the delay, if the authority gave one.
- */
 export interface AcmeSettings {
   /** URL of the authority's directory. */
   directory: string;

@@ -3,10 +3,6 @@
  * Real: drivers/datagrams/datagrams.ts; simulated: sim/transport.ts.
  */
 
-/**
- * Short queries and responses, as in DNS: UDP, and TCP with a length prefix on each message (RFC 1035 §4.2).
- * Real: drivers/datagrams/datagrams.ts; simulated: sim/transport.ts.
- */
 export type DatagramWay = 'udp' | 'tcp';
 
 export interface DatagramClient {

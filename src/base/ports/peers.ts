@@ -17,10 +17,6 @@ export interface ByteStream {
   onClose(handle: () => void): void;
 }
 
-/**
- * The interface of the wire for the rest of the node: messages and byte streams to nodes by name.
- * A message to oneself is delivered in a later turn, without a link.
- */
 export type NodeName = string;
 
 export interface PeerState {

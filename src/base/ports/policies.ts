@@ -3,10 +3,6 @@
  * policy; the simulator uses a module that is at hand.
  */
 
-/**
- * Runs code of users apart from the node, so that it can be stopped. Real: `drivers/policies/policies.ts`, a thread for each
- * policy; the simulator uses a module that is at hand.
- */
 export interface PolicyEngine {
   /** Takes and returns plain values. Throws what the policy throws. */
   answer(question: unknown): unknown;

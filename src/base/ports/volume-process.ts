@@ -1,6 +1,5 @@
 /** The companion process that carries the bytes of replicated volumes (src/volumes/process). It outlives the node. */
 
-/** The companion process that carries the bytes of replicated volumes (src/volumes/process). It outlives the node. */
 export interface VolumeProcessLink {
   send(message: object): void;
   /** The process continues. */

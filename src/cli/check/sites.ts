@@ -56,7 +56,8 @@ export interface LiveSite extends Site {
 export async function startSite(run: Run, site: Site): Promise<LiveSite> {
   if (site.unready !== undefined) throw new Error(site.unready);
   const { node, server, client } = site;
-  const [service, ingress] = [createService(run, site), createIngress(run, site)];
+  const service = createService(run, site);
+  const ingress = createIngress(run, site);
   const pods = [server, client].map((name) => runPod(run, { name, node, task: 'serve' }));
   await Promise.allSettled([...pods, service, ingress]);
   const [pod] = await Promise.all(pods);

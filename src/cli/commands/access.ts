@@ -50,7 +50,8 @@ export async function accessCommand(args: string[]): Promise<number> {
     // Only the kubeconfig goes to standard output, for `> FILE`.
     process.stdout.write(
       kubeconfigText({
-        ...{ clusterName: 'kontiki', ...made },
+        clusterName: 'kontiki',
+        ...made,
         ...(scope.namespace === undefined ? {} : { namespace: scope.namespace }),
         defaultServer: `https://${servers[0]?.address ?? 'HOST:PORT'}`,
         nodes: servers

@@ -16,8 +16,11 @@ export async function apiWorkerCommand(): Promise<number> {
   const finished = Promise.withResolvers<number>();
   const worker = createApiWorker({
     ports: {
-      ...{ clock: createClock(), random: createRandom(), crypto: createCrypto() },
-      ...{ http: createHttp(), webKeys: createWebKeys() },
+      clock: createClock(),
+      random: createRandom(),
+      crypto: createCrypto(),
+      http: createHttp(),
+      webKeys: createWebKeys(),
     },
     passage: createPassage(),
     send(message) {

@@ -111,7 +111,10 @@ async function customKinds(api: UserApi): Promise<Named[]> {
   return items.flatMap(({ metadata, versions = [] }) =>
     versions.flatMap(({ resources = [] }) =>
       resources.map(({ resource, singularResource = '', shortNames = [], scope }) => ({
-        ...{ resource, shortNames, singular: singularResource, group: metadata?.name ?? '' },
+        resource,
+        shortNames,
+        singular: singularResource,
+        group: metadata?.name ?? '',
         namespaced: scope === 'Namespaced',
       })),
     ),

@@ -17,8 +17,12 @@ export async function controllerProcessCommand(): Promise<number> {
   const finished = Promise.withResolvers<number>();
   const controllers = createControllerProcess({
     ports: {
-      ...{ clock: createClock(), random: createRandom(), crypto: createCrypto() },
-      ...{ http: createHttp(), webKeys: createWebKeys(), policies: createPolicies() },
+      clock: createClock(),
+      random: createRandom(),
+      crypto: createCrypto(),
+      http: createHttp(),
+      webKeys: createWebKeys(),
+      policies: createPolicies(),
     },
     send(message) {
       // The server may end at this moment.

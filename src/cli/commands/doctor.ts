@@ -171,7 +171,9 @@ function print(nodes: Examination['nodes'], own: string, isQuiet: boolean): void
     for (const finding of shown) for (const line of findingLines(finding, width)) console.log(line);
   }
   const count = (level: Finding['level']): number => all.filter((finding) => finding.level === level).length;
-  const [errors, warnings, unknown] = [count('error'), count('warning'), count('unknown')];
+  const errors = count('error');
+  const warnings = count('warning');
+  const unknown = count('unknown');
   const open = unknown === 0 ? '' : `; ${unknown} not measured`;
   if (errors + warnings === 0) console.log(`${isQuiet ? '' : '\n'}no errors or warnings${open}`);
   else

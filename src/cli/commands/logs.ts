@@ -113,14 +113,17 @@ function queryOf(flags: Flags, namespace: string): URLSearchParams {
   if (isAll && values['namespace'] !== undefined)
     throw new UsageError('--namespace and --all-namespaces cannot be combined');
   const given: Record<string, string | boolean | undefined> = {
-    ...{
-      search: values['search'],
-      regexp: values['regexp'],
-      trace: values['trace'],
-      labelSelector: values['selector'],
-    },
-    ...{ container: values['container'], node: values['node'], since: values['since'], until: values['until'] },
-    ...{ limit: values['limit'], follow: values['follow'], pod: positionals[0] },
+    search: values['search'],
+    regexp: values['regexp'],
+    trace: values['trace'],
+    labelSelector: values['selector'],
+    container: values['container'],
+    node: values['node'],
+    since: values['since'],
+    until: values['until'],
+    limit: values['limit'],
+    follow: values['follow'],
+    pod: positionals[0],
     namespace: isAll ? undefined : namespace,
   };
   const pairs = Object.entries(given).flatMap(([name, value]) => (value === undefined ? [] : [[name, String(value)]]));

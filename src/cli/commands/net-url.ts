@@ -33,7 +33,9 @@ const NETWORKING = '/apis/networking.k8s.io/v1';
 const HIDDEN: Secret = {
   metadata: {},
   data: {
-    ...{ 'tls.crt': btoa('hidden'), 'tls.key': btoa('hidden'), 'ca.crt': btoa('-----BEGIN CERTIFICATE-----') },
+    'tls.crt': btoa('hidden'),
+    'tls.key': btoa('hidden'),
+    'ca.crt': btoa('-----BEGIN CERTIFICATE-----'),
     auth: btoa(`hidden:{SHA}${'A'.repeat(27)}=`),
   },
 };
@@ -58,7 +60,8 @@ export async function explainUrlWith(get: Get, text: string): Promise<UrlVerdict
   const ours = ingresses.filter((one) => isOurs(one, classes));
   const secrets = await secretsFor(url.hostname, ours, get);
   const around: Surroundings = {
-    ...{ services, nodes },
+    services,
+    nodes,
     service: (namespace, name) =>
       services.find(({ metadata }) => metadata.namespace === namespace && metadata.name === name),
     slices: (namespace, name) =>
@@ -67,7 +70,9 @@ export async function explainUrlWith(get: Get, text: string): Promise<UrlVerdict
       ),
   };
   const { table, reports } = tableOf({
-    ...{ ...around, ingresses, classes },
+    ...around,
+    ingresses,
+    classes,
     secret: (namespace, name) => secrets.get(`${namespace}/${name}`),
   });
   const made = gatewayPart(objects, around);
@@ -82,7 +87,12 @@ export async function explainUrlWith(get: Get, text: string): Promise<UrlVerdict
         `left to another controller: Ingress ${metadata.namespace}/${metadata.name}, of class ${classNameOf({ metadata, ...one }) ?? 'none'}`,
     );
   const verdict = explainUrl(url, {
-    ...{ services, pods, describe, nowMs: Date.now(), table: joined(table, made.part), ways: waysOf(made, around) },
+    services,
+    pods,
+    describe,
+    nowMs: Date.now(),
+    table: joined(table, made.part),
+    ways: waysOf(made, around),
     leftOut: [...elsewhere, ...leftOut(url.hostname, made, objects)],
     problems: { ...(Object.fromEntries(problems) as Record<string, string[]>), ...routeProblems(made) },
   });
@@ -154,7 +164,13 @@ export async function readGateways(get: Get): Promise<GatewayObjects> {
   const secrets = await readNamed(get, 'secrets', new Set(secretNames), HIDDEN_KINDS);
   const configMaps = await readNamed(get, 'configmaps', new Set(mapNames), HIDDEN_MAP);
   return {
-    ...{ classes, gateways, httpRoutes, grpcRoutes, tlsRoutes, policies, namespaces },
+    classes,
+    gateways,
+    httpRoutes,
+    grpcRoutes,
+    tlsRoutes,
+    policies,
+    namespaces,
     grants: newGrants.length > 0 ? newGrants : oldGrants,
     secret: (namespace, name) => secrets.get(`${namespace}/${name}`),
     configMap: (namespace, name) => configMaps.get(`${namespace}/${name}`),

@@ -31,11 +31,16 @@ export async function startOf(args: string[], role?: 'agent'): Promise<HostOptio
       { ...config.peer, use: 'its links to other nodes', flag: '--peer-port' },
     ]);
   const places = {
-    ...{ data, isAgent: (role ?? config.role) === 'agent' },
-    ...{ settingsFile: textFlag(flags, 'config', ''), tokenFile: textFlag(flags, 'join-token-file', '') },
+    data,
+    isAgent: (role ?? config.role) === 'agent',
+    settingsFile: textFlag(flags, 'config', ''),
+    tokenFile: textFlag(flags, 'join-token-file', ''),
   };
   return {
-    ...{ data, config, ip, logFile: textFlag(flags, 'log-file', '') },
+    data,
+    config,
+    ip,
+    logFile: textFlag(flags, 'log-file', ''),
     ...(config.join !== undefined && { joined: (log) => removeUsedToken(places, log) }),
   };
 }

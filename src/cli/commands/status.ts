@@ -159,8 +159,17 @@ function agentsIn({ answers, leader, voice }: View): AgentView[] {
 
 /** An agent has no log, and so no index. */
 const agentLine = ({ name, address, ready, unready, version }: AgentView): NodeLine => ({
-  ...{ name, role: 'agent', pid: null, address: `https://${address}`, ready, unready: unready ?? null },
-  ...{ commitIndex: null, appliedIndex: null, lag: null, version: version ?? null, removed: false },
+  name,
+  role: 'agent',
+  pid: null,
+  address: `https://${address}`,
+  ready,
+  unready: unready ?? null,
+  commitIndex: null,
+  appliedIndex: null,
+  lag: null,
+  version: version ?? null,
+  removed: false,
 });
 
 /** The line of a member on any machine, from its own report or from the leader's view. */

@@ -88,7 +88,8 @@ function mappingIn(path: string): Record<string, unknown> {
 
 /** What `path` leaves out is as in cluster-config/local.yaml. Faults: CONFIG_INVALID. */
 function defaultsIn(path: string): LocalDefaults {
-  const [local, own] = [mappingIn(LOCAL), mappingIn(path)];
+  const local = mappingIn(LOCAL);
+  const own = mappingIn(path);
   try {
     const { nodes, port, runtime, times, telemetry, controllers, ...others } = { ...local, ...own };
     const [unknown] = Object.keys(others);

@@ -42,7 +42,9 @@ export async function volumeCommand(args: string[]): Promise<number> {
   const shape = readCluster(layout);
   const ask = async (body?: object): Promise<VolumesView> =>
     (await askNewer(layout, shape, {
-      ...{ method: body === undefined ? 'GET' : 'POST', path: PATH, timeoutMs: TIMEOUT_MS },
+      method: body === undefined ? 'GET' : 'POST',
+      path: PATH,
+      timeoutMs: TIMEOUT_MS,
       body: body ?? {},
     })) as VolumesView;
   const isForced = flags.values['force'] === true;
@@ -109,7 +111,7 @@ async function changeCopies(
   if (first === second) throw new UsageError(`FROM and TO are both ${first}`);
   // An earlier attempt may have begun.
   if (copyOn(second) === undefined) volume = volumeNamed(claim, (await ask({ claim, add: second })).volumes);
-  for (let [shown, shownMs] = ['', performance.now()]; ; volume = volumeNamed(claim, (await ask()).volumes)) {
+  for (let shown = '', shownMs = performance.now(); ; volume = volumeNamed(claim, (await ask()).volumes)) {
     const copy = copyOn(second);
     if (copy === undefined)
       throw new Fault(

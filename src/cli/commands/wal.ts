@@ -202,7 +202,8 @@ function printLog({ hardState, snapshot, entries, segments, end, epoch }: Found)
   console.log(`\nterm ${currentTerm}, voted for ${votedFor ?? 'nobody'}, committed at least up to ${commitIndex}`);
   if (snapshot !== undefined)
     console.log(`snapshot up to index ${snapshot.meta.index}: ${snapshot.bytes} bytes, SHA-256 ${snapshot.sha256}`);
-  const [first, last] = [entries[0]?.index, entries.at(-1)?.index];
+  const first = entries[0]?.index;
+  const last = entries.at(-1)?.index;
   console.log(first === undefined ? 'no entries after it' : `entries ${first} to ${last}`);
   console.log(`intact: ${epoch} batches, the last ends at offset ${end}`);
 }

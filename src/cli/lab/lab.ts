@@ -200,7 +200,8 @@ async function runCommand(args: string[], { compares }: { compares: boolean }): 
 async function runOnController(path: string, flags: Flags): Promise<number> {
   // Imported on demand: it loads the API server and all controllers.
   const { controllersCommand } = await import('./controllers.ts');
-  const [end, stop] = [new EarlyEnd(), new AbortController()];
+  const end = new EarlyEnd();
+  const stop = new AbortController();
   end.onEnd = () => stop.abort();
   end.isPatient = true;
   const code = await controllersCommand(path, flags, stop.signal);

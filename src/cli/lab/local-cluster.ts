@@ -268,7 +268,8 @@ export async function stopLanes(directory: string): Promise<boolean> {
 /** Ends the nodes and all faults, and removes their files. Does nothing when the directory does not exist. */
 export async function stopExperiment(directory: string): Promise<boolean> {
   if (!existsSync(directory)) return false;
-  const [owner, ending] = [join(directory, OWNER), join(directory, ENDING)];
+  const owner = join(directory, OWNER);
+  const ending = join(directory, ENDING);
   if (!isOfExperiment(directory)) {
     const message = `${directory} was not made by an experiment, and is left alone; name another directory with --data`;
     throw new Fault('LAB_FOREIGN_DATA', message, 'never');

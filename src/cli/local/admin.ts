@@ -58,7 +58,9 @@ function dataAtAGlance(text: string): KubeconfigData | undefined {
     const values = new Set(lines.map((line) => new RegExp(`^ +${field}-data: ([A-Za-z0-9+/=]+)$`).exec(line)?.[1]));
     return values.size === 1 ? [...values][0] : undefined;
   };
-  const [authority, certificate, key] = [only('certificate-authority'), only('client-certificate'), only('client-key')];
+  const authority = only('certificate-authority');
+  const certificate = only('client-certificate');
+  const key = only('client-key');
   const isWhole = authority !== undefined && certificate !== undefined && key !== undefined;
   return isWhole && text.includes('\nclusters:') && text.includes('\nusers:')
     ? { authority, certificate, key }

@@ -28,7 +28,8 @@ export function gathered(nodes: Readonly<Record<string, readonly Finding[]>>): M
       if (known === undefined) holders.set(keyOf(finding), [name]);
       else if (!known.includes(name)) known.push(name);
     }
-  const [alone, shared] = [new Map<string, Finding[]>(), new Map<string, Finding[]>()];
+  const alone = new Map<string, Finding[]>();
+  const shared = new Map<string, Finding[]>();
   const add = (to: Map<string, Finding[]>, title: string, finding: Finding): void =>
     void to.set(title, [...(to.get(title) ?? []), finding]);
   for (const name of names)

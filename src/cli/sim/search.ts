@@ -38,7 +38,8 @@ const OF_RANDOM_RUNS = ['tier', 'seeds', 'profile', 'nodes', 'writes', 'story', 
 /** The flags that replace a part of a saved case. */
 const REPLACEABLE = ['rules', 'core', 'older'] as const;
 /** Shrinking a finding gets as much processor time as the search, within these bounds. */
-const [SHRINK_SECONDS_MIN, SHRINK_SECONDS_MAX] = [10, 60];
+const SHRINK_SECONDS_MIN = 10;
+const SHRINK_SECONDS_MAX = 60;
 /** The exit code that a shell reports after Ctrl-C. */
 const INTERRUPTED = 130;
 /** Processor time between two lines of progress. */

@@ -16,7 +16,6 @@ interface Line {
   object: KubeObject & { code?: number };
 }
 
-/** Reads the events of a watch from an answer of the API: one JSON object in each line. */
 export function readWatch<T extends KubeObject>(
   answer: HttpAnswer,
   {

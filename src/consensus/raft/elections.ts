@@ -139,9 +139,11 @@ function sendMissing(core: Core, to: NodeId, message: Message & { type: 'vote' }
     type: 'missing',
     // A candidate that only asks may be in a newer term than this member.
     term: Math.max(core.currentTerm, preVote ? term - 1 : term),
-    ...{ prevIndex, prevTerm },
+    prevIndex,
+    prevTerm,
     entries: log.slice(prevIndex + 1, log.lastIndex, core.config.appendBytesMax),
-    ...{ lastLogIndex: log.lastIndex, lastLogTerm: log.lastTerm },
+    lastLogIndex: log.lastIndex,
+    lastLogTerm: log.lastTerm,
   });
   return true;
 }

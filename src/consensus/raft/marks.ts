@@ -1,6 +1,5 @@
 /** Rare situations of the core that a search of the simulator has to meet. Each is reported where it happens. */
 
-/** Rare situations of the core that a search of the simulator has to meet. Each is reported where it happens. */
 export const RAFT_MARKS = [
   // elections
   'raft: vote refused under a live leader',

@@ -1,6 +1,5 @@
 /** A 32-bit hash (in the manner of FNV-1a) to compare replicas. It finds divergence, not attackers. */
 
-/** A 32-bit hash (in the manner of FNV-1a) to compare replicas. It finds divergence, not attackers. */
 const PRIME = 0x01000193;
 export const HASH_START = 0x811c9dc5 | 0;
 
@@ -23,7 +22,8 @@ export class DeepHash {
   #low = 0x1b873593;
 
   update(chunk: Uint8Array): void {
-    let [high, low] = [this.#high, this.#low];
+    let high = this.#high;
+    let low = this.#low;
     for (let at = 0; at < chunk.length; at++) {
       high = Math.imul(high ^ chunk[at]!, PRIME);
       low = Math.imul((low ^ chunk[at]!) + 0x7f4a7c15, 0x5bd1e995) ^ (low >>> 13);

@@ -8,10 +8,6 @@ import type { VersionEvent } from './version.ts';
 /** The array is moved down when at least this many places at its front are empty, and these are most of it. */
 const EMPTY_PLACES_MAX = 4096;
 
-/**
- * The retained events in order of revision. Every revision is one event, so an event is found by subtraction. Compaction removes events
- * from the front, a few at a time.
- */
 export class History {
   #events: (VersionEvent | undefined)[] = [];
   /** The number of empty places at the front. */

@@ -1,6 +1,5 @@
 /** Rare situations of the store that a search of the simulator has to meet. Each is reported where it happens. */
 
-/** Rare situations of the store that a search of the simulator has to meet. Each is reported where it happens. */
 export const STORE_MARKS = [
   'store: repeated sequence answered',
   'store: sequence below the window',

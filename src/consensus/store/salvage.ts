@@ -215,7 +215,10 @@ export class SnapshotSalvage {
 
 /** The revision of a version. Every value has it in its bytes, where the version says. */
 function revisionOf(reader: ByteReader): number {
-  const [created, modified, at, length] = [reader.varint(), reader.varint(), reader.varint(), reader.varint()];
+  const created = reader.varint();
+  const modified = reader.varint();
+  const at = reader.varint();
+  const length = reader.varint();
   const value = reader.bytes();
   must(reader.remaining === 0 && created <= modified && at + length <= value.length);
   must(String.fromCharCode(...value.subarray(at, at + length)) === String(modified));

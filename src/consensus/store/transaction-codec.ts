@@ -173,7 +173,9 @@ function readOperation(reader: ByteReader, version: CommandVersion): Operation {
     case OPERATION_CODES.addBounded:
       return { type: 'addBounded', key: reader.string(), delta: reader.signed(), max: reader.varint() };
     case OPERATION_CODES.putLeased: {
-      const [key, head, tail] = [reader.string(), reader.bytes(), reader.bytes()];
+      const key = reader.string();
+      const head = reader.bytes();
+      const tail = reader.bytes();
       return { type: 'put', key, head, tail, lease: reader.string() };
     }
     case OPERATION_CODES.grantLease:

@@ -7,10 +7,6 @@ import type { Key } from '#src/base/store/command.ts';
 type Ranged = { readonly from: Key; readonly to: Key };
 type Place<T> = { from: Key; to: Key; members: Set<T> };
 
-/**
- * Finds the ranges that hold a key. The ranges are sorted by their start, each with the greatest end of all ranges before it, so that the
- * search goes back only while a range may still hold the key. Equal ranges share one place.
- */
 export class WatchIndex<T extends Ranged> {
   #places: Place<T>[] = [];
   /** The greatest `to` of places[0..i]. */

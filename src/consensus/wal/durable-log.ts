@@ -75,7 +75,9 @@ export class DurableLog {
 
   /** A plan that begins with what is on the disk. */
   plan(): LogPlan {
-    const [terms, hardState, snapshotIndex] = [this.#terms, this.#hardState, this.#snapshot?.meta.index ?? 0];
+    const terms = this.#terms;
+    const hardState = this.#hardState;
+    const snapshotIndex = this.#snapshot?.meta.index ?? 0;
     return new LogPlan({ terms, hardState, snapshotIndex });
   }
 

@@ -26,7 +26,9 @@ const slotMagic = 0x3154534b; // 'KST1'
 
 const recordTypes = { hardState: 1, logEnd: 1, entry: 2, snapshot: 3 } as const;
 /** The byte of a hard state that says whether it has a vote. */
-const [votedForNobody, votedForSomebody, isLogEnd] = [0, 1, 2];
+const votedForNobody = 0;
+const votedForSomebody = 1;
+const isLogEnd = 2;
 const entryTypes = ['noop', 'command', 'configuration'] as const;
 
 /** The record of the newest snapshot file. */
@@ -219,7 +221,8 @@ export function claimedLogEnd(
   { previous, epoch }: { previous: number; epoch: number },
 ): { index: number; term: number } | undefined {
   let found: { index: number; term: number } | undefined;
-  let [at, chain] = [offset, previous];
+  let at = offset;
+  let chain = previous;
   for (;;) {
     const payload = at + recordHeaderBytes;
     if (payload + entryHeadBytes > segment.length) return found;

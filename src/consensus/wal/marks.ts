@@ -1,6 +1,5 @@
 /** Rare situations of the log that a search of the simulator has to meet. Each is reported where it happens. */
 
-/** Rare situations of the log that a search of the simulator has to meet. Each is reported where it happens. */
 export const WAL_MARKS = [
   'wal: torn tail cut',
   'wal: damage told from a torn tail by the note',

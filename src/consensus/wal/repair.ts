@@ -16,7 +16,8 @@ import { readSnapshotFile } from './snapshot-file.ts';
 import type { Place } from './safeguards.ts';
 
 const NOTE = 'repair';
-const [ASIDE, FRESH] = [damagedDirectory, repairedDirectory];
+const ASIDE = damagedDirectory;
+const FRESH = repairedDirectory;
 /** The advice: this directory may be the last copy, so it is given up only where others have everything. */
 const REMEDY =
   "While other nodes have a leader, end its membership (kontiki member remove) and let it rejoin ('kontiki join --anew' keeps volumes); " +

@@ -45,7 +45,10 @@ export async function writeSnapshotFile(
   const file = await finding(() => disk.open(path, { create: true }));
   try {
     const hash = disk.sha256?.() ?? createSha256();
-    let [offset, bytes, chain, synced] = [0, 0, 0, 0];
+    let offset = 0;
+    let bytes = 0;
+    let chain = 0;
+    let synced = 0;
     for await (const chunk of chunks) {
       if (bytes - synced >= syncBytes) {
         await file.sync();
@@ -55,7 +58,8 @@ export async function writeSnapshotFile(
         const block = chunk.subarray(from, from + blockBytesMax);
         hash.update(block);
         chain = crc32c(block, chain);
-        const [at, framed] = [offset, [blockHeader(block.length, chain), block]];
+        const at = offset;
+        const framed = [blockHeader(block.length, chain), block];
         await finding(() => file.write(at, framed));
         offset += headerBytes + block.length;
         bytes += block.length;
@@ -74,7 +78,9 @@ export async function* readSnapshotFile(disk: Disk, path: string, facts: FileFac
   const file = await openWorn(disk, path);
   const ahead = new Ahead(file);
   try {
-    let [offset, bytes, chain] = [0, 0, 0];
+    let offset = 0;
+    let bytes = 0;
+    let chain = 0;
     while (bytes < facts.bytes) {
       const block = await readBlock(ahead, { offset, chain, bytesLeft: facts.bytes - bytes });
       if (block === undefined) throw damaged(path, offset);
@@ -96,7 +102,9 @@ export async function* readPartialFile(disk: Disk, path: string, bytesMax: numbe
   const file = await openWorn(disk, path);
   const ahead = new Ahead(file);
   try {
-    let [offset, bytes, chain] = [0, 0, 0];
+    let offset = 0;
+    let bytes = 0;
+    let chain = 0;
     while (bytes < bytesMax) {
       const block = await readBlock(ahead, { offset, chain, bytesLeft: bytesMax - bytes });
       if (block === undefined) return;
@@ -114,7 +122,9 @@ export async function* readPartialFile(disk: Disk, path: string, bytesMax: numbe
 /** The facts that the log would have about a file, when its record is lost. For a damaged file they do not fit, so that it is salvaged. */
 export async function measureSnapshotFile(disk: Disk, path: string): Promise<FileFacts> {
   const hash = disk.sha256?.() ?? createSha256();
-  let [offset, bytes, chain] = [0, 0, 0];
+  let offset = 0;
+  let bytes = 0;
+  let chain = 0;
   for await (const block of readPartialFile(disk, path, Infinity)) {
     hash.update(block);
     chain = crc32c(block, chain);
@@ -149,12 +159,15 @@ export interface SalvagedBlock {
 export async function* salvageSnapshotFile(disk: Disk, path: string, facts: FileFacts): AsyncGenerator<SalvagedBlock> {
   const file = await openWorn(disk, path);
   try {
-    let [offset, done, chains] = [0, 0, [0]];
+    let offset = 0;
+    let done = 0;
+    let chains = [0];
     while (done < facts.bytes) {
       const header = await file.read(offset, headerBytes);
       if (header.length < headerBytes) return;
       const view = new DataView(header.buffer, header.byteOffset, header.byteLength);
-      const [told, wanted] = [view.getUint32(0, true), view.getUint32(4, true)];
+      const told = view.getUint32(0, true);
+      const wanted = view.getUint32(4, true);
       const usual = Math.min(usualBlockBytes, facts.bytes - done);
       const isPlausible = told > 0 && told <= Math.min(blockBytesMax, facts.bytes - done);
       const found = await readGuessed(file, offset, { lengths: isPlausible ? [told, usual] : [usual], chains, wanted });
@@ -279,7 +292,8 @@ async function readBlock(
   file: Ahead,
   { offset, chain, bytesLeft }: { offset: number; chain: number; bytesLeft: number },
 ): Promise<{ bytes: Uint8Array; chain: number } | undefined> {
-  let [length, wanted] = [0, 0];
+  let length = 0;
+  let wanted = 0;
   const framed = await file.read(offset, (header) => {
     if (header.length < headerBytes) return 0;
     const view = new DataView(header.buffer, header.byteOffset, header.byteLength);

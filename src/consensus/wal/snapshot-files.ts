@@ -13,7 +13,6 @@ import {
   writeSnapshotFile,
 } from './snapshot-file.ts';
 
-/** The files of snapshots next to the log: written under another name, verified, and then renamed. */
 export class SnapshotFiles {
   readonly #place: Place;
   readonly #finding: FindingRoom;

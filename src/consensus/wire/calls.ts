@@ -13,7 +13,6 @@ type Call = {
   reject: (fault: Fault) => void;
 };
 
-/** Requests of one link that wait for their answers, with one timer for all deadlines: most are answered long before. */
 export class Calls {
   readonly #clock: Clock;
   readonly #peer: string;

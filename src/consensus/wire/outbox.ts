@@ -21,7 +21,6 @@ const FRAME_BYTES_TARGET = 256 * 1024;
 /** A frame up to this is as quick as a ping alone, also on a slow link. */
 const SMALL_FRAME_BYTES = 1024;
 
-/** Gathers the messages of one turn of the event loop into frames. */
 export class Outbox {
   readonly #link: Link;
   readonly #clock: Clock;

@@ -48,7 +48,8 @@ function itemOf(container: Value, key: Value): Value {
 function slice([all, from = 0n, to]: Value[]): Value {
   if (!isList(all)) return fail(`cannot slice ${printed(all)}`);
   if (all.length === 0) return undefined;
-  const [start, end] = [int(from), to === undefined ? all.length : int(to)];
+  const start = int(from);
+  const end = to === undefined ? all.length : int(to);
   if (start < 0 || start > end || end > all.length) fail('slice index out of range');
   const type = GO_TYPES.get(all)?.type;
   return type === undefined ? all.slice(start, end) : ofType(type, all.slice(start, end));
@@ -81,7 +82,8 @@ function directiveText([whole, flag, width, places, verb]: RegExpExecArray, valu
 
 function printf([format, ...values]: Value[]): string {
   const text = binary(format);
-  let [result, at] = ['', 0];
+  let result = '';
+  let at = 0;
   for (const found of text.matchAll(DIRECTIVE)) {
     result += text.slice(at, found.index);
     at = found.index + found[0].length;

@@ -219,7 +219,8 @@ function coalesced(chart: Chart, own: Fields, keepsNull: boolean): Fields {
 }
 
 function withGlobals(own: Fields, parent: Fields): Fields {
-  const [{ [GLOBAL]: inner = {} }, { [GLOBAL]: outer = {} }] = [own, parent];
+  const { [GLOBAL]: inner = {} } = own;
+  const { [GLOBAL]: outer = {} } = parent;
   if (!isRecord(inner) || !isRecord(outer)) return own;
   // Where only one of the two is a map, Helm keeps the subchart's value.
   const fitting = Object.entries(outer).filter(
@@ -260,7 +261,8 @@ function enabled(chart: Chart, given: Fields, path: string): Chart {
     (one) => others.includes(one) || listed.some(({ name }) => name === one.metadata.name),
   );
   return {
-    ...{ ...chart, metadata: { ...chart.metadata, dependencies: listed } },
+    ...chart,
+    metadata: { ...chart.metadata, dependencies: listed },
     dependencies: dependencies.map((one) => enabled(one, values, `${path}${one.metadata.name}.`)),
   };
 }

@@ -70,7 +70,9 @@ export function randomFunctions(numbers: (count: number) => Uint32Array): Functi
   const from = (letters: string): Call =>
     typed([int], (count) => Array.from(numbers(bounded(count)), (one) => letters[one % letters.length]).join(''));
   return {
-    ...{ randAlphaNum: from(LETTERS + DIGITS), randAlpha: from(LETTERS), randNumeric: from(DIGITS) },
+    randAlphaNum: from(LETTERS + DIGITS),
+    randAlpha: from(LETTERS),
+    randNumeric: from(DIGITS),
     uuidv4() {
       const hex = Array.from(numbers(4), (one) => one.toString(16).padStart(8, '0')).join('');
       // RFC 9562 §5.4: the version, and the variant.

@@ -27,7 +27,8 @@ export async function checkInstalled(installed: Installed, next: Chart, cluster:
     const { manifest } = await renderChart({
       ...withValues(chart, (installed.config ?? {}) as Fields),
       release: { name, namespace, revision: version + variant, isInstall },
-      ...{ cluster, nowMs: variant * OTHER_TIME_MS },
+      cluster,
+      nowMs: variant * OTHER_TIME_MS,
       random: (count) => new Uint32Array(count).fill(variant * OTHER_RANDOM),
     });
     return linesOf(manifest, isCompared);
@@ -78,7 +79,9 @@ function chartOf({ chart = {} }: Installed, next: Chart): { chart: Chart; isComp
   return {
     chart: {
       metadata: { ...metadata, dependencies },
-      ...{ values: (chart.values ?? {}) as Fields, templates: unpacked(chart.templates), files: unpacked(chart.files) },
+      values: (chart.values ?? {}) as Fields,
+      templates: unpacked(chart.templates),
+      files: unpacked(chart.files),
       dependencies: next.dependencies,
     },
     isCompared(source) {

@@ -51,7 +51,12 @@ export function manifestOf(pages: ReadonlyMap<string, string>): Pick<Rendered, '
       else {
         const policies = notes[`${HOOK}-delete-policy`]?.split(',').map((one) => one.trim());
         hooks.push({
-          ...{ name: metadata?.name ?? '', kind, path, manifest, events, weight: Number(notes[`${HOOK}-weight`] ?? 0) },
+          name: metadata?.name ?? '',
+          kind,
+          path,
+          manifest,
+          events,
+          weight: Number(notes[`${HOOK}-weight`] ?? 0),
           ...(policies && { delete_policies: policies }),
         });
       }

@@ -88,7 +88,8 @@ export const NUMBERS: Functions = {
   until: typed([int], (to) => ofType('[]int', until(0, to, to < 0 ? -1 : 1))),
   untilStep: typed([int, int, int], (from, to, step) => ofType('[]int', until(from, to, step))),
   seq: variadic(1, int, (numbers) => {
-    const [from, to] = [numbers.length === 1 ? 1 : (numbers[0] ?? 0), numbers.at(-1) ?? 0];
+    const from = numbers.length === 1 ? 1 : (numbers[0] ?? 0);
+    const to = numbers.at(-1) ?? 0;
     const direction = from <= to ? 1 : -1;
     return numbers.length > 3
       ? ''

@@ -39,8 +39,12 @@ interface Asked {
 /** Go prints this for a missing value. Helm removes it from the finished text, so `include` still returns it. */
 const NO_VALUE = '<no value>';
 const MANNER: Manner = {
-  ...{ charactersMax: 50_000_000, depthMax: 200, stepsMax: 5_000_000 },
-  ...{ lacking: missingIn, nothing: NO_VALUE, isStrict: true },
+  charactersMax: 50_000_000,
+  depthMax: 200,
+  stepsMax: 5_000_000,
+  lacking: missingIn,
+  nothing: NO_VALUE,
+  isStrict: true,
 };
 /** The most questions of templates to the cluster. */
 const LOOKUPS_MAX = 200;
@@ -142,8 +146,12 @@ function templatesOf({ chart, values, release, cluster }: Asked): Template[] {
   const Version = cluster.version;
   const common: { [name: string]: Value } = {
     Release: {
-      ...{ Name: name, Namespace: namespace, Revision: BigInt(revision), Service: 'Helm' },
-      ...{ IsInstall: isInstall, IsUpgrade: !isInstall },
+      Name: name,
+      Namespace: namespace,
+      Revision: BigInt(revision),
+      Service: 'Helm',
+      IsInstall: isInstall,
+      IsUpgrade: !isInstall,
     },
     Capabilities: {
       KubeVersion: new Struct({ Version, GitVersion: Version, Major: major, Minor: minor }, Version),
@@ -211,12 +219,10 @@ function chartData({ metadata }: Chart, isRoot: boolean): Struct {
     ofType('[]string', [...((metadata[field] ?? []) as string[])], metadata[field] === undefined);
   return new Struct({
     ...fieldsOf(metadata, CHART_STRINGS),
-    ...{
-      IsRoot: isRoot,
-      Deprecated: metadata['deprecated'] === true,
-      Keywords: stringsIn('keywords'),
-      Sources: stringsIn('sources'),
-    },
+    IsRoot: isRoot,
+    Deprecated: metadata['deprecated'] === true,
+    Keywords: stringsIn('keywords'),
+    Sources: stringsIn('sources'),
     Annotations: ofType(
       'map[string]string',
       { ...(metadata['annotations'] as ValueMap | undefined) },

@@ -22,12 +22,14 @@ function byAge(a: Version, b: Version): number {
   const numbers = a.major - b.major || a.minor - b.minor || a.patch - b.patch;
   if (numbers !== 0 || a.pre === b.pre) return numbers;
   if (a.pre === '' || b.pre === '') return a.pre === '' ? 1 : -1;
-  const [x, y] = [a.pre.split('.'), b.pre.split('.')];
+  const x = a.pre.split('.');
+  const y = b.pre.split('.');
   for (const [at, part] of x.entries()) {
     const other = y[at];
     if (other === undefined) return 1;
     if (part === other) continue;
-    const [one, two] = [/^\d+$/.test(part), /^\d+$/.test(other)];
+    const one = /^\d+$/.test(part);
+    const two = /^\d+$/.test(other);
     return one && two ? Number(part) - Number(other) : one === two ? (part < other ? -1 : 1) : one ? -1 : 1;
   }
   return -1;
@@ -56,8 +58,10 @@ function fits(version: Version, [, sign = '', ...given]: readonly (string | unde
   const from = { major, minor, patch, pre };
   /** The first version after those that the given numbers stand for. */
   const after = (kept: number): Version => ({
-    ...{ major: kept === 0 ? major + 1 : major, minor: kept === 1 ? minor + 1 : kept === 0 ? 0 : minor },
-    ...{ patch: kept === 2 ? patch + 1 : 0, pre: '0' },
+    major: kept === 0 ? major + 1 : major,
+    minor: kept === 1 ? minor + 1 : kept === 0 ? 0 : minor,
+    patch: kept === 2 ? patch + 1 : 0,
+    pre: '0',
   });
   const known = numbers.includes(undefined) ? numbers.indexOf(undefined) : 3;
   const order = byAge(version, from);

@@ -74,7 +74,8 @@ function matches(pattern: string, text: string, most = -1): Match[] {
 }
 
 function replaced(pattern: string, text: string, next: (match: Match) => string): string {
-  let [result, at] = ['', 0];
+  let result = '';
+  let at = 0;
   for (const match of matches(pattern, text))
     [result, at] = [result + text.slice(at, match.start) + next(match), match.end];
   return result + text.slice(at);
@@ -103,7 +104,8 @@ function regexSplit(pattern: string, text: string, most: number): Value {
   if (most === 0) return ofType('[]string', [], true);
   if (pattern !== '' && text === '') return strings(['']);
   const parts: string[] = [];
-  let [from, last] = [0, 0];
+  let from = 0;
+  let last = 0;
   for (const { start, end } of matches(pattern, text, most)) {
     if (parts.length === most - 1) break;
     if (end !== 0) parts.push(text.slice(from, start));
@@ -127,7 +129,8 @@ const present = (values: Value[]): string[] => values.filter((one) => one !== un
 export const TEXTS: Functions = {
   trim: typed([string], trimSpace),
   trimAll: typed([string, string], (cut, text) => {
-    const [all, set] = [Array.from(text), new Set(cut)];
+    const all = Array.from(text);
+    const set = new Set(cut);
     const isKept = (one: string): boolean => !set.has(one);
     return all.slice(all.findIndex(isKept), all.findLastIndex(isKept) + 1).join('');
   }),

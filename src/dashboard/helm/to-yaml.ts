@@ -95,19 +95,17 @@ function literal(text: string, { indent }: Place): string {
 }
 
 const ESCAPES: Readonly<Record<string, string>> = {
-  ...{
-    '\0': '0',
-    '\u0007': 'a',
-    '\b': 'b',
-    '\t': 't',
-    '\n': 'n',
-    '\v': 'v',
-    '\f': 'f',
-    '\r': 'r',
-    '\u001B': 'e',
-    '"': '"',
-    '\\': '\\',
-  },
+  '\0': '0',
+  '\u0007': 'a',
+  '\b': 'b',
+  '\t': 't',
+  '\n': 'n',
+  '\v': 'v',
+  '\f': 'f',
+  '\r': 'r',
+  '\u001B': 'e',
+  '"': '"',
+  '\\': '\\',
 };
 
 function doubleQuoted(text: string, place: Place): string {
@@ -124,7 +122,8 @@ function doubleQuoted(text: string, place: Place): string {
 function folded(text: string, { column: start, indent }: Place, isDouble: boolean): string {
   const all = Array.from(text);
   const margin = /^['"]/.test(text) ? 1 : 0;
-  let [result, column] = ['', start];
+  let result = '';
+  let column = start;
   for (const [at, one] of all.entries()) {
     const isInside = at > margin && at < all.length - 1 - margin;
     const isBeforeSpace = all[at + 1] === ' ';
@@ -137,12 +136,15 @@ function folded(text: string, { column: start, indent }: Place, isDouble: boolea
 
 /** At the first difference letters come last, and runs of digits compare as numbers. */
 function byKey(first: string, second: string): number {
-  const [a, b] = [Array.from(first), Array.from(second)];
+  const a = Array.from(first);
+  const b = Array.from(second);
   const at = a.findIndex((one, index) => one !== b[index]);
-  const [x, y] = [a[at], b[at]];
+  const x = a[at];
+  const y = b[at];
   if (x === undefined || y === undefined) return a.length - b.length;
   const byCode = (x.codePointAt(0) ?? 0) - (y.codePointAt(0) ?? 0);
-  const [isLetter, isOtherLetter] = [/\p{L}/u.test(x), /\p{L}/u.test(y)];
+  const isLetter = /\p{L}/u.test(x);
+  const isOtherLetter = /\p{L}/u.test(y);
   if (isLetter || isOtherLetter) return isLetter && isOtherLetter ? byCode : isLetter ? 1 : -1;
   const isWithinNumber = (x === '0' || y === '0') && /[1-9]\d*$/.test(a.slice(0, at).join(''));
   const [m = '', n = ''] = [a, b].map((one) => /^\d*/.exec(one.slice(at).join(''))?.[0]);

@@ -161,7 +161,10 @@ export function createPast(options: PastOptions): Past {
       });
       const shown = found.filter((one) => typeof one === 'object');
       return {
-        ...{ fromMs, untilMs, sinceMs, changed: shown.toSorted(byImportance) },
+        fromMs,
+        untilMs,
+        sinceMs,
+        changed: shown.toSorted(byImportance),
         ...(fromMs > askedMs && { isShort: true }),
         passed: found.filter((one) => one === 'passed').length,
         isCut: isCut || ranges.length > RANGES_MAX,
@@ -185,7 +188,9 @@ export function createPast(options: PastOptions): Past {
       const objects = objectsThen(kind, { view: view(), range, changed, life, max: name === '' ? ROWS_MAX + 1 : 1 });
       if (name === '')
         return tableOf(kind, objects.slice(0, ROWS_MAX), {
-          ...{ nowMs: atMs, includeObject: 'Metadata', version: 'v1' },
+          nowMs: atMs,
+          includeObject: 'Metadata',
+          version: 'v1',
           listMeta: isCut || objects.length > ROWS_MAX ? { continue: 'more' } : {},
         });
       const [object] = objects;
@@ -239,9 +244,14 @@ function changeOf(
   const slash = place.indexOf('/');
   const { group, version, resource } = kind;
   const common = {
-    ...{ group, version, resource, kind: kind.kind },
+    group,
+    version,
+    resource,
+    kind: kind.kind,
     ...(kind.namespaced && { namespace: place.slice(0, slash) }),
-    ...{ name: place.slice(slash + 1), firstMs: one.firstMs, lastMs: one.lastMs },
+    name: place.slice(slash + 1),
+    firstMs: one.firstMs,
+    lastMs: one.lastMs,
     ...(unkept !== undefined && { unkept }),
     isOwned: controllerOf((after ?? before ?? {}) as KubeObject) !== undefined,
   };
@@ -328,7 +338,8 @@ function compare(before: unknown, after: unknown, path: string, found: ChangedFi
     compareLists(before, after, path, found);
     return;
   }
-  const [from, to] = [textOf(before), textOf(after)];
+  const from = textOf(before);
+  const to = textOf(after);
   if (from === to) return;
   found.push({ path, ...(from !== undefined && { from: cut(from) }), ...(to !== undefined && { to: cut(to) }) });
 }
@@ -340,7 +351,8 @@ function compareLists(before: unknown[], after: unknown[], path: string, found: 
   );
   const byName = (list: unknown[]): Map<string, unknown> =>
     new Map(list.map((one, at) => [names === undefined ? String(at) : String((one as Fields)[names]), one]));
-  const [was, is] = [byName(before), byName(after)];
+  const was = byName(before);
+  const is = byName(after);
   for (const name of new Set([...was.keys(), ...is.keys()]))
     compare(was.get(name), is.get(name), `${path}[${name}]`, found);
 }

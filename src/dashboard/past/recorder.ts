@@ -91,7 +91,9 @@ export function createRecorder({ clock, log, view, moments, ask }: RecorderOptio
     const timeOf = timesOf(moments(), clock);
     const turn = () => new Promise<void>((resolve) => clock.soon(resolve));
     let message: Added['changes'] = [];
-    let [chars, allChars, count] = [0, 0, 0];
+    let chars = 0;
+    let allChars = 0;
+    let count = 0;
     for (const [key, change] of changes) {
       count += 1;
       if (count % A_TURN === 0) await turn();
@@ -228,7 +230,8 @@ function timesOf(moments: readonly { atMs: number; revision: number }[], clock: 
   const aheadMs = clock.wallMs() - clock.monotonicMs();
   return (revision) => {
     // A moment is the newest revision at its time, so the change came before the first moment that has it.
-    let [low, high] = [0, moments.length];
+    let low = 0;
+    let high = moments.length;
     while (low < high) {
       const middle = (low + high) >> 1;
       if ((moments[middle]?.revision ?? 0) < revision) low = middle + 1;

@@ -19,7 +19,8 @@ export function createAcme(http: Http): Acme {
       library.axios.defaults.adapter = adapter;
       const { directory, accountKeyPem, authorityPem, externalAccount } = settings;
       const client = new library.Client({
-        ...{ directoryUrl: directory, accountKey: accountKeyPem },
+        directoryUrl: directory,
+        accountKey: accountKeyPem,
         ...(externalAccount === undefined
           ? {}
           : { externalAccountBinding: { kid: externalAccount.id, hmacKey: externalAccount.key } }),

@@ -38,7 +38,7 @@ export function createRenewals(
   trust: Pick<HttpFetchOptions, 'authorityPem' | 'systemAuthorities'>,
 ): (certificatePem: string) => Promise<AcmeRenewal | undefined> {
   const get = (url: string) =>
-    http.fetch({ ...{ method: 'GET', url, timeoutMs: TIMEOUT_MS, bodyBytesMax: ANSWER_BYTES_MAX }, ...trust });
+    http.fetch({ method: 'GET', url, timeoutMs: TIMEOUT_MS, bodyBytesMax: ANSWER_BYTES_MAX, ...trust });
   const read = (body: Uint8Array): Record<string, unknown> =>
     JSON.parse(new TextDecoder().decode(body)) as Record<string, unknown>;
   let place: string | null | undefined;
@@ -57,7 +57,8 @@ export function createRenewals(
     const { status, headers, body } = await get(`${place.replace(/\/$/, '')}/${id}`);
     if (status !== 200) return undefined;
     const { start, end } = read(body)['suggestedWindow'] as { start: string; end: string };
-    const [fromMs, untilMs] = [Date.parse(start), Date.parse(end)];
+    const fromMs = Date.parse(start);
+    const untilMs = Date.parse(end);
     if (!(fromMs < untilMs)) return undefined;
     const againMs = retryAfterMs(headers) ?? AGAIN_MS.usual;
     const window = { fromMs, untilMs, againMs: Math.min(Math.max(againMs, AGAIN_MS.min), AGAIN_MS.max) };

@@ -55,7 +55,11 @@ export const adapter: Adapter = async (config) => {
   const { http, ...trust } = way;
   const { status, headers, body } = await http
     .fetch({
-      ...{ url, method: method.toUpperCase(), timeoutMs: REQUEST_TIMEOUT_MS, bodyBytesMax: ANSWER_BYTES_MAX, ...trust },
+      url,
+      method: method.toUpperCase(),
+      timeoutMs: REQUEST_TIMEOUT_MS,
+      bodyBytesMax: ANSWER_BYTES_MAX,
+      ...trust,
       headers: config.headers.toJSON() as Record<string, string>,
       ...(data === undefined ? {} : { body: new TextEncoder().encode(data) }),
     })

@@ -114,7 +114,8 @@ const canRecurse = ({ spec }: Home, { recursiveHandlers }: CriFacts): boolean =>
 
 /** Writes the files that the container needs in its sandbox's directory. Returns their paths. */
 function writeFiles({ place }: Home, spec: ContainerSpec): { hosts: string; resolv?: string; message?: string } {
-  const [hosts, resolv] = [join(place, 'hosts'), join(place, 'resolv.conf')];
+  const hosts = join(place, 'hosts');
+  const resolv = join(place, 'resolv.conf');
   // The file is overwritten and not replaced: the other containers of the Pod have this very file mounted.
   writeFileSync(hosts, readFileSync(join(place, 'hosts.made')));
   const message = spec.terminationMessage && join(place, `message-${spec.name}-${spec.attempt}`);

@@ -218,7 +218,9 @@ function createLooks(
   }
 
   const loop = createLoop({
-    ...{ clock: quietClock, look: round, pauseMs: LOOK_MS },
+    clock: quietClock,
+    look: round,
+    pauseMs: LOOK_MS,
     failed: (error) => log.debug('the engine cannot be queried', { error: messageOf(error) }),
     log,
     problem: {

@@ -73,7 +73,9 @@ class Burst {
     this.#packets = new Uint8Array(memory, PACKETS_AT);
     const pointerTo = (at: number): bigint => this.#start + BigInt(at);
     for (let i = 0; i < BURST; i += 1) {
-      const [header, part, name] = [i * HEADER_BYTES, PARTS_AT + i * PART_BYTES, NAMES_AT + i * NAME_BYTES];
+      const header = i * HEADER_BYTES;
+      const part = PARTS_AT + i * PART_BYTES;
+      const name = NAMES_AT + i * NAME_BYTES;
       view.setBigUint64(header + HEADER.name, pointerTo(name), true);
       view.setUint32(header + HEADER.nameBytes, NAME_BYTES, true);
       view.setBigUint64(header + HEADER.parts, pointerTo(part), true);
@@ -166,7 +168,8 @@ export function serveBursts(options: PacketServerOptions): PacketServer | undefi
   const opened = openSocket(functions, options);
   if (opened === undefined) return undefined;
   const { fd, socket } = opened;
-  const [incoming, outgoing] = [newBurst(), newBurst()];
+  const incoming = newBurst();
+  const outgoing = newBurst();
   /** The number of a closed socket may be that of another file. */
   let isOpen = true;
   let isBurst = false;

@@ -41,7 +41,8 @@ export function createCrossings(parts: {
   paths: Pick<Paths, 'toAll' | 'uplinkMtu'>;
 }): Cross {
   const { paths } = parts;
-  const [askMain, askOtherWay] = [createEchoes(parts.main), createEchoes(parts.otherWay)];
+  const askMain = createEchoes(parts.main);
+  const askOtherWay = createEchoes(parts.otherWay);
   return async (network, routes) => {
     const tried = routes.filter(({ triesOtherWay }) => triesOtherWay);
     if (tried.length === 0) parts.otherWay.close();

@@ -128,7 +128,8 @@ async function passes(ping: string, to: string, size: number): Promise<boolean> 
 /** The largest size up to `upperBound` that passes; `upperBound` where not even the smallest one is answered, which says nothing. */
 export async function largest(upperBound: number, passesAt: (size: number) => Promise<boolean>): Promise<number> {
   if (upperBound <= MTU_MIN || (await passesAt(upperBound)) || !(await passesAt(MTU_MIN))) return upperBound;
-  let [good, bad] = [MTU_MIN, upperBound];
+  let good = MTU_MIN;
+  let bad = upperBound;
   while (bad - good > 1) {
     const middle = (good + bad) >> 1;
     if (await passesAt(middle)) good = middle;

@@ -130,14 +130,16 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
   const policies = createPolicyProgram(tools.nft, hostPorts, log);
   const linksOf = (): PodLinks => createPodLinks({ tools, log, uplinkMtu: () => paths.uplinkMtu() });
   // The self-tests replace their links by themselves.
-  const [links, ownLinks] = [linksOf(), linksOf()];
+  const links = linksOf();
+  const ownLinks = linksOf();
   const namespaceAt = (addressOf: (range: string) => string): TestNamespace =>
     createTestNamespace({
       nsenter: tools.nsenter,
       ip: () => addressOf(known().podCidr),
       attach: (pod) => ownLinks.attach(pod, known()),
     });
-  const [testNamespace, otherWayNamespace] = [namespaceAt(firstAddressOf), namespaceAt(lastAddressOf)];
+  const testNamespace = namespaceAt(firstAddressOf);
+  const otherWayNamespace = namespaceAt(lastAddressOf);
   const crossings = createCrossings({ main: testNamespace, otherWay: otherWayNamespace, paths });
   const closeTests = (): void => {
     testNamespace.close();

@@ -72,7 +72,8 @@ export function routePlan(
       const direct = (): string => `via ${via} dev ${path.device} src ${src} mtu ${path.mtu}`;
       const tunnelled = (): string => {
         const end = isIpv6 ? linkLocal(via) : firstAddress(podCidr);
-        const [tunnel, mac] = [tunnelOf(network.clusterId), tunnelMac(via)];
+        const tunnel = tunnelOf(network.clusterId);
+        const mac = tunnelMac(via);
         plan.neighbours.push(`${end} lladdr ${mac} dev ${tunnel} nud permanent`);
         if (!ends.has(via)) plan.forwarding.push(`${mac} dev ${tunnel} dst ${via} self permanent`);
         ends.add(via);
@@ -219,7 +220,8 @@ export function createRouteKeeper(
       const before = applied;
       const isSame = text === before?.text && !(network.tunnel === 'wireguard' && wireguard.isLost?.());
       if (isSame && before.tables === table + table6) return;
-      const [there, there6] = [routedRanges(table), routedIpv6Ranges(table6)];
+      const there = routedRanges(table);
+      const there6 = routedIpv6Ranges(table6);
       const isThere = ([range, how]: [string, string]): boolean =>
         how.startsWith((there.get(range) ?? there6.get(range)) || 'none');
       if (isSame && [...plan.routes].every(isThere)) {

@@ -30,8 +30,12 @@ export function selfTestService({ serviceCidr }: NodeNetwork, podCidr: string): 
   const ip = firstAddressOf(podCidr);
   const port = FIRST_PORT + (Math.floor(ipv4Number(ip) / 2 ** (32 - Number(podCidr.split('/')[1]))) % PORTS);
   return {
-    ...{ id: `self-test:${ip}`, protocol: 'TCP', clusterIps: [firstAddressOf(serviceCidr)], port },
-    ...{ sessionAffinity: false, endpoints: [{ ip, port }] },
+    id: `self-test:${ip}`,
+    protocol: 'TCP',
+    clusterIps: [firstAddressOf(serviceCidr)],
+    port,
+    sessionAffinity: false,
+    endpoints: [{ ip, port }],
   };
 }
 

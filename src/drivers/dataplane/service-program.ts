@@ -140,7 +140,9 @@ export function createServiceProgram(options: { nft: string; log: Log; family?: 
 /** The problems of a table from which parts are left out. Each family of addresses has its own. */
 function partialKinds(): { report(log: Log, reduction: Reduction | undefined, cause: string): void } {
   const kindOf = (effect: string): ProblemKind => ({
-    ...{ part: 'service-rules', effect: `${effect} All other Services work.`, afterMs: 0 },
+    part: 'service-rules',
+    effect: `${effect} All other Services work.`,
+    afterMs: 0,
     remedy: 'Update nftables or the kernel, or change the Service; the rules are tried again every 30 s.',
   });
   const FEATURES =

@@ -211,10 +211,12 @@ export class ServiceTable {
     for (const [key, then] of before) {
       const holder = this.#holder(key);
       if (holder === then) continue;
-      const [old, now] = [claimOf(key, then), claimOf(key, holder)];
+      const old = claimOf(key, then);
+      const now = claimOf(key, holder);
       use(old, -1);
       use(now, 1);
-      const [was, is] = [elementsOf(old), elementsOf(now)];
+      const was = elementsOf(old);
+      const is = elementsOf(now);
       for (const container of new Set([...was.keys(), ...is.keys()])) {
         const [before = [], after = []] = [was.get(container), is.get(container)];
         for (const element of missing(before, after)) put(change.removed, container, element);

@@ -86,7 +86,10 @@ function askHttp(
   return new Promise((resolve, reject) => {
     const path = hostPort(to);
     const asked = request({
-      ...{ method: 'CONNECT', path, signal, createConnection: () => socket },
+      method: 'CONNECT',
+      path,
+      signal,
+      createConnection: () => socket,
       headers: { host: path, ...headers },
     });
     const refused = ({ statusCode }: IncomingMessage): void => reject(new Error(`the proxy answered ${statusCode}`));
@@ -119,7 +122,8 @@ async function askSocks(
   const [version, way] = await bytesOf(socket, 2);
   if (version !== VERSION) throw new Error('the proxy does not speak SOCKS 5');
   if (way === WITH_PASSWORD && login !== undefined) {
-    const [user, password] = [Buffer.from(login.user), Buffer.from(login.password)];
+    const user = Buffer.from(login.user);
+    const password = Buffer.from(login.password);
     socket.write(Buffer.concat([Buffer.from([1, user.length]), user, Buffer.from([password.length]), password]));
     const [, status] = await bytesOf(socket, 2);
     if (status !== 0) throw new Error('the proxy refuses the name or the password');

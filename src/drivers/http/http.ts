@@ -159,7 +159,9 @@ async function serve(options: HttpServeOptions, times: IdleTimes): Promise<HttpS
   const most = connectionsMax();
   const { helpers } = options;
   const listening = {
-    ...{ noDelay: true, keepAlive: true, keepAliveInitialDelay: TCP_KEEPALIVE_MS },
+    noDelay: true,
+    keepAlive: true,
+    keepAliveInitialDelay: TCP_KEEPALIVE_MS,
     // Who takes the connection reads it from its first byte on.
     pauseOnConnect: helpers !== undefined,
   };

@@ -70,7 +70,10 @@ export function createPassage(): Passage {
   const agent = new Agent({ keepAlive: true, maxFreeSockets: CONNECTIONS_KEPT });
   const ask = (request: HttpRequest, upgrade?: string): ClientRequest =>
     httpRequest({
-      ...{ socketPath: NAME, agent: upgrade === undefined ? agent : false, method: request.method, path: request.url },
+      socketPath: NAME,
+      agent: upgrade === undefined ? agent : false,
+      method: request.method,
+      path: request.url,
       headers: {
         ...sentHeaders(request.headers),
         ...passedFor(request),

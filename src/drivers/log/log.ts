@@ -27,7 +27,8 @@ export function createLog(settings: LogSettings = {}, root = 'node'): Log {
   const problems = createProblems({ monotonicMs: () => performance.now(), wallMs: () => Date.now() });
   const scope = (subsystem: string): Log =>
     logOf({
-      ...{ scope, problems },
+      scope,
+      problems,
       write(level, message, fields = {}) {
         if (ranks[level] >= minimum) write(format({ time: new Date(), level, subsystem, message, fields }));
       },

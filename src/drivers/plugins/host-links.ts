@@ -19,7 +19,8 @@ export function linkFromHost(options: { directory: string; log: Log; hostFolder?
   const taken: string[] = [];
   try {
     for (const name of SHARED) {
-      const [at, own] = [join(hostFolder, name), join(directory, name)];
+      const at = join(hostFolder, name);
+      const own = join(directory, name);
       mkdirSync(own, { recursive: true, mode: 0o755 });
       if (linkText(at) === own) continue;
       // The link belongs to a node whose data was deleted.

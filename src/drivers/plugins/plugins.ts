@@ -123,7 +123,9 @@ export function createPlugins({ directory, log }: { directory: string; log: Log 
         }
       };
       const loop = createLoop({
-        ...{ clock: quietClock, look, pauseMs: LOOK_MS },
+        clock: quietClock,
+        look,
+        pauseMs: LOOK_MS,
         failed: (error) => log.warn('failed to scan for plug-ins', { error: messageOf(error) }),
         log,
         problem: {

@@ -22,7 +22,8 @@ function mayMount(unshare: string): boolean {
 
 /** The arguments before the command; none where the host's file will do. `path`: where the container's file is written. */
 export function ownNames(dns: DnsSpec | undefined, path: string): string[] {
-  const [unshare, sh] = [findProgram('unshare'), findProgram('sh')];
+  const unshare = findProgram('unshare');
+  const sh = findProgram('sh');
   if (dns === undefined || process.getuid?.() !== 0 || !unshare || !sh || !mayMount(unshare)) return [];
   writeFileSync(path, resolvFile(dns, hostResolvConf()), { mode: 0o644 });
   return [unshare, ...NAMESPACE, sh, '-c', 'mount --bind "$0" /etc/resolv.conf 2>/dev/null; exec "$@"', path];

@@ -23,7 +23,8 @@ interface Field {
 }
 
 const BYTES_FIRST = 256;
-const [KEY, VALUE] = [1, 2];
+const KEY = 1;
+const VALUE = 2;
 /** The wire type of all that has a length. */
 const BYTES = 2;
 
@@ -95,7 +96,8 @@ export function servicesOf(
 
   function readEntry(bytes: Uint8Array, type: string, into: Fields): void {
     const entry = new ProtobufReader(bytes);
-    let [key, value] = ['', usualOf(type)];
+    let key = '';
+    let value = usualOf(type);
     while (entry.next()) {
       if (entry.field === KEY) key = entry.text();
       else if (entry.field === VALUE) value = readValue(entry, type);
@@ -127,7 +129,8 @@ export function servicesOf(
   });
 
   const callOf = (service: string, call: string, [request, answer, stream]: Calls[string]) => {
-    const [asked, answered] = [formOf(request), formOf(answer)];
+    const asked = formOf(request);
+    const answered = formOf(answer);
     return {
       path: `/${name}.${service}/${call}`,
       requestStream: false,

@@ -105,7 +105,10 @@ export class Dialer {
     if (known !== undefined) return known;
     const { certificatePem, privateKeyPem } = this.#options;
     const context = createSecureContext({
-      ...{ cert: certificatePem, key: privateKeyPem, ca: [authorityPem], minVersion: 'TLSv1.3' },
+      cert: certificatePem,
+      key: privateKeyPem,
+      ca: [authorityPem],
+      minVersion: 'TLSv1.3',
       ...(isContinued ? { ecdhCurve: 'X25519' } : {}),
     });
     // OpenSSL's parsed certificates take about four times their PEM.
@@ -122,9 +125,10 @@ export class Dialer {
     const colon = address.lastIndexOf(':');
     const known = `${address} ${authorityPem}`;
     const session = this.#sessions.get(known);
+    const tcpOptions = { host: address.slice(0, colon), port: Number(address.slice(colon + 1)), allowHalfOpen: true };
     const socket = connect({
+      ...tcpOptions,
       ...(session && { session }),
-      ...{ host: address.slice(0, colon), port: Number(address.slice(colon + 1)), allowHalfOpen: true },
       secureContext: this.#contextFor(authorityPem, session !== undefined),
       // The authority signs for the relays of one cluster and for nothing else.
       checkServerIdentity: () => undefined,

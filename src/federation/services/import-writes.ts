@@ -57,7 +57,8 @@ export class ImportWrites {
 
   async apply(resource: ResourceRef, object: KubeObject, { term, isThere }: Applying): Promise<void> {
     const { name = '', namespace = '' } = object.metadata ?? {};
-    const [key, text] = [`${resource.resource}/${namespace}/${name}`, JSON.stringify(object)];
+    const key = `${resource.resource}/${namespace}/${name}`;
+    const text = JSON.stringify(object);
     // Somebody may have deleted it.
     if (isThere && this.#written.get(key) === text) return;
     const options = { namespace, term, fieldManager: MANAGER, force: true };

@@ -110,7 +110,9 @@ function serviceOf({ namespace, name, merged }: ImportInput, numbers: Record<str
     ...(sessionAffinityConfig === undefined || merged.type === 'Headless' ? {} : { sessionAffinityConfig }),
   };
   const metadata = {
-    ...{ name: importedName(name), namespace, labels: { [SERVICE_LABEL]: name } },
+    name: importedName(name),
+    namespace,
+    labels: { [SERVICE_LABEL]: name },
     annotations: { [OUTLETS_ANNOTATION]: JSON.stringify(numbers) },
   };
   return { apiVersion: 'v1', kind: 'Service', metadata, spec } as KubeObject;
@@ -122,7 +124,9 @@ const sliceOf = (
   fields: Pick<EndpointSlice, 'endpoints' | 'ports'>,
   source: ClusterName,
 ): EndpointSlice => ({
-  ...{ apiVersion: 'discovery.k8s.io/v1', kind: 'EndpointSlice', addressType: 'IPv4' },
+  apiVersion: 'discovery.k8s.io/v1',
+  kind: 'EndpointSlice',
+  addressType: 'IPv4',
   metadata: {
     name: suffix === undefined ? relaySliceName(importedName(input.name)) : `${importedName(input.name)}-${suffix}`,
     namespace: input.namespace,
@@ -212,7 +216,8 @@ export function serviceImportOf(name: string, namespace: string, merged: MergedE
       ...(merged.annotations && { annotations: merged.annotations }),
     },
     spec: {
-      ...{ type, ports },
+      type,
+      ports,
       ...(type === 'Headless' ? {} : { ips }),
       ...Object.fromEntries(Object.entries(optional).filter(([, value]) => value !== undefined)),
     },

@@ -45,8 +45,14 @@ export class RelaySupervisor {
   constructor(options: RelaySupervisorOptions) {
     const { companions, clock, log, host, port, podSide, datagramSide, credentials, announce } = options;
     this.#relay = keepCompanion({
-      ...{ companions, clock, log, command: COMMAND, needs: { folder: RELAY_FOLDER } },
-      ...{ what: 'the relay for Services of other clusters', retryMs: RETRY_MS, retryMsMax: RETRY_MS },
+      companions,
+      clock,
+      log,
+      command: COMMAND,
+      needs: { folder: RELAY_FOLDER },
+      what: 'the relay for Services of other clusters',
+      retryMs: RETRY_MS,
+      retryMsMax: RETRY_MS,
       first: async () => {
         const identity = await credentials();
         return [
@@ -63,7 +69,8 @@ export class RelaySupervisor {
     });
     // Other clusters cannot find this node without it, so it is retried until it succeeds.
     this.#announcing = createLoop({
-      ...{ clock, pauseMs: RETRY_MS },
+      clock,
+      pauseMs: RETRY_MS,
       look: async () => {
         await announce(this.#port);
         this.#announcing.stop();

@@ -99,7 +99,9 @@ class ServiceRounds {
     this.#federation = federation;
     this.#errors = new ObjectErrors(options.log, () => options.term() !== undefined);
     this.#pace = new Pace({
-      ...{ clock: options.clock, log: options.log, what: 'Services of the federation' },
+      clock: options.clock,
+      log: options.log,
+      what: 'Services of the federation',
       revision: () => federation.reader.local().revision,
       round: () => this.#round(),
     });

@@ -252,7 +252,8 @@ export class Acceptance {
 
   #surroundings({ accounts, bound }: Rights, stored: KubeObject | undefined, home: ClusterName): Surroundings {
     return {
-      ...{ stored, home },
+      stored,
+      home,
       hasRights({ namespace, name }) {
         const key = `${namespace}/${name}`;
         if (!bound.has(key) && !bound.has(`${namespace}/`) && !bound.has('/')) return false;

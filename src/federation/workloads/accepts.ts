@@ -106,7 +106,8 @@ export async function accept(writer: LocalWriter, federation: Federation, body: 
   await apply(
     writer,
     {
-      ...{ apiVersion: `${RBAC}/v1`, kind: namespace === undefined ? 'ClusterRoleBinding' : 'RoleBinding' },
+      apiVersion: `${RBAC}/v1`,
+      kind: namespace === undefined ? 'ClusterRoleBinding' : 'RoleBinding',
       metadata: { name: bindingName(asked), ...(namespace && { namespace }) },
       roleRef: { apiGroup: RBAC, kind: 'ClusterRole', name: role.metadata?.name },
       subjects: subjectsOf(asked, federation),
@@ -213,7 +214,9 @@ interface Role extends KubeObject {
 function roleFor({ client }: LocalWriter, asked: GrantRequest): { role: Role; description: string } {
   const { what, name, from } = asked;
   const role = (called: string, rules?: object[]): Role => ({
-    ...{ apiVersion: `${RBAC}/v1`, kind: 'ClusterRole', metadata: { name: called } },
+    apiVersion: `${RBAC}/v1`,
+    kind: 'ClusterRole',
+    metadata: { name: called },
     ...(rules && { rules }),
   });
   const named = name === undefined ? {} : { resourceNames: [name] };

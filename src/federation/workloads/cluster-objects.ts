@@ -81,7 +81,7 @@ export async function nameCluster({ client, term }: LocalWriter, { self, name }:
 
 interface ClusterObject extends KubeObject {
   spec?: object;
-  status?: { conditions?: { lastTransitionTime: string; status: string }[] };
+  status?: { kubernetesVersion?: string | undefined; conditions?: { lastTransitionTime: string; status: string }[] };
 }
 
 export interface ClustersToShow {
@@ -166,7 +166,8 @@ function clusterObject(view: ClusterView, { before, taints, labels: given, nowMs
   const status = isSelf || lastHeardMs < SILENT_MS ? 'True' : 'Unknown';
   const old = before?.status?.conditions?.[0];
   const ready = {
-    ...{ type: 'Ready', status },
+    type: 'Ready',
+    status,
     reason: status === 'True' ? 'ClusterReady' : 'ClusterNotReachable',
     message: status === 'True' ? 'the cluster answers' : 'the cluster has not been heard for a while',
     lastTransitionTime: old?.status === status ? old.lastTransitionTime : formatTime(nowMs),
@@ -175,7 +176,8 @@ function clusterObject(view: ClusterView, { before, taints, labels: given, nowMs
     apiVersion: 'cluster.karmada.io/v1alpha1',
     kind: 'Cluster',
     metadata: {
-      ...{ name, labels },
+      name,
+      labels,
       annotations: {
         [SHARED_LABELS_ANNOTATION]: JSON.stringify(noted),
         ...(taints !== undefined &&
@@ -190,7 +192,8 @@ function clusterObject(view: ClusterView, { before, taints, labels: given, nowMs
       ...(taints !== undefined && taints.taints.length > 0 && { taints: taints.taints }),
     },
     status: {
-      ...{ kubernetesVersion: release, conditions: [ready] },
+      kubernetesVersion: release,
+      conditions: [ready],
       ...(capacity === undefined ? {} : { resourceSummary: summaryOf(capacity) }),
     },
   };

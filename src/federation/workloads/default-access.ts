@@ -41,7 +41,9 @@ export const CLUSTER_ROLE_BINDINGS = access('clusterrolebindings');
 const WRITE = ['create', 'delete', 'deletecollection', 'patch', 'update'];
 const READ = ['get', 'list', 'watch'];
 const rule = (group: string, resources: string[], verbs = [...READ, ...WRITE]): PolicyRule => ({
-  ...{ apiGroups: [group], resources, verbs },
+  apiGroups: [group],
+  resources,
+  verbs,
 });
 
 /** The binding by which earlier releases let all clusters read everything here except Secrets. */
@@ -126,8 +128,11 @@ const bindingOf = (
   subjects: Subject[],
 ): KubeObject =>
   ({
-    ...{ apiVersion: `${RBAC}/v1`, kind, metadata: { name } },
-    ...{ roleRef: { apiGroup: RBAC, kind: 'ClusterRole', name: role }, subjects },
+    apiVersion: `${RBAC}/v1`,
+    kind,
+    metadata: { name },
+    roleRef: { apiGroup: RBAC, kind: 'ClusterRole', name: role },
+    subjects,
   }) as KubeObject;
 
 const group = (name: string): Subject => ({ apiGroup: RBAC, kind: 'Group', name });

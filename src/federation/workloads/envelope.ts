@@ -90,7 +90,11 @@ export class Envelope {
     this.#clusters = clusters;
     this.#secrets = new SealedSecrets(options, signatures);
     this.#exchange = new KeyExchange({
-      ...{ clock, federation, signatures, secrets: this.#secrets, earlier: this.#earlier },
+      clock,
+      federation,
+      signatures,
+      secrets: this.#secrets,
+      earlier: this.#earlier,
       isSigned: (key, stored) => this.#isSigned(key, stored),
     });
     this.known = {
@@ -203,7 +207,8 @@ export class Envelope {
       sealed === undefined
         ? record
         : {
-            ...{ ...outside, object: shellOf(record.object) },
+            ...outside,
+            object: shellOf(record.object),
             ...(this.#exchange.isWithheld(stored) && { isWithheld: true }),
           };
     this.#verified.set(stored, proven);

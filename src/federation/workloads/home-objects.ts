@@ -115,8 +115,13 @@ export class Publisher {
       const known = shared.records.get(key);
       const origin = known && envelope.originOf(known);
       const audience: Audience = audienceOf({
-        ...{ record, records: plan.selected, members: shared.members, hasWitness, known: envelope.known },
-        ...{ placement: shared.placements.get(key), before: origin && (origin.audience ?? everybody) },
+        record,
+        records: plan.selected,
+        members: shared.members,
+        hasWitness,
+        known: envelope.known,
+        placement: shared.placements.get(key),
+        before: origin && (origin.audience ?? everybody),
         hasCopy: (cluster) => shared.reported.get(cluster)?.get(key)?.applied === true,
       });
       if (audience.keys !== undefined) readers.set(key, audience.keys.readers);

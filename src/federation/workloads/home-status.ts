@@ -156,7 +156,10 @@ export function bindingOf({ record, placement, reported }: PropagatedObject): Ku
   const asked = [...new Set([...Object.keys(placement.shares), ...(placement.refused ?? [])])];
   const refusal = asked.map((name) => reported.get(name)).find((share) => share?.applied === false)?.message;
   const condition = (type: string, isTrue: boolean, reason: string, message = ''): object => ({
-    ...{ type, reason, message, status: isTrue ? 'True' : 'False' },
+    type,
+    reason,
+    message,
+    status: isTrue ? 'True' : 'False',
     lastTransitionTime: placement.plannedAt,
   });
   const owner = { apiVersion, kind, name, uid: record.uid, controller: true, blockOwnerDeletion: true };
@@ -190,8 +193,12 @@ function evictions({ failed }: PlacementRecord): object {
   if (failed === undefined) return {};
   const gracefulEvictionTasks = Object.entries(failed).map(
     ([fromCluster, { at, replicas, isKept, isReleased = false }]) => ({
-      ...{ fromCluster, replicas, reason: 'ApplicationFailure', producer: 'kontiki' },
-      ...{ creationTimestamp: at, suppressDeletion: isKept || isReleased },
+      fromCluster,
+      replicas,
+      reason: 'ApplicationFailure',
+      producer: 'kontiki',
+      creationTimestamp: at,
+      suppressDeletion: isKept || isReleased,
     }),
   );
   return { gracefulEvictionTasks };

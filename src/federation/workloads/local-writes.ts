@@ -60,7 +60,10 @@ export async function performStep(
       await change({
         labels: { [HOME_LABEL]: null },
         annotations: {
-          ...{ [FORM_ANNOTATION]: null, [KEEP_ANNOTATION]: null, [ADDED_ANNOTATION]: null, [CHANGES_ANNOTATION]: null },
+          [FORM_ANNOTATION]: null,
+          [KEEP_ANNOTATION]: null,
+          [ADDED_ANNOTATION]: null,
+          [CHANGES_ANNOTATION]: null,
           ...(annotations?.[KEEP_ANNOTATION] === 'true' ? {} : { [FORMER_HOME_ANNOTATION]: labels?.[HOME_LABEL] }),
         },
       });

@@ -32,7 +32,10 @@ export class Pace {
     this.#options = options;
     const { clock, log, what } = options;
     this.#loop = createLoop({
-      ...{ clock, look: () => this.#poll(), pauseMs: ROUND_MS, retryMs: RETRY_ROUND_MS },
+      clock,
+      look: () => this.#poll(),
+      pauseMs: ROUND_MS,
+      retryMs: RETRY_ROUND_MS,
       failed: (error) => log.warn(`${what} wait`, { why: messageOf(error) }),
       log,
       problem: {

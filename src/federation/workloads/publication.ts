@@ -76,7 +76,10 @@ export function* planPublication(input: Published): Generator<undefined, Publica
     remove: [...records, ...input.unproven].flatMap(([key, { home }]) =>
       home === self && !wanted.has(key) ? [key] : [],
     ),
-    ...{ taken, selected: wanted, held, former },
+    taken,
+    selected: wanted,
+    held,
+    former,
   };
 }
 

@@ -89,7 +89,9 @@ export class Rounds {
     this.#federation = federation;
     this.#errors = new ObjectErrors(options.log, () => options.term() !== undefined);
     this.#pace = new Pace({
-      ...{ clock: options.clock, log: options.log, what: 'objects of the federation' },
+      clock: options.clock,
+      log: options.log,
+      what: 'objects of the federation',
       revision: () => federation.reader.local().revision,
       round: () => this.#round(),
     });
@@ -98,7 +100,11 @@ export class Rounds {
     this.#acceptance = new Acceptance({ client: options.client, federation, local: this.#local });
     this.#context = {
       acceptance: this.#acceptance,
-      ...{ options, federation, local: this.#local, errors: this.#errors, again: this.#pace.changed },
+      options,
+      federation,
+      local: this.#local,
+      errors: this.#errors,
+      again: this.#pace.changed,
       envelope: new Envelope(options, federation),
       note: (...event) => this.#note(...event),
     };
@@ -369,10 +375,20 @@ export class Rounds {
     const self = members.find(({ name }) => name === this.#federation.self);
     if (self === undefined) return { steps: [], reported: new Map(), edits: new Map() };
     const work = planCopies({
-      ...{ self, members: new Set(members.map(({ name }) => name)), objects: this.#local.objects() },
-      ...{ records, placements, awaiting, digest, remembered: this.#copyPlans, unaccepted: this.#unaccepted },
-      ...{ own: this.#publisher.selected, author: this.#context.envelope.author, unproven },
-      ...{ nowMs: this.#options.clock.wallMs(), reported: reported.get(self.name) ?? new Map() },
+      self,
+      members: new Set(members.map(({ name }) => name)),
+      objects: this.#local.objects(),
+      records,
+      placements,
+      awaiting,
+      digest,
+      remembered: this.#copyPlans,
+      unaccepted: this.#unaccepted,
+      own: this.#publisher.selected,
+      author: this.#context.envelope.author,
+      unproven,
+      nowMs: this.#options.clock.wallMs(),
+      reported: reported.get(self.name) ?? new Map(),
       edited: (key, form, stored) => this.#edited(key, form, stored),
     });
     return await inSlices(work, slicesOf(this.#context));

@@ -48,7 +48,8 @@ export function swapFinding(swaps: string): Finding {
     .map((line) => line.split(/\s+/))
     .filter(([file = '']) => !file.startsWith('/dev/zram'));
   const sum = (column: number): number => areas.reduce((all, area) => all + Number(area[column] ?? 0) * 1024, 0);
-  const [bytes, used] = [sum(2), sum(3)];
+  const bytes = sum(2);
+  const used = sum(3);
   if (areas.length === 0) return { check: 'swap', level: 'ok', measured: 'none' };
   const measured = `${sizeText(used)} of ${sizeText(bytes)} in use`;
   if (used <= SWAPPED_BYTES_MAX) return { check: 'swap', level: 'ok', measured };

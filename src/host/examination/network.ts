@@ -68,10 +68,8 @@ const REFUSED = 'nothing listens there';
 /** For the machine that has the ports. */
 export function openPorts(addresses: readonly string[]): string {
   const ports = addresses.map((address) => address.slice(address.lastIndexOf(':') + 1));
-  const [ufw, firewalld] = [
-    ports.map((port) => `ufw allow ${port}/tcp`).join(' && '),
-    `firewall-cmd --permanent ${ports.map((port) => `--add-port=${port}/tcp`).join(' ')} && firewall-cmd --reload`,
-  ];
+  const ufw = ports.map((port) => `ufw allow ${port}/tcp`).join(' && ');
+  const firewalld = `firewall-cmd --permanent ${ports.map((port) => `--add-port=${port}/tcp`).join(' ')} && firewall-cmd --reload`;
   return `open port ${ports.join(' and ')} in the firewall: '${ufw}', or '${firewalld}'; in a cloud also in the security group`;
 }
 

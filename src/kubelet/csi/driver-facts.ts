@@ -37,7 +37,6 @@ const CONTROLLER_RPC: Record<number, ControllerAbility> = {
 };
 const SERVICE = { controller: 1, topology: 2 };
 
-/** Asks a CSI driver for its abilities when it registers. */
 export interface Registered extends Driver {
   readonly shown: CSINodeDriver;
   readonly topology: Readonly<Record<string, string>>;

@@ -36,7 +36,9 @@ export function createDrivers(options: {
 
   /** The objects say what is registered. Tried until it is so. */
   const showing = createLoop({
-    ...{ clock, pauseMs: Infinity, retryMs: RETRY_MS },
+    clock,
+    pauseMs: Infinity,
+    retryMs: RETRY_MS,
     async look() {
       await writeNode(client, nodeName, [...drivers.values()]);
       await writeCsiNode(client, nodeName, { drivers: [...drivers.values()], isComplete });

@@ -6,7 +6,6 @@ import type { Resource } from './registry.ts';
 
 type Answers = Record<string, (request: object) => Promise<object>>;
 
-/** Reports to device monitors (DCGM exporter, Multus, …) which container of which Pod has which device. */
 export function podResources(from: {
   pods: () => Pod[];
   allocations: () => Allocation[];

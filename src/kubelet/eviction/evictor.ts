@@ -147,7 +147,9 @@ export function createEvictor(options: {
   ];
 
   const loop = createLoop({
-    ...{ clock, look: () => room && look(room), pauseMs: CHECK_MS },
+    clock,
+    look: () => room && look(room),
+    pauseMs: CHECK_MS,
     failed: (error) => log.debug('this machine cannot be measured', { error: messageOf(error) }),
     log,
     problem: {

@@ -28,7 +28,6 @@ const OPERATIONS = {
 
 type Call = (...given: unknown[]) => Promise<unknown>;
 
-/** The engine as the kubelet uses it, with each call counted by the name that Kubernetes has for it. */
 export function countedRuntime(
   runtime: Runtime,
   options: {

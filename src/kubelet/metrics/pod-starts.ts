@@ -11,7 +11,6 @@ export interface PodStarts {
   forget(podUid: string): void;
 }
 
-/** Measures the time that Pods take until they run, from their status. */
 export function watchStarts(clock: Clock, metrics: Pick<KubeletMetrics, 'podStarted'>): PodStarts {
   const seenAtMs = new Map<string, number>();
   return {

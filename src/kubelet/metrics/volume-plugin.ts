@@ -16,7 +16,6 @@ const PLUGINS = {
 /** The volume of a claim; only its PersistentVolume identifies the plugin. */
 const CLAIM = 'persistent-claim';
 
-/** The plugin of Kubernetes that a volume is of, as metrics name it. Pure. */
 export function pluginOfVolume(volume: Volume | undefined): string {
   const found = Object.entries(PLUGINS).find(([kind]) => volume?.[kind as keyof typeof PLUGINS] !== undefined);
   return `kubernetes.io/${found?.[1] ?? CLAIM}`;

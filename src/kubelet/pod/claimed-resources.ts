@@ -24,7 +24,9 @@ export function refusalOf(wanted: Claimed, others: Claimed, capacity: Claimed): 
     ['cpu', 'cpuMillis'],
     ['memory', 'memoryBytes'],
   ] as const) {
-    const [requested, used, all] = [wanted[key], others[key], capacity[key]];
+    const requested = wanted[key];
+    const used = others[key];
+    const all = capacity[key];
     if (requested > all)
       return {
         reason: 'Infeasible',

@@ -11,7 +11,6 @@ export interface Transition {
   to: string;
 }
 
-/** The last transitions of a Pod's machines, for `kontiki actors` and the like. */
 export class Journal {
   readonly transitions: Transition[] = [];
   readonly #clock: Clock;

@@ -24,7 +24,6 @@ function hasRestarted(before: PodStatus | undefined, { containerStatuses = [] }:
   );
 }
 
-/** The reports of a Pod's worker to other parts: Events, the status, and the facts that containers get. */
 export class PodReports {
   readonly #kubelet: KubeletParts;
   readonly #subject: Subject;

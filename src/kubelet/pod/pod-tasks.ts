@@ -10,7 +10,6 @@ const STEP_FAILS: ExpiringProblemKind = {
   expiresMs: 120_000,
 };
 
-/** The asynchronous work for one Pod. A clean-up waits for what is being made, and would else leave it behind. */
 export class PodTasks {
   readonly #log: Log;
   readonly #podName: string;

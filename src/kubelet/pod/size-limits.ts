@@ -88,7 +88,8 @@ export function watchSizeLimits(options: {
   }
 
   const loop = createLoop({
-    ...{ clock, pauseMs: CHECK_MS },
+    clock,
+    pauseMs: CHECK_MS,
     async look() {
       const excess = await check();
       if (excess !== undefined && !stopped) options.evict(excess);

@@ -12,10 +12,6 @@ import { absolutePath } from './resolve.ts';
  */
 const TOO_MIGHTY = /^(CAP_)?(NET_ADMIN|SYS_ADMIN|ALL)$/i;
 
-/**
- * Whether a Pod is just one container, and needs nothing that outlasts it: then a driver needs no sandbox to hold the Pod's
- * namespaces. Pure.
- */
 export function isAlone({ spec }: Pod): boolean {
   const [container, ...others] = spec?.containers ?? [];
   if (!spec || !container || others.length > 0 || (spec.initContainers ?? []).length > 0) return false;

@@ -122,7 +122,6 @@ const diskPart = (time: string, { bytes, availableBytes, inodes, inodesFree }: D
   inodes,
 });
 
-/** /stats/summary: `Summary` of k8s.io/kubelet/pkg/apis/stats/v1alpha1. Values that were not measured are left out. Pure. */
 export function summaryOf(stats: NodeStats): object {
   const { own, disk, imageDisk, report, machine } = stats;
   const time = formatTime(stats.atMs);

@@ -22,7 +22,6 @@ interface Kept {
   offsetMs: number;
 }
 
-/** The ServiceAccount tokens of one Pod: asked for with this node's identity, bound to the Pod, renewed before they end. */
 export interface PodTokens {
   /** @throws ApiError when there is none that is still good. */
   tokenFor(pod: Pod, source: ServiceAccountTokenProjection): Promise<string>;

@@ -285,7 +285,8 @@ function isSame(files: Files, before: Files | undefined): boolean {
   const names = Object.keys(files);
   if (before === undefined || names.length !== Object.keys(before).length) return false;
   return names.every((name) => {
-    const [now, then] = [files[name], before[name]];
+    const now = files[name];
+    const then = before[name];
     if (now === undefined || then === undefined || now.mode !== then.mode || now.owner !== then.owner) return false;
     return now.content.length === then.content.length && now.content.every((byte, i) => byte === then.content[i]);
   });

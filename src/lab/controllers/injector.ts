@@ -178,7 +178,8 @@ export class Injector {
   async #beforeWrite(old: Running, { kind }: PlannedFault): Promise<(() => void) | undefined> {
     if (kind !== 'leader-change' && kind !== 'second-instance') return undefined;
     this.reachedInStep = this.#step;
-    const [goesOn, arrived] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    const goesOn = Promise.withResolvers<void>();
+    const arrived = Promise.withResolvers<void>();
     if (kind === 'leader-change') old.state = 'frozen';
     this.#inBackground(async () => {
       if (kind === 'leader-change') await old.instance?.loseLeadership?.();

@@ -149,7 +149,8 @@ export class PretendedNodes<T extends Seen = Seen> {
     this.#busy.add(uid);
     while (this.#nextState(uid) !== undefined) {
       await this.#cluster.time.sleep(STEP_MS);
-      const [pod, state] = [this.#cluster.objects.get(uid), this.#nextState(uid)];
+      const pod = this.#cluster.objects.get(uid);
+      const state = this.#nextState(uid);
       if (pod !== undefined && state !== undefined) await this.#enter(pod, state);
     }
     this.#busy.delete(uid);

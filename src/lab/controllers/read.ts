@@ -69,7 +69,10 @@ export function readControllerExperiment(path: string, text: string, around: Sur
   const experiment: ControllerExperiment = {
     name: top.name.text(path.replace(/^.*\/|\.ya?ml$/g, '')),
     question: top.question.text(''),
-    ...{ variants, setup, story, pods },
+    variants,
+    setup,
+    story,
+    pods,
     nodes: top.nodes.number(1, { min: 0, max: 100, whole: true }),
     // One run cannot show what differs between runs.
     references: top.references.number(3, { min: 2, max: 100, whole: true }),

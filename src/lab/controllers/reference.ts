@@ -70,7 +70,8 @@ export class Reference {
       const expected = states.map((one) => one.get(object) ?? NOTHING);
       for (const field of COUNTS) {
         const counts = expected.map((one) => one[field]);
-        const [least, most] = [Math.min(...counts), Math.max(...counts)];
+        const least = Math.min(...counts);
+        const most = Math.max(...counts);
         if (entry[field] >= least && entry[field] <= most) continue;
         differences.push({
           object,

@@ -59,7 +59,9 @@ export class Run {
     this.#stage = stage;
     this.#cluster = new ObservedCluster(stage);
     this.#injector = new Injector({
-      ...{ stage, cluster: this.#cluster, failed: this.#failure.reject },
+      stage,
+      cluster: this.#cluster,
+      failed: this.#failure.reject,
       planned: faulted,
       isDeterministic,
       calm: () => this.#cluster.quiet(calmMs, patienceMs),

@@ -97,7 +97,8 @@ function checkFinals({ writes, finals }: History): Violation[] {
   for (const state of finals) {
     if (!first) break;
     for (const key of new Set([...first.objects.keys(), ...state.objects.keys()])) {
-      const [a, b] = [first.objects.get(key), state.objects.get(key)];
+      const a = first.objects.get(key);
+      const b = state.objects.get(key);
       if (a?.token !== b?.token || a?.revision !== b?.revision) {
         violations.push({
           kind: 'diverged',
@@ -207,7 +208,8 @@ function checkReads({ writes, reads }: History): Violation[] {
 }
 
 function lastBefore<T extends { at: number }>(sorted: T[], time: number): T | undefined {
-  let [low, high] = [0, sorted.length];
+  let low = 0;
+  let high = sorted.length;
   while (low < high) {
     const middle = (low + high) >> 1;
     if ((sorted[middle]?.at ?? 0) < time) low = middle + 1;

@@ -188,7 +188,8 @@ function dependencies(
     element === undefined ? undefined : writers.get(at(key, element))?.id;
   for (const [key, order] of orders)
     for (let i = 1; i < order.length; i += 1) {
-      const [before, after] = [writer(key, order[i - 1]), writer(key, order[i])];
+      const before = writer(key, order[i - 1]);
+      const after = writer(key, order[i]);
       if (before !== undefined && after !== undefined) edge(before, after, 'ww');
     }
   for (const transaction of transactions)
@@ -220,7 +221,8 @@ function realTime(
   }
   for (const one of transactions) {
     if (one.outcome === 'refused') continue;
-    let [low, high] = [0, ends.length];
+    let low = 0;
+    let high = ends.length;
     while (low < high) {
       const middle = (low + high) >> 1;
       if ((ends[middle]?.completedAt ?? 0) < one.invokedAt) low = middle + 1;

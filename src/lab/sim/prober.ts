@@ -4,7 +4,6 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Prober } from '#src/base/ports/prober.ts';
 import { callsTo, programOf, type SimRuntimeHost } from './runtime-host.ts';
 
-/** Probes of simulated containers: the program of the image answers them. */
 export function createSimProber(host: SimRuntimeHost, clock: Clock): Prober {
   const { take } = callsTo(host, clock);
   return {

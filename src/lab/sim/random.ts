@@ -35,7 +35,9 @@ export interface Prng {
 
 /** `seed` is any integer below 2^53; `label` separates streams of one seed. */
 export function createPrng(seed: number, label = ''): Prng {
-  let [a, b, c] = [seed >>> 0, Math.floor(seed / 2 ** 32) >>> 0, hash(label)];
+  let a = seed >>> 0;
+  let b = Math.floor(seed / 2 ** 32) >>> 0;
+  let c = hash(label);
   let counter = 1;
   const uint32 = (): number => {
     const result = (a + b + counter) | 0;

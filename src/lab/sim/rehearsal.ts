@@ -116,7 +116,11 @@ function namesOf({ nodes }: StoredState, voters: readonly string[]): string[] {
 
 function clusterOf(state: StoredState, names: string[], { header, crypto, settle }: RehearsalOptions): SimCluster {
   const cluster = createSimCluster({
-    ...{ seed: SEED, nodes: NODES, names, settle, epochMs: header.takenAtMs },
+    seed: SEED,
+    nodes: NODES,
+    names,
+    settle,
+    epochMs: header.takenAtMs,
     sealing: sealingOf(crypto),
     machineOf: (name) => {
       const found = state.nodes.find((node) => node.name === name);
@@ -192,7 +196,10 @@ class Admin {
     const answer = await settled(
       this.#cluster,
       http.fetch({
-        ...{ method, authorityPem, certificatePem, privateKeyPem },
+        method,
+        authorityPem,
+        certificatePem,
+        privateKeyPem,
         url: `https://${this.#cluster.nodes[0]?.host}:${apiPort}${path}`,
         headers: { accept: 'application/json', 'content-type': 'application/json' },
         ...(body === undefined ? {} : { body: new TextEncoder().encode(JSON.stringify(body)) }),

@@ -4,7 +4,6 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Volumes } from '#src/base/ports/volumes.ts';
 import { callsTo, type SimRuntimeHost } from './runtime-host.ts';
 
-/** Volumes of simulated Pods: values in the memory of their host. */
 export function createSimVolumes(host: SimRuntimeHost, clock: Clock): Volumes {
   const { take } = callsTo(host, clock);
   return {

@@ -165,7 +165,8 @@ class Ends {
     const last = heap.pop()!;
     if (heap.length > 0) heap[0] = last;
     for (let at = 0; ;) {
-      const [left, right] = [2 * at + 1, 2 * at + 2];
+      const left = 2 * at + 1;
+      const right = 2 * at + 2;
       let least = at;
       if (left < heap.length && heap[left]!.atS < heap[least]!.atS) least = left;
       if (right < heap.length && heap[right]!.atS < heap[least]!.atS) least = right;

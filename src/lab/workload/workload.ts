@@ -175,7 +175,8 @@ export class Fragments {
     const all = free.reduce((sum, one) => sum + one, 0);
     let fragments = 0;
     for (const kind of this.#kinds) {
-      let [usable, count] = [0, 0];
+      let usable = 0;
+      let count = 0;
       for (const one of free)
         if (one >= kind.share) {
           usable += one;

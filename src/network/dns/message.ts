@@ -36,7 +36,8 @@ export function readQuestion(message: Uint8Array, way: 'udp' | 'tcp'): Asked | {
   const bytes = Buffer.from(message.buffer, message.byteOffset, message.length);
   // Answers to answers would go back and forth forever.
   if (bytes.length < HEADER_BYTES || (bytes.readUInt16BE(2) & FLAG.response) !== 0) return { junk: undefined };
-  const [id, flags] = [bytes.readUInt16BE(0), bytes.readUInt16BE(2)];
+  const id = bytes.readUInt16BE(0);
+  const flags = bytes.readUInt16BE(2);
   const refuse = (code: number, questionBytes: Uint8Array = new Uint8Array()): { junk: Junk } => ({
     junk: { refuse: code, id, questionBytes },
   });

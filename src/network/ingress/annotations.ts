@@ -127,7 +127,8 @@ export function handlingOf(
     problems.push({ reason: 'BadAnnotation', message });
   };
   const asked: Asked = {
-    ...{ get, secret },
+    get,
+    secret,
     ignore(name, want) {
       bad(name, want);
     },
@@ -259,7 +260,8 @@ function externalAuth(url: string, { get, close }: Asked): Handling | undefined 
   const target = `${signInUrl?.includes('?') ? '&' : '?'}${parameter}=$scheme://$http_host$escaped_request_uri`;
   return {
     external: {
-      ...{ url, method },
+      url,
+      method,
       ...(signInUrl === undefined ? {} : { signInUrl: hasTarget ? signInUrl : signInUrl + target }),
       responseHeaders: wordsOf(get('auth-response-headers')).map((name) => name.toLowerCase()),
     },
@@ -289,7 +291,9 @@ function limits(_: string, { get, close }: Asked): Handling | undefined {
     return value === undefined ? undefined : (numberOf(value) ?? close(name, 'a number'));
   };
   const free = addressesOf(get('limit-allowlist') ?? get('limit-whitelist') ?? '') ?? [];
-  const [perSecond, perMinute, connections] = [read('limit-rps'), read('limit-rpm'), read('limit-connections')];
+  const perSecond = read('limit-rps');
+  const perMinute = read('limit-rpm');
+  const connections = read('limit-connections');
   return {
     limits: {
       ...(perSecond ? { perSecond } : {}),

@@ -59,7 +59,10 @@ export function createAnnouncer(options: {
   /** Until then the annotation of the node's previous process stays, whose proxy may still be serving. */
   let hasSaid = false;
   const applier = createApplier({
-    ...{ clock, log, what, repairMs: REPAIR_MS },
+    clock,
+    log,
+    what,
+    repairMs: REPAIR_MS,
     async apply() {
       const own = nodes.get(undefined, nodeName);
       if (!hasSaid || own === undefined || own.metadata.annotations?.[annotation] === said) return;

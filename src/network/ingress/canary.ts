@@ -17,7 +17,8 @@ export function divide(main: Route, canary: Pick<Route, 'backends'>, get: Asked[
   const exact = (of: Condition['of'], name: string, value: string): Condition => ({ of, name, type: 'exact', value });
   const routes: Route[] = [];
   const header = get('canary-by-header')?.toLowerCase();
-  const [value, pattern] = [get('canary-by-header-value'), get('canary-by-header-pattern')];
+  const value = get('canary-by-header-value');
+  const pattern = get('canary-by-header-pattern');
   if (header && value !== undefined) routes.push(to(canary, exact('header', header, value)));
   else if (header && pattern !== undefined)
     // As in ingress-nginx the pattern may match anywhere, and its case counts.

@@ -55,7 +55,9 @@ export const servedGateways = ({ classes, gateways }: Pick<GatewayObjects, 'clas
 export function gatewayPart(objects: GatewayObjects, around: Surroundings): GatewayTable {
   return gatewayTableOf({
     ...objects,
-    ...{ service: around.service, slices: around.slices, gateways: servedGateways(objects) },
+    service: around.service,
+    slices: around.slices,
+    gateways: servedGateways(objects),
     namespaceLabels: (name) => objects.namespaces.find(({ metadata }) => metadata.name === name)?.metadata.labels,
     placeOf(gateway) {
       const service = serviceOf(gateway, around.services);
@@ -66,7 +68,8 @@ export function gatewayPart(objects: GatewayObjects, around: Surroundings): Gate
   });
 }
 
-const [HTTP, HTTPS] = [80, 443];
+const HTTP = 80;
+const HTTPS = 443;
 /** A node that may not open a port below 1024 has one that is greater by this number. */
 const MOVED_BY = 10_000;
 

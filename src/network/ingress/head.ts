@@ -267,7 +267,8 @@ function responseLength({ length, coding }: Framing): Length | Refusal {
 }
 
 function placeOf(asked: string, host: string): Pick<RequestHead, 'target' | 'host' | 'authority'> | Refusal {
-  let [target, authority] = [asked, host];
+  let target = asked;
+  let authority = host;
   if (!asked.startsWith('/')) {
     const [, named, rest = ''] = /^https?:\/\/([^/?]+)(.*)$/i.exec(asked) ?? [];
     if (named === undefined) return refusal('the target is no path');

@@ -109,7 +109,8 @@ export function madeOf(ingress: Ingress, facts: Referred): Made {
     spare === undefined || errors.length === 0
       ? undefined
       : {
-          ...{ statuses: errors, pool: spare.id },
+          statuses: errors,
+          pool: spare.id,
           fields: [
             { name: 'X-Namespace', value: namespace },
             { name: 'X-Ingress-Name', value: name },
@@ -242,7 +243,8 @@ function certify(ingress: Ingress, { certificates, problems }: Made, facts: Refe
     // A host without a Secret is served with the certificate that is shown where there is no other one.
     if (secretName === undefined || secretName === '') return names;
     const { data } = facts.secret(namespace, secretName) ?? {};
-    const [certificatePem, keyPem] = [text(data?.['tls.crt']), text(data?.['tls.key'])];
+    const certificatePem = text(data?.['tls.crt']);
+    const keyPem = text(data?.['tls.key']);
     // The certificate has been ordered, and Events report the progress.
     if (data === undefined && isAsking(ingress)) return [];
     if (certificatePem === '' || keyPem === '') {

@@ -84,7 +84,9 @@ export function createIngress(options: IngressOptions): Ingress {
   const ledger = new Ledger();
   const { defaultCertificate, strictTransport = STRICT_TRANSPORT_DEFAULT, ...settings } = options.settings ?? {};
   const stock = createIngressStock({
-    ...{ ...options, defaultCertificate, strictTransport },
+    ...options,
+    defaultCertificate,
+    strictTransport,
     put: (kind, key, part) => ledger.put('ingresses', kind, key, part),
   });
   const { services, slices, nodes, secrets, sites } = stock;
@@ -107,11 +109,21 @@ export function createIngress(options: IngressOptions): Ingress {
       nodes: () => nodes.list(),
     });
   const announcer = createAnnouncer({
-    ...{ client, clock, log, nodes, nodeName, annotation: PORTS_ANNOTATION },
+    client,
+    clock,
+    log,
+    nodes,
+    nodeName,
+    annotation: PORTS_ANNOTATION,
     what: 'where this node accepts external traffic',
   });
   const runner = createRunner({
-    ...{ companions: options.companions, clock, log, ledger, host: options.host, settings },
+    companions: options.companions,
+    clock,
+    log,
+    ledger,
+    host: options.host,
+    settings,
     onPorts(found) {
       ports = found;
       formerPorts = undefined;
@@ -136,7 +148,14 @@ export function createIngress(options: IngressOptions): Ingress {
     },
   });
   const gateways = createGateways({
-    ...{ ...options, log, ledger, services, slices, nodes, secrets, pool },
+    ...options,
+    log,
+    ledger,
+    services,
+    slices,
+    nodes,
+    secrets,
+    pool,
     changed: () => applier.changed(),
   });
 
@@ -273,7 +292,11 @@ function createCertificates(options: {
       const atMs = due.get(key) ?? 0;
       const restMs = atMs - clock.monotonicMs();
       const ground = {
-        ...{ ...options, vault, settings, turnMs, account: () => accountFor(settings, vault) },
+        ...options,
+        vault,
+        settings,
+        turnMs,
+        account: () => accountFor(settings, vault),
         recordEvent: (note: EventNote) => recordEvent(certificate.about, note, orderNameOf(certificate)),
       };
       next.set(key, restMs > 0 ? atMs : clock.monotonicMs() + (await tried(certificate, ground)));

@@ -105,7 +105,10 @@ export function createKeeper(options: {
   }
 
   const applier = createApplier({
-    ...{ clock, log, what: 'the status of Ingresses', repairMs: REPAIR_MS },
+    clock,
+    log,
+    what: 'the status of Ingresses',
+    repairMs: REPAIR_MS,
     async apply() {
       if (term === undefined) return;
       if (clock.monotonicMs() - remindedMs > REMINDER_MS) {

@@ -174,7 +174,11 @@ export function createIngressStock(options: {
   }
 
   return {
-    ...{ services, slices, nodes, secrets, sites },
+    services,
+    slices,
+    nodes,
+    secrets,
+    sites,
     async start() {
       for (const one of all) one.start();
       await Promise.all(all.map((one) => one.synced()));

@@ -103,7 +103,8 @@ export class Ranked<T> {
   #placeOf(key: string): number {
     // Whole tables come in order.
     if ((this.list.at(-1)?.key ?? '') < key) return this.list.length;
-    let [from, to] = [0, this.list.length];
+    let from = 0;
+    let to = this.list.length;
     while (from < to) {
       const middle = (from + to) >> 1;
       if ((this.list[middle]?.key ?? '') < key) from = middle + 1;

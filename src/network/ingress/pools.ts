@@ -85,7 +85,9 @@ export function poolOf(
   }
   const protocol = given ?? protocolOf(port);
   return {
-    ...{ namespace, service: name, port },
+    namespace,
+    service: name,
+    port,
     id: `${namespace}/${name}:${port.port}/${protocol}`,
     pool: { name: `${name}:${port.port}`, protocol, endpoints: endpointsOf(services.slices(namespace, name), port) },
   };

@@ -290,6 +290,9 @@ export const routeRetry = (
   pauseMs: number,
 ): Retry => ({
   retriesMax: Math.min(attempts, RETRIES_MAX),
-  ...{ onError: true, onTimeout: true, statuses: [...codes], isForSamePod: true },
+  onError: true,
+  onTimeout: true,
+  statuses: [...codes],
+  isForSamePod: true,
   ...(pauseMs === 0 ? {} : { pauseMs }),
 });

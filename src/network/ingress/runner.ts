@@ -86,8 +86,14 @@ export function createRunner(options: {
   }
 
   const proxy = keepCompanion({
-    ...{ companions, clock, log, command: COMMAND, what: 'the proxy for Ingresses' },
-    ...{ needs: { isSmall: true, endMsMax: KILL_MS }, retryMs: RETRY_MS, retryMsMax: RETRY_MS_MAX },
+    companions,
+    clock,
+    log,
+    command: COMMAND,
+    what: 'the proxy for Ingresses',
+    needs: { isSmall: true, endMsMax: KILL_MS },
+    retryMs: RETRY_MS,
+    retryMsMax: RETRY_MS_MAX,
     first: () => [
       {
         type: 'listen',

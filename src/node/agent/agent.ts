@@ -178,7 +178,9 @@ export function createAgent(options: NodeOptions): AgentNode {
     };
     return createServerChoice({
       wire,
-      ...{ clock: ports.clock, random: ports.random, log: ports.log },
+      clock: ports.clock,
+      random: ports.random,
+      log: ports.log,
       known: places,
       changed(known) {
         // A start after all have moved would look for them in vain.
@@ -273,7 +275,9 @@ function partsOf(
     openStream: (node, method, header) => wire.openStream(servers.reach(node), method, header),
   };
   const ingress = createIngressDoor({
-    ...{ relay: options.ports.relay, log: log.scope('ingress'), host: options.config.api.host },
+    relay: options.ports.relay,
+    log: log.scope('ingress'),
+    host: options.config.api.host,
     nodes: cache.shared<Node>('nodes'),
     nodeName: options.config.name,
   });

@@ -195,7 +195,8 @@ export function createServerChoice(options: {
   }
 
   const loop = createLoop({
-    ...{ clock, pauseMs: REPORT_MS },
+    clock,
+    pauseMs: REPORT_MS,
     async look() {
       await report();
       return lonelySinceMs === undefined ? REPORT_MS : SEARCH_MS;

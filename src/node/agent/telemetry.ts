@@ -37,8 +37,14 @@ export function agentTelemetryOf(
   }
   const ask = (question: string): Promise<unknown> => askAny({ wire, clock, servers }, question);
   return createTelemetry({
-    ...{ companions, clock, log: ports.log, peers: wire, settings: config.telemetry },
-    ...{ role: 'agent', nodeName: config.name, nodes: () => [config.name] },
+    companions,
+    clock,
+    log: ports.log,
+    peers: wire,
+    settings: config.telemetry,
+    role: 'agent',
+    nodeName: config.name,
+    nodes: () => [config.name],
     version: versionInfo(options.host.commit).gitVersion,
     pods: createPodAnswers({
       cache,
@@ -51,7 +57,10 @@ export function agentTelemetryOf(
     async figures(known) {
       const { node, kubelet: places } = known as { node: number; kubelet: KnownPlaces };
       return {
-        ...{ node: metrics.figures(node), kubelet: await kubelet.figures(places), pages: {}, role: 'agent' },
+        node: metrics.figures(node),
+        kubelet: await kubelet.figures(places),
+        pages: {},
+        role: 'agent',
         hostIp: kubeletSettings(options, own.identity, addresses).hostIp,
         apiAddress: apiAddressOf(config),
       };
@@ -92,7 +101,9 @@ function followServers(options: { clock: Clock; log: Log; view: () => Promise<un
   }
 
   const loop = createLoop({
-    ...{ clock, look, pauseMs: LOOK_MS },
+    clock,
+    look,
+    pauseMs: LOOK_MS,
     failed: (error) =>
       log.debug('failed to send the scrape targets to the telemetry process', { error: messageOf(error) }),
     log,

@@ -147,7 +147,8 @@ export function createFeed(options: {
   }
 
   const loop = createLoop({
-    ...{ clock, pauseMs: LOOK_MS },
+    clock,
+    pauseMs: LOOK_MS,
     look() {
       send({ type: 'contact', ageMs: reader.ageMs(), outage: options.outage() });
       if (store.compactedRevision <= compacted) return;

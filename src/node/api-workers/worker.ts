@@ -107,7 +107,8 @@ async function serve(
   const { clock, random } = ports;
   const { registry, records, isConfidential } = companionRegistryOf({ ports, config, identity, keys, reader });
   const access = createAccessGuard({
-    ...{ clock, log },
+    clock,
+    log,
     http: {
       ...ports.http,
       serve: async ({ handle, upgrade: _passed, ...rest }) =>
@@ -130,12 +131,18 @@ async function serve(
   });
   const metrics = createMetrics();
   const apiServer = createApiServer({
-    ...{ http: access.http, clock, log, registry, metrics },
+    http: access.http,
+    clock,
+    log,
+    registry,
+    metrics,
     config: { version: given.version, serverAddress: given.serverAddress },
     outage: () => reader.outage,
     ...(config.audit && {
       audit: {
-        ...{ policy: config.audit.policy, random, isConfidential },
+        policy: config.audit.policy,
+        random,
+        isConfidential,
         sink: {
           write(line) {
             send({ type: 'audit', line });
@@ -148,7 +155,8 @@ async function serve(
   const certificates = () => ({ ...keys.serving, clientAuthorityPem: keys.trust.client });
   const server = await apiServer.start({ listen: [], ...certificates() });
   const loop = createLoop({
-    ...{ clock, pauseMs: LOOK_MS },
+    clock,
+    pauseMs: LOOK_MS,
     look() {
       access.look();
       send({ type: 'counted', counted: metrics.counted() });

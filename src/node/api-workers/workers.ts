@@ -101,9 +101,15 @@ export function createApiWorkers(ground: Ground, { auditLog }: { auditLog: Audit
     };
     const send = (message: ToWorker): void => worker.kept.send(message);
     worker.kept = keepCompanion({
-      ...{ companions: companions!, clock, log, command: COMMAND, what: 'an API worker' },
+      companions: companions!,
+      clock,
+      log,
+      command: COMMAND,
+      what: 'an API worker',
       needs: { folder: COMMAND, hasBytes: true, isBusy: true, endMsMax: END_MS },
-      ...{ retryMs: RETRY_MS, retryMsMax: RETRY_MS_MAX, ended: () => forget(worker) },
+      retryMs: RETRY_MS,
+      retryMsMax: RETRY_MS_MAX,
+      ended: () => forget(worker),
       first: () => [{ type: 'begin', settings: settingsOf(ground), keys: keysNow() } satisfies ToWorker],
       message: (message) => take(worker, message as Exclude<FromWorker, ProblemMessage>, send),
       problem: {
@@ -138,7 +144,10 @@ export function createApiWorkers(ground: Ground, { auditLog }: { auditLog: Audit
     switch (message.type) {
       case 'begun':
         worker.feed = createFeed({
-          ...{ store: replica.store, reader: replica.reads, clock, send },
+          store: replica.store,
+          reader: replica.reads,
+          clock,
+          send,
           outage: () => leaderlessAt(replica.members, wire),
           failed(why) {
             log.info('an API worker is reloading the state', { why });
@@ -171,7 +180,8 @@ export function createApiWorkers(ground: Ground, { auditLog }: { auditLog: Audit
   }
 
   const loop = createLoop({
-    ...{ clock, pauseMs: LOOK_MS },
+    clock,
+    pauseMs: LOOK_MS,
     look() {
       const keys = keysNow();
       const text = JSON.stringify(keys);

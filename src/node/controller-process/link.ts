@@ -99,9 +99,15 @@ export function createProcessLink(options: LinkOptions, changed: () => void): Pr
   let failure: string | undefined;
   const send = (message: ToProcess): void => kept.send(message);
   const kept = keepCompanion({
-    ...{ companions, clock, log, command: COMMAND, what: 'the controller process', problem: FAILED },
+    companions,
+    clock,
+    log,
+    command: COMMAND,
+    what: 'the controller process',
+    problem: FAILED,
     needs: { hasBytes: true, isBusy: true, isSecondary: true, endMsMax: END_MS },
-    ...{ retryMs: RETRY_MS, retryMsMax: RETRY_MS_MAX },
+    retryMs: RETRY_MS,
+    retryMsMax: RETRY_MS_MAX,
     first: () => [open()],
     message: (message) => take(message as Exclude<FromProcess, ProblemMessage>),
     ended(why) {

@@ -107,7 +107,10 @@ export function placeControllers(options: PlacementOptions): ControllerManager {
   }
 
   const loop = createLoop({
-    ...{ clock, log, pauseMs: LOOK_MS, look: () => office && look(office) },
+    clock,
+    log,
+    pauseMs: LOOK_MS,
+    look: () => office && look(office),
     problem: {
       part: 'controllers',
       effect: 'No controller runs, and no Pod is scheduled.',

@@ -43,7 +43,8 @@ export function createControllerProcess(options: ProcessOptions): ControllerProc
   // The server asks only a process that has reported `ready`.
   const server = createCalls<ServerMethods, ControllerViews>({ clock, send, methods: () => manager!.views });
   const reports = createLoop({
-    ...{ clock, pauseMs: REPORT_MS },
+    clock,
+    pauseMs: REPORT_MS,
     look() {
       metrics.collect();
       send({ type: 'counted', counted: metrics.counted() });
@@ -116,7 +117,12 @@ function managerOf(
   const clientOf = (user: string, ...groups: string[]) =>
     registry.clientFor({ user, groups: [...groups, 'system:authenticated'] });
   return createControllerManager({
-    ...{ clientOf, clock, random, log, metrics, policies },
+    clientOf,
+    clock,
+    random,
+    log,
+    metrics,
+    policies,
     cache: createCache({ client: clientOf('system:apiserver', 'system:masters'), clock, random, log }),
     services: {
       checkApiService: server.method('checkApiService'),

@@ -49,7 +49,8 @@ export function networkProbe(parts: {
     },
     async run() {
       const { clusterIP: ip, ports } = services.get('default', 'kubernetes')?.spec ?? {};
-      const [server, port] = [dns.serverForPods(), ports?.[0]?.port];
+      const server = dns.serverForPods();
+      const port = ports?.[0]?.port;
       const isMissing = ip === undefined || services.get('kube-system', 'kube-dns') === undefined;
       const isEarly = isMissing && clock.monotonicMs() - startMs < FIRST_OBJECTS_MS;
       if (!proxy.hasBegun() || isEarly) return { services: PENDING, dns: PENDING };

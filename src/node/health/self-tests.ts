@@ -110,7 +110,8 @@ function createRunner(probe: Probe, { clock, log, results, onResult }: RunnerPar
 
   function record(resultOf: ResultOf): void {
     for (const [name, kind] of tests) {
-      const [before, found] = [results.get(name), resultOf(name)];
+      const before = results.get(name);
+      const found = resultOf(name);
       const failure = found?.result === 'failed' ? found.detail : undefined;
       if (failure !== undefined && before?.result !== 'failed')
         log.debug('a self-test failed', { name, detail: failure });

@@ -37,7 +37,8 @@ export function GiveRights(props: {
     const name = `${subject.name}-${role}`.toLowerCase().replaceAll(/[^a-z0-9.-]+/g, '-');
     const group = subject.kind === 'ServiceAccount' ? {} : { apiGroup: GROUP };
     const object = {
-      ...{ apiVersion: `${GROUP}/v1`, kind: kind.kind },
+      apiVersion: `${GROUP}/v1`,
+      kind: kind.kind,
       metadata: { name, ...(namespace !== '' && { namespace }) },
       roleRef: { apiGroup: GROUP, kind: 'ClusterRole', name: role },
       subjects: [{ ...subject, ...group }],
@@ -77,12 +78,10 @@ export function GiveRights(props: {
         <Later
           load={async () => (await import('../edit/change-dialog.tsx')).ChangeDialog}
           props={{
-            ...{
-              title: `Grant ${subject.name} the role ${role}`,
-              act: 'Grant',
-              done: `Granted ${subject.name} a role`,
-              steps,
-            },
+            title: `Grant ${subject.name} the role ${role}`,
+            act: 'Grant',
+            done: `Granted ${subject.name} a role`,
+            steps,
             close(outcomes?: readonly Outcome[]) {
               setSteps(undefined);
               if (outcomes !== undefined) given();

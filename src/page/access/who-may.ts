@@ -111,7 +111,9 @@ export function whoMay(all: Roles, question: Question): Grant[] {
     for (const subject of subjects)
       if (!OWN.test(subject.name) && subject.name !== 'system:masters')
         found.push({
-          ...{ subject, binding, role },
+          subject,
+          binding,
+          role,
           ...(isPart ? { only: given } : {}),
           ...(rules === undefined ? { isUnsure: true } : {}),
         });

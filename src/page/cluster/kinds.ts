@@ -46,7 +46,11 @@ export async function readKinds(): Promise<void> {
         if (known.has(`${group}/${resource}`)) continue;
         known.add(`${group}/${resource}`);
         found.push({
-          ...{ group, version, resource, verbs, shortNames },
+          group,
+          version,
+          resource,
+          verbs,
+          shortNames,
           kind: responseKind?.kind ?? resource,
           isNamespaced: scope === 'Namespaced',
           subresources: subresources.map((one) => one.subresource),

@@ -91,7 +91,9 @@ export function ChangeDialog(props: {
     if (written.length > 0)
       lastChange.set({
         said: isComplete ? done : `${done} (incomplete: ${written.length} of ${steps.length} objects)`,
-        ...{ atMs: Date.now(), of: written, isQuick: false },
+        atMs: Date.now(),
+        of: written,
+        isQuick: false,
         ...(release === undefined
           ? { back: undoOf(written) }
           : { release: release.key, revision: release.revision, back: isComplete ? release.back : [] }),

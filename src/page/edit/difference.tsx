@@ -42,7 +42,8 @@ function shownTogether(before: KubeObject, after: KubeObject): KubeObject[] {
   const field = isSecret ? 'data' : 'binaryData';
   if (!isSecret && after.kind !== 'ConfigMap') return [before, after];
   return [before, after].map((object, at) => {
-    const [own, other] = [object[field] as Values, [after, before][at]?.[field] as Values];
+    const own = object[field] as Values;
+    const other = [after, before][at]?.[field] as Values;
     if (own === undefined) return object;
     const shown = Object.entries(own).map(([name, value]) => [
       name,

@@ -81,15 +81,20 @@ const SITE: Form = {
     const secretName = tls === 'own' ? secret : `${own}-tls`;
     return [
       {
-        ...{ apiVersion: 'apps/v1', kind: 'Deployment', metadata },
+        apiVersion: 'apps/v1',
+        kind: 'Deployment',
+        metadata,
         spec: { replicas: Number(pods), selector: { matchLabels: labels }, template: { metadata: { labels }, spec } },
       },
       {
-        ...{ apiVersion: 'v1', kind: 'Service', metadata },
+        apiVersion: 'v1',
+        kind: 'Service',
+        metadata,
         spec: { selector: labels, ports: [{ port: 80, targetPort: Number(port) }] },
       },
       {
-        ...{ apiVersion: 'networking.k8s.io/v1', kind: 'Ingress' },
+        apiVersion: 'networking.k8s.io/v1',
+        kind: 'Ingress',
         metadata: { ...metadata, ...(tls === 'acme' ? { annotations: { 'kontiki/acme': 'true' } } : {}) },
         spec: {
           ingressClassName: 'kontiki',
@@ -125,7 +130,11 @@ const passwordFrom = (variable: string, secret: string): object => ({
 
 const SYSTEMS: Readonly<Record<string, System>> = {
   postgres: {
-    ...{ title: 'PostgreSQL', image: 'postgres:17', port: 5432, folder: '/var/lib/postgresql/data', user: 'postgres' },
+    title: 'PostgreSQL',
+    image: 'postgres:17',
+    port: 5432,
+    folder: '/var/lib/postgresql/data',
+    user: 'postgres',
     env: (secret, own) => [
       passwordFrom('POSTGRES_PASSWORD', secret),
       { name: 'POSTGRES_DB', value: own },
@@ -135,12 +144,20 @@ const SYSTEMS: Readonly<Record<string, System>> = {
     ready: ['pg_isready', '-U', 'postgres'],
   },
   mariadb: {
-    ...{ title: 'MariaDB', image: 'mariadb:11', port: 3306, folder: '/var/lib/mysql', user: 'root' },
+    title: 'MariaDB',
+    image: 'mariadb:11',
+    port: 3306,
+    folder: '/var/lib/mysql',
+    user: 'root',
     env: (secret, own) => [passwordFrom('MARIADB_ROOT_PASSWORD', secret), { name: 'MARIADB_DATABASE', value: own }],
     ready: ['healthcheck.sh', '--connect', '--innodb_initialized'],
   },
   valkey: {
-    ...{ title: 'Valkey (Redis-compatible)', image: 'valkey/valkey:8', port: 6379, folder: '/data', user: 'default' },
+    title: 'Valkey (Redis-compatible)',
+    image: 'valkey/valkey:8',
+    port: 6379,
+    folder: '/data',
+    user: 'default',
     env: (secret) => [passwordFrom('PASSWORD', secret)],
     args: ['valkey-server', '--appendonly', 'yes', '--requirepass', '$(PASSWORD)'],
     ready: ['sh', '-c', 'valkey-cli -a "$PASSWORD" ping'],
@@ -175,7 +192,10 @@ const DATABASE: Form = {
     const labels = { app: own };
     const metadata = { name: own, namespace };
     const container = {
-      ...{ name: own, image: from, ...(args === undefined ? {} : { args }), env: env(own, own.replaceAll('-', '_')) },
+      name: own,
+      image: from,
+      ...(args === undefined ? {} : { args }),
+      env: env(own, own.replaceAll('-', '_')),
       ports: [{ containerPort: port }],
       readinessProbe: { exec: { command: ready } },
       resources: { requests: { cpu: '100m', memory: '256Mi' } },
@@ -190,7 +210,9 @@ const DATABASE: Form = {
       { apiVersion: 'v1', kind: 'Secret', metadata, stringData: { password } },
       { apiVersion: 'v1', kind: 'Service', metadata, spec: { selector: labels, ports: [{ port }] } },
       {
-        ...{ apiVersion: 'apps/v1', kind: 'StatefulSet', metadata },
+        apiVersion: 'apps/v1',
+        kind: 'StatefulSet',
+        metadata,
         spec: {
           replicas: 1,
           serviceName: own,
@@ -230,7 +252,9 @@ const JOB: Form = {
     const container = { name: own, image: from, command: ['sh', '-c', command] };
     return [
       {
-        ...{ apiVersion: 'batch/v1', kind: 'CronJob', metadata: { name: own, namespace } },
+        apiVersion: 'batch/v1',
+        kind: 'CronJob',
+        metadata: { name: own, namespace },
         spec: {
           schedule: `${Number(minute)} ${Number(hour)} * * ${days}`,
           timeZone: zone,

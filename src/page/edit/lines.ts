@@ -11,7 +11,8 @@ const AROUND = 3;
 const COMPARED_MAX = 1_500;
 
 export function changedLines(before: string, after: string): Line[] {
-  const [old, now] = [before.trimEnd().split('\n'), after.trimEnd().split('\n')];
+  const old = before.trimEnd().split('\n');
+  const now = after.trimEnd().split('\n');
   let start = 0;
   while (start < old.length && start < now.length && old[start] === now[start]) start += 1;
   let end = 0;
@@ -31,7 +32,8 @@ function compared(old: readonly string[], now: readonly string[]): Line[] {
     for (let j = now.length - 1; j >= 0; j -= 1)
       common[i]![j] = old[i] === now[j] ? common[i + 1]![j + 1]! + 1 : Math.max(common[i + 1]![j]!, common[i]![j + 1]!);
   const lines: Line[] = [];
-  let [i, j] = [0, 0];
+  let i = 0;
+  let j = 0;
   while (i < old.length || j < now.length) {
     if (i < old.length && j < now.length && old[i] === now[j]) {
       lines.push({ sign: ' ', text: old[i] ?? '' });

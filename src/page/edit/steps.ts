@@ -107,7 +107,10 @@ async function runStep(
   attempt: Attempt = { isSent: false },
 ): Promise<Outcome> {
   const outcome = (state: Outcome['state'], rest: Partial<Outcome> = {}): Outcome => ({
-    ...{ step, state, lines: [], problem: '' },
+    step,
+    state,
+    lines: [],
+    problem: '',
     ...rest,
   });
   try {

@@ -19,7 +19,9 @@ export interface Revision {
 }
 
 export const revisionOf = ({ namespace, name, labels, createdMs }: Row): Revision => ({
-  ...{ namespace, record: name, atMs: createdMs },
+  namespace,
+  record: name,
+  atMs: createdMs,
   key: `${namespace}/${name}/${createdMs}/${labels['status']}`,
   release: labels['name'] ?? '',
   version: Number(labels['version']),

@@ -137,11 +137,19 @@ async function nextOf(
   const packed = (files: Chart['files']) => files.map((one) => ({ name: one.name, data: one.data.toBase64() }));
   const { metadata, values, templates, files, schema, lock } = chart;
   return {
-    ...{ name, namespace, version: version + 1, config, manifest, hooks },
+    name,
+    namespace,
+    version: version + 1,
+    config,
+    manifest,
+    hooks,
     ...(now.apply_method !== undefined && { apply_method: now.apply_method }),
     info: { ...now.info, status: 'deployed', description: 'Upgrade complete', notes },
     chart: {
-      ...{ metadata, values, templates: packed(templates), files: packed(files) },
+      metadata,
+      values,
+      templates: packed(templates),
+      files: packed(files),
       ...(schema && { schema: schema.data.toBase64() }),
       ...(lock && { lock }),
     },

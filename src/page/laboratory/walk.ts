@@ -20,7 +20,8 @@ const DOWN = 'down';
 
 export function walkOf(trace: RunTrace): Walk {
   const rows = rowsOf(trace);
-  const [fromMs, toMs] = [rows[0]?.atMs ?? 0, rows.at(-1)?.atMs ?? 0];
+  const fromMs = rows[0]?.atMs ?? 0;
+  const toMs = rows.at(-1)?.atMs ?? 0;
   const current = new Map<string, Stretch>();
   const stretches: Stretch[] = [];
   for (const { step, atMs } of rows) {

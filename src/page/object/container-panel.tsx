@@ -85,7 +85,8 @@ function Amount(props: {
   text: (amount: number) => string;
 }): JSX.Element | null {
   const { title, of, resources: { requests = {}, limits = {} } = {}, used, text } = props;
-  const [asked, most] = [requests[of], limits[of]];
+  const asked = requests[of];
+  const most = limits[of];
   if (used === undefined && asked === undefined && most === undefined) return null;
   const whole = amountOf(most ?? asked ?? '0');
   const part = used === undefined || whole === 0 ? undefined : Math.min(1, used / whole);
@@ -156,8 +157,8 @@ function Variables(props: { container: Container; pod: KubeObject; namespace: st
     value ??
     (typeof from === 'object' && from.kind === 'ConfigMap' ? maps.get(from.name)?.[from.key ?? ''] : undefined);
   const columns: readonly Column<Variable>[] = [
-    { ...{ title: 'Name', value: ({ name }) => name }, cell: ({ name }) => <code>{name}</code> },
-    { ...{ title: 'Value', value: valueOf }, cell: (one) => <code>{valueOf(one)}</code> },
+    { title: 'Name', value: ({ name }) => name, cell: ({ name }) => <code>{name}</code> },
+    { title: 'Value', value: valueOf, cell: (one) => <code>{valueOf(one)}</code> },
     {
       title: 'From',
       cell: ({ from }) => from !== undefined && <Origin from={from} namespace={namespace} />,

@@ -280,7 +280,8 @@ function layoutOf(graph: Graph, textOf: (state: string) => string): Layout {
     states: [...[...places.values()].filter(({ name }) => groupOf.has(name)), ...inside],
     groups,
     arrows: lines.flatMap(({ from, to }) => {
-      const [start, end] = [places.get(unitOf(from)), places.get(unitOf(to))];
+      const start = places.get(unitOf(from));
+      const end = places.get(unitOf(to));
       if (start === undefined || end === undefined || start === end) return [];
       return [{ from, to, path: pathOf(start, end) }];
     }),
@@ -332,9 +333,11 @@ function innerBoxes({ states }: Graph, { name, x, y }: Box): Box[] {
 
 function pathOf(from: Box, to: Box): string {
   const middle = ({ y, height }: Box): number => y + height / 2;
-  const [y1, y2] = [middle(from), middle(to)];
+  const y1 = middle(from);
+  const y2 = middle(to);
   if (to.x > from.x) {
-    const [x1, x2] = [from.x + from.width, to.x];
+    const x1 = from.x + from.width;
+    const x2 = to.x;
     const bend = Math.max(BEND, (x2 - x1) / 2);
     return `M${x1} ${y1} C${x1 + bend} ${y1} ${x2 - bend} ${y2} ${x2} ${y2}`;
   }
@@ -342,6 +345,7 @@ function pathOf(from: Box, to: Box): string {
     const x = from.x + from.width;
     return `M${x} ${y1} C${x + BEND} ${y1} ${x + BEND} ${y2} ${x} ${y2}`;
   }
-  const [x1, x2] = [from.x, to.x + to.width];
+  const x1 = from.x;
+  const x2 = to.x + to.width;
   return `M${x1} ${y1} C${x1 - BEND} ${y1} ${x2 + BEND} ${y2} ${x2} ${y2}`;
 }

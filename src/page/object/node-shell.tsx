@@ -47,16 +47,24 @@ const jobOn = (node: KubeObject, image: string): KubeObject => ({
 function podSpec(node: KubeObject, image: string): object {
   const isOnMachine = String(at(node, 'status', 'nodeInfo', 'containerRuntimeVersion')).startsWith(OWN_RUNTIME);
   const common = {
-    ...{ nodeName: node.metadata.name, restartPolicy: 'Never', terminationGracePeriodSeconds: 0 },
-    ...{ automountServiceAccountToken: false, tolerations: [{ operator: 'Exists' }] },
+    nodeName: node.metadata.name,
+    restartPolicy: 'Never',
+    terminationGracePeriodSeconds: 0,
+    automountServiceAccountToken: false,
+    tolerations: [{ operator: 'Exists' }],
   };
   const container = { name: CONTAINER, image, stdin: true, stdinOnce: true, tty: true };
   if (isOnMachine) return { ...common, containers: [{ ...container, command: ['sh'] }] };
   return {
-    ...{ ...common, hostPID: true, hostNetwork: true, hostIPC: true },
+    ...common,
+    hostPID: true,
+    hostNetwork: true,
+    hostIPC: true,
     containers: [
       {
-        ...{ ...container, command: ['chroot', '/host', 'sh'], securityContext: { privileged: true } },
+        ...container,
+        command: ['chroot', '/host', 'sh'],
+        securityContext: { privileged: true },
         volumeMounts: [{ name: 'host', mountPath: '/host' }],
       },
     ],
@@ -150,7 +158,8 @@ async function startedOn(
   image: string,
   { signal, onState }: { signal: AbortSignal; onState: (state: string) => void },
 ): Promise<string> {
-  const [jobs, pods] = [kindOf('batch', 'jobs'), kindOf('', 'pods')];
+  const jobs = kindOf('batch', 'jobs');
+  const pods = kindOf('', 'pods');
   if (jobs === undefined || pods === undefined) throw new Error('The cluster has no Jobs.');
   // The controller of the Job would meet a refusal where nobody looks.
   const trial = { apiVersion: 'v1', kind: 'Pod', metadata: { generateName: 'shell-' }, spec: podSpec(node, image) };

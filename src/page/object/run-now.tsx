@@ -40,7 +40,9 @@ function jobOf(cronJob: KubeObject): KubeObject {
   const { metadata, spec } = at(cronJob, 'spec', 'jobTemplate') as Partial<KubeObject>;
   const suffix = crypto.getRandomValues(new Uint8Array(3)).toHex();
   return {
-    ...{ apiVersion: 'batch/v1', kind: 'Job', spec },
+    apiVersion: 'batch/v1',
+    kind: 'Job',
+    spec,
     metadata: {
       name: `${name.slice(0, PREFIX_CHARACTERS_MAX).replace(/[.-]+$/, '')}-manual-${suffix}`,
       namespace,

@@ -42,14 +42,12 @@ export function TakeBack(place: Place): JSX.Element | null {
         <Later
           load={async () => (await import('../edit/change-dialog.tsx')).ChangeDialog}
           props={{
-            ...{
-              title: `Undo: ${summaryOf(taken)}`,
-              act: 'Undo',
-              done: 'Undone',
-              steps: taken.back,
-              listsObjects: true,
-              close,
-            },
+            title: `Undo: ${summaryOf(taken)}`,
+            act: 'Undo',
+            done: 'Undone',
+            steps: taken.back,
+            listsObjects: true,
+            close,
             ...(taken.release !== undefined && {
               isWhole: true,
               release: { key: taken.release, revision: (taken.revision ?? 0) + 1, back: [] },
@@ -90,7 +88,8 @@ async function scaleBack({ of: [changed], back: [step] }: LastChange): Promise<v
   if (changed?.step.does.by !== 'merge' || step?.does.by !== 'merge') return;
   const replicasIn = (patch: object): number => (patch as { spec: { replicas: number } }).spec.replicas;
   const { kind, namespace, name } = step;
-  const [from, to] = [replicasIn(changed.step.does.patch), replicasIn(step.does.patch)];
+  const from = replicasIn(changed.step.does.patch);
+  const to = replicasIn(step.does.patch);
   const uid = changed.after?.metadata.uid ?? '';
   await scale({ kind, namespace, name, uid, path: pathOf(kind, namespace, name), from, to });
 }

@@ -1,6 +1,5 @@
 /** Saves a file on the user's machine. */
 
-/** Saves a file on the user's machine. */
 export function save(content: Blob, name: string): void {
   const link = document.createElement('a');
   link.href = URL.createObjectURL(content);

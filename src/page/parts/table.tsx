@@ -215,7 +215,8 @@ class Places {
   /** The row at this distance from the top. */
   at(px: number): number {
     if (!this.#isWrapping) return Math.floor(px / ROW_PX);
-    let [low, high] = [0, this.#rows];
+    let low = 0;
+    let high = this.#rows;
     while (low < high) {
       const middle = (low + high + 1) >> 1;
       if ((this.#tops[middle] ?? 0) <= px) low = middle;

@@ -161,7 +161,10 @@ function Found({
         <Later
           load={async () => (await import('../edit/change-dialog.tsx')).ChangeDialog}
           props={{
-            ...{ title: `Restore the state of ${clockText(fromMs)}`, act: 'Restore', done: 'Restored', steps: put },
+            title: `Restore the state of ${clockText(fromMs)}`,
+            act: 'Restore',
+            done: 'Restored',
+            steps: put,
             close(outcomes?: readonly Outcome[]) {
               setPut(undefined);
               if (outcomes !== undefined) again();

@@ -141,7 +141,9 @@ async function thenAt({ atMs, namespace }: { atMs: number; namespace: string }, 
     const { namespace = '', pod = '', phase = '' } = one.metric;
     const key = keyOf(one);
     return {
-      ...{ namespace, name: pod, phase },
+      namespace,
+      name: pod,
+      phase,
       node: nodeOf.get(key) ?? '',
       isReady: isReady.has(key),
       restarts: restartsOf.get(key) ?? 0,

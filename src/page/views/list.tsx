@@ -168,7 +168,10 @@ function usageColumns(used: ReadonlyMap<string, Used>): Column<Row>[] {
     value: (used: Used) => number,
     text: (used: Used) => string,
   ): Column<Row> => ({
-    ...{ title, hint, width: USED_WIDTH, isNumber: true },
+    title,
+    hint,
+    width: USED_WIDTH,
+    isNumber: true,
     value: (row) => value(of(row) ?? { cores: -1, bytes: -1 }),
     cell: (row) => {
       const its = of(row);

@@ -6,10 +6,6 @@ import type { HttpUpgrade, HttpWebSocket } from '#src/base/ports/http.ts';
 
 const DIGIT_ZERO = 0x30;
 
-/**
- * `base64.channel.k8s.io`, for clients that can send only text: each message is the channel as a digit and its bytes in base64.
- * The relaying code sees a WebSocket with binary channels.
- */
 export async function acceptChannels(upgrade: HttpUpgrade, protocol: string | undefined): Promise<HttpWebSocket> {
   const socket = await upgrade.acceptWebSocket(protocol);
   return /^(?:v\d\.)?base64\./.test(protocol ?? '') ? inBase64(socket) : socket;

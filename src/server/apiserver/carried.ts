@@ -23,7 +23,9 @@ export function serveCarried(options: {
     const { method, url, headers } = checked(header);
     const announced = Number(headers['content-length'] ?? Infinity) || 0;
     const request: HttpRequest = {
-      ...{ method, url, headers },
+      method,
+      url,
+      headers,
       httpVersion: '2',
       remoteAddress: from,
       client: { commonName: `system:node:${nodeOf(from)}`, organizations: ['system:nodes'] },

@@ -37,7 +37,9 @@ export function computedDiscovery(apis: ComputedApis | undefined): RemoteGroup[]
         {
           resource: resource.name,
           responseKind: { group, version, kind: resource.kind },
-          ...{ scope: 'Namespaced', singularResource: '', verbs: ['get'] },
+          scope: 'Namespaced',
+          singularResource: '',
+          verbs: ['get'],
         },
       ],
     })),

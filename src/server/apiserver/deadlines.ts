@@ -6,7 +6,6 @@ interface Deadline {
   fire: () => void;
 }
 
-/** The deadlines of requests that run at the same time. They are equally long, so that one timer at a time is enough for all. */
 export class Deadlines {
   readonly #clock: Clock;
   readonly #lengthMs: number;

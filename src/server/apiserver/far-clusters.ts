@@ -144,7 +144,11 @@ function requestFor(
   const question = url.indexOf('?');
   const inner = `${path}${question === -1 ? '' : url.slice(question)}`;
   return {
-    ...{ method, url: inner, headers: passedOn(headers), hasBody: false, user: identity.user },
+    method,
+    url: inner,
+    headers: passedOn(headers),
+    hasBody: false,
+    user: identity.user,
     isAllowed: isAllowedHere(registry, identity, { method, url: inner }),
   };
 }
@@ -170,8 +174,15 @@ function isAllowedHere(
 }
 
 const logsIn = (namespace: string | null): ResourceRoute => ({
-  ...{ type: 'resource', group: '', version: 'v1', resource: 'pods', subresource: 'log', rest: '', legacyWatch: false },
-  ...{ namespace: namespace ?? undefined, name: '' },
+  type: 'resource',
+  group: '',
+  version: 'v1',
+  resource: 'pods',
+  subresource: 'log',
+  rest: '',
+  legacyWatch: false,
+  namespace: namespace ?? undefined,
+  name: '',
 });
 
 export const passedOn = (headers: HttpHeaders): HttpHeaders =>

@@ -28,10 +28,6 @@ interface Forms {
 /** The document in the form that the Accept header prefers. */
 type SwaggerMaker = (accept: string | undefined) => Promise<{ bytes: Uint8Array; contentType: string; hash: string }>;
 
-/**
- * `/openapi/v2`: one document for all groups, in JSON and in the protobuf form that kubectl before 1.29 asks for. It is made
- * from the v3 documents at the first request, in slices, and kept until one of them changes.
- */
 export function createSwaggerMaker(clock: Clock, documents: () => Promise<readonly V3Document[]>): SwaggerMaker {
   let madeOf = '';
   let forms: Forms = {};

@@ -37,7 +37,11 @@ const RAW_TEXT = new Set(['iframe', 'noembed', 'noframes', 'script', 'style', 't
 /** A longer tag is not rewritten. */
 const TAG_BYTES_MAX = 64 * 1024;
 
-const [LESS, GREATER, EQUALS, DOUBLE, SINGLE] = [0x3c, 0x3e, 0x3d, 0x22, 0x27];
+const LESS = 0x3c;
+const GREATER = 0x3e;
+const EQUALS = 0x3d;
+const DOUBLE = 0x22;
+const SINGLE = 0x27;
 
 export interface PageAddress {
   /** The names of the server for the client and for the proxy: links to either lead to the server itself. */

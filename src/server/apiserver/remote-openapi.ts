@@ -16,10 +16,6 @@ export interface RemoteOpenApi {
   document(path: string): Promise<{ bytes: Uint8Array; hash: string } | undefined>;
 }
 
-/**
- * OpenAPI v3 of groups of other API servers. Our index lists their documents, and requests for them are passed on, so that
- * `kubectl explain` and `apply` know those kinds. A server without documents, or without an answer, is left out.
- */
 export function createRemoteOpenApi({ aggregation, kinds }: Registry, clock: Clock): RemoteOpenApi {
   let known: { atMs: number; hashes: Promise<ReadonlyMap<string, string>> } | undefined;
 

@@ -249,7 +249,9 @@ function bindingOf(object: KubeObject, { namespace, name }: Place): Write {
   if ((metadata.name ?? name) !== name) throw badRequest('name in URL does not match name in Binding object');
   const { uid = '', resourceVersion, annotations, labels } = metadata;
   return {
-    ...{ verb: 'bind', namespace, name },
+    verb: 'bind',
+    namespace,
+    name,
     node: target?.name ?? '',
     uid,
     ...((resourceVersion ?? '') === '' ? {} : { resourceVersion }),

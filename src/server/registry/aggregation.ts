@@ -106,7 +106,10 @@ export function createAggregation(core: RegistryCore): Aggregation {
   ): Promise<{ status: number; bytes: Uint8Array }> {
     const sent = body === undefined ? undefined : utf8(JSON.stringify(body));
     const answer = await reach(service, {
-      ...{ method, url, identity: SELF, timeoutMs },
+      method,
+      url,
+      identity: SELF,
+      timeoutMs,
       headers: { accept: 'application/json', ...(sent === undefined ? {} : { 'content-type': 'application/json' }) },
       ...(sent === undefined ? {} : { body: inOnePart(sent), length: sent.length }),
     });

@@ -89,7 +89,11 @@ function admittedBinding(
   const { target, metadata } = object as KubeObject & { target?: { name: string } };
   const { annotations, labels } = metadata ?? {};
   return {
-    ...{ kind, node: target?.name ?? '', uid, resourceVersion, nowMs },
+    kind,
+    node: target?.name ?? '',
+    uid,
+    resourceVersion,
+    nowMs,
     ...(annotations === undefined ? {} : { annotations }),
     ...(labels === undefined ? {} : { labels }),
   };

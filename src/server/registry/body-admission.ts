@@ -35,7 +35,16 @@ export function admitBody(
   const { operation, body, object, old, optionsKind } = sent;
   const { dryRun } = asked.options;
   const attributes: Attributes = {
-    ...{ core, view, request: asked, kind, namespace, name, subresource, identity, operation, body },
+    core,
+    view,
+    request: asked,
+    kind,
+    namespace,
+    name,
+    subresource,
+    identity,
+    operation,
+    body,
     object: object as NamedObject,
     old: old as NamedObject | undefined,
     dryRun: dryRun === true,

@@ -267,7 +267,9 @@ function interpretResult(
   const { outcome, warnings } = plan;
   let object: WriteAnswer['object'] | undefined;
   return {
-    ...{ ok: true, outcome, warnings },
+    ok: true,
+    outcome,
+    warnings,
     /** Built at first use, since many callers do not read it. */
     get object() {
       object ??= { ...plan.object, metadata: { ...plan.object.metadata, resourceVersion } };

@@ -14,11 +14,6 @@ import { notFound } from './refusals.ts';
 
 const COMPONENTS = ['controller-manager', 'etcd-0', 'scheduler'];
 
-/**
- * ComponentStatus: the state of the control plane, computed for each request and never stored. The scheduler and the
- * controllers run on the leader. A state that a quorum has just confirmed proves that there is a leader, which also answers for
- * etcd.
- */
 export function isComponentStatus({ group, resource }: Kind): boolean {
   return group === '' && resource === 'componentstatuses';
 }

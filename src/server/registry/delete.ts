@@ -91,7 +91,9 @@ function begin(core: RegistryCore, view: StoreView, request: AskedDeletion, star
     dryRun: dryRun === true,
     options: {
       ...optionsOf('DeleteOptions', { dryRun }),
-      ...{ gracePeriodSeconds, propagationPolicy, preconditions },
+      gracePeriodSeconds,
+      propagationPolicy,
+      preconditions,
     },
     warnings: [],
     annotations: core.annotations ?? {},

@@ -4,7 +4,6 @@ import type { Rbac } from './access-questions.ts';
 import { requireAllowed } from './authorize.ts';
 import { groupsOf } from './tokens/claims.ts';
 
-/** Impersonation (`kubectl --as`): each user name, group, uid and extra value needs the verb `impersonate`. */
 export interface Impersonated {
   user: string;
   groups: string[];

@@ -9,7 +9,6 @@ interface ListToken {
   after: string;
 }
 
-/** The `continue` token of a paged list: the next key and the revision. */
 export function encodeToken(token: ListToken): string {
   const json = JSON.stringify({ v: 'meta.k8s.io/v1', rv: token.revision, start: `${token.after}\u0000` });
   // Encoded as UTF-8 first: btoa refuses characters beyond Latin-1, which names of roles may contain.

@@ -97,7 +97,8 @@ function reducedPod(kind: Kind, raw: RawObject): RawObject {
 
 /** Nothing has changed that the node may see: most changes of a Pod are in its status. */
 function isSame(object: RawObject, before: RawObject | undefined): boolean {
-  const [now, then] = [shownTexts.get(object), before && shownTexts.get(before)];
+  const now = shownTexts.get(object);
+  const then = before && shownTexts.get(before);
   return now !== undefined && now === then;
 }
 

@@ -65,7 +65,9 @@ export function createQuotaKeeper(core: RegistryCore): QuotaKeeper {
   }
 
   const loop = createLoop({
-    ...{ clock: core.clock, look: () => round(office), pauseMs: MIRROR_MS },
+    clock: core.clock,
+    look: () => round(office),
+    pauseMs: MIRROR_MS,
     failed: (error) => core.log.warn('quotas are not counted; trying again', { error: messageOf(error) }),
     log: core.log,
     problem: {

@@ -183,7 +183,8 @@ function showManagers(
 /** The kind with the type of a Scale, since that is the type of the body. */
 export function scaleKind(kind: Kind): Kind {
   const { custom: _other, ...rest } = kind;
-  const [group, version] = ['autoscaling', 'v1'];
+  const group = 'autoscaling';
+  const version = 'v1';
   const type = { kind: 'Scale', apiVersion: `${group}/${version}`, typeName: `io.k8s.api.${group}.${version}.Scale` };
   return { ...rest, ...type, group, version };
 }

@@ -16,10 +16,6 @@ const GROUP = 'metrics.k8s.io';
 const NODES = findKind({ group: '', version: 'v1', resource: 'nodes' }) as Kind;
 const PODS = findKind({ group: '', version: 'v1', resource: 'pods' }) as Kind;
 
-/**
- * metrics.k8s.io: the resource usage of nodes and Pods. The nodes are asked at each request, and nothing is stored. The store
- * says which objects exist. Objects that their node has not measured are left out.
- */
 export function isMetrics({ group }: Kind): boolean {
   return group === GROUP;
 }

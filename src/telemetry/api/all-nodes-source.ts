@@ -170,7 +170,9 @@ class Rounds {
 }
 
 const moved = ({ edges, fromMs, toMs, ...asked }: Selected, byMs: number): Selected => ({
-  ...{ ...asked, fromMs: fromMs + byMs, toMs: toMs + byMs },
+  ...asked,
+  fromMs: fromMs + byMs,
+  toMs: toMs + byMs,
   ...(edges && { edges: { ...edges, firstMs: edges.firstMs + byMs } }),
 });
 
@@ -198,12 +200,18 @@ function merged(selections: readonly Selection[]): Series[] | undefined {
 /** Joins two series by time. Where both have a sample at one time, the value of `b` counts. */
 function joined(a: Series, b: Series): Series | undefined {
   if (a.counts !== undefined || b.counts !== undefined) return undefined;
-  const [ta, tb, va, vb] = [a.times, b.times, a.values, b.values];
+  const ta = a.times;
+  const tb = b.times;
+  const va = a.values;
+  const vb = b.values;
   const times = new Float64Array(ta.length + tb.length);
   const values = new Float64Array(times.length);
-  let [i, j, at] = [0, 0, 0];
+  let i = 0;
+  let j = 0;
+  let at = 0;
   while (i < ta.length || j < tb.length) {
-    const [x, y] = [ta[i] ?? Infinity, tb[j] ?? Infinity];
+    const x = ta[i] ?? Infinity;
+    const y = tb[j] ?? Infinity;
     times[at] = Math.min(x, y);
     values[at] = (y <= x ? vb[j] : va[i]) ?? Number.NaN;
     if (x <= y) i += 1;
@@ -216,7 +224,8 @@ function joined(a: Series, b: Series): Series | undefined {
 /** Joins a series and its later part, of which samples may be left out. Returns undefined when `b` does not begin after the end of `a`. */
 function appended(a: Series, b: Series): Series | undefined {
   if (!((a.times.at(-1) ?? -Infinity) < (b.times[0] ?? Infinity))) return undefined;
-  const [first, second] = [a.values, b.values];
+  const first = a.values;
+  const second = b.values;
   const lossesOf = (series: Series, values: Float64Array): Float64Array =>
     (series.counts && series.lossesIn?.(values, new Room())) ?? lossesBetween(values);
   const losses = concatenated(lossesOf(a, first), lossesOf(b, second));

@@ -90,7 +90,8 @@ export function createClusterViews(own: ViewSources): ClusterViews {
 
   async function metadata(params: Params): Promise<Data> {
     const wanted = params.get('metric') || undefined;
-    const [limit, perMetric] = [params.limit() || Infinity, params.limit('limit_per_metric') || Infinity];
+    const limit = params.limit() || Infinity;
+    const perMetric = params.limit('limit_per_metric') || Infinity;
     const { all, missing } = await views('metrics.metadata', [...own.metadata()]);
     const found = new Map<string, Map<string, Metadata>>();
     for (const [name, one] of all.flat()) {

@@ -123,7 +123,11 @@ export function createApi(sources: ApiSources): (question: ApiQuestion) => Promi
     const { warnings, missing, resultType, result } = await ('timeMs' in time
       ? evaluate(expression, time, source, limits)
       : ranges.evaluate({
-          ...{ expression, query: text, time, source, limits },
+          expression,
+          query: text,
+          time,
+          source,
+          limits,
           scope: JSON.stringify([scope, lookbackMs]),
         }));
     const isList = resultType === 'vector' || resultType === 'matrix';
@@ -185,8 +189,12 @@ const UP: Readonly<Record<string, string>> = {
 
 /** Grafana decides by the version which questions it may ask. */
 const buildInfo = (version: string): Record<string, string> => ({
-  ...{ version: '3.0.0', revision: `kontiki-${version}`, branch: 'kontiki' },
-  ...{ buildUser: '', buildDate: '', goVersion: '' },
+  version: '3.0.0',
+  revision: `kontiki-${version}`,
+  branch: 'kontiki',
+  buildUser: '',
+  buildDate: '',
+  goVersion: '',
 });
 
 const QUERIES_MAX = 3;

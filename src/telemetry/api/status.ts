@@ -42,10 +42,19 @@ export function statusOf(
       'web.enable-remote-write-receiver': 'true',
     }),
     runtimeinfo: () => ({
-      ...{ startTime: new Date(startedMs).toISOString(), serverTime: new Date(nowMs).toISOString() },
-      ...{ CWD: '', hostname: '', reloadConfigSuccess: true, lastConfigTime: new Date(startedMs).toISOString() },
+      startTime: new Date(startedMs).toISOString(),
+      serverTime: new Date(nowMs).toISOString(),
+      CWD: '',
+      hostname: '',
+      reloadConfigSuccess: true,
+      lastConfigTime: new Date(startedMs).toISOString(),
       // The program is not written in Go.
-      ...{ corruptionCount: 0, goroutineCount: 0, GOMAXPROCS: 0, GOMEMLIMIT: 0, GOGC: '', GODEBUG: '' },
+      corruptionCount: 0,
+      goroutineCount: 0,
+      GOMAXPROCS: 0,
+      GOMEMLIMIT: 0,
+      GOGC: '',
+      GODEBUG: '',
       storageRetention: `${retention.time} or ${retention.size}`,
     }),
     walreplay: () => ({ min: 0, max: 0, current: 0 }),
@@ -89,8 +98,11 @@ export function countsOf(
   const bytesOf = (texts: ReadonlySet<string>): number => [...texts].reduce((sum, text) => sum + text.length, 0);
   return {
     headStats: {
-      ...{ numSeries: series.length, numLabelPairs: pairs.size, chunkCount: series.length },
-      ...{ minTime: stats().sinceMs, maxTime: nowMs },
+      numSeries: series.length,
+      numLabelPairs: pairs.size,
+      chunkCount: series.length,
+      minTime: stats().sinceMs,
+      maxTime: nowMs,
     },
     seriesCountByMetricName: top(names),
     labelValueCountByLabelName: top(Array.from(values, ([name, own]) => [name, own.size] as const)),

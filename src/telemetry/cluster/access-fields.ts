@@ -129,7 +129,8 @@ const eitherOf = (from: SecretOrConfigMap | undefined, placeOf: PlaceOf): Place 
   placeOf('Secret', from?.secret) ?? placeOf('ConfigMap', from?.configMap);
 
 function tlsFieldsOf(fields: TlsFields = {}, placeOf: PlaceOf, at: string): WantedTls {
-  const [ca, cert] = [eitherOf(fields.ca, placeOf), eitherOf(fields.cert, placeOf)];
+  const ca = eitherOf(fields.ca, placeOf);
+  const cert = eitherOf(fields.cert, placeOf);
   const key = placeOf('Secret', fields.keySecret);
   if ((cert === undefined) !== (key === undefined)) throw new Error(`${at} needs both cert and keySecret, or neither`);
   const { insecureSkipVerify, minVersion, maxVersion } = fields;
@@ -152,7 +153,11 @@ function oauth2Of(fields: OAuth2Fields, placeOf: PlaceOf): WantedOAuth2 {
   const tls = tlsFieldsOf(tlsConfig, placeOf, 'oauth2.tlsConfig');
   const proxy = proxyOf(fields, placeOf, { at: 'oauth2.', skipsVerification: tls.skipsVerification });
   return {
-    ...{ clientId, clientSecret, scopes, params: endpointParams, tls },
+    clientId,
+    clientSecret,
+    scopes,
+    params: endpointParams,
+    tls,
     tokenUrl: outsideUrl(fields.tokenUrl, ['http', 'https'], 'oauth2.tokenUrl'),
     ...(tlsConfig?.serverName && { serverName: tlsConfig.serverName }),
     ...(proxy && { proxy }),
@@ -178,7 +183,9 @@ function proxyOf(
   ]);
   return {
     ...(hasUrl && { url: outsideUrl(proxyUrl, ['http', 'https', 'socks5'], `${at}proxyUrl`) }),
-    ...{ noProxy, connectHeaders: Object.fromEntries(connectHeaders), skipsVerification },
+    noProxy,
+    connectHeaders: Object.fromEntries(connectHeaders),
+    skipsVerification,
   };
 }
 

@@ -89,7 +89,10 @@ export function valuesFrom(read: ReadObject, addressOf: AddressOf): Values {
 }
 
 const TLS_VERSIONS: Readonly<Record<string, ScrapeAccess['minVersion']>> = {
-  ...{ TLS10: 'TLSv1', TLS11: 'TLSv1.1', TLS12: 'TLSv1.2', TLS13: 'TLSv1.3' },
+  TLS10: 'TLSv1',
+  TLS11: 'TLSv1.1',
+  TLS12: 'TLSv1.2',
+  TLS13: 'TLSv1.3',
 };
 
 export interface Values {
@@ -119,8 +122,11 @@ export const lineOf = async (place: Place | undefined, { valueOf }: Values): Pro
   ((await valueOf(place)) ?? '').replace(/[\r\n]+$/, '');
 
 async function tlsOf(tls: WantedTls, { valueOf }: Values, provesName: boolean): Promise<TlsAccess> {
-  const [ca, cert, key] = [await valueOf(tls.ca), await valueOf(tls.cert), await valueOf(tls.key)];
-  const [minVersion, maxVersion] = [TLS_VERSIONS[tls.minVersion ?? ''], TLS_VERSIONS[tls.maxVersion ?? '']];
+  const ca = await valueOf(tls.ca);
+  const cert = await valueOf(tls.cert);
+  const key = await valueOf(tls.key);
+  const minVersion = TLS_VERSIONS[tls.minVersion ?? ''];
+  const maxVersion = TLS_VERSIONS[tls.maxVersion ?? ''];
   return {
     // A secret goes only to a server that proves its name, unless the monitor allows any.
     isVerified: !tls.skipsVerification && (ca !== undefined || provesName),
@@ -135,7 +141,10 @@ async function tlsOf(tls: WantedTls, { valueOf }: Values, provesName: boolean): 
 async function oauth2Of(wanted: WantedOAuth2, from: Values): Promise<OAuth2Access> {
   const { tokenUrl, scopes, params, serverName, proxy } = wanted;
   return {
-    ...{ tokenUrl, scopes, params, ...placeOfService(tokenUrl, from) },
+    tokenUrl,
+    scopes,
+    params,
+    ...placeOfService(tokenUrl, from),
     clientId: await lineOf(wanted.clientId, from),
     clientSecret: await lineOf(wanted.clientSecret, from),
     tls: await tlsOf(wanted.tls, from, true),
@@ -155,7 +164,9 @@ async function proxyOf(
   }
   return {
     ...(url !== undefined && { url, ...placeOfService(url, from) }),
-    ...{ noProxy, connectHeaders: headers, isVerified: !skipsVerification },
+    noProxy,
+    connectHeaders: headers,
+    isVerified: !skipsVerification,
   };
 }
 

@@ -132,9 +132,20 @@ async function webhook(given: WebhookConfig, place: Place): Promise<Destination>
 
 /** The names of Slack for those of the object. */
 const SLACK: Readonly<Record<string, string>> = {
-  ...{ channel: 'channel', username: 'username', color: 'color', title: 'title', titleLink: 'title_link' },
-  ...{ pretext: 'pretext', text: 'text', footer: 'footer', fallback: 'fallback', iconEmoji: 'icon_emoji' },
-  ...{ iconURL: 'icon_url', imageURL: 'image_url', thumbURL: 'thumb_url', linkNames: 'link_names' },
+  channel: 'channel',
+  username: 'username',
+  color: 'color',
+  title: 'title',
+  titleLink: 'title_link',
+  pretext: 'pretext',
+  text: 'text',
+  footer: 'footer',
+  fallback: 'fallback',
+  iconEmoji: 'icon_emoji',
+  iconURL: 'icon_url',
+  imageURL: 'image_url',
+  thumbURL: 'thumb_url',
+  linkNames: 'link_names',
 };
 
 async function slack(given: SlackConfig, place: Place): Promise<Destination> {
@@ -181,15 +192,16 @@ async function email(given: EmailConfig, place: Place): Promise<Destination> {
     if (value === '') throw new Error(`${field} is missing; mails need to, from and smarthost`);
   const password = await secretOf(given.authPassword, place);
   return {
-    ...{ type: 'email', to, from, server, requiresTls: given.requireTLS ?? true, headers: pairsOf(given.headers) },
-    ...{
-      ...placeOfService(`http://${server}`, place.from, place.namespace),
-      sendResolved: given.sendResolved ?? false,
-    },
-    ...{
-      ...(user && { user, password }),
-      ...(given.text && { text: given.text }),
-      ...(given.html && { html: given.html }),
-    },
+    type: 'email',
+    to,
+    from,
+    server,
+    requiresTls: given.requireTLS ?? true,
+    headers: pairsOf(given.headers),
+    ...placeOfService(`http://${server}`, place.from, place.namespace),
+    sendResolved: given.sendResolved ?? false,
+    ...(user && { user, password }),
+    ...(given.text && { text: given.text }),
+    ...(given.html && { html: given.html }),
   };
 }

@@ -97,7 +97,11 @@ export async function readRoutings(
 /** What a route inherits. */
 type Inherited = Pick<Route, 'receiver' | 'groupBy' | 'groupWaitMs' | 'groupIntervalMs' | 'repeatMs'>;
 const TOP: Inherited = {
-  ...{ receiver: '', groupBy: [], groupWaitMs: 30_000, groupIntervalMs: 5 * 60_000, repeatMs: 4 * 3_600_000 },
+  receiver: '',
+  groupBy: [],
+  groupWaitMs: 30_000,
+  groupIntervalMs: 5 * 60_000,
+  repeatMs: 4 * 3_600_000,
 };
 const DEPTH_MAX = 20;
 
@@ -128,7 +132,8 @@ function routeOf(
     matchers: testsOf(given.matchers, `${at}.matchers`),
     goesOn: given.continue === true,
     routes: routes.map((one, i) => routeOf(one, `${at}.routes[${i}]`, own, known)),
-    ...{ muteTimes, activeTimes },
+    muteTimes,
+    activeTimes,
   };
 }
 

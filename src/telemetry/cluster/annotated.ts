@@ -30,13 +30,18 @@ export function annotated(pod: Pod): ScrapeTarget[] {
       pool: 'kubernetes-pods',
       url: `${scheme}://${address}${path.startsWith('/') ? '' : '/'}${path}`,
       labels: withoutEmpty({
-        ...{ ...placeLabels(pod, one.container), node: spec?.nodeName ?? '' },
+        ...placeLabels(pod, one.container),
+        node: spec?.nodeName ?? '',
         job: `${metadata.namespace}/${workloadOf(pod)}`,
         instance: address,
         metrics_path: path,
       }),
-      ...{ intervalMs: INTERVAL_MS, timeoutMs: 10_000, honorLabels: false, honorTimestamps: true },
-      ...{ relabelings: [], limits: SCRAPE_LIMITS },
+      intervalMs: INTERVAL_MS,
+      timeoutMs: 10_000,
+      honorLabels: false,
+      honorTimestamps: true,
+      relabelings: [],
+      limits: SCRAPE_LIMITS,
     };
   });
 }

@@ -62,7 +62,9 @@ export function followCluster(options: {
   let warned = '';
   const mirror = createMirror({ ...options, send: (state, how) => ask('metrics.state', state, how) });
   const reader = createClusterReader({
-    ...{ cache: options.cache, client, parse: readSettings },
+    cache: options.cache,
+    client,
+    parse: readSettings,
     readSettings: (text) => checkSettings(readSettings(text) ?? {}),
     wrong(object, error) {
       const message = messageOf(error);
@@ -214,7 +216,9 @@ function createMirror(options: {
   let unsent: Unsent | undefined;
   let removals: (() => void)[] = [];
   const sending = createLoop({
-    ...{ clock, pauseMs: Infinity, retryMs: GATHER_MS },
+    clock,
+    pauseMs: Infinity,
+    retryMs: GATHER_MS,
     async look() {
       while (unsent !== undefined && isLeft(unsent)) await sendSome(unsent);
     },

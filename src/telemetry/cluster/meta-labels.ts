@@ -109,19 +109,29 @@ export function endpointMeta(slice: EndpointSlice, endpoint: Endpoint, port: End
   const { conditions, hostname = '', nodeName = '', targetRef, zone = '' } = endpoint;
   const { ready = true, serving = ready, terminating = false } = conditions ?? {};
   const target = { kind: targetRef?.kind ?? '', name: targetRef?.name ?? '' };
-  const [old, now] = ['__meta_kubernetes_endpoint', '__meta_kubernetes_endpointslice'];
+  const old = '__meta_kubernetes_endpoint';
+  const now = '__meta_kubernetes_endpointslice';
   return {
     __meta_kubernetes_endpoints_name: service,
     ...mapped('__meta_kubernetes_endpoints_label', slice.metadata.labels),
-    ...{ [`${old}_port_name`]: port.name ?? '', [`${old}_port_protocol`]: port.protocol ?? 'TCP' },
-    ...{ [`${old}_ready`]: String(ready), [`${old}_hostname`]: hostname, [`${old}_node_name`]: nodeName },
-    ...{ [`${old}_address_target_kind`]: target.kind, [`${old}_address_target_name`]: target.name },
+    [`${old}_port_name`]: port.name ?? '',
+    [`${old}_port_protocol`]: port.protocol ?? 'TCP',
+    [`${old}_ready`]: String(ready),
+    [`${old}_hostname`]: hostname,
+    [`${old}_node_name`]: nodeName,
+    [`${old}_address_target_kind`]: target.kind,
+    [`${old}_address_target_name`]: target.name,
     ...objectMeta(now, slice.metadata),
-    ...{ [`${now}_address_type`]: slice.addressType, [`${now}_port`]: String(port.port ?? '') },
-    ...{ [`${now}_port_name`]: port.name ?? '', [`${now}_port_protocol`]: port.protocol ?? 'TCP' },
-    ...{ [`${now}_port_app_protocol`]: port.appProtocol ?? '', [`${now}_endpoint_hostname`]: hostname },
-    ...{ [`${now}_address_target_kind`]: target.kind, [`${now}_address_target_name`]: target.name },
-    ...{ [`${now}_endpoint_node_name`]: nodeName, [`${now}_endpoint_zone`]: zone },
+    [`${now}_address_type`]: slice.addressType,
+    [`${now}_port`]: String(port.port ?? ''),
+    [`${now}_port_name`]: port.name ?? '',
+    [`${now}_port_protocol`]: port.protocol ?? 'TCP',
+    [`${now}_port_app_protocol`]: port.appProtocol ?? '',
+    [`${now}_endpoint_hostname`]: hostname,
+    [`${now}_address_target_kind`]: target.kind,
+    [`${now}_address_target_name`]: target.name,
+    [`${now}_endpoint_node_name`]: nodeName,
+    [`${now}_endpoint_zone`]: zone,
     [`${now}_endpoint_conditions_ready`]: String(ready),
     [`${now}_endpoint_conditions_serving`]: String(serving),
     [`${now}_endpoint_conditions_terminating`]: String(terminating),

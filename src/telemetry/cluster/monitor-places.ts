@@ -56,7 +56,9 @@ export function podPlaces({ pods, nodes }: Ground, monitor: Monitor, endpoint: M
   return pods.flatMap((pod) => {
     if (!isChosen(monitor, pod) || isLeftOut(pod, endpoint)) return [];
     const labelsOf = (container: string): Labels => ({
-      ...{ ...podMeta(pod), ...attached(monitor, pod, nodes), ...placeLabels(pod, container) },
+      ...podMeta(pod),
+      ...attached(monitor, pod, nodes),
+      ...placeLabels(pod, container),
       ...copied(spec.podTargetLabels, pod),
       job: pod.metadata.labels?.[spec.jobLabel ?? ''] || `${own.namespace}/${own.name}`,
       ...endpointLabel(endpoint.port || (endpoint.portNumber ? '' : endpoint.targetPort)),
@@ -120,8 +122,12 @@ function serviceLabels({ service, slice, one, monitor, endpoint }: Behind, port:
   const { name = '', namespace = '', labels = {} } = service.metadata;
   const { spec = {} } = monitor;
   return {
-    ...{ ...serviceMeta(service), ...endpointMeta(slice, one, port, name), namespace, service: name },
-    ...{ ...copied(spec.targetLabels, service), ...more },
+    ...serviceMeta(service),
+    ...endpointMeta(slice, one, port, name),
+    namespace,
+    service: name,
+    ...copied(spec.targetLabels, service),
+    ...more,
     job: labels[spec.jobLabel ?? ''] || name,
     ...endpointLabel(endpoint.port || endpoint.targetPort),
   };
@@ -130,7 +136,9 @@ function serviceLabels({ service, slice, one, monitor, endpoint }: Behind, port:
 function podLabels(behind: Behind, pod: Pod, port: EndpointPort): Labels {
   const inside = openingsOf(pod).find((one) => one.port?.containerPort === port.port);
   return {
-    ...{ ...podMeta(pod), ...(inside && containerMeta(inside)), ...placeLabels(pod, inside?.container.name ?? '') },
+    ...podMeta(pod),
+    ...(inside && containerMeta(inside)),
+    ...placeLabels(pod, inside?.container.name ?? ''),
     ...serviceLabels(behind, port, copied(behind.monitor.spec?.podTargetLabels, pod)),
   };
 }

@@ -109,8 +109,13 @@ export function relabelingsOf(given: readonly Partial<Relabeling>[] = [], field 
       throw new Error(`${at}.regex is '${regex.slice(0, 200)}': ${messageOf(error)}`);
     }
     return {
-      ...{ action, regex, targetLabel, sourceLabels: one.sourceLabels ?? [], separator: one.separator ?? ';' },
-      ...{ modulus: one.modulus || 1, replacement: one.replacement ?? '$1' },
+      action,
+      regex,
+      targetLabel,
+      sourceLabels: one.sourceLabels ?? [],
+      separator: one.separator ?? ';',
+      modulus: one.modulus || 1,
+      replacement: one.replacement ?? '$1',
     };
   });
 }

@@ -87,8 +87,11 @@ const placesOfIngress = (ingress: Parameters<typeof ingressPlaces>[0]): Place[] 
     // A rule for all hosts names none that could be asked for.
     if (host === '') return [];
     return placeOf(`${scheme}://${host}${path}`, {
-      ...{ ...labels, __tmp_ingress_address: host, __tmp_prometheus_ingress_address: host },
-      ...{ namespace: ingress.metadata.namespace ?? '', ingress: ingress.metadata.name ?? '' },
+      ...labels,
+      __tmp_ingress_address: host,
+      __tmp_prometheus_ingress_address: host,
+      namespace: ingress.metadata.namespace ?? '',
+      ingress: ingress.metadata.name ?? '',
     });
   });
 
@@ -102,8 +105,10 @@ function proberOf({ prober }: ProbeSpec): string {
 }
 
 const accessOf = ({ proxyUrl, noProxy, proxyFromEnvironment, proxyConnectHeader }: Prober = {}): AccessFields => ({
-  ...{ ...(proxyUrl && { proxyUrl }), ...(noProxy && { noProxy }) },
-  ...{ ...(proxyFromEnvironment && { proxyFromEnvironment }), ...(proxyConnectHeader && { proxyConnectHeader }) },
+  ...(proxyUrl && { proxyUrl }),
+  ...(noProxy && { noProxy }),
+  ...(proxyFromEnvironment && { proxyFromEnvironment }),
+  ...(proxyConnectHeader && { proxyConnectHeader }),
 });
 
 function jobOf(pool: string, spec: ProbeSpec): Omit<ScrapeJob, 'targetRelabelings'> {
@@ -117,8 +122,11 @@ function jobOf(pool: string, spec: ProbeSpec): Omit<ScrapeJob, 'targetRelabeling
     },
     params: { ...params, ...(spec.module && { module: [spec.module] }) },
     ...(spec.tlsConfig?.serverName && { serverName: spec.tlsConfig.serverName }),
-    ...{ ...timesOf(spec), honorLabels: false, honorTimestamps: true },
-    ...{ limits: limitsOf(spec), targetsMax: spec.targetLimit ?? 0 },
+    ...timesOf(spec),
+    honorLabels: false,
+    honorTimestamps: true,
+    limits: limitsOf(spec),
+    targetsMax: spec.targetLimit ?? 0,
     relabelings: relabelingsOf(spec.metricRelabelings, 'metricRelabelings'),
   };
 }

@@ -110,9 +110,12 @@ export function createClusterReader(options: {
     async viewOf(node, { beyond, isAgent } = { beyond: false }) {
       const scrapeConfigs = await listCustom<ScrapeConfig>(client, 'scrapeconfigs');
       const around: Surroundings = {
-        ...{ pods: pods.byIndex('node', node), services: services.list(), nodes: nodes.list() },
+        pods: pods.byIndex('node', node),
+        services: services.list(),
+        nodes: nodes.list(),
         beyond: beyond ? { ingresses: ingresses.list() } : undefined,
-        ...{ scrapeConfigs, readTargets: await readTargetFiles(beyond ? scrapeConfigs : [], readObject, parse) },
+        scrapeConfigs,
+        readTargets: await readTargetFiles(beyond ? scrapeConfigs : [], readObject, parse),
         probes: beyond ? await listCustom<Probe>(client, 'probes') : [],
         serviceMonitors: await listCustom<Monitor>(client, 'servicemonitors'),
         podMonitors: await listCustom<Monitor>(client, 'podmonitors'),
@@ -130,7 +133,8 @@ export function createClusterReader(options: {
       }
       const settings = await settingsNow();
       return {
-        ...{ targets, ...(discoveries.length > 0 && { discoveries }) },
+        targets,
+        ...(discoveries.length > 0 && { discoveries }),
         dropped: dropped.flatMap(({ pool, why, mistake }) => (mistake === 'twice' ? [] : { pool, why })),
         ...(settings && { settings }),
       };

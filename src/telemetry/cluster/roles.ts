@@ -123,8 +123,10 @@ function placesOfSlice(
       const inside = pod && openingsOf(pod).find((one) => one.port?.containerPort === port.port);
       return {
         labels: {
-          ...{ ...(pod && podMeta(pod)), ...(inside && containerMeta(inside)) },
-          ...{ ...serviceMeta(service), ...endpointMeta(slice, endpoint, port, name) },
+          ...(pod && podMeta(pod)),
+          ...(inside && containerMeta(inside)),
+          ...serviceMeta(service),
+          ...endpointMeta(slice, endpoint, port, name),
           __address__: hostPort(ip, port.port ?? 0),
         },
         ...(pod && { podIp: ip }),
@@ -137,7 +139,8 @@ function placesOfSlice(
 const servicePlaces = (service: Service): Place[] =>
   (service.spec?.ports ?? []).map((port) => ({
     labels: {
-      ...{ ...serviceMeta(service), ...servicePortMeta(service, port) },
+      ...serviceMeta(service),
+      ...servicePortMeta(service, port),
       __address__: `${service.metadata.name}.${service.metadata.namespace}.svc:${port.port}`,
     },
     name: nameOf(service),

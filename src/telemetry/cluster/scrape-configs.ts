@@ -121,7 +121,10 @@ function jobOf(pool: string, spec: ScrapeConfigSpec): ScrapeJob {
     ...(spec.params && { params: spec.params }),
     ...(spec.tlsConfig?.serverName && { serverName: spec.tlsConfig.serverName }),
     ...timesOf({ ...(interval && { interval }), ...(scrapeTimeout && { scrapeTimeout }) }),
-    ...{ honorLabels, honorTimestamps, limits: limitsOf(spec), targetsMax: spec.targetLimit ?? 0 },
+    honorLabels,
+    honorTimestamps,
+    limits: limitsOf(spec),
+    targetsMax: spec.targetLimit ?? 0,
     targetRelabelings: relabelingsOf(spec.relabelings),
     relabelings: relabelingsOf(spec.metricRelabelings, 'metricRelabelings'),
   };
@@ -148,9 +151,13 @@ function httpDiscovery(given: HttpDiscovery, { job, wants }: Asked, namespace: s
     throw new Error('url must be an address that begins with http:// or https://');
   const own = wantedAccess(given, namespace);
   return {
-    ...{ type: 'http', url: url.toString(), refreshMs: refreshMsOf(given.refreshInterval, HTTP_REFRESH_MS), job },
+    type: 'http',
+    url: url.toString(),
+    refreshMs: refreshMsOf(given.refreshInterval, HTTP_REFRESH_MS),
+    job,
     ...(given.tlsConfig?.serverName && { serverName: given.tlsConfig.serverName }),
-    ...{ ...(own && { wants: own }), ...(wants && { targetsWant: wants }) },
+    ...(own && { wants: own }),
+    ...(wants && { targetsWant: wants }),
   };
 }
 

@@ -69,19 +69,18 @@ function addMonitor(
       const wants = wantedAccess(endpoint, metadata.namespace ?? '');
       const { honorLabels = false, honorTimestamps = true, tlsConfig, params } = endpoint;
       const job = {
-        ...{ pool, ...(params && { params }) },
+        pool,
+        ...(params && { params }),
         common: {
           __scheme__: endpoint.scheme?.toLowerCase() ?? 'http',
           __metrics_path__: endpoint.path || '/metrics',
         },
         ...(tlsConfig?.serverName && { serverName: tlsConfig.serverName }),
-        ...{
-          ...timesOf(endpoint),
-          honorLabels,
-          honorTimestamps,
-          limits: limitsOf(spec),
-          targetsMax: spec.targetLimit ?? 0,
-        },
+        ...timesOf(endpoint),
+        honorLabels,
+        honorTimestamps,
+        limits: limitsOf(spec),
+        targetsMax: spec.targetLimit ?? 0,
         targetRelabelings: relabelingsOf(endpoint.relabelings),
         relabelings: relabelingsOf(endpoint.metricRelabelings, 'metricRelabelings'),
       };

@@ -9,7 +9,10 @@ export function emitService({ metadata, spec = {}, status }: Service, emit: Emit
   emit(
     'kube_service_info',
     {
-      ...{ ...labels, cluster_ip: clusterIP, external_name: externalName, load_balancer_ip: loadBalancerIP },
+      ...labels,
+      cluster_ip: clusterIP,
+      external_name: externalName,
+      load_balancer_ip: loadBalancerIP,
       external_traffic_policy: externalTrafficPolicy,
     },
     1,
@@ -37,7 +40,8 @@ export function emitIngress({ metadata, spec }: Ingress, emit: EmitSample): void
       const behind: Record<string, string> = service
         ? { service_name: service.name, service_port: String(service.port?.number ?? service.port?.name ?? 0) }
         : {
-            ...{ resource_api_group: resource?.apiGroup ?? '', resource_kind: resource?.kind ?? '' },
+            resource_api_group: resource?.apiGroup ?? '',
+            resource_kind: resource?.kind ?? '',
             resource_name: resource?.name ?? '',
           };
       emit('kube_ingress_path', { ...labels, host, path, path_type: pathType, ...behind }, 1);

@@ -62,12 +62,17 @@ function answerOf(
   const places = new Map(runs.map((run, at) => [run, at]));
   return {
     runs: runs.map(({ namespace, pod, podUid, container, attempt, begunUs, note }): LoggedRun => ({
-      ...{ namespace, pod, podUid, container, attempt },
+      namespace,
+      pod,
+      podUid,
+      container,
+      attempt,
       ...(begunUs === undefined || attempt === 0 ? {} : { begunUs }),
       ...(note === undefined ? {} : { why: note }),
     })),
     lines: lines.map(({ run, atUs, stream, text }) => ({
-      ...{ run: places.get(run) ?? 0, atUs },
+      run: places.get(run) ?? 0,
+      atUs,
       ...(stream === 'stderr' ? { isError: true as const } : {}),
       text,
     })),

@@ -48,7 +48,9 @@ export class Keeper {
     this.#options = options;
     this.#writtenMs = options.clock.monotonicMs();
     this.#loop = createLoop({
-      ...{ clock: options.clock, pauseMs: LOOK_MS, retryMs: PAUSE_MS },
+      clock: options.clock,
+      pauseMs: LOOK_MS,
+      retryMs: PAUSE_MS,
       look: () => this.#look(),
       failed: (error) => this.#failed(error),
       log: options.log,

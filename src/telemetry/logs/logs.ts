@@ -53,10 +53,14 @@ export function createLogs(options: PartOptions & { /** The containers' log fold
   let senders = new Map<string, Sender>();
   const podAt = createPodAt(options, 'logs.sender');
   const receiver = createListener<{ port: number; sharedKey?: string }>({
-    ...{ clock, log, what: 'lines of the forward protocol' },
+    clock,
+    log,
+    what: 'lines of the forward protocol',
     listen: (wanted) =>
       createForwardServer({
-        ...{ ...wanted, log, nodeName: options.nodeName },
+        ...wanted,
+        log,
+        nodeName: options.nodeName,
         isKnown: async (address) => (await podAt(address)) !== undefined,
         async take(events, address) {
           keep(events, 'forward', (await podAt(address)) ?? strangerAt(address));
@@ -64,13 +68,20 @@ export function createLogs(options: PartOptions & { /** The containers' log fold
       }),
   });
   const keeper = new Keeper({
-    ...{ directory, clock, log, isReady: () => set !== undefined, opened: () => send() },
+    directory,
+    clock,
+    log,
+    isReady: () => set !== undefined,
+    opened: () => send(),
     open() {
       const history = openHistory({ directory, limits, now: readClock, log });
       const containers = createContainers({
         // The logs are beside the folder of this process: both are in the node's data directory.
         directory: options.logs ?? join(directory, '..', '..', 'logs'),
-        ...{ history, nowMs, log, leaveOut },
+        history,
+        nowMs,
+        log,
+        leaveOut,
         outputOf: async (id, since) =>
           (await askNode('logs.output', { id, since }, { timeoutMs: ASK_MS_MAX })) as AskedOutput,
         factsOf: async (pods) => (await askNode('logs.pods', pods, { timeoutMs: ASK_MS_MAX })) as PodFacts[],
@@ -94,7 +105,10 @@ export function createLogs(options: PartOptions & { /** The containers' log fold
     senders = new Map();
     if (set === undefined || !keeper.isOpen) return;
     senders = createSenders(set.settings.send ?? [], set.secrets, {
-      ...{ history: keeper.history, nodeName: options.nodeName, clock, log },
+      history: keeper.history,
+      nodeName: options.nodeName,
+      clock,
+      log,
       addressOf: async (service) =>
         ((await askNode('logs.service', service, { timeoutMs: ASK_MS_MAX })) as string | null) ?? undefined,
     });
@@ -115,7 +129,9 @@ export function createLogs(options: PartOptions & { /** The containers' log fold
 
   keeper.start();
   const watch = watchSettings({
-    ...{ askNode, clock, log },
+    askNode,
+    clock,
+    log,
     changed(settings, secrets) {
       set = { settings, secrets };
       send();
@@ -149,5 +165,10 @@ export function createLogs(options: PartOptions & { /** The containers' log fold
 
 /** Stands for a machine outside of the cluster: its lines are for users who may read the logs of kube-system. */
 const strangerAt = (address: string): PodFacts => ({
-  ...{ uid: `address-${address}`, namespace: 'kube-system', name: address, labels: {}, ips: [address], restarts: [] },
+  uid: `address-${address}`,
+  namespace: 'kube-system',
+  name: address,
+  labels: {},
+  ips: [address],
+  restarts: [],
 });

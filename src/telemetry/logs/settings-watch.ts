@@ -52,7 +52,10 @@ export function watchSettings(options: {
   }
 
   const loop = createLoop({
-    ...{ clock, look, pauseMs: LOOK_MS, retryMs: FAILED_MS },
+    clock,
+    look,
+    pauseMs: LOOK_MS,
+    retryMs: FAILED_MS,
     failed(error) {
       const why = messageOf(error);
       const until = used === '' ? '; until it is right, no output is read' : '';

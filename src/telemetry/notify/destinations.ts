@@ -61,13 +61,12 @@ export function createDelivery(options: { send: Requester['send']; isForbidden?:
   async function post({ url, address, access }: Posted, body: object): Promise<void> {
     const authorization = access?.authorization;
     const answer = await send({
-      ...{
-        url,
-        server: address === undefined ? {} : { address },
-        tls: access ?? { isVerified: true },
-        proxy: access?.proxy,
-      },
-      ...{ timeoutMs: TIMEOUT_MS, body: JSON.stringify(body) },
+      url,
+      server: address === undefined ? {} : { address },
+      tls: access ?? { isVerified: true },
+      proxy: access?.proxy,
+      timeoutMs: TIMEOUT_MS,
+      body: JSON.stringify(body),
       headers: {
         'content-type': 'application/json',
         ...(authorization !== undefined && { authorization }),
@@ -158,7 +157,10 @@ function pagerDutyOf(
     ...details,
   };
   return {
-    ...{ routing_key: routingKey, dedup_key: groupKey, client: texts(client), client_url: texts(client_url) },
+    routing_key: routingKey,
+    dedup_key: groupKey,
+    client: texts(client),
+    client_url: texts(client_url),
     event_action: message.firing.length > 0 ? 'trigger' : 'resolve',
     payload: {
       ...filled,

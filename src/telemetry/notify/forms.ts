@@ -53,9 +53,14 @@ export function webhookBody({ firing, resolved }: Message, external: Labels, rec
     fingerprint: fingerprint({ ...external, ...alert.labels }),
   }));
   return {
-    ...{ version: '4', groupKey: '{}:{}', truncatedAlerts: 0, receiver, externalURL: '' },
+    version: '4',
+    groupKey: '{}:{}',
+    truncatedAlerts: 0,
+    receiver,
+    externalURL: '',
     status: firing.length > 0 ? 'firing' : 'resolved',
-    ...{ groupLabels: {}, alerts },
+    groupLabels: {},
+    alerts,
     commonLabels: common(alerts.map(({ labels }) => labels)),
     commonAnnotations: common(alerts.map(({ annotations }) => annotations)),
   };

@@ -165,15 +165,15 @@ export function createNotifier(options: { clock: Clock; log: Log; sendMail?: Sen
       const next = new Map<string, Post>();
       for (const receiver of receivers) {
         const fresh: Post = {
-          ...{
-            receiver,
-            notified: new Map(),
-            timer: undefined,
-            isSending: false,
-            backoff: new Backoff({ firstMs: RETRY_MS, maxMs: RETRY_MS_MAX }),
-            sentMs: 0,
-          },
-          ...{ news: '', sent: 0, isFailing: false },
+          receiver,
+          notified: new Map(),
+          timer: undefined,
+          isSending: false,
+          backoff: new Backoff({ firstMs: RETRY_MS, maxMs: RETRY_MS_MAX }),
+          sentMs: 0,
+          news: '',
+          sent: 0,
+          isFailing: false,
         };
         next.set(keyOf(receiver), posts.get(keyOf(receiver)) ?? fresh);
       }

@@ -135,7 +135,10 @@ export function createRouter(options: {
     try {
       if (shown.firing.length + shown.resolved.length > 0)
         await deliver(to, {
-          ...{ ...about, message: shown, receiver: route.receiver, groupLabels: labels },
+          ...about,
+          message: shown,
+          receiver: route.receiver,
+          groupLabels: labels,
           groupKey: hash(JSON.stringify([routing.name, route.matchers, alertKey(labels)])),
         });
       recordNotified(notified, message, clock.wallMs());

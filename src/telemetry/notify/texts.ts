@@ -64,9 +64,13 @@ function pairs(labels: Labels): Struct {
 const alertOf = (alert: Alert, external: Labels): Struct => {
   const beganMs = alert.firedAtMs ?? alert.activeAtMs;
   return new Struct({
-    ...{ Status: alert.state, Labels: pairs({ ...external, ...alert.labels }), Annotations: pairs(alert.annotations) },
-    ...{ StartsAt: timeOf(beganMs / 1000), EndsAt: timeOf((alert.resolvedAtMs ?? 0) / 1000) },
-    ...{ GeneratorURL: alert.sourceUrl ?? '', Fingerprint: '' },
+    Status: alert.state,
+    Labels: pairs({ ...external, ...alert.labels }),
+    Annotations: pairs(alert.annotations),
+    StartsAt: timeOf(beganMs / 1000),
+    EndsAt: timeOf((alert.resolvedAtMs ?? 0) / 1000),
+    GeneratorURL: alert.sourceUrl ?? '',
+    Fingerprint: '',
   });
 };
 
@@ -76,8 +80,11 @@ function dataOf({ message, external, externalUrl, receiver, groupLabels }: Notic
   const structs = (alerts: readonly Alert[]): Struct[] => alerts.map((one) => alertOf(one, external));
   const alerts = new Struct({ Firing: () => structs(firing), Resolved: () => structs(resolved) }, '', structs(all));
   return new Struct({
-    ...{ Receiver: receiver, Status: firing.length > 0 ? 'firing' : 'resolved', Alerts: alerts },
-    ...{ GroupLabels: pairs(groupLabels), ExternalURL: externalUrl },
+    Receiver: receiver,
+    Status: firing.length > 0 ? 'firing' : 'resolved',
+    Alerts: alerts,
+    GroupLabels: pairs(groupLabels),
+    ExternalURL: externalUrl,
     CommonLabels: pairs(common(all.map(({ labels }) => ({ ...external, ...labels })))),
     CommonAnnotations: pairs(common(all.map(({ annotations }) => annotations))),
   });

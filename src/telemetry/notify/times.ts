@@ -20,7 +20,9 @@ export interface TimeSpan {
 
 export function isWithin(spans: readonly TimeSpan[], ms: number): boolean {
   const date = new Date(ms);
-  const [year, month, day] = [date.getUTCFullYear(), date.getUTCMonth(), date.getUTCDate()];
+  const year = date.getUTCFullYear();
+  const month = date.getUTCMonth();
+  const day = date.getUTCDate();
   const length = new Date(Date.UTC(year, month + 1, 0)).getUTCDate();
   const minute = date.getUTCHours() * 60 + date.getUTCMinutes();
   const has = (list: readonly Span[] | undefined, value: number): boolean =>

@@ -197,7 +197,8 @@ export function openObjects(
       return { changed, isCut: false };
     },
     between({ fromMs, untilMs, ranges, max }) {
-      const [from, until] = [revisionAt(fromMs), revisionAt(Math.max(fromMs, untilMs))];
+      const from = revisionAt(fromMs);
+      const until = revisionAt(Math.max(fromMs, untilMs));
       const where = ranges.map(() => '(key >= ? AND key < ?)').join(' OR ') || '0';
       const rows = database
         .prepare(
@@ -209,9 +210,12 @@ export function openObjects(
       let chars = 0;
       for (const row of rows.slice(0, max)) {
         const key = String(row['key']);
-        const [before, after] = [next.get(key, from), next.get(key, until)];
+        const before = next.get(key, from);
+        const after = next.get(key, until);
         const one: Between = {
-          ...{ key, firstMs: Number(row['first_ms']), lastMs: Number(row['last_ms']) },
+          key,
+          firstMs: Number(row['first_ms']),
+          lastMs: Number(row['last_ms']),
           before: wasOf(before ?? {}),
           ...(after !== undefined && { after: wasOf(after) }),
           entries: [...new Set(noted.all(key, from, until).flatMap((other) => noteOf(other).entries ?? []))],

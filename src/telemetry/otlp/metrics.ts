@@ -40,7 +40,11 @@ export interface ResourceMetrics {
 const DELTA = 1;
 /** The data of a metric, by the number of its field. */
 const KINDS: Readonly<Record<number, MetricKind>> = {
-  ...{ 5: 'gauge', 7: 'sum', 9: 'histogram', 10: 'exponentialHistogram', 11: 'summary' },
+  5: 'gauge',
+  7: 'sum',
+  9: 'histogram',
+  10: 'exponentialHistogram',
+  11: 'summary',
 };
 
 /** Reads a request in protobuf. @throws Error when the body is no such request. */
@@ -52,7 +56,13 @@ export const metricsOfProtobuf = (body: Uint8Array): ResourceMetrics[] =>
 
 function metricOf(message: Uint8Array): OtlpMetric {
   const metric: OtlpMetric = {
-    ...{ name: '', description: '', unit: '', kind: 'gauge', isMonotonic: false, isDelta: false, points: [] },
+    name: '',
+    description: '',
+    unit: '',
+    kind: 'gauge',
+    isMonotonic: false,
+    isDelta: false,
+    points: [],
   };
   for (const { number, bytes } of protobufFields(message)) {
     const kind = KINDS[number];
@@ -99,7 +109,8 @@ function pointOf(message: Uint8Array, kind: MetricKind): OtlpPoint {
   const counted = { ...common, count: Number(last(4) ?? 0n), sum: sum === undefined ? undefined : doubleOf(sum) };
   if (isHistogram)
     return {
-      ...{ ...counted, bounds: all(7).flatMap(numbersIn).map(doubleOf) },
+      ...counted,
+      bounds: all(7).flatMap(numbersIn).map(doubleOf),
       buckets: all(6)
         .flatMap(numbersIn)
         .map((one) => Number(one)),
@@ -152,13 +163,21 @@ function metricOfJson(given: JsonMetric): OtlpMetric {
   const kind = Object.values(KINDS).find((one) => given[one] !== undefined) ?? 'gauge';
   const { dataPoints = [], aggregationTemporality, isMonotonic = false } = given[kind] ?? {};
   return {
-    ...{ name: given.name ?? '', description: given.description ?? '', unit: given.unit ?? '', kind, isMonotonic },
+    name: given.name ?? '',
+    description: given.description ?? '',
+    unit: given.unit ?? '',
+    kind,
+    isMonotonic,
     isDelta: aggregationTemporality === DELTA,
     points: dataPoints.map((one) => ({
-      ...{ attributes: attributesOfJson(one.attributes), timeMs: msOf(BigInt(one.timeUnixNano ?? 0)) },
-      ...{ isGap: ((one.flags ?? 0) & 1) === 1, value: Number(one.asInt ?? one.asDouble ?? 0) },
-      ...{ count: Number(one.count ?? 0), sum: one.sum ?? (kind === 'summary' ? 0 : undefined) },
-      ...{ bounds: one.explicitBounds ?? [], buckets: (one.bucketCounts ?? []).map(Number) },
+      attributes: attributesOfJson(one.attributes),
+      timeMs: msOf(BigInt(one.timeUnixNano ?? 0)),
+      isGap: ((one.flags ?? 0) & 1) === 1,
+      value: Number(one.asInt ?? one.asDouble ?? 0),
+      count: Number(one.count ?? 0),
+      sum: one.sum ?? (kind === 'summary' ? 0 : undefined),
+      bounds: one.explicitBounds ?? [],
+      buckets: (one.bucketCounts ?? []).map(Number),
       quantiles: (one.quantileValues ?? []).map(({ quantile = 0, value = 0 }) => ({ quantile, value })),
     })),
   };

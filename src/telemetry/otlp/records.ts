@@ -43,13 +43,15 @@ function recordOf(message: Uint8Array, service: string): LogRecord {
   const number = (field: number): bigint => fields.get(field)?.value ?? 0n;
   const bytes = (field: number): Buffer => fields.get(field)?.bytes ?? Buffer.alloc(0);
   return made({
-    ...{ service, timeNanos: number(1) || number(11), severityNumber: Number(number(2)) },
-    ...{
-      severityText: bytes(3).toString('utf8'),
-      body: valueOf(bytes(5)),
-      attributes: attributesOf(inside(message, 6)),
-    },
-    ...{ traceId: bytes(9).toString('hex'), spanId: bytes(10).toString('hex'), eventName: bytes(12).toString('utf8') },
+    service,
+    timeNanos: number(1) || number(11),
+    severityNumber: Number(number(2)),
+    severityText: bytes(3).toString('utf8'),
+    body: valueOf(bytes(5)),
+    attributes: attributesOf(inside(message, 6)),
+    traceId: bytes(9).toString('hex'),
+    spanId: bytes(10).toString('hex'),
+    eventName: bytes(12).toString('utf8'),
   });
 }
 
@@ -77,10 +79,15 @@ export function recordsOfJson(text: string): LogRecord[] {
     return scopeLogs.flatMap(({ logRecords = [] }) =>
       logRecords.map((one) =>
         made({
-          ...{ service, severityNumber: one.severityNumber ?? 0, severityText: one.severityText ?? '' },
+          service,
+          severityNumber: one.severityNumber ?? 0,
+          severityText: one.severityText ?? '',
           timeNanos: BigInt(one.timeUnixNano ?? 0) || BigInt(one.observedTimeUnixNano ?? 0),
-          ...{ body: valueOfJson(one.body), attributes: attributesOfJson(one.attributes) },
-          ...{ traceId: one.traceId ?? '', spanId: one.spanId ?? '', eventName: one.eventName ?? '' },
+          body: valueOfJson(one.body),
+          attributes: attributesOfJson(one.attributes),
+          traceId: one.traceId ?? '',
+          spanId: one.spanId ?? '',
+          eventName: one.eventName ?? '',
         }),
       ),
     );
@@ -103,7 +110,10 @@ function made(fields: {
 }): LogRecord {
   const { service, severityNumber, severityText, body, attributes, traceId, spanId, eventName } = fields;
   return {
-    ...{ service, body, atUs: microsOf(fields.timeNanos), isError: severityNumber >= ERROR },
+    service,
+    body,
+    atUs: microsOf(fields.timeNanos),
+    isError: severityNumber >= ERROR,
     severity: severityText || (SEVERITIES[Math.ceil(severityNumber / 4) - 1] ?? ''),
     attributes: {
       ...(eventName !== '' && { event_name: eventName }),

@@ -74,7 +74,10 @@ export function readSpaces(): Space[] {
     const found = spaceOf(mountpoint);
     if (found === undefined || found.blocks === 0) continue;
     spaces.push({
-      ...{ device, mountpoint, fstype, isReadOnly: options.split(',').includes('ro') },
+      device,
+      mountpoint,
+      fstype,
+      isReadOnly: options.split(',').includes('ro'),
       bytes: found.blocks * found.bsize,
       freeBytes: found.bfree * found.bsize,
       availableBytes: found.bavail * found.bsize,

@@ -89,7 +89,9 @@ export function collectOwn(options: {
   async function collect(): Promise<void> {
     const atMs = clock.wallMs();
     const beganMs = clock.monotonicMs();
-    const [texts, spaces, links] = [readMachine(), readSpaces(), readLinks()];
+    const texts = readMachine();
+    const spaces = readSpaces();
+    const links = readLinks();
     const emit = machine.add.bind(machine);
     emitMachine(texts, emit);
     emitSpaces(spaces, emit);
@@ -117,7 +119,8 @@ export function collectOwn(options: {
   }
 
   const loop = createLoop({
-    ...{ clock, pauseMs: OWN_INTERVAL_MS },
+    clock,
+    pauseMs: OWN_INTERVAL_MS,
     async look() {
       await collect();
       return OWN_INTERVAL_MS - (clock.wallMs() % OWN_INTERVAL_MS);
@@ -134,8 +137,11 @@ export function collectOwn(options: {
 }
 
 export const machineLabels = (nodeName: string): Labels => ({
-  ...{ job: 'node-exporter', instance: nodeName, namespace: 'kube-system' },
-  ...{ pod: `kontiki-${nodeName}`, container: 'node-exporter' },
+  job: 'node-exporter',
+  instance: nodeName,
+  namespace: 'kube-system',
+  pod: `kontiki-${nodeName}`,
+  container: 'node-exporter',
 });
 
 type SetMetadata = (name: string, change: Partial<Metadata>) => void;
@@ -158,8 +164,13 @@ class OwnSeries {
   constructor(nodeName: string, { role, hostIp, apiAddress }: NodeFigures, metadata: SetMetadata) {
     this.#metadata = metadata;
     const kubelet = (path: string): Labels => ({
-      ...{ job: 'kubelet', metrics_path: path, node: nodeName, instance: `${hostIp}:10250` },
-      ...{ namespace: 'kube-system', service: 'kubelet', endpoint: 'https-metrics' },
+      job: 'kubelet',
+      metrics_path: path,
+      node: nodeName,
+      instance: `${hostIp}:10250`,
+      namespace: 'kube-system',
+      service: 'kubelet',
+      endpoint: 'https-metrics',
     });
     const server = (job: string): Labels => ({
       job,

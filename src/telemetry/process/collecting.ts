@@ -88,7 +88,12 @@ export function startCollecting(
   const scrape = (): void => scraper.use([...given, ...discoverer.targets()]);
   const discoverer = createDiscoverer({ clock, log, fetcher, names, changed: scrape });
   const own = collectOwn({
-    ...{ nodeName, clock, log, metadata: explain, store: { append }, version: options.version },
+    nodeName,
+    clock,
+    log,
+    metadata: explain,
+    store: { append },
+    version: options.version,
     after(atMs) {
       void sampleReceivers(atMs);
       after?.(atMs);
@@ -109,7 +114,9 @@ export function startCollecting(
     if (samples.length > 0) append(atMs, samples);
   }
   const receiver = createReceiver({
-    ...{ metadata: explain, nowMs: () => clock.wallMs(), ageMsMax: settings.maxAgeHours * 3_600_000 },
+    metadata: explain,
+    nowMs: () => clock.wallMs(),
+    ageMsMax: settings.maxAgeHours * 3_600_000,
     append(timeMs, samples, refused) {
       const kept = new Set(samples);
       store.appendSent(timeMs, kept, (sample, why) => {
@@ -125,7 +132,9 @@ export function startCollecting(
   checking.start();
   const targets = (): TargetsView =>
     targetsView({
-      ...{ scraper: scraper.states(), own: own.state(), nodeName },
+      scraper: scraper.states(),
+      own: own.state(),
+      nodeName,
       dropped: [...dropped, ...discoverer.dropped()],
     });
 
@@ -135,7 +144,12 @@ export function startCollecting(
   };
 
   return {
-    ...{ store, append, explain, targets, targetsMetadata, metadata: () => metadata },
+    store,
+    append,
+    explain,
+    targets,
+    targetsMetadata,
+    metadata: () => metadata,
     use(view) {
       dropped = view.dropped;
       given = view.targets;
@@ -191,8 +205,14 @@ function targetsView({
 }): TargetsView {
   const active = scraper.map(({ target, health, lastError, lastScrapeMs, lastDurationSeconds }) => ({
     discoveredLabels: { ...target.labels, __address__: new URL(target.url).host },
-    ...{ labels: target.labels, scrapePool: target.pool, scrapeUrl: target.url, globalUrl: target.url },
-    ...{ lastError, lastScrape: new Date(lastScrapeMs).toISOString(), lastScrapeDuration: lastDurationSeconds, health },
+    labels: target.labels,
+    scrapePool: target.pool,
+    scrapeUrl: target.url,
+    globalUrl: target.url,
+    lastError,
+    lastScrape: new Date(lastScrapeMs).toISOString(),
+    lastScrapeDuration: lastDurationSeconds,
+    health,
     scrapeInterval: durationText(target.intervalMs),
     scrapeTimeout: durationText(target.timeoutMs),
   }));
@@ -201,9 +221,17 @@ function targetsView({
   return {
     activeTargets: [
       {
-        ...{ discoveredLabels: labels, labels, scrapePool: 'kontiki', scrapeUrl: '', globalUrl: '' },
-        ...{ lastError: own.error, lastScrape: new Date(own.lastMs).toISOString(), lastScrapeDuration: own.seconds },
-        ...{ health: own.error === '' ? 'up' : 'down', scrapeInterval: interval, scrapeTimeout: interval },
+        discoveredLabels: labels,
+        labels,
+        scrapePool: 'kontiki',
+        scrapeUrl: '',
+        globalUrl: '',
+        lastError: own.error,
+        lastScrape: new Date(own.lastMs).toISOString(),
+        lastScrapeDuration: own.seconds,
+        health: own.error === '' ? 'up' : 'down',
+        scrapeInterval: interval,
+        scrapeTimeout: interval,
       },
       ...active,
     ],

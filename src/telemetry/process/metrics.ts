@@ -39,7 +39,9 @@ export function createMetricsPart(options: PartOptions): Part {
   const notifier = createNotifier({ clock, log });
   const requester = createRequester();
   const router = createRouter({
-    ...{ clock, log, deliver: createDelivery({ send: (asked) => requester.send(asked) }) },
+    clock,
+    log,
+    deliver: createDelivery({ send: (asked) => requester.send(asked) }),
     hash: (text) => createHash('sha256').update(text).digest('hex'),
   });
   const collecting = startCollecting(options, {
@@ -68,7 +70,8 @@ export function createMetricsPart(options: PartOptions): Part {
     notifier.use(alerts, externalLabels);
     router.use(next.routings ?? [], { external: externalLabels, externalUrl });
     evaluator ??= createEvaluator({
-      ...{ clock, store: { append } },
+      clock,
+      store: { append },
       source: everywhere({ store, askOthers, timeoutMs: OTHERS_MS_MAX, onlySilent: true }),
       texts: () => {
         const { externalLabels: labels, externalUrl } = view.settings ?? {};
@@ -87,10 +90,18 @@ export function createMetricsPart(options: PartOptions): Part {
 
   const groups = (): ReturnType<Evaluator['views']> | undefined => evaluator?.views();
   const api = createApi({
-    ...{ clock, store, askOthers, version: options.version, targets, groups },
-    ...{ metadata: collecting.metadata, targetsMetadata: collecting.targetsMetadata },
+    clock,
+    store,
+    askOthers,
+    version: options.version,
+    targets,
+    groups,
+    metadata: collecting.metadata,
+    targetsMetadata: collecting.targetsMetadata,
     status: {
-      ...{ startedMs: clock.wallMs(), limits: options.settings, settings: () => view.settings ?? {} },
+      startedMs: clock.wallMs(),
+      limits: options.settings,
+      settings: () => view.settings ?? {},
       stats: () => store.stats(),
     },
   });
@@ -153,7 +164,9 @@ const alert = (
   severity: 'warning' | 'critical',
   rule: { expr: string; for?: string; summary: string; help: string },
 ): GivenRule => ({
-  ...{ alert: name, expr: rule.expr, ...(rule.for !== undefined && { for: rule.for }) },
+  alert: name,
+  expr: rule.expr,
+  ...(rule.for !== undefined && { for: rule.for }),
   labels: { severity },
   annotations: { summary: rule.summary, description: rule.help },
 });

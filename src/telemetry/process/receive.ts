@@ -119,7 +119,8 @@ function uncompressed(body: Uint8Array): Uint8Array {
 
 /** The length of the content, with which a block of Snappy begins. */
 function lengthOf(body: Uint8Array): number {
-  let [value, factor] = [0, 1];
+  let value = 0;
+  let factor = 1;
   for (const byte of body.subarray(0, 5)) {
     value += (byte & 127) * factor;
     factor *= 128;

@@ -122,7 +122,15 @@ function byWindow(
   const { startMs, stepMs } = grid;
   const none = new Float64Array();
   const window: Window = {
-    ...{ times: none, values: none, from: 0, to: 0, startMs: 0, endMs: 0, stepMs: 0, falls: false, args: [] },
+    times: none,
+    values: none,
+    from: 0,
+    to: 0,
+    startMs: 0,
+    endMs: 0,
+    stepMs: 0,
+    falls: false,
+    args: [],
   };
   return ({ times, values, falls }, { from, to }, room) => {
     const result = room ?? new Float64Array(from.length);
@@ -205,7 +213,8 @@ function sorted(rows: readonly Row[], sign: 1 | -1): Row[] {
     return Number.isNaN(value) ? Infinity : value;
   };
   return rows.toSorted((a, b) => {
-    const [ours, theirs] = [rank(a), rank(b)];
+    const ours = rank(a);
+    const theirs = rank(b);
     if (ours !== theirs) return ours < theirs ? -1 : 1;
     return Number(Number.isNaN(a.values[0])) - Number(Number.isNaN(b.values[0]));
   });

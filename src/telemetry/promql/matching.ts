@@ -83,7 +83,8 @@ export function combineVectors(operation: VectorOperation, left: readonly Row[],
   const swapped = matching.many === 'right';
   const [many, one] = swapped ? [right, left] : [left, right];
   // Where one vector is empty at a step, the result is empty, too, and duplicates in the other vector are no error.
-  const [inMany, inOne] = [presence(many, steps), presence(one, steps)];
+  const inMany = presence(many, steps);
+  const inOne = presence(one, steps);
   const both = inMany.map((present, step) => present & (inOne[step] ?? 0));
   const ones = bySignature(one, matching);
   for (const group of ones.values()) refuseTwins(group, both, matching);
@@ -142,7 +143,8 @@ class Results {
     const key = keyOf(labels);
     const result = this.#byKey.get(key) ?? { labels, values: absentRow(steps), signatures: [] };
     for (let step = 0; step < steps; step++) {
-      const [from, to] = [many.values[step] ?? ABSENT, one.values[step] ?? ABSENT];
+      const from = many.values[step] ?? ABSENT;
+      const to = one.values[step] ?? ABSENT;
       if (from === ABSENT || to === ABSENT) continue;
       if (met !== undefined) {
         if (met[step] === 1) throw multiple('many-to-one matching must be explicit (group_left/group_right)');

@@ -104,7 +104,8 @@ function medianDeviation({ values, from, to }: Window): number {
 function changes({ values, from, to }: Window): number {
   let count = 0;
   for (let at = from + 1; at < to; at++) {
-    const [before, value] = [values[at - 1] ?? 0, values[at] ?? 0];
+    const before = values[at - 1] ?? 0;
+    const value = values[at] ?? 0;
     if (value !== before && !(Number.isNaN(value) && Number.isNaN(before))) count++;
   }
   return count;
@@ -122,7 +123,10 @@ function line({ times, values, from, to }: Window, zeroMs: number): { slope: num
   if (values.subarray(from, to).every((value) => value === first))
     return Number.isFinite(first) ? { slope: 0, value: first } : { slope: NaN, value: NaN };
   const count = to - from;
-  const [x, y, xy, xx] = [new Sum(), new Sum(), new Sum(), new Sum()];
+  const x = new Sum();
+  const y = new Sum();
+  const xy = new Sum();
+  const xx = new Sum();
   for (let at = from; at < to; at++) {
     const seconds = ((times[at] ?? 0) - zeroMs) / 1000;
     const value = values[at] ?? 0;

@@ -185,7 +185,9 @@ function lookAt(values: Float64Array): { falls: boolean; markers: boolean } {
 function withoutMarkers({ labels, unnamed, times, values, falls, counts, losses }: Samples): Samples {
   const isKept = (_: number, at: number): boolean => values[at] !== STALE;
   return {
-    ...{ labels, unnamed, falls },
+    labels,
+    unnamed,
+    falls,
     times: times.filter(isKept),
     values: values.filter(isKept),
     counts: counts?.filter(isKept),

@@ -64,7 +64,8 @@ function seriesOf(bytes: Uint8Array): WrittenSeries {
 }
 
 function labelOf(bytes: Uint8Array, series: WrittenSeries): void {
-  let [name, value] = ['', ''];
+  let name = '';
+  let value = '';
   const reader = new ProtobufReader(bytes);
   while (reader.next()) {
     if (reader.field === 1) name = reader.text();

@@ -136,7 +136,12 @@ class Sink {
     const waiting = this.#waiting.length + this.#queue.samples;
     const receiver = receiverName(this.#store.url);
     return {
-      ...{ what: 'samples', receiver, waiting, sent: this.#sent, dropped: this.#dropped, isFailing: this.#isFailing },
+      what: 'samples',
+      receiver,
+      waiting,
+      sent: this.#sent,
+      dropped: this.#dropped,
+      isFailing: this.#isFailing,
     };
   }
 
@@ -205,7 +210,8 @@ class Sink {
   async #sendOne({ bytes: body, samples }: { bytes: Uint8Array; samples: number }): Promise<number | undefined> {
     const { url, headers } = this.#store;
     const all = {
-      ...{ 'content-type': 'application/x-protobuf', 'content-encoding': 'snappy' },
+      'content-type': 'application/x-protobuf',
+      'content-encoding': 'snappy',
       'x-prometheus-remote-write-version': '0.1.0',
       ...headersOf(headers),
     };

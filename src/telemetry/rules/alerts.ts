@@ -84,7 +84,11 @@ export function nextAlerts<E>(
     const activeAtMs = isInFuture(sinceMs, nowMs) ? nowMs : sinceMs;
     const isFiring = (!isNew && known.state === 'firing') || nowMs - activeAtMs >= rule.forMs;
     next.set(key, {
-      ...{ labels, annotations, activeAtMs, value: element.value, state: isFiring ? 'firing' : 'pending' },
+      labels,
+      annotations,
+      activeAtMs,
+      value: element.value,
+      state: isFiring ? 'firing' : 'pending',
       ...source,
       ...(isFiring && { firedAtMs: (isNew ? undefined : known.firedAtMs) ?? nowMs }),
       ...((past ?? known)?.wasFiring === true && !(known?.state === 'resolved') && { wasFiring: true }),

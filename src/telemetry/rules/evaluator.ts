@@ -262,8 +262,12 @@ class GroupLoop {
   view(): GroupView {
     const { name, file, intervalMs, limit } = this.#group;
     return {
-      ...{ name, file, limit, interval: intervalMs / 1000 },
-      ...{ evaluationTime: this.#seconds, lastEvaluation: new Date(this.#atMs).toISOString() },
+      name,
+      file,
+      limit,
+      interval: intervalMs / 1000,
+      evaluationTime: this.#seconds,
+      lastEvaluation: new Date(this.#atMs).toISOString(),
       rules: this.#rules.map((state) => ruleView(state)),
     };
   }

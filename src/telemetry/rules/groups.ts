@@ -58,7 +58,9 @@ export function groupsOf<E>({ file, groups }: RuleSource, read: (query: string) 
     names.add(name);
     const where = `${file}, group '${name}'`;
     return {
-      ...{ name, file, limit: group.limit ?? 0 },
+      name,
+      file,
+      limit: group.limit ?? 0,
       intervalMs: Math.max(INTERVAL_MS_MIN, duration(group.interval, where, 'interval') || INTERVAL_MS),
       offsetMs: duration(group.query_offset, where, 'query_offset'),
       rules: rules.map((rule) => ruleOf(rule, { where, common: group.labels ?? {}, read })),
@@ -92,7 +94,12 @@ function ruleOf<E>(
   try {
     const { annotations = {} } = rule;
     return {
-      ...{ name, isAlert, query, labels, annotations, expression: read(query) },
+      name,
+      isAlert,
+      query,
+      labels,
+      annotations,
+      expression: read(query),
       texts: isAlert
         ? { labels: templates(labels), annotations: templates(annotations) }
         : { labels: {}, annotations: {} },

@@ -21,7 +21,12 @@ export function ruleView({
 }: RuleHealth & { rule: Rule<unknown>; alerts: ReadonlyMap<string, Alert> }): RuleView {
   const { name, isAlert, query, labels, annotations, forMs, keepFiringForMs } = rule;
   const common = {
-    ...{ name, query, labels, health, evaluationTime: seconds, lastEvaluation: new Date(atMs).toISOString() },
+    name,
+    query,
+    labels,
+    health,
+    evaluationTime: seconds,
+    lastEvaluation: new Date(atMs).toISOString(),
     ...(error !== '' && { lastError: error }),
   };
   if (!isAlert) return { type: 'recording', ...common };
@@ -29,16 +34,21 @@ export function ruleView({
     state === 'resolved'
       ? []
       : {
-          ...{ labels: alert.labels, annotations: alert.annotations, state },
-          ...{
-            activeAt: new Date(alert.activeAtMs).toISOString(),
-            value: alert.value.toExponential().replace(/e([+-])(\d)$/, 'e$10$2'),
-          },
+          labels: alert.labels,
+          annotations: alert.annotations,
+          state,
+          activeAt: new Date(alert.activeAtMs).toISOString(),
+          value: alert.value.toExponential().replace(/e([+-])(\d)$/, 'e$10$2'),
         },
   );
   const state = live.some((one) => one.state === 'firing') ? 'firing' : live.length > 0 ? 'pending' : 'inactive';
   return {
-    ...{ type: 'alerting', ...common, annotations, state, alerts: live },
-    ...{ duration: forMs / 1000, keepFiringFor: keepFiringForMs / 1000 },
+    type: 'alerting',
+    ...common,
+    annotations,
+    state,
+    alerts: live,
+    duration: forMs / 1000,
+    keepFiringFor: keepFiringForMs / 1000,
   };
 }

@@ -133,8 +133,12 @@ async function asked(
   fetcher: Pick<PageFetcher, 'fetch'>,
 ): Promise<Record<string, string>[]> {
   const { text } = await fetcher.fetch({
-    ...{ url, timeoutMs: TIMEOUT_MS, limits: SCRAPE_LIMITS, accept: 'application/json' },
-    ...{ outside: address === undefined ? {} : { address }, ...(serverName !== undefined && { serverName }) },
+    url,
+    timeoutMs: TIMEOUT_MS,
+    limits: SCRAPE_LIMITS,
+    accept: 'application/json',
+    outside: address === undefined ? {} : { address },
+    ...(serverName !== undefined && { serverName }),
     access: access ?? { isVerified: true },
   });
   const groups = JSON.parse(text) as TargetGroup[];

@@ -44,7 +44,12 @@ export function createPageFetcher({
     const { oauth2, proxy } = access ?? {};
     const authorization = oauth2 ? await tokens.authorizationFor(oauth2, timeoutMs) : access?.authorization;
     const answer = await requester.send({
-      ...{ url, serverName, tls: access, proxy, server: outside ?? 'pod', timeoutMs },
+      url,
+      serverName,
+      tls: access,
+      proxy,
+      server: outside ?? 'pod',
+      timeoutMs,
       headers: {
         accept,
         'accept-encoding': 'gzip',

@@ -45,7 +45,8 @@ export async function resolvedTargets(
     if (record === 'SRV')
       for (const one of await resolver.resolveSrv(full))
         add(one.name, one.port, {
-          ...{ __meta_dns_srv_record_target: one.name, __meta_dns_srv_record_port: String(one.port) },
+          __meta_dns_srv_record_target: one.name,
+          __meta_dns_srv_record_port: String(one.port),
         });
     else if (record === 'MX')
       for (const { exchange } of await resolver.resolveMx(full))

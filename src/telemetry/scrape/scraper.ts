@@ -85,7 +85,8 @@ class Followed {
     this.#series = new PageSeries({ labels, honorLabels, limits, relabel: relabeler(relabelings) });
     this.#reports = REPORTS.map((name) => ({ labels: { ...labels, __name__: name }, value: 0 }));
     this.#loop = createLoop({
-      ...{ clock: options.clock, pauseMs: target.intervalMs },
+      clock: options.clock,
+      pauseMs: target.intervalMs,
       look: async () => {
         await this.#scrape();
         return this.#waitMs();

@@ -62,7 +62,13 @@ export function createTokens(options: {
       body.set('client_secret', clientSecret);
     }
     const answer = await options.send({
-      ...{ url: tokenUrl, server: { address }, serverName, tls, proxy, timeoutMs, body: body.toString() },
+      url: tokenUrl,
+      server: { address },
+      serverName,
+      tls,
+      proxy,
+      timeoutMs,
+      body: body.toString(),
       headers: {
         accept: 'application/json',
         'content-type': 'application/x-www-form-urlencoded',

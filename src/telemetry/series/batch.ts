@@ -134,7 +134,8 @@ class Addition {
   #takeAway(member: number): void {
     const entry = (this.#asked.members[member] ?? 0) * ENTRY;
     const own = this.#asked.sums[member]!;
-    let [at, last] = [0, 0];
+    let at = 0;
+    let last = 0;
     for (const { data, entries, columns } of this.#batch.blocks) {
       const place = entries[entry + VALUES_AT] ?? -1;
       if (place < 0) continue;

@@ -25,7 +25,8 @@ export function keptSamples(
   const kept: number[] = [];
   const last = times.length - 1;
   for (let at = 0; at <= last; at++) {
-    const [value, next] = [values[at] ?? 0, values[at + 1] ?? 0];
+    const value = values[at] ?? 0;
+    const next = values[at + 1] ?? 0;
     const endsInterval = at === last || slot(times[at], intervalMs) !== slot(times[at + 1], intervalMs);
     const borders = value === STALE || (at < last && next === STALE) || values[at - 1] === STALE;
     const resets = keepsFalls && ((at < last && next < value) || (at > 0 && value < (values[at - 1] ?? 0)));

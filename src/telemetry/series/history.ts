@@ -356,7 +356,9 @@ export class History {
     const stored = this.#database?.rows<{ samples: number }>('samples')[0]?.samples ?? 0;
     const [oldest] = this.#database?.rows<{ window: number }>('oldest') ?? [];
     return {
-      ...{ samples: samples + stored, bytes: this.#database?.bytes() ?? 0, problem: this.#problem },
+      samples: samples + stored,
+      bytes: this.#database?.bytes() ?? 0,
+      problem: this.#problem,
       sinceMs: Math.max(0, Math.min(oldest?.window ?? Infinity, this.#openWindow)) * WINDOW_MS,
     };
   }

@@ -111,8 +111,11 @@ function merged(before: readonly Stored[], late: readonly Late[]): Part[] {
     const sorted = shared.get(key) ?? Float64Array.from(all.keys()).toSorted();
     shared.set(key, sorted);
     parts.set(id, {
-      ...{ id, times: sorted, values: Float64Array.from(sorted, (time) => all.get(time) ?? 0) },
-      ...{ from: 0, to: sorted.length },
+      id,
+      times: sorted,
+      values: Float64Array.from(sorted, (time) => all.get(time) ?? 0),
+      from: 0,
+      to: sorted.length,
     });
   }
   return [...parts.values()].toSorted((a, b) => a.id - b.id);

@@ -29,8 +29,13 @@ function spanOf(message: Uint8Array, common: Attributes): Span {
   const micros = (field: number): number => microsOf(fields.get(field)?.value);
   const status = [...protobufFields(fields.get(15)?.bytes ?? Buffer.alloc(0))];
   return checked({
-    ...{ traceId: hex(1), spanId: hex(2), parentId: hex(4), name: fields.get(5)?.bytes.toString('utf8') ?? '' },
-    ...{ service: serviceOf(common), beganUs: micros(7), endedUs: micros(8) },
+    traceId: hex(1),
+    spanId: hex(2),
+    parentId: hex(4),
+    name: fields.get(5)?.bytes.toString('utf8') ?? '',
+    service: serviceOf(common),
+    beganUs: micros(7),
+    endedUs: micros(8),
     isError: status.some(({ number, value }) => number === 3 && Number(value) === ERROR),
     message: status.find(({ number }) => number === 2)?.bytes.toString('utf8') ?? '',
     attributes: { ...common, ...attributesOf(inside(message, 9)) },
@@ -59,10 +64,15 @@ export function spansOfJson(text: string): Span[] {
     return scopeSpans.flatMap(({ spans = [] }) =>
       spans.map((span) =>
         checked({
-          ...{ traceId: (span.traceId ?? '').toLowerCase(), spanId: (span.spanId ?? '').toLowerCase() },
-          ...{ parentId: (span.parentSpanId ?? '').toLowerCase(), name: span.name ?? '', service: serviceOf(common) },
-          ...{ beganUs: microsOf(span.startTimeUnixNano), endedUs: microsOf(span.endTimeUnixNano) },
-          ...{ isError: span.status?.code === ERROR, message: span.status?.message ?? '' },
+          traceId: (span.traceId ?? '').toLowerCase(),
+          spanId: (span.spanId ?? '').toLowerCase(),
+          parentId: (span.parentSpanId ?? '').toLowerCase(),
+          name: span.name ?? '',
+          service: serviceOf(common),
+          beganUs: microsOf(span.startTimeUnixNano),
+          endedUs: microsOf(span.endTimeUnixNano),
+          isError: span.status?.code === ERROR,
+          message: span.status?.message ?? '',
           attributes: { ...common, ...attributesOfJson(span.attributes) },
         }),
       ),

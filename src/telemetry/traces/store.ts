@@ -44,7 +44,8 @@ export function openSpans(path: string, { bytesMax, now }: { bytesMax: number; n
       return rows
         .map((row) => ({
           ...(JSON.parse(String(row['span'])) as Span),
-          ...{ namespace: String(row['namespace']), pod: String(row['pod']) },
+          namespace: String(row['namespace']),
+          pod: String(row['pod']),
         }))
         .filter(({ namespace }) => namespaces?.includes(namespace) !== false)
         .toSorted((a, b) => a.beganUs - b.beganUs);

@@ -52,11 +52,15 @@ export function createTraces(options: PartOptions): Part {
     },
   };
   const server = createListener<{ port: number }>({
-    ...{ clock, log, what: 'spans, log records and metrics of OpenTelemetry' },
+    clock,
+    log,
+    what: 'spans, log records and metrics of OpenTelemetry',
     listen: ({ port }) => createOtlpServer({ port, podAt, signals }),
   });
   const grpcServer = createListener<{ port: number }>({
-    ...{ clock, log, what: 'requests of OpenTelemetry over gRPC' },
+    clock,
+    log,
+    what: 'requests of OpenTelemetry over gRPC',
     // Few nodes receive anything, and HTTP/2 takes memory.
     listen: async ({ port }) => {
       const { createGrpcServer } = await import('#src/telemetry/otlp/grpc.ts');
@@ -64,7 +68,9 @@ export function createTraces(options: PartOptions): Part {
     },
   });
   const tidying = createLoop({
-    ...{ clock, look: () => spans.tidy(), pauseMs: TIDY_MS },
+    clock,
+    look: () => spans.tidy(),
+    pauseMs: TIDY_MS,
     failed: (error) => log.warn('old spans are not removed', { why: messageOf(error) }),
     log,
     problem: {
@@ -75,7 +81,9 @@ export function createTraces(options: PartOptions): Part {
   });
   tidying.start();
   const watch = watchSettings({
-    ...{ askNode, clock, log },
+    askNode,
+    clock,
+    log,
     changed({ receive }) {
       server.use(receive?.otlp && { port: receive.otlp.port ?? PORT_DEFAULT });
       grpcServer.use(receive?.otlp && { port: receive.otlp.grpcPort ?? GRPC_PORT_DEFAULT });
@@ -97,5 +105,6 @@ export function createTraces(options: PartOptions): Part {
 }
 
 const placeOf = ({ namespace, name }: { namespace: string; name: string }): { namespace: string; pod: string } => ({
-  ...{ namespace, pod: name },
+  namespace,
+  pod: name,
 });

@@ -144,7 +144,8 @@ async function takeLocally(process: VolumesProcess, served: ServedVolume, name: 
 async function* read(process: VolumesProcess, asked: ContentQuestion): AsyncGenerator<Piece, unknown, void> {
   const { volume, name, since } = asked.read!;
   const record = await process.newest(volume);
-  const [wanted, older] = [findIn(record, name), since === undefined ? undefined : findIn(record, since)];
+  const wanted = findIn(record, name);
+  const older = since === undefined ? undefined : findIn(record, since);
   if (wanted?.nodes === undefined)
     throw new Fault('VOLUME_CUT', `the volume ${volume} has no snapshot ${name}`, 'never');
   if (since !== undefined && (older?.mark === undefined || older.mark > wanted.mark!))

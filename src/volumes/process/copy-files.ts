@@ -20,7 +20,8 @@ const ZEROS = Buffer.alloc(REGION_BYTES);
  * Up to this size, a synchronous call to the page cache is faster than a round trip to another thread. This covers the
  * largest read that the kernel sends.
  */
-const [SHORT_READ_BYTES, SHORT_WRITE_BYTES] = [256 * 1024, 64 * 1024];
+const SHORT_READ_BYTES = 256 * 1024;
+const SHORT_WRITE_BYTES = 64 * 1024;
 /**
  * Two consecutive calls slower than this waited for the disk, so the next ones run in other threads. A single slow call may
  * only have waited for a core, and threads would make that worse.
@@ -114,7 +115,8 @@ export class CopyFiles<Head extends object = object> {
     bytes: number,
   ): Promise<CopyFiles<Head>> {
     await disk.makeFolder(folder);
-    const [data, marks] = [join(folder, 'data'), join(folder, 'marks')];
+    const data = join(folder, 'data');
+    const marks = join(folder, 'marks');
     const content = await contentOf(disk, folder);
     if (content === undefined) {
       // `marks` is created last, and shows that the copy is complete.
@@ -350,7 +352,8 @@ async function contentOf(disk: VolumeDisk, folder: string): Promise<Buffer | und
 function storedIn<Head>(content: Buffer, folder: string): Stored<Head> | undefined {
   let newest: { head: Head; sequence: number } | undefined;
   for (const at of [0, SLOT_BYTES]) {
-    const [sequence, length] = [content.readDoubleLE(at), content.readUInt32LE(at + 8)];
+    const sequence = content.readDoubleLE(at);
+    const length = content.readUInt32LE(at + 8);
     const text = content.subarray(at + SLOT_HEAD, at + SLOT_HEAD + length);
     if (sequence === 0 || length > SLOT_BYTES || crc32(text, sequence) !== content.readUInt32LE(at + 12)) continue;
     if (sequence > (newest?.sequence ?? 0)) newest = { head: JSON.parse(text.toString()) as Head, sequence };

@@ -14,7 +14,8 @@ export const TOPOLOGY_KEY = `topology.${DRIVER}/node`;
 export const VERSION = '1.0.0';
 /** The StorageClass parameter for the number of copies. */
 const COPIES = 'copies';
-const [COPIES_DEFAULT, COPIES_MAX] = [2, 3];
+const COPIES_DEFAULT = 2;
+const COPIES_MAX = 3;
 /** Enough for a file system and its journal. */
 const BYTES_MIN = 16 * REGION_BYTES;
 const BYTES_DEFAULT = 1024 * REGION_BYTES;

@@ -15,7 +15,8 @@ import { FILE_NAME } from './fuse.ts';
 const COMMAND_MS = 60_000;
 /** Scanning a large file system is slow, and killing resize2fs halfway leaves it damaged. */
 const FILE_SYSTEM_MS = 6 * 3_600_000;
-const [RELEASE_MS, RELEASE_POLL_MS] = [3000, 50];
+const RELEASE_MS = 3000;
+const RELEASE_POLL_MS = 50;
 const OUTPUT_BYTES_MAX = 1024 * 1024;
 /** The unit of sizes in /sys/block. */
 const SECTOR_BYTES = 512;
@@ -189,10 +190,8 @@ export async function grow(
   if (has < bytes) throw new Fault('VOLUME_SMALL', `${device} still has ${has} bytes, not ${bytes}`, 'later');
   if (mounted?.type === 'ext4')
     await command('resize2fs', [device], [0], FILE_SYSTEM_MS).catch((error: unknown) => {
-      const [said, hint] = [
-        messageOf(error),
-        'a mounted ext4 grows only for a process with the capability SYS_RESOURCE',
-      ];
+      const said = messageOf(error);
+      const hint = 'a mounted ext4 grows only for a process with the capability SYS_RESOURCE';
       if (!said.includes('Permission denied')) throw error;
       throw new Fault('VOLUME_COMMAND', `${said} (${hint}; it grows when the volume is next mounted)`, 'later', error);
     });

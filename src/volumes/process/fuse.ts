@@ -25,7 +25,8 @@ const IN_HEAD = 40;
 const OUT_HEAD = 16;
 /** Where the data of a write begins. */
 const WRITE_HEAD = IN_HEAD + 40;
-const [ROOT, FILE] = [1, 2];
+const ROOT = 1;
+const FILE = 2;
 /** The name of the file in the mounted folder. */
 export const FILE_NAME = 'disk';
 
@@ -51,7 +52,8 @@ const OP = {
   FALLOCATE: 43,
 } as const;
 /** Modes of fallocate(2). */
-const [PUNCH_HOLE, ZERO_RANGE] = [2, 16];
+const PUNCH_HOLE = 2;
+const ZERO_RANGE = 16;
 /**
  * ASYNC_READ, BIG_WRITES, ASYNC_DIO, PARALLEL_DIROPS, MAX_PAGES. With ASYNC_DIO the kernel sends all parts of a large read,
  * and the reads of several programs, concurrently. PASSTHROUGH is unusable: writes would bypass the other copies, and reads

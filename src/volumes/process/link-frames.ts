@@ -89,7 +89,8 @@ function encode(kinds: readonly Kind[], volume: string, message: AnyMessage): Ui
 
 function decode(kinds: readonly Kind[], frame: Buffer): { volume: string; message: AnyMessage } {
   const [type, ...names] = kinds[frame[0]!] ?? [];
-  const [flags, id] = [frame[1]!, frame.readUInt16LE(2)];
+  const flags = frame[1]!;
+  const id = frame.readUInt16LE(2);
   const numbersAt = HEAD_BYTES - 4 + id;
   const dataAt = numbersAt + names.length * 8;
   if (type === undefined || frame.length < dataAt)

@@ -28,7 +28,8 @@ const FORGOTTEN_MS = 60_000;
 const COMPARE_MS = 10_000;
 const EARLY_MAX = 10_000;
 /** The intervals of a copy's scrub steps: while regions lack checksums, and afterwards. A step reads at most 1 MiB. */
-const [CHECK_SOON_MS, CHECK_MS] = [250, 5000];
+const CHECK_SOON_MS = 250;
+const CHECK_MS = 5000;
 
 export interface OwnCopiesEvents {
   recordOf(id: string): VolumeRecord | undefined;
@@ -323,7 +324,8 @@ export class OwnCopies {
   }
 
   async #stateOf(id: string): Promise<CopyState> {
-    const [held, compared] = [this.#held.get(id), this.#compared.get(id)];
+    const held = this.#held.get(id);
+    const compared = this.#compared.get(id);
     if (held === undefined && compared !== undefined) return compared;
     if (held === undefined) {
       const copy = this.#unnamed.get(id) ?? (await factsIn(this.#disk, join(this.#folder, id)).catch(() => undefined));

@@ -132,7 +132,9 @@ export class VolumesProcess {
       log,
     });
     this.#growth = new Growth({
-      ...{ clock, log, problems: this.#problems },
+      clock,
+      log,
+      problems: this.#problems,
       missingSize: (id) => (this.#records.get(id)?.shared === true ? this.#writers.missingSize(id) : undefined),
       growMounted: (id, bytes) => this.expand(id, bytes),
       mountAnew: (id) => this.#shares.mountAnew(id),
@@ -206,8 +208,13 @@ export class VolumesProcess {
       log,
     });
     this.#writers = new Writers(machine, this.#folder, {
-      ...{ node, log, records: this.#records, problems: this.#problems },
-      ...{ copies: this.#copies, links: this.#links, shares: this.#shares },
+      node,
+      log,
+      records: this.#records,
+      problems: this.#problems,
+      copies: this.#copies,
+      links: this.#links,
+      shares: this.#shares,
       ask: (question) => this.ask(question),
       change: (id, to) => this.change(id, to),
       release: (id, name) => this.release(id, name),

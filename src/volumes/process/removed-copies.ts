@@ -28,7 +28,8 @@ export class RemovedCopies {
 
   /** The copy must be closed. */
   async add(id: string, nowMs: number): Promise<void> {
-    const [from, to] = [join(this.#copies, id), join(this.#removed, id)];
+    const from = join(this.#copies, id);
+    const to = join(this.#removed, id);
     // One that was never complete is useless, and must not replace another.
     if (id.startsWith(SCRATCH_VOLUME) || (await isIncomplete(this.#disk, from))) {
       await deleteCopy(this.#disk, from);
@@ -45,7 +46,8 @@ export class RemovedCopies {
    * continued without them.
    */
   async takeBack({ id, generation, copies }: VolumeRecord, node: string): Promise<boolean> {
-    const [from, to] = [join(this.#removed, id), join(this.#copies, id)];
+    const from = join(this.#removed, id);
+    const to = join(this.#copies, id);
     const head = await headOf(this.#disk, from);
     if (head === undefined || !(await isIncomplete(this.#disk, to))) return false;
     // A new writer may have started already. It relies on this copy while the record calls it in sync.

@@ -65,7 +65,8 @@ export class SetAsideCopies {
 
   /** By volume. */
   async list(): Promise<Map<string, SetAside[]>> {
-    const [all, known] = [new Map<string, SetAside[]>(), new Map<string, SetAside>()];
+    const all = new Map<string, SetAside[]>();
+    const known = new Map<string, SetAside>();
     for (const id of await namesIn(this.#disk, this.#folder))
       for (const name of await namesIn(this.#disk, join(this.#folder, id))) {
         const folder = join(this.#folder, id, name);

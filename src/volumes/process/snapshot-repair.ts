@@ -11,7 +11,8 @@ import type { ProcessProblems } from '#src/volumes/records/process-problems.ts';
 import type { SnapshotFiles } from './snapshot-files.ts';
 
 /** The delays after a change of a record, and after a failure. */
-const [SOON_MS, RETRY_MS] = [500, 10_000];
+const SOON_MS = 500;
+const RETRY_MS = 10_000;
 
 export interface SnapshotRepairOptions {
   clock: Clock;
@@ -63,7 +64,8 @@ export class SnapshotRepair {
   /** Oldest first, so that only the differences of the next one are sent. A failure does not block the others. */
   async #repair(volume: string): Promise<void> {
     const { records, snapshotsOf, read, changed } = this.#options;
-    const [record, here] = [records.get(volume), snapshotsOf(volume)];
+    const record = records.get(volume);
+    const here = snapshotsOf(volume);
     if (record === undefined || here === undefined) return;
     const lacking = snapshotsToKeep(record).filter(({ id }) => !here.has(id));
     let failure: unknown;

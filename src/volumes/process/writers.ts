@@ -203,7 +203,8 @@ export class Writers {
 
   /** Grows a volume that is mounted here. The caller has the volume's turn. */
   async grow(id: string, bytes: number): Promise<void> {
-    const [staged, served] = [this.mounts.of(id), this.served.get(id)];
+    const staged = this.mounts.of(id);
+    const served = this.served.get(id);
     if (staged === undefined || served?.device === undefined) return;
     await this.#kernel.grow(this.fileFolder(id), served.device, bytes, staged.type === '' ? undefined : staged);
     served.grownBytes = bytes;
@@ -238,7 +239,8 @@ export class Writers {
    * or repairing that volume for good.
    */
   #releaseUnused(): void {
-    const [node, nowMs] = [this.#host.node(), this.#clock.monotonicMs()];
+    const node = this.#host.node();
+    const nowMs = this.#clock.monotonicMs();
     const isUnused = (id: string): boolean =>
       this.#host.records.get(id)?.writer === node && !this.served.has(id) && this.mounts.of(id) === undefined;
     const before = this.#unusedSinceMs;
@@ -271,7 +273,8 @@ export class Writers {
 
   /** Flushes the unsynced writes of this node's Pods to the copies. */
   async syncFiles(id: string): Promise<void> {
-    const [staged, served] = [this.mounts.of(id), this.served.get(id)];
+    const staged = this.mounts.of(id);
+    const served = this.served.get(id);
     if (staged === undefined || served?.device === undefined) return;
     await this.#kernel.syncDevice(staged.type === '' ? { device: served.device } : { path: staged.path });
   }

@@ -88,7 +88,12 @@ export function createVolumesController(options: {
       throw new Fault('VOLUME_ROOM', `no node has room for ${size}: ${free.join(', ')}`, 'later');
     }
     const record: VolumeRecord = {
-      ...{ id, bytes, wanted: copies, generation: 0, snapshots: [], ...(source && { source }) },
+      id,
+      bytes,
+      wanted: copies,
+      generation: 0,
+      snapshots: [],
+      ...(source && { source }),
       copies: chosen.map((place) => ({ node: place.node, state: 'whole' })),
       ...(shared === true && { shared }),
       ...(cluster !== undefined && !isKnown && { cluster }),

@@ -160,8 +160,16 @@ export function recordOfFound(id: string, facts: Facts): VolumeRecord {
   const copies = [...facts.keys()].slice(0, COPIES_MAX).map((node): VolumeCopy => ({ node, state: 'whole' }));
   const { bytes, cluster = '', shared } = [...facts.values()][0]!;
   return {
-    ...{ id, bytes, wanted: copies.length, generation: 0, copies, snapshots: [] },
-    ...{ cluster, formatted: true, isFound: true, ...(shared === true && { shared }) },
+    id,
+    bytes,
+    wanted: copies.length,
+    generation: 0,
+    copies,
+    snapshots: [],
+    cluster,
+    formatted: true,
+    isFound: true,
+    ...(shared === true && { shared }),
   };
 }
 

@@ -260,7 +260,9 @@ export function createProcessClient(options: {
   }
 
   const loop = createLoop({
-    ...{ clock, look, pauseMs: POLL_MS },
+    clock,
+    look,
+    pauseMs: POLL_MS,
     failed: (error) => log.debug('failed to list the volumes', { error: messageOf(error) }),
     log,
     problem: {

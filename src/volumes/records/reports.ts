@@ -71,7 +71,10 @@ export function viewOf(
     return copy !== undefined && copy.even > 0 && (isUncompared || !isKnown(copy, record, node)) ? [node] : [];
   });
   return {
-    ...{ id, bytes, wanted, generation },
+    id,
+    bytes,
+    wanted,
+    generation,
     ...(writer !== undefined && { writer }),
     ...(writer !== undefined && rooms.has(writer) && !SERVES.has(written?.state ?? '') && { isUnmounted: true }),
     ...(snapshots.length > 0 && { snapshots: snapshots.length }),
@@ -92,7 +95,9 @@ export function viewOf(
       const lastSnapshots = lastSnapshotsOn(record, node, (other) => rooms.has(other));
       const missingSnapshots = snapshotsToKeep(record).filter(({ nodes = [] }) => !nodes.includes(node)).length;
       return {
-        ...{ node, state: isEmpty === true ? 'behind' : state, isThere },
+        node,
+        state: isEmpty === true ? 'behind' : state,
+        isThere,
         ...(lacks !== undefined && { missingMiB: lacks }),
         ...(isEmpty === true && { isEmpty }),
         ...(isUnconfirmed && { isUnconfirmed }),

@@ -24,7 +24,8 @@ const RETRY_MS = 15_000;
 /** The retry delay for a copy that its node has to set aside. */
 const SET_ASIDE_MS = 2000;
 /** The heartbeat intervals while the volume is in use, and while it is idle. Several fit into a lease (LEASE_MS). */
-const [HEARTBEAT_MS, IDLE_HEARTBEAT_MS] = [1000, 4000];
+const HEARTBEAT_MS = 1000;
+const IDLE_HEARTBEAT_MS = 4000;
 
 export function newPeer(core: Core, node: string, nowMs: number): Peer {
   const used = [...core.peers.values()].reduce((bits, { bit }) => bits | bit, 0);
@@ -322,7 +323,8 @@ export function meet(core: Core, nowMs: number): { gone: Peer[]; left: Peer[]; a
   const { copies } = core.record;
   const gone = [...core.peers.values()].filter((peer) => !copies.some(({ node }) => node === peer.node));
   for (const { node } of gone) core.peers.delete(node);
-  const [left, added]: [Peer[], Peer[]] = [[], []];
+  const left: Peer[] = [];
+  const added: Peer[] = [];
   for (const { node, state } of copies) {
     let peer = core.peers.get(node);
     if (peer === undefined) added.push((peer = newPeer(core, node, nowMs)));

@@ -39,7 +39,8 @@ export interface Progress {
 const SYNC_FAILED = 'sync failed';
 
 /** Sequential writes find the next region already marked: this many are marked ahead, for small writes and for large ones. */
-const [AHEAD_SMALL, AHEAD_LARGE] = [4, 32];
+const AHEAD_SMALL = 4;
+const AHEAD_LARGE = 32;
 const SMALL_BYTES = 64 * 1024;
 
 /**

@@ -93,7 +93,8 @@ export function newestCopy<C extends { node: string; welcome?: Welcome }>(copies
     return [even, Number(isMoved !== true), ...lastFlush, Number(!lost), Number(copy.node === node)];
   };
   return copies.reduce((best, copy) => {
-    const [rank, bestRank] = [rankOf(copy), rankOf(best)];
+    const rank = rankOf(copy);
+    const bestRank = rankOf(best);
     const at = rank.findIndex((value, index) => value !== bestRank[index]);
     return at !== -1 && rank[at]! > bestRank[at]! ? copy : best;
   });

@@ -105,7 +105,8 @@ export class SnapshotChain<C extends Snapshot = Snapshot> {
   nextToGo(): { snapshot: C; into?: C; regions: number[] } | undefined {
     for (const [at, snapshot] of this.#snapshots.entries()) {
       if (!snapshot.isDropped) continue;
-      const [into, later] = [this.#snapshots[at - 1], this.#snapshots[at + 1]];
+      const into = this.#snapshots[at - 1];
+      const later = this.#snapshots[at + 1];
       if (into === undefined) return { snapshot, regions: [] };
       if (later === undefined) continue;
       const regions: number[] = [];

@@ -9,14 +9,16 @@ import { ATTRIBUTES, ENTRY, entriesIn } from './protocol.ts';
 const NAME_BYTES_MAX = 255;
 const BLOCK_PLACES = 1024;
 /** The most and the fewest files that are prefetched at once. */
-const [PREFETCH_MAX, PREFETCH_MIN] = [64, 4];
+const PREFETCH_MAX = 64;
+const PREFETCH_MIN = 4;
 /** How many names are examined for one prefetch. */
 const STEPS_MAX = 1000;
 /** After this many prefetch misses in a row, the program is taken to read in another order. */
 const MISSES_MAX = 8;
 /** All files of a smaller folder are prefetched soon, whatever the order. */
 const ORDERED_MIN = 256;
-const [S_IFMT, S_IFREG] = [0o170000, 0o100000];
+const S_IFMT = 0o170000;
+const S_IFREG = 0o100000;
 /** The name exists, and nothing more is known about it. */
 const UNKNOWN = -1n;
 const NOTHING = Buffer.alloc(0);

@@ -26,7 +26,9 @@ import {
 const VALID_SECONDS = 1n;
 const NAMES_BYTES = 64 * 1024;
 const COPY_BYTES_MAX = 16 * 1024 * 1024;
-const [AT_SYMLINK_NOFOLLOW, AT_EMPTY_PATH, AT_REMOVEDIR] = [0x100, 0x1000, 0x200];
+const AT_SYMLINK_NOFOLLOW = 0x100;
+const AT_EMPTY_PATH = 0x1000;
+const AT_REMOVEDIR = 0x200;
 const STATX_ALL = 0xfff;
 /** POSIX_FADV_WILLNEED. */
 const WILL_NEED = 3;
@@ -34,8 +36,15 @@ const O_PATH = 0o10000000;
 /** O_RDONLY with O_NONBLOCK: a FIFO of this name does not wait for its writer. */
 const READ = 0o4000;
 const O_RDWR = 2;
-const [EXT4_ROOT, HANDLE_BYTES, HANDLE_TYPE] = [2n, 8, 1];
-const [S_IFMT, S_IFREG, S_IFDIR, S_ISUID, S_ISGID, S_IXGRP] = [0o170000, 0o100000, 0o40000, 0o4000, 0o2000, 0o10];
+const EXT4_ROOT = 2n;
+const HANDLE_BYTES = 8;
+const HANDLE_TYPE = 1;
+const S_IFMT = 0o170000;
+const S_IFREG = 0o100000;
+const S_IFDIR = 0o40000;
+const S_ISUID = 0o4000;
+const S_ISGID = 0o2000;
+const S_IXGRP = 0o10;
 /** FATTR_ of linux/fuse.h. */
 const SET = {
   MODE: 1,
@@ -48,10 +57,12 @@ const SET = {
   MTIME_NOW: 256,
   KILL_MARKS: 2048,
 } as const;
-const [UTIME_NOW, UTIME_OMIT] = [0x3fffffffn, 0x3ffffffen];
+const UTIME_NOW = 0x3fffffffn;
+const UTIME_OMIT = 0x3ffffffen;
 const UNCHANGED = 0xffffffff;
 /** Flags that ask to clear S_ISUID and S_ISGID: FUSE_WRITE_KILL_SUIDGID, FUSE_OPEN_KILL_SUIDGID. */
-const [WRITE_KILL_SUIDGID, OPEN_KILL_SUIDGID] = [4, 1];
+const WRITE_KILL_SUIDGID = 4;
+const OPEN_KILL_SUIDGID = 1;
 /** A file's time that is at most this far ahead of the kernel's clock was put there by `#modify`. */
 const AHEAD_NS_MAX = 1_000_000n;
 const SECOND_NS = 1_000_000_000n;
@@ -251,7 +262,8 @@ export class Files {
         return this.#withData(node, (from) =>
           this.#withData(body.readBigUInt64LE(16), (to) => {
             const wanted = Math.min(Number(body.readBigUInt64LE(40)), COPY_BYTES_MAX);
-            const [fromAt, toAt] = [Buffer.from(body.subarray(8, 16)), Buffer.from(body.subarray(32, 40))];
+            const fromAt = Buffer.from(body.subarray(8, 16));
+            const toAt = Buffer.from(body.subarray(32, 40));
             const answer = Buffer.alloc(8);
             answer.writeUInt32LE(
               this.#modify(to, () => libc.copy_file_range(from, fromAt, to, toAt, BigInt(wanted), 0)),
@@ -354,7 +366,8 @@ export class Files {
     to.writeUInt32LE(status.readUInt16LE(28), at + 60); // mode
     status.copy(to, at + 64, 16, 20); // links
     status.copy(to, at + 68, 20, 28); // owner, group
-    const [major, minor] = [status.readUInt32LE(128), status.readUInt32LE(132)];
+    const major = status.readUInt32LE(128);
+    const minor = status.readUInt32LE(132);
     to.writeUInt32LE(((minor & 0xff) | (major << 8) | ((minor & ~0xff) << 12)) >>> 0, at + 76);
     status.copy(to, at + 80, 4, 8); // size of blocks
     to.writeUInt32LE(0, at + 84);
@@ -547,7 +560,9 @@ export class Files {
 
   #write({ node, body }: Request): Buffer | Promise<Buffer> {
     const libc = this.#libc;
-    const [size, marks, flags] = [body.readUInt32LE(16), body.readUInt32LE(20), body.readUInt32LE(32)];
+    const size = body.readUInt32LE(16);
+    const marks = body.readUInt32LE(20);
+    const flags = body.readUInt32LE(32);
     const answer = Buffer.alloc(8);
     this.#withData(node, (file) => {
       let at = body.readBigInt64LE(8);

@@ -2,7 +2,11 @@
 import type { Pipe } from './ports.ts';
 
 /** Frame kinds: a machine's link has closed; the volume is unused. */
-export const [CLOSED, IDLE, READY, FINISH, FINISHED] = [100, 101, 102, 103, 104];
+export const CLOSED = 100;
+export const IDLE = 101;
+export const READY = 102;
+export const FINISH = 103;
+export const FINISHED = 104;
 /** Length of the rest (u32), length of the machine's name (u16), the name, the frame. */
 export function writeTo(pipe: Pipe, client: string, bytes: Uint8Array): void {
   const length = Buffer.byteLength(client);
@@ -15,7 +19,8 @@ export function writeTo(pipe: Pipe, client: string, bytes: Uint8Array): void {
 
 export function readFrom(pipe: Pipe, take: (client: string, frame: Buffer) => void): void {
   let chunks: Buffer[] = [];
-  let [have, wanted] = [0, 4];
+  let have = 0;
+  let wanted = 4;
   pipe.read((chunk) => {
     chunks.push(chunk);
     have += chunk.length;

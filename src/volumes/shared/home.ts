@@ -488,7 +488,8 @@ export class Home {
         return { changed: [node, ...child(node, 0)], read: [] };
       case OP.RENAME:
       case OP.RENAME2: {
-        const [from, to] = [operation === OP.RENAME ? 8 : 16, body.readBigUInt64LE(0)];
+        const from = operation === OP.RENAME ? 8 : 16;
+        const to = body.readBigUInt64LE(0);
         return { changed: [node, to, ...child(node, from), ...child(to, body.indexOf(0, from) + 1)], read: [] };
       }
       case OP.LINK:

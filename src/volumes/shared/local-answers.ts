@@ -20,7 +20,8 @@ import {
 } from './protocol.ts';
 
 /** FOPEN_* of linux/fuse.h. */
-const [DIRECT_IO, KEEP_CACHE] = [1, 2];
+const DIRECT_IO = 1;
+const KEEP_CACHE = 2;
 const RENAME_EXCHANGE = 2;
 /** How long the kernel may cache a name or attributes that have a lease. It does not cache others. */
 const VALID_SECONDS = 1n;
@@ -175,7 +176,8 @@ export class LocalAnswers {
     else if (operation === OP.BRING) {
       let count = 0;
       for (let at = 0; at < answer.length; count += 1) {
-        const [file, length] = [answer.readBigUInt64LE(at), Number(answer.readBigUInt64LE(at + 8))];
+        const file = answer.readBigUInt64LE(at);
+        const length = Number(answer.readBigUInt64LE(at + 8));
         const data = at + 16 + ATTRIBUTES;
         memory.learn(file, answer.subarray(at + 16, data), node);
         memory.learnContent(file, answer.subarray(data, data + length));
@@ -186,7 +188,8 @@ export class LocalAnswers {
   }
 
   renamed(folder: bigint, operation: number, body: Buffer): void {
-    const [from, to] = [operation === OP.RENAME ? 8 : 16, body.readBigUInt64LE(0)];
+    const from = operation === OP.RENAME ? 8 : 16;
+    const to = body.readBigUInt64LE(0);
     const isExchange = operation === OP.RENAME2 && (body.readUInt32LE(8) & RENAME_EXCHANGE) !== 0;
     const newName = nameIn(body, body.indexOf(0, from) + 1);
     this.memory.renamed([folder, nameIn(body, from)], [to, newName], isExchange);

@@ -29,7 +29,10 @@ interface Waiting {
 /** All that this owner may have there. */
 export const wholeFile = (owner: Pick<Lock, 'client' | 'owner' | 'file' | 'kind'>): Lock => ({
   ...owner,
-  ...{ isExclusive: false, start: 0, end: END, pid: 0 },
+  isExclusive: false,
+  start: 0,
+  end: END,
+  pid: 0,
 });
 
 const isSameOwner = (a: Lock, b: Lock): boolean => a.owner === b.owner && a.client === b.client;

@@ -49,7 +49,8 @@ import { CHANGES_SESSION, changesOf, removesName, writtenBy } from './operations
 import { MAKES_NAMES, giveHandle, shortened, askAgain, writtenAll } from './kernel-answers.ts';
 
 /** Requests that nothing waits for are sent with the next one, or after this delay. */
-const [DELAY_MS, DELAYED_BYTES_MAX] = [2, 128 * 1024];
+const DELAY_MS = 2;
+const DELAYED_BYTES_MAX = 128 * 1024;
 const LOCK_WAITS_MAX = 10_000;
 /** After this long without a home, all pending and new requests fail until there is one. */
 const HOME_MS = 60_000;

@@ -57,7 +57,8 @@ export class OpenState {
 
   /** On RELEASE. Returns true if the home need not be told. */
   closed({ node, body }: Request): boolean {
-    const [count, quiet] = [this.#open.get(node) ?? 0, this.#unreported.get(node) ?? 0];
+    const count = this.#open.get(node) ?? 0;
+    const quiet = this.#unreported.get(node) ?? 0;
     const isQuiet = quiet > 0 && ((body.readUInt32LE(8) & O.ACCMODE) === 0 || quiet >= count);
     if (quiet > 1 && isQuiet) this.#unreported.set(node, quiet - 1);
     else if (isQuiet) this.#unreported.delete(node);

@@ -30,7 +30,8 @@ const RECONNECT_MS = 200;
  * A disconnected home may come back. After this time other nodes ask the cluster to replace it; a node without a copy waits
  * longer.
  */
-const [PATIENCE_MS, NO_COPY_MS] = [2000, 1500];
+const PATIENCE_MS = 2000;
+const NO_COPY_MS = 1500;
 /** Short enough that the kubelet gets the reason before its own timeout. */
 const STAGE_MS = 90_000;
 const START_MS = 20_000;

@@ -91,7 +91,8 @@ test('with maxSurge the new Pod is available before the old one goes; OnDelete w
   const l = await lab(['a', 'b']);
   await l.create({ updateStrategy: { type: 'RollingUpdate', rollingUpdate: { maxSurge: 1, maxUnavailable: 0 } } });
   await l.image('two');
-  let [least, most] = [2, 2];
+  let least = 2;
+  let most = 2;
   for (let i = 0; i < 60; i += 1) {
     await l.plane.pass(50);
     const ready = (await l.pods()).filter(({ status, metadata }) => {

@@ -150,7 +150,8 @@ test('251 Pods make three slices, and one Pod less changes one of them', (t) => 
 
 test('what an earlier Service of the same name has left becomes that of the new one, before it goes with the old', (t) => {
   const named = (uid: string): Service => ({ ...service(), metadata: { ...service().metadata, uid } });
-  const [old, next] = [named('1'), named('2')];
+  const old = named('1');
+  const next = named('2');
   const ready = { ...pod('a'), status: { phase: 'Running', podIP: '10.0.0.9' } };
   const { create, endpoints } = planSlices({ service: old, pods: [ready], slices: [] });
   const stored = create.map((slice) => ({ ...slice, metadata: { ...slice.metadata, name: 'web-1' } }));

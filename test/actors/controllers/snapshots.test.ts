@@ -233,7 +233,10 @@ test('a driver that is slow, that fails, and whose answer is lost', async (t) =>
 test('what is wrong with a snapshot stands in its status until it is right', async (t) => {
   const l = await lab();
   const class_ = (name: string, driver: string) => ({
-    ...{ apiVersion: API, kind: 'VolumeSnapshotClass', metadata: { name }, driver },
+    apiVersion: API,
+    kind: 'VolumeSnapshotClass',
+    metadata: { name },
+    driver,
     deletionPolicy: 'Delete',
   });
   await l.create(SNAPSHOT_CLASSES, class_('foreign', 'other.example.com'));

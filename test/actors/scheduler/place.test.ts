@@ -258,7 +258,8 @@ test('the first of a group may go anywhere, also beside Pods that have only one 
 });
 
 test('a node that has an image already is preferred, also where it is a volume (KEP-4639)', (t) => {
-  const [a, b] = [node('a'), node('b')];
+  const a = node('a');
+  const b = node('b');
   b.status = { ...b.status, images: [{ names: ['models:latest'], sizeBytes: 800_000_000 }] };
   const volumes = [{ name: 'models', image: { reference: 'models' } }];
   t.is(place(pod({}, { volumes }), [on(a), on(b)]).node, 'b');

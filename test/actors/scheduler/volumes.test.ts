@@ -35,7 +35,11 @@ async function lab(callDriver?: CallDriver) {
   const client = registry.clientFor({ user: 'system:kube-scheduler', groups: ['system:authenticated'] });
   const metrics = createMetrics();
   const scheduler = createScheduler({
-    ...{ client, clock, log, random: createSimRandom(createPrng(5)), metrics },
+    client,
+    clock,
+    log,
+    random: createSimRandom(createPrng(5)),
+    metrics,
     wholeCopies: ({ spec }) => (spec?.csi?.driver === REPLICATED ? [spec.csi.volumeHandle] : undefined),
   });
   for (const name of ['n1', 'n2', 'n3']) {
@@ -313,7 +317,9 @@ test('a Pod waits for a node that can carry its replicated volumes, and goes whe
   const l = await lab();
   for (const copy of ['n2', 'n3']) {
     const spec = {
-      ...{ capacity: { storage: '1Gi' }, accessModes: ['ReadWriteOnce'], storageClassName: 'replicated' },
+      capacity: { storage: '1Gi' },
+      accessModes: ['ReadWriteOnce'],
+      storageClassName: 'replicated',
       csi: { driver: REPLICATED, volumeHandle: copy },
       claimRef: { ...place, name: copy },
     };

@@ -140,7 +140,8 @@ test('an authority tells when a certificate is to be renewed, and is not asked a
   t.teardown(() => void server.close());
   const directory = `http://127.0.0.1:${(server.address() as AddressInfo).port}/directory`;
   const renewal = createRenewals(createHttp(), directory, {});
-  const [fromMs, untilMs] = [Date.parse('2027-01-02T04:00:00Z'), Date.parse('2027-01-03T04:00:00Z')];
+  const fromMs = Date.parse('2027-01-02T04:00:00Z');
+  const untilMs = Date.parse('2027-01-03T04:00:00Z');
   for (let i = 0; i < 2; i += 1) t.deepEqual(await renewal(EXAMPLE), { fromMs, untilMs, againMs: 7_200_000 });
   t.deepEqual(asked, ['/directory', '/renewal-info/aYhba4dGQEHhs3uEe6CuLN4ByNQ.AIdlQyE']);
 });

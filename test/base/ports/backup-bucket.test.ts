@@ -29,7 +29,10 @@ const DAY_MS = 86_400_000;
 const crypto = createCrypto();
 const directory = mkdtempSync(join(tmpdir(), 'kt-s3-'));
 const server = new S3rver({
-  ...{ port: 0, address: '127.0.0.1', silent: true, directory },
+  port: 0,
+  address: '127.0.0.1',
+  silent: true,
+  directory,
   configureBuckets: [{ name: 'backups' }],
 });
 let endpoint = '';
@@ -59,7 +62,9 @@ const targetOf = ({
   s3Target({
     settings: { endpoint: at, bucket, prefix: 'a/b/', region: 'us-east-1', virtualHost },
     credentials: { accessKeyId, secretAccessKey: 'S3RVER', region: 'us-east-1' },
-    ...{ http: { fetch }, crypto, clock },
+    http: { fetch },
+    crypto,
+    clock,
   });
 
 const chunks = (): AsyncIterable<Uint8Array> => {
@@ -112,7 +117,8 @@ test.serial('files of volumes are written whole, found by their folder, and read
 });
 
 const refusal = (status: number, code: string, message = ''): Awaited<ReturnType<Fetch>> => ({
-  ...{ status, headers: {} },
+  status,
+  headers: {},
   body: new TextEncoder().encode(
     `<?xml version="1.0"?>\n<Error><Code>${code}</Code><Message>${message}</Message></Error>`,
   ),

@@ -223,7 +223,8 @@ test('UDP flows are stale when their Service does not lead where they go; others
 test('a stale flow is found among a hundred thousand others, and who cannot list them is told why', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kt-flows-'));
   t.teardown(() => rmSync(directory, { recursive: true }));
-  const [program, deleted] = [join(directory, 'conntrack'), join(directory, 'deleted')];
+  const program = join(directory, 'conntrack');
+  const deleted = join(directory, 'deleted');
   const flow = (port: number): string =>
     `udp 17 29 src=10.1.0.7 dst=10.2.0.9 sport=4000 dport=${port} src=10.1.0.99 dst=10.1.0.7 sport=8080 dport=4000 use=1`;
   const listing = `yes '${flow(53)}' | head -n 50000; yes '${flow(80)}' | head -n 50000`;
@@ -346,7 +347,8 @@ test('the lock of the data plane passes to the next one when its holder ends', a
 test('what the owner of the data plane has begun ends before the next one begins', async (t) => {
   const alive = setInterval(() => undefined, 1000);
   t.teardown(() => clearInterval(alive));
-  const [first, second] = [createOwnership(`work-${process.pid}`), createOwnership(`work-${process.pid}`)];
+  const first = createOwnership(`work-${process.pid}`);
+  const second = createOwnership(`work-${process.pid}`);
   await first.acquire();
   const work = Promise.withResolvers<void>();
   const order: string[] = [];
@@ -408,7 +410,8 @@ async function userspaceDataplane(
 }
 
 test('userspace: balances over endpoints, passes over one that refuses, and closes what is gone', async (t) => {
-  const [a, b] = [await serveAddress(t, '127.77.0.2'), await serveAddress(t, '127.77.0.3')];
+  const a = await serveAddress(t, '127.77.0.2');
+  const b = await serveAddress(t, '127.77.0.3');
   const dataplane = await userspaceDataplane(t);
   const service: ServicePort = {
     ...web,
@@ -461,11 +464,9 @@ test('userspace: many Services do not hold the event loop', async (t) => {
 });
 
 test('userspace: with affinity a client stays while its endpoint lives, whatever the others do', async (t) => {
-  const [a, b, c] = [
-    await serveAddress(t, '127.77.0.5'),
-    await serveAddress(t, '127.77.0.6'),
-    await serveAddress(t, '127.77.0.7'),
-  ];
+  const a = await serveAddress(t, '127.77.0.5');
+  const b = await serveAddress(t, '127.77.0.6');
+  const c = await serveAddress(t, '127.77.0.7');
   const dataplane = await userspaceDataplane(t, { connectTimeoutMs: 3000 });
   const service = { ...web, clusterIps: ['127.77.1.3'], port: 18_080, sessionAffinity: true };
   const meet = async (endpoints: ServicePort['endpoints']): Promise<string> => {
@@ -496,7 +497,8 @@ test('userspace: an endpoint that answered while this process stood still is not
 
 test('sim: a crashed owner hands over to the one that waits', async (t) => {
   const host = createSimDataplaneHost();
-  const [a, b] = [createSimDataplane(host), createSimDataplane(host)];
+  const a = createSimDataplane(host);
+  const b = createSimDataplane(host);
   await a.prepareNode(network);
   await b.prepareNode(network);
   await a.acquire();

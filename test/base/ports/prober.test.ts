@@ -40,7 +40,8 @@ test('the path of a probe cannot choose its host', async (t) => {
     t.teardown(() => server.close());
     return (server.address() as AddressInfo).port;
   };
-  const [port, other] = [await listen('pod'), await listen('other')];
+  const port = await listen('pod');
+  const other = await listen('other');
   const path = `@127.0.0.1:${other}/`;
   const target: ProbeTarget = { type: 'http', host: '127.0.0.1', port, path, scheme: 'http', headers: [] };
   t.like(await createProber().probe(target, 10_000), { body: 'pod' });

@@ -34,7 +34,8 @@ async function answerTo(socket: Socket): Promise<string> {
 }
 
 test('a connection goes to the first server that takes it, and is cut when that one is no longer among them', async (t) => {
-  const [a, b] = [await serverNamed(t, 'a'), await serverNamed(t, 'b')];
+  const a = await serverNamed(t, 'a');
+  const b = await serverNamed(t, 'b');
   const dead = `${HOST}:${await freePort()}`;
   let targets = [dead, a.place, b.place];
   const port = await freePort();

@@ -296,7 +296,8 @@ test('faults: an engine that accepts and never answers is unavailable', async (t
 });
 
 test('the sandbox image is the same bytes on every node, and its program is 201 bytes', async (t) => {
-  const [first, second] = [await pauseImage(undefined, 'amd64'), await pauseImage(undefined, 'amd64')];
+  const first = await pauseImage(undefined, 'amd64');
+  const second = await pauseImage(undefined, 'amd64');
   t.is(first.reference, 'kontiki/pause:3768fc4a5b40');
   t.deepEqual(first, second);
   t.true(first.archive.length < 8192);

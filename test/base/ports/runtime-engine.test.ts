@@ -112,7 +112,9 @@ onDocker('docker: what takes long is done once, and who died at it holds up nobo
   const name = `kontiki-test-once-${process.pid}`;
   const images = createImages(engine, memoryLog());
   const finish = Promise.withResolvers<void>();
-  let [looks, works, isDone] = [0, 0, false];
+  let looks = 0;
+  let works = 0;
+  let isDone = false;
   const begin = (): Promise<boolean> =>
     onceOnEngine(engine, memoryLog(), {
       name,

@@ -384,7 +384,8 @@ onDocker('docker: nodes that start together make kontiki/demo once', async (t) =
 });
 
 onDocker('docker: nodes on one engine see their own Pods only', async (t) => {
-  const [one, two] = [openDocker(t), openDocker(t)];
+  const one = openDocker(t);
+  const two = openDocker(t);
   await one.runtime.runSandbox(sandboxSpec());
   t.is((await one.runtime.listSandboxes()).length, 1);
   t.is((await two.runtime.listSandboxes()).length, 0);
@@ -415,7 +416,8 @@ onDocker(
           log: memoryLog(),
         }),
       );
-    const [{ runtime }, second] = [open(), open()];
+    const { runtime } = open();
+    const second = open();
     // The engine would make two networks of one name for two nodes that ask at once.
     const [{ sandboxId }, other] = await Promise.all([
       run(runtime, {}, { hostNetwork: false }),

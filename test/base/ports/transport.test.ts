@@ -66,13 +66,20 @@ const guestsOf = async (
     accept: accept('guest'),
   };
   const listener = await transport.listen({
-    ...{ host: '127.0.0.1', port: 0, identity: own, frameBytesMax: 1000 },
-    ...{ accept: accept('node'), guests },
+    host: '127.0.0.1',
+    port: 0,
+    identity: own,
+    frameBytesMax: 1000,
+    accept: accept('node'),
+    guests,
   });
   t.teardown(() => listener.close());
   const connect = (as: LinkIdentity, authorityPem: string, serverName?: string): Promise<Link> =>
     transport.connect({
-      ...{ address: `127.0.0.1:${listener.port}`, kind: 'peer', frameBytesMax: 1000, timeoutMs: 20_000 },
+      address: `127.0.0.1:${listener.port}`,
+      kind: 'peer',
+      frameBytesMax: 1000,
+      timeoutMs: 20_000,
       identity: { ...as, authorityPem },
       ...(serverName === undefined ? {} : { serverName }),
     });
@@ -122,7 +129,9 @@ test('a session with one server of a port does not open the other', async (t) =>
   const certificate = await crypto.issueCertificate(others, { ...spec, commonName: 'node' });
   const accepted: string[] = [];
   const listener = await createTransport().listen({
-    ...{ host: '127.0.0.1', port: 0, frameBytesMax: 1000 },
+    host: '127.0.0.1',
+    port: 0,
+    frameBytesMax: 1000,
     identity: { certificatePem: certificate, privateKeyPem, authorityPem: others.certificatePem },
     accept: () => void accepted.push('node'),
     guests: {
@@ -142,8 +151,13 @@ test('a session with one server of a port does not open the other', async (t) =>
   ];
   const open = async (serverName: string, session?: Buffer): Promise<{ session: Buffer | undefined; said: string }> => {
     const socket = connectTls({
-      ...{ host: '127.0.0.1', port: listener.port, servername: serverName, rejectUnauthorized: false },
-      ...{ cert: certificatePem, key: privateKeyPem, ...(session === undefined ? {} : { session }) },
+      host: '127.0.0.1',
+      port: listener.port,
+      servername: serverName,
+      rejectUnauthorized: false,
+      cert: certificatePem,
+      key: privateKeyPem,
+      ...(session === undefined ? {} : { session }),
     });
     let said = '';
     let kept: Buffer | undefined;

@@ -20,7 +20,8 @@ async function clusterOf(t: ExecutionContext, placement: 'machine' | 'container'
   t.teardown(() => void holder.close());
   await once(holder, 'listening');
   const { port } = holder.address() as AddressInfo;
-  const [data, socket] = [join(folder, 'data'), join(folder, 'engine.sock')];
+  const data = join(folder, 'data');
+  const socket = join(folder, 'engine.sock');
   const engine = `unix://${socket}`;
   const shape = {
     version: 1,

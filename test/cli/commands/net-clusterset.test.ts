@@ -13,7 +13,9 @@ const namespace = 'shop';
 const service = (name: string, spec: ServiceSpec): Service => ({ metadata: { name, namespace }, spec });
 const slice = (of: string, ip: string, more: Partial<EndpointSlice> = {}, source?: string): EndpointSlice => ({
   metadata: {
-    ...{ name: `${of}-x`, namespace, ...more.metadata },
+    name: `${of}-x`,
+    namespace,
+    ...more.metadata,
     labels: { 'kubernetes.io/service-name': of, ...(source && { [SOURCE_LABEL]: source }) },
   },
   addressType: 'IPv4',

@@ -92,7 +92,8 @@ test('a release that cannot read the data is refused by the version of its comma
 
 test('the program is replaced as a whole, and brought back', async (t) => {
   const home = mkdtempSync(join(folder, 'bin-'));
-  const [file, next] = [join(home, 'kontiki'), join(folder, 'next')];
+  const file = join(home, 'kontiki');
+  const next = join(folder, 'next');
   writeFileSync(file, 'old', { mode: 0o755 });
   writeFileSync(next, 'new', { mode: 0o755 });
   const release: Release = { path: next, form: 'executable', version: '', commandVersionMax: 1 };

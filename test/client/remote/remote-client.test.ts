@@ -21,7 +21,9 @@ function answer(status: number, text: string, partBytes = 50): HttpAnswer {
   const bytes = new TextEncoder().encode(text);
   let at = 0;
   return {
-    ...{ status, headers: {}, cancel: () => undefined },
+    status,
+    headers: {},
+    cancel: () => undefined,
     read() {
       const part = bytes.slice(at, at + partBytes);
       at += part.length;

@@ -100,7 +100,8 @@ await runChecks([
   [
     'Exec: input, output, errors and the exit code',
     async () => {
-      const [out, err] = [sink(), sink()];
+      const out = sink();
+      const err = sink();
       const input = new PassThrough();
       const status = Promise.withResolvers<V1Status>();
       const command = ['sh', '-c', 'head -c 200000 | wc -c; echo wrong >&2; exit 9'];

@@ -234,7 +234,8 @@ await runChecks([
     'exec: output, error output, exit code, standard input',
     async () => {
       const pod = await podOf('app=node');
-      const [out, err] = [sink(), sink()];
+      const out = sink();
+      const err = sink();
       const status = await new Promise<V1Status>((resolve, reject) => {
         new Exec(config)
           .exec(

@@ -32,7 +32,10 @@ function conformance(row: keyof typeof CUSTOM_ROWS, body: (t: ExecutionContext, 
 }
 
 const version = (name: string, schema: object, rest: object = {}): object => ({
-  ...{ name, served: true, storage: name === 'v1', schema: { openAPIV3Schema: schema } },
+  name,
+  served: true,
+  storage: name === 'v1',
+  schema: { openAPIV3Schema: schema },
   ...rest,
 });
 

@@ -101,7 +101,9 @@ conformance('chunks', async (t, f) => {
   const total = 40;
   await templates(f, total);
   const limit = 17;
-  let [seen, next, version] = [0, '', ''];
+  let seen = 0;
+  let next = '';
+  let version = '';
   do {
     const url = `${TEMPLATES}?limit=${limit}${next === '' ? '' : `&continue=${next}`}`;
     const { metadata, items } = (await f.done('GET', url)) as unknown as Page;
@@ -216,7 +218,9 @@ conformance('watchLabels', async (t, f) => {
 conformance('watchMany', async (t, f) => {
   const by = (selector: string): ReturnType<Asked['watch']> =>
     f.watch(`${CONFIGMAPS}?labelSelector=${encodeURIComponent(selector)}`);
-  const [a, b, both] = [by('watch=A'), by('watch=B'), by('watch in (A,B)')];
+  const a = by('watch=A');
+  const b = by('watch=B');
+  const both = by('watch in (A,B)');
   for (const name of ['A', 'B']) {
     await f.done('POST', CONFIGMAPS, configMap(name.toLowerCase(), { watch: name }));
     await f.merge(`${CONFIGMAPS}/${name.toLowerCase()}`, { data: { mutation: '1' } });

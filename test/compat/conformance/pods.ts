@@ -175,7 +175,9 @@ function converting(c: RealCluster, storage: string): object {
     kind: 'CustomResourceDefinition',
     metadata: { name: 'crosses.cross.example.com' },
     spec: {
-      ...{ group: 'cross.example.com', scope: 'Namespaced', names: { plural: 'crosses', kind: 'Cross' } },
+      group: 'cross.example.com',
+      scope: 'Namespaced',
+      names: { plural: 'crosses', kind: 'Cross' },
       versions: ['v1', 'v2'].map((name) => ({
         name,
         served: true,

@@ -82,7 +82,9 @@ const definition = (schema: object): object => ({
   kind: 'CustomResourceDefinition',
   metadata: { name: 'foos.example.com' },
   spec: {
-    ...{ group: 'example.com', scope: 'Namespaced', names: { plural: 'foos', kind: 'Foo' } },
+    group: 'example.com',
+    scope: 'Namespaced',
+    names: { plural: 'foos', kind: 'Foo' },
     versions: [{ name: 'v1', served: true, storage: true, schema: { openAPIV3Schema: schema } }],
   },
 });
@@ -200,12 +202,17 @@ conformance(
     await h.register(VALIDATING, 'hook', [
       { namespaceSelector },
       {
-        ...{ name: 'pods.example.com', rules: rules('pods'), namespaceSelector: HERE },
+        name: 'pods.example.com',
+        rules: rules('pods'),
+        namespaceSelector: HERE,
         objectSelector: { matchExpressions: [{ key: 'hang', operator: 'DoesNotExist' }] },
       },
       {
-        ...{ name: 'hang.example.com', rules: rules('pods'), namespaceSelector: HERE },
-        ...{ objectSelector: { matchLabels: { hang: 'yes' } }, timeoutSeconds: DEADLINE_SECONDS },
+        name: 'hang.example.com',
+        rules: rules('pods'),
+        namespaceSelector: HERE,
+        objectSelector: { matchLabels: { hang: 'yes' } },
+        timeoutSeconds: DEADLINE_SECONDS,
       },
     ]);
     const pod = {

@@ -63,7 +63,9 @@ for (const [row, spec] of [
       spec: { policyName: 'p', validationActions: ['Deny'] },
     });
     const deployment = (replicas: number): object => ({
-      ...{ apiVersion: 'apps/v1', kind: 'Deployment', metadata: { name: `d${replicas}` } },
+      apiVersion: 'apps/v1',
+      kind: 'Deployment',
+      metadata: { name: `d${replicas}` },
       spec: {
         replicas,
         selector: { matchLabels: { a: 'b' } },

@@ -68,7 +68,8 @@ function checkLogMatching(a: Raft, b: Raft): void {
   const first = Math.max(a.log.firstIndex, b.log.firstIndex);
   let differs = 0;
   for (let index = first; index <= Math.min(a.log.lastIndex, b.log.lastIndex); index += 1) {
-    const [one, two] = [a.log.entryAt(index), b.log.entryAt(index)];
+    const one = a.log.entryAt(index);
+    const two = b.log.entryAt(index);
     if (one?.term !== two?.term) differs = index;
     else if (differs > 0)
       throw new Error(`Log Matching: ${a.id} and ${b.id} agree at ${index}, but not at ${differs} before it`);

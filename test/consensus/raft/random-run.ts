@@ -156,7 +156,9 @@ class RandomRun {
       if (!raft) continue;
       const before = this.#seen.get(id);
       const { role, log, configuration } = raft;
-      const [firstIndex, lastIndex, joint] = [log.firstIndex, log.lastIndex, configuration.votersOutgoing.length > 0];
+      const firstIndex = log.firstIndex;
+      const lastIndex = log.lastIndex;
+      const joint = configuration.votersOutgoing.length > 0;
       this.#seen.set(id, { raft, role, firstIndex, lastIndex, joint });
       if (before?.raft !== raft) continue;
       if (role === 'leader' && before.role !== 'leader') this.#mark(joint ? 'elected in a joint one' : 'elected');
@@ -252,13 +254,15 @@ class RandomRun {
   }
 
   #cutOneWay(): void {
-    const [from, to] = [this.#some().id, this.#some().id];
+    const from = this.#some().id;
+    const to = this.#some().id;
     if (from !== to) this.#network.cut.add(`${from}>${to}`);
   }
 
   #tear(): void {
     const { cut, prng } = this.#network;
-    const [one, other] = [this.#some().id, this.#some().id];
+    const one = this.#some().id;
+    const other = this.#some().id;
     const isMended = prng.chance(0.4);
     for (const way of [`${one}>${other}`, `${other}>${one}`])
       if (isMended) cut.delete(way);

@@ -84,7 +84,8 @@ test('links that tear one by one force members to cut their logs, also for those
 });
 
 test('a seed is a run: twice the same', (t) => {
-  const [one, two] = [randomRun({ seed: 8, steps: STEPS }), randomRun({ seed: 8, steps: STEPS })];
+  const one = randomRun({ seed: 8, steps: STEPS });
+  const two = randomRun({ seed: 8, steps: STEPS });
   t.true(one.checks.truth.size > 3);
   t.deepEqual(one.checks.truth, two.checks.truth);
 });

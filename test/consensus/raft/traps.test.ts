@@ -1163,7 +1163,8 @@ trap(
 );
 
 test('ticks: several at once are as many single ones, and none is due before it says so', (t) => {
-  const [one, two] = [core({ voters: three }), core({ voters: three })];
+  const one = core({ voters: three });
+  const two = core({ voters: three });
   for (let i = 0; i < 40; i += 1) {
     const due = one.raft.ticksUntilDue();
     const sent = one.do((raft) => raft.tick(due));

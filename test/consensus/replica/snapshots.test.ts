@@ -114,7 +114,8 @@ test('the leader keeps the pace it was told', async (t) => {
     await cluster.until(() => slow.replica.reads.local().get(`k${VALUES - 1}`) !== undefined, 60_000);
     return cluster.world.nowMs() - startedMs;
   };
-  const [slow, quick] = [await durationAt(200_000), await durationAt(20_000_000)];
+  const slow = await durationAt(200_000);
+  const quick = await durationAt(20_000_000);
   const wholeMs = ((VALUES * VALUE_BYTES) / 200_000) * 1000;
   t.true(slow > wholeMs * 0.6, `${slow} ms at 200 kB/s`);
   t.true(quick < 3000, `${quick} ms at 20 MB/s`);

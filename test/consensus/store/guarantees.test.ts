@@ -343,7 +343,8 @@ test('nothing is kept for a watch that was cancelled', async (t) => {
 });
 
 test('a watch of a quiet key outlives an install whose history begins where this replica stood', async (t) => {
-  const [here, there] = [new Subject(), new Subject()];
+  const here = new Subject();
+  const there = new Subject();
   const waiting = here.store.watch({ ...ALL, from: 'q', afterRevision: 0 }).next();
   for (const each of [here, there]) for (let at = 0; at < 10; at++) each.run(put('a'));
   there.compact(10);

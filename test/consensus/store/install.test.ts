@@ -107,7 +107,8 @@ function wrong(pair: Pair, { from, to, after, batches, watch }: Reader, target: 
   const odd = Array.from({ length: Math.max(got.length, want.length) }).findIndex((_, at) => got[at] !== want[at]);
   if (odd >= 0) found.push(`${ended ?? 'alive'}: got ${got[odd]} at place ${odd}, where ${want[odd]} had happened`);
   for (let at = 1; at < batches.length; at++) {
-    const [last, first] = [batches[at - 1]!.at(-1)!.revision, batches[at]![0]!.revision];
+    const last = batches[at - 1]!.at(-1)!.revision;
+    const first = batches[at]![0]!.revision;
     if (pair.transactions[last] === pair.transactions[first]) found.push(`${last} and ${first} are of one transaction`);
   }
   return found;

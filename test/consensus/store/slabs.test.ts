@@ -53,7 +53,8 @@ test('whatever is put, deleted, undone and compacted, values are what was writte
   const model = new Map<string, { bytes: number; fill: number }>();
   for (let step = 0; step < 30_000; step += 1) {
     const key = `k${prng.below(400)}`;
-    const [bytes, fill] = [prng.below(prng.chance(0.1) ? 20_000 : 900), prng.below(256)];
+    const bytes = prng.below(prng.chance(0.1) ? 20_000 : 900);
+    const fill = prng.below(256);
     const isThere = model.has(key);
     if (prng.chance(0.1)) {
       if (isThere) state.delete(key);

@@ -317,7 +317,8 @@ function counted(key: string, looks: { count: number }): string {
 }
 
 test('after an install the history is gone through once, not once a watch', async (t) => {
-  const [WATCHES, EVENTS] = [100, 2000];
+  const WATCHES = 100;
+  const EVENTS = 2000;
   const source = new Subject();
   const target = source.copy();
   const looks = { count: 0 };

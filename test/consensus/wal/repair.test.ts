@@ -181,7 +181,8 @@ for (const places of [1, 2])
       const { wal } = await lab.open();
       let vote = { currentTerm: 1, votedFor: 'n2' };
       for (let index = 3, left = 3 + prng.below(8); left > 0; left -= 1) {
-        const [count, votes] = [1 + prng.below(4), prng.chance(0.5)];
+        const count = 1 + prng.below(4);
+        const votes = prng.chance(0.5);
         if (votes) vote = { currentTerm: vote.currentTerm + 1, votedFor: 'n3' };
         const batch = entries(index, index + count - 1, { bytes: prng.chance(0.5) ? 20 : 700 });
         await lab.run(wal.append({ entries: batch, ...(votes && { hardState: { ...vote, commitIndex: 1 } }) }));

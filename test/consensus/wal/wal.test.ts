@@ -407,7 +407,7 @@ test('a wrong bit in what frames the blocks of a snapshot is put right like any 
   const sizes = [256 * 1024, 256 * 1024, 1000];
   const blocks = sizes.map((size, n) => new Uint8Array(size).map((_, i) => i * 7 + n));
   const facts = await run(writeSnapshotFile(disk, 'x', blocks));
-  for (let [block, at] = [0, 0]; block < sizes.length; at += 8 + sizes[block]!, block += 1) {
+  for (let block = 0, at = 0; block < sizes.length; at += 8 + sizes[block]!, block += 1) {
     // At least one of each byte.
     for (let bit = 0; bit < 64; bit += isLong ? 1 : 7) {
       disk.flipBit('x', at + (bit >> 3), bit & 7);
@@ -461,7 +461,8 @@ const noSpace = new Fault('DISK_FULL', 'no space left on this copy-on-write file
 test('where even an overwrite needs space, a refused segment leaves no open file and no other behind', async (t) => {
   const lab = createLab();
   const { disk } = lab;
-  let [held, isFull] = [0, false];
+  let held = 0;
+  let isFull = false;
   const open = disk.open.bind(disk);
   disk.open = async (path, options) => {
     const file = await open(path, options);
@@ -473,7 +474,8 @@ test('where even an overwrite needs space, a refused segment leaves no open file
   const { wal } = await lab.open();
   await lab.run(wal.append({ entries: entries(1, 8, { bytes: 700 }) }));
   await runFor(lab.world, 100); // the next spare is made
-  const [heldBefore, names] = [held, await lab.run(disk.list('wal'))];
+  const heldBefore = held;
+  const names = await lab.run(disk.list('wal'));
   isFull = true;
   for (let i = 0; i < 5; i += 1)
     await t.throwsAsync(lab.run(wal.append({ entries: entries(9, 16, { bytes: 700 }) })), { code: 'DISK_FULL' });
@@ -577,7 +579,8 @@ test('after a failed sync nothing is appended any more, and a restart reads what
   const { wal } = await lab.open();
   await lab.run(wal.append({ entries: entries(1, 3) }));
   lab.disk.faults.failSyncs = 1;
-  const [first, second] = [wal.append({ entries: entries(4, 4) }), wal.append({ entries: entries(5, 5) })];
+  const first = wal.append({ entries: entries(4, 4) });
+  const second = wal.append({ entries: entries(5, 5) });
   const outcomes = await lab.run(Promise.allSettled([first, second]));
   for (const one of outcomes) t.like(one, { status: 'rejected', reason: { code: 'WAL_FAILED' } });
   await t.throwsAsync(wal.append({ entries: entries(4, 4) }), { code: 'WAL_FAILED', message: /restart this node/ });

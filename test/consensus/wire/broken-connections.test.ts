@@ -42,7 +42,8 @@ async function twoWires(refusal?: (name: string) => string | undefined): Promise
       ...(refusal === undefined || name !== 'a' ? {} : { refusal }),
     });
   };
-  const [a, b] = [await wireOf('a', '10.0.0.1'), await wireOf('b', '10.0.0.2')];
+  const a = await wireOf('a', '10.0.0.1');
+  const b = await wireOf('b', '10.0.0.2');
   a.setAddress('b', '10.0.0.2:7443');
   b.setAddress('a', '10.0.0.1:7443');
   await runFor(world, 100);

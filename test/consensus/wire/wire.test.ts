@@ -78,7 +78,8 @@ const connected = (wire: Wire, name: string): boolean =>
   wire.states().some((state) => state.name === name && state.connected);
 
 test('messages, requests with faults, and streams with back-pressure between two nodes and to oneself', async (t) => {
-  const [a, b] = [await node(t, 'a'), await node(t, 'b')];
+  const a = await node(t, 'a');
+  const b = await node(t, 'b');
   const got: unknown[] = [];
   b.onMessage('raft', (from, message) => got.push([from, message]));
   for (const wire of [a, b]) {
@@ -217,7 +218,8 @@ test('a client may ask what is open to clients, and is never taken for a member'
 
 test('a lost link fails what waits, tells who listens, and comes back by itself', async (t) => {
   const identity = await identityOf('b');
-  const [a, b] = [await node(t, 'a'), await node(t, 'b', { identity })];
+  const a = await node(t, 'a');
+  const b = await node(t, 'b', { identity });
   b.onRequest('hang', () => new Promise(() => undefined));
   introduce(a, b);
   await until(() => connected(a, 'b'));
@@ -242,7 +244,8 @@ test('when a node falls silent its streams end too, in whichever direction they 
   let lateMs = 0;
   // From some moment on each look at the clock finds that long ago nothing was heard.
   const clock: Clock = { ...real, monotonicMs: () => real.monotonicMs() + (lateMs > 0 ? (lateMs += 6000) : 0) };
-  const [a, b] = [await node(t, 'a'), await node(t, 'b', { clock })];
+  const a = await node(t, 'a');
+  const b = await node(t, 'b', { clock });
   const ended: string[] = [];
   for (const wire of [a, b]) {
     wire.onStream('wait', async (_from, _header, stream) => {
@@ -264,7 +267,8 @@ test('when a node falls silent its streams end too, in whichever direction they 
 });
 
 test('another cluster, a strange certificate and a second process of one name are refused with a reason', async (t) => {
-  const [a, b] = [await node(t, 'a'), await node(t, 'b')];
+  const a = await node(t, 'a');
+  const b = await node(t, 'b');
   introduce(a, b);
   await until(() => connected(a, 'b'));
   const reasons = (): string =>

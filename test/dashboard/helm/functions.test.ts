@@ -60,7 +60,14 @@ const range = (): string =>
 
 /** What each letter of a signature stands for. */
 const ARGUMENTS: Record<string, () => string> = {
-  ...{ s: string, k: key, a: any, c: scalar, l: list, m: map, i: () => pick(INTS), b: () => pick(['true', 'false']) },
+  s: string,
+  k: key,
+  a: any,
+  c: scalar,
+  l: list,
+  m: map,
+  i: () => pick(INTS),
+  b: () => pick(['true', 'false']),
   w: () =>
     JSON.stringify(some(3, () => pick(['a', 'web', 'Web', 'HTTP', 'myApp', 'X', '_', '-', ' ', '.', '2'])).join('')),
   n: () => pick([...INTS, ...FLOATS, string()]),
@@ -112,43 +119,38 @@ const SIGNATURES: Record<string, string> = {
   mk: 'get unset hasKey pick omit index',
   MM: 'merge mergeOverwrite',
   ta: 'kindIs typeIs typeIsLike',
-  ...{
-    iis: 'substr',
-    sss: 'replace',
-    ssi: 'plural',
-    sis: 'splitn',
-    sa: 'join required',
-    ni: 'round',
-    i: 'until seq',
-    ii: 'seq',
-  },
-  ...{
-    iii: 'untilStep seq',
-    ll: 'concat',
-    cl: 'has',
-    il: 'chunk',
-    li: 'index slice',
-    lii: 'slice',
-    kaka: 'dict',
-    mka: 'set',
-  },
-  ...{
-    KMM: 'pluck',
-    KKcM: 'dig',
-    aab: 'ternary',
-    y: 'toYaml toYaml toYaml toYaml',
-    fc: 'printf printf printf',
-    v: 'semver',
-  },
-  ...{
-    Vv: 'semverCompare semverCompare semverCompare',
-    dT: 'date',
-    dTU: 'dateInZone',
-    T: 'htmlDate',
-    e: 'b64dec',
-    o: 'toDecimal',
-  },
-  ...{ j: 'fromJson', J: 'fromJsonArray', Y: 'fromYaml', L: 'fromYamlArray' },
+  iis: 'substr',
+  sss: 'replace',
+  ssi: 'plural',
+  sis: 'splitn',
+  sa: 'join required',
+  ni: 'round',
+  i: 'until seq',
+  ii: 'seq',
+  iii: 'untilStep seq',
+  ll: 'concat',
+  cl: 'has',
+  il: 'chunk',
+  li: 'index slice',
+  lii: 'slice',
+  kaka: 'dict',
+  mka: 'set',
+  KMM: 'pluck',
+  KKcM: 'dig',
+  aab: 'ternary',
+  y: 'toYaml toYaml toYaml toYaml',
+  fc: 'printf printf printf',
+  v: 'semver',
+  Vv: 'semverCompare semverCompare semverCompare',
+  dT: 'date',
+  dTU: 'dateInZone',
+  T: 'htmlDate',
+  e: 'b64dec',
+  o: 'toDecimal',
+  j: 'fromJson',
+  J: 'fromJsonArray',
+  Y: 'fromYaml',
+  L: 'fromYamlArray',
 };
 /** These depend on order, time or other templates, and stand among the constructs. `fail` is always refused. */
 const AMONG_CONSTRUCTS = ['keys', 'values', 'include', 'now', 'unixEpoch', 'fail'];
@@ -203,7 +205,8 @@ async function ours(chart: Chart, values: Fields = {}): Promise<string | undefin
       ...withValues(chart, values),
       release: { name: 'r', namespace: 'shop', revision: 1 },
       cluster: { version: 'v1.35.0', apis: ['v1'], lookup: async () => ({}) },
-      ...{ nowMs: Date.now(), random: (count) => new Uint32Array(count) },
+      nowMs: Date.now(),
+      random: (count) => new Uint32Array(count),
     });
     return manifest;
   } catch (error) {
@@ -294,12 +297,10 @@ withHelm('values, conditions, tags and aliases of subcharts give the manifest th
   const maybe = (name: string, make: () => unknown): Fields => (below(2) === 0 ? {} : { [name]: make() });
   const flag = (): boolean => below(3) > 0;
   const values = (...subcharts: string[]): Fields => ({
-    ...{
-      ...tree(2),
-      ...maybe('enabled', flag),
-      ...maybe('global', () => tree(1)),
-      ...maybe('tags', () => ({ extra: flag() })),
-    },
+    ...tree(2),
+    ...maybe('enabled', flag),
+    ...maybe('global', () => tree(1)),
+    ...maybe('tags', () => ({ extra: flag() })),
     ...Object.fromEntries(
       subcharts.flatMap((name) => Object.entries(maybe(name, () => (name === 'db' ? values('disk') : values())))),
     ),
@@ -320,18 +321,17 @@ withHelm('values, conditions, tags and aliases of subcharts give the manifest th
     };
   };
   const on = (name: string, alias?: string): Fields => ({
-    ...{
-      name,
-      version: '1.x',
-      ...(alias && { alias }),
-      ...maybe('condition', () => `${alias ?? name}.enabled`),
-      ...maybe('tags', () => ['extra']),
-    },
+    name,
+    version: '1.x',
+    ...(alias && { alias }),
+    ...maybe('condition', () => `${alias ?? name}.enabled`),
+    ...maybe('tags', () => ['extra']),
   });
   for (let round = 0; round < 15; round += 1) {
     const files = {
       ...filesOf('', 'c', [on('db'), on('web', 'front')]),
-      ...{ ...filesOf('charts/db/', 'db', [on('disk')]), ...filesOf('charts/web/', 'web', []) },
+      ...filesOf('charts/db/', 'db', [on('disk')]),
+      ...filesOf('charts/web/', 'web', []),
       ...filesOf('charts/db/charts/disk/', 'disk', []),
     };
     const own = values('db', 'front');

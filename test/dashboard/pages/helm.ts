@@ -28,7 +28,8 @@ export async function takeTurnsWithHelm(t: ExecutionContext, lab: Lab, page: Pag
   if (HELM === undefined) return t.log('skipped: turns with Helm need `test/compat/clients/prepare helm`');
   const folder = await mkdtemp(join(tmpdir(), 'kontiki-turns-'));
   t.teardown(() => rm(folder, { recursive: true }));
-  const [file, buffer] = [join(folder, 'turns.tgz'), await archiveOf('turns', CHART)];
+  const file = join(folder, 'turns.tgz');
+  const buffer = await archiveOf('turns', CHART);
   await writeFile(file, buffer);
   // The lab's commands run as another user.
   await chmod(folder, 0o755);

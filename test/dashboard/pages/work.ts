@@ -137,7 +137,9 @@ function recordOf(version: number, status: string, colour: string): object {
     manifest: `---\n# Source: boat/templates/sail.yaml\n${manifestOf(colour)}\n`,
   };
   return {
-    ...{ apiVersion: 'v1', kind: 'Secret', type: 'helm.sh/release.v1' },
+    apiVersion: 'v1',
+    kind: 'Secret',
+    type: 'helm.sh/release.v1',
     metadata: {
       name: `sh.helm.release.v1.boat.v${version}`,
       labels: { name: 'boat', owner: 'helm', status, version: String(version) },
@@ -148,7 +150,8 @@ function recordOf(version: number, status: string, colour: string): object {
 
 /** A release with two revisions, and what it has made. */
 export const RELEASE = {
-  ...{ apiVersion: 'v1', kind: 'List' },
+  apiVersion: 'v1',
+  kind: 'List',
   items: [recordOf(1, 'superseded', 'white'), recordOf(2, 'deployed', 'red'), JSON.parse(manifestOf('red')) as object],
 };
 
@@ -207,7 +210,9 @@ async function upgradeFromRepository(t: ExecutionContext, lab: Lab, page: Page, 
   await page.getByText('No repository is configured. An administrator can add one').waitFor();
   const named = (shop: string): string =>
     JSON.stringify({
-      ...{ apiVersion: 'v1', kind: 'ConfigMap', data: { shop } },
+      apiVersion: 'v1',
+      kind: 'ConfigMap',
+      data: { shop },
       metadata: { name: 'helm-repositories', namespace: 'kube-system' },
     });
   t.regex((await lab.apply(named('shop'))).stderr, /'shop' is 'shop'; it must be the https/);

@@ -3,14 +3,12 @@ import type { ServicePort } from '#src/base/ports/dataplane.ts';
 import { reduce, reduced, type Accepts } from '#src/drivers/dataplane/reduced-rules.ts';
 
 const serviceOf = (id: string, more: Partial<ServicePort> = {}): ServicePort => ({
-  ...{
-    id,
-    protocol: 'TCP',
-    clusterIps: ['10.96.0.9'],
-    port: 80,
-    sessionAffinity: false,
-    endpoints: [{ ip: '10.42.0.2', port: 80 }],
-  },
+  id,
+  protocol: 'TCP',
+  clusterIps: ['10.96.0.9'],
+  port: 80,
+  sessionAffinity: false,
+  endpoints: [{ ip: '10.42.0.2', port: 80 }],
   ...more,
 });
 const many = (count: number, more?: Partial<ServicePort>): ServicePort[] =>

@@ -13,7 +13,8 @@ const STEPS = 25;
 function randomService(random: Prng, id: string): ServicePort {
   /** Each is there once, in any order. */
   const some = (count: number): { ip: string; port: number }[] => {
-    const [first, step] = [random.below(5), 1 + random.below(4)];
+    const first = random.below(5);
+    const step = 1 + random.below(4);
     return Array.from({ length: random.below(count) }, (_, i) => ({
       ip: `10.1.0.${(first + i * step) % 5}`,
       port: 8080,

@@ -5,7 +5,8 @@ import { SyncPace } from '#src/drivers/disk/sync-pace.ts';
 /** The share of syncs that are waited for in place, and the time that slow ones of them took. */
 function ran(times: readonly number[]): { share: number; heldMs: number } {
   const pace = new SyncPace();
-  let [count, heldMs] = [0, 0];
+  let count = 0;
+  let heldMs = 0;
   for (const ms of times) {
     if (pace.inPlace) {
       count += 1;

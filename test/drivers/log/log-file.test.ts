@@ -12,7 +12,8 @@ test('a log of a hundred lines takes the room of twenty, and the newest are ther
   const path = join(directory, 'n1.log');
   const write = createLogFile(path, 100);
   for (let i = 100; i < 200; i += 1) write(`line ${i}\n`);
-  const [old, now] = [readFileSync(`${path}.1`, 'utf8'), readFileSync(path, 'utf8')];
+  const old = readFileSync(`${path}.1`, 'utf8');
+  const now = readFileSync(path, 'utf8');
   t.true(old.length <= 120 && now.length <= 120, `${old.length} and ${now.length} bytes`);
   t.regex(old + now, /^(line \d+\n)+$/);
   t.true((old + now).endsWith('line 198\nline 199\n'));

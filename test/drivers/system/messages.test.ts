@@ -19,8 +19,13 @@ test('a call has its path, and an answer in parts where it says so', (t) => {
 
 test('what is sent comes back', (t) => {
   const content = {
-    ...{ text: 'ü', count: -1, isOn: true, inner: { name: 'x' } },
-    ...{ texts: ['', 'b'], numbers: [0, 300], labels: { a: '1' } },
+    text: 'ü',
+    count: -1,
+    isOn: true,
+    inner: { name: 'x' },
+    texts: ['', 'b'],
+    numbers: [0, 300],
+    labels: { a: '1' },
   };
   t.deepEqual(heard(sent(content)), content);
   t.is(sent({ count: 150 }), '109601');

@@ -47,7 +47,9 @@ test('a relay goes on without its node, hands over to the next one, and ends wit
   const echo = createServer((socket) => socket.pipe(socket)).listen(0, host);
   await once(echo, 'listening');
   t.teardown(() => echo.close());
-  const [port, outlet, service] = [await freePort(), await freePort(), (echo.address() as AddressInfo).port];
+  const port = await freePort();
+  const outlet = await freePort();
+  const service = (echo.address() as AddressInfo).port;
   // One relay is both sides here.
   const table: RelayTable = {
     peers: { self: { authorityPem: authority.certificatePem, addresses: [`${host}:${port}`] } },

@@ -56,7 +56,8 @@ test('a node that does not answer is avoided, and an outlet that another process
     dials += 1;
     held.push(socket);
   });
-  const [here, there] = [await cluster(), await cluster()];
+  const here = await cluster();
+  const there = await cluster();
   const exported = { [SERVICE]: { ip: host, ports: [web.port] } };
   const known = { here: { authorityPem: here.authorityPem, addresses: [] } };
   await there.relay.take({ type: 'table', table: { peers: known, outlets: [], exported } });
@@ -83,7 +84,8 @@ test('a Pod reaches a Service of another cluster, and only what that exports', a
     socket.on('end', () => socket.end(`${text.length} ${text.slice(0, 5)}`));
   });
   const hidden = await listen((socket) => socket.end('secret'));
-  const [here, there] = [await cluster(), await cluster()];
+  const here = await cluster();
+  const there = await cluster();
   const nothing: RelayTable = { peers: {}, outlets: [], exported: {} };
   const exported = { [SERVICE]: { ip: host, ports: [web.port] } };
   const known = { here: { authorityPem: here.authorityPem, addresses: [] } };
@@ -133,7 +135,8 @@ async function askDatagram(client: Datagrams, port: number, text: string): Promi
 }
 
 test('datagrams reach a Service of another cluster, and each client gets its own answers', async (t) => {
-  const [here, there] = [await cluster(), await cluster()];
+  const here = await cluster();
+  const there = await cluster();
   const nothing: RelayTable = { peers: {}, outlets: [], exported: {} };
   const known = { here: { authorityPem: here.authorityPem, addresses: [] } };
   const service = await datagrams();
@@ -149,10 +152,8 @@ test('datagrams reach a Service of another cluster, and each client gets its own
   await here.relay.take({ type: 'table', table });
   const clients = [await datagrams(), await datagrams()];
   const answers = await Promise.all(clients.map(({ socket }, i) => askDatagram(socket, free.port, `question ${i}`)));
-  const [ports, texts] = [
-    answers.map((one) => one.split(' ')[0]),
-    answers.map((one) => one.slice(one.indexOf(' ') + 1)),
-  ];
+  const ports = answers.map((one) => one.split(' ')[0]);
+  const texts = answers.map((one) => one.slice(one.indexOf(' ') + 1));
   t.deepEqual(texts, ['question 0', 'question 1']);
   t.is(new Set(ports).size, 2, 'the Service tells the clients apart');
   t.is(await askDatagram(clients[0]!.socket, free.port, 'again'), `${ports[0]} again`, 'and knows them again');
@@ -164,7 +165,8 @@ test('a cluster without power costs one request a second, and the next ones noth
   const web = await listen((socket) => socket.end('hello'));
   const held: Socket[] = [];
   const dark = await Promise.all([1, 2, 3].map(() => listen((socket) => void held.push(socket))));
-  const [here, there] = [await cluster(), await cluster()];
+  const here = await cluster();
+  const there = await cluster();
   const known = { here: { authorityPem: here.authorityPem, addresses: [] } };
   const exported = { [SERVICE]: { ip: host, ports: [web.port] } };
   await there.relay.take({ type: 'table', table: { peers: known, outlets: [], exported } });

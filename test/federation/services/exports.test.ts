@@ -14,7 +14,10 @@ import { memoryReplica } from '#test/support/memory-replica.ts';
 
 const port = (name: string, number: number): ImportedPort => ({ name, port: number, protocol: 'TCP' });
 const exported = (second: number, more: Partial<ExportRecord> = {}): ExportRecord => ({
-  ...{ createdAt: `2026-01-01T00:00:0${second}Z`, type: 'ClusterSetIP', ports: [port('http', 80)], ready: 1 },
+  createdAt: `2026-01-01T00:00:0${second}Z`,
+  type: 'ClusterSetIP',
+  ports: [port('http', 80)],
+  ready: 1,
   ...more,
 });
 const merged = (some: Record<string, ExportRecord>) => mergeExports(new Map(Object.entries(some)));
@@ -51,7 +54,9 @@ test('what a Service tells of itself', (t) => {
   const createdAt = '2026-01-01T00:00:00Z';
   const ports = [{ port: 80, targetPort: 8080, nodePort: 30_080 }];
   t.deepEqual(exportOf(service({ clusterIP: 'None', ports }), 3, { createdAt }), {
-    ...{ createdAt, type: 'Headless', ready: 3 },
+    createdAt,
+    type: 'Headless',
+    ready: 3,
     ports: [{ port: 80, protocol: 'TCP' }],
   });
 });

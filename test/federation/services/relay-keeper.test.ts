@@ -9,7 +9,12 @@ test('a relay that could not be announced is announced later, and not after its 
   const tries: number[] = [];
   let tell: (message: unknown) => void = () => undefined;
   const keeper = new RelaySupervisor({
-    ...{ clock, log, host: '127.0.0.1', port: 8443, podSide: '127.0.0.1', datagramSide: '127.0.0.1' },
+    clock,
+    log,
+    host: '127.0.0.1',
+    port: 8443,
+    podSide: '127.0.0.1',
+    datagramSide: '127.0.0.1',
     companions: {
       logFile: (name) => name,
       folder: (name) => name,

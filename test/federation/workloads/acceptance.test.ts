@@ -24,7 +24,11 @@ type Fields = { kind: string; metadata: { name: string; namespace?: string; labe
 /** What a cluster writes that does not ask its own program whether it may. */
 async function send(c: Clusters, object: Fields): Promise<void> {
   const record = {
-    ...{ home: 'b', uid: 'u', generation: 1, overrides: [], object },
+    home: 'b',
+    uid: 'u',
+    generation: 1,
+    overrides: [],
+    object,
     policy: { uid: 'p', name: 'p', spec: { resourceSelectors: [], placement: {} } },
     sites: ['a', 'c'],
   };
@@ -220,7 +224,8 @@ test('a cluster refuses what gives rights or runs on its control plane, whatever
 
 test('a namespace that was there takes part when its cluster agrees, and then only with what is ordinary', async (t) => {
   const c = await clusters(t, ['a', 'b']);
-  const [a, b] = [c.by['a']!, c.by['b']!];
+  const a = c.by['a']!;
+  const b = c.by['b']!;
   const namespace = 'pay';
   for (const { run, admin } of [a, b]) await run(admin.create(NAMESPACES, { metadata: { name: namespace } }));
   const secret = (password: string) =>
@@ -279,7 +284,8 @@ test('a namespace that was there takes part when its cluster agrees, and then on
 
 test('what is accepted of one cluster is not accepted from others in its name', async (t) => {
   const c = await clusters(t, ['a', 'b', 'c']);
-  const [a, b] = [c.by['a']!, c.by['b']!];
+  const a = c.by['a']!;
+  const b = c.by['b']!;
   const writer = { client: a.admin, term: 1 };
   await a.run(accept(writer, a.federation, { what: 'priorityclasses', from: 'b' }));
   const priority = (name: string): Fields => ({
@@ -363,7 +369,8 @@ test('others change at home what was spread, and get nothing that is beside it',
 
 test('after an upgrade ordinary workloads go on, and what an earlier release let in is told', async (t) => {
   const c = await clusters(t, ['a', 'b']);
-  const [a, b] = [c.by['a']!, c.by['b']!];
+  const a = c.by['a']!;
+  const b = c.by['b']!;
   const namespace = 'shop';
   const resourceSelectors = [
     { apiVersion: 'v1', kind: 'ConfigMap' },
@@ -416,7 +423,8 @@ test('after an upgrade ordinary workloads go on, and what an earlier release let
 
 test('replicas that a cluster does not accept run in the others, until it does', async (t) => {
   const c = await clusters(t, ['a', 'b', 'c']);
-  const [a, b] = [c.by['a']!, c.by['b']!];
+  const a = c.by['a']!;
+  const b = c.by['b']!;
   const namespace = 'shop';
   for (const { run, admin } of [a, b]) await run(admin.create(NAMESPACES, { metadata: { name: namespace } }));
   const replicaScheduling = { replicaSchedulingType: 'Divided', replicaDivisionPreference: 'Weighted' };

@@ -112,7 +112,10 @@ test('a site cannot make a home spread an object that no policy of the home sele
   const { metadata } = await b.run(b.admin.create(CONFIG_MAPS, own as KubeObject));
   const key = 'objects/ConfigMap./default/own';
   c.share(key, {
-    ...{ home: 'b', uid: metadata?.uid, generation: 0, overrides: [] },
+    home: 'b',
+    uid: metadata?.uid,
+    generation: 0,
+    overrides: [],
     object: { apiVersion: 'v1', kind: 'ConfigMap', metadata: own.metadata },
     policy: { uid: 'p', name: 'p', spec: { resourceSelectors: [] } },
   });

@@ -22,7 +22,8 @@ const create = async ({ run, admin }: Cluster, resource: ResourceRef, object: ob
 
 test('what is added to a copy can be taken back at home, and a new leader changes nothing', async (t) => {
   const c = await clusters(t, ['a', 'b']);
-  const [a, b] = [c.by['a']!, c.by['b']!];
+  const a = c.by['a']!;
+  const b = c.by['b']!;
   await createPolicy(a, {});
   await createWeb(a, 1);
   await c.pass(5_000);
@@ -43,7 +44,8 @@ test('what is added to a copy can be taken back at home, and a new leader change
 
 test('a change of a copy that the home refuses is undone, and later ones at home arrive', async (t) => {
   const c = await clusters(t, ['a', 'b']);
-  const [a, b] = [c.by['a']!, c.by['b']!];
+  const a = c.by['a']!;
+  const b = c.by['b']!;
   await createPolicy(a, {});
   await createWeb(a, 1);
   const group = { group: 'admissionregistration.k8s.io', version: 'v1' };
@@ -67,7 +69,8 @@ test('a change of a copy that the home refuses is undone, and later ones at home
 
 test('an object that is taken over has nothing left of the one that was there', async (t) => {
   const c = await clusters(t, ['a', 'b']);
-  const [a, b] = [c.by['a']!, c.by['b']!];
+  const a = c.by['a']!;
+  const b = c.by['b']!;
   await createWeb(b, 1, { name: 'old', image: 'old' });
   await createPolicy(a, {}, { conflictResolution: 'Overwrite' });
   await createWeb(a, 1);
@@ -118,7 +121,8 @@ test('a cluster that has left has ordinary objects, and takes part as before whe
 
 test('what was deleted while a cluster was away does not come back from it', async (t) => {
   const c = await clusters(t, ['a', 'b', 'c']);
-  const [a, b] = [c.by['a']!, c.by['b']!];
+  const a = c.by['a']!;
+  const b = c.by['b']!;
   const resourceSelectors = [{ apiVersion: 'v1', kind: 'ConfigMap' }];
   // Each has a policy for all that is written there.
   for (const one of [a, b])
@@ -147,7 +151,8 @@ test('what was deleted while a cluster was away does not come back from it', asy
 
 test('with a Namespace that is deleted at home nothing goes that others have in it', async (t) => {
   const c = await clusters(t, ['a', 'b']);
-  const [a, b] = [c.by['a']!, c.by['b']!];
+  const a = c.by['a']!;
+  const b = c.by['b']!;
   const policies = { ...POLICIES, resource: 'clusterpropagationpolicies' };
   const resourceSelectors = [{ apiVersion: 'v1', kind: 'Namespace', labelSelector: { matchLabels: {} } }];
   await create(a, policies, { metadata: { name: 'all' }, spec: { resourceSelectors } });
@@ -163,7 +168,8 @@ test('with a Namespace that is deleted at home nothing goes that others have in 
 
 test('an object that cannot be told or changed does not hold up the others', async (t) => {
   const c = await clusters(t, ['a', 'b']);
-  const [a, b] = [c.by['a']!, c.by['b']!];
+  const a = c.by['a']!;
+  const b = c.by['b']!;
   const resourceSelectors = [{ apiVersion: 'v1', kind: 'ConfigMap' }];
   await create(a, POLICIES, { metadata: { name: 'all', namespace }, spec: { resourceSelectors } });
   await create(a, CONFIG_MAPS, { metadata: { name: 'fixed', namespace }, immutable: true, data: { x: '1' } });

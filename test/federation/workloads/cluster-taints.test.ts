@@ -10,7 +10,8 @@ interface Tainted extends KubeObject {
 
 const DIVIDED = {
   replicaScheduling: {
-    ...{ replicaSchedulingType: 'Divided', replicaDivisionPreference: 'Weighted' },
+    replicaSchedulingType: 'Divided',
+    replicaDivisionPreference: 'Weighted',
     weightPreference: { dynamicWeight: 'AvailableReplicas' },
   },
 };

@@ -84,7 +84,9 @@ async function writeKinds(): Promise<Transaction[]> {
   const { proposer, reader } = memoryReplica();
   const written: Transaction[] = [];
   const registry = createRegistry({
-    ...{ clock, reader, log: createSimLog(clock) },
+    clock,
+    reader,
+    log: createSimLog(clock),
     // No cluster has this seed, and so none of these uids.
     random: createSimRandom(createPrng(4)),
     proposer: {
@@ -136,14 +138,12 @@ export async function clusters(
       names
         .filter((one) => !removed.has(one))
         .map((one) => ({
-          ...{
-            name: one,
-            labels: {},
-            isSelf: one === name,
-            isLeader: one === names[0],
-            isVoter: true,
-            isWitness: false,
-          },
+          name: one,
+          labels: {},
+          isSelf: one === name,
+          isLeader: one === names[0],
+          isVoter: true,
+          isWitness: false,
           capacity: {
             allocatable: { cpuMillis: 1e6, memoryBytes: 1e12, pods: 100 },
             requested: { cpuMillis: 0, memoryBytes: 0, pods: 0 },
@@ -156,7 +156,11 @@ export async function clusters(
     let isLosing = false;
     let lagging: StoreView | undefined;
     const federation: Federation = {
-      ...{ id: 'f', name: 'f', self: name, members: views, leadingTerm: () => (name === names[0] ? 1 : undefined) },
+      id: 'f',
+      name: 'f',
+      self: name,
+      members: views,
+      leadingTerm: () => (name === names[0] ? 1 : undefined),
       proposer: {
         propose: async (transactions, options) => {
           if (silentSince.has(name) || isLosing) throw new Error('no majority of the clusters answers');
@@ -199,13 +203,11 @@ export async function clusters(
     const works = (spread = propagateWorkloads): FederationWork[] => [
       shareServices({ ...services, keepTable }),
       spread({
-        ...{
-          client: admin,
-          clock,
-          log,
-          random,
-          crypto,
-        },
+        client: admin,
+        clock,
+        log,
+        random,
+        crypto,
         term: () => 1,
         graceMs: () => GRACE_MS,
         definitions: kinds,

@@ -9,7 +9,10 @@ test('a Job removes itself at home, when it has finished everywhere, and never a
   const object = { apiVersion: 'batch/v1', kind: 'Job', metadata: { name: 'j' }, spec } as ObjectRecord['object'];
   const record: ObjectRecord = { home: 'a', object, uid: 'u', generation: 1, overrides: [] };
   const placement: PlacementRecord = {
-    ...{ uid: 'u', generation: 1, reason: 'Success', plannedAt: '' },
+    uid: 'u',
+    generation: 1,
+    reason: 'Success',
+    plannedAt: '',
     shares: { a: { replicas: 2 }, b: { replicas: 2 } },
   };
   t.deepEqual((copyFor(record, placement, member('b')) as { spec?: unknown }).spec, { parallelism: 2 });

@@ -12,17 +12,25 @@ const ONE_CLUSTER: Placement = { spreadConstraints: [{ spreadByField: 'cluster',
 function recordWith(application: ApplicationFailover, image = 'one'): ObjectRecord {
   const spec = { replicas: 2, template: { spec: { containers: [{ name: 'c', image }] } } };
   return {
-    ...{ home: 'a', uid: 'u', generation: 1, overrides: [] },
+    home: 'a',
+    uid: 'u',
+    generation: 1,
+    overrides: [],
     object: { apiVersion: 'apps/v1', kind: 'Deployment', metadata: { name: 'web' }, spec } as ObjectRecord['object'],
     policy: {
-      ...{ uid: 'p', name: 'p' },
+      uid: 'p',
+      name: 'p',
       spec: { resourceSelectors: [], placement: ONE_CLUSTER, failover: { application } },
     },
   };
 }
 
 const share = (health: ShareRecord['health'], more: Partial<ShareRecord> = {}): ShareRecord => ({
-  ...{ type: 'apps/v1/Deployment', uid: 'u', generation: 1, applied: true, health },
+  type: 'apps/v1/Deployment',
+  uid: 'u',
+  generation: 1,
+  applied: true,
+  health,
   available: health === 'Healthy' ? 2 : 0,
   ...(health === 'Unhealthy' ? { unhealthySince: '2026-01-01T00:00:00Z' } : {}),
   ...more,
@@ -69,7 +77,8 @@ test('gracefully: the grace period ends, too', (t) => {
 test('directly: nothing begins before the old copy is gone, and its state goes along', (t) => {
   const rules = [{ aliasLabelName: 'job', jsonPath: '{ .jobs[0].id }' }];
   const record = recordWith({
-    ...{ decisionConditions: { tolerationSeconds: 10 }, purgeMode: 'Directly' },
+    decisionConditions: { tolerationSeconds: 10 },
+    purgeMode: 'Directly',
     statePreservation: { rules },
   });
   const members = [member('a', { pods: 9 }), member('b', { pods: 5 })];
@@ -92,7 +101,8 @@ test('where no other cluster can have it, it stays', (t) => {
 
 test('a Deployment whose Pods do not become ready in one cluster moves to the other', async (t) => {
   const c = await clusters(t, ['a', 'b']);
-  const [a, b] = [c.by['a']!, c.by['b']!];
+  const a = c.by['a']!;
+  const b = c.by['b']!;
   a.kubelet.readyAfterMs = undefined;
   const application = { decisionConditions: { tolerationSeconds: 10 }, purgeMode: 'Never' };
   await createPolicy(b, ONE_CLUSTER, { failover: { application } });

@@ -25,7 +25,8 @@ const deployment = (replicas: number): ObjectRecord => ({
   uid: 'u',
   generation: replicas,
   policy: {
-    ...{ uid: 'p', name: 'p' },
+    uid: 'p',
+    name: 'p',
     spec: {
       resourceSelectors: [],
       placement: { replicaScheduling: { weightPreference: { dynamicWeight: 'AvailableReplicas' } } },

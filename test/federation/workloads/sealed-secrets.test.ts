@@ -73,7 +73,9 @@ async function canRead(c: Clusters, name: string, stored = storedRecord(c, LOGIN
 
 test('a site that the policy does not name cannot read a Secret, also when it leads', async (t) => {
   const c = await clusters(t, ['a', 'b', 'c']);
-  const [a, b, third] = [c.by['a']!, c.by['b']!, c.by['c']!];
+  const a = c.by['a']!;
+  const b = c.by['b']!;
+  const third = c.by['c']!;
   const plaintext = [{ path: '/data/user', operator: 'add', value: base64('user-of-c') }];
   const overrides = { resourceSelectors, overrideRules: [{ overriders: { plaintext } }] };
   const override = { metadata: { name: 'o', namespace }, spec: overrides } as KubeObject;
@@ -110,7 +112,8 @@ test('a site cannot try out the content of a Secret by asking its home to confir
   const c = await clusters(t, ['a', 'b', 'c']);
   await createLogin(c.by['b']!, only('c'));
   await c.pass(3_000);
-  const [metadata, data] = [{ name: 'login', namespace }, { password: base64('first-password') }];
+  const metadata = { name: 'login', namespace };
+  const data = { password: base64('first-password') };
   const guess = { object: { apiVersion: 'v1', kind: 'Secret', metadata, data, type: 'Opaque' }, overrides: [] };
   t.like(await c.by['c']!.federation.ask('b', CONFIRM_PATH, guess), { isMine: true });
   t.like(await c.by['a']!.federation.ask('b', CONFIRM_PATH, guess), { isMine: false });
@@ -118,7 +121,9 @@ test('a site cannot try out the content of a Secret by asking its home to confir
 
 test('a site that could run a Secret cannot read it until it does, and gets it while the home is lost', async (t) => {
   const c = await clusters(t, ['a', 'b', 'c']);
-  const [a, b, third] = [c.by['a']!, c.by['b']!, c.by['c']!];
+  const a = c.by['a']!;
+  const b = c.by['b']!;
+  const third = c.by['c']!;
   const clusterAffinities = ['b', 'c'].map((name) => ({ affinityName: name, clusterNames: [name] }));
   await createPolicy(b, { clusterAffinities }, { propagateDeps: true });
   await createLogin(b);
@@ -160,7 +165,8 @@ test('a site that the policy has left, or that was removed, cannot read what a S
 
 test('a site that joins under the name of another cannot read its Secrets until the home accepts it', async (t) => {
   const c = await clusters(t, ['a', 'b', 'c']);
-  const [b, third] = [c.by['b']!, c.by['c']!];
+  const b = c.by['b']!;
+  const third = c.by['c']!;
   await createLogin(b, only('c'));
   await c.pass(3_000);
   c.remove('c');

@@ -18,7 +18,8 @@ async function exportWeb({ run, admin }: Cluster): Promise<void> {
 
 test('an exported Service is imported everywhere, and goes with its last export', async (t) => {
   const c = await clusters(t, ['a', 'b']);
-  const [a, b] = [c.by['a']!, c.by['b']!];
+  const a = c.by['a']!;
+  const b = c.by['b']!;
   await b.run(b.admin.create(NODES, { metadata: { name: 'n' } }));
   await exportWeb(a);
   await createWeb(a, 2);
@@ -55,7 +56,8 @@ const namesIn = async ({ run, admin }: Cluster): Promise<unknown[]> =>
 
 test('imports outlive a deletion by hand, and end when their cluster is removed, also under a new leader', async (t) => {
   const c = await clusters(t, ['a', 'b']);
-  const [a, b] = [c.by['a']!, c.by['b']!];
+  const a = c.by['a']!;
+  const b = c.by['b']!;
   await exportWeb(b);
   await createWeb(b, 1);
   await c.pass(6_000);
@@ -73,7 +75,8 @@ test('imports outlive a deletion by hand, and end when their cluster is removed,
 
 test("somebody's own Service stays, and keeps back no other import", async (t) => {
   const c = await clusters(t, ['a', 'b']);
-  const [a, b] = [c.by['a']!, c.by['b']!];
+  const a = c.by['a']!;
+  const b = c.by['b']!;
   const own = { metadata: { name: 'a-clusterset', namespace }, spec: { ports: [{ port: 1 }] } } as KubeObject;
   await a.run(a.admin.create(SERVICES, own));
   for (const name of ['a', 'web']) {
@@ -89,7 +92,8 @@ test("somebody's own Service stays, and keeps back no other import", async (t) =
 
 test('a headless Service gives the endpoints of all clusters, and each of them has an address here', async (t) => {
   const c = await clusters(t, ['a', 'b']);
-  const [a, b] = [c.by['a']!, c.by['b']!];
+  const a = c.by['a']!;
+  const b = c.by['b']!;
   await b.run(b.admin.create(NODES, { metadata: { name: 'n' } }));
   for (const [{ run, admin }, ip] of [
     [a, '10.64.0.2'],
@@ -133,7 +137,8 @@ test('a headless Service gives the endpoints of all clusters, and each of them h
 
 test('each port has an outlet of its own, also when many are exported at once', async (t) => {
   const c = await clusters(t, ['a', 'b']);
-  const [a, b] = [c.by['a']!, c.by['b']!];
+  const a = c.by['a']!;
+  const b = c.by['b']!;
   await b.run(b.admin.create(NODES, { metadata: { name: 'n' } }));
   await createWeb(a, 1);
   const names = ['one', 'two', 'three', 'four'];
@@ -164,7 +169,8 @@ test('each port has an outlet of its own, also when many are exported at once', 
 
 test('a UDP port leads through the relays, too', async (t) => {
   const c = await clusters(t, ['a', 'b']);
-  const [a, b] = [c.by['a']!, c.by['b']!];
+  const a = c.by['a']!;
+  const b = c.by['b']!;
   await b.run(b.admin.create(NODES, { metadata: { name: 'n' } }));
   const ports = [
     { name: 'udp', port: 53, protocol: 'UDP' },
@@ -190,7 +196,9 @@ test('a UDP port leads through the relays, too', async (t) => {
 
 test('a namespace of two owners finds no Services of the other one, and that of one owner does', async (t) => {
   const c = await clusters(t, ['a', 'b', 'c']);
-  const [a, b, third] = [c.by['a']!, c.by['b']!, c.by['c']!];
+  const a = c.by['a']!;
+  const b = c.by['b']!;
+  const third = c.by['c']!;
   const shop = 'shop';
   const ports = { spec: { ports: [{ port: 80 }] } };
   for (const { run, admin } of [a, third]) await run(admin.create(NAMESPACES, { metadata: { name: shop } }));

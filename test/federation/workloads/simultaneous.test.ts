@@ -17,7 +17,9 @@ async function change({ run, admin }: Cluster, container: object, spec: object =
 
 test('changes in three clusters at once are all in force', async (t) => {
   const c = await clusters(t, ['a', 'b', 'c']);
-  const [a, b, third] = [c.by['a']!, c.by['b']!, c.by['c']!];
+  const a = c.by['a']!;
+  const b = c.by['b']!;
+  const third = c.by['c']!;
   await createPolicy(a, {});
   await createWeb(a, 1);
   await c.pass(5_000);
@@ -44,7 +46,8 @@ test('changes in three clusters at once are all in force', async (t) => {
 
 test('what was changed while a cluster was cut off joins what the others have changed', async (t) => {
   const c = await clusters(t, ['a', 'b']);
-  const [a, b] = [c.by['a']!, c.by['b']!];
+  const a = c.by['a']!;
+  const b = c.by['b']!;
   await createPolicy(a, {});
   await createWeb(a, 1);
   await c.pass(5_000);
@@ -68,7 +71,8 @@ test('what was changed while a cluster was cut off joins what the others have ch
 
 test('a copy that is to go tells first what was changed in it', async (t) => {
   const c = await clusters(t, ['a', 'b']);
-  const [a, b] = [c.by['a']!, c.by['b']!];
+  const a = c.by['a']!;
+  const b = c.by['b']!;
   await createPolicy(a, {});
   await createWeb(a, 1);
   await c.pass(5_000);
@@ -86,7 +90,8 @@ test('a copy that is to go tells first what was changed in it', async (t) => {
 
 test('a copy can be scaled to the number that it has anyway', async (t) => {
   const c = await clusters(t, ['a', 'b']);
-  const [a, b] = [c.by['a']!, c.by['b']!];
+  const a = c.by['a']!;
+  const b = c.by['b']!;
   await createPolicy(a, HALVES);
   await createWeb(a, 4);
   await c.pass(5_000);

@@ -14,7 +14,8 @@ const create = async ({ run, admin }: Cluster, resource: typeof JOBS, object: ob
 
 test('a Job without a part at home is removed when its time is over', async (t) => {
   const c = await clusters(t, ['a', 'b']);
-  const [a, b] = [c.by['a']!, c.by['b']!];
+  const a = c.by['a']!;
+  const b = c.by['b']!;
   const placement = { clusterAffinity: { clusterNames: ['b'] } };
   const resourceSelectors = [{ apiVersion: 'batch/v1', kind: 'Job' }];
   await create(a, POLICIES, { metadata: { name: 'jobs', namespace }, spec: { resourceSelectors, placement } });
@@ -36,7 +37,8 @@ test('a Job without a part at home is removed when its time is over', async (t) 
 
 test('what goes wrong with the Pods of a copy is an Event of the object at home', async (t) => {
   const c = await clusters(t, ['a', 'b']);
-  const [a, b] = [c.by['a']!, c.by['b']!];
+  const a = c.by['a']!;
+  const b = c.by['b']!;
   b.kubelet.readyAfterMs = undefined;
   await createPolicy(a, {});
   await createWeb(a, 1);

@@ -10,7 +10,8 @@ import type { propagateWorkloads } from '#src/federation/workloads/workloads.ts'
 import { clusters, createPolicy, createWeb, NAMESPACE, storedRecord, type Cluster } from './clusters.ts';
 
 const namespace = NAMESPACE;
-const [WEB, LOGIN] = ['Deployment.apps/default/web', 'Secret./default/login'];
+const WEB = 'Deployment.apps/default/web';
+const LOGIN = 'Secret./default/login';
 const KEY_PATH = 'workloads.secret-key';
 const { records, keys } = JSON.parse(
   readFileSync(new URL('../../fixtures/federation/unsigned-records.json', import.meta.url), 'utf8'),
@@ -64,7 +65,8 @@ test('an upgraded home signs what it had spread, also where the policy is gone, 
 
 test('a cluster that a node of the earlier release leads again gets its keys, and its changes count', async (t) => {
   const c = await clusters(t, ['a', 'b', 'c']);
-  const [a, b] = [c.by['a']!, c.by['b']!];
+  const a = c.by['a']!;
+  const b = c.by['b']!;
   await createPolicy(a, { clusterAffinity: { clusterNames: ['b'] } }, { propagateDeps: true });
   await a.run(a.admin.create(SECRETS, { metadata: { name: 'login', namespace }, ...PASSWORD } as KubeObject));
   await createWeb(a, 1, { envFrom: [{ secretRef: { name: 'login' } }] });

@@ -89,7 +89,8 @@ test('without a majority it begins at home after a while, where its policy allow
 
 test('what runs at home already stays until the other cluster answers', async (t) => {
   const c = await clusters(t, ['a', 'b']);
-  const [a, b] = [c.by['a']!, c.by['b']!];
+  const a = c.by['a']!;
+  const b = c.by['b']!;
   await createWeb(a, 2);
   await c.pass(5_000);
   b.kubelet.readyAfterMs = undefined;

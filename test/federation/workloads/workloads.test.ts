@@ -80,7 +80,8 @@ test('a divided Deployment: spread, changed, a cluster lost and found again, del
 
 test('each cluster has the form that overrides give it, with all that it needs', async (t) => {
   const c = await clusters(t, ['a', 'b']);
-  const [a, b] = [c.by['a']!, c.by['b']!];
+  const a = c.by['a']!;
+  const b = c.by['b']!;
   const overrides = { group: 'policy.karmada.io', version: 'v1alpha1', resource: 'overridepolicies' };
   const rule = (name: string, value: string): object => ({
     targetCluster: { clusterNames: [name] },

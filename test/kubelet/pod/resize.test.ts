@@ -85,10 +85,8 @@ test('a resize that the node learns of after its restart is done then', async (t
 });
 
 test('what the node could never have is infeasible', (t) => {
-  const [wanted, capacity] = [
-    { cpuMillis: 3000, memoryBytes: 1 },
-    { cpuMillis: 2000, memoryBytes: 10 },
-  ];
+  const wanted = { cpuMillis: 3000, memoryBytes: 1 };
+  const capacity = { cpuMillis: 2000, memoryBytes: 10 };
   const none = { cpuMillis: 0, memoryBytes: 0 };
   t.like(refusalOf(wanted, none, capacity), { reason: 'Infeasible' });
   t.is(refusalOf(capacity, none, capacity), undefined);

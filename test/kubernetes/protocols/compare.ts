@@ -14,7 +14,8 @@ const { values: options } = parseArgs({
 const servers = bothServers();
 const namespace = `pro-${Date.now().toString(36)}`;
 const find = finder(new URL('accepted.json', import.meta.url), namespace);
-let [compared, different] = [0, 0];
+let compared = 0;
+let different = 0;
 
 function compare(name: string, answers: readonly Answer[]): void {
   const found = find(name, answers);

@@ -52,7 +52,9 @@ for (const file of readdirSync(CASES).toSorted()) {
   const isAsked = positionals.length > 0 ? positionals.includes(set) : !options.sample || set in SAMPLE;
   if (!isAsked) continue;
   const examples = (await load(file, set)).flatMap((example) => chosen(example, set));
-  const [waiting, start, before] = [[...examples], Date.now(), results.length];
+  const waiting = [...examples];
+  const start = Date.now();
+  const before = results.length;
   const work = async (): Promise<void> => {
     for (let next = waiting.shift(); next !== undefined; next = waiting.shift()) results.push(...(await compare(next)));
   };

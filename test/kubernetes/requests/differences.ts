@@ -76,9 +76,11 @@ function compareCauses(real: Answer, ours: Answer, add: Add): void {
         ({ field = '', reason = '' }) => `${field} ${reason.replace('FieldValue', '')}`,
       ),
     );
-  const [was, is] = [causesOf(real), causesOf(ours)];
+  const was = causesOf(real);
+  const is = causesOf(ours);
   const listed = (some: Set<string>): string | undefined => [...some].sort().join(', ') || undefined;
-  const [gone, more] = [listed(was.difference(is)), listed(is.difference(was))];
+  const gone = listed(was.difference(is));
+  const more = listed(is.difference(was));
   if (gone !== more) add('causes', gone, more);
 }
 
@@ -87,8 +89,10 @@ const sentence = (item: Json): string =>
 
 function compareSentences(path: string, was: Json, is: Json, add: Add): void {
   const texts = (list: Json): string[] => [list ?? []].flat().map(sentence);
-  const [left, right] = [texts(was), texts(is)];
-  const [gone, more] = [left.filter((text) => !right.includes(text)), right.filter((text) => !left.includes(text))];
+  const left = texts(was);
+  const right = texts(is);
+  const gone = left.filter((text) => !right.includes(text));
+  const more = right.filter((text) => !left.includes(text));
   for (let index = 0; index < Math.max(gone.length, more.length); index++) add(path, gone[index], more[index]);
   if (gone.length + more.length > 0) return;
   if (left.length !== right.length) add(path, `${left.length} items`, `${right.length} items`);

@@ -24,7 +24,8 @@ export interface Request {
 export function connect(name: string, kubeconfig: string): Server {
   const view = ['--kubeconfig', kubeconfig, 'config', 'view', '--raw', '--flatten', '--minify', '-o', 'json'];
   const config = JSON.parse(execFileSync('kubectl', view, { encoding: 'utf8' }));
-  const [{ cluster }, { user }] = [config.clusters[0], config.users[0]];
+  const { cluster } = config.clusters[0];
+  const { user } = config.users[0];
   const bytes = (text?: string) => (text ? Buffer.from(text, 'base64') : undefined);
   const agent = new https.Agent({
     keepAlive: true,
@@ -96,7 +97,8 @@ export function kubectl(
     const run = spawn('kubectl', ['--kubeconfig', to.kubeconfig, '-n', namespace, ...words], {
       timeout: REQUEST_TIMEOUT_MS,
     });
-    let [output, errors] = ['', ''];
+    let output = '';
+    let errors = '';
     run.stdout.on('data', (chunk) => (output += chunk));
     run.stderr.on('data', (chunk) => (errors += chunk));
     run.on('close', (code) =>

@@ -17,7 +17,8 @@ import { CSRS, personWith, requestsOf, rule, signingRequest } from './objects.ts
 
 export async function certificates(server: Server) {
   const GROUP = 'certificates.k8s.io';
-  const [SIGNER, CLIENT] = ['example.com/own', 'kubernetes.io/kube-apiserver-client'];
+  const SIGNER = 'example.com/own';
+  const CLIENT = 'kubernetes.io/kube-apiserver-client';
   const requests = ['', '/approval', '/status'].map((one) => `certificatesigningrequests${one}`);
   const writer = async (name: string, verb?: string, signer?: string) => {
     const leave = verb === undefined ? [] : [rule(GROUP, ['signers'], [verb], { resourceNames: [signer] })];
@@ -32,7 +33,8 @@ export async function certificates(server: Server) {
     'with sign for another signer': await writer('signer-other', 'sign', 'example.com/other'),
   };
   const decided = (type: string) => ({ status: { conditions: [{ type, status: 'True' }] } });
-  const [open, approved] = [`${CSRS}/${RUN}-open`, `${CSRS}/${RUN}-approved`];
+  const open = `${CSRS}/${RUN}-open`;
+  const approved = `${CSRS}/${RUN}-approved`;
   for (const name of ['open', 'approved'])
     await make(server, CSRS, signingRequest(`${RUN}-${name}`, '/CN=jane', SIGNER));
   await must(server, { method: 'PATCH', path: `${approved}/approval`, body: decided('Approved') });

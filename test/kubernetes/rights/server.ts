@@ -44,7 +44,8 @@ export type Questions = Record<string, Request | (() => Promise<Request>)>;
 export function connect(name: string, kubeconfig: string) {
   const view = ['--kubeconfig', kubeconfig, 'config', 'view', '--raw', '--flatten', '--minify', '-o', 'json'];
   const { clusters, users } = JSON.parse(execFileSync('kubectl', view, { encoding: 'utf8' }));
-  const [{ cluster }, { user }] = [clusters[0], users[0]];
+  const { cluster } = clusters[0];
+  const { user } = users[0];
   const bytes = (text: string) => Buffer.from(text, 'base64');
   const plain = { keepAlive: true, ca: bytes(cluster['certificate-authority-data']) };
   const certified = { ...plain, cert: bytes(user['client-certificate-data']), key: bytes(user['client-key-data']) };

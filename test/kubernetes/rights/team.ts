@@ -7,7 +7,8 @@ import { binding, core, leases, named, personWith, pod, rbac, requestsOf, rule, 
 
 export async function team(server: Server) {
   const { admin: boss, edit: editor, view: viewer } = IDENTITIES;
-  const [roles, bindings] = [rbac('roles', OWN), rbac('rolebindings', OWN)];
+  const roles = rbac('roles', OWN);
+  const bindings = rbac('rolebindings', OWN);
   const strong = { rules: [rule('', ['resourcequotas'], ['delete'])] };
   const aggregationRule = { clusterRoleSelectors: [{ matchLabels: { [`${CUSTOM_GROUP}/part`]: 'true' } }] };
   await make(server, roles, named('strong', strong));
@@ -38,13 +39,16 @@ export async function team(server: Server) {
   );
   await sleep(SETTLE_MS);
 
-  const [admin, edit, view] = [requestsOf(boss), requestsOf(editor), requestsOf(viewer)];
+  const admin = requestsOf(boss);
+  const edit = requestsOf(editor);
+  const view = requestsOf(viewer);
   const role = (...rules: Json[]) => admin.post(roles, named('new', { rules }));
   const bind = (by: Json, ...ref: Json[]) => by.post(bindings, binding('new', ref, viewer));
   const typed = (kind: string, object: Fields) => ({ apiVersion: `${RBAC}/v1`, kind, ...object });
   const label = (name: string) => ({ metadata: { labels: { [name]: 'true' } } });
   const standIn = (user: string, group?: string) => ({
-    ...{ token, path: '/api' },
+    token,
+    path: '/api',
     headers: { 'impersonate-user': user, ...(group && { 'impersonate-group': group }) },
   });
   return await play(server, {

@@ -34,7 +34,8 @@ const namespace = `seq-${Date.now().toString(36)}`;
 const find = finder(new URL('accepted.json', import.meta.url), namespace);
 const onBoth = (step: Parameters<typeof playUntil>[1]) =>
   Promise.all(servers.map((to) => playUntil(to, step, { namespace, answers: [] })));
-let [objects, requests] = [0, 0];
+let objects = 0;
+let requests = 0;
 
 function diceOf(seed: number): Dice {
   const prng = createPrng(seed);
@@ -126,7 +127,8 @@ await onBoth(post('/api/v1/namespaces', { metadata: { name: namespace } }));
 const firstSeed = Number(options.seed);
 const seeds = Number(options.seeds ?? (options.sample ? SAMPLE_SEEDS : Infinity));
 const endMs = seeds === Infinity ? Date.now() + Number(options.minutes) * 60_000 : Infinity;
-let [seed, different] = [firstSeed, 0];
+let seed = firstSeed;
+let different = 0;
 while (seed < firstSeed + seeds && Date.now() < endMs) {
   const end = Math.min(firstSeed + seeds, seed - (seed % SEEDS_PER_DEFINITION) + SEEDS_PER_DEFINITION);
   await customFor(seed);

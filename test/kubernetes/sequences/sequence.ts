@@ -109,7 +109,7 @@ export async function shrink(
   triesMax = 150,
 ): Promise<Write[]> {
   let smallest = writes;
-  for (let [at, tries] = [0, 0]; tries < triesMax; tries += 1) {
+  for (let at = 0, tries = 0; tries < triesMax; tries += 1) {
     const candidate = smaller(smallest).drop(at).next().value;
     if (candidate === undefined) break;
     // After a success the next candidate has moved to the same position.

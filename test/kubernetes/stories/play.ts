@@ -34,7 +34,8 @@ const { values: options } = parseArgs({
 
 const clusterOf = (name: string) =>
   new Cluster(name, connect(process.env[`${name.toUpperCase()}_KUBECONFIG`] ?? ''), { nowMs: Date.now, sleep });
-const [real, ours] = [clusterOf('real'), clusterOf('ours')];
+const real = clusterOf('real');
+const ours = clusterOf('ours');
 
 /** Both get no default StorageClass, and the same number of cordoned nodes. */
 async function equalize(): Promise<void> {

@@ -14,8 +14,14 @@ import { SimulatedNodes } from './nodes.ts';
 import { Steps, type Stage, type Stories, type Story } from './steps.ts';
 
 export const STORIES: Stories = {
-  ...{ ...jobs, ...nodes, ...owners, ...deployments },
-  ...{ ...scheduler, ...services, ...statefulSets, ...volumes },
+  ...jobs,
+  ...nodes,
+  ...owners,
+  ...deployments,
+  ...scheduler,
+  ...services,
+  ...statefulSets,
+  ...volumes,
 };
 
 /** Defines the kind Widget, and follows all kinds. */

@@ -22,7 +22,9 @@ export async function virtualCluster(): Promise<VirtualCluster> {
   const fixture = await serverFixture(undefined, { tokens: await tokenKeys() });
   const { clock, log, registry, run } = fixture;
   const setupOf = (user: string, seed: number) => ({
-    ...{ clock, log, random: createSimRandom(createPrng(seed)) },
+    clock,
+    log,
+    random: createSimRandom(createPrng(seed)),
     client: registry.clientFor({ user, groups: ['system:authenticated'] }),
   });
   const config = { rootCa: '-----BEGIN CERTIFICATE-----', isHeard: () => false };

@@ -41,7 +41,9 @@ export const ALL_STORIES: ReadonlyMap<string, Story> = new Map([
 
 let driver: TestDriver;
 const simulation: Simulation = {
-  ...{ subject: 'all', withTurns, registry: { tokens: await tokenKeys() } },
+  subject: 'all',
+  withTurns,
+  registry: { tokens: await tokenKeys() },
   surround: () => Promise.resolve(void (driver = new TestDriver('disk.example.com'))),
   builtIn: {
     config: { balancerAddresses: ['192.0.2.0/28'] },
@@ -55,14 +57,13 @@ export async function tryBuiltIns(name: string, choose: Choice): Promise<Verdict
   return await examine({
     target: name === IN_NEW_CLUSTER ? simulatedTarget({ ...simulation, isNew: true }) : target,
     variant: { name, controller: { type: 'builtIn', name: 'all' }, faults: [...FAULT_KINDS], expect: [] },
-    ...{ story: ALL_STORIES.get(name)!, excuse: excuseFor(name) },
-    ...{
-      seed: 1,
-      references: 2,
-      runsMax: 10_000,
-      quietMs: name === WITH_BACKOFF ? 12_000 : 3000,
-      patienceMs: PATIENCE_MS,
-    },
+    story: ALL_STORIES.get(name)!,
+    excuse: excuseFor(name),
+    seed: 1,
+    references: 2,
+    runsMax: 10_000,
+    quietMs: name === WITH_BACKOFF ? 12_000 : 3000,
+    patienceMs: PATIENCE_MS,
     // These stories look at every state that they set, and most later looks show its history.
     choose: (planned) => choose(planned.filter((fault) => fault.kind !== 'missed-state' || !fault.throughNextStep)),
   });

@@ -142,8 +142,12 @@ test.serial('a story that creates an object again need not wait for its finalize
   const beside = (name: string): string => join(SIMULATED, '..', name);
   const apply = { apply: beside('database.yaml') };
   const experiment = {
-    ...{ controller: { module: beside('simulated.ts') }, setup: beside('crd.yaml'), nodes: 0, patience: '10s' },
-    ...{ story: [apply, { delete: 'Database/shop' }, apply], faults: 'missed-state' },
+    controller: { module: beside('simulated.ts') },
+    setup: beside('crd.yaml'),
+    nodes: 0,
+    patience: '10s',
+    story: [apply, { delete: 'Database/shop' }, apply],
+    faults: 'missed-state',
   };
   const { code, text } = await lab('run', fileWith(JSON.stringify(experiment)), '--findings', join(folder, 'again'));
   t.is(code, 0, text);

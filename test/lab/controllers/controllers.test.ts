@@ -19,7 +19,8 @@ const experimentOf = (name: string) =>
   controllerExperimentFrom(
     fileURLToPath(new URL(`../../../cluster-config/experiments/controllers/${name}.yaml`, import.meta.url)),
   );
-const [teams, deployment] = [experimentOf('teams'), experimentOf('deployment')];
+const teams = experimentOf('teams');
+const deployment = experimentOf('deployment');
 
 /** Teams need no built-in controller. */
 const targetOf = (module: ControllerModule, mistake = ''): Target =>
@@ -94,7 +95,8 @@ test.serial('a field whose value differs between runs is still missed when it is
     };
     return start({ ...ports, client: { ...ports.client, create } });
   };
-  let [runs, isFaulted] = [0, false];
+  let runs = 0;
+  let isFaulted = false;
   const inner = targetOf(emptied);
   const target: Target = {
     ...inner,
@@ -158,7 +160,8 @@ test.serial('a controller that writes nothing does not pass', async (t) => {
 });
 
 test.serial('where runs do not repeat, a difference counts only if it shows twice', async (t) => {
-  const [right, wrong] = [targetOf(start), targetOf(start, 'token-with-first-member')];
+  const right = targetOf(start);
+  const wrong = targetOf(start, 'token-with-first-member');
   let runs = 0;
   const target: Target = {
     ...right,
@@ -184,7 +187,11 @@ for (const [safeguard, kind, change] of UNGUARDED)
     const [variant] = deployment.variants as [Trial['variant']];
     const play = (subject: Program) =>
       examine({
-        ...{ variant, seed: 1, references: 2, runsMax: 1, patienceMs: 10_000 },
+        variant,
+        seed: 1,
+        references: 2,
+        runsMax: 1,
+        patienceMs: 10_000,
         target: simulatedTarget({ subject, withTurns, others: ['deployment', 'service-account'] }),
         story: storyOf({ ...deployment, nodes: 0, story: deployment.story.slice(0, 1) }, variant),
         choose: (planned) =>

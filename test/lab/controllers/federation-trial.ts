@@ -71,8 +71,14 @@ class World {
     if (self === HOME) this.shared.term += 1;
     const crypto = createSimCrypto({ clock, prng: createPrng(term, self) });
     propagateWorkloads({
-      ...{ clock, log, random, crypto, client: clientOf('system:federation'), term: () => term },
-      ...{ graceMs: () => Infinity, definitions: () => Promise.resolve(DEFINITIONS) },
+      clock,
+      log,
+      random,
+      crypto,
+      client: clientOf('system:federation'),
+      term: () => term,
+      graceMs: () => Infinity,
+      definitions: () => Promise.resolve(DEFINITIONS),
     })(this.#federation(self, gate));
   }
 
@@ -80,11 +86,21 @@ class World {
     const { store } = this.shared;
     const term = self === HOME ? this.shared.term : undefined;
     const members = SITES.map((name): ClusterView => ({
-      ...{ name, labels: {}, isSelf: name === self, isLeader: name === HOME, isVoter: true, isWitness: false },
-      ...{ capacity: { allocatable: ROOM, requested: NOTHING }, lastHeardMs: 0, release: '' },
+      name,
+      labels: {},
+      isSelf: name === self,
+      isLeader: name === HOME,
+      isVoter: true,
+      isWitness: false,
+      capacity: { allocatable: ROOM, requested: NOTHING },
+      lastHeardMs: 0,
+      release: '',
     }));
     return {
-      ...{ id: 'trial', name: 'world', self, privateKeyPem: this.#authorities.get(self)!.privateKeyPem },
+      id: 'trial',
+      name: 'world',
+      self,
+      privateKeyPem: this.#authorities.get(self)!.privateKeyPem,
       reader: { ageMs: () => 0, local: () => store, confirm: () => Promise.resolve(store) },
       proposer: this.#proposer(gate),
       members: () => members,
@@ -139,8 +155,12 @@ export async function tryFederation(tested: Site, choose: Choice): Promise<Verdi
       : usual(difference, fault);
   return await examine({
     target: simulatedTarget({
-      ...{ subject: (process) => world.lead(tested, process), withTurns, surround },
-      ...{ others: [], isNew: true, registry: { isFederated: () => true } },
+      subject: (process) => world.lead(tested, process),
+      withTurns,
+      surround,
+      others: [],
+      isNew: true,
+      registry: { isFederated: () => true },
     }),
     variant: {
       name: tested,
@@ -148,13 +168,21 @@ export async function tryFederation(tested: Site, choose: Choice): Promise<Verdi
       faults: [...FAULT_KINDS],
       expect: [],
     },
-    ...{ story: storyOf(() => world), excuse, choose },
-    ...{ seed: 1, references: 2, runsMax: 10_000, quietMs: 2000, patienceMs: 20_000 },
+    story: storyOf(() => world),
+    excuse,
+    choose,
+    seed: 1,
+    references: 2,
+    runsMax: 10_000,
+    quietMs: 2000,
+    patienceMs: 20_000,
   });
 }
 
 const policy = (placement: object): object => ({
-  ...{ apiVersion: 'policy.karmada.io/v1alpha1', kind: 'PropagationPolicy', metadata: { name: 'web' } },
+  apiVersion: 'policy.karmada.io/v1alpha1',
+  kind: 'PropagationPolicy',
+  metadata: { name: 'web' },
   spec: {
     resourceSelectors: [{ apiVersion: 'apps/v1', kind: 'Deployment', name: 'web' }],
     propagateDeps: true,
@@ -166,9 +194,12 @@ const divided = (...clusterNames: Site[]): object => ({
   replicaScheduling: { replicaSchedulingType: 'Divided', replicaDivisionPreference: 'Weighted' },
 });
 const deployment = (replicas: number): object => ({
-  ...{ apiVersion: 'apps/v1', kind: 'Deployment', metadata: { name: 'web' } },
+  apiVersion: 'apps/v1',
+  kind: 'Deployment',
+  metadata: { name: 'web' },
   spec: {
-    ...{ replicas, selector: { matchLabels: { app: 'web' } } },
+    replicas,
+    selector: { matchLabels: { app: 'web' } },
     template: {
       metadata: { labels: { app: 'web' } },
       spec: { containers: [{ name: 'main', image: 'app:1', envFrom: [{ configMapRef: { name: 'settings' } }] }] },

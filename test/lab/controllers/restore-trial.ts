@@ -43,20 +43,26 @@ export async function tryRestore(choose: Choice): Promise<Verdict> {
   const shared = {} as Shared;
   return await examine({
     target: simulatedTarget({
-      ...{ subject: restorer(shared), withTurns, others: BUILT_INS.filter((name) => name !== 'scheduler') },
+      subject: restorer(shared),
+      withTurns,
+      others: BUILT_INS.filter((name) => name !== 'scheduler'),
       surround: (ground) => Promise.resolve(void Object.assign(shared, { ground, wanted: undefined, last: undefined })),
     }),
     variant: {
-      ...{ name: 'restore', controller: { type: 'builtIn', name: 'restore' }, expect: [] },
+      name: 'restore',
+      controller: { type: 'builtIn', name: 'restore' },
+      expect: [],
       faults: ['crash', 'lost-answer', 'leader-change', 'second-instance'],
     },
-    ...{
-      story: storyOf(shared),
-      invariants: { volumesHaveTheirContent: contentOf(shared), nothingIsLeft: leftoversOf(shared) },
-      excuse,
-      choose,
-    },
-    ...{ seed: 1, references: 2, runsMax: 10_000, quietMs: 3000, calmMs: CALM_MS },
+    story: storyOf(shared),
+    invariants: { volumesHaveTheirContent: contentOf(shared), nothingIsLeft: leftoversOf(shared) },
+    excuse,
+    choose,
+    seed: 1,
+    references: 2,
+    runsMax: 10_000,
+    quietMs: 3000,
+    calmMs: CALM_MS,
   });
 }
 
@@ -163,7 +169,10 @@ function storyOf(shared: Shared): Story {
 function planeOf({ cluster: { log, registry }, portsOf }: Ground): Plane {
   const ports = portsOf('drivers');
   return {
-    ...{ ...ports, admin: registry.clientFor(ADMIN), run: (promise) => promise, pass: (ms) => pause(ports.clock, ms) },
+    ...ports,
+    admin: registry.clientFor(ADMIN),
+    run: (promise) => promise,
+    pass: (ms) => pause(ports.clock, ms),
     replica: { store: log.store, proposer: { propose: (transactions) => Promise.resolve(log.commit(transactions)) } },
   };
 }

@@ -52,7 +52,8 @@ for (const [name, load] of EXAMPLES)
       t.deepEqual(violations, [], `seed ${seed} ${profile}\n${details}`);
       t.true(counts.committed > 1, `seed ${seed}: nothing was decided`);
     }
-    const [one, two] = [await play(maker, drawn(8, 'hostile')), await play(maker, drawn(8, 'hostile'))];
+    const one = await play(maker, drawn(8, 'hostile'));
+    const two = await play(maker, drawn(8, 'hostile'));
     t.is(one.traceHash, two.traceHash);
   });
 
@@ -126,14 +127,15 @@ test.serial('a member that forgets its vote is found', async (t) => {
 
 /** A core that does nothing but this. */
 const idle = (wrong: Partial<Core>): Core => ({
-  ...{
-    tick: () => undefined,
-    receive: () => undefined,
-    propose: () => false,
-    read: () => false,
-    written: () => undefined,
-  },
-  ...{ next: () => undefined, leader: undefined, wakeMs: Infinity, ...wrong },
+  tick: () => undefined,
+  receive: () => undefined,
+  propose: () => false,
+  read: () => false,
+  written: () => undefined,
+  next: () => undefined,
+  leader: undefined,
+  wakeMs: Infinity,
+  ...wrong,
 });
 const WRONG: [string, Partial<Core>, RegExp][] = [
   [

@@ -102,7 +102,8 @@ const input: fc.Arbitrary<RegisterInput> = fc.oneof(
 );
 
 test('random histories: the same verdict as trying every order', (t) => {
-  let [good, bad] = [0, 0];
+  let good = 0;
+  let bad = 0;
   const history = fc.array(fc.record({ input, from: fc.nat(40), length: fc.nat(12) }), { maxLength: 6 });
   fc.assert(
     fc.property(history, (drawn) => {

@@ -19,7 +19,8 @@ test('a fast clock reaches its timers early, by its own time exactly', async (t)
 
 test('wall clocks differ by node and jump; monotonic time and timers do not notice', (t) => {
   const world = createWorld();
-  const [right, wrong] = [world.clock(), world.clock({ wallOffsetMs: -60_000 })];
+  const right = world.clock();
+  const wrong = world.clock({ wallOffsetMs: -60_000 });
   t.is(right.wallMs() - wrong.wallMs(), 60_000);
   right.jumpWall(5000);
   t.is(right.wallMs() - wrong.wallMs(), 65_000);
@@ -42,7 +43,8 @@ test('the end of a turn comes before everything else that is due', async (t) => 
 
 test('a paused node does nothing and catches up in order; a revoked one never does', async (t) => {
   const world = createWorld();
-  const [slow, dead] = [world.clock(), world.clock()];
+  const slow = world.clock();
+  const dead = world.clock();
   const fired: string[] = [];
   slow.after(1, () => fired.push('one'));
   slow.after(2, () => fired.push('two'));
@@ -84,7 +86,8 @@ test('cancelled timers neither count nor move time', (t) => {
 });
 
 test('the same seed gives the same numbers, and a fork does not depend on what was drawn', (t) => {
-  const [a, b] = [createPrng(42), createPrng(42)];
+  const a = createPrng(42);
+  const b = createPrng(42);
   b.uint32();
   t.deepEqual(a.fork('disk').bytes(8), b.fork('disk').bytes(8));
   t.notDeepEqual(a.fork('disk').bytes(8), a.fork('network').bytes(8));

@@ -132,7 +132,8 @@ test('many endpoints: what fits, a sign that there is more, and each its turn at
   const cut = await ask(name);
   t.true(cut?.flag_tc);
   t.is(cut?.answers?.length, 29);
-  const [first, second] = [await ask(name, { edns: 4096 }), await ask(name, { edns: 4096 })];
+  const first = await ask(name, { edns: 4096 });
+  const second = await ask(name, { edns: 4096 });
   t.false(first?.flag_tc);
   t.is(first?.answers?.length, 40);
   t.notDeepEqual(dataOf(first)[0], dataOf(second)[0]);

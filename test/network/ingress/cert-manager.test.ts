@@ -32,7 +32,11 @@ const owner = {
 
 const solver = (pathType: string, more: { class?: string; ingressClassName?: string }): Ingress => ({
   metadata: {
-    ...{ name: 'cm-acme-http-solver-x7kq2', namespace, uid: 's', labels, creationTimestamp: '2026-02-01T00:00:00Z' },
+    name: 'cm-acme-http-solver-x7kq2',
+    namespace,
+    uid: 's',
+    labels,
+    creationTimestamp: '2026-02-01T00:00:00Z',
     annotations: {
       'nginx.ingress.kubernetes.io/whitelist-source-range': '0.0.0.0/0,::/0',
       ...(more.class === undefined ? {} : { 'kubernetes.io/ingress.class': more.class }),
@@ -61,7 +65,10 @@ const solver = (pathType: string, more: { class?: string; ingressClassName?: str
 /** All that could keep an authority out: only TLS, a login, a pattern longer than the path of the challenge. */
 const shop: Ingress = {
   metadata: {
-    ...{ name: 'shop', namespace, uid: 'shop', creationTimestamp: '2026-01-01T00:00:00Z' },
+    name: 'shop',
+    namespace,
+    uid: 'shop',
+    creationTimestamp: '2026-01-01T00:00:00Z',
     annotations: {
       'nginx.ingress.kubernetes.io/force-ssl-redirect': 'true',
       'nginx.ingress.kubernetes.io/use-regex': 'true',
@@ -75,7 +82,8 @@ const shop: Ingress = {
         host: 'shop.example',
         http: {
           paths: ['/', `/(${'[a-z0-9._-]+|'.repeat(9)}.*)/.*`].map((path) => ({
-            ...{ path, pathType: 'ImplementationSpecific' },
+            path,
+            pathType: 'ImplementationSpecific',
             backend: { service: { name: 'shop', port: { number: 80 } } },
           })),
         },
@@ -105,12 +113,17 @@ for (const [title, ingress] of CASES)
           };
     const slices = (_: string, name: string): EndpointSlice[] => [
       {
-        ...{ metadata: { name }, addressType: 'IPv4', ports: [{ name: 'http', port }] },
+        metadata: { name },
+        addressType: 'IPv4',
+        ports: [{ name: 'http', port }],
         endpoints: [{ addresses: [HOST], conditions: { ready: true } }],
       },
     ];
     const { table, reports } = tableOf({
-      ...{ ingresses: [shop, ingress], classes: [], service, slices },
+      ingresses: [shop, ingress],
+      classes: [],
+      service,
+      slices,
       secret: () => undefined,
     });
     t.deepEqual(reports.find((one) => one.ingress === ingress)?.problems, []);

@@ -42,8 +42,12 @@ async function lab() {
     start(_, on, { endMsMax = 0 } = {}) {
       const table = playedTable(on.message);
       const one: Played = {
-        ...{ endMsMax, told: [], isEnded: false, table },
-        ...{ say: on.message, die: () => on.ended('killed') },
+        endMsMax,
+        told: [],
+        isEnded: false,
+        table,
+        say: on.message,
+        die: () => on.ended('killed'),
       };
       played.push(one);
       return {
@@ -70,7 +74,12 @@ async function lab() {
   await run(admin.patch(NODES, 'n1', { type: 'merge', body: { status: node.status } }, { subresource: 'status' }));
   const make = () =>
     createIngress({
-      ...{ clock, log, random, companions, nodeName: 'n1', host: '192.0.2.1' },
+      clock,
+      log,
+      random,
+      companions,
+      nodeName: 'n1',
+      host: '192.0.2.1',
       client: registry.clientFor({ user: 'system:ingress', groups: ['system:authenticated'] }),
       cache: createCache({ client: admin, clock, log, random }),
       crypto,

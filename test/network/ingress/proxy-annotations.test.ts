@@ -21,7 +21,8 @@ function tabled(port: number, annotations: Record<string, string>, secret?: Secr
     ingresses: [
       {
         metadata: {
-          ...{ name: 'web', namespace: 'default' },
+          name: 'web',
+          namespace: 'default',
           annotations: Object.fromEntries(Object.entries(annotations).map(([key, value]) => [NGINX + key, value])),
         },
         spec: { rules: [{ http: { paths: [{ path: '/', pathType: 'Prefix', backend }] } }] },
@@ -46,7 +47,8 @@ test('limit-connections: one more request at once is refused, until one has ende
     came.resolve();
   });
   await use(tabled(port, { 'limit-connections': '2' }));
-  const [first, second] = [say(http, get('/')), say(http, get('/'))];
+  const first = say(http, get('/'));
+  const second = say(http, get('/'));
   while (held.length < 2) {
     await came.promise;
     came = Promise.withResolvers();

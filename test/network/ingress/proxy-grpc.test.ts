@@ -18,8 +18,13 @@ import { HOST, poolOf, proxyLab, routeOf } from '#test/support/ingress-proxy.ts'
 
 const same = (bytes: Buffer): Buffer => bytes;
 const method = (name: string, requestStream: boolean, responseStream: boolean): MethodDefinition<Buffer, Buffer> => ({
-  ...{ path: `/shop.Cart/${name}`, requestStream, responseStream },
-  ...{ requestSerialize: same, requestDeserialize: same, responseSerialize: same, responseDeserialize: same },
+  path: `/shop.Cart/${name}`,
+  requestStream,
+  responseStream,
+  requestSerialize: same,
+  requestDeserialize: same,
+  responseSerialize: same,
+  responseDeserialize: same,
 });
 const CART = {
   get: method('Get', false, false),

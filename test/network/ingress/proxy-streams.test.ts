@@ -48,7 +48,10 @@ test('TLSRoute with mode Terminate: the Pod gets what was in the TLS connection,
   });
   const ask = async (servername: string): Promise<string> => {
     const socket = connectSecurely({
-      ...{ port, host: HOST, servername, rejectUnauthorized: false },
+      port,
+      host: HOST,
+      servername,
+      rejectUnauthorized: false,
       ALPNProtocols: ['postgresql'],
     });
     let all = '';
@@ -90,7 +93,8 @@ test('UDPRoute: each client has its Pod, and gets the answers', async (t) => {
     const [answer] = (await once(client, 'message')) as [Buffer];
     return answer.toString();
   };
-  const [first, second] = [await ask('a'), await ask('b')];
+  const first = await ask('a');
+  const second = await ask('b');
   t.regex(first, /^a from \d+$/);
   t.is(second, first.replace('a', 'b'), 'the same socket asks for the same client');
 });

@@ -56,7 +56,8 @@ async function lab(t: ExecutionContext, handling: Handling, trust: Omit<ClientTr
 }
 
 test('auth-tls-secret: only clients with a certificate of the authority pass, and the Pod is told whose it is', async (t) => {
-  const [friend, stranger] = [await clientOf('friend'), await clientOf('stranger')];
+  const friend = await clientOf('friend');
+  const stranger = await clientOf('stranger');
   const clients = { trust: 'default/ca', mode: 'on', isPassedOn: true } as const;
   const { https } = await lab(t, { clients }, friend);
   const forged = ['ssl-client-verify: SUCCESS', 'ssl-client-subject-dn: CN=forged'];
@@ -75,7 +76,8 @@ test('auth-tls-secret: only clients with a certificate of the authority pass, an
 });
 
 test('auth-tls-verify-client: none is enough where a certificate is optional, and any where the Pod decides', async (t) => {
-  const [friend, stranger] = [await clientOf('friend'), await clientOf('stranger')];
+  const friend = await clientOf('friend');
+  const stranger = await clientOf('stranger');
   const { https } = await lab(t, { clients: { trust: 'default/ca', mode: 'optional' } }, friend);
   t.is(seen(await ask(https, 'safe.example', 'safe.example')).headers['ssl-client-verify'], 'NONE');
   t.regex(await ask(https, 'safe.example', 'safe.example', stranger.shown), /^HTTP\/1\.1 400 /);
@@ -94,7 +96,8 @@ test('auth-tls-error-page: clients without a certificate are sent there', async 
 });
 
 test('a session with one host cannot be taken to another one that trusts other authorities', async (t) => {
-  const [friend, stranger] = [await clientOf('friend'), await clientOf('stranger')];
+  const friend = await clientOf('friend');
+  const stranger = await clientOf('stranger');
   const { https, use } = await proxyLab(t);
   const hosts = { a: friend, b: stranger };
   await use({
@@ -126,7 +129,8 @@ test('a session with one host cannot be taken to another one that trusts other a
 });
 
 test('GatewayFrontendClientCertificateValidation: the listener closes connections without a valid certificate', async (t) => {
-  const [friend, stranger] = [await clientOf('friend'), await clientOf('stranger')];
+  const friend = await clientOf('friend');
+  const stranger = await clientOf('stranger');
   const { use } = await proxyLab(t);
   const port = await freePort();
   const listener = listenerOf(port, '', { protocol: 'https' });

@@ -38,7 +38,9 @@ type Step = typeof ingresses extends fc.Arbitrary<infer T> ? T : never;
 const backendOf = (name: string) => ({ service: { name, port: { number: 80 } } });
 const ingressOf = ({ name, host, path, pathType, backend, annotation, hasTls, hasDefault }: Step): Ingress => ({
   metadata: {
-    ...{ name, namespace: 'default', creationTimestamp: `2026-01-01T00:00:0${'dbca'.indexOf(name)}Z` },
+    name,
+    namespace: 'default',
+    creationTimestamp: `2026-01-01T00:00:0${'dbca'.indexOf(name)}Z`,
     annotations: annotation === '' ? {} : { [NGINX + annotation]: annotation === 'auth-tls-secret' ? 'ca' : 'true' },
   },
   spec: {
@@ -64,7 +66,9 @@ test('Ingresses that come, change and go one by one make the same table, and are
       const ledger = new Ledger();
       const referred = { service: services, slices, secret };
       const sites = new Sites(referred, (kind, key, part) => ledger.put('ingresses', kind, key, part));
-      const [held, now, told] = [nothingHeld(), new Map<string, Ingress>(), new Map<string, IngressReport>()];
+      const held = nothingHeld();
+      const now = new Map<string, Ingress>();
+      const told = new Map<string, IngressReport>();
       for (const step of steps) {
         const one = ingressOf(step);
         if (step.isGone) now.delete(keyOf(one));

@@ -31,7 +31,9 @@ const backendOf = (text = ''): { service: { name: string; port: { number?: numbe
 function ingress({ name = 'web', namespace = 'default', age = 0, annotations = {}, ...given }: Given): Ingress {
   return {
     metadata: {
-      ...{ name, namespace, uid: `${namespace}/${name}` },
+      name,
+      namespace,
+      uid: `${namespace}/${name}`,
       creationTimestamp: `2026-01-01T00:00:${String(50 - age).padStart(2, '0')}Z`,
       annotations: Object.fromEntries(
         Object.entries(annotations).map(([key, value]) => [key.includes('/') ? key : NGINX + key, value]),
@@ -155,10 +157,8 @@ test('the default backend has what no rule of any Ingress leads elsewhere', (t) 
 });
 
 test('of two Ingresses for one path the older one counts, and the other is told', (t) => {
-  const [young, old] = [
-    ingress({ name: 'young', rules: ['x.example / Prefix a'] }),
-    ingress({ name: 'old', age: 9, rules: ['x.example / Prefix b'] }),
-  ];
+  const young = ingress({ name: 'young', rules: ['x.example / Prefix a'] });
+  const old = ingress({ name: 'old', age: 9, rules: ['x.example / Prefix b'] });
   const tabled = made([young, old]);
   t.is(ask(tabled, 'x.example/'), 'b');
   t.deepEqual(
@@ -385,7 +385,9 @@ test('default-backend answers where no Pod is ready, and for the errors that cus
   const given = ingress({ annotations, rules: ['x.example / Prefix a'] });
   const pods = (isReady: boolean) =>
     tableOf({
-      ...{ ingresses: [given], classes: [], secret: () => undefined },
+      ingresses: [given],
+      classes: [],
+      secret: () => undefined,
       service,
       slices: (_, name) => (name === 'a' && !isReady ? [] : slices('', name)),
     });
@@ -404,8 +406,11 @@ test('a Service of type ExternalName leads out of the cluster, or to a Service o
   const poolFor = (externalName: string, backend = 'away:8080') => {
     const away = { metadata: {}, spec: { type: 'ExternalName', externalName } } as Service;
     const { table, reports } = tableOf({
-      ...{ ingresses: [ingress({ rules: [`x.example / Prefix ${backend}`] })], classes: [], slices },
-      ...{ service: (space, name) => (name === 'away' ? away : service(space, name)), secret: () => undefined },
+      ingresses: [ingress({ rules: [`x.example / Prefix ${backend}`] })],
+      classes: [],
+      slices,
+      service: (space, name) => (name === 'away' ? away : service(space, name)),
+      secret: () => undefined,
     });
     const pool = table.pools[table.routes[0]?.backends[0]?.pool ?? ''];
     return pool?.external ?? pool?.endpoints[0]?.host ?? reports[0]?.problems[0]?.message;
@@ -461,12 +466,12 @@ test('a host with a certificate is served by TLS only, unless the Ingress says o
   t.false(one({ 'ssl-redirect': 'false' }));
   const tls = [{ hosts: ['x.example'], secretName: 'tls' }];
   const { table } = tableOf({
-    ...{ ingresses: [ingress({ tls, rules: ['x.example / Prefix a', 'y.example / Prefix a'] })], classes: [], service },
-    ...{
-      slices,
-      secret: (_, name) => (name === 'tls' ? secrets['default/tls'] : undefined),
-      strictTransport: 'max-age=1',
-    },
+    ingresses: [ingress({ tls, rules: ['x.example / Prefix a', 'y.example / Prefix a'] })],
+    classes: [],
+    service,
+    slices,
+    secret: (_, name) => (name === 'tls' ? secrets['default/tls'] : undefined),
+    strictTransport: 'max-age=1',
   });
   t.deepEqual(Object.fromEntries(table.routes.map(({ host, handling }) => [host, handling.strictTransport])), {
     'x.example': 'max-age=1',

@@ -137,7 +137,8 @@ test('the copy answers as the server does: now, for each revision of the past, a
       await drained();
       feed.stop();
       t.deepEqual(failures, []);
-      const [ours, copy] = [server.store, reader.local()];
+      const ours = server.store;
+      const copy = reader.local();
       t.is(copy.revision, ours.revision);
       t.is(copy.compactedRevision, ours.compactedRevision);
       for (let atRevision = ours.compactedRevision; atRevision <= ours.revision; atRevision += 1)

@@ -172,7 +172,8 @@ test('an autoscaler in the process gets the measurements of nodes', async (t) =>
   await cluster.call('POST', path, {
     metadata: { name: 'web' },
     spec: {
-      ...{ maxReplicas: 3, scaleTargetRef: { apiVersion: 'apps/v1', kind: 'ReplicaSet', name: 'web' } },
+      maxReplicas: 3,
+      scaleTargetRef: { apiVersion: 'apps/v1', kind: 'ReplicaSet', name: 'web' },
       metrics: [{ type: 'Resource', resource: memory }],
     },
   });

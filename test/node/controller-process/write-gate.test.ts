@@ -48,7 +48,8 @@ test('a write that does not end keeps the controllers running, and the held writ
 
 test('after a second start in one term, writes of the first are refused, and the others carry the term', async (t) => {
   const { gate, passed, write } = gated();
-  const [first, second] = [gate.open(7), gate.open(7)];
+  const first = gate.open(7);
+  const second = gate.open(7);
   t.is(await write(first), 'fenced');
   void write(second);
   void write();

@@ -13,7 +13,9 @@ import { Stage } from '#test/cluster/stage.ts';
 const CAUSE = 'the cable is chewed';
 const PODS = '/api/v1/namespaces/default/pods';
 const podOf = (name: string, nodeName?: string): object => ({
-  ...{ apiVersion: 'v1', kind: 'Pod', metadata: { name } },
+  apiVersion: 'v1',
+  kind: 'Pod',
+  metadata: { name },
   spec: { ...(nodeName && { nodeName }), containers: [{ name: 'c', image: 'web' }] },
 });
 

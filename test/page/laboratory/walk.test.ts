@@ -6,15 +6,15 @@ import type { Outcome } from '#src/lab/experiment.ts';
 import type { MemberState, RunTrace } from '#src/lab/trace.ts';
 
 const outcome = (seed: number, failoverMs: number): Outcome => ({
-  ...{
-    variant: 'today',
-    seed,
-    ending: 'measured',
-    why: [],
-    values: { elections: 1 },
-    samples: { failoverMs: [failoverMs] },
-  },
-  ...{ virtualMs: 1000, worldHash: 'w', traceHash: 't' },
+  variant: 'today',
+  seed,
+  ending: 'measured',
+  why: [],
+  values: { elections: 1 },
+  samples: { failoverMs: [failoverMs] },
+  virtualMs: 1000,
+  worldHash: 'w',
+  traceHash: 't',
 });
 const resultsWith = (times: readonly number[], members = 3) => ({
   version: '1',
@@ -88,7 +88,12 @@ for (const [title, value, says] of wrong)
   });
 
 const state = (role: string): MemberState => ({
-  ...{ role, term: 1, leader: undefined, votedFor: undefined, lastIndex: 0, commitIndex: 0 },
+  role,
+  term: 1,
+  leader: undefined,
+  votedFor: undefined,
+  lastIndex: 0,
+  commitIndex: 0,
 });
 const trace: RunTrace = {
   format: 'kontiki-trace-1',

@@ -24,7 +24,10 @@ const ANNOTATIONS = {
 /** Only the mark is ours: who installs a release of Gateway API by server-side apply or Helm takes over the rest without a conflict. */
 const MANAGED_FIELDS = [
   {
-    ...{ manager: 'kontiki', operation: 'Update', apiVersion: 'apiextensions.k8s.io/v1', fieldsType: 'FieldsV1' },
+    manager: 'kontiki',
+    operation: 'Update',
+    apiVersion: 'apiextensions.k8s.io/v1',
+    fieldsType: 'FieldsV1',
     fieldsV1: { 'f:metadata': { 'f:annotations': { 'f:kontiki/given': {} } } },
   },
 ];

@@ -211,8 +211,10 @@ export const GATEWAY = {
 export const LISTENER_SET = {
   spec: record({
     'parentRef!': record({
-      ...{ group: by(GROUP_NAME, GROUP), kind: by(KIND_NAME, 'Gateway') },
-      ...{ 'name!': OBJECT_NAME, namespace: NAMESPACE },
+      group: by(GROUP_NAME, GROUP),
+      kind: by(KIND_NAME, 'Gateway'),
+      'name!': OBJECT_NAME,
+      namespace: NAMESPACE,
     }),
     'listeners!': LISTENERS,
   }),

@@ -133,7 +133,8 @@ function field(one: string, name: string): string {
 /** Entries for one object must name different parts of it. */
 export function apart(what: string, keys: string[]): ValidationRule[] {
   const isSame = keys.map((key) => `${field('a', key)} == ${field('b', key)}`).join(' && ');
-  const [one, other] = [field('a', 'sectionName'), field('b', 'sectionName')];
+  const one = field('a', 'sectionName');
+  const other = field('b', 'sectionName');
   return [
     rule(
       `${what}: entries for the same object need a sectionName each`,

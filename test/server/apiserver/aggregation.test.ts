@@ -181,8 +181,12 @@ async function fixture() {
     const url = `https://127.0.0.1:${running.ports[0] ?? 0}/apis/metrics.example.com/v1/${path}`;
     const headers = { ...(body?.bytes === undefined ? {} : { 'content-length': String(body.bytes) }), ...more };
     return await http.open({
-      ...{ method, url, headers, timeoutMs: 10_000 },
-      ...{ certificatePem: adminPem, privateKeyPem: own.privateKeyPem },
+      method,
+      url,
+      headers,
+      timeoutMs: 10_000,
+      certificatePem: adminPem,
+      privateKeyPem: own.privateKeyPem,
       ...(body === undefined ? {} : { body: body.parts }),
     });
   };
@@ -193,7 +197,8 @@ async function fixture() {
   /** What the controller finds out about the server. */
   const judge = async (status: 'True' | 'False', message: string): Promise<FakeAnswer> =>
     await ask({
-      ...{ method: 'PATCH', url: `${SERVICES}/v1.metrics.example.com/status` },
+      method: 'PATCH',
+      url: `${SERVICES}/v1.metrics.example.com/status`,
       headers: { 'content-type': 'application/merge-patch+json' },
       body: { status: { conditions: [{ type: 'Available', status, message }] } },
     });

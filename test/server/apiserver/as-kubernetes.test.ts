@@ -140,12 +140,10 @@ test('definitions as charts have them are accepted, and judge their objects', as
   };
   const spec = { type: 'object', properties, 'x-kubernetes-validations': [{ rule: "self.namespace != 'no'" }] };
   const version = {
-    ...{
-      name: 'v1',
-      served: true,
-      storage: true,
-      schema: { openAPIV3Schema: { type: 'object', properties: { spec } } },
-    },
+    name: 'v1',
+    served: true,
+    storage: true,
+    schema: { openAPIV3Schema: { type: 'object', properties: { spec } } },
     additionalPrinterColumns: [{ name: 'Last', type: 'string', jsonPath: '.status.conditions[-1:].type' }],
   };
   const made = await post(f, DEFINITIONS, {

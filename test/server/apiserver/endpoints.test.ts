@@ -101,7 +101,9 @@ for (const kind of withStatus) {
       const name = ((example['metadata'] as Json | undefined)?.['name'] as string | undefined) ?? `e${(count += 1)}`;
       const url = `${collectionOf(kind)}/${name}`;
       const file = {
-        ...{ apiVersion: kind.apiVersion, kind: kind.kind, ...example },
+        apiVersion: kind.apiVersion,
+        kind: kind.kind,
+        ...example,
         metadata: { labels: { mine: 'yes' }, ...(example['metadata'] as Json), name },
         status: {},
       };

@@ -42,8 +42,12 @@ async function answered(request: Partial<FarRequest>): Promise<{ asked: HttpOpen
 
 test('a request comes as the visitor that this cluster has named, whatever its headers say', async (t) => {
   const headers = {
-    ...{ 'Impersonate-User': 'system:apiserver', 'IMPERSONATE-GROUP': 'system:masters', 'Impersonate-Uid': '1' },
-    ...{ 'X-Remote-User': 'root', Authorization: 'Bearer x', accept: 'application/json' },
+    'Impersonate-User': 'system:apiserver',
+    'IMPERSONATE-GROUP': 'system:masters',
+    'Impersonate-Uid': '1',
+    'X-Remote-User': 'root',
+    Authorization: 'Bearer x',
+    accept: 'application/json',
   };
   const { asked } = await answered({ headers });
   t.deepEqual(asked[0]?.headers, {

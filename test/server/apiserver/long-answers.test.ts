@@ -84,7 +84,8 @@ test('many long lists at once, plain, compressed, slow, over HTTP/2 and broken o
     await overHttp1(server, { method: 'POST', path: PATH, body });
   }
   const half = `${PATH}?labelSelector=half%3D1`;
-  const [all, some] = [await overHttp1(server, { path: PATH }), await overHttp1(server, { path: half })];
+  const all = await overHttp1(server, { path: PATH });
+  const some = await overHttp1(server, { path: half });
   t.is((JSON.parse(all) as { items: unknown[] }).items.length, OBJECTS);
   t.is((JSON.parse(some) as { items: unknown[] }).items.length, OBJECTS / 2);
   for (let round = 0; round < 2; round += 1) {

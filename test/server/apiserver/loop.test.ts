@@ -95,7 +95,8 @@ test('those who come to an event later are given the same bytes', async (t) => {
   const from = f.replica.store.revision;
   await f.ask({ method: 'POST', url: PATH, body: configMap('a') });
   const url = `${PATH}?watch=true&resourceVersion=${from}&timeoutSeconds=1`;
-  const [first, second] = [await f.ask({ url }), await f.ask({ url })];
+  const first = await f.ask({ url });
+  const second = await f.ask({ url });
   t.is(frames.encodes, 1);
   t.is(first.text, second.text);
 });
@@ -199,7 +200,8 @@ test('a large write is done in stages, a small one in one', async (t) => {
 test('OpenAPI documents are made in slices, once for all who ask meanwhile', async (t) => {
   const f = await serverFixture();
   const yields = countYields(f);
-  const [first, second] = [f.open({ url: '/openapi/v3/api/v1' }), f.open({ url: '/openapi/v3/api/v1' })];
+  const first = f.open({ url: '/openapi/v3/api/v1' });
+  const second = f.open({ url: '/openapi/v3/api/v1' });
   const other = await f.ask({ url: '/version' });
   t.is(other.status, 200);
   t.false(first.ended);

@@ -83,8 +83,12 @@ test('roles name the resources of these groups', async (t) => {
 test('an APIService takes its whole group over, and only that', async (t) => {
   const { ask, admin, run } = await lab();
   const spec = {
-    ...{ group: 'custom.metrics.k8s.io', version: 'v1beta1', groupPriorityMinimum: 100, versionPriority: 100 },
-    ...{ insecureSkipTLSVerify: true, service: { namespace: 'default', name: 'adapter' } },
+    group: 'custom.metrics.k8s.io',
+    version: 'v1beta1',
+    groupPriorityMinimum: 100,
+    versionPriority: 100,
+    insecureSkipTLSVerify: true,
+    service: { namespace: 'default', name: 'adapter' },
   };
   const service = { metadata: { name: 'v1beta1.custom.metrics.k8s.io' }, spec };
   await run(admin.create(API_SERVICES, service as KubeObject));
@@ -115,8 +119,12 @@ test('APIServices are decoded again only after one of them has changed', async (
   const { admin, run, registry } = await serverFixture();
   const create = (version: string) => {
     const spec = {
-      ...{ group: 'example.com', version, groupPriorityMinimum: 100, versionPriority: 100 },
-      ...{ insecureSkipTLSVerify: true, service: { namespace: 'default', name: 'adapter' } },
+      group: 'example.com',
+      version,
+      groupPriorityMinimum: 100,
+      versionPriority: 100,
+      insecureSkipTLSVerify: true,
+      service: { namespace: 'default', name: 'adapter' },
     };
     return run(admin.create(API_SERVICES, { metadata: { name: `${version}.example.com` }, spec } as KubeObject));
   };

@@ -8,7 +8,8 @@ import { serverFixture, type ServerFixture } from '#test/support/server-fixture.
 
 const N1 = { commonName: 'system:node:n1', organizations: ['system:nodes'] };
 const NEW = { commonName: 'system:node:new', organizations: ['system:nodes'] };
-const [OWN, OTHER] = ['/api/v1/namespaces/default', '/api/v1/namespaces/kube-public'];
+const OWN = '/api/v1/namespaces/default';
+const OTHER = '/api/v1/namespaces/kube-public';
 const LEASES = '/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases';
 const RBAC = '/apis/rbac.authorization.k8s.io/v1';
 const MERGE = { 'content-type': 'application/merge-patch+json' };
@@ -40,7 +41,8 @@ async function stage(): Promise<ServerFixture> {
     await make(LEASES, named(node));
     for (const resource of ['secrets', 'configmaps', 'serviceaccounts'])
       for (const name of ['used', 'unused']) await make(`${at}/${resource}`, named(name));
-    const [size, shape] = [{ storage: '1Mi' }, { accessModes: ['ReadWriteOnce'], storageClassName: '' }];
+    const size = { storage: '1Mi' };
+    const shape = { accessModes: ['ReadWriteOnce'], storageClassName: '' };
     const secret = (name: string) => ({ namespace: 'kube-system', name: `${name}-${node}` });
     const csi = {
       driver: 'disk.example.com',

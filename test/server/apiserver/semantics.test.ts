@@ -290,7 +290,10 @@ test('metrics: what alerts for the API server compute with', async (t) => {
   const f = await withMaps(1);
   const services = '/apis/apiregistration.k8s.io/v1/apiservices';
   const spec = {
-    ...{ group: 'example.com', version: 'v1', groupPriorityMinimum: 1, versionPriority: 1 },
+    group: 'example.com',
+    version: 'v1',
+    groupPriorityMinimum: 1,
+    versionPriority: 1,
     service: { namespace: 'default', name: 'a' },
   };
   const body = {

@@ -168,7 +168,9 @@ test('port-forward: connections side by side, each end in its own time, failures
   );
   const client = await opened(nodes, `${POD}/portforward`, 'portforward.k8s.io');
   const sent = Buffer.alloc(700_000, 'abc');
-  const [first, second, third] = [pairOf(client, late, '0'), pairOf(client, early, '1'), pairOf(client, 9, '2')];
+  const first = pairOf(client, late, '0');
+  const second = pairOf(client, early, '1');
+  const third = pairOf(client, 9, '2');
   void first.data.write(sent).then(() => first.data.end());
   t.is(await all(second.data), 'greeting');
   t.is(await all(second.error), '');

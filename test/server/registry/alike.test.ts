@@ -58,7 +58,8 @@ test('what the system finds out about a new object is stored with it', async (t)
 
 test('Pods that differ in the name of their token volume are alike, and nobody manages that volume', async (t) => {
   const { admin, run } = await apiFixture({ tokens: await tokenKeys() });
-  const [first, second] = [await run(admin.create(PODS, pod('a'))), await run(admin.create(PODS, pod('b')))];
+  const first = await run(admin.create(PODS, pod('a')));
+  const second = await run(admin.create(PODS, pod('b')));
   const volumeOf = ({ spec }: Pod): string => spec?.volumes?.[0]?.name ?? '';
   const fieldsOf = ({ metadata }: Pod): string => JSON.stringify(metadata.managedFields);
   t.not(volumeOf(first), volumeOf(second));

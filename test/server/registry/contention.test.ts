@@ -57,8 +57,10 @@ async function racing(meanwhile: (f: ApiFixture, race: number) => Promise<unknow
   };
   const f: ApiFixture = await apiFixture({ http: { fetch } as Http });
   const webhook = {
-    ...{ name: 'a.example.com', clientConfig: { url: 'https://a.example.com' } },
-    ...{ sideEffects: 'None', admissionReviewVersions: ['v1'] },
+    name: 'a.example.com',
+    clientConfig: { url: 'https://a.example.com' },
+    sideEffects: 'None',
+    admissionReviewVersions: ['v1'],
     rules: [{ operations: ['*'], apiGroups: ['*'], apiVersions: ['*'], resources: ['*/*'] }],
   };
   const hooks = { group: 'admissionregistration.k8s.io', version: 'v1', resource: 'mutatingwebhookconfigurations' };

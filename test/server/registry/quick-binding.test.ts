@@ -41,7 +41,8 @@ const ordinary: Record<string, Partial<Pod>> = {
 async function lab() {
   const f = await apiFixture();
   const identity = { user: 'system:kube-scheduler', groups: ['system:authenticated'] };
-  const [scheduler, verbs] = [f.registry.clientFor(identity), f.registry.verbsFor(identity)];
+  const scheduler = f.registry.clientFor(identity);
+  const verbs = f.registry.verbsFor(identity);
   return {
     ...f,
     create: async (name: string, { metadata, spec = { containers } }: Partial<Pod>) =>
@@ -130,7 +131,11 @@ test('what clients have made of managedFields is treated as in an update', async
   const first = await f.create('first', {});
   await f.bind('first', first.metadata.uid ?? '');
   const entry: ManagedFieldsEntry = {
-    ...{ manager: 'm', operation: 'Update', apiVersion: 'v1', time: '2020-01-01T00:00:00Z', fieldsType: 'FieldsV1' },
+    manager: 'm',
+    operation: 'Update',
+    apiVersion: 'v1',
+    time: '2020-01-01T00:00:00Z',
+    fieldsType: 'FieldsV1',
     fieldsV1: { 'f:metadata': { 'f:labels': { 'f:a': {} } } },
   };
   const conditions = { 'k:{"type":"PodScheduled"}': { '.': {}, 'f:status': {}, 'f:type': {} } };

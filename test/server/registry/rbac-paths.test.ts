@@ -69,7 +69,9 @@ test('a role of paths: it counts when it is bound, and is told of by both questi
   await f.run(f.admin.create(rbac('clusterroles'), role));
   t.not(may(f, jane, 'get', '/logs/x'), true);
   const binding: Loose = {
-    ...{ apiVersion: API, kind: 'ClusterRoleBinding', metadata: { name: 'logs' } },
+    apiVersion: API,
+    kind: 'ClusterRoleBinding',
+    metadata: { name: 'logs' },
     roleRef: { apiGroup: 'rbac.authorization.k8s.io', kind: 'ClusterRole', name: 'logs' },
     subjects: [{ kind: 'User', apiGroup: 'rbac.authorization.k8s.io', name: 'jane' }],
   };

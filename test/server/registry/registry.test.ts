@@ -792,10 +792,8 @@ test('design §4.4: a refusal rests on confirmed state, whatever the local state
     await f.run(f.admin.create(CONFIGMAPS, configMap('old')));
     f.replica.lag();
     const encoder = new TextEncoder();
-    const [head, tail] = [
-      '{"apiVersion":"v1","kind":"ConfigMap","metadata":{"resourceVersion":"',
-      '","name":"new","namespace":"default","uid":"u"}}',
-    ];
+    const head = '{"apiVersion":"v1","kind":"ConfigMap","metadata":{"resourceVersion":"';
+    const tail = '","name":"new","namespace":"default","uid":"u"}}';
     const put = { type: 'put' as const, key: key('new'), head: encoder.encode(head), tail: encoder.encode(tail) };
     const gone = { type: 'deleteRange' as const, from: key('old'), to: key('old~'), limit: 1 };
     f.replica.apply([{ conditions: [], operations: [put, gone] }]);

@@ -73,7 +73,9 @@ const set = { type: 'array', 'x-kubernetes-list-type': 'set', items: { type: 'ob
 const definition = (group: string, openAPIV3Schema: object) => ({
   metadata: { name: `boats.${group}` },
   spec: {
-    ...{ group, scope: 'Cluster', names: { plural: 'boats', kind: 'Boat' } },
+    group,
+    scope: 'Cluster',
+    names: { plural: 'boats', kind: 'Boat' },
     versions: [{ name: 'v1', served: true, storage: true, schema: { openAPIV3Schema } }],
   },
 });

@@ -63,7 +63,9 @@ function lab(t: ExecutionContext) {
     rules,
   };
   const api = createApi({
-    ...{ clock: hand.clock, store: own, version: 'v1' },
+    clock: hand.clock,
+    store: own,
+    version: 'v1',
     async askOthers(question, body) {
       if (away.length > 0) return { answers: [], away };
       if (question === 'metrics.groups') return { answers: [{ node: 'n2', answer: packJson([group]) }], away };
@@ -74,7 +76,9 @@ function lab(t: ExecutionContext) {
     targets: () => TARGETS,
     targetsMetadata: async () => [...metadataOfTargets(TARGETS, await own.seriesOf([], 0, Infinity), METADATA)],
     status: {
-      ...{ startedMs: 0, limits: { maxSizeMb: 512, maxAgeHours: 24 }, stats: () => own.stats() },
+      startedMs: 0,
+      limits: { maxSizeMb: 512, maxAgeHours: 24 },
+      stats: () => own.stats(),
       settings: () => ({
         externalLabels: { cluster: 'shop' },
         alerts: [{ alertmanager: 'http://me:geheim@10.1.0.5:9093/am/' }, { webhook: 'http://x/geheim' }],
@@ -100,7 +104,8 @@ function lab(t: ExecutionContext) {
 test('an instant query finds the series of all nodes', async (t) => {
   const { ask, away } = lab(t);
   t.deepEqual(await ask('query', { query: 'sum by (node) (x_total)', time: '540' }), {
-    ...{ code: 200, status: 'success' },
+    code: 200,
+    status: 'success',
     data: {
       resultType: 'vector',
       result: [

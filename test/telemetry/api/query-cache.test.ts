@@ -33,7 +33,8 @@ function lab(missing: string[] = []) {
   };
   hand.move(END_MS - 30 * MINUTE);
   return {
-    ...{ hand, read },
+    hand,
+    read,
     /** The last hour, remembered and whole. */
     ask: async (query: string) => {
       const endMs = Math.floor(hand.clock.wallMs() / STEP_MS) * STEP_MS;

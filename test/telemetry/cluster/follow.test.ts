@@ -26,7 +26,10 @@ async function lab() {
   const process = { isBusy: false, wantsAll: false };
   let handle: (term: number | undefined) => void = () => undefined;
   const follower = followCluster({
-    ...{ clock, log, random, nodeName: 'n1' },
+    clock,
+    log,
+    random,
+    nodeName: 'n1',
     cache: createCache({ client: admin, clock, log, random }),
     client: registry.clientFor({ user: 'system:telemetry', groups: ['system:authenticated'] }),
     onLeadership(given) {
@@ -54,7 +57,9 @@ async function lab() {
   const settings = (text: string) =>
     run(
       admin.create<KubeObject>(core('configmaps'), {
-        ...{ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'telemetry', namespace: 'kube-system' } },
+        apiVersion: 'v1',
+        kind: 'ConfigMap',
+        metadata: { name: 'telemetry', namespace: 'kube-system' },
         data: { 'telemetry.yaml': text },
       } as KubeObject),
     );
@@ -66,7 +71,8 @@ test('only the leader’s node is told of all objects, and then of what changes'
   const create = (name: string) =>
     c.run(
       c.admin.create<KubeObject>(core('pods'), {
-        ...{ apiVersion: 'v1', kind: 'Pod' },
+        apiVersion: 'v1',
+        kind: 'Pod',
         metadata: { name, namespace: 'default', annotations: { long: 'text' } },
         spec: { containers: [{ name: 'c', image: 'i' }] },
       } as KubeObject),
@@ -147,7 +153,9 @@ alerts:
   await c.run(c.admin.create<KubeObject>(core('services'), headless as KubeObject, { namespace: 'default' }));
   const slice = {
     metadata: { name: 'x', labels: { 'kubernetes.io/service-name': 'alertmanager-operated' } },
-    ...{ addressType: 'IPv4', endpoints: ['10.1.0.9', '10.1.0.8'].map((ip) => ({ addresses: [ip] })), ports: [] },
+    addressType: 'IPv4',
+    endpoints: ['10.1.0.9', '10.1.0.8'].map((ip) => ({ addresses: [ip] })),
+    ports: [],
   };
   const slices = { group: 'discovery.k8s.io', version: 'v1', resource: 'endpointslices' };
   await c.run(c.admin.create<KubeObject>(slices, slice as unknown as KubeObject, { namespace: 'default' }));
@@ -167,7 +175,9 @@ alerts:
       { addresses: ['10.1.0.5'], conditions: { ready: isReady } },
     ];
     const behind = {
-      ...{ metadata: { name, labels: { 'kubernetes.io/service-name': name } }, addressType: 'IPv4', endpoints },
+      metadata: { name, labels: { 'kubernetes.io/service-name': name } },
+      addressType: 'IPv4',
+      endpoints,
       ports: [
         { name: 'cluster', port: 9094 },
         { name: 'web', port: 9093 },
@@ -176,7 +186,9 @@ alerts:
     await c.run(c.admin.create<KubeObject>(slices, behind as unknown as KubeObject, { namespace: 'default' }));
   }
   const service = {
-    ...{ apiVersion: 'v1', kind: 'Service', metadata: { name: 'hooks', namespace: 'default' } },
+    apiVersion: 'v1',
+    kind: 'Service',
+    metadata: { name: 'hooks', namespace: 'default' },
     spec: { clusterIP: '10.96.7.7', ports: [{ port: 8080 }] },
   };
   await c.run(c.admin.create<KubeObject>(core('services'), service as KubeObject));
@@ -203,7 +215,8 @@ async function definePodMonitors(c: Awaited<ReturnType<typeof lab>>): Promise<vo
   const names = { plural: 'podmonitors', singular: 'podmonitor', kind: 'PodMonitor', listKind: 'PodMonitorList' };
   const schema = { openAPIV3Schema: { type: 'object', 'x-kubernetes-preserve-unknown-fields': true } };
   const definition = {
-    ...{ apiVersion: 'apiextensions.k8s.io/v1', kind: 'CustomResourceDefinition' },
+    apiVersion: 'apiextensions.k8s.io/v1',
+    kind: 'CustomResourceDefinition',
     metadata: { name: `podmonitors.${GROUP}` },
     spec: { group: GROUP, names, scope: 'Namespaced', versions: [{ name: 'v1', served: true, storage: true, schema }] },
   };
@@ -328,7 +341,9 @@ test('a monitor’s Secrets reach the process with its targets, and no others do
       c.admin.create<KubeObject>(
         PODMONITORS,
         {
-          ...{ apiVersion: `${GROUP}/v1`, kind: 'PodMonitor', metadata: { name } },
+          apiVersion: `${GROUP}/v1`,
+          kind: 'PodMonitor',
+          metadata: { name },
           spec: {
             selector: { matchLabels: labels },
             podMetricsEndpoints: [

@@ -49,8 +49,16 @@ async function find(kind: 'scrapeConfigs' | 'probes', spec: string, isBeyond = t
     (text) => parse(text) as unknown,
   );
   return targetsOf({
-    ...{ pods: [pod], services: [service], slices: () => [slice], nodes: [node] },
-    ...{ serviceMonitors: [], podMonitors: [], scrapeConfigs: [], probes: [], readTargets, [kind]: [object] },
+    pods: [pod],
+    services: [service],
+    slices: () => [slice],
+    nodes: [node],
+    serviceMonitors: [],
+    podMonitors: [],
+    scrapeConfigs: [],
+    probes: [],
+    readTargets,
+    [kind]: [object],
     beyond: isBeyond ? { ingresses: [ingress] } : undefined,
   } as unknown as Surroundings);
 }
@@ -88,7 +96,9 @@ fileSDConfigs: [{ files: [/etc/prometheus/configmaps/list/*.yaml] }]
   );
   t.deepEqual(dropped, []);
   t.like(targets[0], {
-    ...{ pool: 'scrapeConfig/shop/x', intervalMs: 60_000, outside: {} },
+    pool: 'scrapeConfig/shop/x',
+    intervalMs: 60_000,
+    outside: {},
     url: 'https://db.example:9187/federate?match%5B%5D=%7Bjob%3D%22a%22%7D&match%5B%5D=%7Bjob%3D%22b%22%7D',
   });
   t.deepEqual(targets[0]?.labels, { job: 'db', instance: 'db.example:9187', team: 'a' });

@@ -9,7 +9,10 @@ const namespace = 'shop';
 const pod = (changes: { annotations?: Record<string, string>; name?: string; podIP?: string } = {}): Pod =>
   ({
     metadata: {
-      ...{ name: changes.name ?? 'web-5d8f-x', namespace, uid: 'u1', annotations: changes.annotations },
+      name: changes.name ?? 'web-5d8f-x',
+      namespace,
+      uid: 'u1',
+      annotations: changes.annotations,
       labels: { app: 'web', 'pod-template-hash': '5d8f', tier: 'front' },
       ownerReferences: [{ kind: 'ReplicaSet', name: 'web-5d8f', controller: true }],
     },
@@ -41,8 +44,16 @@ const slice = (names: string[]): EndpointSlice =>
 
 const find = (changes: Partial<Surroundings>): Found =>
   targetsOf({
-    ...{ pods: [pod()], services: [], slices: () => [], nodes: [], beyond: undefined },
-    ...{ serviceMonitors: [], podMonitors: [], scrapeConfigs: [], probes: [], readTargets: () => [] },
+    pods: [pod()],
+    services: [],
+    slices: () => [],
+    nodes: [],
+    beyond: undefined,
+    serviceMonitors: [],
+    podMonitors: [],
+    scrapeConfigs: [],
+    probes: [],
+    readTargets: () => [],
     ...changes,
   });
 const monitor = (spec: MonitorSpec): Monitor => ({ metadata: { name: 'm', namespace }, spec }) as unknown as Monitor;
@@ -55,14 +66,21 @@ test('annotations choose port, path and scheme; without a port each declared one
     ['http://10.1.0.5:80/metrics', 'http://10.1.0.5:9000/metrics'],
   );
   const annotations = {
-    ...{ 'prometheus.io/scrape': 'true', 'prometheus.io/port': '9000' },
-    ...{ 'prometheus.io/path': 'stats', 'prometheus.io/scheme': 'https' },
+    'prometheus.io/scrape': 'true',
+    'prometheus.io/port': '9000',
+    'prometheus.io/path': 'stats',
+    'prometheus.io/scheme': 'https',
   };
   const [one] = find({ pods: [pod({ annotations })] }).targets;
   t.is(one?.url, 'https://10.1.0.5:9000/stats');
   t.deepEqual(one?.labels, {
-    ...{ job: 'shop/web', namespace, pod: 'web-5d8f-x', container: 'c', node: 'n1' },
-    ...{ instance: '10.1.0.5:9000', metrics_path: 'stats' },
+    job: 'shop/web',
+    namespace,
+    pod: 'web-5d8f-x',
+    container: 'c',
+    node: 'n1',
+    instance: '10.1.0.5:9000',
+    metrics_path: 'stats',
   });
   const wrong = { 'prometheus.io/scrape': 'true', 'prometheus.io/port': 'http' };
   t.deepEqual(find({ pods: [pod({ annotations: wrong })] }).targets, []);
@@ -82,7 +100,9 @@ test('a PodMonitor chooses Pods by label and port', (t) => {
   });
   t.like(found.targets, { length: 1 });
   t.like(found.targets[0], {
-    ...{ pool: 'podMonitor/shop/m/0', url: 'http://10.1.0.5:9000/metrics?x=1', intervalMs: 15_000 },
+    pool: 'podMonitor/shop/m/0',
+    url: 'http://10.1.0.5:9000/metrics?x=1',
+    intervalMs: 15_000,
     labels: { job: 'shop/m', endpoint: 'admin', container: 'c', pod: 'web-5d8f-x', tier: 'front' },
   });
   t.is(found.targets[0]?.limits.samplesMax, 7);
@@ -125,7 +145,8 @@ test('targets of monitors have the labels of the operator, and no others', (t) =
   const labels = { 'app.x': 'a', endpoint: 'of the Pod', none: '' };
   const labelled = { ...pod(), metadata: { ...pod().metadata, labels } };
   const found = find({
-    ...{ pods: [labelled], slices: () => [slice(['web-5d8f-x'])] },
+    pods: [labelled],
+    slices: () => [slice(['web-5d8f-x'])],
     services: [{ ...service, metadata: { ...service.metadata, labels: { team: 'a', job: 'of the Service' } } }],
     serviceMonitors: [monitor({ ...spec, endpoints: [endpoint] })],
     podMonitors: [monitor({ ...spec, podMetricsEndpoints: [{ port: 'http' }, { portNumber: 9000 }] })],
@@ -148,9 +169,11 @@ test('Pods that are pending, sidecars and containers without ports are found as 
     ({ ...pod(), spec: { containers, initContainers }, status: { phase, podIP: '10.1.0.5' } }) as unknown as Pod;
   const urlsOf = (phase: string, spec: MonitorSpec): string[] =>
     find({
-      ...{ pods: [inPhase(phase)], services: [service], slices: () => [slice(['web-5d8f-x'])] },
-      ...{ podMonitors: spec.podMetricsEndpoints ? [monitor(spec)] : [] },
-      ...{ serviceMonitors: spec.endpoints ? [monitor(spec)] : [] },
+      pods: [inPhase(phase)],
+      services: [service],
+      slices: () => [slice(['web-5d8f-x'])],
+      podMonitors: spec.podMetricsEndpoints ? [monitor(spec)] : [],
+      serviceMonitors: spec.endpoints ? [monitor(spec)] : [],
     }).targets.map(({ url, labels }) => `${labels['container'] ?? ''} ${url.slice(7, -8)}`);
   const all = ['c 10.1.0.5:80', 'silent 10.1.0.5', 'mesh 10.1.0.5:15020'];
   for (const phase of ['Running', 'Pending', 'Unknown'])
@@ -220,7 +243,9 @@ test('a Service without Pods has its addresses asked by one node; what Kontiki t
     status: { addresses: [{ address: '192.0.2.7' }], daemonEndpoints: { kubeletEndpoint: { Port: 10_250 } } },
   } as unknown as Surroundings['nodes'][number];
   const around = {
-    ...{ services: [etcd, api], nodes: [node], slices: () => [ends(2379), ends(10_250)] },
+    services: [etcd, api],
+    nodes: [node],
+    slices: () => [ends(2379), ends(10_250)],
     serviceMonitors: [
       monitor({
         selector: { matchLabels: { app: 'etcd' } },
@@ -233,7 +258,8 @@ test('a Service without Pods has its addresses asked by one node; what Kontiki t
   const { targets } = find({ ...around, beyond: { ingresses: [] } });
   t.is(targets.length, 1);
   t.like(targets[0], {
-    ...{ url: 'http://192.0.2.7:2379/metrics', outside: {} },
+    url: 'http://192.0.2.7:2379/metrics',
+    outside: {},
     labels: { job: 'etcd', service: 'etcd', namespace, endpoint: 'm', instance: '192.0.2.7:2379' },
   });
 });

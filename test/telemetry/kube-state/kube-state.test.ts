@@ -14,7 +14,10 @@ const told = (state: KubeState): Record<string, number | 'stale'> =>
 const pod = (phase: string, waiting?: string) =>
   ({
     metadata: {
-      ...{ name: 'web-1', namespace: 'shop', uid: 'u1', creationTimestamp: '2026-12-20T12:00:00Z' },
+      name: 'web-1',
+      namespace: 'shop',
+      uid: 'u1',
+      creationTimestamp: '2026-12-20T12:00:00Z',
       ownerReferences: [{ kind: 'ReplicaSet', name: 'web', controller: true }],
     },
     spec: {
@@ -200,14 +203,12 @@ for (const [resource, object, want] of rows)
 
 const made = '2026-12-20T12:00:00Z';
 const metadata = {
-  ...{
-    name: 'a',
-    namespace: 'shop',
-    creationTimestamp: made,
-    deletionTimestamp: made,
-    generation: 1,
-    resourceVersion: '7',
-  },
+  name: 'a',
+  namespace: 'shop',
+  creationTimestamp: made,
+  deletionTimestamp: made,
+  generation: 1,
+  resourceVersion: '7',
   labels: { 'node-role.kubernetes.io/control-plane': '', 'excluded-from-alerts': 'true' },
 };
 const conditions = ['Ready', 'PodScheduled', 'Complete', 'Failed'].map((type) => ({ type, status: 'True' }));
@@ -215,7 +216,7 @@ const resources = { requests: { cpu: '1', storage: '1Gi' }, limits: { cpu: '1' }
 const ended = { reason: 'Error', exitCode: 1, startedAt: made };
 const containers = [{ name: 'c', resources }];
 const containerStatuses = [
-  { ...{ name: 'c', ready: true, restartCount: 1, image: 'i', imageID: 'x' }, lastState: { terminated: ended } },
+  { name: 'c', ready: true, restartCount: 1, image: 'i', imageID: 'x', lastState: { terminated: ended } },
 ].flatMap((one) => [
   { ...one, state: { terminated: ended } },
   { ...one, name: 'd', state: { waiting: { reason: 'CrashLoopBackOff' } } },
@@ -230,7 +231,7 @@ const FULL: Record<string, object> = {
   horizontalpodautoscalers: { spec: { maxReplicas: 2 }, status: { conditions } },
   ingresses: {
     spec: {
-      ...{ tls: [{ hosts: ['a.example'], secretName: 'cert' }] },
+      tls: [{ hosts: ['a.example'], secretName: 'cert' }],
       rules: [{ http: { paths: [{ path: '/', pathType: 'Prefix', backend }] } }],
     },
   },
@@ -251,7 +252,10 @@ const FULL: Record<string, object> = {
       volumes: [{ name: 'v', persistentVolumeClaim: { claimName: 'p' } }],
     },
     status: {
-      ...{ reason: 'Evicted', startTime: made, containerStatuses, initContainerStatuses: containerStatuses },
+      reason: 'Evicted',
+      startTime: made,
+      containerStatuses,
+      initContainerStatuses: containerStatuses,
       conditions: [
         { type: 'Ready', status: 'True' },
         { type: 'PodScheduled', status: 'False', reason: 'Unschedulable' },

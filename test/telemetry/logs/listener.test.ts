@@ -11,7 +11,9 @@ function lab() {
   const open = new Set<number>();
   const asked: { port: number; done: () => Promise<void>; fail: () => Promise<void> }[] = [];
   const listener = createListener<{ port: number }>({
-    ...{ clock, log, what: 'spans' },
+    clock,
+    log,
+    what: 'spans',
     listen({ port }) {
       const { promise, resolve, reject } = Promise.withResolvers<{ close: () => void }>();
       const done = async (): Promise<void> => {

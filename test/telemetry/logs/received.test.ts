@@ -32,7 +32,11 @@ test('events with impossible times and endless texts are kept, and keep out none
   const find = async (search: string) =>
     (
       await searchHistory(history, {
-        ...{ search, isSought: () => true, sinceUs: 0, untilUs: Number.MAX_SAFE_INTEGER, linesMax: 1000 },
+        search,
+        isSought: () => true,
+        sinceUs: 0,
+        untilUs: Number.MAX_SAFE_INTEGER,
+        linesMax: 1000,
       })
     ).lines;
   t.is((await find('usual')).length, 600);

@@ -84,7 +84,8 @@ async function startWebhook(t: ExecutionContext): Promise<{ url: string; told: T
     server.close();
   });
   return {
-    ...{ told, url: `http://127.0.0.1:${(server.address() as AddressInfo).port}` },
+    told,
+    url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
     async next() {
       while (told.length <= read) await new Promise<void>((resolve) => (wake = resolve));
       return told[read++]!;
@@ -93,8 +94,12 @@ async function startWebhook(t: ExecutionContext): Promise<{ url: string; told: T
 }
 
 const firing = (nowMs: number): Alert => ({
-  ...{ labels: { alertname: 'DiskIsNearlyFull', node: 'n1' }, annotations: { summary: '5 % are free' } },
-  ...{ value: 1, state: 'firing', activeAtMs: nowMs - 5000, firedAtMs: nowMs - 5000 },
+  labels: { alertname: 'DiskIsNearlyFull', node: 'n1' },
+  annotations: { summary: '5 % are free' },
+  value: 1,
+  state: 'firing',
+  activeAtMs: nowMs - 5000,
+  firedAtMs: nowMs - 5000,
 });
 
 needs(PROGRAM, isThere)('an Alertmanager passes on what fires and what has ended', async (t) => {

@@ -50,8 +50,12 @@ async function webServer(t: ExecutionContext): Promise<{
 }
 
 const alert = (state: Alert['state'], changes: Partial<Alert> = {}): Alert => ({
-  ...{ labels: { alertname: 'DiskFull', severity: 'page', node: 'n1' }, annotations: { summary: 'no room' } },
-  ...{ value: 1, state, activeAtMs: 0, firedAtMs: 0 },
+  labels: { alertname: 'DiskFull', severity: 'page', node: 'n1' },
+  annotations: { summary: 'no room' },
+  value: 1,
+  state,
+  activeAtMs: 0,
+  firedAtMs: 0,
   ...changes,
 });
 

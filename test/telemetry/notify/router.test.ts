@@ -23,8 +23,13 @@ const read = (spec: string, secrets: Record<string, string> = {}, namespace = 's
   );
 
 const alert = (name: string, state: Alert['state'] = 'firing', labels: Record<string, string> = {}): Alert => ({
-  ...{ labels: { alertname: name, namespace: 'shop', ...labels }, annotations: { summary: `${name}!` } },
-  ...{ value: 1, state, activeAtMs: 0, firedAtMs: 0, ...(state === 'resolved' && { resolvedAtMs: MINUTE }) },
+  labels: { alertname: name, namespace: 'shop', ...labels },
+  annotations: { summary: `${name}!` },
+  value: 1,
+  state,
+  activeAtMs: 0,
+  firedAtMs: 0,
+  ...(state === 'resolved' && { resolvedAtMs: MINUTE }),
 });
 
 async function lab(t: ExecutionContext, spec: string, options: { isGuarded?: boolean } = {}) {
@@ -47,7 +52,9 @@ async function lab(t: ExecutionContext, spec: string, options: { isGuarded?: boo
   const log = memoryLog();
   const deliver = createDelivery({ send: (asked) => requester.send(asked), ...isForbidden });
   const router = createRouter({
-    ...{ clock: hand.clock, log, hash: (text) => `${text.length}` },
+    clock: hand.clock,
+    log,
+    hash: (text) => `${text.length}`,
     async deliver(to, notice) {
       await deliver(to, notice).finally(() => setImmediate(() => wake()));
     },
@@ -62,7 +69,10 @@ async function lab(t: ExecutionContext, spec: string, options: { isGuarded?: boo
   t.deepEqual(mistakes, []);
   router.use(routings, { external: { cluster: 'a' }, externalUrl: 'http://ext' });
   return {
-    ...{ hand, log, got, router },
+    hand,
+    log,
+    got,
+    router,
     /** Moves the clock until a message has been sent, and returns those that came. */
     async after(ms: number) {
       got.length = 0;
@@ -148,7 +158,9 @@ receivers:
   t.like((await c.after(1000))[0], { path: '/slack', channel: '#ops' });
   const attachments = c.got[0]?.body['attachments'] as object[] | undefined;
   t.like(attachments?.[0], {
-    ...{ title: 'FIRING A (1)', text: 'A! alertname=A cluster=a namespace=shop', color: 'danger' },
+    title: 'FIRING A (1)',
+    text: 'A! alertname=A cluster=a namespace=shop',
+    color: 'danger',
   });
   const spec = `
 route: { receiver: all, groupWait: 1s }

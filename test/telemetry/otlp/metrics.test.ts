@@ -80,9 +80,11 @@ const JSON_BODY = {
         {
           metrics: [
             {
-              ...{ name: 'http.requests', unit: '{request}' },
+              name: 'http.requests',
+              unit: '{request}',
               sum: {
-                ...{ aggregationTemporality: 2, isMonotonic: true },
+                aggregationTemporality: 2,
+                isMonotonic: true,
                 dataPoints: [
                   { ...point, asInt: '7', attributes: [{ key: 'http.method', value: { stringValue: 'GET' } }] },
                 ],
@@ -90,7 +92,8 @@ const JSON_BODY = {
             },
             { name: 'queue.fill', unit: '1', gauge: { dataPoints: [{ ...point, asDouble: 0.25 }] } },
             {
-              ...{ name: 'http.duration', unit: 'ms' },
+              name: 'http.duration',
+              unit: 'ms',
               histogram: {
                 aggregationTemporality: 2,
                 dataPoints: [
@@ -130,7 +133,8 @@ for (const [form, metrics] of [
 test('gaps end a series; values since the last request are told to be lost; no attribute hides the Pod', (t) => {
   const metrics = (metric: object) =>
     seriesOf(metricsOfJson(JSON.stringify({ resourceMetrics: [{ scopeMetrics: [{ metrics: [metric] }] }] })), {
-      ...{ pod: POD, nowMs: NOW },
+      pod: POD,
+      nowMs: NOW,
     });
   const attributes = [{ key: 'namespace', value: { stringValue: 'bank' } }];
   const gap = metrics({ name: 'a', gauge: { dataPoints: [{ flags: 1, attributes }] } });
@@ -156,7 +160,10 @@ for (const [name, unit, kind, isMonotonic, want] of [
 
 async function grpc(t: ExecutionContext, signal: Signal, body: Uint8Array, headers: Record<string, string> = {}) {
   const server = await createGrpcServer({
-    ...{ port: 0, host: '127.0.0.1', podAt: () => Promise.resolve(POD), signals: { '/v1/metrics': signal } },
+    port: 0,
+    host: '127.0.0.1',
+    podAt: () => Promise.resolve(POD),
+    signals: { '/v1/metrics': signal },
   });
   const session = connect(`http://127.0.0.1:${server.port}`);
   t.teardown(() => {

@@ -45,7 +45,10 @@ test('log records of OpenTelemetry are found by a search; lines that are left ou
     'logs.pods': [],
   };
   const process: TelemetryProcess = createTelemetryProcess({
-    ...{ clock: hand.clock, directory, parts: { logs: createLogs, traces: createTraces }, ended: ended.resolve },
+    clock: hand.clock,
+    directory,
+    parts: { logs: createLogs, traces: createTraces },
+    ended: ended.resolve,
     send(message: FromTelemetry) {
       if (message.type === 'log' && message.message.endsWith('are received')) listening.resolve();
       else if (message.type === 'ask')

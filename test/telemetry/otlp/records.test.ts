@@ -15,12 +15,12 @@ test('a request with log records says the same as protobuf and as JSON', (t) => 
           {
             logRecords: [
               {
-                ...{ timeUnixNano: '1700000000000001000', severityNumber: 18, body: { stringValue: 'order failed' } },
-                ...{
-                  attributes: [{ key: 'order', value: { intValue: '7' } }],
-                  traceId: TRACE.toUpperCase(),
-                  spanId: SPAN,
-                },
+                timeUnixNano: '1700000000000001000',
+                severityNumber: 18,
+                body: { stringValue: 'order failed' },
+                attributes: [{ key: 'order', value: { intValue: '7' } }],
+                traceId: TRACE.toUpperCase(),
+                spanId: SPAN,
               },
               { observedTimeUnixNano: '1700000000000002000', severityText: 'note', eventName: 'paid' },
             ],
@@ -54,11 +54,19 @@ test('a request with log records says the same as protobuf and as JSON', (t) => 
   const records = recordsOfJson(JSON.stringify(json));
   t.deepEqual(records, [
     {
-      ...{ service: 'shop', atUs: 1_700_000_000_000_001, severity: 'ERROR', isError: true, body: 'order failed' },
+      service: 'shop',
+      atUs: 1_700_000_000_000_001,
+      severity: 'ERROR',
+      isError: true,
+      body: 'order failed',
       attributes: { order: 7, trace_id: TRACE, span_id: SPAN },
     },
     {
-      ...{ service: 'shop', atUs: 1_700_000_000_000_002, severity: 'note', isError: false, body: null },
+      service: 'shop',
+      atUs: 1_700_000_000_000_002,
+      severity: 'note',
+      isError: false,
+      body: null,
       attributes: { event_name: 'paid' },
     },
   ]);

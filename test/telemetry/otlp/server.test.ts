@@ -22,7 +22,9 @@ for (const [title, body, encoding, want] of [
 ] as const)
   test(`an exporter sends ${title}: ${want}`, async (t) => {
     const server = await createOtlpServer({
-      ...{ port: 0, host: '127.0.0.1', podAt: () => Promise.resolve(POD) },
+      port: 0,
+      host: '127.0.0.1',
+      podAt: () => Promise.resolve(POD),
       signals: { '/v1/logs': (sent) => (recordsOfJson(sent.toString()), () => undefined) },
     });
     t.teardown(() => server.close());

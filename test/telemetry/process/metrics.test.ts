@@ -13,8 +13,12 @@ function lab(t: ExecutionContext) {
   const log = memoryLog();
   const open = (figures?: object) =>
     createMetricsPart({
-      ...{ directory, nodeName: 'n1', version: 'v1', settings: { maxSizeMb: 16, maxAgeHours: 1 } },
-      ...{ clock: byHand().clock, log },
+      directory,
+      nodeName: 'n1',
+      version: 'v1',
+      settings: { maxSizeMb: 16, maxAgeHours: 1 },
+      clock: byHand().clock,
+      log,
       askNode: () => Promise.reject(new Error('there is no node')),
       askPart: () => (figures ? Promise.resolve(figures) : Promise.reject(new Error('there is no other part'))),
       askOthers: () => Promise.resolve({ answers: [], away: [] }),
@@ -41,9 +45,16 @@ test('the secrets of targets are neither shown, nor logged, nor stored', async (
   const { directory, log, open } = lab(t);
   const part = open();
   const target: ScrapeTarget = {
-    ...{ pool: 'podMonitor/shop/web/0', url: 'https://127.0.0.1:1/metrics', labels: { job: 'web' } },
-    ...{ intervalMs: 5000, timeoutMs: 1000, honorLabels: false, honorTimestamps: true, relabelings: [] },
-    ...{ limits: SCRAPE_LIMITS, access: { authorization: 'Bearer geheim', key: 'geheim', isVerified: true } },
+    pool: 'podMonitor/shop/web/0',
+    url: 'https://127.0.0.1:1/metrics',
+    labels: { job: 'web' },
+    intervalMs: 5000,
+    timeoutMs: 1000,
+    honorLabels: false,
+    honorTimestamps: true,
+    relabelings: [],
+    limits: SCRAPE_LIMITS,
+    access: { authorization: 'Bearer geheim', key: 'geheim', isVerified: true },
   };
   part.questions['metrics.use']?.({ targets: [target], dropped: [], settings: {} });
   const shown = new TextDecoder().decode((await part.questions['metrics.targets']?.(null)) as Uint8Array);

@@ -58,7 +58,8 @@ test('a sum of counters is that of their rates', async (t) => {
     store.append(time, minute < 70 ? all.slice(1) : all);
     store.check(steadyAt(time));
   }
-  let [added, single] = [0, 0];
+  let added = 0;
+  let single = 0;
   const adding: Source = {
     async select(...asked) {
       const found = await store.select(...asked);
@@ -101,7 +102,8 @@ test('a sum of counters is that of their rates', async (t) => {
     'sum by (kind) (rate(y_total[1h]))',
   ])
     for (const time of times) {
-      const [want, got] = [await evaluate(text, time, plain, limits), await evaluate(text, time, adding, limits)];
+      const want = await evaluate(text, time, plain, limits);
+      const got = await evaluate(text, time, adding, limits);
       t.is(rounded(got), rounded(want), `${text}, ${JSON.stringify(time)}`);
       t.true('result' in want && want.result.length > 0, `${text}: there is an answer`);
     }

@@ -16,7 +16,8 @@ import { memoryLog } from '#test/support/memory-log.ts';
 function* fields(bytes: Buffer): Generator<[number, Buffer | number]> {
   let at = 0;
   const varint = (): number => {
-    let [value, factor] = [0, 1];
+    let value = 0;
+    let factor = 1;
     for (;;) {
       const byte = bytes[at++] ?? 0;
       value += (byte % 128) * factor;
@@ -39,7 +40,8 @@ type Row = [string, number, number | 'stale'];
 function rowsOf(request: Buffer): Row[] {
   return [...fields(Buffer.from(snappy.uncompress(request)))].map(([, series]) => {
     const labels: string[] = [];
-    let [timeMs, value]: [number, number | 'stale'] = [0, 0];
+    let timeMs: number = 0;
+    let value: number | 'stale' = 0;
     for (const [field, content] of fields(series as Buffer)) {
       const parts = [...fields(content as Buffer)];
       if (field === 1) labels.push(parts.map(([, text]) => String(text)).join('='));

@@ -40,7 +40,9 @@ const FREE: Found[] = [
 test('texts are filled in as by Prometheus', (t) => {
   for (const [text, want] of TEXTS) {
     const own = compileTemplate(text)({
-      ...{ labels, value: 0.123_456, externalLabels: { cluster: 'shop' } },
+      labels,
+      value: 0.123_456,
+      externalLabels: { cluster: 'shop' },
       externalUrl: 'http://testhost:9090/path/prefix',
       query: (asked) =>
         asked === 'nothing'

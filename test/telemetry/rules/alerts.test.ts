@@ -51,7 +51,8 @@ test('a resolved alert is remembered for a while, and one that comes back is new
 
 test('labels and annotations are templates, and a wrong one does not hide the alert', (t) => {
   const rule = ruleOf({
-    ...{ alert: 'A', labels: { severity: 'page', at: '{{ $labels.pod }}', pod: '' } },
+    alert: 'A',
+    labels: { severity: 'page', at: '{{ $labels.pod }}', pod: '' },
     annotations: { summary: '{{ $labels.pod }}: {{ $value }}', broken: '{{ parseDuration "x" }}' },
   });
   const [alert] = nextAlerts(rule, new Map(), { found: [one], nowMs: 0 }).values();

@@ -42,7 +42,11 @@ function lab(t: ExecutionContext) {
   const groups = (rules: GivenRule[]) =>
     groupsOf({ file: 'a/b', groups: [{ name: 'g', rules }] }, (query) => readExpression(query));
   return {
-    ...{ hand, store, start, groups, silent },
+    hand,
+    store,
+    start,
+    groups,
+    silent,
     /** One interval, in which `x` has this value. */
     async pass(x: number | undefined) {
       if (x !== undefined)
@@ -252,7 +256,8 @@ test('other nodes are asked once in a round for what its rules need; one of an e
   let asked: string[] = [];
   let isOlder = false;
   const source = everywhere({
-    ...{ store: c.store, timeoutMs: 1000 },
+    store: c.store,
+    timeoutMs: 1000,
     async askOthers(question, body) {
       asked.push(question);
       if (isOlder && question === 'metrics.selects')

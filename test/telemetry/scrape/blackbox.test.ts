@@ -48,12 +48,20 @@ needs(PROGRAM, isThere)('a Probe tells which server answers', async (t) => {
   await new Promise((resolve) => gone.close(resolve));
   t.teardown(() => web.close());
   const spec = {
-    ...{ module: 'web', prober: { url: await startExporter(t) } },
+    module: 'web',
+    prober: { url: await startExporter(t) },
     targets: { staticConfig: { static: [up ?? '', down ?? ''] } },
   };
   const { targets } = targetsOf({
-    ...{ pods: [], services: [], slices: () => [], nodes: [], beyond: { ingresses: [] }, readTargets: () => [] },
-    ...{ serviceMonitors: [], podMonitors: [], scrapeConfigs: [] },
+    pods: [],
+    services: [],
+    slices: () => [],
+    nodes: [],
+    beyond: { ingresses: [] },
+    readTargets: () => [],
+    serviceMonitors: [],
+    podMonitors: [],
+    scrapeConfigs: [],
     probes: [{ metadata: { name: 'web', namespace: 'shop' }, spec }],
   });
   const fetcher = createPageFetcher({ isForbidden: () => false });

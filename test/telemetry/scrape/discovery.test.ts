@@ -14,8 +14,15 @@ import { byHand } from '#test/support/hand-clock.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 
 const JOB: ScrapeJob = {
-  ...{ pool: 'scrapeConfig/shop/x', common: { job: 'x' }, targetRelabelings: [], relabelings: [] },
-  ...{ intervalMs: 10_000, timeoutMs: 5000, honorLabels: false, honorTimestamps: true, limits: SCRAPE_LIMITS },
+  pool: 'scrapeConfig/shop/x',
+  common: { job: 'x' },
+  targetRelabelings: [],
+  relabelings: [],
+  intervalMs: 10_000,
+  timeoutMs: 5000,
+  honorLabels: false,
+  honorTimestamps: true,
+  limits: SCRAPE_LIMITS,
 };
 
 /** A name server that knows a few records. */
@@ -40,7 +47,10 @@ async function lab(t: ExecutionContext, records: Record<string, Answer[]> = {}) 
   const hand = byHand();
   let changes = Promise.withResolvers<void>();
   const discoverer = createDiscoverer({
-    ...{ clock: hand.clock, log: memoryLog(), fetcher, names },
+    clock: hand.clock,
+    log: memoryLog(),
+    fetcher,
+    names,
     changed: () => changes.resolve(),
   });
   t.teardown(() => {
@@ -48,7 +58,9 @@ async function lab(t: ExecutionContext, records: Record<string, Answer[]> = {}) 
     fetcher.close();
   });
   return {
-    ...{ hand, discoverer, fetcher },
+    hand,
+    discoverer,
+    fetcher,
     /** Waits for other targets than before, which `act` brings. */
     async change(act: () => void) {
       changes = Promise.withResolvers<void>();

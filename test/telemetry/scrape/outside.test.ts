@@ -39,7 +39,11 @@ async function shop(t: ExecutionContext, reads: 'header' | 'body' = 'header') {
   });
   const tokenUrl = `http://127.0.0.1:${await listening(t, tokens)}/token`;
   const oauth2: OAuth2Access = {
-    ...{ tokenUrl, clientId: 'ann', clientSecret: 's+cret', scopes: ['metrics', 'read'], params: { audience: 'pods' } },
+    tokenUrl,
+    clientId: 'ann',
+    clientSecret: 's+cret',
+    scopes: ['metrics', 'read'],
+    params: { audience: 'pods' },
     tls: { isVerified: true },
   };
   return { asked, state, oauth2, url: `http://127.0.0.1:${await listening(t, pod)}/metrics` };
@@ -140,9 +144,12 @@ test('a page is fetched through a proxy, with its login', async (t) => {
   const fetcher = createPageFetcher({ isForbidden: () => false });
   t.teardown(() => fetcher.close());
   const asked: string[] = [];
-  const [http, socks] = [await listening(t, httpProxy(asked)), await listening(t, socksProxy(asked))];
+  const http = await listening(t, httpProxy(asked));
+  const socks = await listening(t, socksProxy(asked));
   const proxy: ScrapeProxy = {
-    ...{ url: `http://bob:pass@127.0.0.1:${http}`, noProxy: '', isVerified: true },
+    url: `http://bob:pass@127.0.0.1:${http}`,
+    noProxy: '',
+    isVerified: true,
     connectHeaders: { 'x-team': ['shop'] },
   };
   const login = `Basic ${Buffer.from('bob:pass').toString('base64')}`;

@@ -43,15 +43,25 @@ async function lab(t: ExecutionContext, changes: Partial<ScrapeTarget> = {}) {
   };
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/metrics`;
   const target: ScrapeTarget = {
-    ...{ pool: 'test', url, labels: { job: 'web', instance: 'a:80' }, intervalMs: 10_000, timeoutMs: 5000 },
-    ...{ honorLabels: false, honorTimestamps: true, relabelings: [], limits: SCRAPE_LIMITS },
+    pool: 'test',
+    url,
+    labels: { job: 'web', instance: 'a:80' },
+    intervalMs: 10_000,
+    timeoutMs: 5000,
+    honorLabels: false,
+    honorTimestamps: true,
+    relabelings: [],
+    limits: SCRAPE_LIMITS,
     ...changes,
   };
   const scraper = createScraper({ clock: hand.clock, store: { append }, fetcher });
   scraper.use([target]);
   t.teardown(() => scraper.stop());
   return {
-    ...{ rows, scraper, target, asked },
+    rows,
+    scraper,
+    target,
+    asked,
     /** One scrape of this page; the samples that it brought. */
     async scrape(answer: Answer) {
       page.now = answer;
@@ -86,7 +96,11 @@ test('a label that clashes keeps its value under a free name, and bounds are num
   const c = await lab(t);
   await c.scrape({ body: '# TYPE h histogram\nh_bucket{le="1",job="a",exported_job="b"} 1\n' });
   t.deepEqual(c.rows[0]?.labels, {
-    ...{ le: '1.0', job: 'web', exported_job: 'b', exported_exported_job: 'a', instance: 'a:80' },
+    le: '1.0',
+    job: 'web',
+    exported_job: 'b',
+    exported_exported_job: 'a',
+    instance: 'a:80',
   });
 });
 

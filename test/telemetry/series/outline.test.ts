@@ -83,7 +83,8 @@ function ofTwo(store: ReturnType<typeof openSeriesStore>, overlapMs: number): So
   });
   const answers = answersToOthers(part(true));
   return everywhere({
-    ...{ store: part(false), timeoutMs: 1000 },
+    store: part(false),
+    timeoutMs: 1000,
     async askOthers(question, body) {
       return { answers: [{ node: 'n2', answer: await answers[question]?.(structuredClone(body)) }], away: [] };
     },
@@ -98,7 +99,8 @@ test('the edges of windows are enough', async (t) => {
     rmSync(directory, { recursive: true, force: true });
   });
   fill(store);
-  let [read, spared] = [0, 0];
+  let read = 0;
+  let spared = 0;
   const whole: Source = { select: (matchers, fromMs, toMs) => store.select(matchers, fromMs, toMs) };
   const edges: Source = {
     async select(matchers, fromMs, toMs, asked) {
@@ -122,7 +124,8 @@ test('the edges of windows are enough', async (t) => {
   };
   for (const text of TEXTS)
     for (const [title, time] of TIMES) {
-      const [want, got] = [await evaluate(text, time, whole, limits), await evaluate(text, time, edges, limits)];
+      const want = await evaluate(text, time, whole, limits);
+      const got = await evaluate(text, time, edges, limits);
       same(got, want, `${text}, ${title}`);
       for (const overlapMs of [0, 10 * MINUTE_MS])
         same(await evaluate(text, time, ofTwo(store, overlapMs), limits), want, `${text}, ${title}, two nodes`);

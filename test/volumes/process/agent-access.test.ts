@@ -9,7 +9,9 @@ test('while the cluster does not answer that is reported, and every message is r
   const problems = new ProcessProblems();
   let asked = 0;
   const access = new AgentAccess({
-    ...{ clock, problems, recordOf: () => undefined },
+    clock,
+    problems,
+    recordOf: () => undefined,
     ask: () => Promise.reject(new Error(`no leader ${(asked += 1)}`)),
   });
   const refused: number[] = [];

@@ -9,7 +9,9 @@ function home() {
   const problems = new ProcessProblems();
   const volume = { wanted: 2, has: 1, isHere: true, isBusy: true, remounts: 0 };
   const growth = new Growth({
-    ...{ clock, problems, log: () => undefined },
+    clock,
+    problems,
+    log: () => undefined,
     missingSize: () => (volume.isHere && volume.has < volume.wanted ? volume.wanted : undefined),
     growMounted: () => Promise.reject(new Error('Permission denied')),
     mountAnew() {

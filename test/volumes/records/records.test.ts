@@ -46,7 +46,12 @@ for (const [title, places, count, first, want] of PLACES)
   });
 
 const RECORD: VolumeRecord = {
-  ...{ id: 'pvc-1', bytes: GB, wanted: 2, generation: 4, writer: 'a', snapshots: [] },
+  id: 'pvc-1',
+  bytes: GB,
+  wanted: 2,
+  generation: 4,
+  writer: 'a',
+  snapshots: [],
   copies: [
     { node: 'a', state: 'whole' },
     { node: 'b', state: 'whole' },
@@ -225,7 +230,11 @@ function cluster(rooms: Record<string, number>, states: Record<string, Room['sta
   };
   const attached = new Set<string>();
   const keeper = createVolumesController({
-    ...{ records, peers, zoneOf: () => undefined, log: memoryLog(), cluster: 'now' },
+    records,
+    peers,
+    zoneOf: () => undefined,
+    log: memoryLog(),
+    cluster: 'now',
     isAgent: (node) => node.startsWith('agent'),
     isAttached: (id, node) => attached.has(`${id} ${node}`),
     isClaimed: (id) => id === 'claimed',
@@ -367,7 +376,8 @@ test('a volume that a restored cluster does not know gets a record from its copi
 test('a node that leaves takes with it what no confirmed copy elsewhere has', (t) => {
   const record = { ...FREE, snapshots, formatted: true, revision: 1 };
   const roomWith = (copy: typeof FACTS | object): Room => ({
-    ...{ freeBytes: 0, reportsCopies: true },
+    freeBytes: 0,
+    reportsCopies: true,
     states: { 'pvc-1': { revision: 1, copy: { ...FACTS, ...copy } } },
   });
   const lost = (node: string, a: object, b: object): string[] =>
@@ -395,7 +405,8 @@ test('the process of a node ends five minutes after the last volume of the clust
       await new Promise((resolve) => setImmediate(resolve));
     }
   };
-  let [mark, started] = ['1', 0];
+  let mark = '1';
+  let started = 0;
   const told: object[] = [];
   const peers: Record<string, string> = {};
   const carrier = createProcessClient({
@@ -425,7 +436,11 @@ test('the process of a node ends five minutes after the last volume of the clust
         return await Promise.resolve({ records: [], peers });
       },
     },
-    ...{ clock, log: memoryLog(), nodeName: 'a', host: '192.0.2.1', port: 0 },
+    clock,
+    log: memoryLog(),
+    nodeName: 'a',
+    host: '192.0.2.1',
+    port: 0,
     certificates: () => ({ ca: '', cert: '', key: '' }),
   });
   carrier.start();
@@ -448,7 +463,9 @@ test('a node does not confirm a copy whose file is gone, though its process has 
   const copy = { bytes: GB, generation: 1, even: 1, cuts: [] };
   const carrier = createProcessClient({
     process: {
-      ...{ program: { id: 'same', command: [] }, exchange: () => t.fail() as never, freeBytes: () => GB },
+      program: { id: 'same', command: [] },
+      exchange: () => t.fail() as never,
+      freeBytes: () => GB,
       hasCopy: (id) => id === 'there',
       connect({ message }) {
         message({ state: { there: { copy }, gone: { copy } } });
@@ -456,7 +473,11 @@ test('a node does not confirm a copy whose file is gone, though its process has 
       },
     },
     cluster: { mark: () => '1', ask: () => Promise.resolve({ records: [], peers: {} }) },
-    ...{ clock: byHand().clock, log: memoryLog(), nodeName: 'a', host: '192.0.2.1', port: 0 },
+    clock: byHand().clock,
+    log: memoryLog(),
+    nodeName: 'a',
+    host: '192.0.2.1',
+    port: 0,
     certificates: () => ({ ca: '', cert: '', key: '' }),
   });
   carrier.start();
@@ -469,11 +490,14 @@ test('a process that hangs is a problem of its node and confirms no copy; so are
   const { clock, move } = byHand();
   const log = Object.assign(memoryLog(), { problems: createProblems(clock) });
   const state = { there: { copy: { bytes: GB, generation: 1, even: 1, cuts: [] }, state: 'serving' } };
-  let [problems, pings] = [{} as object | undefined, 0];
+  let problems = {} as object | undefined;
+  let pings = 0;
   let say: (message: object) => void;
   const carrier = createProcessClient({
     process: {
-      ...{ program: { id: 'same', command: [] }, exchange: () => t.fail() as never, freeBytes: () => GB },
+      program: { id: 'same', command: [] },
+      exchange: () => t.fail() as never,
+      freeBytes: () => GB,
       hasCopy: () => true,
       connect({ message }) {
         (say = message)({ state });
@@ -485,7 +509,11 @@ test('a process that hangs is a problem of its node and confirms no copy; so are
       },
     },
     cluster: { mark: () => '1', ask: () => Promise.resolve({ records: [], peers: {} }) },
-    ...{ clock, log: { ...log, scope: () => log }, nodeName: 'a', host: '192.0.2.1', port: 0 },
+    clock,
+    log: { ...log, scope: () => log },
+    nodeName: 'a',
+    host: '192.0.2.1',
+    port: 0,
     certificates: () => ({ ca: '', cert: '', key: '' }),
   });
   const causesAfter = async (seconds: number): Promise<string[]> => {

@@ -137,7 +137,8 @@ test('a region that the last in-sync copy cannot read is retried slowly, and the
 test('a copy with a full disk is left out; the last one tells that it is full', (t) => {
   const volume = new Volume('a', 'b');
   volume.open('a');
-  const [a, b] = [volume.disks.get('a')!, volume.disks.get('b')!];
+  const a = volume.disks.get('a')!;
+  const b = volume.disks.get('b')!;
   a.refuse = ({ type }) => (type === 'write' ? 'full' : undefined);
   t.is(volume.ask('write', 0, [1])!.error, undefined);
   t.is(volume.states(), 'a behind, b whole');

@@ -7,7 +7,6 @@ import { textOfDouble } from './standard.ts';
 const VERB = /%(?:\.(\d{1,3}))?([a-zA-Z%])|%/g;
 const DEFAULT_PRECISION = 6;
 
-/** `'%s is %d'.format([…])` of the strings extension. */
 export function formatText(pattern: string, args: readonly CelValue[]): string {
   let next = 0;
   return pattern.replaceAll(VERB, (whole: string, precision: string | undefined, verb: string | undefined) => {

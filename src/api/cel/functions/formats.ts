@@ -26,7 +26,6 @@ function isDate(text: string): boolean {
   return readTimestamp(`${text}T00:00:00Z`) !== undefined;
 }
 
-/** The named formats of Kubernetes' `format` library; each function returns the problems of a text. */
 export const FORMATS: ReadonlyMap<string, Check> = new Map<string, Check>([
   ['dns1123Label', isDns1123Label],
   ['dns1123LabelPrefix', prefix(isDns1123Label)],

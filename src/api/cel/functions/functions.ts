@@ -78,7 +78,8 @@ function flatten(list: Items, depth: number, context: CallContext): CelValue[] {
 }
 
 function slice(list: Items, from: CelValue | undefined, to: CelValue | undefined): CelValue[] {
-  const [start, end] = [count(from), count(to)];
+  const start = count(from);
+  const end = count(to);
   if (start < 0 || end < 0) throw new CelFailure(`cannot slice(${start}, ${end}), negative indexes not supported`);
   if (start > end)
     throw new CelFailure(`cannot slice(${start}, ${end}), start index must be less than or equal to end index`);

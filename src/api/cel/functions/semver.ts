@@ -54,7 +54,8 @@ export function compareSemver(a: Semver, b: Semver): number {
 }
 
 function compareIdentifiers(a: string, b: string): number {
-  const [isNumberA, isNumberB] = [/^\d+$/.test(a), /^\d+$/.test(b)];
+  const isNumberA = /^\d+$/.test(a);
+  const isNumberB = /^\d+$/.test(b);
   if (isNumberA && isNumberB) return BigInt(a) < BigInt(b) ? -1 : BigInt(a) > BigInt(b) ? 1 : 0;
   if (isNumberA !== isNumberB) return isNumberA ? -1 : 1;
   return Math.sign(compareStrings(a, b));

@@ -66,7 +66,8 @@ function sameProfiles(causes: Causes, _root: string, { metadata, spec }: Pod): v
   if (metadata?.annotations === undefined || spec === undefined) return;
   for (const [path, { name, securityContext }] of containersIn('spec', spec))
     for (const [member, prefix] of PROFILES) {
-      const [profile, value] = [securityContext?.[member], metadata.annotations[prefix + name]];
+      const profile = securityContext?.[member];
+      const value = metadata.annotations[prefix + name];
       if (profile !== undefined && value !== undefined && TYPES.get(value.replace(/\/.*/s, '')) !== profile.type)
         causes.forbidden(`${path}.securityContext.${member}.type`, `must match the annotation ${prefix}${name}`);
     }
@@ -83,7 +84,8 @@ function isJsonList(text: string): boolean {
 const SOURCE_RANGES = 'service.beta.kubernetes.io/load-balancer-source-ranges';
 
 function sourceRanges(causes: Causes, _root: string, { metadata, spec }: Service): void {
-  const [field, value] = [`metadata.annotations[${SOURCE_RANGES}]`, metadata?.annotations?.[SOURCE_RANGES]];
+  const field = `metadata.annotations[${SOURCE_RANGES}]`;
+  const value = metadata?.annotations?.[SOURCE_RANGES];
   // The field takes its place.
   if (value === undefined || spec?.loadBalancerSourceRanges?.length) return;
   if (spec?.type !== 'LoadBalancer') causes.forbidden(field, "may only be used when `type` is 'LoadBalancer'");
@@ -92,7 +94,8 @@ function sourceRanges(causes: Causes, _root: string, { metadata, spec }: Service
 }
 
 function oneTopologyMode(causes: Causes, _root: string, { metadata }: Service): void {
-  const [name, older] = ['service.kubernetes.io/topology-mode', 'service.kubernetes.io/topology-aware-hints'];
+  const name = 'service.kubernetes.io/topology-mode';
+  const older = 'service.kubernetes.io/topology-aware-hints';
   const { [name]: mode, [older]: hints } = metadata?.annotations ?? {};
   if (mode !== undefined && hints !== undefined && mode !== hints)
     causes.invalid(`metadata.annotations[${name}]`, mode, `must match the annotation ${older}`);

@@ -17,7 +17,8 @@ export function checkChanges(causes: Causes, kind: string, updated: object, curr
   if (kind === 'storage.k8s.io/v1 CSINode') checkDrivers(causes, updated as CSINode, current as CSINode);
   for (const marked of IMMUTABLE[kind] ?? []) {
     const path = marked.replace('?', '');
-    const [value, before] = [valueAt(updated, path), valueAt(current, path)];
+    const value = valueAt(updated, path);
+    const before = valueAt(current, path);
     const isOpen = marked !== path && (before === undefined || value === undefined);
     if (!isOpen && !deepEqual(value ?? '', before ?? '')) causes.immutable(path, value);
   }

@@ -119,7 +119,8 @@ function hasField(schema: JsonSchema, fieldPath: string): boolean {
 function checkDefault(causes: Causes, field: string, schema: JsonSchema): void {
   // Below a root of its own, since the rules of a root also see apiVersion, kind and metadata.
   const root: JsonSchema = { type: 'object', properties: { value: schema } };
-  const [object, found] = [{}, new Causes()];
+  const object = {};
+  const found = new Causes();
   fillDefaults(object, root);
   const { node } = compileRules(root);
   if (node !== undefined) checkRules(found, node, object, undefined);

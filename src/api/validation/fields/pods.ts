@@ -216,7 +216,8 @@ function references(causes: Causes, field: string, spec: PodSpec): void {
     for (const [index, { valueFrom }] of env.entries()) {
       const name = valueFrom?.fileKeyRef?.volumeName;
       if (name === undefined) continue;
-      const [at, volume] = [`${path}.env[${index}].valueFrom.fileKeyRef.volumeName`, volumeNamed(name)];
+      const at = `${path}.env[${index}].valueFrom.fileKeyRef.volumeName`;
+      const volume = volumeNamed(name);
       if (volume === undefined) causes.notFound(at, name);
       else if (volume.emptyDir === undefined) causes.invalid(at, name, 'must name a volume of type emptyDir');
     }

@@ -43,7 +43,8 @@ function notOvercommitted(causes: Causes, field: string, { requests = {}, limits
 }
 
 function hugePages(causes: Causes, field: string, resources: ResourceRequirements): void {
-  let [hasPages, hasOthers] = [false, false];
+  let hasPages = false;
+  let hasOthers = false;
   for (const sort of ['limits', 'requests'] as const)
     for (const [name, amount] of Object.entries(resources[sort] ?? {})) {
       hasOthers ||= name === 'cpu' || name === 'memory';
@@ -99,7 +100,8 @@ function containersFit(
 
 function reachableRatio(causes: Causes, field: string, { min, max, maxLimitRequestRatio = {} }: LimitRangeItem): void {
   for (const [name, ratio] of Object.entries(maxLimitRequestRatio)) {
-    const [least, most] = [nanoOf(min?.[name]), nanoOf(max?.[name])];
+    const least = nanoOf(min?.[name]);
+    const most = nanoOf(max?.[name]);
     if (least !== undefined && most !== undefined && (nanoOf(ratio) ?? 0n) * least > most * 1_000_000_000n)
       causes.invalid(`${field}.maxLimitRequestRatio[${name}]`, ratio, `ratio ${ratio} is greater than max/min`);
   }

@@ -93,7 +93,8 @@ function sizeLimit(causes: Causes, field: string, size: string): void {
 }
 
 function attributesClass(causes: Causes, _root: string, { spec = {} }: PersistentVolume): void {
-  const [field, name] = ['spec.volumeAttributesClassName', spec.volumeAttributesClassName];
+  const field = 'spec.volumeAttributesClassName';
+  const name = spec.volumeAttributesClassName;
   if (name === undefined) return;
   if (name === '') causes.required(field, 'an empty text is not allowed: leave the field out');
   else causes.invalidEach(field, name, isDns1123Subdomain(name));

@@ -38,7 +38,9 @@ export class Command implements Program {
     const { server, authorityPem, token } = this.#setup.access;
     const name = 'experiment';
     const config = {
-      ...{ apiVersion: 'v1', kind: 'Config', 'current-context': name },
+      apiVersion: 'v1',
+      kind: 'Config',
+      'current-context': name,
       clusters: [{ name, cluster: { server, 'certificate-authority-data': btoa(authorityPem) } }],
       users: [{ name, user: { token } }],
       contexts: [{ name, context: { cluster: name, user: name, namespace: 'default' } }],

@@ -26,7 +26,10 @@ export function translatorOf(own: FirstState, standard: FirstState): (object: Ku
     const before = ownObjects.get(keyOf(object));
     const other = standardObjects.get(keyOf(object));
     if (before === undefined || other === undefined)
-      return JSON.parse(JSON.stringify(object), (_name, value: unknown) => authorities.get(value) ?? value) as KubeObject;
+      return JSON.parse(
+        JSON.stringify(object),
+        (_name, value: unknown) => authorities.get(value) ?? value,
+      ) as KubeObject;
     const translated = merged(object, before, other) as KubeObject;
     // These identify objects and their order within this cluster.
     const { uid, resourceVersion, ownerReferences } = object.metadata ?? {};

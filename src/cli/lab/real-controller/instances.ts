@@ -29,7 +29,9 @@ export async function proxyCertificate(nodeAddress: string): Promise<ProxyCertif
   const authority = await crypto.createAuthority({ commonName: 'kontiki-lab', validityDays: 30 });
   const { publicKeyPem, privateKeyPem: key } = await crypto.generateKeyPair();
   const cert = await crypto.issueCertificate(authority, {
-    ...{ publicKeyPem, commonName: 'kontiki-lab-proxy', validityDays: 30 },
+    publicKeyPem,
+    commonName: 'kontiki-lab-proxy',
+    validityDays: 30,
     ipAddresses: [...new Set([LOOPBACK, nodeAddress])],
     usages: ['server'],
   });

@@ -132,8 +132,12 @@ export class ApiProxy {
     const { name = info.name, generateName } = verb === 'create' && info.name === '' ? metadataIn(body) : {};
     const namespace = resource === 'namespaces' ? '' : info.namespace;
     const done = await gate.write({
-      ...{ verb, resource, generateName },
-      ...{ subresource: subresource || undefined, namespace: namespace || undefined, name: name || undefined },
+      verb,
+      resource,
+      generateName,
+      subresource: subresource || undefined,
+      namespace: namespace || undefined,
+      name: name || undefined,
     });
     const answer = await upstream.open(asked);
     const said = await buffer(answer);

@@ -31,7 +31,11 @@ export interface LaneOptions {
 }
 
 /** The cluster starts with the first run. `close` leaves no process, whenever it is called. `standardOf` returns the first state of the experiment's first cluster. */
-export function createLane(experiment: ControllerExperiment, options: LaneOptions, standardOf: (own: FirstState) => FirstState): Lane {
+export function createLane(
+  experiment: ControllerExperiment,
+  options: LaneOptions,
+  standardOf: (own: FirstState) => FirstState,
+): Lane {
   const { data, port, note } = options;
   const over = new AbortController();
   const signal = anyOf(options.signal, over.signal);
@@ -58,8 +62,14 @@ export function createLane(experiment: ControllerExperiment, options: LaneOption
       const ended = new AbortController();
       const running = anyOf(signal, ended.signal);
       const instances = new Instances({
-        ...{ controller, manifests: experiment.setup, cluster: connected, certificate, data, log },
-        ...{ time: time.until(running), pids: time.pids },
+        controller,
+        manifests: experiment.setup,
+        cluster: connected,
+        certificate,
+        data,
+        log,
+        time: time.until(running),
+        pids: time.pids,
       });
       const { admin, all, first } = connected;
       const translate = translatorOf(first, standardOf(first));
@@ -70,7 +80,10 @@ export function createLane(experiment: ControllerExperiment, options: LaneOption
           send: async (...request) => (running.throwIfAborted(), await admin.send(...request)),
         },
         async follow(listener) {
-          const report = ofTheStory(({ type, object }) => listener({ type, object: translate(object) }), controller.type === 'deployment' ? controller : undefined);
+          const report = ofTheStory(
+            ({ type, object }) => listener({ type, object: translate(object) }),
+            controller.type === 'deployment' ? controller : undefined,
+          );
           for (const object of all.objects.values()) report({ type: 'ADDED', object });
           all.listeners.add(report);
         },

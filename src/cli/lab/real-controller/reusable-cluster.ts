@@ -27,8 +27,12 @@ const EMPTYING_MS_MAX = 20_000;
  * in that time.
  */
 const TIMES = {
-  ...{ heartbeatMs: 500, electionMinMs: 1500, electionMaxMs: 2000, leaderWaitMs: 60_000 },
-  ...{ leaseRenewMs: 60_000, nodeGraceMs: 3_600_000 },
+  heartbeatMs: 500,
+  electionMinMs: 1500,
+  electionMaxMs: 2000,
+  leaderWaitMs: 60_000,
+  leaseRenewMs: 60_000,
+  nodeGraceMs: 3_600_000,
 };
 
 export interface ClusterSetup {

@@ -12,10 +12,6 @@ export interface Damage {
   doubt?: { index: number; term: number } | undefined;
 }
 
-/**
- * Watches over a log that was found damaged, cut off, or without entries that its disk had called safe. When the leader has
- * refilled the log, or the doubt about its end is settled, the note of it is removed from the disk.
- */
 export class LogRepair {
   readonly #parts: Parts;
   /** The leader has to refill the log up to here. */

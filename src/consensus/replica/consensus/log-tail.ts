@@ -9,10 +9,6 @@ import type { Parts } from './log-writes.ts';
 /** The log in memory is cut back to its bounds when it is this many times as long. */
 const TRIM_FROM = 1.25;
 
-/**
- * Decides how much of the log stays in memory behind the last snapshot: what members still need, within named bounds. The disk keeps
- * the log since that snapshot.
- */
 export class LogTail {
   readonly #parts: Parts;
 

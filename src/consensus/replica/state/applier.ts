@@ -12,7 +12,6 @@ const BYTES_PER_LOOK = 64 * 1024;
 /** A slice ends here whatever the clock says: in virtual time it does not advance during a turn. */
 const SLICE_ENTRIES_MAX = 512;
 
-/** Applies committed entries to the store, in order and in slices, so that a long run of them delays no heartbeat. */
 export class Applier {
   readonly #parts: Parts;
   #queue: Entry[] = [];
@@ -80,7 +79,8 @@ export class Applier {
     const started = this.#parts.clock.monotonicMs();
     const items: AppliedItem[] = [];
     const first = this.#at;
-    let [unlooked, bytes] = [0, 0];
+    let unlooked = 0;
+    let bytes = 0;
     try {
       while (this.#at < this.#queue.length && this.#at - first < SLICE_ENTRIES_MAX) {
         const entry = this.#queue[this.#at]!;

@@ -117,7 +117,8 @@ async function sendSnapshotFile(
 ): Promise<{ from: number }> {
   const from = await within(stream, clock, readOffset(stream, file.bytes), SNAPSHOT_ANSWER_MS);
   const startedMs = clock.monotonicMs();
-  let [passed, sent] = [0, 0];
+  let passed = 0;
+  let sent = 0;
   for await (const block of file.read()) {
     const skipped = Math.min(block.length, Math.max(0, from - passed));
     passed += block.length;

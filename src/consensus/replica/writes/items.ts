@@ -134,7 +134,8 @@ export function messageOf(items: readonly Item[]): ProposalMessage {
 /** The calls from `start` on that fit into one item; at least one. */
 function firstItemOf(calls: readonly Call[], start: number): Call[] {
   const joined: Call[] = [];
-  let [bytes, count] = [0, 0];
+  let bytes = 0;
+  let count = 0;
   for (let at = start; at < calls.length; at++) {
     const call = calls[at]!;
     const isFull =

@@ -323,7 +323,8 @@ export class GroupChecks {
 
 /** Two 32-bit hashes in one number below 2^53. */
 function fingerprint(bytes: Uint8Array): number {
-  let [a, b] = [0x811c9dc5, 5381];
+  let a = 0x811c9dc5;
+  let b = 5381;
   for (const byte of bytes) {
     a = Math.imul(a ^ byte, 0x01000193);
     b = (Math.imul(b, 33) + byte) | 0;

@@ -231,8 +231,15 @@ export class SimGroup extends HostedStage implements GroupState {
     const records = this.#records.get(self) ?? [];
     this.#records.set(self, records);
     return createCoreHost({
-      ...{ maker, self, incarnation, peers, records, members: this.#founders },
-      ...{ clock: process.clock, disk: process.disk, random: () => prng.uint32() / 2 ** 32 },
+      maker,
+      self,
+      incarnation,
+      peers,
+      records,
+      members: this.#founders,
+      clock: process.clock,
+      disk: process.disk,
+      random: () => prng.uint32() / 2 ** 32,
       onProposed: (command) => this.checks.proposed(command),
       onDecided: (slot, command) => this.checks.decided(self, slot, command),
       onFatal: (fault) => this.#ended(node, process, fault),
@@ -336,7 +343,8 @@ export class SimGroup extends HostedStage implements GroupState {
   #checkBound(): void {
     const since = this.#boundSince;
     if (since === undefined) return;
-    const [steps, ms] = [this.steps - since.steps, this.world.nowMs() - since.ms];
+    const steps = this.steps - since.steps;
+    const ms = this.world.nowMs() - since.ms;
     // What the faults have left under way may be as much as all that came before.
     if (steps <= calmStepsMax + since.steps + calmStepsPerMs * ms) return;
     this.#boundSince = undefined;

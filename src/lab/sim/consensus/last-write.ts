@@ -3,7 +3,9 @@ import type { DiskMedium } from '../disk.ts';
 import { sectorBytes, type Inode } from '../inode.ts';
 
 const recordHeadBytes = 24;
-const [isHardState, isEntry, isLogEnd] = [1, 2, 2];
+const isHardState = 1;
+const isEntry = 2;
+const isLogEnd = 2;
 
 interface Batch {
   from: number;

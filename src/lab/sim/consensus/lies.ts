@@ -10,12 +10,6 @@ import type { SimGroup } from './group.ts';
 
 const restartMs = 50;
 
-/**
- * A disk of one node that acknowledges syncs without doing them. Raft then protects only data that a majority without this disk has,
- * because no other node knows of the rest. So the power goes at the end of the fault only when such a majority has all that the node
- * has promised: its log up to the last entry, its term and its vote. Then no acknowledged write may be lost, all rules hold, and the
- * node must catch up or say that it has to join again. Otherwise the disk writes all of its data after all.
- */
 export class Lies {
   readonly #group: SimGroup;
 

@@ -271,7 +271,8 @@ export class PlainNetwork {
 
   /** The round trip between two nodes; undefined until it was measured. By it members wait before an election. */
   rttMs(one: Place, other: Place): number | undefined {
-    const [there, back] = [this.#usualMs[this.way(one, other)]!, this.#usualMs[this.way(other, one)]!];
+    const there = this.#usualMs[this.way(one, other)]!;
+    const back = this.#usualMs[this.way(other, one)]!;
     return there > 0 && back > 0 ? there + back : undefined;
   }
 
@@ -387,7 +388,8 @@ class PlainPeers implements Peers {
 
   request(to: NodeId, method: string, payload: unknown, { timeoutMs }: { timeoutMs: number }): Promise<unknown> {
     const network = this.#network;
-    const [from, there] = [this.#place, network.place(to)];
+    const from = this.#place;
+    const there = network.place(to);
     if (!this.alive || there.peers === undefined || !network.isOpen(from, there))
       return Promise.reject(unreachable(to));
     if (network.happens(network.quality.overloadChance)) return Promise.reject(overloaded(to));
@@ -449,7 +451,8 @@ class PlainPeers implements Peers {
 
   openStream(to: NodeId, method: string, header: unknown): Promise<ByteStream> {
     const network = this.#network;
-    const [here, there] = [this.#place, network.place(to)];
+    const here = this.#place;
+    const there = network.place(to);
     const far = there.peers;
     // All chunks have the same delay, so that they keep their order.
     const { chunkMs } = network.quality;

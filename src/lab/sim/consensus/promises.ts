@@ -46,11 +46,6 @@ class WrittenLog {
   }
 }
 
-/**
- * Checks promises of a core that no message shows, at the place where the core makes them: a confirmed read is as new as it says,
- * what counts as durable was handed to the disk as it is, a lease excludes other leaders, a damaged member believes nothing but
- * appends, and a leader without a disk does not stay one. All calls of a core are intercepted here.
- */
 export class Promises {
   /** The first read that got an old answer, in words. */
   staleRead: string | undefined;

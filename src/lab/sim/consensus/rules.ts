@@ -163,7 +163,8 @@ export class VoteRules {
     const nowMs = this.#clockOf(from)?.monotonicMs();
     if (nowMs !== undefined && this.#raftOf(from)?.mayReadUnderLease(nowMs) === true)
       return `${from} hands leadership to ${to} while it holds a lease`;
-    const [leader, heir] = [this.#raftOf(from), this.#raftOf(to)];
+    const leader = this.#raftOf(from);
+    const heir = this.#raftOf(to);
     if (leader === undefined || heir === undefined || leader.currentTerm < heir.currentTerm) return undefined;
     if (to === this.#liar) return undefined;
     // On a slow network the sender may be in a newer term by now, with another log than at the transfer.

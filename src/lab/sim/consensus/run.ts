@@ -99,7 +99,9 @@ export function knobsForCore(knobs: Knobs): Knobs {
   const { undone: _u, hurried: _h, failing: _c, ...kinds } = clients;
   return {
     ...rest,
-    ...{ rotten: undefined, liar: undefined, forgetful: undefined },
+    rotten: undefined,
+    liar: undefined,
+    forgetful: undefined,
     weights: Object.fromEntries(Object.entries(weights).filter(([kind]) => CORE_FAULTS.has(kind as FaultKind))),
     clients: { ...kinds, locks: 0 },
   };
@@ -158,7 +160,9 @@ export function groupOf(
 ): SimGroup {
   const nowMs = (): number => group.world.nowMs();
   const group: SimGroup = new SimGroup({
-    ...{ seed, mutations, host },
+    seed,
+    mutations,
+    host,
     knobs: core === undefined ? knobs : knobsForCore(knobs),
     rules: rules === undefined ? undefined : ownFunctions(rules, ownCode(seed, nowMs)),
     core: core !== undefined && core.isTrusted !== true ? { ...core, within: ownCode(seed, nowMs) } : core,

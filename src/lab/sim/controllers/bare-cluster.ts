@@ -20,8 +20,15 @@ const LATENCY_MS = 5;
 const OBJECTS = { from: '/registry/', to: '/registry0' };
 const WATCH_BYTES_MAX = 64 * 1024 * 1024;
 const VERSION = {
-  ...{ major: '1', minor: '36', gitVersion: 'v1.36.0+kontiki.simulated', gitCommit: '', gitTreeState: 'clean' },
-  ...{ buildDate: '', goVersion: '', compiler: 'node', platform: 'simulator' },
+  major: '1',
+  minor: '36',
+  gitVersion: 'v1.36.0+kontiki.simulated',
+  gitCommit: '',
+  gitTreeState: 'clean',
+  buildDate: '',
+  goVersion: '',
+  compiler: 'node',
+  platform: 'simulator',
 };
 
 export type BarePorts = { clock: Clock; log: Log; random: Random } & Pick<
@@ -69,7 +76,11 @@ export class BareCluster implements Api {
     const { response, answer } = collected();
     this.#handle(
       {
-        ...{ method, url, headers: { 'content-type': contentType }, httpVersion: '2', remoteAddress: '127.0.0.1:1' },
+        method,
+        url,
+        headers: { 'content-type': contentType },
+        httpVersion: '2',
+        remoteAddress: '127.0.0.1:1',
         client: { commonName: ADMIN.user, organizations: ['system:masters'] },
         body: () => Promise.resolve(bytes),
       },
@@ -98,7 +109,8 @@ function collected(): { response: HttpResponse; answer: ReturnType<Api['send']> 
   const { promise, resolve, reject } = Promise.withResolvers<{ code: number; text: string }>();
   const decoder = new TextDecoder();
   const closers: (() => void)[] = [];
-  let [code, text] = [0, ''];
+  let code = 0;
+  let text = '';
   const response = {
     closed: false,
     head: (status: number) => void (code = status),

@@ -40,7 +40,10 @@ export function builtIns(names: readonly string[], options: BuiltInOptions = {})
     const client = clientOf(manager);
     const cache = createCache({ ...ports, client });
     const controllers = createControllers({
-      ...{ ...ports, ...options, client, cache },
+      ...ports,
+      ...options,
+      client,
+      cache,
       config: { rootCa: '-----BEGIN CERTIFICATE-----', isHeard: () => false, ...options.config },
       clientOf: (name) => (names.includes(name) ? clientOf(manager, name) : undefined),
     });

@@ -67,8 +67,16 @@ export class SimFederation extends HostedStage implements GroupState {
     this.clusters = names.map((name, at) => {
       const group = new SimGroup({ seed: seed * 10 + at, knobs, host, world: this.world, powerCuts: false });
       this.nodes.set(name, {
-        ...{ id: name, founder: at === 0, medium: undefined, incarnations: 0, process: undefined, raft: undefined },
-        ...{ retired: false, born: false, fatals: [], commands: undefined },
+        id: name,
+        founder: at === 0,
+        medium: undefined,
+        incarnations: 0,
+        process: undefined,
+        raft: undefined,
+        retired: false,
+        born: false,
+        fatals: [],
+        commands: undefined,
       });
       return { name, group };
     });

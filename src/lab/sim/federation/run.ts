@@ -131,7 +131,8 @@ class Clients {
     if (federations.length === 0) return;
     const { self, proposer, reader } = federations[this.#prng.below(federations.length)]!;
     if (this.#prng.chance(0.5)) {
-      const [least, asked] = [this.#newest, this.#sim.world.nowMs()];
+      const least = this.#newest;
+      const asked = this.#sim.world.nowMs();
       reader
         .confirm({ type: 'linearizable' }, { deadlineMs: DEADLINE_MS })
         .then(({ revision }) => {

@@ -123,7 +123,8 @@ function tellMessage(message: Message): string {
     case 'voteReply':
       return `${message.granted ? 'yes' : 'no'}${message.preVote ? ' (asked)' : ''} t${term}`;
     case 'append': {
-      const [first, last] = [message.entries[0]?.index, message.entries.at(-1)?.index];
+      const first = message.entries[0]?.index;
+      const last = message.entries.at(-1)?.index;
       if (first === undefined) return `append, commit ${message.commitIndex}`;
       const terms = [...new Set(message.entries.map((entry) => `t${entry.term}`))].join(', ');
       return `append ${first}${first === last ? '' : `–${last}`} of ${terms}`;

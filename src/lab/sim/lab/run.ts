@@ -41,7 +41,9 @@ export async function playInGroup(
   const { world, variant, seed } = run;
   const nowMs = (): number => group.world.nowMs();
   const group: SimGroup = new SimGroup({
-    ...{ seed, host, knobs: knobsOf(run) },
+    seed,
+    host,
+    knobs: knobsOf(run),
     mutations: variant.mutations as ReplicaMutation[],
     rules: rules === undefined ? undefined : ownFunctions(rules, ownCode(seed, nowMs)),
     core: core === undefined || core.isTrusted === true ? core : { ...core, within: ownCode(seed, nowMs) },

@@ -14,7 +14,9 @@ export interface PodHosts {
 }
 
 export const hostsIn = ({ world, nodes, checks, network }: SimCluster): PodHosts => ({
-  ...{ world, nodes, checks },
+  world,
+  nodes,
+  checks,
   isCutOff: ({ name }) =>
     nodes.length > 1 && nodes.every((other) => other.name === name || network.fabric.isCut(other.name, name)),
 });

@@ -29,17 +29,23 @@ export async function playWithSites(run: Run, host: SitesHost): Promise<Outcome>
   const { replicaDivisionPreference = 'Weighted', clusterGraceMs } = variant.settings;
   const { delayMs: minMs, jitterMs, loss } = world.network;
   const sites = new Sites({
-    ...{ seed, sites: world.sites ?? [], ...host },
+    seed,
+    sites: world.sites ?? [],
+    ...host,
     // A lost packet is sent again after a while: over a connection it is only late.
     quality: { minMs, jitterMs, slowChance: loss, slowMs: 200 },
     times: typeof clusterGraceMs === 'number' ? { clusterGraceMs } : {},
   });
   const replicaScheduling = {
-    ...{ replicaSchedulingType: 'Divided', replicaDivisionPreference },
+    replicaSchedulingType: 'Divided',
+    replicaDivisionPreference,
     ...(replicaDivisionPreference === 'Weighted' ? DYNAMIC : {}),
   };
   const shop = new Shop({
-    ...{ sites, home: sites.all[0]!, placement: { replicaScheduling }, cpuMillis: world.pods.cpu },
+    sites,
+    home: sites.all[0]!,
+    placement: { replicaScheduling },
+    cpuMillis: world.pods.cpu,
     replicas: { web: world.pods.replicas, db: 0 },
   });
   const rules = new SiteRules({ sites, shop });
@@ -70,7 +76,10 @@ export async function playWithSites(run: Run, host: SitesHost): Promise<Outcome>
   const trace = createTrace();
   trace.text(JSON.stringify(planned));
   return {
-    ...{ variant: variant.name, seed, ending, why },
+    variant: variant.name,
+    seed,
+    ending,
+    why,
     values: {
       lostPods: pods.lost,
       mostLostPods: pods.most,

@@ -84,7 +84,8 @@ export class Weather {
     const count = pick([2, majority, majority, majority, ids.length - 1, ids.length, ids.length]);
     this.awake = [...ids];
     while (this.awake.length > Math.max(1, count)) this.awake.splice(prng.below(this.awake.length), 1);
-    const [cutChance, hearsSleepers] = [pick([0, 0, 0.25]), prng.chance(0.4)];
+    const cutChance = pick([0, 0, 0.25]);
+    const hearsSleepers = prng.chance(0.4);
     for (const from of hearsSleepers ? ids : this.awake)
       this.#links.set(
         from,

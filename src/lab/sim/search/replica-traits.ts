@@ -79,7 +79,8 @@ function ownTraits({ process }: GroupNode, isForeign: boolean): number {
 function lagOf({ raft }: GroupNode, others: Iterable<GroupNode>): number {
   if (raft === undefined) return 0;
   const { lastIndex } = raft.log;
-  let [isDropped, isKept] = [false, false];
+  let isDropped = false;
+  let isKept = false;
   for (const { raft: other } of others) {
     if (other === undefined || other.log.lastIndex <= lastIndex) continue;
     if (other.log.firstIndex > lastIndex + 1) isDropped = true;

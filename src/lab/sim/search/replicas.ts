@@ -219,7 +219,8 @@ class ReplicasRun implements Run<ReplicasStep> {
       return;
     }
     const untilEvents = group.steps + EVENTS_MAX / 4;
-    let [last, left] = [this.#code(), changes];
+    let last = this.#code();
+    let left = changes;
     await group.until(() => {
       const now = this.#code();
       if (now !== last) [last, left] = [now, left - 1];

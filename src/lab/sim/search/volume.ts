@@ -142,7 +142,8 @@ class VolumeRun implements Run<VolumeStep> {
       for (const node of sim.nodes.values()) sum = (Math.imul(sum, 8191) + traitsOf(sim, node)) | 0;
       return sum;
     };
-    let [last, left] = [code(), changes];
+    let last = code();
+    let left = changes;
     await sim.pass(ms, () => {
       const now = code();
       if (now !== last) [last, left] = [now, left - 1];

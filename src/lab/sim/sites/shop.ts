@@ -97,11 +97,15 @@ export class Shop {
   async found(): Promise<void> {
     const { home, placement, sites } = this.#options;
     await this.#create(home, '/apis/policy.karmada.io/v1alpha1/namespaces/default/propagationpolicies', {
-      ...{ apiVersion: 'policy.karmada.io/v1alpha1', kind: 'PropagationPolicy', metadata: { name: 'workloads' } },
+      apiVersion: 'policy.karmada.io/v1alpha1',
+      kind: 'PropagationPolicy',
+      metadata: { name: 'workloads' },
       spec: { placement, resourceSelectors: WORKLOADS.map((name) => selectorOf(name)) },
     });
     await this.#create(home, '/apis/policy.karmada.io/v1alpha1/namespaces/default/propagationpolicies', {
-      ...{ apiVersion: 'policy.karmada.io/v1alpha1', kind: 'PropagationPolicy', metadata: { name: 'settings' } },
+      apiVersion: 'policy.karmada.io/v1alpha1',
+      kind: 'PropagationPolicy',
+      metadata: { name: 'settings' },
       spec: { resourceSelectors: [selectorOf('settings')] },
     });
     for (const name of WORKLOADS) await this.#create(home, KINDS[name]!.path, this.#workload(name));
@@ -123,7 +127,9 @@ export class Shop {
     }
     const clusterNames = sites.all.filter((site) => site !== home).map((site) => site.name);
     await this.#create(home, path, {
-      ...{ apiVersion: 'policy.karmada.io/v1alpha1', kind: 'OverridePolicy', metadata: { name } },
+      apiVersion: 'policy.karmada.io/v1alpha1',
+      kind: 'OverridePolicy',
+      metadata: { name },
       spec: {
         resourceSelectors: [selectorOf(name)],
         overrideRules: [{ targetCluster: { clusterNames }, overriders: { plaintext } }],
@@ -194,11 +200,9 @@ export class Shop {
     const { all } = this.#options.sites;
     const site = all[this.#prng.below(all.length)]!;
     // Drawn for both, so that an outcome does not change what is drawn next.
-    const [scales, at, replicas] = [
-      this.#prng.chance(SCALE_CHANCE),
-      this.#prng.below(3),
-      this.#prng.below(REPLICAS_MAX),
-    ];
+    const scales = this.#prng.chance(SCALE_CHANCE);
+    const at = this.#prng.below(3);
+    const replicas = this.#prng.below(REPLICAS_MAX);
     if (scales) await this.#scale(site, WORKLOADS[at % 2]!, 1 + replicas);
     else await this.#note(site, Object.keys(KINDS)[at]!);
   }
@@ -267,7 +271,9 @@ export class Shop {
     const spec = { replicas: this.wanted[name], selector: { matchLabels: labels }, template };
     const kind = name === 'db' ? 'StatefulSet' : 'Deployment';
     return {
-      ...{ apiVersion: 'apps/v1', kind, metadata: { name } },
+      apiVersion: 'apps/v1',
+      kind,
+      metadata: { name },
       spec: name === 'db' ? { ...spec, serviceName: name, podManagementPolicy: 'Parallel' } : spec,
     };
   }

@@ -89,7 +89,12 @@ export class Sites extends Stage<Promise<boolean>> {
     this.story = new Story(this.#ground.world);
     this.all = sites.map(({ name, nodes }, at) => {
       const cluster = createSimCluster({
-        ...{ seed: seed * sites.length + at, nodes, settle, federationKinds, mutations, ground: this.#ground },
+        seed: seed * sites.length + at,
+        nodes,
+        settle,
+        federationKinds,
+        mutations,
+        ground: this.#ground,
         names: Array.from({ length: nodes }, (_, node) => `${name}-${node + 1}`),
         subnet: `10.${at}.0`,
       });
@@ -222,7 +227,11 @@ export class Sites extends Stage<Promise<boolean>> {
         random: createSimRandom(prng.fork('random')),
         crypto: createSimCrypto({ clock, prng: prng.fork('crypto') }),
       },
-      ...{ invitation, as: WITNESS, place: {}, release: versionOf(undefined), times },
+      invitation,
+      as: WITNESS,
+      place: {},
+      release: versionOf(undefined),
+      times,
       onFatal: ({ message }) => this.report({ kind: 'mistake', message: `the witness ended: ${message}` }),
     });
   }

@@ -3,7 +3,6 @@ import type { World } from '../clock.ts';
 
 const LINES_MAX = 2000;
 
-/** What happened in a run, in sentences with their times, for diagnosing a failure. */
 export class Story {
   readonly lines: string[] = [];
   readonly #world: World;

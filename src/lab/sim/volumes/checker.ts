@@ -45,7 +45,12 @@ export class VolumeChecker {
 
   begin(cells: number[], value: number, { generation, startMs }: { generation: number; startMs: number }): void {
     const write: CellWrite = {
-      ...{ value, generation, startMs, endMs: Infinity, isAcknowledged: false, isFlushed: false },
+      value,
+      generation,
+      startMs,
+      endMs: Infinity,
+      isAcknowledged: false,
+      isFlushed: false,
       // A writer that was replaced changes nothing any more.
       goneMs: generation < this.#newest ? startMs : Infinity,
     };

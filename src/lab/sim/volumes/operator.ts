@@ -66,7 +66,10 @@ export async function runOperator(options: {
   const copies = NODES.slice(0, 1 + prng.below(3)).map((node) => ({ node, state: 'whole' as const }));
   const about = { id: ID, bytes: REGION_BYTES, wanted: copies.length, generation: 0, snapshots: [] };
   const sim = new OperatedVolume({
-    ...{ prng: prng.fork('world'), nodes: NODES, regions: REGIONS, safeguards: safeguardsWith(mutation) },
+    prng: prng.fork('world'),
+    nodes: NODES,
+    regions: REGIONS,
+    safeguards: safeguardsWith(mutation),
     record: { ...about, copies, cluster: 'cluster-0', revision: 1 },
   });
   if (log !== undefined) sim.log = (line) => log(`${sim.world.nowMs().toFixed(1)} ${line}`);

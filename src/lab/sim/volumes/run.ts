@@ -174,8 +174,14 @@ export function prepareVolume(options: VolumeOptions): PreparedVolume {
     await checkVerification(sim, prng.fork('verification'), demand);
   };
   const result = (): VolumeResult => ({
-    ...{ healedMs, violations: sim.violations, cuts: cuts.made, generations: sim.record.generation },
-    ...{ acknowledged: pods.acknowledged, flushes: pods.flushes, reads: pods.reads, faults: faults.byKind },
+    healedMs,
+    violations: sim.violations,
+    cuts: cuts.made,
+    generations: sim.record.generation,
+    acknowledged: pods.acknowledged,
+    flushes: pods.flushes,
+    reads: pods.reads,
+    faults: faults.byKind,
   });
   return { sim, faults, isPossible, start, heal, result };
 }
@@ -272,7 +278,8 @@ function volumeFaults(
       if (fault.lastsMs > 0) return end;
       // Drawn last, and after the time until the next fault: the seeds that are known to show a mistake stay what they were.
       drawnMs = prng.below(2 * FAULT_EVERY_MS);
-      const [part, ms] = [prng.below(10), prng.below(FAULT_LASTS_MS)];
+      const part = prng.below(10);
+      const ms = prng.below(FAULT_LASTS_MS);
       // Some end before anybody notices, and some last longer than the promises of copies.
       fault.lastsMs = part < 3 ? ms / 50 : part < 8 ? ms : 3 * ms;
       return end;

@@ -126,7 +126,8 @@ export class Workload {
 
   #write(node: SimNode, pod: Pod): void {
     const { generation } = node.process!.writer!;
-    const [cell, value] = [this.#prng.below(pod.cells.length), this.#next++];
+    const cell = this.#prng.below(pod.cells.length);
+    const value = this.#next++;
     this.#histories.written(cell, value, pod.cells[cell]!);
     pod.cells[cell] = value;
     const flushed = (): void => {
@@ -139,7 +140,9 @@ export class Workload {
 
   #cut(node: SimNode, pod: Pod): void {
     const sim = this.#sim;
-    const [id, { generation }, { cluster }] = [`snapshot-${this.#next}`, node.process!.writer!, sim];
+    const id = `snapshot-${this.#next}`;
+    const { generation } = node.process!.writer!;
+    const { cluster } = sim;
     this.#isSnapshotWanted = false;
     const next = ({ snapshot }: Answer): void => {
       const { record } = sim;

@@ -53,7 +53,9 @@ export function keptSecret(
   const lifeMs = facts.notAfterMs - facts.notBeforeMs;
   const annotations = {
     ...before?.metadata.annotations,
-    ...{ [NAMES]: names.join(','), [DIRECTORY]: directory, [FINGERPRINT]: facts.fingerprint },
+    [NAMES]: names.join(','),
+    [DIRECTORY]: directory,
+    [FINGERPRINT]: facts.fingerprint,
     [RENEW]: formatTime(facts.notAfterMs - Math.floor(lifeMs / 3)),
   };
   return {

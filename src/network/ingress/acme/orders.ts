@@ -56,7 +56,8 @@ export function secretOf(order: Order, keyPem: string): Secret {
     apiVersion: 'v1',
     kind: 'Secret',
     metadata: {
-      ...{ namespace: ORDERS_NAMESPACE, name: orderNameOf({ namespace, secretName }) },
+      namespace: ORDERS_NAMESPACE,
+      name: orderNameOf({ namespace, secretName }),
       annotations: { [FOR]: order.target },
     },
     data: { 'order.json': encode(JSON.stringify(order)), 'tls.key': encode(keyPem) },

@@ -56,7 +56,10 @@ export const ingressAsker = once(({ metadata, spec }: Ingress): Asker => {
     return { field: `spec.tls[${i}]`, secretName, names, problem };
   });
   return {
-    ...{ apiVersion: 'networking.k8s.io/v1', kind: 'Ingress', metadata, entries },
+    apiVersion: 'networking.k8s.io/v1',
+    kind: 'Ingress',
+    metadata,
+    entries,
     hosts: lower([...ruled, ...entries.flatMap(({ names }) => names)]),
     needs: 'an entry in spec.tls, with hosts and a secretName',
   };
@@ -68,7 +71,9 @@ export function gatewayAsker({ metadata, spec }: Gateway, hasOwnAddress: boolean
   // Where Gateways share the nodes' addresses, port 80 of the nodes always answers challenges, whatever the listeners are.
   const isReached = !hasOwnAddress || listeners.some(({ port, protocol }) => port === 80 && protocol === 'HTTP');
   return {
-    ...{ apiVersion: `${GROUP}/v1`, kind: 'Gateway', metadata },
+    apiVersion: `${GROUP}/v1`,
+    kind: 'Gateway',
+    metadata,
     hosts: lower(listeners.map(({ hostname = '' }) => hostname)),
     entries: listeners
       .filter(({ protocol }) => protocol === 'HTTPS')
@@ -85,7 +90,10 @@ export const routeAsker = once(({ route, attachments }: RouteState): Asker => {
   const listeners = attachments.flatMap((one) => one.listeners);
   const taken = new Set(listeners.flatMap(({ hosts }) => hosts));
   return {
-    ...{ apiVersion: `${GROUP}/v1`, kind: route.kind, metadata: route.metadata, entries: [] },
+    apiVersion: `${GROUP}/v1`,
+    kind: route.kind,
+    metadata: route.metadata,
+    entries: [],
     hosts: lower(route.spec.hostnames ?? []).filter((host) => taken.has(host)),
     sharedWith: listeners.flatMap(({ state }) => state.gateway.metadata.namespace ?? []),
     needs: 'an Ingress or a Gateway: a route has no certificates',

@@ -22,7 +22,8 @@ export function unsupportedIn({ filters = [], backendRefs = [] }: RouteRule<unkn
 export function handlingOf(rule: RouteRule<unknown>, filtering: Filtering): Handling {
   const { retry } = rule;
   const handling: Handling = {
-    ...{ bodyBytesMax: 0, ...timeoutsOf(rule) },
+    bodyBytesMax: 0,
+    ...timeoutsOf(rule),
     ...(retry === undefined ? {} : { retry: routeRetry(retry, durationMs(retry.backoff ?? '')) }),
   };
   for (const filter of rule.filters ?? []) Object.assign(handling, effectOf(filter, handling, filtering));

@@ -82,7 +82,10 @@ export function createGateways(options: {
     options.changed();
   };
   const stock = createStock({
-    ...{ cache: options.cache, client, changed, onRoute: routeChanged },
+    cache: options.cache,
+    client,
+    changed,
+    onRoute: routeChanged,
     onNamespace(name) {
       // Gateways may select the namespaces whose ListenerSets they take.
       if (stock.listenerSets().some(({ metadata }) => metadata.namespace === name)) changed();
@@ -136,15 +139,22 @@ export function createGateways(options: {
     isOutdated ||= wanted.some((secret) => readSecrets.isDue(secret));
     await readConfigMaps.read([...policies.flatMap(configMapsOf), ...known.flatMap(authoritiesOf)]);
     table = gatewayTableOf({
-      ...{ gateways: known, policies, grants: stock.grants(), namespaceLabels: (name) => stock.namespaceLabels(name) },
-      ...{ httpRoutes: stock.httpRoutes(), grpcRoutes: stock.grpcRoutes(), tlsRoutes: stock.tlsRoutes() },
-      ...{ tcpRoutes: stock.tcpRoutes(), udpRoutes: stock.udpRoutes(), listenerSets },
+      gateways: known,
+      policies,
+      grants: stock.grants(),
+      namespaceLabels: (name) => stock.namespaceLabels(name),
+      httpRoutes: stock.httpRoutes(),
+      grpcRoutes: stock.grpcRoutes(),
+      tlsRoutes: stock.tlsRoutes(),
+      tcpRoutes: stock.tcpRoutes(),
+      udpRoutes: stock.udpRoutes(),
+      listenerSets,
       service: (namespace, name) => services.get(namespace, name),
       slices: (namespace, name) => slices.byIndex('service', `${namespace}/${name}`),
       secret: (namespace, name) => readSecrets.get(namespace, name),
       spoiled: (namespace, name) => readSecrets.spoiled(namespace, name),
       configMap: (namespace, name) => readConfigMaps.get(namespace, name),
-      placeOf: (gateway) => placeFor(gateway, { ...{ ports, services, openPorts }, hasPool: pool.length > 0 }),
+      placeOf: (gateway) => placeFor(gateway, { ports, services, openPorts, hasPool: pool.length > 0 }),
     });
     table.news();
     options.ledger.replace('gateways', table.held);

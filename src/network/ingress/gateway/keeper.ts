@@ -55,7 +55,10 @@ export function createGatewayKeeper(
   let leave: (() => void) | undefined;
 
   const applier = createApplier({
-    ...{ clock, log: options.log, what: 'the status of Gateways', repairMs: REPAIR_MS },
+    clock,
+    log: options.log,
+    what: 'the status of Gateways',
+    repairMs: REPAIR_MS,
     async apply() {
       if (term === undefined || !isKnown) return;
       const ground: Ground = { ...options, term, now: formatTime(clock.wallMs()) };

@@ -110,7 +110,8 @@ export function listenersOf(
 
 /** The object that a listener is written in: its namespace and its rights count. */
 const ownerOf = ({ gateway, set }: ListenerState) => ({
-  ...{ group: GROUP, kind: set === undefined ? 'Gateway' : 'ListenerSet' },
+  group: GROUP,
+  kind: set === undefined ? 'Gateway' : 'ListenerSet',
   namespace: (set ?? gateway).metadata.namespace ?? '',
 });
 
@@ -151,7 +152,12 @@ export function isAdmitted(
 function stateOf(gateway: Gateway, listener: GatewayListener, place: Place, set?: ListenerSet): ListenerState {
   const path = [keyOf(gateway), ...(set === undefined ? [] : [keyOf(set)]), listener.name];
   return {
-    ...{ gateway, listener, place, kinds: [], certificates: [], routes: new Set() },
+    gateway,
+    listener,
+    place,
+    kinds: [],
+    certificates: [],
+    routes: new Set(),
     ...(set === undefined ? {} : { set }),
     id: path.join('/'),
     host: listener.hostname?.toLowerCase() ?? '',
@@ -337,7 +343,8 @@ export function certificateFrom(
   data: Readonly<Record<string, string>>,
 ): { certificatePem: string; keyPem: string } | { problem: string } {
   const text = (name: string): string => Buffer.from(data[name] ?? '', 'base64').toString();
-  const [certificatePem, keyPem] = [text('tls.crt'), text('tls.key')];
+  const certificatePem = text('tls.crt');
+  const keyPem = text('tls.key');
   if (certificatePem === '' || keyPem === '') return { problem: "has no 'tls.crt' and 'tls.key'" };
   if (!isPem(CERTIFICATE, certificatePem)) return { problem: "has no certificate in PEM in 'tls.crt'" };
   if (!isPem(KEY, keyPem)) return { problem: "has no private key in PEM in 'tls.key'" };

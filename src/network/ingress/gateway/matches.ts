@@ -39,7 +39,8 @@ export function grpcMatch({ method: wanted, headers = [] }: GrpcMatch): Match {
   const conditions = valuesOf('header', headers);
   const rest = [0, conditions.length, 0];
   const match = (path: PathMatch, kind: number): Match => ({
-    ...{ path, conditions },
+    path,
+    conditions,
     // The slash before a service counts towards its length, as it does in a prefix.
     rank: [kind, service === '' ? 0 : service.length + 1, method.length, ...rest],
   });

@@ -116,7 +116,10 @@ function draftsOf(
         rank: match.rank,
         route: {
           from: { kind: route.kind, namespace, name },
-          ...{ listener: state.id, host, path: match.path, handling },
+          listener: state.id,
+          host,
+          path: match.path,
+          handling,
           ...(match.conditions.length === 0 ? {} : { conditions: match.conditions }),
           // An unsupported filter may protect something, so the rule answers no request without it.
           backends: isBroken ? [] : backends,

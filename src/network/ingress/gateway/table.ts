@@ -131,11 +131,14 @@ export function gatewayTableOf(facts: GatewayFacts): GatewayTable {
     const refused = refusalOf(gateway);
     const unresolved = clientCertificateProblem(gateway);
     return {
-      ...{ gateway, listeners: byParent.get(`Gateway ${keyOf(gateway)}`) ?? [] },
+      gateway,
+      listeners: byParent.get(`Gateway ${keyOf(gateway)}`) ?? [],
       sets: sets
         .filter((one) => one.gateway === gateway)
         .map(({ set, isAdmitted }) => ({
-          ...{ set, isAdmitted, listeners: byParent.get(`ListenerSet ${keyOf(set)}`) ?? [] },
+          set,
+          isAdmitted,
+          listeners: byParent.get(`ListenerSet ${keyOf(set)}`) ?? [],
         })),
       ...(refused === undefined ? {} : { refused }),
       ...(unresolved === undefined ? {} : { unresolved }),
@@ -145,7 +148,9 @@ export function gatewayTableOf(facts: GatewayFacts): GatewayTable {
     if (refused === undefined)
       for (const one of [...listeners, ...more.flatMap((set) => set.listeners)]) open(one, held);
   return {
-    ...{ held, gateways, policies: policies.all },
+    held,
+    gateways,
+    policies: policies.all,
     get part() {
       return tableIn(held);
     },
@@ -215,14 +220,21 @@ function open(state: ListenerState, held: Held): void {
   const isOpened = protocol === 'tls' && opensTls(listener);
   const key = `${gateway.metadata.creationTimestamp ?? ''} ${id}`;
   held.listeners.set(key, {
-    ...{ id, port, publicPort: listener.port, protocol, host },
+    id,
+    port,
+    publicPort: listener.port,
+    protocol,
+    host,
     ...(isOpened ? { isOpened } : {}),
   });
   for (const [i, one] of certificates.entries())
     held.certificates.set(`${key} ${sorted(i)}`, { ...one, names: [host], listener: id });
   if (state.clientAuthoritiesPem !== undefined)
     held.clientTrusts.set(key, {
-      ...{ id, names: [host], listener: id, authoritiesPem: state.clientAuthoritiesPem },
+      id,
+      names: [host],
+      listener: id,
+      authoritiesPem: state.clientAuthoritiesPem,
       // Gateway API sets no limit.
       depth: CLIENT_DEPTH_MAX,
       ...(state.isInsecure === true ? {} : { isRequired: true }),

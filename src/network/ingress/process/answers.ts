@@ -25,8 +25,13 @@ const TEXTS: Readonly<Record<number, string>> = {
   504: '504: the Pod behind this address takes too long',
 };
 
-const [DEADLINE_EXCEEDED, PERMISSION_DENIED, RESOURCE_EXHAUSTED, UNIMPLEMENTED] = [4, 7, 8, 12];
-const [INTERNAL, UNAVAILABLE, UNAUTHENTICATED] = [13, 14, 16];
+const DEADLINE_EXCEEDED = 4;
+const PERMISSION_DENIED = 7;
+const RESOURCE_EXHAUSTED = 8;
+const UNIMPLEMENTED = 12;
+const INTERNAL = 13;
+const UNAVAILABLE = 14;
+const UNAUTHENTICATED = 16;
 const GRPC_STATUSES: Readonly<Record<number, number>> = {
   401: UNAUTHENTICATED,
   403: PERMISSION_DENIED,

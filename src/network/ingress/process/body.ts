@@ -8,7 +8,8 @@ const SIZE_LINE_BYTES_MAX = 256;
 const TRAILER_BYTES_MAX = 8192;
 const SIZE_LINE = /^([0-9A-Fa-f]{1,12})(?:;[\t -~]*)?\r$/;
 const TRAILER_LINE = /^(?:[!#$%&'*+.^_`|~0-9A-Za-z-]+:[\t -~\x80-\xff]*)?\r$/;
-const [CR, LF] = [13, 10];
+const CR = 13;
+const LF = 10;
 /** Up to this size it is cheaper to copy two pieces into one buffer than to write them one by one. */
 export const JOINED_BYTES_MAX = 16_384;
 

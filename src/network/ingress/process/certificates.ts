@@ -89,7 +89,8 @@ export function createCertificates(): Certificates {
     certificateFor: (port, isForIngresses, name) =>
       (shelves.choose({ port, isForIngresses, name }) ?? fallbacks.list[0]?.part)?.loaded,
     put(key, now) {
-      const [before, next] = [all.get(key), now && usableFrom(now)];
+      const before = all.get(key);
+      const next = now && usableFrom(now);
       // Thousands of Ingresses may show one certificate: of its text one copy is kept.
       if (now !== undefined && next !== undefined && 'loaded' in next) {
         now.certificatePem = next.loaded.certificatePem;

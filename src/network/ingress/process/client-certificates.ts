@@ -18,8 +18,11 @@ export function knownClient(socket: TLSSocket, { id, depth = 1 }: ClientTrust): 
   const why = socket.authorized ? undefined : String(socket.authorizationError ?? 'unknown');
   const verdict = why ?? (isDeeper(socket, depth) ? 'CERT_CHAIN_TOO_LONG' : undefined);
   return {
-    ...{ trust: id, verdict: verdict === undefined ? 'SUCCESS' : `FAILED:${verdict}` },
-    ...{ subject: nameOf(found.subject), issuer: nameOf(found.issuer), pem: found.toString() },
+    trust: id,
+    verdict: verdict === undefined ? 'SUCCESS' : `FAILED:${verdict}`,
+    subject: nameOf(found.subject),
+    issuer: nameOf(found.issuer),
+    pem: found.toString(),
   };
 }
 

@@ -50,7 +50,8 @@ function nameIn(hello: Buffer): string {
   if (at >= hello.length) return '';
   const end = at + 2 + hello.readUInt16BE(at);
   for (at += 2; at < end;) {
-    const [type, length] = [hello.readUInt16BE(at), hello.readUInt16BE(at + 2)];
+    const type = hello.readUInt16BE(at);
+    const length = hello.readUInt16BE(at + 2);
     at += 4;
     // The extension is a list with one name: the list's length, the type of the name, the length of the name, and the name.
     if (type === SERVER_NAME)

@@ -30,7 +30,10 @@ export function createClients(handle: Handle, forwarders: Forwarders): Clients {
       return;
     }
     const client = new Client(socket, {
-      ...{ handle, origin, isNew: bytes === undefined, readOrigin: forwarders.readerFor(origin) },
+      handle,
+      origin,
+      isNew: bytes === undefined,
+      readOrigin: forwarders.readerFor(origin),
       onHttp2(same, read) {
         clients.delete(client);
         void welcomeHttp2(same, origin, read);

@@ -41,7 +41,8 @@ const LABELS = /^[\w-]+(?:\.[\w-]+)*(?::\d+)?$/;
 function isOrigin(pattern: string, origin: string, isGateway: boolean): boolean {
   const star = pattern.indexOf('*');
   if (star < 0) return pattern === origin;
-  const [before, after] = [pattern.slice(0, star), pattern.slice(star + 1)];
+  const before = pattern.slice(0, star);
+  const after = pattern.slice(star + 1);
   if (!origin.startsWith(before) || !origin.endsWith(after)) return false;
   return (isGateway ? LABELS : LABEL).test(origin.slice(before.length, origin.length - after.length));
 }

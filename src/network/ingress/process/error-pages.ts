@@ -55,7 +55,11 @@ export class Paged implements Asker, Exchange {
       request: { ...request, method: request.method === 'HEAD' ? 'HEAD' : 'GET', length: 0, upgrade: undefined },
       route: routeTo(this.#pages, route),
       sent: {
-        ...{ ...sent, method: request.method === 'HEAD' ? 'HEAD' : 'GET', target: '/', length: 0, upgrade: undefined },
+        ...sent,
+        method: request.method === 'HEAD' ? 'HEAD' : 'GET',
+        target: '/',
+        length: 0,
+        upgrade: undefined,
         fields: new HeadFields([...kept, ...more]),
       },
       // The request is noted once, with the status that the Pod gave it.
@@ -117,7 +121,10 @@ export class Paged implements Asker, Exchange {
 function routeTo(pages: ErrorPages, { from, host, path, handling }: Route): Route {
   const { strictTransport } = handling;
   const made = routes.get(pages) ?? {
-    ...{ from, host, path, backends: [{ pool: pages.pool, weight: 1 }] },
+    from,
+    host,
+    path,
+    backends: [{ pool: pages.pool, weight: 1 }],
     handling: strictTransport === undefined ? {} : { strictTransport },
   };
   routes.set(pages, made);

@@ -150,7 +150,10 @@ export function createHandler(options: HandlerOptions): Handler {
       const known = withClient(request, handling, origin);
       const facts = { origin, memo, port, handling, id, more: [...verdict.toPod, ...known.headers], compile };
       const order: Order = {
-        ...{ request, asker, route, beganMs },
+        request,
+        asker,
+        route,
+        beganMs,
         sent: podRequestFor(known.request, facts),
         sticky: affinity === undefined ? NONE : cookiesOf(request, affinity.cookie),
         fields: verdict.toClient,
@@ -177,7 +180,8 @@ export function createHandler(options: HandlerOptions): Handler {
     },
     passThrough: (socket, bytes, origin) =>
       passage.take(socket, bytes, origin, {
-        ...{ places, balancer: ground.balancer },
+        places,
+        balancer: ground.balancer,
         isForIngresses: isForIngresses(origin.door),
       }),
     get isPassingThrough() {

@@ -81,7 +81,7 @@ export class Door {
   #show(server: SecureServer, { certificatePem, keyPem }: Ready): void {
     const trust = server === this.#asking ? this.#options.trustFor(this.port, '') : undefined;
     const ca = trust === undefined ? {} : { ca: trust.authoritiesPem };
-    server.setSecureContext({ ...{ cert: certificatePem, key: keyPem, minVersion: 'TLSv1.2' }, ...ca });
+    server.setSecureContext({ cert: certificatePem, key: keyPem, minVersion: 'TLSv1.2', ...ca });
   }
 
   #enter(socket: Socket): void {
@@ -159,7 +159,8 @@ export class Door {
     });
     secure.on('secureConnection', (socket: TLSSocket & { servername?: string | false }) => {
       const address = (socket.remoteAddress ?? '').replace(/^::ffff:/, '');
-      const [port, name] = [socket.localPort ?? 0, socket.servername];
+      const port = socket.localPort ?? 0;
+      const name = socket.servername;
       const origin = this.#proxied.get(keyOf(socket)) ?? {
         address,
         port,

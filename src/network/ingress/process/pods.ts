@@ -19,7 +19,8 @@ const IDLE_MS_MAX = 4000;
 const IDLE_PER_POD_MAX = 64;
 const HEAD_BYTES_MAX = 65_536;
 const EMPTY = Buffer.alloc(0);
-const [CR, LF] = [13, 10];
+const CR = 13;
+const LF = 10;
 const WITH_BODY = new Set(['POST', 'PUT', 'PATCH']);
 
 type Head = Answer & { isLast: boolean };

@@ -12,7 +12,8 @@ const V1_START = Buffer.from('PROXY ');
 const V1_BYTES_MAX = 107;
 const V2_START = Buffer.from('\r\n\r\n\0\r\nQUIT\n', 'latin1');
 const V2_HEAD_BYTES = 16;
-const [IPV4_TCP, IPV6_TCP] = [0x11, 0x21];
+const IPV4_TCP = 0x11;
+const IPV6_TCP = 0x21;
 
 /** 'none' if the connection begins with something else; 'more' if more bytes are needed to tell. */
 export function readProxied(bytes: Buffer): Proxied | 'none' | 'more' | 'broken' {
@@ -41,7 +42,9 @@ const isPort = (text: string | undefined): boolean => /^\d{1,5}$/.test(text ?? '
 
 function readBinary(bytes: Buffer): Proxied | 'more' | 'broken' {
   if (bytes.length < V2_HEAD_BYTES) return 'more';
-  const [command, family, length] = [bytes[12] ?? 0, bytes[13], bytes.readUInt16BE(14)];
+  const command = bytes[12] ?? 0;
+  const family = bytes[13];
+  const length = bytes.readUInt16BE(14);
   if (command >> 4 !== 2 || (command & 15) > 1) return 'broken';
   const end = V2_HEAD_BYTES + length;
   if (bytes.length < end) return 'more';

@@ -45,7 +45,9 @@ export function createIngressProxy(
   let aloneSinceTick: number | undefined;
   let hasEnded = false;
   const serving = createServing({
-    ...{ send, rates, ended },
+    send,
+    rates,
+    ended,
     doorsWith: (options, clients) =>
       createDoors({
         ...options,

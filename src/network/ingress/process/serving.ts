@@ -59,7 +59,9 @@ export function createServing<D extends Doors>(options: {
   let doubts = '';
   const pods = new Pods();
   const handler = createHandler({
-    ...{ pods, rates, compile: patterns.compile },
+    pods,
+    rates,
+    compile: patterns.compile,
     certificateToOpen: (door, name) => certificates.certificateToOpen(door, name),
     ports: () => doors.ports,
     isForIngresses: (door) => doors.isForIngresses(door),
@@ -133,7 +135,10 @@ export function createServing<D extends Doors>(options: {
   let last: Promise<void> = Promise.resolve();
 
   return {
-    ...{ doors, notes, clients, held },
+    doors,
+    notes,
+    clients,
+    held,
     /** A change may have to wait for modules that are being loaded; a later one must not be applied before it. */
     use(change) {
       const used = last.then(() => apply(change));

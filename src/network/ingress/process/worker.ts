@@ -25,7 +25,8 @@ export function createHelper(
   let ticks = 0;
   let isHandedOver = false;
   const serving = createServing({
-    ...{ rates, ended },
+    rates,
+    ended,
     send(message) {
       // The first worker reports the same about certificates.
       if (message.type === 'log') send(message);

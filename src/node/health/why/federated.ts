@@ -64,7 +64,10 @@ export async function explainSpread(named: Named, look: Look, sources: Sources):
 function unplaced({ kind, object }: Named): Explanation {
   const { name = '', namespace } = object.metadata ?? {};
   const link: Link = {
-    ...{ kind: kind.kind, name, state: 'not placed yet', transitions: [] },
+    kind: kind.kind,
+    name,
+    state: 'not placed yet',
+    transitions: [],
     ...(namespace === undefined ? {} : { namespace }),
     waitsFor: 'its placement: a majority of the clusters of the federation decides where it runs',
   };

@@ -97,7 +97,8 @@ async function explainClaim(
 
 /** The size that is asked for is there once the file system on the volume has grown. */
 function explainGrowth({ spec, status }: PersistentVolumeClaim, users: Pod[], look: Look): Partial<Finding> {
-  const [asked, there] = [spec?.resources?.requests?.['storage'], status?.capacity?.['storage']];
+  const asked = spec?.resources?.requests?.['storage'];
+  const there = status?.capacity?.['storage'];
   if (asked === undefined || there === undefined || !isLess(there, asked)) return {};
   const waitsFor = `volume expansion from ${there} to ${asked}`;
   const [user] = users;

@@ -134,8 +134,12 @@ const compile = (pattern: string): Pattern => {
 };
 
 const askedFor = ({ hostname, pathname, searchParams }: URL): Asked => ({
-  ...{ host: hostname.replace(/^\[|\]$/g, ''), path: pathname, method: 'GET' },
-  ...{ header: () => undefined, cookie: () => undefined, query: (name) => searchParams.get(name) ?? undefined },
+  host: hostname.replace(/^\[|\]$/g, ''),
+  path: pathname,
+  method: 'GET',
+  header: () => undefined,
+  cookie: () => undefined,
+  query: (name) => searchParams.get(name) ?? undefined,
 });
 
 function fits(url: URL, route: Route): boolean {

@@ -70,7 +70,9 @@ export function followFlowObjects(from: {
     fairness.configure(withSuggested(configurationOf(schemas.items, levels.items)));
   };
   const loop = createLoop({
-    ...{ clock, look, pauseMs: LOOK_MS },
+    clock,
+    look,
+    pauseMs: LOOK_MS,
     failed: (error) => log.debug('the flow objects could not be read', { error: messageOf(error) }),
     log,
     problem: {

@@ -16,7 +16,8 @@ export const claimResize: AdmissionPlugin = {
     const { operation, kind, subresource, object, old } = attributes;
     const isChange = operation === 'UPDATE' && subresource === '' && object !== undefined && old !== undefined;
     if (!isChange || kind.group !== '' || kind.resource !== 'persistentvolumeclaims') return undefined;
-    const [claim, before] = [object as PersistentVolumeClaim, old as PersistentVolumeClaim];
+    const claim = object as PersistentVolumeClaim;
+    const before = old as PersistentVolumeClaim;
     if (compareQuantity(sizeOf(claim), sizeOf(before)) <= 0) return undefined;
     const refuse = (why: string): never => {
       throw forbidden(kind, attributes.name, why);

@@ -110,7 +110,10 @@ function strictJudge(object: object): (found: Found) => string | undefined {
   return ([field, expression = '']) => {
     const visible = declared.slice(0, Number(/^spec\.variables\[(\d+)/.exec(field)?.[1] ?? declared.length));
     const variables: Record<string, CelType> = {
-      ...{ object: 'dyn', oldObject: 'dyn', namespaceObject: 'dyn', request: REQUEST },
+      object: 'dyn',
+      oldObject: 'dyn',
+      namespaceObject: 'dyn',
+      request: REQUEST,
       ...(field.endsWith('.messageExpression') ? {} : { authorizer: 'dyn' }),
       ...(paramKind === undefined ? {} : { params: 'dyn' }),
       variables: structOf(

@@ -214,7 +214,8 @@ function typeOf({ kind, body, subresource }: Attributes) {
 
 /** Handles a failure as the policy's failurePolicy says. @throws ApiError 422. */
 function refuse(attributes: Attributes, { policy, binding }: Bound, why: string): void {
-  const [name, by] = [policy.metadata.name ?? '', binding.metadata.name ?? ''];
+  const name = policy.metadata.name ?? '';
+  const by = binding.metadata.name ?? '';
   const message = `policy '${name}' with binding '${by}' denied request: ${why}`;
   if (policy.spec?.failurePolicy === 'Ignore') {
     attributes.core.log.warn('a policy failed and is ignored, as its failurePolicy says', { error: message }, IGNORED);

@@ -94,7 +94,8 @@ function otherName(node: string, { kind, object, name }: Attributes): string | u
 
 function checkNode(node: string, write: Attributes): string | undefined {
   const { core, view } = write;
-  const [object, old] = [write.object as Node | undefined, write.old as Node | undefined];
+  const object = write.object as Node | undefined;
+  const old = write.old as Node | undefined;
   if (object === undefined) return undefined;
   const [before = {}, after = {}] = [old?.metadata.labels, object.metadata.labels];
   const labels = Object.keys({ ...before, ...after })
@@ -187,7 +188,8 @@ const MAP_ENTRY = /^metadata\.(?:labels|annotations)\./;
 /** The path of the first field that differs and is not allowed to. */
 function firstChange(before: unknown, after: unknown, allowed: ReadonlySet<string>, path: string): string | undefined {
   if (before === after || allowed.has(path)) return undefined;
-  const [left, right] = [before ?? {}, after ?? {}];
+  const left = before ?? {};
+  const right = after ?? {};
   if (!isRecord(left) || !isRecord(right)) {
     const isSame = deepEqual(before, after) || (isEmpty(before) && isEmpty(after) && !MAP_ENTRY.test(path));
     return isSame ? undefined : path;

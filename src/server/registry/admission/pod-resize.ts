@@ -14,9 +14,6 @@ import { podResources } from './pod-resources.ts';
 
 const NONE = parseQuantity('0');
 
-/**
- * PodResizeValidator: a Pod may not grow beyond the capacity of its node. The causes tell a VerticalPodAutoscaler the reason.
- */
 export const podResize: AdmissionPlugin = {
   name: 'PodResizeValidator',
   validate(attributes) {

@@ -34,7 +34,9 @@ export function policiesOf(labels: Labels, { defaults }: PodSecuritySettings): R
       version: version === undefined ? defaults[mode].version : isVersion(version) ? version : 'latest',
     };
   };
-  const [enforce, audit, warn] = [read('enforce'), read('audit'), read('warn')];
+  const enforce = read('enforce');
+  const audit = read('audit');
+  const warn = read('warn');
   // A namespace labelled with `enforce` alone also warns about templates whose Pods would be refused.
   const isAlone = labels[`${LABEL_PREFIX}warn`] === undefined && isLevel(labels[`${LABEL_PREFIX}enforce`]);
   if (!isAlone || !isStricter(enforce, warn)) return { enforce, audit, warn };

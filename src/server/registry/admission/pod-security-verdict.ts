@@ -3,7 +3,6 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import { type Policy, type Violation, violationsOf } from '#src/api/pod-security.ts';
 import { textOf } from './pod-security-policy.ts';
 
-/** The violations of one policy in a Pod, and their text. */
 export function violationsIn({ level, version }: Policy, pod: Pod): Violation[] {
   if (level === 'privileged') return [];
   const minor = version === 'latest' ? Number.POSITIVE_INFINITY : Number(version.slice('v1.'.length));

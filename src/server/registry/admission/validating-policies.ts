@@ -111,7 +111,8 @@ function addValue(annotations: Record<string, string>, key: string, value: strin
 function act(attributes: Attributes, policy: Policy, binding: Binding, failures: readonly Failure[]): void {
   const [first] = failures;
   if (first === undefined) return;
-  const [name, by] = [policy.metadata.name ?? '', binding.metadata.name ?? ''];
+  const name = policy.metadata.name ?? '';
+  const by = binding.metadata.name ?? '';
   const actions = binding.spec?.validationActions ?? [];
   if (actions.includes('Warn')) {
     const head = `Validation failed for ValidatingAdmissionPolicy '${name}' with binding '${by}'`;

@@ -87,7 +87,9 @@ export function createKeeper(options: KeeperOptions): SealingKeeper {
   let office: Leadership | undefined;
   let isBeginning = options.isNew;
   const loop = createLoop({
-    ...{ clock, look: () => office?.round(), pauseMs: CHECK_MS },
+    clock,
+    look: () => office?.round(),
+    pauseMs: CHECK_MS,
     failed: (error) => log.warn('the encryption of stored objects has to wait', { why: messageOf(error) }),
     log,
     problem: {

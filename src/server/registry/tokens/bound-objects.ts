@@ -17,7 +17,6 @@ export function lookUp(
   return kind === undefined || value === undefined ? undefined : core.decoded.peek(kind, value);
 }
 
-/** Looks up the objects that tokens are bound to. */
 export function otherUid(asked: string): string {
   return `the UID in the bound object reference (${asked}) does not match the UID in record. The object might have been deleted and then recreated`;
 }

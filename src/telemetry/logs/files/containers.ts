@@ -224,7 +224,9 @@ class Reader {
     }
     if (!followed.hasFailed)
       this.#options.log.warn('the output of a container cannot be read', {
-        ...{ pod: run.pod, container: run.container, why: messageOf(error) },
+        pod: run.pod,
+        container: run.container,
+        why: messageOf(error),
       });
     followed.hasFailed = true;
     this.#options.log.problems.failed(UNREADABLE, messageOf(error), `${run.pod}/${run.container}`);

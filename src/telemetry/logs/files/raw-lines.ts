@@ -51,7 +51,9 @@ function ofDocker(json: string, timeOf: (text: string) => Micros): RawLine | und
   if (typeof log !== 'string' || typeof time !== 'string') return undefined;
   const isPart = !log.endsWith('\n');
   return {
-    ...{ atUs: timeOf(time), stream: stream === 'stderr' ? 'stderr' : 'stdout', isPart },
+    atUs: timeOf(time),
+    stream: stream === 'stderr' ? 'stderr' : 'stdout',
+    isPart,
     text: isPart ? log : log.slice(0, -1),
   };
 }
@@ -120,6 +122,7 @@ export function createJoiner(parts: Parts = {}): {
 }
 
 const lineOf = (stream: Stream, { atUs, text, leftOut }: Begun): Line => ({
-  ...{ atUs, stream },
+  atUs,
+  stream,
   text: leftOut === 0 ? text : text + cutMark(leftOut),
 });

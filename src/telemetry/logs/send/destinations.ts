@@ -77,14 +77,12 @@ function destinationOf(one: SendSettings, secrets: Secrets, lookup: LookupFuncti
   if ('otlp' in one) return toOtlp(target(one.otlp));
   const [protocol, host = '', port] = one.forward.split(/:\/\/|:/);
   return toFluentd({
-    ...{
-      host,
-      lookup,
-      port: Number(port ?? PORT_DEFAULT),
-      isSecure: protocol === 'tls',
-      tag: one.tag ?? 'kontiki',
-      ca,
-    },
+    host,
+    lookup,
+    port: Number(port ?? PORT_DEFAULT),
+    isSecure: protocol === 'tls',
+    tag: one.tag ?? 'kontiki',
+    ca,
     ...(one.sharedKey === undefined ? {} : { sharedKey: revealed(one.sharedKey, secrets) }),
   });
 }

@@ -37,7 +37,11 @@ function streamsOf(lines: readonly SentLine[]): Stream[] {
     const { run, node, stream } = line;
     const app = APP_LABELS.map((name) => run.labels[name]).find((value) => value !== undefined && value !== '');
     const labels = {
-      ...{ namespace: run.namespace, pod: run.pod, container: run.container, node, stream },
+      namespace: run.namespace,
+      pod: run.pod,
+      container: run.container,
+      node,
+      stream,
       ...(app === undefined ? {} : { app }),
     };
     const key = JSON.stringify(labels);

@@ -90,7 +90,9 @@ export function post(
         const seconds = Number(answer.headers['retry-after']);
         const whole = Buffer.concat(parts);
         resolve({
-          ...{ status: answer.statusCode ?? 0, body: whole.toString('utf8'), bytes: whole },
+          status: answer.statusCode ?? 0,
+          body: whole.toString('utf8'),
+          bytes: whole,
           ...(seconds > 0 ? { retryAfterMs: seconds * 1000 } : {}),
         });
       });

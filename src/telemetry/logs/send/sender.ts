@@ -144,7 +144,10 @@ export function createSender(options: SenderOptions): Sender {
   }
 
   const loop = createLoop({
-    ...{ clock, look: work, pauseMs: LOOK_MS, retryMs: RETRY_MS_MAX },
+    clock,
+    look: work,
+    pauseMs: LOOK_MS,
+    retryMs: RETRY_MS_MAX,
     // The history reports by itself when its disk is full or damaged.
     failed: (error) => log.debug('sending waits', { to: name, why: messageOf(error) }),
     log,

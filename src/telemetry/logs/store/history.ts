@@ -167,8 +167,19 @@ class StoredHistory implements History {
     const { namespace, pod: name, podUid, container, attempt } = run;
     const source: Source = {
       id: Math.max(0, ...this.sources.keys()) + 1,
-      ...{ namespace, pod: name, podUid, container, attempt, labels: pod.labels, begunUs: Math.round(begunMs * 1000) },
-      ...{ next: 0, begun: 0, position: undefined, isGone: false, pending: [], loose: { lines: 0, chars: 0 } },
+      namespace,
+      pod: name,
+      podUid,
+      container,
+      attempt,
+      labels: pod.labels,
+      begunUs: Math.round(begunMs * 1000),
+      next: 0,
+      begun: 0,
+      position: undefined,
+      isGone: false,
+      pending: [],
+      loose: { lines: 0, chars: 0 },
     };
     addSource(this.#segment, source);
     this.#know(source);

@@ -135,8 +135,11 @@ class Finder {
       .all();
     for (const row of rows) {
       const run: Run = {
-        ...{ namespace: String(row['namespace']), pod: String(row['name']), podUid: String(row['uid']) },
-        ...{ container: String(row['container']), attempt: Number(row['attempt']) },
+        namespace: String(row['namespace']),
+        pod: String(row['name']),
+        podUid: String(row['uid']),
+        container: String(row['container']),
+        attempt: Number(row['attempt']),
         labels: JSON.parse(String(row['labels'])) as Record<string, string>,
         ...begunOf(row),
       };

@@ -40,9 +40,16 @@ export function sourcesIn(segment: Segment): Source[] {
     )
     .all();
   return rows.map((row) => ({
-    ...{ id: Number(row['id']), podUid: String(row['uid']), namespace: String(row['namespace']) },
-    ...{ pod: String(row['name']), container: String(row['container']), attempt: Number(row['attempt']) },
-    ...{ next: Number(row['next']), begun: Number(row['begun']), isGone: true, pending: [] },
+    id: Number(row['id']),
+    podUid: String(row['uid']),
+    namespace: String(row['namespace']),
+    pod: String(row['name']),
+    container: String(row['container']),
+    attempt: Number(row['attempt']),
+    next: Number(row['next']),
+    begun: Number(row['begun']),
+    isGone: true,
+    pending: [],
     position: row['position'] === null ? undefined : String(row['position']),
     labels: JSON.parse(String(row['labels'])) as Record<string, string>,
     ...begunOf(row),

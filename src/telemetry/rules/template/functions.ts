@@ -22,7 +22,8 @@ const SMALL = ['m', 'u', 'n', 'p', 'f', 'a', 'z', 'y'];
 const digits = (value: number): string => floatText(value, 4);
 
 function enlarged(value: number): string {
-  let [rest, unit] = [value, ''];
+  let rest = value;
+  let unit = '';
   for (const next of SMALL) {
     if (Math.abs(rest) >= 1) break;
     [rest, unit] = [rest * 1000, next];
@@ -31,7 +32,8 @@ function enlarged(value: number): string {
 }
 
 function reduced(value: number, base: number, units: readonly string[]): string {
-  let [rest, unit] = [value, ''];
+  let rest = value;
+  let unit = '';
   for (const next of units) {
     if (Math.abs(rest) < base) break;
     [rest, unit] = [rest / base, next];
@@ -61,12 +63,10 @@ function humanizeDuration(value: number): string {
   const sign = value < 0 ? '-' : '';
   const seconds = Math.abs(value);
   const whole = Math.floor(seconds);
-  const [d, h, m, s] = [
-    Math.floor(whole / 86_400),
-    Math.floor(whole / 3600) % 24,
-    Math.floor(whole / 60) % 60,
-    whole % 60,
-  ];
+  const d = Math.floor(whole / 86_400);
+  const h = Math.floor(whole / 3600) % 24;
+  const m = Math.floor(whole / 60) % 60;
+  const s = whole % 60;
   if (d > 0) return `${sign}${d}d ${h}h ${m}m ${s}s`;
   if (h > 0) return `${sign}${h}h ${m}m ${s}s`;
   return m > 0 ? `${sign}${m}m ${s}s` : `${sign}${digits(seconds)}s`;
@@ -105,7 +105,8 @@ const PROMETHEUS: Functions = {
   strvalue: (_, sample) => labelOf('__value__', sample),
   sortByLabel: (_, name, found) =>
     listOf(found).toSorted((a, b) => {
-      const [x, y] = [labelOf(name, a), labelOf(name, b)];
+      const x = labelOf(name, a);
+      const y = labelOf(name, b);
       return x < y ? -1 : x > y ? 1 : 0;
     }),
   args: (_, ...values) => Object.fromEntries(values.map((value, i) => [`arg${i}`, value])),

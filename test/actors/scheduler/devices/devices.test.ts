@@ -275,7 +275,9 @@ test('a claim gets the first devices that suit, however many there are', (t) => 
   const slices = [0, 1, 2, 3].map((slice) => ({
     metadata: { name: `s${slice}` },
     spec: {
-      ...{ driver, nodeName: 'n1', pool: { name: 'n1', generation: 1, resourceSliceCount: 4 } },
+      driver,
+      nodeName: 'n1',
+      pool: { name: 'n1', generation: 1, resourceSliceCount: 4 },
       devices: Array.from({ length: 128 }, (_, at) => gpu(`g${slice}-${at}`, '1Gi')),
     },
   }));

@@ -88,7 +88,8 @@ export function cryptoContract(test: TestFn, name: string, make: () => { crypto:
 
   test(`${name}: a signature fits its key and its bytes only`, async (t) => {
     const { crypto } = make();
-    const [own, other] = [await crypto.generateKeyPair(), await crypto.generateKeyPair()];
+    const own = await crypto.generateKeyPair();
+    const other = await crypto.generateKeyPair();
     const bytes = new TextEncoder().encode('header.claims');
     const signature = await crypto.sign(own.privateKeyPem, bytes);
     t.is(signature.length, 64);
@@ -103,7 +104,9 @@ export function cryptoContract(test: TestFn, name: string, make: () => { crypto:
   test(`${name}: a certificate stands for its key, in signatures and in a secret that two share`, async (t) => {
     const { crypto } = make();
     const authority = () => crypto.createAuthority({ commonName: 'site', validityDays: 1 });
-    const [a, b, c] = [await authority(), await authority(), await authority()];
+    const a = await authority();
+    const b = await authority();
+    const c = await authority();
     const bytes = new TextEncoder().encode('record');
     const signature = await crypto.sign(a.privateKeyPem, bytes);
     t.true(await crypto.verifySignature(a.certificatePem, bytes, signature));
@@ -117,7 +120,8 @@ export function cryptoContract(test: TestFn, name: string, make: () => { crypto:
 
   test(`${name}: a public key has a name of its own and two coordinates`, async (t) => {
     const { crypto } = make();
-    const [own, other] = [await crypto.generateKeyPair(), await crypto.generateKeyPair()];
+    const own = await crypto.generateKeyPair();
+    const other = await crypto.generateKeyPair();
     const facts = crypto.describePublicKey(own.publicKeyPem);
     t.deepEqual(crypto.describePublicKey(own.publicKeyPem), facts);
     t.not(facts.keyId, crypto.describePublicKey(other.publicKeyPem).keyId);
@@ -161,10 +165,8 @@ export function cryptoContract(test: TestFn, name: string, make: () => { crypto:
 
   test(`${name}: several authorities are trusted together, and one can vouch for another`, async (t) => {
     const { crypto, nowMs } = make();
-    const [old, next] = [
-      await crypto.createAuthority({ commonName: 'old', validityDays: 30 }),
-      await crypto.createAuthority({ commonName: 'next', validityDays: 900 }),
-    ];
+    const old = await crypto.createAuthority({ commonName: 'old', validityDays: 30 });
+    const next = await crypto.createAuthority({ commonName: 'next', validityDays: 900 });
     const { publicKeyPem } = await crypto.generateKeyPair();
     const spec = { publicKeyPem, commonName: 'x', usages: ['client' as const], validityDays: 10 };
     const leaf = await crypto.issueCertificate(next, spec);

@@ -121,11 +121,9 @@ export function httpContract(test: TestFn, name: string, make: () => HttpSetup):
       if (request.url === '/watch') response.write(utf8(who));
       else response.end(utf8(who));
     });
-    const [anna, berta, carla] = [
-      await leaf(crypto, clients, { commonName: 'anna' }),
-      await leaf(crypto, clients, { commonName: 'berta' }),
-      await leaf(crypto, clients, { commonName: 'carla' }),
-    ];
+    const anna = await leaf(crypto, clients, { commonName: 'anna' });
+    const berta = await leaf(crypto, clients, { commonName: 'berta' });
+    const carla = await leaf(crypto, clients, { commonName: 'carla' });
     const watch = async (who: object) => {
       const url = `${setup.urlOf(port)}/watch`;
       const answer = await run(client.open({ method: 'GET', url, timeoutMs: ANSWER_TIMEOUT_MS, ...who }));
@@ -137,10 +135,8 @@ export function httpContract(test: TestFn, name: string, make: () => HttpSetup):
     await t.throwsAsync(run(watches[0]!.read()), { code: 'HTTP_UNREACHABLE' });
     t.deepEqual(gone, ['anna'], 'others go on');
 
-    const [authority, others] = [
-      await crypto.createAuthority({ commonName: 'next serving', validityDays: 1 }),
-      await crypto.createAuthority({ commonName: 'other clients', validityDays: 1 }),
-    ];
+    const authority = await crypto.createAuthority({ commonName: 'next serving', validityDays: 1 });
+    const others = await crypto.createAuthority({ commonName: 'other clients', validityDays: 1 });
     const own = await leaf(crypto, authority, { commonName: 'kube-apiserver', host: setup.host });
     server.renew({ ...own, clientAuthorityPem: clients.certificatePem + others.certificatePem });
     const asked = { authorityPem: authority.certificatePem };

@@ -6,7 +6,8 @@ import type { Random } from '#src/base/ports/random.ts';
 export function randomContract(test: TestFn, name: string, make: () => Random): void {
   test(`${name}: bytes are a fresh array of the length asked for, and differ`, (t) => {
     const random = make();
-    const [a, b] = [random.bytes(32), random.bytes(32)];
+    const a = random.bytes(32);
+    const b = random.bytes(32);
     t.is(a.length, 32);
     t.notDeepEqual(a, b);
     t.is(random.bytes(0).length, 0);

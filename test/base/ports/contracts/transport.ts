@@ -37,7 +37,8 @@ export function transportContract(test: TestFn, name: string, make: () => Transp
   async function pair(t: ExecutionContext, setup: TransportSetup, kind: LinkKind = 'peer') {
     const { crypto, server, client, addressOf, run } = setup;
     const authority = await crypto.createAuthority({ commonName: 'peers', validityDays: 1 });
-    const [a, b] = [await identityOf(crypto, authority, 'a'), await identityOf(crypto, authority, 'b')];
+    const a = await identityOf(crypto, authority, 'a');
+    const b = await identityOf(crypto, authority, 'b');
     const accepted = Promise.withResolvers<{ link: Link; kind: LinkKind }>();
     const listener = await run(
       server.listen({

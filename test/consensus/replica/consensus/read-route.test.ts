@@ -8,7 +8,8 @@ function leader(voters: NodeId[] = ['a', 'b', 'c']) {
   const hand = byHand();
   const others = voters.filter((id) => id !== 'a');
   let sent: string[] = [];
-  let [term, context] = [1, 0];
+  let term = 1;
+  let context = 0;
   const route = new ReadRoute({
     clock: hand.clock,
     self: 'a',

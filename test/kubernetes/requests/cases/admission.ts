@@ -3,7 +3,8 @@ import { get, merge, post, remove, type Case, type Fields } from '../case.ts';
 import { configMap, inside, pod, workload } from '../objects.ts';
 
 const ROOT = '/apis/admissionregistration.k8s.io/v1';
-const [maps, pods] = [inside('configmaps'), inside('pods')];
+const maps = inside('configmaps');
+const pods = inside('pods');
 const quiet = { only: ['kind'] };
 const policy = (spec?: Fields, operations: string[] = ['CREATE', 'UPDATE']) => ({
   metadata: { name: '$ns' },

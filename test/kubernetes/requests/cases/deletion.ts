@@ -2,7 +2,9 @@
 import { apply, get, merge, post, put, remove, type Case, type Fields } from '../case.ts';
 import { configMap, inside, pod } from '../objects.ts';
 
-const [maps, pods, claims] = [inside('configmaps'), inside('pods'), inside('persistentvolumeclaims')];
+const maps = inside('configmaps');
+const pods = inside('pods');
+const claims = inside('persistentvolumeclaims');
 const owner = (step: number, more?: Fields) => ({
   apiVersion: 'v1',
   kind: 'ConfigMap',

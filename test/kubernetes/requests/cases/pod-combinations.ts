@@ -10,7 +10,8 @@ const field = (fieldPath: string) => ({ env: [{ name: 'A', valueFrom: { fieldRef
 const share = (resource: string, divisor?: string) => ({
   env: [{ name: 'A', valueFrom: { resourceFieldRef: { resource, divisor } } }],
 });
-const [linux, windows] = [{ os: { name: 'linux' } }, { os: { name: 'windows' } }];
+const linux = { os: { name: 'linux' } };
+const windows = { os: { name: 'windows' } };
 const secure = (securityContext: Fields) => ({ containers: [web({ securityContext })] });
 const hostProcess = { windowsOptions: { hostProcess: true } };
 const sysctls = (...names: string[]) => ({ securityContext: { sysctls: names.map((name) => ({ name, value: '1' })) } });

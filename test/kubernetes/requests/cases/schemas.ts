@@ -2,7 +2,8 @@
 import { apply, merge, post, tries, type Case, type Fields, type Json } from '../case.ts';
 import { boat, boats, define, definition, DEFINITIONS, version } from '../objects.ts';
 
-const [text, integer] = [{ type: 'string' }, { type: 'integer' }];
+const text = { type: 'string' };
+const integer = { type: 'integer' };
 const object = (properties: Fields, more?: Fields) => ({ type: 'object', properties, ...more });
 const list = (items: object, more?: Fields) => ({ type: 'array', items, ...more });
 const map = (additionalProperties: object, more?: Fields) => ({ type: 'object', additionalProperties, ...more });

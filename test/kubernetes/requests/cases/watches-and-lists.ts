@@ -2,7 +2,8 @@
 import { get, merge, post, remove, type Case, type Fields, type Json } from '../case.ts';
 import { configMap, inside, pod } from '../objects.ts';
 
-const [maps, pods] = [inside('configmaps'), inside('pods')];
+const maps = inside('configmaps');
+const pods = inside('pods');
 const three = ['a', 'b', 'c'].map((name) => post(maps, configMap(name, { labels: { set: 'yes', name } })));
 const names = { only: ['items.*.metadata.name', 'metadata'] };
 const list = (query: string) => get(`${maps}?labelSelector=set&${query}`, names);

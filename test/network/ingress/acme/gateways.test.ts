@@ -16,12 +16,17 @@ const POOL = ['198.51.100.10-198.51.100.20'];
 const directory = 'https://ca.example/directory';
 const http = { name: 'http', port: 80, protocol: 'HTTP' };
 const https = (hostname: string | undefined, secret: string, more: object = {}): GatewayListener => ({
-  ...{ name: secret, port: 443, protocol: 'HTTPS', ...(hostname === undefined ? {} : { hostname }) },
-  ...{ tls: { mode: 'Terminate', certificateRefs: [{ name: secret }] }, ...more },
+  name: secret,
+  port: 443,
+  protocol: 'HTTPS',
+  ...(hostname === undefined ? {} : { hostname }),
+  tls: { mode: 'Terminate', certificateRefs: [{ name: secret }] },
+  ...more,
 });
 
 const gateway = (name: string, listeners: GatewayListener[], asks = 'true'): Gateway => ({
-  ...{ apiVersion: 'gateway.networking.k8s.io/v1', kind: 'Gateway' },
+  apiVersion: 'gateway.networking.k8s.io/v1',
+  kind: 'Gateway',
   metadata: { namespace: 'default', name, annotations: { 'kontiki/acme': asks } },
   spec: { gatewayClassName: 'kontiki', listeners },
 });
@@ -32,7 +37,9 @@ async function led(pool: string[] = []) {
   const node = await c.addNode('n1', '192.0.2.1');
   node.lead(1);
   await c.create(CONFIG_MAPS, {
-    ...{ apiVersion: 'v1', kind: 'ConfigMap', metadata: { namespace: 'kube-system', name: 'kontiki-acme' } },
+    apiVersion: 'v1',
+    kind: 'ConfigMap',
+    metadata: { namespace: 'kube-system', name: 'kontiki-acme' },
     data: { directory, agreeToTerms: 'true' },
   });
   return { ...c, node };
@@ -99,7 +106,9 @@ test('what cannot be had is told, and nobody is asked for it', async (t) => {
   const bank = { metadata: { name: 'bank' }, apiVersion: 'v1', kind: 'Namespace' };
   await c.create({ group: '', version: 'v1', resource: 'namespaces' }, bank);
   await c.create<KubeObject>(INGRESSES, {
-    ...{ apiVersion: 'networking.k8s.io/v1', kind: 'Ingress', metadata: { namespace: 'bank', name: 'bank' } },
+    apiVersion: 'networking.k8s.io/v1',
+    kind: 'Ingress',
+    metadata: { namespace: 'bank', name: 'bank' },
     spec: {
       tls: [{ hosts: ['bank.example'], secretName: 'bank' }],
       defaultBackend: { service: { name: 'bank', port: { number: 80 } } },
@@ -125,7 +134,8 @@ test('a name that stands only in a route belongs to the namespace of the route, 
   const bank = { metadata: { name: 'bank' }, apiVersion: 'v1', kind: 'Namespace' };
   await c.create({ group: '', version: 'v1', resource: 'namespaces' }, bank);
   await c.create(HTTP_ROUTES, {
-    ...{ apiVersion: 'gateway.networking.k8s.io/v1', kind: 'HTTPRoute' },
+    apiVersion: 'gateway.networking.k8s.io/v1',
+    kind: 'HTTPRoute',
     metadata: { namespace: 'bank', name: 'bank', annotations: { 'kontiki/acme': 'true' } },
     spec: { hostnames: ['bank.example'], parentRefs: [{ name: 'web', namespace: 'default' }] },
   } as KubeObject);
@@ -136,7 +146,8 @@ test('a name that stands only in a route belongs to the namespace of the route, 
   const thief = { metadata: { name: 'thief' }, apiVersion: 'v1', kind: 'Namespace' };
   await c.create({ group: '', version: 'v1', resource: 'namespaces' }, thief);
   await c.create<KubeObject>(INGRESSES, {
-    ...{ apiVersion: 'networking.k8s.io/v1', kind: 'Ingress' },
+    apiVersion: 'networking.k8s.io/v1',
+    kind: 'Ingress',
     metadata: { namespace: 'thief', name: 'bank', annotations: { 'kontiki/acme': 'true' } },
     spec: {
       tls: [{ hosts: ['bank.example'], secretName: 'bank' }],

@@ -107,7 +107,9 @@ test('GatewayInvalidTLSBackendConfiguration: the reference is told, and the Gate
 test('GatewayClass-, Gateway-, HTTPRoute- and BackendTLSPolicyObservedGenerationBump: all conditions have the new generation', (t) => {
   const policy = tlsPolicy('policy', 'web', { wellKnownCACertificates: 'System' });
   const objects = {
-    ...{ services, gateways: [gateway('gate')], policies: [policy] },
+    services,
+    gateways: [gateway('gate')],
+    policies: [policy],
     routes: [httpRoute('r', { rules: [{ backendRefs: [web] }] })],
   };
   const one = { metadata: { name: 'kontiki', generation: 1 }, spec: { controllerName: 'kontiki/gateway' } };
@@ -148,7 +150,8 @@ for (const [title, validation, accepted, resolved] of POLICIES)
   test(title, (t) => {
     const { policies } = gatewayTableOf(
       factsOf({
-        ...{ services, configMaps: { 'web/ca': { 'ca.crt': PEM('CERTIFICATE') } } },
+        services,
+        configMaps: { 'web/ca': { 'ca.crt': PEM('CERTIFICATE') } },
         policies: [tlsPolicy('policy', 'web', validation)],
         routes: [httpRoute('r', { rules: [{ backendRefs: [web] }] })],
       }),

@@ -621,7 +621,8 @@ const secure = (hostname: string, secret: string) => ({
 });
 
 test('HTTPRouteHTTPSListener, HTTPRouteHTTPSListenerDetectMisdirectedRequests', async (t) => {
-  const [one, two] = [await signed('*.shop.example'), await signed('two.shop.example')];
+  const one = await signed('*.shop.example');
+  const two = await signed('two.shop.example');
   const objects: Objects = {
     gateways: [gateway('gate', secure('one.shop.example', 'one'), secure('two.shop.example', 'two'))],
     secrets: { 'web/one': secretOf(one), 'web/two': secretOf(two) },

@@ -19,7 +19,9 @@ import { playedTable } from '#test/support/ingress-lab.ts';
 const namespace = 'default';
 const GROUP = 'gateway.networking.k8s.io';
 const ref = (resource: string, group = '') => ({ group, version: 'v1', resource });
-const [NODES, SERVICES, SLICES] = [ref('nodes'), ref('services'), ref('endpointslices', 'discovery.k8s.io')];
+const NODES = ref('nodes');
+const SERVICES = ref('services');
+const SLICES = ref('endpointslices', 'discovery.k8s.io');
 const [CLASSES, GATEWAYS, ROUTES] = ['gatewayclasses', 'gateways', 'httproutes'].map((one) => ref(one, GROUP)) as [
   ReturnType<typeof ref>,
   ReturnType<typeof ref>,
@@ -32,7 +34,9 @@ async function lab(pool: string[] = []) {
   plane.replica.setTerm(1);
   const random = createSimRandom(createPrng(3));
   const proxy: { table: Table | undefined; say: (message: object) => void; isRunning: boolean } = {
-    ...{ table: undefined, say: () => undefined, isRunning: false },
+    table: undefined,
+    say: () => undefined,
+    isRunning: false,
   };
   const companions: Companions = {
     logFile: (name) => name,
@@ -57,7 +61,13 @@ async function lab(pool: string[] = []) {
   await run(admin.patch(NODES, 'n1', { type: 'merge', body: { status } }, { subresource: 'status' }));
   const make = () =>
     createIngress({
-      ...{ clock, log, random, companions, pool, nodeName: 'n1', host: '192.0.2.1' },
+      clock,
+      log,
+      random,
+      companions,
+      pool,
+      nodeName: 'n1',
+      host: '192.0.2.1',
       client: registry.clientFor({ user: 'system:ingress', groups: ['system:authenticated'] }),
       cache: createCache({ client: admin, clock, log, random }),
       crypto: createSimCrypto({ clock, prng: createPrng(4) }),

@@ -53,7 +53,9 @@ const parents = (objects: Objects, i = 0): string[] => {
 const ALL = 'Accepted Programmed ResolvedRefs';
 const BOTH = 'HTTPRoute,GRPCRoute';
 const https = (more: Partial<GatewayListener> = {}): Partial<GatewayListener> => ({
-  ...{ port: 443, protocol: 'HTTPS', tls: { certificateRefs: [{ name: 'tls' }] } },
+  port: 443,
+  protocol: 'HTTPS',
+  tls: { certificateRefs: [{ name: 'tls' }] },
   ...more,
 });
 
@@ -194,7 +196,8 @@ test('the authorities of clients are a ConfigMap with certificates, for all port
   const secured = gateway('gate', https(), https({ port: 444 }));
   secured.spec.tls = { frontend: { default: { validation }, perPort: [{ port: 444, tls: {} }] } };
   const objects: Objects = { gateways: [secured], secrets: { 'web/tls': CERTIFICATE } };
-  const [refused, fine] = ['Accepted-NoValidCACertificate Programmed-Invalid ResolvedRefs', `l1 0 ${BOTH}: ${ALL}`];
+  const refused = 'Accepted-NoValidCACertificate Programmed-Invalid ResolvedRefs';
+  const fine = `l1 0 ${BOTH}: ${ALL}`;
   t.deepEqual(listeners(objects), [`l0 0 : ${refused}-InvalidCACertificateRef`, fine]);
   const configMaps = { 'web/clients': { 'ca.crt': CERTIFICATE['tls.crt'] } };
   t.deepEqual(listeners({ ...objects, configMaps }), [`l0 0 ${BOTH}: ${ALL}`, fine]);

@@ -10,7 +10,8 @@ test('a full log is moved by one process, and the others go on in the new one', 
   const folder = mkdtempSync(join(tmpdir(), 'kt-log-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
   const path = join(folder, 'access.log');
-  const [first, second] = [openLogFile(path, 10), openLogFile(path, undefined)];
+  const first = openLogFile(path, 10);
+  const second = openLogFile(path, undefined);
   const turn = (name: string): void => {
     first.write(Buffer.from(`first ${name}\n`));
     second.write(Buffer.from(`second ${name}\n`));
@@ -44,7 +45,8 @@ const page = (requests: string[], connections: number): string =>
   ].join('\n');
 
 test('each series is the sum of those of all workers; of one that has died only counters stay', (t) => {
-  const [one, other] = [page(['requests{a="1 2"} 3'], 5), page(['requests{a="1 2"} 4', 'requests{a="b"} 1'], 6)];
+  const one = page(['requests{a="1 2"} 3'], 5);
+  const other = page(['requests{a="1 2"} 4', 'requests{a="b"} 1'], 6);
   t.is(summed([one, '', other]), page(['requests{a="1 2"} 7', 'requests{a="b"} 1'], 11));
   const past = summed([one], { withGauges: false });
   t.false(past.includes('connections'));

@@ -282,7 +282,8 @@ const TRUSTED: [title: string, trust: (own: Signed, other: Signed) => Trust | un
   [
     'one of its other names',
     (own) => ({
-      ...{ serverName: 'sni.example', authoritiesPem: own.authorityPem },
+      serverName: 'sni.example',
+      authoritiesPem: own.authorityPem,
       altNames: ['URI:spiffe://a/b', 'DNS:alt.example'],
     }),
     '200',

@@ -140,7 +140,8 @@ async function commonName(port: number, servername?: string): Promise<string> {
 test('certificates belong to listeners; an HTTP/2 request for the host of another listener is misdirected', async (t) => {
   const { use } = await proxyLab(t);
   const port = await freePort();
-  const [shop, any] = ['default/gateway/shop.example', 'default/gateway/*.example'];
+  const shop = 'default/gateway/shop.example';
+  const any = 'default/gateway/*.example';
   await use({
     listeners: ['shop.example', '*.example'].map((host) => listenerOf(port, host, { protocol: 'https' })),
     pools: { pods: poolOf([await pod(t, echo)]) },

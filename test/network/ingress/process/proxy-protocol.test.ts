@@ -158,7 +158,8 @@ test('Pods learn what a trusted balancer tells of its clients: of each request, 
 });
 
 test('a Gateway that redirects to TLS does not do so for who has it: the listener for HTTPS answers', async (t) => {
-  const [plain, secure] = [await freePort(), await freePort()];
+  const plain = await freePort();
+  const secure = await freePort();
   const redirectTo = { scheme: 'https', status: 301 };
   await behindBalancer(
     t,

@@ -36,7 +36,8 @@ interface Lab {
 async function lab(t: ExecutionContext, certificates: Certificate[] = []): Promise<Lab> {
   const { http, https, use } = await proxyLab(t);
   return {
-    ...{ http, https },
+    http,
+    https,
     use: (routes, pods) =>
       use({
         certificates,
@@ -218,7 +219,8 @@ for (const [title, isSecure, protocol, method] of LEAVERS)
   for (const path of ['/silent', '/stream'])
     test(`a Pod learns at once that its client has gone: ${title}, ${path}`, async (t) => {
       const { http, https, use } = await lab(t, [await certificate('x.example', 'default/x')]);
-      const [asked, left] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+      const asked = Promise.withResolvers<void>();
+      const left = Promise.withResolvers<void>();
       const port = await pod(t, (request, response) => {
         request.resume();
         if (path === '/stream') response.write('data: 1\n\n');

@@ -10,11 +10,23 @@ import type { Route } from '#src/network/ingress/route.ts';
 const TRACE = '4bf92f3577b34da6a3ce929d0e0e4736';
 const noteOf = (fields: Record<string, string>, more: Partial<Note> = {}): Note => ({
   request: {
-    ...{ method: 'GET', target: '/a?b="c', host: 'x.example', authority: 'x.example', length: 0 },
+    method: 'GET',
+    target: '/a?b="c',
+    host: 'x.example',
+    authority: 'x.example',
+    length: 0,
     fields: Object.entries(fields).map(([name, value]) => field(name, value)),
   },
-  ...{ address: '192.0.2.1', route: routeOf('/', 'pods'), id: 'f00', memo: {}, durationMs: 1234.4 },
-  ...{ status: 200, pool: 'web:80', endpoint: '10.0.0.1:80', bytesIn: 0, bytesOut: 5 },
+  address: '192.0.2.1',
+  route: routeOf('/', 'pods'),
+  id: 'f00',
+  memo: {},
+  durationMs: 1234.4,
+  status: 200,
+  pool: 'web:80',
+  endpoint: '10.0.0.1:80',
+  bytesIn: 0,
+  bytesOut: 5,
   ...more,
 });
 

@@ -22,7 +22,9 @@ const DAY_MS = 86_400_000;
 const pathsOf = (paths: Record<string, string>): object => ({
   http: {
     paths: Object.entries(paths).map(([path, name]) => ({
-      ...{ path, pathType: 'Prefix', backend: { service: { name, port: { number: 80 } } } },
+      path,
+      pathType: 'Prefix',
+      backend: { service: { name, port: { number: 80 } } },
     })),
   },
 });
@@ -66,7 +68,9 @@ const SERVICES = ['web', 'cart', 'idle', 'none'];
 const ready = ['web', 'cart'];
 const slices = (_: string, name: string): EndpointSlice[] => [
   {
-    ...{ metadata: { name }, addressType: 'IPv4', ports: [{ name: 'http', port: 8080 }] },
+    metadata: { name },
+    addressType: 'IPv4',
+    ports: [{ name: 'http', port: 8080 }],
     endpoints: ready.includes(name) ? [{ addresses: [`10.0.0.${ready.indexOf(name) + 1}`] }] : [],
   },
 ];
@@ -86,17 +90,24 @@ const nodeOf = (address: string, ports: string, open = ''): Node => ({
 function explain(url: string): UrlVerdict {
   const data = (name: string): Record<string, string> => ({ 'tls.crt': btoa(name), 'tls.key': btoa('key') });
   const { table } = tableOf({
-    ...{ ingresses, classes: [], service, slices },
+    ingresses,
+    classes: [],
+    service,
+    slices,
     secret: (_, name) => (/^(?:gone|old-tls)$/.test(name) ? undefined : { metadata: { name }, data: data(name) }),
   });
   return explainUrl(new URL(url), {
-    ...{ table, pods, services: SERVICES.map((name) => service('', name)), nowMs: 100 * DAY_MS },
+    table,
+    pods,
+    services: SERVICES.map((name) => service('', name)),
+    nowMs: 100 * DAY_MS,
     ways: waysOf(undefined, { nodes: [nodeOf('192.0.2.1', '80,443')], services: [], service, slices }),
     leftOut: url.includes('other') ? ['left to another controller: Ingress default/x, of class nginx'] : [],
     problems: { 'Ingress default/login': ['the Secret is gone'] },
     describe: (pem) => ({
       dnsNames: [`${pem.replace('-tls', '')}.example`],
-      ...{ notBeforeMs: 0, notAfterMs: (pem === 'late-tls' ? 99 : 190) * DAY_MS },
+      notBeforeMs: 0,
+      notAfterMs: (pem === 'late-tls' ? 99 : 190) * DAY_MS,
     }),
   });
 }
@@ -206,19 +217,31 @@ GATEWAYS.httpRoutes[2]!.spec.parentRefs = [{ name: 'web', sectionName: 'l9' }];
 /** With a pool each Gateway has an address; without one they share those of the nodes. */
 function explainWith(services: Service[], url: string): UrlVerdict {
   const around: Surroundings = {
-    ...{ services, slices, nodes: [nodeOf('192.0.2.1', '10080,10443', '8080,10080')] },
+    services,
+    slices,
+    nodes: [nodeOf('192.0.2.1', '10080,10443', '8080,10080')],
     service: (_, name) => (SERVICES.includes(name) ? service('', name) : undefined),
   };
   const objects: GatewayObjects = {
-    ...{ ...GATEWAYS, grpcRoutes: [], grants: [], policies: [], namespaces: [] },
+    ...GATEWAYS,
+    grpcRoutes: [],
+    grants: [],
+    policies: [],
+    namespaces: [],
     classes: [{ metadata: { name: 'kontiki' }, spec: { controllerName: 'kontiki/gateway' } }],
     secret: () => undefined,
     configMap: () => undefined,
   };
   const made = gatewayPart(objects, around);
   return explainUrl(new URL(url), {
-    ...{ table: { ...made.part }, pods, services, nowMs: 0, describe: () => undefined, ways: waysOf(made, around) },
-    ...{ leftOut: leftOut(new URL(url).hostname, made, objects), problems: routeProblems(made) },
+    table: { ...made.part },
+    pods,
+    services,
+    nowMs: 0,
+    describe: () => undefined,
+    ways: waysOf(made, around),
+    leftOut: leftOut(new URL(url).hostname, made, objects),
+    problems: routeProblems(made),
   });
 }
 

@@ -40,7 +40,9 @@ async function lab() {
                 { node: 'n1', state: 'whole' as const, isThere: true },
                 { node: 'n2', state: 'whole' as const, isThere: false },
               ],
-              ...{ wanted: 2, loss: 'the loss of n1 loses the data', snapshots: 0 },
+              wanted: 2,
+              loss: 'the loss of n1 loses the data',
+              snapshots: 0,
             }
           : undefined,
       refusal: (pem: string) => (pem === OLD ? 'old has ended' : undefined),
@@ -264,7 +266,9 @@ test('of other kinds: what is missing, and who has to do something', async (t) =
     kind: 'PersistentVolume',
     metadata: { name: 'poor' },
     spec: {
-      ...{ accessModes: ['ReadWriteOnce'], capacity: size, claimRef: { namespace, name: 'poor' } },
+      accessModes: ['ReadWriteOnce'],
+      capacity: size,
+      claimRef: { namespace, name: 'poor' },
       csi: { driver: 'replicated.kontiki', volumeHandle: 'poor' },
     },
   });
@@ -365,7 +369,9 @@ test('a route waits for its Gateway, that for a correction; then the route waits
   const create = (kind: string, object: object, resource = `${kind.toLowerCase()}s`) =>
     c.run(
       c.admin.create({ group, version: 'v1', resource }, {
-        ...{ apiVersion: `${group}/v1`, kind, metadata: { name: 'web', namespace } },
+        apiVersion: `${group}/v1`,
+        kind,
+        metadata: { name: 'web', namespace },
         ...object,
       } as KubeObject),
     );
@@ -379,7 +385,10 @@ test('a route waits for its Gateway, that for a correction; then the route waits
       ),
     );
   const condition = (type: string, isGood: boolean) => ({
-    ...{ type, status: isGood ? 'True' : 'False', reason: 'Any', message: isGood ? '' : 'port 80 has an owner' },
+    type,
+    status: isGood ? 'True' : 'False',
+    reason: 'Any',
+    message: isGood ? '' : 'port 80 has an owner',
     lastTransitionTime: '2027-01-01T00:00:00Z',
   });
   const rules = [{ backendRefs: [{ name: 'web', port: 80 }] }];

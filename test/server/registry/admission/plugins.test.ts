@@ -266,7 +266,10 @@ for (const [name, key, right, wrong, why] of [
     const f = await apiFixture({ settingsChecks: SETTINGS_CHECKS });
     const maps = core('configmaps');
     const settings = (text: string, namespace = 'kube-system'): Loose => ({
-      ...{ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name, namespace }, data: { [key]: text } },
+      apiVersion: 'v1',
+      kind: 'ConfigMap',
+      metadata: { name, namespace },
+      data: { [key]: text },
     });
     const { code, message } = await refusal(f, f.admin.create(maps, settings(wrong), PLACE));
     t.is(code, 422);

@@ -358,8 +358,10 @@ test('the start of cert-manager: its webhook is believed as soon as the injector
   t.regex((await refusal(h.f.admin.create(CONFIGMAPS, configMap('issuer')))).message, /certificate is not trusted/);
   for (const [at, caBundle] of [h.caBundle, h.certificate].entries()) {
     const body = {
-      ...{ apiVersion: 'admissionregistration.k8s.io/v1', kind: 'ValidatingWebhookConfiguration' },
-      ...{ metadata: { name: 'hooks' }, webhooks: [{ name: 'a.example.com', clientConfig: { caBundle } }] },
+      apiVersion: 'admissionregistration.k8s.io/v1',
+      kind: 'ValidatingWebhookConfiguration',
+      metadata: { name: 'hooks' },
+      webhooks: [{ name: 'a.example.com', clientConfig: { caBundle } }],
     };
     const options = { fieldManager: 'cainjector', force: true };
     await h.f.admin.patch(VALIDATING, 'hooks', { type: 'apply', body }, options);

@@ -34,7 +34,9 @@ export function sealedFixture(options: Partial<SealingOptions> & { replica?: Mem
   let commandVersion = 3;
   const make = (changes: Partial<SealingOptions> = {}): Sealing =>
     createSealing({
-      ...{ random, clock, log },
+      random,
+      clock,
+      log,
       proposer: replica.proposer,
       reader: replica.reader,
       crypto: createSimCrypto({ clock, prng: createPrng(9) }),
@@ -54,7 +56,16 @@ export function sealedFixture(options: Partial<SealingOptions> & { replica?: Mem
   const raw = (name = PLACE.name): string =>
     new TextDecoder('latin1').decode(replica.store.get(secretKey(name))?.bytes);
   return {
-    ...{ world, clock, replica, sealing, admin, lines, make, registryOf, run, raw },
+    world,
+    clock,
+    replica,
+    sealing,
+    admin,
+    lines,
+    make,
+    registryOf,
+    run,
+    raw,
     runFor: (ms: number) => runFor(world, ms),
     setVersion: (version: number) => void (commandVersion = version),
     begin: async () => {

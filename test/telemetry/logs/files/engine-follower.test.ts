@@ -16,7 +16,8 @@ test('what an engine tells twice is read once, also after a restart', async (t) 
         asked.push(since);
         return Promise.resolve({ rows: all.filter(([, row]) => row >= (since ?? '').slice(0, 23)), isCut: false });
       },
-      ...{ known, nowMs: () => nowMs },
+      known,
+      nowMs: () => nowMs,
     });
   const buffer = newBuffer();
   const first = open();
@@ -55,7 +56,9 @@ test('the last words without a line feed are in the answer of the node, but no p
     for (const [text, stream] of output) await take(Buffer.from(text), stream);
   };
   const { questions } = createPodAnswers({
-    ...{ cache: { podsOf: () => ({}) }, runtime: { logs: () => Promise.resolve({ pump }) }, nodeName: 'n1' },
+    cache: { podsOf: () => ({}) },
+    runtime: { logs: () => Promise.resolve({ pump }) },
+    nodeName: 'n1',
   } as unknown as Parameters<typeof createPodAnswers>[0]);
   t.deepEqual(await questions['logs.output']?.({ id: 'a' }), {
     rows: [

@@ -156,7 +156,11 @@ function containerLab(t: ExecutionContext) {
   const history = openHistory({ directory: join(data, 'history'), limits, now: () => steadyAt(nowMs), log });
   const restarts: PodFacts['restarts'] = [];
   const containers = createContainers({
-    ...{ directory: data, history, log, leaveOut: () => '', nowMs: () => nowMs },
+    directory: data,
+    history,
+    log,
+    leaveOut: () => '',
+    nowMs: () => nowMs,
     factsOf: (pods) => Promise.resolve(pods.map((pod) => ({ ...pod, labels: {}, ips: [], restarts: [...restarts] }))),
     outputOf: () => Promise.reject(new Error('there is a file')),
   });

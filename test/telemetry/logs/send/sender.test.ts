@@ -31,7 +31,12 @@ const POD = { uid: 'u1', namespace: 'shop', name: 'web-1', labels: { app: 'web',
 const AT_US = Date.UTC(2026, 0, 1) * 1000;
 
 const lineOf = (number: number): SentLine => ({
-  ...{ atUs: AT_US + number, stream: 'stdout', text: `line ${number}`, number, source: 1, node: 'n1' },
+  atUs: AT_US + number,
+  stream: 'stdout',
+  text: `line ${number}`,
+  number,
+  source: 1,
+  node: 'n1',
   run: { ...RUN, labels: POD.labels },
 });
 const LINES = [0, 1, 2].map(lineOf);
@@ -72,7 +77,8 @@ test('Elasticsearch: only lines that it could not take at the moment come again'
   t.is(rows.length, 7);
   t.deepEqual(JSON.parse(rows[0] ?? ''), { create: { _id: 'u1-main-0-0' } });
   t.like(JSON.parse(rows[1] ?? ''), {
-    ...{ '@timestamp': '2026-01-01T00:00:00.000Z', message: 'line 0' },
+    '@timestamp': '2026-01-01T00:00:00.000Z',
+    message: 'line 0',
     kubernetes: { pod_name: 'web-1', labels: { app: 'web', 'app_kubernetes_io/name': 'web' } },
   });
   items.splice(0, 3, { create: { status: 201 } }, { create: { status: 201 } }, { create: { status: 400 } });
@@ -93,8 +99,11 @@ test('a receiver with a certificate of its own is believed by `ca`, also at an a
     crypto.generateKeyPair(),
   ]);
   const cert = await crypto.issueCertificate(authority, {
-    ...{ publicKeyPem: keys.publicKeyPem, commonName: 'logs', ipAddresses: ['127.0.0.1'] },
-    ...{ usages: ['server'], validityDays: 1 },
+    publicKeyPem: keys.publicKeyPem,
+    commonName: 'logs',
+    ipAddresses: ['127.0.0.1'],
+    usages: ['server'],
+    validityDays: 1,
   });
   const identity = { cert, key: keys.privateKeyPem };
   const store = createSecureServer(identity, (request, response) => void request.resume().pipe(response));
@@ -118,7 +127,7 @@ test('a receiver with a certificate of its own is believed by `ca`, also at an a
   ] as const) {
     const places = [
       toLoki({ ...targetOf(`https://127.0.0.1:${loki}`), ca }),
-      toFluentd({ ...{ host: '127.0.0.1', port: forward ?? 0, isSecure: true, tag: 'k', lookup }, ca }),
+      toFluentd({ host: '127.0.0.1', port: forward ?? 0, isSecure: true, tag: 'k', lookup, ca }),
     ];
     for (const place of places) {
       const outcome = await place.send(LINES);
@@ -185,7 +194,11 @@ test('the forward protocol: sent lines arrive, with a shared key and without; a 
   const taken: ReceivedEvent[] = [];
   const server = (sharedKey?: string) =>
     createForwardServer({
-      ...{ port: 0, host: '127.0.0.1', nodeName: 'n1', log: memoryLog(), isKnown: () => Promise.resolve(true) },
+      port: 0,
+      host: '127.0.0.1',
+      nodeName: 'n1',
+      log: memoryLog(),
+      isKnown: () => Promise.resolve(true),
       ...(sharedKey === undefined ? {} : { sharedKey }),
       take: (events) => Promise.resolve(void taken.push(...events)),
     });
@@ -229,8 +242,14 @@ test('a sender goes on where it was after a restart, waits when there is no answ
   };
   const begin = (history: History): Sender =>
     createSender({
-      ...{ name: 'x', destination, history, nodeName: 'n1', clock: hand.clock, log: memoryLog() },
-      ...{ isSought: () => true, random: () => 1 },
+      name: 'x',
+      destination,
+      history,
+      nodeName: 'n1',
+      clock: hand.clock,
+      log: memoryLog(),
+      isSought: () => true,
+      random: () => 1,
     });
   const write = (history: History, source: Source, from: number, count: number): void => {
     const lines = Array.from({ length: count }, (_, at) => ({ ...lineOf(from + at), text: `${from + at}` }));
@@ -257,7 +276,12 @@ test('a sender goes on where it was after a restart, waits when there is no answ
   await wait();
   t.is(sender.waiting(), 10);
   t.deepEqual(sender.state(), {
-    ...{ what: 'logs', receiver: 'x', waiting: 10, sent: 5000, dropped: 0, isFailing: true },
+    what: 'logs',
+    receiver: 'x',
+    waiting: 10,
+    sent: 5000,
+    dropped: 0,
+    isFailing: true,
   });
   sender.stop();
   first.close();

@@ -22,7 +22,8 @@ const ELECTION_MS_MAX = 7000;
 /** Many calls at once each get their own results, and any member can read them. */
 export async function serves(operator: Operator): Promise<void> {
   const { group, members } = operator;
-  const [writer, reader] = [operator.pick(members), operator.pick(members)];
+  const writer = operator.pick(members);
+  const reader = operator.pick(members);
   const revision = Math.max(...members.map((id) => operator.replica(id).store.revision)) + 1;
   const waiting = operator.begin(
     reader,

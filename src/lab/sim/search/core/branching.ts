@@ -15,7 +15,9 @@ import { Member, type Blueprint, type Effect, type Input, type View } from './me
 import { idsOf, type Action, type CoreSetup, type CoreStep } from './setup.ts';
 
 /** Bounds of a member besides those of the setup: writes that wait, times that a leader restarts sending to a member, rounds of a doubt. */
-const [WRITES_MAX, GENERATION_MAX, INQUIRIES_MAX] = [2, 2, 2];
+const WRITES_MAX = 2;
+const GENERATION_MAX = 2;
+const INQUIRIES_MAX = 2;
 
 /** An action, or the arrival of a message. */
 interface Event {

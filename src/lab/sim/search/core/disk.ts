@@ -77,7 +77,8 @@ export function cutOff(disk: Disk, { index, term }: EntryId): Disk {
  * newer than its last entry: the loss of such a batch can go unnoticed (docs/repair.md).
  */
 export function showsItsLoss(before: Disk, after: Disk, last: EntryId): boolean {
-  const [old, now] = [before.hardState, after.hardState];
+  const old = before.hardState;
+  const now = after.hardState;
   return now?.currentTerm === last.term || (old?.currentTerm === now?.currentTerm && old?.votedFor === now?.votedFor);
 }
 

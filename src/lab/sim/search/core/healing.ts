@@ -25,7 +25,8 @@ export function heal(group: Group, wanted: Healing): Healed {
   const hub = wanted.hub !== undefined && mayBeHub(group, wanted.hub) ? wanted.hub : undefined;
   let down = wanted.down !== undefined && mayStayDown(group, wanted.down) ? wanted.down : [];
   const ended = (message?: string): Healed => ({
-    ...{ hub, down },
+    hub,
+    down,
     broken: message === undefined ? undefined : { rule: 'Liveness', message },
   });
   if (wanted.dropsMail === true) group.mail.pending.length = 0;

@@ -115,7 +115,8 @@ export class History {
   /** The newest committed entry, and so every one, stays with a quorum. */
   #durable(views: readonly View[]): Broken | undefined {
     const { committed } = this;
-    const [index, name] = [committed.length, committed.at(-1)];
+    const index = committed.length;
+    const name = committed.at(-1);
     if (index <= 1 || name === undefined) return undefined;
     const keeps = (id: NodeId): boolean => views.some((one) => one.id === id && keepsEntry(one, index, name));
     if (this.deciders.some((configuration) => hasQuorum(configuration, keeps))) return undefined;

@@ -50,7 +50,8 @@ function durableAnswers({ view: { id, disk }, sent }: Effect): Broken | undefine
 function truePersistedIndex(before: View, { id, log, disk, persisted }: View): Broken | undefined {
   if (persisted === before.persisted && log === before.log && disk === before.disk) return undefined;
   // By Log Matching the entries before it are the same, too.
-  const [name, stored] = [log[persisted - 1], nameAt(disk, persisted)];
+  const name = log[persisted - 1];
+  const stored = nameAt(disk, persisted);
   if (name === stored) return undefined;
   const message = `${id} takes entry ${persisted} (${name}) for durable, and its disk has ${stored ?? 'nothing'} there`;
   return { rule: 'Durability', message };

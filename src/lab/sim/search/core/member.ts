@@ -122,7 +122,8 @@ export class Member {
 
   /** `now`: the tick of the common clock, if there is one. */
   take(input: Input, now?: number): Effect {
-    const [before, raft] = [this.view, this.#raft];
+    const before = this.view;
+    const raft = this.#raft;
     const { configurationIndex: configuration, lastTerm } = raft.log;
     [this.#sent, this.#confirmed] = [[], []];
     let broken: Broken | undefined;

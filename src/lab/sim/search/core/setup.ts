@@ -214,7 +214,9 @@ export function drawSetup(prng: Prng): CoreSetup {
       ? 1 + prng.below(hasChanges ? 1 : voters - 1)
       : 0;
   return {
-    ...{ voters, learners, joiners },
+    voters,
+    learners,
+    joiners,
     older: Array.from({ length: olderCount }, (_, i) => `n${i + 1}`),
     features: FEATURES.filter((feature) => features.has(feature)),
     termMax: pick(theme.terms),

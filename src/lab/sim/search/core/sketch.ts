@@ -77,7 +77,9 @@ function ofConfigurations({ views, history }: Group): Situation {
 /** Who stands, leads or is hurt, with which log, and what is committed. */
 function ofElections({ views, history: { committed, leaders, reads } }: Group): Situation {
   const parts: string[] = [];
-  let [rivals, longest, isNearMiss] = [0, views[0]!, false];
+  let rivals = 0;
+  let longest = views[0]!;
+  let isNearMiss = false;
   for (const view of views) if (view.log.length > longest.log.length) longest = view;
   for (const view of views) {
     if (isActive(view) || isHurt(view)) rivals += 1;

@@ -14,8 +14,14 @@ import { describe, drawSetup, simpler, type CoreSetup, type CoreStep, type Featu
 import { LEGEND } from './words.ts';
 
 const small = (voters: number, termMax: number, entriesMax: number, ...features: Feature[]): CoreSetup => ({
-  ...{ voters, learners: 0, joiners: 0, older: [] },
-  ...{ features, termMax, entriesMax, crashesMax: 1 },
+  voters,
+  learners: 0,
+  joiners: 0,
+  older: [],
+  features,
+  termMax,
+  entriesMax,
+  crashesMax: 1,
 });
 
 /** The first term and the first entry are those with which every member begins. */

@@ -78,7 +78,9 @@ export class Site {
     const clock = this.#world.clock();
     const { store } = this.own;
     this.client = createBareApi({
-      ...{ clock, log: createSimLog(clock), random: createSimRandom(createPrng(this.own.entries.length, name)) },
+      clock,
+      log: createSimLog(clock),
+      random: createSimRandom(createPrng(this.own.entries.length, name)),
       proposer: { propose: async (transactions) => await Promise.resolve(this.own.commit(transactions)) },
       reader: { ageMs: () => 0, local: () => store, confirm: async () => await Promise.resolve(store) },
       isFederated: () => true,
@@ -150,7 +152,10 @@ export class Site {
     const { term } = this.own;
     const prng = createPrng(this.own.entries.length, `${this.name} ${term}`);
     const stop = propagateWorkloads({
-      ...{ clock, log: createSimLog(clock), random: createSimRandom(prng), crypto: createSimCrypto({ clock, prng }) },
+      clock,
+      log: createSimLog(clock),
+      random: createSimRandom(prng),
+      crypto: createSimCrypto({ clock, prng }),
       client: this.#gatedClient(),
       term: () => term,
       graceMs: () => Infinity,
@@ -226,11 +231,22 @@ export class Site {
       },
     };
     const members = [...authorities.keys()].map((name): ClusterView => ({
-      ...{ name, labels: {}, isSelf: name === self, isLeader: name === leader, isVoter: true, isWitness: false },
-      ...{ capacity: { allocatable: ROOM, requested: NOTHING }, lastHeardMs: 0, release: '' },
+      name,
+      labels: {},
+      isSelf: name === self,
+      isLeader: name === leader,
+      isVoter: true,
+      isWitness: false,
+      capacity: { allocatable: ROOM, requested: NOTHING },
+      lastHeardMs: 0,
+      release: '',
     }));
     return {
-      ...{ id: 'search', name: 'world', self, reader, privateKeyPem: authorities.get(self)!.privateKeyPem },
+      id: 'search',
+      name: 'world',
+      self,
+      reader,
+      privateKeyPem: authorities.get(self)!.privateKeyPem,
       proposer: { propose: (transactions) => this.#propose(transactions) },
       members: () => members,
       leadingTerm: () => term,

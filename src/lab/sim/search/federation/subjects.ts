@@ -71,7 +71,9 @@ export const SUBJECTS = {
   Deployment: {
     resource: DEPLOYMENTS,
     object: {
-      ...{ apiVersion: 'apps/v1', kind: 'Deployment', metadata },
+      apiVersion: 'apps/v1',
+      kind: 'Deployment',
+      metadata,
       spec: { replicas: 2, selector: { matchLabels: labels }, template },
     } as KubeObject,
     fields: {
@@ -111,10 +113,13 @@ const schema = { openAPIV3Schema: { type: 'object', 'x-kubernetes-preserve-unkno
 
 /** Without the real schema, which every run would have to compile. */
 export const POLICY_DEFINITION = {
-  ...{ apiVersion: 'apiextensions.k8s.io/v1', kind: 'CustomResourceDefinition' },
+  apiVersion: 'apiextensions.k8s.io/v1',
+  kind: 'CustomResourceDefinition',
   metadata: { name: `${POLICIES.resource}.${POLICIES.group}` },
   spec: {
-    ...{ group: POLICIES.group, scope: 'Namespaced', names: { kind: 'PropagationPolicy', plural: POLICIES.resource } },
+    group: POLICIES.group,
+    scope: 'Namespaced',
+    names: { kind: 'PropagationPolicy', plural: POLICIES.resource },
     versions: [{ name: POLICIES.version, served: true, storage: true, schema }],
   },
 } as KubeObject;

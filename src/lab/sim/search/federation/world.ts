@@ -118,8 +118,13 @@ async function form({ kind, home }: FederationSetup, { createHost }: FederationC
   const { resource, object } = SUBJECTS[kind];
   const host = createHost();
   const ground: Ground = {
-    ...{ host, authorities, shared: new CommittedLog(), sites: new Map(), resource: resource.resource },
-    ...{ mistake: {}, mark: () => undefined },
+    host,
+    authorities,
+    shared: new CommittedLog(),
+    sites: new Map(),
+    resource: resource.resource,
+    mistake: {},
+    mark: () => undefined,
   };
   const sites = NAMES.map((name) => new Site(name, ground));
   const everybody = (): void => {
@@ -169,9 +174,13 @@ class FederationRun implements Run<FederationStep> {
     this.#subject = SUBJECTS[setup.kind];
     this.#host = code.createHost();
     this.#ground = {
-      ...{ host: this.#host, authorities: formed.authorities, shared: new CommittedLog(formed.shared) },
-      ...{ sites: new Map(), resource: this.#subject.resource.resource },
-      ...{ mistake: mistakeOf(code.mutation), mark: code.mark },
+      host: this.#host,
+      authorities: formed.authorities,
+      shared: new CommittedLog(formed.shared),
+      sites: new Map(),
+      resource: this.#subject.resource.resource,
+      mistake: mistakeOf(code.mutation),
+      mark: code.mark,
     };
     this.#sites = NAMES.map((name) => new Site(name, this.#ground, formed.own.get(name)));
     for (const site of this.#sites) this.#ground.sites.set(site.name, site);
@@ -257,7 +266,9 @@ class FederationRun implements Run<FederationStep> {
 
   #change(site: Site, { field: name, value }: { field: string; value: string }): boolean {
     const { mark } = this.#ground;
-    const [field, history, shown] = [this.#field(name), this.#histories.get(name), this.#shown(site)];
+    const field = this.#field(name);
+    const history = this.#histories.get(name);
+    const shown = this.#shown(site);
     if (history === undefined || shown === undefined || field.read(shown) === value) return false;
     const { subresource } = field;
     const patch = { type: subresource === undefined ? 'strategic' : 'merge', body: field.patch(value) } as const;

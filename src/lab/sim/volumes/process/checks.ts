@@ -53,7 +53,8 @@ export async function settle(sim: Sim, isBusy = (): boolean => false): Promise<v
 
 function lackingOf(sim: Sim, claim: Claim): string | undefined {
   const { id, wantedOn } = claim;
-  const [record, view] = [sim.record(id), sim.view(id)];
+  const record = sim.record(id);
+  const view = sim.view(id);
   if (record === undefined || view === undefined) return `${id} has no record`;
   const shown = (what: string): string => `${id} ${what}: ${JSON.stringify(view)}`;
   if (!claim.isSettled) return shown(`is not mounted on ${wantedOn ?? 'no node'} alone`);

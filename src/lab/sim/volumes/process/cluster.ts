@@ -106,7 +106,8 @@ export class SimCluster<Claim extends ClaimState = ClaimState> extends HostedSta
   }
 
   expectEqual(what: string, found: unknown, wanted: unknown): void {
-    const [is, should] = [JSON.stringify(found), JSON.stringify(wanted)];
+    const is = JSON.stringify(found);
+    const should = JSON.stringify(wanted);
     this.expect(is === should, `${what} is ${is}, and should be ${should}`);
   }
 

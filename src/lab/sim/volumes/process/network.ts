@@ -83,7 +83,8 @@ export class SimVolumeNetwork {
       return server?.life.isOver === false && server.life.node === node ? server : undefined;
     };
     const listenAt = (path: string, how: object): Promise<() => void> => {
-      const [key, entry] = [life.node + path, { life, ...how }];
+      const key = life.node + path;
+      const entry = { life, ...how };
       this.#local.set(key, entry);
       return Promise.resolve(() => void (this.#local.get(key) === entry && this.#local.delete(key)));
     };
@@ -264,7 +265,8 @@ class End implements Connection {
     this.isClosed = true;
     this.life.onEnd.delete(this.#ended);
     this.life.clock.soon(() => this.#handlers.forEach((handle) => handle()));
-    const [network, other] = [this.#network, this.#other];
+    const network = this.#network;
+    const other = this.#other;
     if (other === undefined) return;
     const isUnnoticed = isSilent || network.isCut(this.life.node, other.life.node);
     const delayMs = isUnnoticed ? network.prng.below(SILENT_MS) : network.delayMs();
