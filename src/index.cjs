@@ -6,7 +6,9 @@ const { join } = require('node:path');
 const { launchCluster } = require('./cli/run/launch.cjs');
 
 exports.startCluster = async function startCluster(options = {}) {
-  const { kubeconfig, server, tls, env, stop } = await launchCluster(join(__dirname, 'kontiki.js'), options);
+  const launched = await launchCluster(join(__dirname, 'kontiki.js'), options);
+  const { kubeconfig, server, tls, env } = launched;
+  const stop = () => launched.stop();
   const cluster = { kubeconfig, server, tls, env, stop };
   if (Symbol.asyncDispose !== undefined) cluster[Symbol.asyncDispose] = stop;
   return cluster;
