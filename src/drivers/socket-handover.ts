@@ -18,6 +18,8 @@ const POLL_MS = 2;
 
 const SOL_SOCKET = 1;
 const SCM_RIGHTS = 1;
+const SO_PEERCRED = 17;
+const UCRED_BYTES = 12;
 const MSG_DONTWAIT = 0x40;
 const MSG_NOSIGNAL = 0x4000;
 const MSG_CMSG_CLOEXEC = 0x4000_0000;
@@ -70,12 +72,30 @@ export const socketHandover: SocketHandover<Server> = {
   },
 };
 
-/** Makes the process that offers its sockets there close them. Resolves when it has, or at once if there is none. */
-export async function dismissOffer(path: string): Promise<void> {
+/** Makes the process that offers its sockets there close them, and then returns its pid. Undefined if there is none, or its pid is hidden. */
+export async function dismissOffer(path: string): Promise<number | undefined> {
   const holder = await dial(path);
-  if (holder === undefined) return;
+  if (holder === undefined) return undefined;
+  const pid = peerPidOf(holder);
   holder.setTimeout(ANSWER_MS, () => holder.destroy());
   await new Promise((resolve) => holder.resume().once('close', resolve));
+  return pid;
+}
+
+/** struct ucred begins with the pid, which is 0 for a process outside this pid namespace. */
+function peerPidOf(socket: Socket): number | undefined {
+  const block = new ArrayBuffer(UCRED_BYTES + 4);
+  const memory = Buffer.from(block);
+  memory.writeInt32LE(UCRED_BYTES, UCRED_BYTES);
+  try {
+    const { ffi, library } = (libc ??= openLibc());
+    const start = ffi.getRawPointer(block);
+    const length = start + BigInt(UCRED_BYTES);
+    library.functions['getsockopt']!(descriptorOf(socket) ?? -1, SOL_SOCKET, SO_PEERCRED, start, length);
+  } catch {
+    // This Node cannot call libc.
+  }
+  return memory.readInt32LE(0) || undefined;
 }
 
 /** The connection is paused: a plain read would drop the descriptors. */
@@ -121,7 +141,8 @@ let libc: ReturnType<typeof openLibc> | undefined;
 function openLibc() {
   const ffi = loadFfi();
   const signature = { arguments: ['i32', 'pointer', 'i32'], return: 'i64' };
-  return { ffi, library: ffi.dlopen(null, { sendmsg: signature, recvmsg: signature }) };
+  const getsockopt = { arguments: ['i32', 'i32', 'i32', 'pointer', 'pointer'], return: 'i32' };
+  return { ffi, library: ffi.dlopen(null, { sendmsg: signature, recvmsg: signature, getsockopt }) };
 }
 
 /** A message with room for this many descriptors and bytes of text. */

@@ -9,11 +9,15 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { HANDOVER_SOCKET, PROXY_FOLDER } from '#src/base/ports/socket-handover.ts';
 import { holderPidOf } from '#src/drivers/disk/lock.ts';
 import { dismissOffer } from '#src/drivers/socket-handover.ts';
+import { startTimeOf } from '#src/drivers/system/process-identity.ts';
 import { isThere, writeClusterFile } from './cluster-files.ts';
 
 const SUCCESSOR_FILE = 'successor';
 /** A node needs longer from its lock to its ports. */
 const LOOK_MS = 100;
+/** The Pods are about to be removed, so requests that are under way get only this long. */
+const DRAIN_MS = 3000;
+const EXIT_POLL_MS = 10;
 
 /** To be called before the server locks its data directory. */
 export async function announceSuccessor(data: string): Promise<void> {
@@ -22,9 +26,16 @@ export async function announceSuccessor(data: string): Promise<void> {
   await writeClusterFile(join(data, PROXY_FOLDER, SUCCESSOR_FILE), String(process.pid)).catch(() => undefined);
 }
 
-/** Resolves when a waiting proxy has closed its ports, or at once if there is none. */
+/** Resolves when a waiting proxy has exited, or at once if there is none. Until then it may write its access log into the directory. */
 export async function dismissProxy(data: string): Promise<void> {
-  await dismissOffer(resolve(data, PROXY_FOLDER, HANDOVER_SOCKET));
+  const pid = await dismissOffer(resolve(data, PROXY_FOLDER, HANDOVER_SOCKET));
+  const started = pid === undefined ? undefined : startTimeOf(pid);
+  if (pid === undefined || started === undefined) return;
+  const endMs = performance.now() + DRAIN_MS;
+  while (startTimeOf(pid) === started) {
+    if (performance.now() > endMs) return void process.kill(pid, 'SIGKILL');
+    await sleep(EXIT_POLL_MS);
+  }
 }
 
 /** Runs in the proxy. Resolves when the data directory is held by neither the proxy's own node nor a successor. */

@@ -1,5 +1,5 @@
 /** Real proxy processes across a restart of their node: the old one serves on, and the new one takes its listening sockets. */
-import { spawn } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { Agent, get } from 'node:http';
@@ -8,10 +8,13 @@ import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { HANDOVER_SOCKET, PROXY_FOLDER } from '#src/base/ports/socket-handover.ts';
 import { createCompanions } from '#src/drivers/companions.ts';
+import { findProgram } from '#src/drivers/system/commands.ts';
+import { startTimeOf } from '#src/drivers/system/process-identity.ts';
 import { announceSuccessor, dismissProxy } from '#src/host/waiting-proxy.ts';
 import type { FromProxy, ToProxy } from '#src/network/ingress/messages.ts';
 import { listenerOf, pod, poolOf, routeOf } from '#test/support/ingress-proxy.ts';
 import { eventually } from '#test/support/lab.ts';
+import { needs } from '#test/support/needs.ts';
 
 const GATEWAY_PORT = 18_090;
 let hosts = 0;
@@ -62,7 +65,7 @@ function machine(t: ExecutionContext) {
         response.on('data', (part: Buffer) => (text += part.toString())).on('end', () => resolve(text));
       }).on('error', (error: NodeJS.ErrnoException) => resolve(error.code ?? error.message));
     });
-  return { directory, startProxy, fetchFrom };
+  return { directory, host, startProxy, fetchFrom };
 }
 
 test('no request fails while a new proxy takes the ports of one whose node has exited', async (t) => {
@@ -92,6 +95,20 @@ test('a port that the new table does not have is closed by the handover', async 
   await startProxy('new');
   t.is(await fetchFrom(GATEWAY_PORT), 'ECONNREFUSED');
 });
+
+needs('ss (Debian: iproute2)', findProgram('ss') !== undefined)(
+  'a dismissed proxy has exited when the dismissal returns, so it writes no more files',
+  async (t) => {
+    const { directory, startProxy, host } = machine(t);
+    const { port, nodeExits } = await startProxy('old');
+    const listening = execFileSync('ss', ['-Hltnp', `src ${host}:${port}`], { encoding: 'utf8' });
+    const pid = Number(/pid=(\d+)/.exec(listening)?.[1]);
+    t.not(startTimeOf(pid), undefined);
+    nodeExits();
+    await dismissProxy(directory);
+    t.is(startTimeOf(pid), undefined);
+  },
+);
 
 /** As a node of an earlier release does. */
 async function lockAsOther(directory: string, t: ExecutionContext): Promise<void> {
