@@ -15,8 +15,9 @@ import { isThere, writeClusterFile } from './cluster-files.ts';
 const SUCCESSOR_FILE = 'successor';
 /** A node needs longer from its lock to its ports. */
 const LOOK_MS = 100;
-/** The Pods are about to be removed, so requests that are under way get only this long. */
-const DRAIN_MS = 3000;
+/** The Pods are about to be removed, so requests that are under way get only this long. The access log is written each second. */
+const EXIT_MS = 1500;
+const KILLED_MS = 10_000;
 const EXIT_POLL_MS = 10;
 
 /** To be called before the server locks its data directory. */
@@ -31,11 +32,14 @@ export async function dismissProxy(data: string): Promise<void> {
   const pid = await dismissOffer(resolve(data, PROXY_FOLDER, HANDOVER_SOCKET));
   const started = pid === undefined ? undefined : startTimeOf(pid);
   if (pid === undefined || started === undefined) return;
-  const endMs = performance.now() + DRAIN_MS;
-  while (startTimeOf(pid) === started) {
-    if (performance.now() > endMs) return void process.kill(pid, 'SIGKILL');
-    await sleep(EXIT_POLL_MS);
-  }
+  const exitsWithin = async (ms: number): Promise<boolean> => {
+    const endMs = performance.now() + ms;
+    while (startTimeOf(pid) === started && performance.now() < endMs) await sleep(EXIT_POLL_MS);
+    return startTimeOf(pid) !== started;
+  };
+  if (await exitsWithin(EXIT_MS)) return;
+  process.kill(pid, 'SIGKILL');
+  if (!(await exitsWithin(KILLED_MS))) throw new Error(`the Ingress proxy (pid ${pid}) has not exited after SIGKILL`);
 }
 
 /** Runs in the proxy. Resolves when the data directory is held by neither the proxy's own node nor a successor. */
