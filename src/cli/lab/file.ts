@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { dirname, relative, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { isMap, isScalar, parseDocument } from 'yaml';
+import { isMap, isScalar, parseAllDocuments } from 'yaml';
 import { isAboutController } from '#src/lab/controllers/read.ts';
 import type { Experiment } from '#src/lab/experiment.ts';
 import { readExperiment } from '#src/lab/read.ts';
@@ -43,11 +43,11 @@ export async function experimentFrom(path: string, onFile?: (path: string) => vo
 }
 
 function isEmpty(text: string): boolean {
-  const { contents, errors } = parseDocument(text, { logLevel: 'silent' });
-  if (errors.length > 0) return false;
-  return isMap(contents)
-    ? contents.items.length === 0
-    : contents === null || (isScalar(contents) && contents.value === null);
+  return parseAllDocuments(text, { logLevel: 'silent' }).every(({ contents, errors }) => {
+    if (errors.length > 0) return false;
+    if (isMap(contents)) return contents.items.length === 0;
+    return contents === null || (isScalar(contents) && contents.value === null);
+  });
 }
 
 /** The manual names the included experiments by their path in a checkout. That path works in every folder. */
