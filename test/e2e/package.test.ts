@@ -48,7 +48,7 @@ needs('npm', npmPath !== undefined, { serial: true })(
       );
       t.regex(
         (await typed('node_modules/.bin/kontiki status')).stdout,
-        new RegExp(`^leader n1.* 0\\.2\\.0\\+${commit}\n`, 's'),
+        new RegExp(`^leader n1.* ${RegExp.escape(VERSION)}\\+${commit}\n`, 's'),
       );
       const ask = `fetch('https://127.0.0.1:${lab.port}/ui/').then((a) => a.text()).then(console.log)`;
       const page = await typed(`NODE_TLS_REJECT_UNAUTHORIZED=0 ${process.execPath} -e "${ask}"`);
