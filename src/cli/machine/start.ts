@@ -85,6 +85,7 @@ export async function runNode(
   if (isAgent) {
     await untilAgentRuns(supervisor, { pid, isFirst });
     printAgent(directory, pid, line);
+    await printSupervisor(supervisor, why, line);
     await printHealth(() => Promise.resolve([agentStatusIn(directory) ?? []].flat()), line);
   } else {
     const status = await untilReady(supervisor);
@@ -92,9 +93,9 @@ export async function runNode(
     const through = joinedThrough === undefined ? '' : `, joined through ${joinedThrough.replace('https://', '')}`;
     line('✔', 'node', `${status.name} serves the API at https://${address} (pid ${status.pid})${through}`);
     line('✔', 'cluster', `leader ${status.replica.leader ?? '-'}; ${sharesOf(status)}`);
+    await printSupervisor(supervisor, why, line);
     await printHealth(async () => [await untilReady(supervisor)], line);
   }
-  await printSupervisor(supervisor, why, line);
   if (isAgent) return undefined;
   line(' ', 'kubeconfig', `export KUBECONFIG=${shellWord(layoutOf(directory).kubeconfig)}`);
   line(' ', 'try', `${KONTIKI} status${dataWords(directory)}`);
