@@ -44,7 +44,9 @@ async function type(t: ExecutionContext, lines: readonly string[]): Promise<stri
       given.replace(/^kontiki /, 'npx kontiki '),
     );
     const { code, stdout, stderr } = await project.typed(line);
-    t.is(code, FINDS.test(line) ? 1 : 0, `${line}\n${stdout}${stderr}`);
+    // On real processes, whether a time meets the experiment's expectation depends on the machine.
+    const isTooSlow = line.includes('--target local') && /✘ \S+: p99 \w+ is \d+, expected below/.test(stdout);
+    t.is(code, FINDS.test(line) || isTooSlow ? 1 : 0, `${line}\n${stdout}${stderr}`);
     output += stdout;
   }
   return output;
