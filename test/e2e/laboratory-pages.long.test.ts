@@ -104,6 +104,6 @@ pageTest('laboratory.md', async (t) => {
     'kontiki lab course elections',
   ]);
   const graded = await project.typed('npx kontiki lab course elections elections.ts');
-  t.regex(graded.stdout, /^✔ /m, graded.stdout + graded.stderr);
+  t.regex(graded.stdout, /A new leader is there after \d+ ms[^]*^0 of 3 points$/m, graded.stdout + graded.stderr);
   t.notRegex(graded.stdout, /cannot be imported/);
 });
