@@ -47,7 +47,7 @@ export function unitsIn(folders: readonly string[]): InstalledUnit[] {
         .map((one) => ({ one, path: join(folder, `${name}.d`, one) })),
     );
     const files = [file, ...dropIns.toSorted((a, b) => (a.one < b.one ? -1 : 1)).map(({ path }) => path)];
-    const node = nodeIn(files.map((path) => textOf(path) ?? '').join('\n'));
+    const node = nodeIn(name, files.map((path) => textOf(path) ?? '').join('\n'));
     return node === undefined ? [] : [{ name, files, ...node }];
   });
 }
@@ -68,7 +68,7 @@ export function flagIn(words: readonly string[], flag: string): string | undefin
 }
 
 /** Undefined if the unit starts something else, or takes its paths from variables. */
-function nodeIn(unit: string): Omit<InstalledUnit, 'name' | 'files'> | undefined {
+function nodeIn(name: string, unit: string): Omit<InstalledUnit, 'name' | 'files'> | undefined {
   const lines = unit
     .replaceAll(/^\s*[#;].*\n/gm, '')
     .replaceAll('\\\n', ' ')
@@ -79,7 +79,8 @@ function nodeIn(unit: string): Omit<InstalledUnit, 'name' | 'files'> | undefined
   const at = words.findIndex((word) => word === 'server' || word === 'agent');
   const program = words.slice(0, Math.max(at, 0));
   const folder = last('WorkingDirectory').trim().replace(/^-/, '') || '/';
-  if (![...program, folder].some((word) => word.includes('kontiki'))) return undefined;
+  // A checkout may lie in any folder, so the unit's name counts too.
+  if (![name, ...program, folder].some((word) => word.includes('kontiki'))) return undefined;
   const data = flagIn(words, '--data');
   const settings = flagIn(words, '--config');
   if (

@@ -30,6 +30,13 @@ for (const data of ['/var/lib/kontiki', '/srv/my node', '/srv/100%$HOME', String
     ]);
   });
 
+test('the unit of a checkout is found when no path has the word kontiki', (t) => {
+  const program = ['/srv/checkout/node_modules/.bin/node', '/srv/checkout/src/main.ts'];
+  t.like(unitsOf(t, { 'etc/kontiki.service': unitText({ program, data: '/srv/data' }) }), [
+    { program, data: '/srv/data' },
+  ]);
+});
+
 test("a drop-in changes the data directory of the package's unit", (t) => {
   const files = { 'lib/kontiki.service': PACKAGE_UNIT, 'etc/kontiki.service.d/data.conf': dataDropIn('/srv/k') };
   t.like(unitsOf(t, files), [{ program: ['/usr/bin/kontiki'], data: '/srv/k' }]);
