@@ -47,11 +47,11 @@ export async function holdDirectory(root: string, lost?: (fault: Fault) => void)
   const letGo = await lockByKernel(directory, root);
   try {
     const lock = await takeGeneration(directory, root);
-    const endKeeping = keepStartRoom(root);
+    const endKeeping = await keepStartRoom(root);
     const endLooking = lost === undefined ? undefined : lookAfter(lock, () => lost(removedFault(root)));
     return async () => {
       endLooking?.();
-      endKeeping();
+      await endKeeping();
       await writeFile(lock.path, '').catch((error: unknown) => {
         if (!isMissing(error)) throw error; // Already removed, so there is nothing to release.
       });

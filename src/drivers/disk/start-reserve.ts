@@ -31,11 +31,19 @@ export function makeSpaceToStart(root: string): void {
   }
 }
 
-/** Keeps the reserve while a node holds `root`. Returns a function that ends this. */
-export function keepStartRoom(root: string): () => void {
-  const loop = createLoop({ clock: quietClock, look: () => growRoom(root), pauseMs: LOOK_MS });
-  loop.start(0);
-  return () => loop.stop();
+/**
+ * Fills the reserve, and refills it while a node holds `root`. The returned function stops the refills and waits for a running one,
+ * so that no file is created in a directory that its owner has released and may be removing.
+ */
+export async function keepStartRoom(root: string): Promise<() => Promise<void>> {
+  let filling = growRoom(root);
+  await filling;
+  const loop = createLoop({ clock: quietClock, look: () => (filling = growRoom(root)), pauseMs: LOOK_MS });
+  loop.start();
+  return () => {
+    loop.stop();
+    return filling;
+  };
 }
 
 /** Fill the file with noise, since some file systems compress. The node also runs without it, so nothing here is an error. */

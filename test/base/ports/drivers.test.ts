@@ -1,6 +1,7 @@
 /** What the real drivers promise beyond their port: the lock across processes, errors with a remedy, log lines. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { statSync } from 'node:fs';
 import { mkdir, mkdtemp, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -9,6 +10,7 @@ import { text } from 'node:stream/consumers';
 import test from 'ava';
 
 import { createDisk } from '#src/drivers/disk/disk.ts';
+import { START_ROOM_BYTES } from '#src/drivers/disk/start-reserve.ts';
 import { createLog } from '#src/drivers/log/log.ts';
 import { hostsFile, resolvFile } from '#src/drivers/engines/pod-files.ts';
 import { createVolumeFiles } from '#src/drivers/volumes/volumes.ts';
@@ -120,6 +122,15 @@ needs('root and namespaces', canMakeNetns())('a node starts again and again on a
     stdio: ['ignore', 'pipe', 'inherit'],
   });
   t.is(await text(child.stdout), `5 lives; with space again the room has ${2 ** 20}\n`);
+});
+
+test('the start reserve is complete when lock() returns, so no write races with a removal of the directory', async (t) => {
+  const root = await mkdtemp(join(tmpdir(), 'kontiki-lock-'));
+  t.teardown(() => rm(root, { recursive: true }));
+  const disk = createDisk(root);
+  await disk.lock();
+  t.is(statSync(join(root, 'lock', 'room'), { throwIfNoEntry: false })?.size, START_ROOM_BYTES);
+  await disk.unlock();
 });
 
 test('of many who find a free directory at once exactly one gets it; unlock passes it on', async (t) => {
