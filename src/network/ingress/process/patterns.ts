@@ -15,20 +15,20 @@ interface Patterns {
 
 export function createPatterns(): Patterns {
   const known = new BoundedCache<string, Pattern>({ bytesMax: 128 * MIB, entriesMax: 20_000 });
-  let tryRegexp: ((pattern: string) => Regexp | undefined) | undefined;
+  let parsePattern: ((pattern: string) => Regexp | undefined) | undefined;
   return {
     async prepare(routes) {
-      if (tryRegexp !== undefined) return;
+      if (parsePattern !== undefined) return;
       for (const route of routes)
         if (route !== null && hasPattern(route)) {
-          ({ tryRegexp } = await import('#src/base/re2.ts'));
+          parsePattern = (await import('#src/base/re2.ts')).tryRegexp;
           return;
         }
     },
     compile(pattern) {
       const found = known.get(pattern);
       if (found !== undefined) return found;
-      const regexp = tryRegexp?.(`(?i)${pattern}`);
+      const regexp = parsePattern?.(`(?i)${pattern}`);
       const made: Pattern = (text) => {
         try {
           return regexp?.groups(text);
