@@ -2,8 +2,9 @@
  * Questions and their answers, both ways over one channel of messages: the node asks its process, and the process asks the node.
  * Read next: process/parts.ts (the questions that the process answers).
  */
+import { PendingCalls } from '#src/base/pending-calls.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
-import type { Clock, Timer } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
 
 /** The most questions that wait for an answer at one time. */
 export const ASKED_MAX = 1000;
@@ -32,12 +33,6 @@ export function answerOf(questions: Questions, question: string): Handler {
   throw new Fault('TELEMETRY_QUESTION', `the telemetry of this node does not know '${question}'`, 'elsewhere');
 }
 
-interface Asked {
-  timer: Timer;
-  done: (answer: unknown) => void;
-  failed: (fault: Fault) => void;
-}
-
 export function createDialogue(options: {
   clock: Clock;
   send: (message: Spoken) => void;
@@ -45,15 +40,11 @@ export function createDialogue(options: {
   questions: () => Questions;
 }): Dialogue {
   const { clock, send, questions } = options;
-  const asked = new Map<number, Asked>();
-  let last = 0;
-
-  function settled(id: number): Asked | undefined {
-    const found = asked.get(id);
-    asked.delete(id);
-    found?.timer.cancel();
-    return found;
-  }
+  const pending = new PendingCalls({
+    clock,
+    errorOf: ({ method, timeoutMs }) =>
+      new Fault('TELEMETRY_TIMEOUT', `telemetry did not answer '${method}' within ${timeoutMs / 1000} s`, 'later'),
+  });
 
   async function answer({ id, question, body }: Extract<Spoken, { type: 'ask' }>): Promise<void> {
     try {
@@ -66,28 +57,17 @@ export function createDialogue(options: {
 
   return {
     ask(question, body, { timeoutMs }) {
-      return new Promise((done, failed) => {
-        if (asked.size >= ASKED_MAX) {
-          failed(new Fault('TELEMETRY_BUSY', `${ASKED_MAX} questions to telemetry wait for an answer`, 'later'));
-          return;
-        }
-        last += 1;
-        const id = last;
-        const timer = clock.after(timeoutMs, () => {
-          const why = `telemetry did not answer '${question}' within ${timeoutMs / 1000} s`;
-          settled(id)?.failed(new Fault('TELEMETRY_TIMEOUT', why, 'later'));
-        });
-        asked.set(id, { timer, done, failed });
-        send({ type: 'ask', id, question, body });
-      });
+      if (pending.size >= ASKED_MAX)
+        return Promise.reject(
+          new Fault('TELEMETRY_BUSY', `${ASKED_MAX} questions to telemetry wait for an answer`, 'later'),
+        );
+      return pending.call((id) => send({ type: 'ask', id, question, body }), { method: question, timeoutMs });
     },
     take(message) {
       if (message.type === 'ask') void answer(message);
-      else if (message.type === 'answer') settled(message.id)?.done(message.answer);
-      else settled(message.id)?.failed(new Fault(message.code, message.message, message.retry));
+      else if (message.type === 'answer') pending.resolve(message.id, message.answer);
+      else pending.reject(message.id, new Fault(message.code, message.message, message.retry));
     },
-    lost(why) {
-      for (const id of asked.keys()) settled(id)?.failed(new Fault('TELEMETRY_LOST', why, 'later'));
-    },
+    lost: (why) => pending.rejectAll(new Fault('TELEMETRY_LOST', why, 'later')),
   };
 }

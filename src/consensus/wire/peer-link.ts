@@ -1,12 +1,12 @@
 /**
  * One peer link: hello, messages, requests.
  */
+import { PendingCalls } from '#src/base/pending-calls.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Link } from '#src/base/ports/transport.ts';
 import { createAnswers } from './answers.ts';
-import { Calls } from './calls.ts';
 import { checkHello, decodePeerFrame, type Hello, type PeerMessage } from './frames.ts';
 import { Heartbeat } from './heartbeat.ts';
 import { estimateBytes, Outbox } from './outbox.ts';
@@ -52,12 +52,20 @@ export interface PeerLinkOptions {
 export function createPeerLink(options: PeerLinkOptions): PeerLink {
   const { link, clock, log, servesMax = Infinity } = options;
   const peer = link.peer.commonName;
-  const calls = new Calls(clock, peer);
+  const calls = new PendingCalls({
+    clock,
+    errorOf: ({ method, timeoutMs }) =>
+      new Fault(
+        'WIRE_TIMEOUT',
+        `${peer} did not answer ${method} within ${timeoutMs} ms; the outcome is unknown`,
+        'later',
+      ),
+    keepsTimer: true,
+  });
   const outbox = new Outbox({ link, clock, onUnread: end, onSmallFrame: () => heartbeat.ride() });
   const heartbeat = new Heartbeat(clock, (id) => outbox.post(['p', id], 8), end);
   const answer = createAnswers({ outbox, log, peer, onRequest: options.onRequest, servesMax });
   let other: Hello | undefined;
-  let nextId = 1;
   let closed = false;
 
   function handle(message: PeerMessage): void {
@@ -97,7 +105,9 @@ export function createPeerLink(options: PeerLinkOptions): PeerLink {
     outbox.close();
     heartbeat.stop();
     link.close(reason);
-    calls.end(new Fault('WIRE_LOST', `the link to ${peer} was lost (${reason}); the outcome is unknown`, 'later'));
+    calls.rejectAll(
+      new Fault('WIRE_LOST', `the link to ${peer} was lost (${reason}); the outcome is unknown`, 'later'),
+    );
     options.onClose(reason, self);
   }
 
@@ -118,11 +128,7 @@ export function createPeerLink(options: PeerLinkOptions): PeerLink {
         const why = `${REQUESTS_MAX} requests to ${peer} wait for their answers`;
         return Promise.reject(new Fault('WIRE_OVERLOADED', why, 'later'));
       }
-      const id = nextId;
-      nextId += 1;
-      const answered = calls.begin(id, method, timeoutMs);
-      outbox.post(['q', id, method, payload], estimateBytes(payload));
-      return answered;
+      return calls.call((id) => outbox.post(['q', id, method, payload], estimateBytes(payload)), { method, timeoutMs });
     },
     rttMs: () => heartbeat.rttMs,
     clockAheadMs: () => heartbeat.clockAheadMs,

@@ -2,6 +2,7 @@
  * The state of a server as the processes beside it have it: a snapshot of its store, then each change after it, in the same order and with the
  * same revisions. So a list, a page of the past or a watch from an older revision is answered there as here.
  */
+import { PendingCalls } from '#src/base/pending-calls.ts';
 import { createLoop } from '#src/base/loop.ts';
 import { assert, Fault, isFault, messageOf } from '#src/base/fault.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
@@ -210,8 +211,8 @@ export class FedReader implements Reader {
   outage: string | undefined;
   /** Reads that are in no question yet. */
   #unasked: { resolve: (view: StoreView) => void; reject: (error: unknown) => void }[] = [];
-  readonly #asked = new Map<number, { resolve: (view: StoreView) => void; reject: (error: unknown) => void }[]>();
-  #questions = 0;
+  /** Each is answered with a revision. */
+  readonly #asked = new PendingCalls<number>();
   #isAskDue = false;
   #patience: Timer | undefined;
   #waiting: Waiting[] = [];
@@ -254,13 +255,11 @@ export class FedReader implements Reader {
       case 'compact':
         return this.#compact(Math.min(message.revision, this.#store.revision));
       case 'confirmed':
-        for (const { resolve } of this.#answered(message.id)) this.#await({ revision: message.revision, resolve });
-        return;
-      case 'unconfirmed': {
-        const fault = new Fault(message.code, message.message, message.retry);
-        for (const { reject } of this.#answered(message.id)) reject(fault);
-        return;
-      }
+        this.#asked.resolve(message.id, message.revision);
+        return this.#askLater();
+      case 'unconfirmed':
+        this.#asked.reject(message.id, new Fault(message.code, message.message, message.retry));
+        return this.#askLater();
       case 'contact': {
         const { ageMs } = message;
         this.#contact = ageMs === undefined ? undefined : { atMs: this.#clock.monotonicMs(), ageMs };
@@ -314,17 +313,14 @@ export class FedReader implements Reader {
     this.#patience?.cancel();
     this.#patience = undefined;
     if (this.#unasked.length === 0) return;
-    this.#questions += 1;
-    this.#asked.set(this.#questions, this.#unasked);
+    const readers = this.#unasked;
     this.#unasked = [];
-    this.#send({ type: 'confirm', id: this.#questions });
-  }
-
-  #answered(id: number): { resolve: (view: StoreView) => void; reject: (error: unknown) => void }[] {
-    const readers = this.#asked.get(id) ?? [];
-    this.#asked.delete(id);
-    this.#askLater();
-    return readers;
+    this.#asked
+      .call((id) => this.#send({ type: 'confirm', id }))
+      .then(
+        (revision) => readers.forEach(({ resolve }) => this.#await({ revision, resolve })),
+        (error: unknown) => readers.forEach(({ reject }) => reject(error)),
+      );
   }
 
   /** The answer may be faster than the events before it. */

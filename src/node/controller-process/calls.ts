@@ -1,7 +1,8 @@
 /** Calls of functions in another process, in both directions over one ordered channel. Errors keep their class and code. */
 import { ApiError, isApiError } from '#src/api/api-error.ts';
+import { PendingCalls } from '#src/base/pending-calls.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
-import type { Clock, Timer } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
 
 type SentError = { message: string } & (
   | ({ is: 'ApiError' } & Pick<ApiError, 'status' | 'reason' | 'details'>)
@@ -35,24 +36,12 @@ export function createCalls<Theirs extends Methods<Theirs>, Ours extends Methods
   timeout?: { ms: number; fault: () => Fault };
 }): Calls<Theirs> {
   const { clock, send, timeout } = options;
-  const open = new Map<number, PromiseWithResolvers<unknown> & { timer: Timer | undefined }>();
-  let lastId = 0;
+  const pending = new PendingCalls(timeout && { clock, errorOf: timeout.fault });
   let ended: Fault | undefined;
 
-  function close(id: number): PromiseWithResolvers<unknown> | undefined {
-    const call = open.get(id);
-    open.delete(id);
-    call?.timer?.cancel();
-    return call;
-  }
-
-  async function call(method: string, args: unknown[]): Promise<unknown> {
-    if (ended !== undefined) throw ended;
-    const id = (lastId += 1);
-    send({ type: 'call', id, method, args });
-    const result = Promise.withResolvers<unknown>();
-    open.set(id, { ...result, timer: timeout && clock.after(timeout.ms, () => close(id)?.reject(timeout.fault())) });
-    return await result.promise;
+  function call(method: string, args: unknown[]): Promise<unknown> {
+    if (ended !== undefined) return Promise.reject(ended);
+    return pending.call((id) => send({ type: 'call', id, method, args }), timeout && { method, timeoutMs: timeout.ms });
   }
 
   async function answer({ id, method, args }: Extract<CallMessage, { type: 'call' }>): Promise<void> {
@@ -72,12 +61,12 @@ export function createCalls<Theirs extends Methods<Theirs>, Ours extends Methods
     take(message) {
       if (ended !== undefined) return;
       if (message.type === 'call') void answer(message);
-      else if (message.type === 'result') close(message.id)?.resolve(message.value);
-      else close(message.id)?.reject(errorOf(message.error));
+      else if (message.type === 'result') pending.resolve(message.id, message.value);
+      else pending.reject(message.id, errorOf(message.error));
     },
     end(fault) {
       ended = fault;
-      for (const id of [...open.keys()]) close(id)?.reject(fault);
+      pending.rejectAll(fault);
     },
   };
 }

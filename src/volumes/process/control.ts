@@ -3,6 +3,7 @@
  * node, so the node connects, and the newest connection wins. A node first sends `hello`, then `records`: all volumes that
  * concern it. They must come from a linearizable read, since copies of volumes that are missing there are deleted.
  */
+import { PendingCalls } from '#src/base/pending-calls.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { Certificates, Connection } from '#src/base/ports/volume-network.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
@@ -64,12 +65,15 @@ export class Control {
   readonly #machine: Pick<Machine, 'clock' | 'network'>;
   #stopListening: (() => void) | undefined;
   #socket: Connection | undefined;
-  readonly #waiting = new Map<number, { resolve: (value: unknown) => void; reject: (error: Error) => void }>();
-  #nextRequest = 1;
+  readonly #pending: PendingCalls;
 
   constructor(machine: Pick<Machine, 'clock' | 'network'>, take: (message: FromNode) => void) {
     this.#machine = machine;
     this.#take = take;
+    this.#pending = new PendingCalls({
+      clock: machine.clock,
+      errorOf: () => new Fault('VOLUME_NODE_AWAY', `the node did not answer within ${ANSWER_MS / 1000} s`, 'later'),
+    });
   }
 
   get isConnected(): boolean {
@@ -95,19 +99,10 @@ export class Control {
     const socket = this.#socket;
     if (socket === undefined)
       throw new Fault('VOLUME_NODE_AWAY', 'the node is not connected to its volume process', 'later');
-    const ask = this.#nextRequest++;
-    const late = Promise.withResolvers<never>();
-    const timer = this.#machine.clock.after(ANSWER_MS, () =>
-      late.reject(new Fault('VOLUME_NODE_AWAY', `the node did not answer within ${ANSWER_MS / 1000} s`, 'later')),
-    );
-    const answered = new Promise<unknown>((resolve, reject) => this.#waiting.set(ask, { resolve, reject }));
-    socket.write(lineOf({ ask, ...question }));
-    try {
-      return await Promise.race([answered, late.promise]);
-    } finally {
-      timer.cancel();
-      this.#waiting.delete(ask);
-    }
+    return await this.#pending.call((ask) => socket.write(lineOf({ ask, ...question })), {
+      method: 'ask',
+      timeoutMs: ANSWER_MS,
+    });
   }
 
   close(): void {
@@ -137,8 +132,7 @@ export class Control {
 
   /** Requests are answered only on the connection that they were sent on. */
   #failPending(): void {
-    for (const { reject } of this.#waiting.values())
-      reject(new Fault('VOLUME_NODE_AWAY', 'the node went away before it answered', 'later'));
+    this.#pending.rejectAll(new Fault('VOLUME_NODE_AWAY', 'the node went away before it answered', 'later'));
   }
 
   #line(line: string, socket: Connection): void {
@@ -147,8 +141,8 @@ export class Control {
       const message = JSON.parse(line) as FromNode;
       const { answer, value, error } = message;
       if (answer === undefined) this.#take(message);
-      else if (error === undefined) this.#waiting.get(answer)?.resolve(value);
-      else this.#waiting.get(answer)?.reject(new Fault('VOLUME_REFUSED', error, 'later'));
+      else if (error === undefined) this.#pending.resolve(answer, value);
+      else this.#pending.reject(answer, new Fault('VOLUME_REFUSED', error, 'later'));
     } catch (error) {
       socket.write(lineOf({ log: `a message of the node is not understood: ${messageOf(error)}` }));
     }

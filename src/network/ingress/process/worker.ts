@@ -1,5 +1,6 @@
 /** A further worker of a proxy: it gets the ports from the first one, and asks it about limits. Read next: workers.ts, serving.ts. */
 import type { Server } from 'node:net';
+import { PendingCalls } from '#src/base/pending-calls.ts';
 import type { Limits } from '#src/network/ingress/route.ts';
 import type { FromHelper, ToHelper } from './workers.ts';
 import { Door, type DoorOptions } from './listener.ts';
@@ -99,28 +100,19 @@ function createGivenDoors(options: Omit<DoorOptions, 'isSecure'>, ports: Ports):
 function createAskedRates(
   send: (message: FromHelper) => void,
 ): Rates & { answer(id: number, may: boolean): void; giveUp(): void } {
-  const waiting = new Map<number, (may: boolean) => void>();
-  let asked = 0;
+  const pending = new PendingCalls<boolean>();
   let isAlone = false;
-  const ask = (what: 'mayPass' | 'enter', limits: Limits, client: string): boolean | Promise<boolean> => {
-    if (isAlone) return true;
-    asked += 1;
-    const id = asked;
-    send({ type: 'ask', id, what, limits, client });
-    return new Promise((resolve) => waiting.set(id, resolve));
-  };
+  /** Without the first worker nobody counts, and every request may pass. */
+  const ask = (what: 'mayPass' | 'enter', limits: Limits, client: string): boolean | Promise<boolean> =>
+    isAlone || pending.call((id) => send({ type: 'ask', id, what, limits, client })).catch(() => true);
   return {
     mayPass: (limits, client) => ask('mayPass', limits, client),
     enter: (limits, client) => ask('enter', limits, client),
     leave: (client) => send({ type: 'leave', client }),
-    answer(id, may) {
-      waiting.get(id)?.(may);
-      waiting.delete(id);
-    },
+    answer: (id, may) => pending.resolve(id, may),
     giveUp() {
       isAlone = true;
-      for (const resolve of waiting.values()) resolve(true);
-      waiting.clear();
+      pending.rejectAll(new Error('the first worker has ended'));
     },
   };
 }
