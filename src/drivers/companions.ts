@@ -5,6 +5,7 @@ import type { Socket } from 'node:net';
 import { constants, setPriority } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { onChildEnd } from '#src/base/child-process.ts';
 import type { Companions } from '#src/base/ports/companions.ts';
 
 /**
@@ -37,20 +38,11 @@ export function createCompanions({ directory }: { directory: string }): Companio
         env: { ...process.env, NOTIFY_SOCKET: undefined, NODE_OPTIONS: undefined },
       });
       if (needs.isSecondary) setNiceness(child.pid, constants.priority.PRIORITY_BELOW_NORMAL);
-      let said = '';
       let isOver = false;
-      const over = (why: string): void => {
-        if (isOver) return;
-        isOver = true;
-        on.ended(why);
-      };
-      child.stderr?.setEncoding('utf8');
-      child.stderr?.on('data', (text: string) => {
-        said = (said + text).slice(-SAID_CHARS_MAX);
-      });
       child.on('message', on.message);
-      child.on('error', (error) => over(error.message));
-      child.on('close', (code, signal) => over(said.trim() || `it ended with ${signal ?? code ?? 'nothing'}`));
+      onChildEnd(child, SAID_CHARS_MAX, ({ message, status }) => {
+        if (!isOver) on.ended(message || `it ended with ${status}`);
+      });
       return {
         send(message, connection) {
           // If the child no longer listens, its `close` event reports that.

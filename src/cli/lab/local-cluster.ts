@@ -7,6 +7,7 @@ import { once } from 'node:events';
 import { existsSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { keepOutputTail } from '#src/base/child-process.ts';
 import { FELT, LEASE_MS_MAX, LEASES, type Lease } from '#src/drivers/experiment/leases.ts';
 import { EXPERIMENT, OWNER, type Tried } from '#src/host/experiment.ts';
 import type { PlannedFault } from '#src/lab/chance.ts';
@@ -229,14 +230,13 @@ function begin(
     detached: true,
     stdio: ['ignore', 'ignore', 'pipe'],
   });
-  let said = '';
-  child.stderr.setEncoding('utf8').on('data', (text: string) => (said = (said + text).slice(-SAID_MAX)));
+  const errorOutput = keepOutputTail(child.stderr, SAID_MAX);
   const done = new Promise<void>((resolve, reject) => {
     child.once('error', reject);
     child.once('close', (code, signal) => {
       if (code === 0) resolve();
       else {
-        const why = said.trim() || `it ended with ${signal ?? `code ${code}`}`;
+        const why = errorOutput() || `it ended with ${signal ?? `code ${code}`}`;
         reject(new Fault('LAB_COMMAND', `'kontiki ${args[0]}' failed: ${why}`, 'later'));
       }
     });

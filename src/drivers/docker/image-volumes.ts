@@ -3,6 +3,7 @@ import { spawn } from 'node:child_process';
 import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { pipeline } from 'node:stream/promises';
+import { keepOutputTail } from '#src/base/child-process.ts';
 import { Fault } from '#src/base/fault.ts';
 import { findProgram } from '../system/commands.ts';
 import { call, type Engine, opened } from './engine.ts';
@@ -32,13 +33,12 @@ async function unpack(archive: NodeJS.ReadableStream, directory: string): Promis
   const child = spawn(findProgram('tar') ?? 'tar', ['-x', '-C', directory, '--exclude=dev/*'], {
     stdio: ['pipe', 'ignore', 'pipe'],
   });
-  let said = '';
-  child.stderr.on('data', (chunk: Buffer) => (said = (said + chunk.toString()).slice(-SAID_CHARACTERS_MAX)));
+  const errorOutput = keepOutputTail(child.stderr, SAID_CHARACTERS_MAX);
   const ended = new Promise<number | null>(
     (resolve, reject) => void child.once('close', resolve).once('error', reject),
   );
   ended.catch(() => undefined); // Awaited below.
   // A program that stops reading says why when it ends.
   await pipeline(archive, child.stdin).catch(() => undefined);
-  if ((await ended) !== 0) throw new Fault('RUNTIME_VOLUME', `the image cannot be unpacked: ${said.trim()}`, 'later');
+  if ((await ended) !== 0) throw new Fault('RUNTIME_VOLUME', `the image cannot be unpacked: ${errorOutput()}`, 'later');
 }

@@ -2,6 +2,7 @@
 import { spawn } from 'node:child_process';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
+import { keepOutputTail } from '#src/base/child-process.ts';
 import { Fault } from '#src/base/fault.ts';
 import { findProgram } from '../system/commands.ts';
 
@@ -18,12 +19,11 @@ function start(socketPath: string, args: string[]): { child: ReturnType<typeof s
       'never',
     );
   const child = spawn(ctr, ['-a', socketPath, '-n', 'k8s.io', ...args], { stdio: 'pipe' });
-  let said = '';
-  child.stderr.on('data', (chunk: Buffer) => (said = (said + chunk.toString()).slice(-SAID_CHARACTERS_MAX)));
+  const errorOutput = keepOutputTail(child.stderr, SAID_CHARACTERS_MAX);
   const ended = new Promise<string>((resolve, reject) => {
     child.once('error', reject);
     child.once('close', (code) => {
-      const why = said.trim().split('\n').at(-1) ?? '';
+      const why = errorOutput().split('\n').at(-1) ?? '';
       if (code === 0) resolve(why);
       else reject(new Fault('RUNTIME_IMAGE_LOAD', why.replace(/^ctr: /, ''), 'never'));
     });

@@ -5,6 +5,7 @@
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import type { Server } from 'node:net';
+import { onChildEnd } from '#src/base/child-process.ts';
 import type { FromProxy, ProxySettings } from '#src/network/ingress/messages.ts';
 import { type Change, type Held, wholeChange } from '#src/network/ingress/parts.ts';
 import type { Limits } from '#src/network/ingress/route.ts';
@@ -143,19 +144,12 @@ export function createCrew(options: {
     helpers.add(helper);
     sendTo(helper, { type: 'help', settings, ports });
     if (last !== undefined) for (const change of [wholeChange(held), last]) give(helper, change);
-    let said = '';
-    child.stderr?.setEncoding('utf8');
-    child.stderr?.on('data', (text: string) => {
-      said = (said + text).slice(-SAID_CHARS_MAX);
-    });
     child.on('message', (message) => take(helper, message as FromHelper));
-    // A process that never began may have no `close` event. The event comes after the last message of one that did.
-    child.on('error', (error) => over(helper, error.message));
-    child.on('close', (code, signal) => over(helper, said.trim() || String(signal ?? code)));
+    onChildEnd(child, SAID_CHARS_MAX, ({ message, status }) => over(helper, message || status));
   }
 
   function over(helper: Helper, why: string): void {
-    if (!helpers.delete(helper)) return;
+    helpers.delete(helper);
     look();
     for (const client of helper.entered) rates.leave(client);
     past = summed([past, helper.metrics], { withGauges: false });

@@ -1,0 +1,49 @@
+/**
+ * Watches a child process: when it has ended, and what it last wrote to its error output.
+ * Read next: kept-companion.ts (starts a process again).
+ */
+
+/** The parts of Node's streams and child processes that are needed here. */
+interface Output {
+  setEncoding(encoding: 'utf8'): unknown;
+  on(event: 'data', listener: (text: string) => void): unknown;
+}
+
+interface Child {
+  stderr: Output | null;
+  on(event: 'error', listener: (error: Error) => void): unknown;
+  on(event: 'close', listener: (code: number | null, signal: string | null) => void): unknown;
+}
+
+export interface ChildEnd {
+  /** The end of its error output, or why it could not start. It may be empty. */
+  message: string;
+  /** Its signal or exit code; empty if it could not start. */
+  status: string;
+}
+
+/** Reads a stream and keeps its last characters. The returned function gives them, trimmed. */
+export function keepOutputTail(output: Output | null, charsMax: number): () => string {
+  let tail = '';
+  output?.setEncoding('utf8');
+  output?.on('data', (text) => {
+    tail = (tail + text).slice(-charsMax);
+  });
+  return () => tail.trim();
+}
+
+/**
+ * Calls `ended` once. It waits for `close` and not for `exit`, so that the child's last messages and output have arrived. A child
+ * that could not start has an `error` event, which a `close` event may or may not follow.
+ */
+export function onChildEnd(child: Child, outputCharsMax: number, ended: (end: ChildEnd) => void): void {
+  const errorOutput = keepOutputTail(child.stderr, outputCharsMax);
+  let hasEnded = false;
+  function end(message: string, status: string): void {
+    if (hasEnded) return;
+    hasEnded = true;
+    ended({ message, status });
+  }
+  child.on('error', (error) => end(error.message, ''));
+  child.on('close', (code, signal) => end(errorOutput(), String(signal ?? code)));
+}
