@@ -5,15 +5,13 @@
  */
 import { withImplied } from '#src/api/always-written.ts';
 import type { PodTemplateSpec } from '#src/api/objects/pod.ts';
+import { fnvBytes64 } from '#src/base/fnv1a.ts';
 
 const ALPHABET = 'bcdfghjklmnpqrstvwxz2456789';
 
 export function templateHash(template: PodTemplateSpec | undefined, collisionCount = 0): string {
   const text = canonical(withImplied('io.k8s.api.core.v1.PodTemplateSpec', template));
-  let hash = 0xcbf29ce484222325n;
-  for (const byte of new TextEncoder().encode(`${text}${collisionCount > 0 ? collisionCount : ''}`)) {
-    hash = BigInt.asUintN(64, (hash ^ BigInt(byte)) * 0x100000001b3n);
-  }
+  const hash = fnvBytes64(new TextEncoder().encode(`${text}${collisionCount > 0 ? collisionCount : ''}`));
   // Folded: FNV's high and low halves alone are weak for inputs that differ in the last letters only.
   const folded = Number((hash >> 32n) ^ (hash & 0xffffffffn));
   return String(folded)

@@ -6,6 +6,7 @@ import { type AddressRange, isInPool } from '#src/api/address-pool.ts';
 import { forTraffic } from '#src/api/node-problems.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Endpoint, EndpointSlice, Service } from '#src/api/objects/service.ts';
+import { fnvText } from '#src/base/fnv1a.ts';
 import { ableToAnnounce, isAnswering, isOwnAddress, machineOf } from './node-facts.ts';
 
 const EXCLUDED = 'node.kubernetes.io/exclude-from-external-load-balancers';
@@ -65,8 +66,7 @@ export function chosen(ip: string, machines: readonly string[]): string | undefi
 
 /** FNV-1a, then mixed: addresses differ in their last characters only. */
 function weigh(text: string): number {
-  let hash = 0x811c9dc5;
-  for (let i = 0; i < text.length; i += 1) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193);
+  let hash = fnvText(text);
   hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);
   hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35);
   return (hash ^ (hash >>> 16)) >>> 0;

@@ -1,4 +1,5 @@
 /** Adds up the results of many seeds and prints the totals. */
+import { fnvStep } from '#src/base/fnv1a.ts';
 import type { SimOptions } from './options.ts';
 
 export interface SeedOutcome {
@@ -59,7 +60,7 @@ export function addTo(totals: Totals, seed: number, outcome: SeedOutcome): void 
   sum(totals.faults, outcome.faults);
   sum(totals.marks, outcome.marks);
   for (const { kind } of outcome.violations) totals.violations[kind] = (totals.violations[kind] ?? 0) + 1;
-  const mixed = Math.imul(Number.parseInt(totals.traceHash, 16) ^ Number.parseInt(outcome.traceHash, 16), 0x01000193);
+  const mixed = fnvStep(Number.parseInt(totals.traceHash, 16), Number.parseInt(outcome.traceHash, 16));
   totals.traceHash = (mixed >>> 0).toString(16).padStart(8, '0');
 }
 

@@ -1,31 +1,29 @@
 /** A 32-bit hash (in the manner of FNV-1a) to compare replicas. It finds divergence, not attackers. */
+import { FNV_START, fnvStep, fnvText } from '#src/base/fnv1a.ts';
 
-const PRIME = 0x01000193;
-export const HASH_START = 0x811c9dc5 | 0;
+export const HASH_START = FNV_START;
 
 export function mixNumber(hash: number, value: number): number {
   const low = (value % 0x100000000) | 0;
   const high = Math.floor(value / 0x100000000) | 0;
-  const mixed = Math.imul(hash ^ low, PRIME);
-  return Math.imul(mixed ^ (mixed >>> 15) ^ high, PRIME);
+  const mixed = fnvStep(hash, low);
+  return fnvStep(mixed ^ (mixed >>> 15), high);
 }
 
 export function mixString(hash: number, text: string): number {
-  let mixed = hash;
-  for (let at = 0; at < text.length; at++) mixed = Math.imul(mixed ^ text.charCodeAt(at), PRIME);
-  return mixNumber(mixed, text.length);
+  return mixNumber(fnvText(text, hash), text.length);
 }
 
 /** A 64-bit hash over all bytes, fed in pieces. */
 export class DeepHash {
-  #high = 0x811c9dc5;
+  #high = FNV_START;
   #low = 0x1b873593;
 
   update(chunk: Uint8Array): void {
     let high = this.#high;
     let low = this.#low;
     for (let at = 0; at < chunk.length; at++) {
-      high = Math.imul(high ^ chunk[at]!, PRIME);
+      high = fnvStep(high, chunk[at]!);
       low = Math.imul((low ^ chunk[at]!) + 0x7f4a7c15, 0x5bd1e995) ^ (low >>> 13);
     }
     [this.#high, this.#low] = [high, low];

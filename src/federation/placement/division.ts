@@ -1,4 +1,5 @@
 /** How a number of replicas is divided between clusters. */
+import { fnvBytes } from '#src/base/fnv1a.ts';
 
 export interface Weighted {
   name: string;
@@ -7,13 +8,9 @@ export interface Weighted {
 
 export type Shares = Map<string, number>;
 
-const FNV_OFFSET = 0x811c9dc5;
-const FNV_PRIME = 0x01000193;
-
 /** Breaks ties between clusters. The order depends on the object, so that remainders do not all go to one cluster. */
 export function tieOrder(uid: string): (a: string, b: string) => number {
-  let hash = FNV_OFFSET;
-  for (const byte of new TextEncoder().encode(uid)) hash = Math.imul(hash ^ byte, FNV_PRIME);
+  const hash = fnvBytes(new TextEncoder().encode(uid));
   const direction = (hash & 1) === 0 ? 1 : -1;
   return (a, b) => (a < b ? -direction : a > b ? direction : 0);
 }

@@ -1,4 +1,5 @@
 /** The Random port from a seed. */
+import { fnvText } from '#src/base/fnv1a.ts';
 import { assert } from '#src/base/fault.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import { toHex } from '#src/base/sha256.ts';
@@ -64,7 +65,5 @@ export function createPrng(seed: number, label = ''): Prng {
 
 /** FNV-1a, 32 bits. */
 export function hash(text: string): number {
-  let result = 0x811c9dc5;
-  for (let i = 0; i < text.length; i += 1) result = Math.imul(result ^ text.charCodeAt(i), 0x01000193);
-  return result >>> 0;
+  return fnvText(text) >>> 0;
 }

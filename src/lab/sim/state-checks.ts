@@ -1,4 +1,5 @@
 /** Checks after every event: the invariants of consensus, and equal states of all replicas at an equal applied index. */
+import { FNV_START, fnvBytes, fnvStep, fnvText } from '#src/base/fnv1a.ts';
 import { createClusterChecker } from '#src/consensus/raft/invariants.ts';
 import { RAFT_MARKS } from '#src/consensus/raft/marks.ts';
 import type { Raft } from '#src/consensus/raft/raft.ts';
@@ -73,19 +74,17 @@ export interface Trace {
   digest(): string;
 }
 
-const prime = 0x01000193;
-
 /** FNV-1a with 32 bits over all values in order. */
 export function createTrace(): Trace {
-  let hash = 0x811c9dc5;
+  let hash = FNV_START;
   const word = new Float64Array(1);
   const parts = new Uint32Array(word.buffer);
   const mix = (value: number): void => {
-    hash = Math.imul(hash ^ value, prime);
+    hash = fnvStep(hash, value);
   };
   return {
     text(text) {
-      for (let i = 0; i < text.length; i += 1) mix(text.charCodeAt(i));
+      hash = fnvText(text, hash);
       mix(0x100);
     },
     number(value) {
@@ -94,7 +93,7 @@ export function createTrace(): Trace {
       mix(parts[1] ?? 0);
     },
     bytes(bytes) {
-      for (let i = 0; i < bytes.length; i += 1) mix(bytes[i] ?? 0);
+      hash = fnvBytes(bytes, hash);
       mix(bytes.length);
     },
     digest: () => (hash >>> 0).toString(16).padStart(8, '0'),

@@ -2,6 +2,7 @@
  * Replies as they were sent, found by the bytes of the question, since most questions have been asked before. The code that adds a
  * reply has to forget it when it is no longer true.
  */
+import { FNV_START, fnvStep } from '#src/base/fnv1a.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { DatagramWay } from '#src/base/ports/datagrams.ts';
 
@@ -71,15 +72,15 @@ function inOnePiece(parts: readonly Uint8Array[]): Uint8Array[] {
  * would cost more than the rest of an answer from it. Two questions may have one number: then the later one is remembered.
  */
 function numberOf(question: Uint8Array): number {
-  let number = 0x811c9dc5;
+  let number = FNV_START;
   let i = 2;
   for (; i + 3 < question.length; i += 4) {
     const four = question[i]! | (question[i + 1]! << 8) | (question[i + 2]! << 16) | (question[i + 3]! << 24);
-    number = Math.imul(number ^ four, 0x01000193);
+    number = fnvStep(number, four);
     // The product of the highest bits stays in the highest bits, so they are mixed into the lower ones.
     number ^= number >>> 15;
   }
-  for (; i < question.length; i += 1) number = Math.imul(number ^ question[i]!, 0x01000193);
+  for (; i < question.length; i += 1) number = fnvStep(number, question[i]!);
   return number >>> 2;
 }
 

@@ -1,5 +1,6 @@
 /** The lines of YAML in which two versions of an object differ. */
 import type { JSX } from 'preact';
+import { fnvText } from '#src/base/fnv1a.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import type { KubeObject } from '../cluster/live-object.ts';
 import { bytesText } from '../parts/amounts.ts';
@@ -58,9 +59,7 @@ const shownValue = (base64: string, isRecord: boolean): string =>
 
 /** Distinguishes two values of the same length (FNV-1a). */
 function markOf(text: string): string {
-  let hash = 0x811c9dc5;
-  for (let at = 0; at < text.length; at += 1) hash = Math.imul(hash ^ text.charCodeAt(at), 0x01000193);
-  return (hash >>> 0).toString(16);
+  return (fnvText(text) >>> 0).toString(16);
 }
 
 const MEANING: Record<Line['sign'], string> = { '+': 'new', '-': 'gone', ' ': '', '…': '' };

@@ -9,6 +9,7 @@ import {
 } from '#src/api/discovery.ts';
 import type { Kind } from '#src/api/kinds.ts';
 import { type Describe, openApiDocuments, openApiV3Parts, openApiV3Paths, pathOf } from '#src/api/openapi.ts';
+import { FNV_START, fnvStep } from '#src/base/fnv1a.ts';
 import type { Metrics } from '#src/base/metrics.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { Slices } from '#src/base/slices.ts';
@@ -255,21 +256,21 @@ function sendTagged(
 
 /** FNV-1a over words of four bytes, in two lanes of 32 bits. It identifies bytes, but is no proof. */
 export function hashOf(bytes: Uint8Array): string {
-  let low = 0x811c9dc5;
+  let low = FNV_START;
   let high = 0xcbf29ce4;
   const whole = bytes.length - (bytes.length % 4);
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   for (let at = 0; at < whole; at += 4) {
     const word = view.getUint32(at, true);
-    low = Math.imul(low ^ word, 0x01000193);
+    low = fnvStep(low, word);
     // A multiplication changes only higher bits: the shift brings differences at the top of a word down again.
     low ^= low >>> 15;
-    high = Math.imul(high ^ word ^ (low & 0xff), 0x01000193);
+    high = fnvStep(high, word ^ (low & 0xff));
     high ^= high >>> 13;
   }
   for (let at = whole; at < bytes.length; at += 1) {
-    low = Math.imul(low ^ (bytes[at] ?? 0), 0x01000193);
-    high = Math.imul(high ^ (bytes[at] ?? 0) ^ (low & 0xff), 0x01000193);
+    low = fnvStep(low, bytes[at] ?? 0);
+    high = fnvStep(high, (bytes[at] ?? 0) ^ (low & 0xff));
   }
   const hex = (lane: number): string => (lane >>> 0).toString(16).padStart(8, '0').toUpperCase();
   return hex(high) + hex(low);

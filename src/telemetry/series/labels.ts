@@ -1,4 +1,5 @@
 /** The key of a set of labels, and the form in which a store keeps labels. */
+import { FNV_START, fnvStep } from '#src/base/fnv1a.ts';
 import type { Labels } from './series.ts';
 
 const NAME_END = '\u0000';
@@ -37,12 +38,12 @@ export function unnamedHash(key: string): number {
   const from = key.startsWith(name) ? 0 : key.indexOf(VALUE_END + name) + 1;
   const hasName = from > 0 || key.startsWith(name);
   const to = hasName ? key.indexOf(VALUE_END, from) + 1 : 0;
-  let low = 0x811c9dc5;
+  let low = FNV_START;
   let high = 0x9747b28c;
   for (let at = 0; at < key.length; at++) {
     if (at === from && hasName) at = to;
     const code = key.charCodeAt(at);
-    low = Math.imul(low ^ code, 0x01000193);
+    low = fnvStep(low, code);
     high = Math.imul(high ^ code, 0x85ebca6b);
   }
   return (low >>> 0) + (high >>> 11) * 2 ** 32;

@@ -2,6 +2,7 @@
  * Invariants of a group, checked after every event (docs/developers/simulator.md). A node is checked only when it has changed, so that other
  * events cost nothing.
  */
+import { FNV_START, fnvStep } from '#src/base/fnv1a.ts';
 import { hasQuorum, membersOf } from '#src/consensus/raft/configuration.ts';
 import { SOMEBODY } from '#src/consensus/raft/core.ts';
 import { endsBefore } from '#src/consensus/raft/doubt.ts';
@@ -323,10 +324,10 @@ export class GroupChecks {
 
 /** Two 32-bit hashes in one number below 2^53. */
 function fingerprint(bytes: Uint8Array): number {
-  let a = 0x811c9dc5;
+  let a = FNV_START;
   let b = 5381;
   for (const byte of bytes) {
-    a = Math.imul(a ^ byte, 0x01000193);
+    a = fnvStep(a, byte);
     b = (Math.imul(b, 33) + byte) | 0;
   }
   return (a >>> 0) * 2 ** 21 + (b & 0x1fffff);

@@ -2,6 +2,7 @@
  * The fields of FlowSchemas and PriorityLevelConfigurations (flowcontrol.apiserver.k8s.io/v1) that have an effect, and the
  * mandatory and suggested objects of Kubernetes (k8s.io/apiserver/pkg/apis/flowcontrol/bootstrap, 1.36).
  */
+import { FNV_START, fnvText } from '#src/base/fnv1a.ts';
 
 export interface Limited {
   nominalConcurrencyShares: number;
@@ -194,8 +195,7 @@ export const SUGGESTED: FlowConfiguration = {
 
 /** The hash FNV-1a, for names only. */
 export function hash32(text: string, seed: number): number {
-  let hash = (0x811c9dc5 ^ seed) >>> 0;
-  for (let at = 0; at < text.length; at += 1) hash = Math.imul(hash ^ text.charCodeAt(at), 0x01000193) >>> 0;
+  let hash = fnvText(text, FNV_START ^ seed);
   // The last characters would otherwise change only the low bits.
   hash = Math.imul(hash ^ (hash >>> 15), 0x2c1b3c6d) >>> 0;
   return (hash ^ (hash >>> 13)) >>> 0;

@@ -1,0 +1,69 @@
+/** The hashes that are stored, or compared between nodes, are pinned to what earlier releases computed. Never update these values. */
+import test from 'ava';
+import { templateHash } from '#actors/deployment/template-hash.ts';
+import { FNV_START, fnvBytes, fnvBytes64, fnvStep, fnvText } from '#src/base/fnv1a.ts';
+import { DeepHash, HASH_START, mixNumber, mixString } from '#src/consensus/store/hash.ts';
+import { tieOrder } from '#src/federation/placement/division.ts';
+import { createTrace } from '#src/lab/sim/state-checks.ts';
+import { chosen } from '#src/network/announcements.ts';
+import { hash32 } from '#src/server/apiserver/fairness/configuration.ts';
+import { hashOf } from '#src/server/apiserver/paths.ts';
+import { keyOf, unnamedHash } from '#src/telemetry/series/labels.ts';
+
+for (const [text, bits32, bits64] of [
+  ['', 0x811c9dc5, 0xcbf29ce484222325n],
+  ['a', 0xe40c292c, 0xaf63dc4c8601ec8cn],
+  ['foobar', 0xbf9cf968, 0x85944171f73967e8n],
+] as const)
+  test(`FNV-1a of '${text}' is the published test value`, (t) => {
+    const bytes = Buffer.from(text);
+    t.is(fnvText(text) >>> 0, bits32);
+    t.is(fnvBytes(bytes) >>> 0, bits32);
+    t.is(bytes.reduce(fnvStep, FNV_START) >>> 0, bits32);
+    t.is(fnvBytes64(bytes), bits64);
+  });
+
+test('a hash can be continued with more input', (t) => {
+  t.is(fnvText('bar', fnvBytes(Buffer.from('foo'))), fnvText('foobar'));
+  t.is(fnvBytes(Buffer.from('bar'), fnvText('foo')), fnvText('foobar'));
+});
+
+test('the hashes by which replicas compare their stores are unchanged', (t) => {
+  t.is(mixNumber(mixString(HASH_START, '/pods/größe'), 2 ** 40 + 7), -751_903_193);
+  const deep = new DeepHash();
+  deep.update(Buffer.from('kontiki'));
+  t.is(deep.digest(), '3756664c9ffb918a');
+});
+
+test('the hash in the names of ReplicaSets and ControllerRevisions is unchanged', (t) => {
+  const template = { metadata: { labels: { app: 'größe' } }, spec: { containers: [{ name: 'web', image: 'nginx' }] } };
+  t.deepEqual([templateHash(template), templateHash(template, 1)], ['6d97d8869b', '64bb69f54d']);
+});
+
+test('the machine that announces an address is unchanged', (t) => {
+  t.is([1, 2, 3, 4, 5, 6].map((host) => chosen(`192.0.2.${host}`, ['a', 'b', 'c'])).join(''), 'bcbaac');
+});
+
+test("the order that breaks ties between a federation's clusters is unchanged", (t) => {
+  t.deepEqual(
+    ['a', 'b', 'ö', 'uid-4'].map((uid) => tieOrder(uid)('x', 'y')),
+    [-1, 1, -1, -1],
+  );
+});
+
+test('the hashes in the uids of built-in FlowSchemas and in the ETags of API documents are unchanged', (t) => {
+  t.is(hash32('FlowSchema/exempt', 1), 918_387_491);
+  t.is(hashOf(Buffer.from('kontiki')), 'DA3AE51548474085');
+});
+
+test("the hash of a series' labels is unchanged", (t) => {
+  t.is(unnamedHash(keyOf({ __name__: 'up', job: 'a' })), 4_377_886_051_796_266);
+});
+
+test("the hash of a simulation's trace is unchanged", (t) => {
+  const trace = createTrace();
+  trace.text('größe');
+  trace.number(1.5);
+  trace.bytes(Uint8Array.of(1, 255));
+  t.is(trace.digest(), 'b5851cf4');
+});
