@@ -3,7 +3,7 @@
  * thirty queues would keep consensus waiting for a tenth of a second.
  */
 import type { Clock } from '#src/base/ports/clock.ts';
-import { SLICE_MS } from '#src/base/slices.ts';
+import { Slices } from '#src/base/slices.ts';
 
 /** Returns true if work may still begin in this turn. If not, `resume` is called in a later turn; callers take turns. */
 export type HasTime = (resume: () => void) => boolean;
@@ -18,13 +18,14 @@ export function turnBudgetOf(clock: Clock): HasTime {
 }
 
 function createBudget(clock: Clock): HasTime {
-  /** When work began in this turn; undefined: not yet. */
-  let beganMs: number | undefined;
+  const slice = new Slices(clock, Infinity);
+  /** Whether work has begun in this turn. */
+  let hasBegun = false;
   const waiting = new Set<() => void>();
-  const isSpent = (): boolean => beganMs !== undefined && clock.monotonicMs() - beganMs >= SLICE_MS;
+  const isSpent = (): boolean => hasBegun && slice.isOver(0);
 
   function nextTurn(): void {
-    beganMs = undefined;
+    hasBegun = false;
     for (const resume of [...waiting]) {
       // Those that are left keep their place, ahead of the one that has spent this slice.
       if (isSpent()) return;
@@ -34,8 +35,9 @@ function createBudget(clock: Clock): HasTime {
   }
 
   return (resume) => {
-    if (beganMs === undefined) {
-      beganMs = clock.monotonicMs();
+    if (!hasBegun) {
+      hasBegun = true;
+      slice.restart();
       clock.soon(nextTurn);
     } else if (isSpent()) {
       waiting.add(resume);

@@ -2,6 +2,7 @@
  * One pass over the Pods that are ready: gets a decision for each, and hands the decisions over in batches.
  * Read next: placer.ts (decides).
  */
+import { Slices } from '#src/base/slices.ts';
 import type { Binding } from './binder.ts';
 import { InFlight } from './in-flight.ts';
 import { type Decisions, Outcomes, type PassSetup, releaseVictims } from './outcomes.ts';
@@ -11,8 +12,6 @@ import type { Waiter } from './queue.ts';
 import type { Errand } from './sure-writes.ts';
 import { groupsOf } from './waiting-groups.ts';
 
-/** The longest time that placement may hold the event loop before other work gets a turn. */
-const SLICE_MS = 4;
 /** The most nodes checked in one slice. It alone bounds the slice where the clock does not advance (virtual time). */
 export const NODE_CHECKS_PER_SLICE = 20_000;
 /** Bindings that go as one proposal; each copy of the store applies them in one turn of its event loop. */
@@ -87,15 +86,15 @@ export function createPass(setup: PassSetup): Pass {
 /** Releases the event loop when placement has held it for one slice. */
 function createPauses({ clock, deciding }: PassSetup): { begin: () => void; between: Pause } {
   const { search } = deciding;
-  let beganMs = 0;
+  const slice = new Slices(clock, Infinity);
   const begin = (): void => {
     search.asked = 0;
-    beganMs = clock.monotonicMs();
+    slice.restart();
   };
   return {
     begin,
     between() {
-      if (search.asked <= NODE_CHECKS_PER_SLICE && clock.monotonicMs() - beganMs < SLICE_MS) return undefined;
+      if (search.asked <= NODE_CHECKS_PER_SLICE && !slice.isOver(0)) return undefined;
       return new Promise<void>((resolve) => clock.soon(resolve)).then(begin);
     },
   };

@@ -9,6 +9,15 @@ interface Clock {
 /** Well below the limit of 20 ms for one turn, because several slices may run in the same turn (shared-slices.ts). */
 export const SLICE_MS = 4;
 
+interface SliceOptions {
+  /** Default: SLICE_MS. A process that has no consensus to serve may take longer ones. */
+  lengthMs?: number;
+  /** The length of the first slice, where it differs. */
+  firstMs?: number;
+  /** Resolves when the next slice may begin. Default: in a later turn of the event loop. */
+  wait?: () => Promise<void>;
+}
+
 /**
  * `if (slices.isOver(bytes)) await slices.next();` after each piece. Units limit a slice where the clock does not advance
  * (virtual time), milliseconds where pieces cost more than expected.
@@ -16,30 +25,35 @@ export const SLICE_MS = 4;
 export class Slices {
   readonly #clock: Clock;
   readonly #unitsMax: number;
+  readonly #options: SliceOptions | undefined;
   #units = 0;
   #beganMs: number;
+  #lengthMs: number;
 
-  constructor(clock: Clock, unitsMax: number) {
+  constructor(clock: Clock, unitsMax: number, options?: SliceOptions) {
     this.#clock = clock;
     this.#unitsMax = unitsMax;
+    this.#options = options;
+    this.#lengthMs = options?.firstMs ?? options?.lengthMs ?? SLICE_MS;
     this.#beganMs = clock.monotonicMs();
   }
 
   /** Counts a finished piece of work. True when the slice is over. */
   isOver(units: number): boolean {
     this.#units += units;
-    return this.#units >= this.#unitsMax || this.#clock.monotonicMs() - this.#beganMs >= SLICE_MS;
+    return this.#units >= this.#unitsMax || this.#clock.monotonicMs() - this.#beganMs >= this.#lengthMs;
   }
 
   /** Lets other work run, and begins the next slice. */
   async next(): Promise<void> {
-    await new Promise<void>((resolve) => this.#clock.soon(resolve));
+    await (this.#options?.wait?.() ?? new Promise<void>((resolve) => this.#clock.soon(resolve)));
     this.restart();
   }
 
   /** Begins a new slice after the loop was released in another way. */
   restart(): void {
     this.#units = 0;
+    this.#lengthMs = this.#options?.lengthMs ?? SLICE_MS;
     this.#beganMs = this.#clock.monotonicMs();
   }
 }

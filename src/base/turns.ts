@@ -51,3 +51,16 @@ export class Turns {
     if (this.#taken > 0) this.#schedule();
   }
 }
+
+/**
+ * Returns a function that waits for a later turn of the event loop, in which at most `perTurn` of its callers continue. Each clock
+ * stands for one thread, and has a queue of its own.
+ */
+export function createTurnQueue(perTurn: number): (clock: Clock) => Promise<void> {
+  const queues = new WeakMap<Clock, Turns>();
+  return (clock) => {
+    const queue = queues.get(clock) ?? new Turns(clock, perTurn);
+    queues.set(clock, queue);
+    return new Promise((resolve) => clock.soon(() => queue.take(resolve)));
+  };
+}

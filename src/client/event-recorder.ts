@@ -11,6 +11,7 @@ import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
+import { RateLimiter } from '#src/base/rate-limiter.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { batchSizeOf, type Write, type Client } from './client.ts';
@@ -82,7 +83,7 @@ export function createEventRecorder(setup: EventRecorderSetup): EventRecorder {
     idle: { clock, ms: EVENT_AGGREGATION_MS },
   });
   // A bucket that was idle for this long is full again, like a new one.
-  const buckets = new BoundedCache<string, { tokens: number; atMs: number }>({
+  const limiter = new RateLimiter(() => clock.monotonicMs(), {
     bytesMax: 2 * MIB,
     idle: { clock, ms: EVENT_BURST * EVENT_REFILL_MS },
   });
@@ -90,13 +91,8 @@ export function createEventRecorder(setup: EventRecorderSetup): EventRecorder {
   let timer: Timer | undefined;
   let dropped = 0;
 
-  const allowed = (key: string): boolean => {
-    const nowMs = clock.monotonicMs();
-    const bucket = buckets.get(key) ?? { tokens: EVENT_BURST, atMs: nowMs };
-    const refilled = Math.min(EVENT_BURST, bucket.tokens + (nowMs - bucket.atMs) / EVENT_REFILL_MS);
-    buckets.set(key, { tokens: refilled >= 1 ? refilled - 1 : refilled, atMs: nowMs });
-    return refilled >= 1;
-  };
+  const allowed = (key: string): boolean =>
+    limiter.take(key, { count: 1, periodMs: EVENT_REFILL_MS, burst: EVENT_BURST });
 
   /**
    * Kubernetes puts nanoseconds into the names of Events, and Events of the same second are shown in the order of their names.

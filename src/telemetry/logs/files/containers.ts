@@ -4,11 +4,11 @@
  * Read next: follower.ts (which logs there are, a file).
  */
 import { statSync } from 'node:fs';
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import { isFault, messageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { AskedOutput, PodFacts, PodName } from '#src/telemetry/pod-facts.ts';
+import { realTimeSlices } from '#src/telemetry/series/time-slices.ts';
 import type { ContainerRun } from '../line.ts';
 import type { History } from '../store/history.ts';
 import { createAskedFollower } from './engine-follower.ts';
@@ -74,7 +74,7 @@ export function createContainers(options: ContainersOptions): Containers {
   /** Reads all logs by turns, so that one that never ends does not keep the others waiting. Faults: errors of SQLite. */
   async function readAll(): Promise<boolean> {
     const beganMs = performance.now();
-    let sliceMs = beganMs;
+    const slices = realTimeSlices(SLICE_MS);
     let left = [...all];
     while (left.length > 0) {
       const more: typeof left = [];
@@ -84,12 +84,10 @@ export function createContainers(options: ContainersOptions): Containers {
         const state = reading instanceof Promise ? await reading : reading;
         if (state === 'over') all.delete(one[0]);
         else if (state === 'more') more.push(one);
-        if (performance.now() - sliceMs <= SLICE_MS) continue;
-        await nextTurn();
-        sliceMs = performance.now();
+        if (slices.isOver(1)) await slices.next();
       }
       left = more;
-      if (sliceMs - beganMs > LOOK_MS_MAX) break;
+      if (performance.now() - beganMs > LOOK_MS_MAX) break;
     }
     return left.length > 0;
   }

@@ -1,5 +1,5 @@
 /** Finds lines of this node: the newest that match, from all its files. Long searches let other work run in between. */
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { realTimeSlices } from '#src/telemetry/series/time-slices.ts';
 import type { FoundLine, Micros } from '../line.ts';
 import { linesOf, unpackBlock } from './block.ts';
 import type { History } from './history.ts';
@@ -41,13 +41,12 @@ export async function searchHistory(history: History, sought: Sought): Promise<F
     // On a full disk the newest lines wait in memory; the others can be searched.
   }
   const begunMs = performance.now();
-  let sliceMs = begunMs;
+  const slices = realTimeSlices(SLICE_MS);
   const look = async (segment: Segment): Promise<void> => {
     for (const _ of finder.lookIn(segment)) {
-      if (performance.now() - sliceMs < SLICE_MS) continue;
-      await nextTurn();
-      sliceMs = performance.now();
-      if (sliceMs - begunMs < SEARCH_MS_MAX) continue;
+      if (!slices.isOver(1)) continue;
+      await slices.next();
+      if (performance.now() - begunMs < SEARCH_MS_MAX) continue;
       finder.isCut = true;
       return;
     }

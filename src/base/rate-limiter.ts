@@ -1,0 +1,41 @@
+/** Limits how often something may happen for each key, with a token bucket: it allows a burst, and refills with time. */
+import { BoundedCache, type CacheLimits } from './bounded-cache.ts';
+
+const BUCKET_BYTES = 64;
+
+/** `count` times in `periodMs` on average, and up to `burst` times at once. */
+export interface RateLimit {
+  count: number;
+  periodMs: number;
+  burst: number;
+}
+
+interface Bucket {
+  /** Tokens that are used and not refilled yet. Unlike the number that is left, it stays true when the limit changes. */
+  spent: number;
+  atMs: number;
+}
+
+export class RateLimiter {
+  readonly #nowMs: () => number;
+  readonly #buckets: BoundedCache<string, Bucket>;
+
+  /** A key that `memory` has no room for any more starts again with a full bucket. */
+  constructor(nowMs: () => number, memory: CacheLimits) {
+    this.#nowMs = nowMs;
+    this.#buckets = new BoundedCache(memory);
+  }
+
+  /** Takes a token of this key, and returns false if there is none. A refusal costs nothing. */
+  take(key: string, { count, periodMs, burst }: RateLimit): boolean {
+    const nowMs = this.#nowMs();
+    const known = this.#buckets.get(key);
+    const bucket = known ?? { spent: 0, atMs: nowMs };
+    if (known === undefined) this.#buckets.set(key, bucket, BUCKET_BYTES);
+    const spent = Math.max(0, bucket.spent - ((nowMs - bucket.atMs) * count) / periodMs);
+    const isAllowed = spent + 1 <= burst;
+    bucket.spent = isAllowed ? spent + 1 : spent;
+    bucket.atMs = nowMs;
+    return isAllowed;
+  }
+}

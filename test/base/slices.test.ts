@@ -1,0 +1,74 @@
+import { setImmediate as settled } from 'node:timers/promises';
+import test from 'ava';
+import { SharedSlices } from '#src/base/shared-slices.ts';
+import { inSlices, SLICE_MS, Slices } from '#src/base/slices.ts';
+import { byHand } from '#test/support/hand-clock.ts';
+
+function setUp() {
+  const hand = byHand();
+  const soon: (() => void)[] = [];
+  const clock = { ...hand.clock, soon: (fire: () => void) => void soon.push(fire) };
+  async function turn(): Promise<void> {
+    for (const fire of soon.splice(0)) fire();
+    await settled();
+  }
+  return { clock, move: hand.move, turn };
+}
+
+test('a slice is over after its units or its time, and the next one has both again', (t) => {
+  const { clock, move } = setUp();
+  const slices = new Slices(clock, 10);
+  t.deepEqual([slices.isOver(9), slices.isOver(1)], [false, true]);
+  slices.restart();
+  move(SLICE_MS - 1);
+  t.false(slices.isOver(1));
+  move(1);
+  t.true(slices.isOver(1));
+});
+
+test('slices may have another length', (t) => {
+  const { clock, move } = setUp();
+  const slices = new Slices(clock, Infinity, { lengthMs: 15 });
+  for (const _ of ['first', 'second']) {
+    move(14);
+    t.false(slices.isOver(1));
+    move(1);
+    t.true(slices.isOver(1));
+    slices.restart();
+  }
+});
+
+test('inSlices does one slice of the work in each turn, and returns its result', async (t) => {
+  const { clock, turn } = setUp();
+  let steps = 0;
+  function* work(): Generator<void, string> {
+    while ((steps += 1) < 8) yield;
+    return 'done';
+  }
+  const result = inSlices(work(), new Slices(clock, 3));
+  t.is(steps, 3);
+  await turn();
+  t.is(steps, 6);
+  await turn();
+  t.is(await result, 'done');
+});
+
+test('shared slices begin with a short one, and later ones are whole', (t) => {
+  const { clock, move } = setUp();
+  const slices = new SharedSlices(clock, Infinity);
+  move(1);
+  t.true(slices.isOver(1));
+  slices.restart();
+  move(SLICE_MS - 1);
+  t.false(slices.isOver(1));
+});
+
+test('of many shared slices on one thread, four continue in each turn', async (t) => {
+  const { clock, turn } = setUp();
+  let continued = 0;
+  for (let i = 0; i < 10; i += 1) void new SharedSlices(clock, 1).next().then(() => (continued += 1));
+  for (const expected of [4, 8, 10]) {
+    await turn();
+    t.is(continued, expected);
+  }
+});
