@@ -2,6 +2,7 @@
  * The architecture as lint rules: who may import whom, where a package lives, and what
  * only a port may do. Each message gives the reason and the replacement.
  */
+import { COPY_RULES } from './copies.js';
 import { FILE_RULES } from './files.js';
 import { LAYOUT_RULES } from './layout.js';
 
@@ -409,6 +410,7 @@ export default {
     'ports-only': portsOnly,
     'whole-files': wholeFiles,
     'one-way-out': oneWayOut,
+    ...COPY_RULES,
     ...FILE_RULES,
     ...LAYOUT_RULES,
   },

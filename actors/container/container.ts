@@ -11,7 +11,7 @@
  * Read next: outcome.ts (what follows from an exit).
  */
 import { assign, setup } from 'xstate';
-import { backoffMs as exponentialMs } from '#src/base/backoff.ts';
+import { backoffMs, nextBackoffMs } from '#src/base/backoff.ts';
 import { mayRestart, type RestartPolicy, type RestartRule, type StopCause } from './outcome.ts';
 import { stepperOf, type MachineState, type Stepper } from './stepper.ts';
 
@@ -57,8 +57,7 @@ export const BACKOFF_MAX_MS = 300_000;
 /** The running time after which earlier failures are forgotten. */
 export const BACKOFF_RESET_MS = 600_000;
 
-const nextBackoff = (backoffMs: number): number =>
-  backoffMs === 0 ? BACKOFF_FIRST_MS : Math.min(BACKOFF_MAX_MS, backoffMs * 2);
+const BACKOFF = { firstMs: BACKOFF_FIRST_MS, maxMs: BACKOFF_MAX_MS };
 
 /**
  * Only pulls back off increasingly, to spare registries. Other obstacles are often removed soon: a ConfigMap that comes after
@@ -82,13 +81,13 @@ export const containerMachine = setup({
         ? {
             reason: event.reason,
             message: event.message,
-            ...(isPull(event.reason) ? { backoffMs: nextBackoff(context.backoffMs) } : {}),
+            ...(isPull(event.reason) ? { backoffMs: nextBackoffMs(BACKOFF, context.backoffMs) } : {}),
           }
         : {},
     ),
     nextAttempt: assign(({ context }) => ({
       attempt: context.attempt + 1,
-      backoffMs: nextBackoff(context.backoffMs),
+      backoffMs: nextBackoffMs(BACKOFF, context.backoffMs),
       ...(context.stopCause === undefined ? {} : { stopCause: undefined }),
     })),
     noteCause: assign(({ event }) => ({ stopCause: event.type === 'UNHEALTHY' ? event.cause : 'replacement' })),
@@ -219,5 +218,5 @@ function runningState(stopCause: StopCause | undefined): string {
 
 /** The back-off after this attempt, if all attempts have failed in a row. */
 function backoffOf(attempt: number): number {
-  return attempt === 0 ? 0 : exponentialMs({ firstMs: BACKOFF_FIRST_MS, maxMs: BACKOFF_MAX_MS }, attempt);
+  return attempt === 0 ? 0 : backoffMs(BACKOFF, attempt);
 }

@@ -9,7 +9,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { DaemonSet } from '#src/api/objects/workloads.ts';
 import { hasEnded, isAvailable as isAvailableFor, isEnding, isReady } from '#src/api/pod-state.ts';
 import { REVISION_HASH_LABEL } from '#src/api/well-known.ts';
-import { backoffMs as exponentialMs } from '#src/base/backoff.ts';
+import { backoffMs } from '#src/base/backoff.ts';
 import { earlierEndsOf, targetOf, tolerationsOf, type Place } from './pod.ts';
 
 /** The back-off after the second end in a row on a node; it doubles from there. */
@@ -85,7 +85,7 @@ export function tend(work: Work, spot: Spot): Changes {
   if (!mayStay) return { remove: present, create: [] };
   const running = present.filter((pod) => !hasEnded(pod));
   const ended = present.filter(hasEnded);
-  const waits = ended.map((pod) => backoffMs(work, pod));
+  const waits = ended.map((pod) => remainingBackoffMs(work, pod));
   const isWaiting = waits.some((ms) => ms > 0);
   const due = ended.filter((_, at) => waits[at] === 0);
   const surplus = surges(work.daemonSet) ? surplusOfSurge(work, running) : running.slice(1);
@@ -125,10 +125,10 @@ export function isAvailable({ daemonSet, nowMs }: Work, pod: Pod): boolean {
 }
 
 /** The back-off counts from the creation of the Pod, so a Pod that ran for long enough is replaced at once. */
-function backoffMs(work: Work, pod: Pod): number {
+function remainingBackoffMs(work: Work, pod: Pod): number {
   const ends = countedEnds(work, pod);
   if (ends === 0) return 0;
-  const wholeMs = exponentialMs({ firstMs: BACKOFF_MS, maxMs: BACKOFF_MS_MAX }, ends);
+  const wholeMs = backoffMs({ firstMs: BACKOFF_MS, maxMs: BACKOFF_MS_MAX }, ends);
   return Math.max(0, wholeMs - ageMs(work, pod));
 }
 

@@ -8,7 +8,7 @@ import type { Job, JobCondition, JobStatus } from '#src/api/objects/jobs.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { isActive, isReady } from '#src/api/pod-state.ts';
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
-import { backoffMs as exponentialMs } from '#src/base/backoff.ts';
+import { backoffMs } from '#src/base/backoff.ts';
 import { untilDueMs, untilExpiredMs } from '#src/base/stored-time.ts';
 import type { Note, Observation, WatchedNow } from '../plan.ts';
 import { BURST_PODS } from '../replicaset/plan.ts';
@@ -293,7 +293,7 @@ function shortfallOf(work: Work, wanted: number): Shortfall {
   const waiting = waitsForEnd(job) ? pods.filter(isTerminating) : [];
   const missing = Math.min(wanted - active.length - waiting.length, BURST_PODS);
   if (missing <= 0) return NO_SHORTFALL;
-  const jobWaitMs = job.spec?.backoffLimitPerIndex === undefined ? backoffMs(job, pods, nowMs) : 0;
+  const jobWaitMs = job.spec?.backoffLimitPerIndex === undefined ? remainingBackoffMs(job, pods, nowMs) : 0;
   if (!isIndexed(job)) return { missing, places: undefined, backoffMs: jobWaitMs };
   const taken = new Set([...active, ...waiting].flatMap((pod) => completionIndexOf(job, pod) ?? []));
   const free = placesFor(work, { missing, taken });
@@ -336,7 +336,7 @@ function surplusOf({ job, active, nowMs }: Work, atLeast: number): Pod[] {
 }
 
 /** The time until the next Pod may be made. The back-off doubles with each failure since the last success. */
-function backoffMs(job: Job, pods: readonly Pod[], nowMs: number): number {
+function remainingBackoffMs(job: Job, pods: readonly Pod[], nowMs: number): number {
   let succeededMs = 0;
   const failures: number[] = [];
   for (const pod of pods) {
@@ -351,6 +351,6 @@ function backoffMs(job: Job, pods: readonly Pod[], nowMs: number): number {
 
 function remainingMs(failures: number, lastMs: number, nowMs: number): number {
   if (failures === 0) return 0;
-  const wholeMs = exponentialMs({ firstMs: POD_BACKOFF_MS, maxMs: POD_BACKOFF_MS_MAX }, failures);
+  const wholeMs = backoffMs({ firstMs: POD_BACKOFF_MS, maxMs: POD_BACKOFF_MS_MAX }, failures);
   return untilDueMs(lastMs, wholeMs, nowMs);
 }

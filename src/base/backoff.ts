@@ -18,6 +18,11 @@ export function backoffMs({ firstMs, maxMs }: BackoffPolicy, failures: number, j
   return jitter === undefined ? fullMs : fullMs / 2 + jitter.below(Math.max(1, Math.floor(fullMs / 2)));
 }
 
+/** The delay after one more failure, for a caller that stores the last delay and no count. That is 0 before the first failure. */
+export function nextBackoffMs({ firstMs, maxMs }: BackoffPolicy, lastMs: number): number {
+  return lastMs === 0 ? firstMs : Math.min(lastMs * 2, maxMs);
+}
+
 /** Counts the failures for a caller that has no count of its own. */
 export class Backoff {
   readonly #policy: BackoffPolicy;

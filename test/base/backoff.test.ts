@@ -1,5 +1,5 @@
 import test from 'ava';
-import { Backoff, backoffMs } from '#src/base/backoff.ts';
+import { Backoff, backoffMs, nextBackoffMs } from '#src/base/backoff.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 
 const POLICY = { firstMs: 100, maxMs: 500 };
@@ -22,4 +22,11 @@ test('with jitter, delays spread over the upper half of the full delay', (t) => 
   const random = createPrng(1);
   const delays = Array.from({ length: 2000 }, () => backoffMs(POLICY, 2, random));
   t.deepEqual([Math.min(...delays), Math.max(...delays)], [100, 199]);
+});
+
+test('the next delay follows from the last one alone', (t) => {
+  t.deepEqual(
+    [0, 100, 200, 400, 500].map((lastMs) => nextBackoffMs(POLICY, lastMs)),
+    [100, 200, 400, 500, 500],
+  );
 });

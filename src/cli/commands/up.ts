@@ -6,6 +6,7 @@
 import { existsSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { join, resolve, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { isRecord } from '#src/base/is-record.ts';
 import { ASIDE } from '#src/base/ports/whole-file.ts';
 import { parseControllers, parseTelemetry, parseTimes, type NodeTimes } from '#src/node/config.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
@@ -82,7 +83,7 @@ const PORTS = { min: 1, max: 65_535 - PEER_PORT_OFFSET - NODES.max };
 /** A file of users, read like flags. Faults: CONFIG_INVALID. */
 function mappingIn(path: string): Record<string, unknown> {
   const read = readSettings(path, 'the file') ?? {};
-  if (typeof read === 'object' && !Array.isArray(read)) return read as Record<string, unknown>;
+  if (isRecord(read)) return read;
   throw new Fault('CONFIG_INVALID', `${path}: it must be a mapping, as cluster-config/local.yaml is`, 'never');
 }
 

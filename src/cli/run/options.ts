@@ -3,6 +3,7 @@ import { appendFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { inspect } from 'node:util';
 import type { KubeObject } from '#src/api/object.ts';
+import { isRecord } from '#src/base/is-record.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import { readDocuments } from '#src/base/kubernetes-yaml.ts';
 import { manifestFilesIn, readTextFile } from '#src/host/user-files.ts';
@@ -29,9 +30,9 @@ export interface Manifest {
 
 /** Faults: TEST_CLUSTER_OPTION. */
 export function readOptions(given: unknown): Options {
-  if (typeof given !== 'object' || given === null || Array.isArray(given))
+  if (!isRecord(given))
     throw wrong(`options are ${inspect(given)}; they must be an object such as { apply: ['crds'] }`);
-  const { apply = [], nodes = 1, pods = 'pretended', without, only, log } = given as Record<string, unknown>;
+  const { apply = [], nodes = 1, pods = 'pretended', without, only, log } = given;
   const unknown = Object.keys(given).find((name) => !NAMES.includes(name));
   if (unknown !== undefined) throw wrong(`${unknown} is not an option; the options are ${NAMES.join(', ')}`);
   if (pods !== 'pretended' && pods !== 'real') throw wrong(`pods is ${inspect(pods)}; it must be pretended or real`);

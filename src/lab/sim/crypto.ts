@@ -4,6 +4,7 @@
  * enough to notice another issuer, another subject, wrong dates or changed bytes.
  * Imports: ports, std.
  */
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { pemsIn } from '#src/base/pem.ts';
 import type { Authority, CertificateFacts, CertificateSpec, Crypto, KeyPair } from '#src/base/ports/crypto.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -184,14 +185,12 @@ interface Parsed {
 }
 
 /** Certificates are read at every connection, and a cluster has few. */
-const parsed = new Map<string, Parsed>();
-const PARSED_MAX = 256;
+const parsed = new BoundedCache<string, Parsed>({ bytesMax: 4 * MIB });
 
 function parse(certificatePem: string): Parsed {
   const known = parsed.get(certificatePem);
   if (known !== undefined) return known;
   const certificate = parseAnew(certificatePem);
-  if (parsed.size >= PARSED_MAX) parsed.clear();
   parsed.set(certificatePem, certificate);
   return certificate;
 }

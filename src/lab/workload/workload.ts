@@ -5,6 +5,7 @@
  * Imports: the scheduler, which decides. Never: files, clocks, nodes.
  * Read next: play.ts.
  */
+import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { Fault } from '#src/base/fault.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 
@@ -156,7 +157,7 @@ function rowsOf({ path, text }: { path: string; text: string }, needed: readonly
  */
 export class Fragments {
   readonly #kinds: readonly { cpu: number; count: number; share: number; part: number }[];
-  readonly #known = new Map<string, number>();
+  readonly #known = new BoundedCache<string, number>({ bytesMax: 96 * MIB });
 
   constructor(pods: readonly WorkloadPod[]) {
     const asking = pods.filter(({ gpus }) => gpus.count > 0);
@@ -184,9 +185,7 @@ export class Fragments {
         }
       fragments += kind.part * (kind.cpu > cpu || count < kind.count ? all : all - usable);
     }
-    if (this.#known.size >= KNOWN_MAX) this.#known.clear();
-    this.#known.set(key, fragments);
+    this.#known.set(key, fragments, 8);
     return fragments;
   }
 }
-const KNOWN_MAX = 200_000;

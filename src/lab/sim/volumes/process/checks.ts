@@ -1,4 +1,5 @@
 /** What must become true once the faults have ended, and what the disks must then hold. */
+import { Backoff } from '#src/base/backoff.ts';
 import { awaitsVerification, isForBackup, snapshotsToKeep } from '#src/volumes/record.ts';
 import { lostWith } from '#src/volumes/records/reports.ts';
 import { dropSnapshot } from './actions.ts';
@@ -16,11 +17,14 @@ export const copyFolder = (id: string): string => `${VOLUMES}/copies/${id}`;
 
 /** Waits until `lacking` names nothing. */
 export async function until(sim: Sim, lacking: () => string | undefined, withinMs = CALM_MS): Promise<void> {
-  for (let waitedMs = 0, pauseMs = 100; ; waitedMs += pauseMs, pauseMs = Math.min(2 * pauseMs, 3000)) {
+  const backoff = new Backoff({ firstMs: 100, maxMs: 3000 });
+  for (let waitedMs = 0; ;) {
     const what = lacking();
     if (what === undefined) return;
     if (waitedMs >= withinMs) sim.fail('liveness', `after ${withinMs / 1000} s ${what}`);
+    const pauseMs = backoff.fail();
     await sim.sleep(pauseMs);
+    waitedMs += pauseMs;
   }
 }
 

@@ -3,6 +3,7 @@
  * consensus has worlds of its own.
  * Read next: claim.ts (a volume in use), actions.ts and stories.ts (what happens), checks.ts (what must hold).
  */
+import { Backoff } from '#src/base/backoff.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import { createLoop, pause } from '#src/base/loop.ts';
 import type { LogFields } from '#src/base/ports/log.ts';
@@ -164,13 +165,14 @@ export class SimCluster<Claim extends ClaimState = ClaimState> extends HostedSta
 
   /** Repeats work until it succeeds, as Kubernetes' controllers do, or is no longer wanted. */
   async retry<T>(work: () => Promise<T>, isWanted = (): boolean => true): Promise<T | undefined> {
-    for (let pauseMs = 100; isWanted(); pauseMs = Math.min(2 * pauseMs, 3000)) {
+    const backoff = new Backoff({ firstMs: 100, maxMs: 3000 });
+    while (isWanted()) {
       try {
         return await work();
       } catch (error) {
         this.failed(error);
       }
-      await this.sleep(pauseMs);
+      await this.sleep(backoff.fail());
     }
     return undefined;
   }
