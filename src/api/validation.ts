@@ -1,7 +1,14 @@
 /**
- * Validates objects and reports problems in the words of Kubernetes. The rules are in validation/, a file for each area;
- * rules.ts assigns them to kinds, and fields/ has tables by type. Rules get objects that were decoded by type and defaulted, but required fields may still be
- * missing.
+ * Validates objects and reports problems in the words of Kubernetes. Rules get objects that were decoded by type and defaulted, but
+ * required fields may still be missing. All rules are made of the basic checks in validation/causes.ts, and run in two passes:
+ *
+ * 1. The rules of the kind (validation/rules.ts) hold for every write, also for those of Kontiki's own controllers and nodes.
+ * 2. The tables by type (validation/fields/) hold for what enters the cluster from outside. They skip Kontiki's own writes, which
+ *    are most writes, and are made from stored objects that an earlier release may have accepted.
+ *
+ * A new check goes into the table of its type, whether it reads one field or several. It goes into the rules of the kind only if it
+ * compares an object with its stored version, or if Kontiki's own writes must obey it too. Do not move a check between the passes:
+ * that changes the order of the messages, and whose writes are refused.
  */
 import { withImplied } from './always-written.ts';
 import { ApiError, type StatusCause } from './api-error.ts';
@@ -11,6 +18,7 @@ import { deepEqual, type KubeObject } from './object.ts';
 import type { Pod } from './objects/pod.ts';
 import { Causes, CAUSES_MAX } from './validation/causes.ts';
 import { validateEphemeralUpdate } from './validation/ephemeral.ts';
+import { valueAtPath } from './validation/field-path.ts';
 import { validateMetadata, validateMetadataUpdate } from './validation/metadata.ts';
 import { asReported } from './validation/reported.ts';
 import { validateResize } from './validation/resize.ts';
@@ -155,14 +163,7 @@ function addNews(
  */
 function valueAt(object: KubeObject, field = ''): unknown {
   const { metadata: _metadata, status: _status, ...content } = object as KubeObject & { status?: unknown };
-  if (field === '') return content;
-  let value: unknown = object;
-  for (const [, member, item] of field.matchAll(/([^.[\]]+)|\[([^\]]*)\]/g)) {
-    const key = member ?? item ?? '';
-    if (typeof value !== 'object' || value === null || !Object.hasOwn(value, key)) return undefined;
-    value = (value as Record<string, unknown>)[key];
-  }
-  return value;
+  return field === '' ? content : valueAtPath(object, field);
 }
 
 /** The 422 that kubectl prints: `Deployment.apps "x" is invalid: spec.selector: Required value`. `object` is the refused one. */

@@ -65,8 +65,7 @@ function validateBinding(causes: Causes, binding: RoleBinding | ClusterRoleBindi
   const { apiGroup = '', kind = '', name = '' } = reference;
   causes.oneOf('roleRef.apiGroup', apiGroup, [RBAC_GROUP]);
   causes.oneOf('roleRef.kind', kind, kinds);
-  if (name === '') causes.required('roleRef.name');
-  else causes.invalidEach('roleRef.name', name, isPathSegmentName(name));
+  causes.requiredAndValid('roleRef.name', name, isPathSegmentName);
   const isNamespaced = kinds.length > 1;
   for (const [index, subject] of (binding.subjects ?? []).entries()) {
     validateSubject(causes, `subjects[${index}]`, subject, isNamespaced);
@@ -130,8 +129,7 @@ export function validateSigningRequest(causes: Causes, request: CertificateSigni
   const seen = new Set<string>();
   for (const [index, usage] of usages.entries()) {
     causes.oneOf(`spec.usages[${index}]`, usage, USAGES);
-    if (seen.has(usage)) causes.duplicate(`spec.usages[${index}]`, usage);
-    seen.add(usage);
+    causes.unique(`spec.usages[${index}]`, usage, seen);
   }
   validateSignerName(causes, spec.signerName ?? '');
   if (spec.expirationSeconds !== undefined && spec.expirationSeconds < EXPIRATION_SECONDS_MIN) {
@@ -165,7 +163,7 @@ function validateSignerName(causes: Causes, name: string): void {
     causes.invalid(field, name, 'must be a fully qualified domain and path of the form "example.com/signer-name"');
     return;
   }
-  if (name.length > SIGNER_LENGTH_MAX) causes.tooLong(field, SIGNER_LENGTH_MAX);
+  causes.atMostBytes(field, name, SIGNER_LENGTH_MAX);
   const domain = name.slice(0, slash);
   causes.invalidEach(field, domain, isDns1123Subdomain(domain));
   if (!domain.includes('.'))
@@ -184,8 +182,7 @@ function validateConditions(causes: Causes, request: CertificateSigningRequest):
     const isVerdict = ['Approved', 'Denied', 'Failed'].includes(type);
     if (!status) causes.required(`${field}.status`);
     else causes.oneOf(`${field}.status`, status, isVerdict ? ['True'] : ['False', 'True', 'Unknown']);
-    if (seen.has(type)) causes.duplicate(`${field}.type`, type);
-    seen.add(type);
+    causes.unique(`${field}.type`, type, seen);
   }
   if (seen.has('Approved') && seen.has('Denied')) {
     const at = conditions.findLastIndex(({ type }) => type === 'Approved' || type === 'Denied');

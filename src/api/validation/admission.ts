@@ -35,8 +35,7 @@ export function validateWebhooks(
   for (const [index, webhook] of (configuration.webhooks ?? []).entries()) {
     const field = `webhooks[${index}]`;
     validateWebhook(causes, field, webhook);
-    if (names.has(webhook.name)) causes.duplicate(`${field}.name`, webhook.name);
-    names.add(webhook.name);
+    causes.unique(`${field}.name`, webhook.name, names);
   }
 }
 
@@ -121,15 +120,13 @@ function validateNames(causes: Causes, field: string, names: readonly string[], 
 }
 
 function validateMatchConditions(causes: Causes, field: string, conditions: readonly MatchCondition[]): void {
-  if (conditions.length > MATCH_CONDITIONS_MAX) causes.tooMany(field, conditions.length, MATCH_CONDITIONS_MAX);
+  causes.atMostItems(field, conditions, MATCH_CONDITIONS_MAX);
   const names = new Set<string>();
   for (const [index, { name, expression }] of conditions.slice(0, MATCH_CONDITIONS_MAX).entries()) {
     const path = `${field}[${index}]`;
     if (!expression?.trim()) causes.required(`${path}.expression`);
-    if (!name) causes.required(`${path}.name`);
-    else causes.invalidEach(`${path}.name`, name, isQualifiedName(name));
-    if (names.has(name)) causes.duplicate(`${path}.name`, name);
-    names.add(name);
+    causes.requiredAndValid(`${path}.name`, name, isQualifiedName);
+    causes.unique(`${path}.name`, name, names);
   }
 }
 
@@ -150,8 +147,7 @@ export function validateAdmissionPolicy(causes: Causes, policy: ValidatingAdmiss
   for (const [index, { key, valueExpression }] of auditAnnotations.entries()) {
     const field = `spec.auditAnnotations[${index}]`;
     causes.invalidEach(`${field}.key`, key, isQualifiedName(key));
-    if (keys.has(key)) causes.duplicate(`${field}.key`, key);
-    keys.add(key);
+    causes.unique(`${field}.key`, key, keys);
     if (!valueExpression?.trim()) causes.required(`${field}.valueExpression`, 'valueExpression is not specified');
   }
 }
@@ -224,8 +220,7 @@ export function validatePolicyBinding(causes: Causes, binding: ValidatingAdmissi
   const seen = new Set<string>();
   for (const [index, action] of actions.entries()) {
     causes.oneOf(`spec.validationActions[${index}]`, action, ['Audit', 'Deny', 'Warn']);
-    if (seen.has(action)) causes.duplicate(`spec.validationActions[${index}]`, action);
-    seen.add(action);
+    causes.unique(`spec.validationActions[${index}]`, action, seen);
   }
   if (seen.has('Deny') && seen.has('Warn')) {
     const text =
@@ -246,8 +241,7 @@ function validateBinding(
   causes: Causes,
   spec: { policyName?: string; paramRef?: ParamRef; matchResources?: MatchResources },
 ): void {
-  if (!spec.policyName) causes.required('spec.policyName');
-  else causes.invalidEach('spec.policyName', spec.policyName, isDns1123Subdomain(spec.policyName));
+  causes.requiredAndValid('spec.policyName', spec.policyName, isDns1123Subdomain);
   const { paramRef } = spec;
   if (paramRef !== undefined) {
     if (paramRef.name && paramRef.selector !== undefined) {

@@ -1,6 +1,5 @@
 /** Rules of Deployments and ReplicaSets. Source: Kubernetes 1.36 pkg/apis/apps/validation/validation.go. */
 import { type IntOrString, percentOf } from '../int-or-string.ts';
-import { deepEqual } from '../object.ts';
 import type { PodTemplateSpec } from '../objects/pod.ts';
 import type { LabelSelector } from '../objects/reference.ts';
 import type { Deployment, DeploymentSpec, ReplicaSet } from '../objects/workloads.ts';
@@ -39,7 +38,7 @@ export function validateSelectorUpdate(
   current: { spec?: { selector?: LabelSelector } },
 ): void {
   const selector = updated.spec?.selector;
-  if (!deepEqual(selector, current.spec?.selector)) causes.immutable('spec.selector', selector);
+  causes.unchanged('spec.selector', selector, current.spec?.selector);
 }
 
 export function validateSelector(causes: Causes, owner: string, selector: LabelSelector | undefined): void {

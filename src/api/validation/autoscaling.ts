@@ -23,9 +23,7 @@ export function validateAutoscalerV1(causes: Causes, object: AutoscalerV1): void
 export function validateAutoscaler(causes: Causes, object: HorizontalPodAutoscaler): void {
   const spec: Partial<NonNullable<HorizontalPodAutoscaler['spec']>> = object.spec ?? {};
   const { minReplicas, maxReplicas = 0 } = spec;
-  if (minReplicas !== undefined && minReplicas < 1) {
-    causes.invalid('spec.minReplicas', minReplicas, 'must be greater than or equal to 1');
-  }
+  causes.atLeast('spec.minReplicas', minReplicas, 1);
   if (maxReplicas < 1) causes.invalid('spec.maxReplicas', maxReplicas, 'must be greater than 0');
   if (minReplicas !== undefined && maxReplicas < minReplicas) {
     causes.invalid('spec.maxReplicas', maxReplicas, 'must be greater than or equal to `minReplicas`');
@@ -46,8 +44,7 @@ export function validateAutoscaler(causes: Causes, object: HorizontalPodAutoscal
 function validateReference(causes: Causes, field: string, reference: CrossVersionObjectReference | undefined): void {
   for (const key of ['kind', 'name'] as const) {
     const value = reference?.[key] ?? '';
-    if (value === '') causes.required(`${field}.${key}`);
-    else causes.invalidEach(`${field}.${key}`, value, isPathSegmentName(value));
+    causes.requiredAndValid(`${field}.${key}`, value, isPathSegmentName);
   }
 }
 

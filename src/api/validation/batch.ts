@@ -3,7 +3,7 @@ import { isFault } from '#src/base/fault.ts';
 import { isTimeZone } from '../cron-times.ts';
 import { parseCron } from '../cron.ts';
 import { isDns1123Label, isPrefixedPath, isQualifiedName } from '../names.ts';
-import { deepCopy, deepEqual, isConditionTrue } from '../object.ts';
+import { deepCopy, isConditionTrue } from '../object.ts';
 import type { CronJob, Job, JobSpec, PodFailurePolicyRule } from '../objects/jobs.ts';
 import type { Affinity } from '../objects/placement.ts';
 import type { PodTemplateSpec } from '../objects/pod.ts';
@@ -151,7 +151,7 @@ function validateRestartPolicy(causes: Causes, field: string, spec: Partial<JobS
 
 function validateFailurePolicy(causes: Causes, field: string, spec: Partial<JobSpec>): void {
   const rules = spec.podFailurePolicy?.rules ?? [];
-  if (rules.length > FAILURE_RULES_MAX) causes.tooMany(`${field}.rules`, rules.length, FAILURE_RULES_MAX);
+  causes.atMostItems(`${field}.rules`, rules, FAILURE_RULES_MAX);
   for (const [index, rule] of rules.slice(0, FAILURE_RULES_MAX).entries()) {
     validateFailureRule(causes, `${field}.rules[${index}]`, rule, spec);
   }
@@ -175,7 +175,7 @@ function validateFailureRule(causes: Causes, field: string, rule: PodFailurePoli
     else causes.oneOf(`${path}.operator`, codes.operator, ['In', 'NotIn']);
     const values = codes.values ?? [];
     if (values.length === 0) causes.invalid(`${path}.values`, values, 'at least one value is required');
-    if (values.length > EXIT_CODES_MAX) causes.tooMany(`${path}.values`, values.length, EXIT_CODES_MAX);
+    causes.atMostItems(`${path}.values`, values, EXIT_CODES_MAX);
     if (codes.operator === 'In' && values.includes(0)) {
       causes.invalid(`${path}.values[${values.indexOf(0)}]`, 0, 'must not be 0 for the In operator');
     }
@@ -212,7 +212,7 @@ function validateSuccessPolicy(causes: Causes, field: string, spec: Partial<JobS
   const rules = spec.successPolicy.rules ?? [];
   if (rules.length === 0)
     causes.required(`${field}.rules`, 'at least one rules must be specified when the successPolicy is specified');
-  if (rules.length > FAILURE_RULES_MAX) causes.tooMany(`${field}.rules`, rules.length, FAILURE_RULES_MAX);
+  causes.atMostItems(`${field}.rules`, rules, FAILURE_RULES_MAX);
   for (const [index, rule] of rules.slice(0, FAILURE_RULES_MAX).entries()) {
     const path = `${field}.rules[${index}]`;
     if (rule.succeededCount === undefined && rule.succeededIndexes === undefined) {
@@ -277,11 +277,11 @@ export function validateJobUpdate(causes: Causes, updated: Job, current: Job): v
     }
   }
   for (const key of IMMUTABLE) {
-    if (!deepEqual(after[key], before[key])) causes.immutable(`spec.${key}`, after[key] ?? null);
+    causes.unchanged(`spec.${key}`, after[key], before[key], null);
   }
   const settled: PodTemplateSpec | undefined = before.template;
   const wanted = isAtRest(current) && settled !== undefined ? withAdjustable(settled, after.template) : settled;
-  if (!deepEqual(after.template, wanted)) causes.immutable('spec.template', after.template ?? null);
+  causes.unchanged('spec.template', after.template, wanted, null);
 }
 
 /** A suspended Job without Pods may still change the resources and the placement of its Pods. */

@@ -1,5 +1,10 @@
-/** Collects the problems of an object, in the words of Kubernetes' field errors. */
+/**
+ * Collects the problems of an object, in the words of Kubernetes' field errors. It also has the basic checks, of which all rules
+ * are made: those of a kind call them directly, and those in the tables through fields/checks.ts.
+ */
 import type { StatusCause } from '../api-error.ts';
+import { deepEqual } from '../object.ts';
+import { isQuantity, parseQuantity } from '../quantity.ts';
 
 /** Causes that one refusal names. */
 export const CAUSES_MAX = 100;
@@ -60,11 +65,6 @@ export class Causes {
     this.#add('FieldValueNotFound', field, `Not found: ${shown(value)}`);
   }
 
-  /** `must be greater than or equal to 0`. */
-  nonNegative(field: string, value: number | undefined): void {
-    if (value !== undefined && value < 0) this.invalid(field, value, 'must be greater than or equal to 0');
-  }
-
   /** The value has another JSON type than the schema. */
   typeInvalid(field: string, value: unknown, detail: string): void {
     this.#add('FieldValueTypeInvalid', field, `Invalid value: ${shown(value)}: ${detail}`);
@@ -88,13 +88,58 @@ export class Causes {
     else this.invalid(field, value, detail);
   }
 
-  /** The value may be absent; otherwise it must be one of `supported`. */
+  immutable(field: string, value: unknown): void {
+    this.invalid(field, value, 'field is immutable');
+  }
+
+  // The basic checks. Each adds a cause only if the value is wrong, and accepts an absent value unless it says otherwise.
+
+  /** The value must be present and not empty. Only then is `problemsOf` asked about it. */
+  requiredAndValid<T>(field: string, value: T | undefined, problemsOf: (value: T) => readonly string[]): void {
+    if (value) this.invalidEach(field, value, problemsOf(value));
+    else this.required(field);
+  }
+
   oneOf(field: string, value: string | undefined, supported: readonly string[]): void {
     if (value !== undefined && !supported.includes(value)) this.notSupported(field, value, supported);
   }
 
-  immutable(field: string, value: unknown): void {
-    this.invalid(field, value, 'field is immutable');
+  atLeast(field: string, value: number | undefined, least: number): void {
+    if (value !== undefined && value < least) this.invalid(field, value, `must be greater than or equal to ${least}`);
+  }
+
+  nonNegative(field: string, value: number | undefined): void {
+    this.atLeast(field, value, 0);
+  }
+
+  between(field: string, value: number | undefined, least: number, most: number): void {
+    if (value !== undefined && (value < least || value > most))
+      this.invalid(field, value, `must be between ${least} and ${most}, inclusive`);
+  }
+
+  /** A text that is no quantity is accepted here: decoding refuses it. */
+  nonNegativeQuantity(field: string, value: string | undefined): void {
+    if (value !== undefined && isQuantity(value) && parseQuantity(value).nano < 0n)
+      this.invalid(field, value, 'must be greater than or equal to 0');
+  }
+
+  atMostBytes(field: string, value: string, most: number): void {
+    if (value.length > most) this.tooLong(field, most);
+  }
+
+  atMostItems(field: string, items: readonly unknown[], most: number): void {
+    if (items.length > most) this.tooMany(field, items.length, most);
+  }
+
+  /** `key` must not be in `seen`, and is added to it. `value` is what the message shows. */
+  unique<Key>(field: string, key: Key, seen: Set<Key>, value: unknown = key): void {
+    if (seen.has(key)) this.duplicate(field, value);
+    seen.add(key);
+  }
+
+  /** Setting or removing the field is a change too. `absent` is what the message shows for a removed value. */
+  unchanged(field: string, updated: unknown, current: unknown, absent?: '' | null): void {
+    if (!deepEqual(updated, current)) this.immutable(field, updated ?? absent);
   }
 
   #add(reason: string, field: string, message: string, isSilent = false): void {

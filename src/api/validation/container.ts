@@ -27,8 +27,7 @@ export function validateContainer(
   container: Container | EphemeralContainer,
   { group, volumes }: ContainerPlace,
 ): void {
-  if (!container.name) causes.required(`${field}.name`);
-  else causes.invalidEach(`${field}.name`, container.name, isDns1123Label(container.name));
+  causes.requiredAndValid(`${field}.name`, container.name, isDns1123Label);
   if (!container.image) causes.required(`${field}.image`);
   causes.oneOf(`${field}.imagePullPolicy`, container.imagePullPolicy, ['Always', 'IfNotPresent', 'Never']);
   causes.oneOf(`${field}.terminationMessagePolicy`, container.terminationMessagePolicy, [
@@ -118,8 +117,7 @@ function validatePorts(causes: Causes, field: string, ports: readonly ContainerP
       if (problems.length === 0 && names.has(port.name)) causes.duplicate(`${path}.name`, port.name);
       names.add(port.name);
     }
-    if (!port.containerPort) causes.required(`${path}.containerPort`);
-    else causes.invalidEach(`${path}.containerPort`, port.containerPort, isPortNumber(port.containerPort));
+    causes.requiredAndValid(`${path}.containerPort`, port.containerPort, isPortNumber);
     if (port.hostPort !== undefined && port.hostPort !== 0) {
       causes.invalidEach(`${path}.hostPort`, port.hostPort, isPortNumber(port.hostPort));
     }
@@ -129,8 +127,7 @@ function validatePorts(causes: Causes, field: string, ports: readonly ContainerP
 }
 
 function validateEnv(causes: Causes, field: string, variable: EnvVar): void {
-  if (!variable.name) causes.required(`${field}.name`);
-  else causes.invalidEach(`${field}.name`, variable.name, isEnvVarName(variable.name));
+  causes.requiredAndValid(`${field}.name`, variable.name, isEnvVarName);
   const from = variable.valueFrom;
   if (from === undefined) return;
   const sources = Object.values(from).filter((source) => source !== undefined).length;
@@ -173,9 +170,7 @@ function validateAmounts(causes: Causes, field: string, amounts: Record<string, 
     const standard = name === 'storage' || CONTAINER_RESOURCE.test(name);
     if (!name.includes('/') && !standard)
       causes.invalid(`${field}[${name}]`, name, 'must be a standard resource type or fully qualified');
-    if (!isQuantity(amount)) continue;
-    const quantity = parseQuantity(amount);
-    if (quantity.nano < 0n) causes.invalid(`${field}[${name}]`, amount, 'must be greater than or equal to 0');
+    causes.nonNegativeQuantity(`${field}[${name}]`, amount);
     if (isExtendedResource(name) && hasFraction(amount))
       causes.invalid(`${field}[${name}]`, amount, 'must be an integer');
   }

@@ -101,7 +101,7 @@ function validateJsonObject(causes: Causes, field: string, base64: string): void
 }
 
 export function validateSecretUpdate(causes: Causes, updated: Secret, current: Secret): void {
-  if (updated.type !== current.type) causes.immutable('type', updated.type);
+  causes.unchanged('type', updated.type, current.type);
   validateImmutable(causes, updated, current, ['data']);
 }
 
@@ -114,8 +114,7 @@ export function validateNode(causes: Causes, node: Node): void {
     if (!taint.effect) causes.required(`${field}.effect`);
     else causes.oneOf(`${field}.effect`, taint.effect, ['NoSchedule', 'PreferNoSchedule', 'NoExecute']);
     const identity = `${taint.key}:${taint.effect}`;
-    if (seen.has(identity)) causes.duplicate(field, { key: taint.key, effect: taint.effect });
-    seen.add(identity);
+    causes.unique(field, identity, seen, { key: taint.key, effect: taint.effect });
   }
 }
 

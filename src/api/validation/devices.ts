@@ -40,7 +40,7 @@ export function validateResourceClaim(causes: Causes, { spec }: ResourceClaim): 
 }
 
 export function validateResourceClaimUpdate(causes: Causes, updated: ResourceClaim, current: ResourceClaim): void {
-  if (!deepEqual(updated.spec, current.spec)) causes.immutable('spec', updated.spec);
+  causes.unchanged('spec', updated.spec, current.spec);
 }
 
 export function validateResourceClaimStatus(causes: Causes, updated: ResourceClaim, current: ResourceClaim): void {
@@ -58,7 +58,7 @@ export function validateResourceClaimStatus(causes: Causes, updated: ResourceCla
       );
   if (reservedFor.length > 0 && allocation === undefined)
     causes.forbidden('status.reservedFor', 'may not be specified when `allocated` is not set');
-  tooMany(causes, 'status.reservedFor', reservedFor, RESERVATIONS_MAX);
+  causes.atMostItems('status.reservedFor', reservedFor, RESERVATIONS_MAX);
   const uids = new Set<string>();
   for (const [index, { resource, name, uid }] of reservedFor.entries()) {
     const field = `status.reservedFor[${index}]`;
@@ -79,7 +79,7 @@ export function validateResourceClaimTemplateUpdate(
   updated: ResourceClaimTemplate,
   current: ResourceClaimTemplate,
 ): void {
-  if (!deepEqual(updated.spec, current.spec)) causes.immutable('spec', updated.spec);
+  causes.unchanged('spec', updated.spec, current.spec);
 }
 
 export function validateResourceSlice(causes: Causes, { spec }: ResourceSlice): void {
@@ -94,28 +94,27 @@ export function validateResourceSlice(causes: Causes, { spec }: ResourceSlice): 
   const places = [spec.nodeName, spec.nodeSelector, spec.allNodes, spec.perDeviceNodeSelection].filter(Boolean).length;
   if (places === 0) causes.required('spec', ONE_PLACE);
   else if (places > 1) causes.invalid('spec', null, `${ONE_PLACE}, but multiple fields are set`);
-  tooMany(causes, 'spec.devices', devices, DEVICES_MAX);
+  causes.atMostItems('spec.devices', devices, DEVICES_MAX);
   const names = new Set<string>();
   for (const [index, device] of devices.entries()) {
     const field = `spec.devices[${index}]`;
     validateDevice(causes, field, device);
-    if (names.has(device.name)) causes.duplicate(`${field}.name`, device.name);
-    names.add(device.name);
+    causes.unique(`${field}.name`, device.name, names);
   }
 }
 
 export function validateResourceSliceUpdate(causes: Causes, updated: ResourceSlice, current: ResourceSlice): void {
   const after = updated.spec;
   const before = current.spec;
-  if (after.driver !== before.driver) causes.immutable('spec.driver', after.driver);
-  if (after.pool?.name !== before.pool?.name) causes.immutable('spec.pool.name', after.pool?.name);
-  if (after.nodeName !== before.nodeName) causes.immutable('spec.nodeName', after.nodeName ?? '');
+  causes.unchanged('spec.driver', after.driver, before.driver);
+  causes.unchanged('spec.pool.name', after.pool?.name, before.pool?.name);
+  causes.unchanged('spec.nodeName', after.nodeName, before.nodeName, '');
 }
 
 function validateDevice(causes: Causes, field: string, { name, attributes = {}, taints = [] }: Device): void {
   validateLabel(causes, `${field}.name`, name);
   const entries = Object.entries(attributes);
-  tooMany(causes, `${field}.attributes`, entries, ATTRIBUTES_MAX);
+  causes.atMostItems(`${field}.attributes`, entries, ATTRIBUTES_MAX);
   for (const [key, attribute] of entries) {
     const values = Object.values(attribute).filter((value) => value !== undefined).length;
     if (values === 0) causes.required(`${field}.attributes[${key}]`, 'exactly one value must be specified');
@@ -129,13 +128,12 @@ function validateDevice(causes: Causes, field: string, { name, attributes = {}, 
 
 function validateDeviceClaim(causes: Causes, field: string, claim: DeviceClaim): void {
   const { requests = [], constraints = [], config = [] } = claim;
-  tooMany(causes, `${field}.requests`, requests, REQUESTS_MAX);
+  causes.atMostItems(`${field}.requests`, requests, REQUESTS_MAX);
   const taken = new Set<string>();
   for (const [index, request] of requests.entries()) {
     const at = `${field}.requests[${index}]`;
     validateLabel(causes, `${at}.name`, request.name);
-    if (taken.has(request.name)) causes.duplicate(`${at}.name`, request.name);
-    taken.add(request.name);
+    causes.unique(`${at}.name`, request.name, taken);
     validateRequest(causes, at, request);
   }
   const names = namesOf(claim);
@@ -144,7 +142,7 @@ function validateDeviceClaim(causes: Causes, field: string, claim: DeviceClaim):
       if (!names.has(name))
         causes.invalid(`${at}.requests[${index}]`, name, 'must be the name of a request in the claim');
   };
-  tooMany(causes, `${field}.constraints`, constraints, CONSTRAINTS_MAX);
+  causes.atMostItems(`${field}.constraints`, constraints, CONSTRAINTS_MAX);
   for (const [index, { requests: given, matchAttribute, distinctAttribute }] of constraints.entries()) {
     const at = `${field}.constraints[${index}]`;
     validateNames(at, given);
@@ -164,21 +162,19 @@ function validateRequest(causes: Causes, field: string, { exactly, firstAvailabl
   if (exactly !== undefined && firstAvailable.length > 0)
     causes.invalid(field, null, `${ONE_REQUEST}, but multiple fields are set`);
   if (exactly !== undefined) validateWish(causes, `${field}.exactly`, exactly);
-  tooMany(causes, `${field}.firstAvailable`, firstAvailable, SUBREQUESTS_MAX);
+  causes.atMostItems(`${field}.firstAvailable`, firstAvailable, SUBREQUESTS_MAX);
   const names = new Set<string>();
   for (const [index, wish] of firstAvailable.entries()) {
     const at = `${field}.firstAvailable[${index}]`;
     validateLabel(causes, `${at}.name`, wish.name);
-    if (names.has(wish.name)) causes.duplicate(`${at}.name`, wish.name);
-    names.add(wish.name);
+    causes.unique(`${at}.name`, wish.name, names);
     validateWish(causes, at, wish);
   }
 }
 
 function validateWish(causes: Causes, field: string, wish: ExactDeviceRequest | DeviceSubRequest): void {
   const { deviceClassName, allocationMode = '', count } = wish;
-  if (!deviceClassName) causes.required(`${field}.deviceClassName`);
-  else causes.invalidEach(`${field}.deviceClassName`, deviceClassName, isDns1123Subdomain(deviceClassName));
+  causes.requiredAndValid(`${field}.deviceClassName`, deviceClassName, isDns1123Subdomain);
   validateSelectors(causes, `${field}.selectors`, wish.selectors);
   if (!MODES.includes(allocationMode)) causes.notSupported(`${field}.allocationMode`, allocationMode, MODES);
   if (allocationMode === 'All' && count !== undefined && count !== 0)
@@ -189,7 +185,7 @@ function validateWish(causes: Causes, field: string, wish: ExactDeviceRequest | 
 }
 
 function validateTolerations(causes: Causes, field: string, tolerations: readonly DeviceToleration[] = []): void {
-  tooMany(causes, field, tolerations, TOLERATIONS_MAX);
+  causes.atMostItems(field, tolerations, TOLERATIONS_MAX);
   for (const [index, { operator, value }] of tolerations.entries()) {
     const at = `${field}[${index}]`;
     causes.oneOf(`${at}.operator`, operator, ['Equal', 'Exists']);
@@ -198,7 +194,7 @@ function validateTolerations(causes: Causes, field: string, tolerations: readonl
 }
 
 function validateSelectors(causes: Causes, field: string, selectors: DeviceClass['spec']['selectors'] = []): void {
-  tooMany(causes, field, selectors, SELECTORS_MAX);
+  causes.atMostItems(field, selectors, SELECTORS_MAX);
   for (const [index, { cel }] of selectors.entries()) {
     if (cel === undefined) causes.required(`${field}[${index}].cel`);
     else if (!cel.expression) causes.invalid(`${field}[${index}].cel.expression`, '', 'must not be empty');
@@ -206,7 +202,7 @@ function validateSelectors(causes: Causes, field: string, selectors: DeviceClass
 }
 
 function validateConfigs(causes: Causes, field: string, configs: readonly DeviceClassConfiguration[] = []): void {
-  tooMany(causes, field, configs, CONFIGS_MAX);
+  causes.atMostItems(field, configs, CONFIGS_MAX);
   for (const [index, { opaque }] of configs.entries()) {
     const at = `${field}[${index}].opaque`;
     if (opaque === undefined) {
@@ -227,8 +223,4 @@ function namesOf({ requests = [] }: DeviceClaim): Set<string> {
 
 function validateLabel(causes: Causes, field: string, name: string | undefined): void {
   causes.invalidEach(field, name ?? '', isDns1123Label(name ?? ''));
-}
-
-function tooMany(causes: Causes, field: string, list: readonly unknown[], most: number): void {
-  if (list.length > most) causes.tooMany(field, list.length, most);
 }

@@ -106,7 +106,7 @@ export function validatePriorityLevel(causes: Causes, level: PriorityLevelConfig
   } else if (type === 'Exempt') {
     if (limited !== undefined) causes.forbidden('spec.limited', 'must be nil if the type is not Limited');
     causes.nonNegative('spec.exempt.nominalConcurrencyShares', exempt?.nominalConcurrencyShares);
-    percent(causes, 'spec.exempt.lendablePercent', exempt?.lendablePercent);
+    causes.between('spec.exempt.lendablePercent', exempt?.lendablePercent, 0, 100);
   } else causes.notSupported('spec.type', type ?? '', ['Exempt', 'Limited']);
 }
 
@@ -115,7 +115,7 @@ type Limited = NonNullable<NonNullable<PriorityLevelConfiguration['spec']>['limi
 function validateLimited(causes: Causes, limited: Limited): void {
   const field = 'spec.limited';
   causes.nonNegative(`${field}.nominalConcurrencyShares`, limited.nominalConcurrencyShares);
-  percent(causes, `${field}.lendablePercent`, limited.lendablePercent);
+  causes.between(`${field}.lendablePercent`, limited.lendablePercent, 0, 100);
   causes.nonNegative(`${field}.borrowingLimitPercent`, limited.borrowingLimitPercent);
   const { type = '', queuing } = limited.limitResponse ?? {};
   const response = `${field}.limitResponse`;
@@ -143,11 +143,5 @@ function validateLimited(causes: Causes, limited: Limited): void {
         `required entropy bits of deckSize ${queues} and handSize ${handSize} should not be greater than ${HAND_BITS_MAX}`,
       );
     }
-  }
-}
-
-function percent(causes: Causes, field: string, value: number | undefined): void {
-  if (value !== undefined && (value < 0 || value > 100)) {
-    causes.invalid(field, value, 'must be between 0 and 100, inclusive');
   }
 }

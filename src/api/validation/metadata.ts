@@ -1,6 +1,6 @@
 /** Rules of ObjectMeta. Source: apimachinery pkg/api/validation/objectmeta.go 1.36. */
 import type { Kind } from '../kind.ts';
-import { deepEqual, type ObjectMeta, type OwnerReference } from '../object.ts';
+import { type ObjectMeta, type OwnerReference } from '../object.ts';
 import { isDns1123Label, isDns1123Subdomain, isLabelValue, isPathSegmentName, isQualifiedName } from '../names.ts';
 import type { LabelSelector } from '../objects/reference.ts';
 import type { Causes } from './causes.ts';
@@ -126,7 +126,7 @@ function validateOwnerReferences(causes: Causes, references: readonly OwnerRefer
 /** Fields of the server, and fields that can be set only once. */
 export function validateMetadataUpdate(causes: Causes, updated: ObjectMeta, current: ObjectMeta): void {
   for (const key of ['name', 'namespace', 'uid', 'creationTimestamp'] as const) {
-    if (!deepEqual(updated[key], current[key])) causes.immutable(`metadata.${key}`, updated[key] ?? '');
+    causes.unchanged(`metadata.${key}`, updated[key], current[key], '');
   }
   for (const key of ['deletionTimestamp', 'deletionGracePeriodSeconds'] as const) {
     if (updated[key] !== undefined && current[key] !== undefined && updated[key] !== current[key]) {

@@ -109,8 +109,7 @@ function validateBackend(causes: Causes, field: string, backend: IngressBackend)
     if (!resource.name) causes.required(`${field}.resource.name`);
   } else if (service === undefined) causes.invalid(field, '', 'resource or service backend is required');
   else {
-    if (!service.name) causes.required(`${field}.service.name`);
-    else causes.invalidEach(`${field}.service.name`, service.name, isDns1123Label(service.name));
+    causes.requiredAndValid(`${field}.service.name`, service.name, isDns1123Label);
     const { name = '', number = 0 } = service.port ?? {};
     if (name !== '' && number !== 0) causes.invalid(field, '', 'cannot set both port name & port number');
     else if (name !== '') causes.invalidEach(`${field}.service.port.name`, name, isPortName(name));
@@ -121,9 +120,8 @@ function validateBackend(causes: Causes, field: string, backend: IngressBackend)
 
 export function validateIngressClass(causes: Causes, ingressClass: IngressClass): void {
   const { controller = '', parameters } = ingressClass.spec ?? {};
-  if (controller.length > CONTROLLER_LENGTH_MAX) causes.tooLong('spec.controller', CONTROLLER_LENGTH_MAX);
-  if (controller === '') causes.required('spec.controller');
-  else causes.invalidEach('spec.controller', controller, isPrefixedPath(controller));
+  causes.atMostBytes('spec.controller', controller, CONTROLLER_LENGTH_MAX);
+  causes.requiredAndValid('spec.controller', controller, isPrefixedPath);
   if (parameters === undefined) return;
   const field = 'spec.parameters';
   if (!parameters.kind) causes.required(`${field}.kind`, 'kind is required');
@@ -138,9 +136,7 @@ export function validateIngressClass(causes: Causes, ingressClass: IngressClass)
 }
 
 export function validateIngressClassUpdate(causes: Causes, updated: IngressClass, current: IngressClass): void {
-  if (updated.spec?.controller !== current.spec?.controller) {
-    causes.immutable('spec.controller', updated.spec?.controller ?? '');
-  }
+  causes.unchanged('spec.controller', updated.spec?.controller, current.spec?.controller, '');
 }
 
 export function validateNetworkPolicy(causes: Causes, policy: NetworkPolicy): void {
@@ -219,15 +215,12 @@ export function validateIpAddress(causes: Causes, address: IPAddress): void {
     causes.required('spec.parentRef');
     return;
   }
-  if (!parent.resource) causes.required('spec.parentRef.resource');
-  else causes.invalidEach('spec.parentRef.resource', parent.resource, isPathSegmentName(parent.resource));
+  causes.requiredAndValid('spec.parentRef.resource', parent.resource, isPathSegmentName);
   if (!parent.name) causes.required('spec.parentRef.name');
 }
 
 export function validateIpAddressUpdate(causes: Causes, updated: IPAddress, current: IPAddress): void {
-  if (!deepEqual(updated.spec?.parentRef, current.spec?.parentRef)) {
-    causes.immutable('spec.parentRef', updated.spec?.parentRef ?? null);
-  }
+  causes.unchanged('spec.parentRef', updated.spec?.parentRef, current.spec?.parentRef, null);
 }
 
 export function validateServiceCidr(causes: Causes, serviceCidr: ServiceCIDR): void {

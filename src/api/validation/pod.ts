@@ -53,8 +53,7 @@ export function validatePodSpec(
     for (const [index, container] of (pod[group] ?? []).entries()) {
       const path = `${field}.${group}[${index}]`;
       validateContainer(causes, path, container, { group, volumes });
-      if (names.has(container.name)) causes.duplicate(`${path}.name`, container.name);
-      names.add(container.name);
+      causes.unique(`${path}.name`, container.name, names);
     }
   }
   validateEphemeralContainers(causes, field, pod);
@@ -81,10 +80,7 @@ function validatePodScalars(causes: Causes, field: string, pod: Partial<PodSpec>
   }
   if (pod.preemptionPolicy === '') causes.required(`${field}.preemptionPolicy`);
   else causes.oneOf(`${field}.preemptionPolicy`, pod.preemptionPolicy, ['Never', 'PreemptLowerPriority']);
-  const deadline = pod.activeDeadlineSeconds;
-  if (deadline !== undefined && (deadline < 1 || deadline > 2147483647)) {
-    causes.invalid(`${field}.activeDeadlineSeconds`, deadline, 'must be between 1 and 2147483647, inclusive');
-  }
+  causes.between(`${field}.activeDeadlineSeconds`, pod.activeDeadlineSeconds, 1, 2147483647);
   if (pod.serviceAccountName) {
     causes.invalidEach(
       `${field}.serviceAccountName`,
@@ -105,10 +101,8 @@ function validatePodScalars(causes: Causes, field: string, pod: Partial<PodSpec>
 
 function validateVolume(causes: Causes, field: string, volume: Volume, names: Set<string>): void {
   const { name } = volume;
-  if (!name) causes.required(`${field}.name`);
-  else causes.invalidEach(`${field}.name`, name, isDns1123Label(name));
-  if (names.has(name)) causes.duplicate(`${field}.name`, name);
-  names.add(name);
+  causes.requiredAndValid(`${field}.name`, name, isDns1123Label);
+  causes.unique(`${field}.name`, name, names);
   validateOneSource(causes, field, volume, POD_SOURCES);
   if (volume.hostPath !== undefined && !volume.hostPath.path) causes.required(`${field}.hostPath.path`);
   if (volume.hostPath?.path.split('/').includes('..') === true) {
@@ -264,8 +258,7 @@ function validatePodNames(causes: Causes, field: string, pod: Partial<PodSpec>):
   const gates = new Set<string>();
   for (const [index, { name = '' }] of (pod.schedulingGates ?? []).entries()) {
     causes.invalidEach(`${field}.schedulingGates[${index}]`, name, isQualifiedName(name));
-    if (gates.has(name)) causes.duplicate(`${field}.schedulingGates[${index}]`, name);
-    gates.add(name);
+    causes.unique(`${field}.schedulingGates[${index}]`, name, gates);
   }
 }
 
@@ -273,10 +266,8 @@ function validateSysctls(causes: Causes, field: string, sysctls: readonly { name
   const names = new Set<string>();
   for (const [index, { name = '' }] of sysctls.entries()) {
     const path = `${field}[${index}].name`;
-    if (name === '') causes.required(path);
-    else causes.invalidEach(path, name, isSysctlName(name));
-    if (names.has(name)) causes.duplicate(path, name);
-    names.add(name);
+    causes.requiredAndValid(path, name, isSysctlName);
+    causes.unique(path, name, names);
   }
 }
 

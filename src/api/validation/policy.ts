@@ -14,6 +14,7 @@ import { compareQuantity, isQuantity, parseQuantity } from '../quantity.ts';
 import { validateCountOrPercent } from './apps.ts';
 import type { Causes } from './causes.ts';
 import { validateLabels, validateLabelSelector } from './metadata.ts';
+import { hasFraction } from './vocabulary.ts';
 
 export function validateDisruptionBudget(causes: Causes, object: PodDisruptionBudget): void {
   const spec = object.spec ?? {};
@@ -79,10 +80,8 @@ export function validateQuota(causes: Causes, quota: ResourceQuota): void {
     causes.invalidEach(field, name, isQualifiedName(name));
     if (!name.includes('/') && !isQuotaResource(name))
       causes.invalid(field, name, 'must be a standard resource for quotas');
-    if (!isQuantity(value)) continue;
-    const { nano } = parseQuantity(value);
-    if (nano < 0n) causes.invalid(field, value, 'must be greater than or equal to 0');
-    if ((COUNTED.has(name) || name.startsWith('count/')) && nano % 1_000_000_000n !== 0n) {
+    causes.nonNegativeQuantity(field, value);
+    if ((COUNTED.has(name) || name.startsWith('count/')) && hasFraction(value)) {
       causes.invalid(field, value, 'must be an integer');
     }
   }
@@ -129,8 +128,7 @@ export function validateLimitRange(causes: Causes, range: LimitRange): void {
   for (const [index, item] of (range.spec?.limits ?? []).entries()) {
     const field = `spec.limits[${index}]`;
     causes.invalidEach(`${field}.type`, item.type ?? '', isQualifiedName(item.type ?? ''));
-    if (seen.has(item.type)) causes.duplicate(`${field}.type`, item.type);
-    seen.add(item.type);
+    causes.unique(`${field}.type`, item.type, seen);
     validateLimitItem(causes, field, item);
   }
 }
@@ -199,9 +197,7 @@ export function validatePriorityClass(causes: Causes, priorityClass: PriorityCla
 
 export function validatePriorityClassUpdate(causes: Causes, updated: PriorityClass, current: PriorityClass): void {
   if ((updated.value ?? 0) !== (current.value ?? 0)) causes.forbidden('value', 'may not be changed in an update.');
-  if (updated.preemptionPolicy !== current.preemptionPolicy) {
-    causes.immutable('preemptionPolicy', updated.preemptionPolicy ?? '');
-  }
+  causes.unchanged('preemptionPolicy', updated.preemptionPolicy, current.preemptionPolicy, '');
 }
 
 export function validatePodGroup(causes: Causes, { spec }: PodGroup): void {
@@ -210,13 +206,11 @@ export function validatePodGroup(causes: Causes, { spec }: PodGroup): void {
   if (given === 0) causes.required('spec.schedulingPolicy', 'must specify one of: `basic`, `gang`');
   if (given > 1)
     causes.invalid('spec.schedulingPolicy', '{`basic`, `gang`}', 'must specify exactly one of: `basic`, `gang`');
-  const count = gang?.minCount ?? 0;
-  if (gang !== undefined && count < 1)
-    causes.invalid('spec.schedulingPolicy.gang.minCount', count, 'must be greater than or equal to 1');
+  if (gang !== undefined) causes.atLeast('spec.schedulingPolicy.gang.minCount', gang.minCount ?? 0, 1);
 }
 
 export function validatePodGroupUpdate(causes: Causes, updated: PodGroup, current: PodGroup): void {
-  if (!deepEqual(updated.spec, current.spec)) causes.immutable('spec', updated.spec ?? null);
+  causes.unchanged('spec', updated.spec, current.spec, null);
 }
 
 export function validateRuntimeClass(causes: Causes, runtimeClass: RuntimeClass): void {
@@ -226,5 +220,5 @@ export function validateRuntimeClass(causes: Causes, runtimeClass: RuntimeClass)
 }
 
 export function validateRuntimeClassUpdate(causes: Causes, updated: RuntimeClass, current: RuntimeClass): void {
-  if (updated.handler !== current.handler) causes.immutable('handler', updated.handler ?? '');
+  causes.unchanged('handler', updated.handler, current.handler, '');
 }

@@ -61,7 +61,7 @@ export const KIND_RULES: Record<string, KindRules> = {
   'discovery.k8s.io/v1 EndpointSlice': {
     always: services.validateEndpointSlice,
     update: (causes: Causes, updated: EndpointSlice, current: EndpointSlice) => {
-      if (updated.addressType !== current.addressType) causes.immutable('addressType', updated.addressType ?? '');
+      causes.unchanged('addressType', updated.addressType, current.addressType, '');
     },
   },
   'coordination.k8s.io/v1 Lease': { always: core.validateLease },

@@ -104,8 +104,7 @@ function validateServicePorts(causes: Causes, ports: readonly ServicePort[], typ
       if (ports.length > 1) causes.required(`${field}.name`);
     } else {
       causes.invalidEach(`${field}.name`, port.name, isDns1123Label(port.name));
-      if (names.has(port.name)) causes.duplicate(`${field}.name`, port.name);
-      names.add(port.name);
+      causes.unique(`${field}.name`, port.name, names);
     }
     causes.invalidEach(`${field}.port`, port.port ?? 0, isPortNumber(port.port ?? 0));
     if (!port.protocol) causes.required(`${field}.protocol`);
@@ -119,12 +118,10 @@ function validateServicePorts(causes: Causes, ports: readonly ServicePort[], typ
         causes.forbidden(`${field}.nodePort`, `may not be used when \`type\` is '${type}'`);
       }
       const nodeKey = `${port.protocol}/${port.nodePort}`;
-      if (nodePorts.has(nodeKey)) causes.duplicate(`${field}.nodePort`, port.nodePort);
-      nodePorts.add(nodeKey);
+      causes.unique(`${field}.nodePort`, nodeKey, nodePorts, port.nodePort);
     }
     const pair = `${port.protocol}/${port.port}`;
-    if (pairs.has(pair)) causes.duplicate(field, { protocol: port.protocol, port: port.port });
-    pairs.add(pair);
+    causes.unique(field, pair, pairs, { protocol: port.protocol, port: port.port });
   }
 }
 
@@ -186,12 +183,12 @@ export function validateEndpointSlice(causes: Causes, slice: EndpointSlice): voi
   if (!slice.addressType) causes.required('addressType');
   else causes.oneOf('addressType', slice.addressType, ['FQDN', 'IPv4', 'IPv6']);
   const endpoints = slice.endpoints ?? [];
-  if (endpoints.length > ENDPOINTS_MAX) causes.tooMany('endpoints', endpoints.length, ENDPOINTS_MAX);
+  causes.atMostItems('endpoints', endpoints, ENDPOINTS_MAX);
   for (const [index, endpoint] of endpoints.entries()) {
     const field = `endpoints[${index}].addresses`;
     const addresses = endpoint.addresses ?? [];
     if (addresses.length === 0) causes.required(field, 'must contain at least 1 address');
-    else if (addresses.length > ADDRESSES_MAX) causes.tooMany(field, addresses.length, ADDRESSES_MAX);
+    else causes.atMostItems(field, addresses, ADDRESSES_MAX);
     for (const [at, address] of addresses.entries())
       causes.invalidEach(`${field}[${at}]`, address, addressProblems(slice.addressType, address));
     const { hostname, nodeName } = endpoint;
@@ -200,13 +197,12 @@ export function validateEndpointSlice(causes: Causes, slice: EndpointSlice): voi
       causes.invalidEach(`endpoints[${index}].nodeName`, nodeName, isDns1123Subdomain(nodeName));
   }
   const ports = slice.ports ?? [];
-  if (ports.length > PORTS_MAX) causes.tooMany('ports', ports.length, PORTS_MAX);
+  causes.atMostItems('ports', ports, PORTS_MAX);
   const names = new Set<string>();
   for (const [index, port] of ports.entries()) {
     const name = port.name ?? '';
     if (name !== '') causes.invalidEach(`ports[${index}].name`, name, isDns1123Label(name));
-    if (names.has(name)) causes.duplicate(`ports[${index}].name`, name);
-    names.add(name);
+    causes.unique(`ports[${index}].name`, name, names);
     if (port.protocol === undefined) causes.required(`ports[${index}].protocol`);
     else causes.oneOf(`ports[${index}].protocol`, port.protocol, PROTOCOLS);
     if (port.port !== undefined) causes.invalidEach(`ports[${index}].port`, port.port, isPortNumber(port.port));

@@ -85,7 +85,7 @@ export function validateClaimUpdate(
       'spec is immutable after creation except resources.requests and volumeAttributesClassName for bound claims';
     causes.forbidden('spec', text);
   }
-  if (after.volumeMode !== before.volumeMode) causes.immutable('spec.volumeMode', after.volumeMode ?? null);
+  causes.unchanged('spec.volumeMode', after.volumeMode, before.volumeMode, null);
   const size = after.resources?.requests?.['storage'] ?? '0';
   const oldSize = before.resources?.requests?.['storage'];
   if (oldSize === undefined || !isQuantity(size) || !isQuantity(oldSize)) return;
@@ -171,7 +171,7 @@ export function validateVolumeUpdate(causes: Causes, updated: PersistentVolume, 
   if (!deepEqual(sourceOf(after), sourceOf(before))) {
     causes.forbidden('spec.persistentvolumesource', 'spec.persistentvolumesource is immutable after creation');
   }
-  if (after.volumeMode !== before.volumeMode) causes.immutable('spec.volumeMode', after.volumeMode ?? null);
+  causes.unchanged('spec.volumeMode', after.volumeMode, before.volumeMode, null);
   if (before.nodeAffinity !== undefined && !isSameAffinity(after, before)) {
     causes.invalid(
       'spec.nodeAffinity',
@@ -199,13 +199,12 @@ export function validateStorageClassUpdate(causes: Causes, updated: StorageClass
   for (const key of ['parameters', 'provisioner', 'reclaimPolicy'] as const) {
     if (!deepEqual(updated[key], current[key])) causes.forbidden(key, `updates to ${key} are forbidden.`);
   }
-  if (updated.volumeBindingMode !== current.volumeBindingMode)
-    causes.immutable('volumeBindingMode', updated.volumeBindingMode ?? null);
+  causes.unchanged('volumeBindingMode', updated.volumeBindingMode, current.volumeBindingMode, null);
 }
 
 export function validateDriverName(causes: Causes, field: string, name: string): void {
   if (name === '') causes.required(field);
-  if (name.length > DRIVER_NAME_LENGTH_MAX) causes.tooLong(field, DRIVER_NAME_LENGTH_MAX);
+  causes.atMostBytes(field, name, DRIVER_NAME_LENGTH_MAX);
   causes.invalidEach(field, name, isDns1123Subdomain(name.toLowerCase()));
 }
 
@@ -222,8 +221,7 @@ export function validateCsiDriver(causes: Causes, driver: CSIDriver): void {
   const audiences = new Set<string>();
   for (const [index, { audience = '', expirationSeconds }] of (spec.tokenRequests ?? []).entries()) {
     const field = `spec.tokenRequests[${index}]`;
-    if (audiences.has(audience)) causes.duplicate(`${field}.audience`, audience);
-    audiences.add(audience);
+    causes.unique(`${field}.audience`, audience, audiences);
     if (expirationSeconds !== undefined && expirationSeconds < 600) {
       causes.invalid(
         `${field}.expirationSeconds`,
@@ -236,8 +234,7 @@ export function validateCsiDriver(causes: Causes, driver: CSIDriver): void {
 
 export function validateCsiDriverUpdate(causes: Causes, updated: CSIDriver, current: CSIDriver): void {
   for (const key of ['attachRequired', 'volumeLifecycleModes'] as const) {
-    if (!deepEqual(updated.spec?.[key], current.spec?.[key]))
-      causes.immutable(`spec.${key}`, updated.spec?.[key] ?? null);
+    causes.unchanged(`spec.${key}`, updated.spec?.[key], current.spec?.[key], null);
   }
 }
 
@@ -247,8 +244,7 @@ export function validateCsiNode(causes: Causes, node: CSINode): void {
     const field = `spec.drivers[${index}]`;
     validateDriverName(causes, `${field}.name`, driver.name ?? '');
     if (!driver.nodeID) causes.required(`${field}.nodeID`);
-    if (names.has(driver.name)) causes.duplicate(`${field}.name`, driver.name);
-    names.add(driver.name);
+    causes.unique(`${field}.name`, driver.name, names);
     causes.nonNegative(`${field}.allocatable.count`, driver.allocatable?.count);
   }
 }
@@ -276,19 +272,13 @@ export function validateAttachmentUpdate(causes: Causes, updated: VolumeAttachme
 export function validateCapacity(causes: Causes, capacity: CSIStorageCapacity): void {
   const name = capacity.storageClassName ?? '';
   causes.invalidEach('storageClassName', name, isDns1123Subdomain(name));
-  const size = capacity.capacity;
-  if (size !== undefined && isQuantity(size) && parseQuantity(size).nano < 0n)
-    causes.invalid('capacity', size, 'must be greater than or equal to 0');
+  causes.nonNegativeQuantity('capacity', capacity.capacity);
   if (capacity.nodeTopology !== undefined) validateLabelSelector(causes, 'nodeTopology', capacity.nodeTopology);
 }
 
 export function validateCapacityUpdate(causes: Causes, updated: CSIStorageCapacity, current: CSIStorageCapacity): void {
-  if (!deepEqual(updated.nodeTopology, current.nodeTopology)) {
-    causes.immutable('nodeTopology', updated.nodeTopology ?? null);
-  }
-  if (updated.storageClassName !== current.storageClassName) {
-    causes.immutable('storageClassName', updated.storageClassName);
-  }
+  causes.unchanged('nodeTopology', updated.nodeTopology, current.nodeTopology, null);
+  causes.unchanged('storageClassName', updated.storageClassName, current.storageClassName);
 }
 
 export function validateAttributesClass(causes: Causes, attributesClass: VolumeAttributesClass): void {

@@ -121,5 +121,5 @@ export function validateControllerRevisionUpdate(
   updated: ControllerRevision,
   current: ControllerRevision,
 ): void {
-  if (!deepEqual(updated.data, current.data)) causes.immutable('data', updated.data ?? null);
+  causes.unchanged('data', updated.data, current.data, null);
 }

@@ -7,6 +7,7 @@ import type { StatusCause } from '#src/api/api-error.ts';
 import { controllerOf, deepCopy, deepEqual, equalBut } from '#src/api/object.ts';
 import { validateCreate } from '#src/api/validation.ts';
 import { CAUSES_MAX } from '#src/api/validation/causes.ts';
+import { valueAtPath } from '#src/api/validation/field-path.ts';
 import type { Attributes } from './admission/attributes.ts';
 import type { Uses } from './core.ts';
 import { objectKey } from './keys.ts';
@@ -66,9 +67,7 @@ interface Finding {
 }
 
 function findingOf({ field = '', message }: StatusCause, object: NamedObject): Finding {
-  let value: unknown = field === '' ? { ...object, metadata: {} } : object;
-  for (const [, member, item] of field.matchAll(/([^.[\]]+)|\[([^\]]*)\]/g))
-    value = (value as Record<string, unknown> | null | undefined)?.[member ?? item ?? ''];
+  let value = field === '' ? { ...object, metadata: {} } : valueAtPath(object, field);
   // A wrong label is reported at its map, whose other entries may change.
   if (typeof value === 'object' && /^Invalid value: "[^"]/.test(message)) value = undefined;
   return { field: field.replace(/\[\d+\]/g, '[]'), message, value };

@@ -1,6 +1,7 @@
 /** Fields that cannot change, in addition to those that the rules of their kinds name. */
 import { deepEqual } from '../../object.ts';
 import type { Causes } from '../causes.ts';
+import { valueAtPath } from '../field-path.ts';
 import type { CSINode } from '../../objects/storage.ts';
 
 /** Paths from the root, by apiVersion and kind. With `?`, only a change from one value to another is refused. */
@@ -10,15 +11,12 @@ const IMMUTABLE: Readonly<Record<string, readonly string[]>> = {
     'action eventTime note reason regarding related reportingController reportingInstance type'.split(' '),
 };
 
-const valueAt = (object: unknown, path: string): unknown =>
-  path.split('.').reduce((value, name) => (value as Record<string, unknown> | undefined)?.[name], object);
-
 export function checkChanges(causes: Causes, kind: string, updated: object, current: object): void {
   if (kind === 'storage.k8s.io/v1 CSINode') checkDrivers(causes, updated as CSINode, current as CSINode);
   for (const marked of IMMUTABLE[kind] ?? []) {
     const path = marked.replace('?', '');
-    const value = valueAt(updated, path);
-    const before = valueAt(current, path);
+    const value = valueAtPath(updated, path);
+    const before = valueAtPath(current, path);
     const isOpen = marked !== path && (before === undefined || value === undefined);
     if (!isOpen && !deepEqual(value ?? '', before ?? '')) causes.immutable(path, value);
   }

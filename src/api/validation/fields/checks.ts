@@ -1,8 +1,7 @@
-/** The words in which the tables of this folder are written. */
+/** The words in which the tables of this folder are written. Most are the basic checks of ../causes.ts, with their limits filled in. */
 import { ipv6Number } from '#src/base/ip-numbers.ts';
 import type { FieldFacts } from '../../facts/facts.ts';
 import { isDns1123Label, isDns1123Subdomain, isIp, isIpv6, isLabelValue, isQualifiedName } from '../../names.ts';
-import { isQuantity, parseQuantity } from '../../quantity.ts';
 import type { Causes } from '../causes.ts';
 import { CONTAINER_RESOURCE } from '../vocabulary.ts';
 
@@ -57,16 +56,17 @@ export const urlPath = must(
   'may only have the characters of the path of a URL',
 );
 
-export const between = (least: number, most: number): Check =>
-  must((value: number) => value >= least && value <= most, `must be between ${least} and ${most}, inclusive`);
+export const between =
+  (least: number, most: number): Check =>
+  (causes, field, value: number) =>
+    causes.between(field, value, least, most);
 
-export const atLeast = (least: number): Check =>
-  must((value: number) => value >= least, `must be greater than or equal to ${least}`);
+export const atLeast =
+  (least: number): Check =>
+  (causes, field, value: number) =>
+    causes.atLeast(field, value, least);
 
-export const nonNegativeQuantity = must(
-  (value: string) => !isQuantity(value) || parseQuantity(value).nano >= 0n,
-  'must be greater than or equal to 0',
-);
+export const nonNegativeQuantity: Check = (causes, field, value: string) => causes.nonNegativeQuantity(field, value);
 
 export const jsonObject = must(
   (value: unknown) => typeof value === 'object' && !Array.isArray(value),
@@ -75,9 +75,8 @@ export const jsonObject = must(
 
 export const atMostBytes =
   (most: number): Check =>
-  (causes, field, value: string) => {
-    if (value.length > most) causes.tooLong(field, most);
-  };
+  (causes, field, value: string) =>
+    causes.atMostBytes(field, value, most);
 
 export const oneOf =
   (...supported: string[]): Check =>
@@ -111,9 +110,7 @@ export const unique =
     const seen = new Set<string>();
     for (const [index, item] of items.entries()) {
       const parts = members.length === 0 ? [item] : members.map((member) => item[member]);
-      const identity = JSON.stringify(parts);
-      if (seen.has(identity)) causes.duplicate(`${field}[${index}]`, parts.length === 1 ? parts[0] : parts);
-      seen.add(identity);
+      causes.unique(`${field}[${index}]`, JSON.stringify(parts), seen, parts.length === 1 ? (parts[0] ?? null) : parts);
     }
   };
 
@@ -122,10 +119,7 @@ export const uniqueBy =
   (member: string): Check =>
   (causes, field, items: Record<string, unknown>[]) => {
     const seen = new Set<unknown>();
-    for (const [index, { [member]: key }] of items.entries()) {
-      if (seen.has(key)) causes.duplicate(`${field}[${index}].${member}`, key);
-      seen.add(key);
-    }
+    for (const [index, { [member]: key }] of items.entries()) causes.unique(`${field}[${index}].${member}`, key, seen);
   };
 
 export const exactlyOne =

@@ -62,7 +62,7 @@ export const DEVICE_RULES: RuleTable = {
 /** `domain/name`; the rules of the kind report a missing domain. */
 function attributeName(causes: Causes, field: string, attribute: string): void {
   const name = attribute.slice(attribute.indexOf('/') + 1);
-  if (name.length > 32) causes.tooLong(field, 32);
+  causes.atMostBytes(field, name, 32);
   if (attribute !== '' && !/^[A-Za-z_]\w*$/.test(name))
     causes.invalid(field, attribute, 'the name must be a C identifier');
 }

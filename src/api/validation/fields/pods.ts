@@ -154,8 +154,7 @@ function hostPorts(causes: Causes, field: string, spec: PodSpec): void {
         if (hostPort === 0) continue;
         const path = `${field}.${group}[${index}].ports[${at}].hostPort`;
         const place = `${protocol}/${hostIP}/${hostPort}`;
-        if (taken.has(place)) causes.duplicate(path, place);
-        taken.add(place);
+        causes.unique(path, place, taken);
         if (group === 'containers' && spec.hostNetwork === true && hostPort !== containerPort)
           causes.invalid(path, hostPort, 'must match `containerPort` when `hostNetwork` is true');
       }
@@ -255,8 +254,7 @@ function noGraceOfItsOwn(causes: Causes, field: string, { terminationGracePeriod
 function restartRules(causes: Causes, field: string, { restartPolicy, restartPolicyRules = [] }: Container): void {
   if (restartPolicyRules.length > 0 && restartPolicy === undefined)
     causes.required(`${field}.restartPolicy`, 'must specify restartPolicy when restart rules are used');
-  if (restartPolicyRules.length > RULES_MAX)
-    causes.tooMany(`${field}.restartPolicyRules`, restartPolicyRules.length, RULES_MAX);
+  causes.atMostItems(`${field}.restartPolicyRules`, restartPolicyRules, RULES_MAX);
 }
 
 function oneSubPath(causes: Causes, field: string, { subPath, subPathExpr }: VolumeMount): void {
