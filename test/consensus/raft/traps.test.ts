@@ -503,11 +503,13 @@ for (const [name, cuts] of [
   test(`A3.10: a one-way partition ends in a leader that commits: ${name}`, (t) => {
     const network = new Network({ voters: three });
     network.elect('n1');
+    const { currentTerm } = network.raft('n1');
     for (const cut of cuts) network.cut.add(cut);
     network.run(200);
     const { leader: now } = network;
     if (cuts.length === 3) {
       // Nobody hears two others and is heard by them: no leader can be; but the terms do not run away.
+      for (const id of three) t.is(network.raft(id).currentTerm, currentTerm);
       network.heal();
       network.run(60);
     } else if (now) network.propose(now.id, 'goes on');
