@@ -212,7 +212,8 @@ export class FederationPart {
       throw new Fault('FEDERATION_NONE', message, 'never');
     }
     const writer = { client: this.#ground!.clientOf('system:federation', 'system:masters'), term: this.#term };
-    const decisions = await import('#src/federation/workloads/accepts.ts');
+    const { accept, accepts, refuse } = await import('#src/federation/workloads/accepts.ts');
+    const decisions = { accept, accepts, refuse };
     return await decisions[what](writer, this.#federation, body);
   }
 
