@@ -149,7 +149,8 @@ export function createApi(sources: ApiSources): (question: ApiQuestion) => Promi
     for (const matchers of new Params(given).selectors())
       for (const one of (await all.select(matchers, nowMs - QUERY_LIMITS.lookbackMs, nowMs)).series)
         found.set(keyOf(one.labels), one);
-    const body = federationPage([...found.values()], (name) => sources.metadata().get(name));
+    const metadata = sources.metadata();
+    const body = federationPage([...found.values()], (name) => metadata.get(name));
     return { status: 200, type: 'text/plain; version=0.0.4; charset=utf-8', body };
   }
 

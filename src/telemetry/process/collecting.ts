@@ -30,14 +30,13 @@ import { createPageFetcher } from '../scrape/fetch-page.ts';
 import { createScraper, type TargetState } from '../scrape/scraper.ts';
 import type { Sample, SeriesStore } from '../series/series.ts';
 import { openSeriesStore } from '../series/store.ts';
+import { MetadataTable } from './metadata-table.ts';
 import { createReceiver } from './receive.ts';
 
 const CHECK_MS = 5000;
 const ASK_MS_MAX = 5000;
 /** The time in which a target had the series that it has. */
 const LOOKBACK_MS = 5 * 60_000;
-/** The most names of metrics whose help text is kept. */
-const METADATA_MAX = 10_000;
 
 export interface Collecting {
   store: SeriesStore;
@@ -76,14 +75,14 @@ export function startCollecting(
     store.append(timeMs, all);
     writer.take(timeMs, all);
   };
-  const metadata = new Map<string, Metadata>();
-  const explain = explainer(metadata);
+  const metadata = new MetadataTable(clock, settings.maxAgeHours * 3_600_000);
+  const explain = metadata.setOwn;
   const names = clusterNames(async () => {
     const place = { namespace: 'kube-system', name: 'kube-dns' };
     return ((await askNode('logs.service', place, { timeoutMs: ASK_MS_MAX })) as string | null) ?? undefined;
   });
   const fetcher = createPageFetcher({ lookup: names.lookup });
-  const scraper = createScraper({ clock, store: { append }, fetcher, metadata: explain });
+  const scraper = createScraper({ clock, store: { append }, fetcher, metadata: metadata.setReported });
   let given: ClusterView['targets'] = [];
   const scrape = (): void => scraper.use([...given, ...discoverer.targets()]);
   const discoverer = createDiscoverer({ clock, log, fetcher, names, changed: scrape });
@@ -114,7 +113,7 @@ export function startCollecting(
     if (samples.length > 0) append(atMs, samples);
   }
   const receiver = createReceiver({
-    metadata: explain,
+    metadata: metadata.setReported,
     nowMs: () => clock.wallMs(),
     ageMsMax: settings.maxAgeHours * 3_600_000,
     append(timeMs, samples, refused) {
@@ -140,7 +139,7 @@ export function startCollecting(
 
   const targetsMetadata = async (): Promise<TargetMetadata[]> => {
     const series = await store.seriesOf([], clock.wallMs() - LOOKBACK_MS, clock.wallMs());
-    return [...metadataOfTargets(targets(), series, metadata)];
+    return [...metadataOfTargets(targets(), series, metadata.all())];
   };
 
   return {
@@ -149,7 +148,7 @@ export function startCollecting(
     explain,
     targets,
     targetsMetadata,
-    metadata: () => metadata,
+    metadata: () => metadata.all(),
     use(view) {
       dropped = view.dropped;
       given = view.targets;
@@ -162,7 +161,7 @@ export function startCollecting(
     questions: {
       ...answersToOthers(store),
       'metrics.targets': () => packJson(targets()),
-      'metrics.metadata': () => packJson([...metadata]),
+      'metrics.metadata': () => packJson([...metadata.all()]),
       'metrics.targets-metadata': async () => packJson(await targetsMetadata()),
       'metrics.stats': () => store.stats(),
       'metrics.unanswered': () => discoverer.unanswered(),
@@ -181,15 +180,6 @@ export function startCollecting(
     },
   };
 }
-
-/** Returns a function that records a metric's metadata. */
-const explainer =
-  (metadata: Map<string, Metadata>) =>
-  (name: string, change: Partial<Metadata>): void => {
-    const known = metadata.get(name);
-    if (known !== undefined) Object.assign(known, change);
-    else if (metadata.size < METADATA_MAX) metadata.set(name, { type: 'unknown', help: '', unit: '', ...change });
-  };
 
 /** Writes targets as Prometheus' API shows them. */
 function targetsView({

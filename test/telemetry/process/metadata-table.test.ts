@@ -1,0 +1,31 @@
+/** Help texts go with their metrics. */
+import test from 'ava';
+import { MetadataTable } from '#src/telemetry/process/metadata-table.ts';
+
+const IDLE_MS = 1000;
+
+test('after 50,000 metrics have come and gone, a new one has its help text, and own and repeated ones keep theirs', (t) => {
+  const table = new MetadataTable({ monotonicMs: () => 0 }, IDLE_MS);
+  table.setOwn('own', { help: 'Ours' });
+  table.setReported('steady', { help: 'Scraped' });
+  for (let at = 0; at < 50_000; at += 1) {
+    table.setReported(`gone_${at}`, { help: 'Gone' });
+    if (at % 1000 === 0) table.setReported('steady', { type: 'gauge' });
+  }
+  table.setReported('new', { help: 'New' });
+  const all = table.all();
+  t.is(all.get('own')?.help, 'Ours');
+  t.deepEqual(all.get('steady'), { type: 'gauge', help: 'Scraped', unit: '' });
+  t.is(all.get('new')?.help, 'New');
+  t.false(all.has('gone_0'));
+});
+
+test('a help text that is no longer repeated is dropped as others arrive', (t) => {
+  let nowMs = 0;
+  const table = new MetadataTable({ monotonicMs: () => nowMs }, IDLE_MS);
+  for (const name of ['a', 'b', 'c']) {
+    table.setReported(name, { help: name });
+    nowMs += IDLE_MS;
+  }
+  t.deepEqual([...table.all().keys()], ['b', 'c']);
+});
