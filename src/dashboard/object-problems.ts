@@ -56,9 +56,10 @@ export function troublesIn(seen: Seen, nowMs: number, certificates: readonly Ser
     ...certificateTroubles(certificates, events, nowMs),
   ];
   const rank = ({ severity, kind }: Trouble): number => (severity === 'bad' ? 0 : 2) + (kind === 'Node' ? 0 : 1);
-  return all
-    .map((trouble) => ({ ...trouble, reason: shortened(trouble.reason) }))
-    .toSorted((a, b) => rank(a) - rank(b) || b.sinceMs - a.sinceMs);
+  // A node's problem is bounded already, and the command that helps comes late in its text.
+  const bounded = (one: Trouble): Trouble =>
+    one.state === 'Problem' ? one : { ...one, reason: shortened(one.reason) };
+  return all.map(bounded).toSorted((a, b) => rank(a) - rank(b) || b.sinceMs - a.sinceMs);
 }
 
 function nodeTroubles({ nodes }: Seen): Trouble[] {

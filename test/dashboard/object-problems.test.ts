@@ -1,5 +1,6 @@
 /** What the first page of the dashboard says about objects. */
 import test from 'ava';
+import { PROBLEMS_ANNOTATION } from '#src/api/node-problems.ts';
 import type { Event } from '#src/api/objects/event.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Served } from '#src/dashboard/certificates.ts';
@@ -249,4 +250,14 @@ test('changes of the last hour: new versions and restarts, not what is older', (
       what: 'was updated to revision 3 (image web:3)',
     },
   ]);
+});
+
+test("a node's long problem is shown whole, with the command at its end", (t) => {
+  const cause = `${'a long cause; '.repeat(40)}its Pods: 'kubectl get pods -n shop'`;
+  const problems = JSON.stringify([{ part: 'elections', sinceMs: NOW, cause, effect: 'Requests wait.' }]);
+  const node = {
+    metadata: { name: 'n1', annotations: { [PROBLEMS_ANNOTATION]: problems } },
+    status: { conditions: [{ type: 'Ready', status: 'True' }] },
+  };
+  t.like(troublesIn({ ...none, nodes: [node] }, NOW), [{ reason: `elections: ${cause}. Requests wait.` }]);
 });

@@ -1,6 +1,7 @@
 /** Whole nodes in virtual time: a store near its quota and repeated elections are problems that name their cause. */
 import test from 'ava';
 import { storeLimitOf, storeNoteOf, usualQuotaBytes } from '#src/cluster/store-limit.ts';
+import type { Trouble } from '#src/dashboard/answers.ts';
 import { parseNodeConfig } from '#src/node/config.ts';
 import { ELECTIONS_MIN } from '#src/node/pressure.ts';
 import { Stage } from '#test/cluster/stage.ts';
@@ -31,6 +32,13 @@ test('the smallest server sets the quota; the problem names the largest share, a
       effect: 'At the quota, new objects will be refused.',
     },
   ]);
+  await stage.pass(5000);
+  const { troubles } = (await stage.call('n2', 'GET', '/ui/api/overview')).body as { troubles: Trouble[] };
+  t.regex(
+    troubles.map(({ reason }) => reason).join('\n'),
+    /^store: .*configmaps in namespace default take the most, 6 MiB: 'kubectl get configmaps -n default'/m,
+    'the dashboard shows the culprit and the command',
+  );
   t.deepEqual([await create(), await create(), await create()], [201, 201, 507]);
 
   t.is((await stage.ask('n1', 'remove', 'n4', { force: true })).status, 200);
