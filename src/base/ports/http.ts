@@ -28,6 +28,16 @@ export interface HttpServerIdentity {
   clientAuthorityPem: string;
 }
 
+export interface HttpBodyLimits {
+  bytesMax: number;
+  timeoutMs: number;
+  /**
+   * Once `atBytes` have arrived, reading stops until `wait` has resolved, so that the rest stays with the client. If `wait` rejects, so
+   * does the read. A driver that already holds the whole body may ignore this.
+   */
+  pause?: { atBytes: number; wait: () => Promise<unknown> };
+}
+
 export interface HttpRequest {
   method: string;
   /** Path and query as sent, percent-encoded. */
@@ -40,7 +50,7 @@ export interface HttpRequest {
   /** Present when a client certificate was verified against `clientAuthorityPem`. */
   client?: HttpClientIdentity;
   /** Reads the whole body. Faults: HTTP_BODY_TOO_LARGE (413), HTTP_BODY_TIMEOUT (408), HTTP_ABORTED. */
-  body(limits: { bytesMax: number; timeoutMs: number }): Promise<Uint8Array>;
+  body(limits: HttpBodyLimits): Promise<Uint8Array>;
   /**
    * The body in parts, as fast as they are taken, instead of `body`. Absent: the body has been read already. Faults:
    * HTTP_ABORTED.

@@ -4,7 +4,7 @@ import type { Http2Session, IncomingHttpHeaders, ServerHttp2Stream } from 'node:
 import type { Socket } from 'node:net';
 import type { PeerCertificate, TLSSocket } from 'node:tls';
 import { Fault, messageOf } from '#src/base/fault.ts';
-import type { HttpClientIdentity, HttpHeaders, HttpRequest } from '#src/base/ports/http.ts';
+import type { HttpBodyLimits, HttpClientIdentity, HttpHeaders, HttpRequest } from '#src/base/ports/http.ts';
 import { headersOf } from './headers.ts';
 
 type Body = IncomingMessage | ServerHttp2Stream;
@@ -45,14 +45,12 @@ function subjectOf(socket: TLSSocket): HttpClientIdentity | undefined {
   return { commonName, organizations, expiresMs: Date.parse(certificate.valid_to), fingerprint };
 }
 
-interface Limits {
-  bytesMax: number;
-  timeoutMs: number;
+interface Limits extends HttpBodyLimits {
   /** The header content-length. */
   announced: string | undefined;
 }
 
-function readBody(request: Body, { bytesMax, timeoutMs, announced }: Limits): Promise<Uint8Array> {
+function readBody(request: Body, { bytesMax, timeoutMs, pause, announced }: Limits): Promise<Uint8Array> {
   return new Promise((resolve, reject) => {
     const chunks: Buffer[] = [];
     let size = 0;
@@ -60,7 +58,7 @@ function readBody(request: Body, { bytesMax, timeoutMs, announced }: Limits): Pr
       () => finish(new Fault('HTTP_BODY_TIMEOUT', `the body did not arrive within ${timeoutMs} ms`, 'never')),
       timeoutMs,
     );
-    function finish(fault?: Fault): void {
+    function finish(fault?: Error): void {
       clearTimeout(timer);
       request.removeAllListeners('data');
       if (fault) {
@@ -79,8 +77,11 @@ function readBody(request: Body, { bytesMax, timeoutMs, announced }: Limits): Pr
     }
     request.on('data', (chunk: Buffer) => {
       size += chunk.length;
-      if (size > bytesMax) finish(tooLarge());
-      else chunks.push(chunk);
+      if (size > bytesMax) return finish(tooLarge());
+      chunks.push(chunk);
+      if (pause === undefined || size < pause.atBytes || size - chunk.length >= pause.atBytes) return;
+      request.pause();
+      pause.wait().then(() => request.resume(), finish);
     });
     let ended = false;
     request.once('end', () => {

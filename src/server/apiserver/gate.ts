@@ -32,7 +32,7 @@ import { consulting } from './consult.ts';
 import { Deadlines } from './deadlines.ts';
 import { Exchange } from './exchange.ts';
 import { createFairness, type Fairness, type Seat } from './fairness/fairness.ts';
-import { LARGE_WRITE_BYTES, LargeWrites } from './fairness/large-writes.ts';
+import { LARGE_WRITE_BYTES, LargeWrites, waitingIfLarge } from './fairness/large-writes.ts';
 import { RequestLoad } from './fairness/request-load.ts';
 import { bytesOfRequest, widthOf, widthOfBytes } from './fairness/width.ts';
 import { BodyReader } from './intake.ts';
@@ -372,17 +372,23 @@ async function serveInTurn(
   const timer = info.longRunning ? undefined : armDeadline(state, exchange);
   state[info.longRunning ? 'longRunning' : 'short'] += 1;
   let seat: Seat | undefined;
-  let endLarge: (() => void) | undefined;
+  /** The admission of a large write. It may still be pending when a body of unknown length has failed. */
+  let large: Promise<() => void> | undefined;
+  const admitLarge = (bytes: number): Promise<unknown> => {
+    large ??= state.largeWrites.admit(exchange.identity.user, bytes);
+    return exchange.waits?.during(large) ?? large;
+  };
   try {
     const isServedHere = info.isResource && info.subresource !== 'proxy' && !isRemote(options.registry, target.route);
     const bytes = isServedHere ? bytesOf(options.registry, exchange, info) : 0;
     if (isServedHere) state.load.note(exchange.identity.user, info, bytes);
-    const isLarge = bytes >= LARGE_WRITE_BYTES && WRITES.has(info.verb) && !info.longRunning;
+    const isWrite = isServedHere && WRITES.has(info.verb) && !info.longRunning;
+    const isLarge = isWrite && bytes >= LARGE_WRITE_BYTES;
     if (isLarge) {
-      const admitted = state.largeWrites.admit(exchange.identity.user, bytes);
-      endLarge = await (exchange.waits?.during(admitted) ?? admitted);
+      await admitLarge(bytes);
       if (exchange.answered || exchange.response.closed) return;
-    }
+    } else if (isWrite && exchange.request.headers['content-length'] === undefined)
+      exchange.request = waitingIfLarge(exchange.request, () => admitLarge(BODY_BYTES_MAX));
     // Administrators have seats of their own.
     if (isServedHere && !exchange.identity.groups.includes('system:masters'))
       exchange.request = await state.bodyReader.take(exchange.identity.user, exchange.request);
@@ -402,7 +408,10 @@ async function serveInTurn(
   } finally {
     timer?.cancel();
     seat?.release();
-    endLarge?.();
+    large?.then(
+      (release) => release(),
+      () => undefined, // A refused write holds no bytes.
+    );
     state[info.longRunning ? 'longRunning' : 'short'] -= 1;
     notifyEnd(state);
   }
@@ -412,7 +421,7 @@ const notifyEnd = ({ settling }: GateState): void => settling?.();
 
 const WRITES: ReadonlySet<string> = new Set(['create', 'update', 'patch', 'delete']);
 
-/** About the bytes that a request writes or reads. A body of unknown length is bounded when it is read (intake.ts). */
+/** About the bytes that a request writes or reads. A body of unknown length is counted while it is read. */
 function bytesOf(registry: Registry, { request, query }: Exchange, info: RequestInfo): number {
   const announced = Number(request.headers['content-length'] ?? 0);
   // A longer body is refused unread.

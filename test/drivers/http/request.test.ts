@@ -1,4 +1,6 @@
 import type { IncomingMessage } from 'node:http';
+import { PassThrough } from 'node:stream';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import test from 'ava';
 import { requestOf } from '#src/drivers/http/request.ts';
 
@@ -19,4 +21,32 @@ function requestWith(validTo: Date): IncomingMessage {
 test('a certificate that ends while its connection is open names nobody any more', (t) => {
   t.is(requestOf(requestWith(new Date(Date.now() + 60_000))).client?.commonName, 'jane');
   t.is(requestOf(requestWith(new Date(Date.now() - 60_000))).client, undefined);
+});
+
+/** A body of three parts of 10 bytes, whose read pauses at 15 bytes until `wait` settles. */
+async function pausedBody(wait: Promise<void>): Promise<{ stream: PassThrough; body: Promise<Uint8Array> }> {
+  const stream = new PassThrough();
+  const request = requestOf(Object.assign(stream, requestWith(new Date())));
+  const body = request.body({ bytesMax: 100, timeoutMs: 60_000, pause: { atBytes: 15, wait: () => wait } });
+  for (let part = 0; part < 3; part += 1) {
+    stream.write(Buffer.alloc(10));
+    await nextTurn();
+  }
+  stream.end();
+  return { stream, body };
+}
+
+test('a body is not read beyond its pause until the wait has ended', async (t) => {
+  const wait = Promise.withResolvers<void>();
+  const { stream, body } = await pausedBody(wait.promise);
+  t.is(stream.readableLength, 10);
+  wait.resolve();
+  t.is((await body).length, 30);
+});
+
+test('a body whose wait fails rejects with that error', async (t) => {
+  const wait = Promise.withResolvers<void>();
+  const { body } = await pausedBody(wait.promise);
+  wait.reject(new Error('refused'));
+  await t.throwsAsync(body, { message: 'refused' });
 });

@@ -4,6 +4,7 @@
  * seat, so small writes never wait behind it. Administrators are no exception.
  */
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
+import type { HttpRequest } from '#src/base/ports/http.ts';
 import { QUEUE_WAIT_MS_MAX, tooMany } from './fairness.ts';
 
 const MIB = 1024 * 1024;
@@ -83,4 +84,16 @@ export class LargeWrites {
       write.start();
     }
   }
+}
+
+/** For a body of unknown length: reading it waits for `admit` as soon as it turns out to be large. `admit` may be called twice. */
+export function waitingIfLarge(request: HttpRequest, admit: () => Promise<unknown>): HttpRequest {
+  return {
+    ...request,
+    async body(limits) {
+      const bytes = await request.body({ ...limits, pause: { atBytes: LARGE_WRITE_BYTES, wait: admit } });
+      if (bytes.length >= LARGE_WRITE_BYTES) await admit();
+      return bytes;
+    },
+  };
 }

@@ -60,3 +60,20 @@ test("a user's large writes that hang hold up only that user's large writes, als
   await runFor(f.world, QUEUE_WAIT_MS_MAX);
   t.is(patch.status, 429);
 });
+
+test('a create without Content-Length waits only if its body is large, and frees its bytes when it ends', async (t) => {
+  const f = await serverFixture();
+  const create = (name: string, bytes: number) => ({
+    method: 'POST',
+    url: MAPS,
+    body: { metadata: { name }, data: { a: 'x'.repeat(bytes) } },
+  });
+  for (const name of ['first', 'second']) t.is((await f.ask(create(name, 100_000))).status, 201);
+  f.open({ method: 'POST', url: MAPS, bodyless: true, headers: { 'content-length': String(2 * MIB) } });
+  const large = f.open(create('large', 100_000));
+
+  t.is((await f.ask(create('small', 100))).status, 201);
+  t.is(large.status, 0);
+  await runFor(f.world, QUEUE_WAIT_MS_MAX);
+  t.is(large.status, 429);
+});
