@@ -14,12 +14,14 @@ if (directory !== undefined && process.argv[2] === 'server') {
   };
   let last = now();
   let longestMs = 0;
-  // A timer fires once a turn when it is late: what lies between two ticks is one turn, or a millisecond of short ones.
-  setInterval(() => {
+  // An unreferenced immediate runs once in each turn. Unlike a timer it never wakes the process, which would slow down what is measured.
+  const endTurn = () => {
     const at = now();
     if (at - last > longestMs) longestMs = at - last;
     last = at;
-  }, 1).unref();
+    setImmediate(endTurn).unref();
+  };
+  endTurn();
   process.on('SIGUSR2', () => {
     writeFileSync(join(directory, String(process.pid)), String(longestMs));
     longestMs = 0;

@@ -1,9 +1,10 @@
-/** What one tenant does wrong in `npm run bench -- neighbours`. Mistakes that need a kubelet are not among them. */
+/** What one tenant does wrong in `npm run bench -- neighbours`. Mistakes inside a container are not among them. */
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from 'node:tls';
+import type { Pod } from '#src/api/objects/pod.ts';
 import type { ApiCaller, Caller } from '#test/support/api-caller.ts';
 import { helmRelease } from '#test/support/helm-release.ts';
 
@@ -26,6 +27,8 @@ export interface Mistake {
   prepare?: (neighbour: Neighbour) => Promise<unknown>;
   play: (neighbour: Neighbour) => Promise<unknown>;
 }
+
+const FULL_NODE = 'full';
 
 const pathOf = ({ namespace }: Neighbour, plural: string, group = '/api/v1'): string =>
   `${group}/namespaces/${namespace}/${plural}`;
@@ -88,18 +91,25 @@ export const MISTAKES: Record<string, Mistake> = {
   },
   replicas: {
     what: 'a Deployment asks for a million Pods that fit nowhere',
-    async play(n) {
-      const containers = [{ name: 'c', image: 'x', resources: { requests: { cpu: '500' } } }];
-      const template = { metadata: { labels: { a: 'b' } }, spec: { containers } };
-      const spec = { replicas: 1_000_000, selector: { matchLabels: { a: 'b' } }, template };
-      await n.ask('POST', pathOf(n, 'deployments', '/apis/apps/v1'), { metadata: { name: 'app' }, spec });
-      await rest(n);
-    },
+    play: (n) => deployOversized(n, 1_000_000).then(() => rest(n)),
+  },
+  rejected: {
+    what: 'a Deployment names a node that rejects its 5 Pods, so they are replaced without end',
+    prepare: (n) => n.admin.must('POST', '/api/v1/nodes', { metadata: { name: FULL_NODE } }),
+    play: (n) => deployOversized(n, 5, FULL_NODE).then(() => rejectPods(n)),
   },
   webhook: {
     what: "500 clients write while the namespace's own webhook hangs",
     prepare: (n) => makeMaps(n, 500 * n.scale, 1),
-    play: writeBehindWebhook,
+    play: (n) =>
+      withHangingWebhook(n, { matchLabels: { 'kubernetes.io/metadata.name': n.namespace } }, () => {
+        void repeat(n, { clients: 500 * n.scale }, (count, client) => touch(n, count, client));
+        return rest(n);
+      }),
+  },
+  'webhook-all': {
+    what: "a webhook for all objects of all namespaces hangs; the other tenant's writes must wait for it",
+    play: (n) => withHangingWebhook(n, {}, () => rest(n)),
   },
   deaf: {
     what: '100 watches of a changing object are never read',
@@ -123,7 +133,29 @@ export const MISTAKES: Record<string, Mistake> = {
   },
 };
 
-async function writeBehindWebhook(n: Neighbour): Promise<void> {
+function deployOversized(n: Neighbour, replicas: number, nodeName?: string): Promise<void> {
+  const containers = [{ name: 'c', image: 'x', resources: { requests: { cpu: '500' } } }];
+  const template = { metadata: { labels: { a: 'b' } }, spec: { containers, nodeName } };
+  const spec = { replicas, selector: { matchLabels: { a: 'b' } }, template };
+  return n.ask('POST', pathOf(n, 'deployments', '/apis/apps/v1'), { metadata: { name: 'app' }, spec });
+}
+
+/** Stands in for the kubelet of a node that has no room for the Pods that are bound to it. */
+function rejectPods(n: Neighbour): Promise<unknown> {
+  const pods = pathOf(n, 'pods');
+  const status = { phase: 'Failed', reason: 'OutOfcpu' };
+  return repeat(n, { clients: 1 }, async () => {
+    const { items } = await n.admin.must<{ items: Pod[] }>('GET', `${pods}?fieldSelector=status.phase%3DPending`);
+    await Promise.all(items.map(({ metadata }) => n.ask('PATCH', `${pods}/${metadata.name}/status`, { status })));
+    await sleep(20);
+  });
+}
+
+async function withHangingWebhook(
+  n: Neighbour,
+  namespaceSelector: object,
+  play: () => Promise<unknown>,
+): Promise<void> {
   const sockets: Socket[] = [];
   const server = createServer((socket) => void sockets.push(socket.on('error', () => undefined).resume()));
   await once(server.listen(0, '127.0.0.1'), 'listening');
@@ -134,13 +166,12 @@ async function writeBehindWebhook(n: Neighbour): Promise<void> {
     failurePolicy: 'Ignore',
     clientConfig: { url: `https://127.0.0.1:${(server.address() as AddressInfo).port}/` },
     rules: [{ apiGroups: ['*'], apiVersions: ['*'], operations: ['CREATE', 'UPDATE'], resources: ['*'] }],
-    namespaceSelector: { matchLabels: { 'kubernetes.io/metadata.name': n.namespace } },
+    namespaceSelector,
   };
   try {
     const path = '/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations';
     await n.admin.must('POST', path, { metadata: { name: n.namespace }, webhooks: [webhook] });
-    void repeat(n, { clients: 500 * n.scale }, (count, client) => touch(n, count, client));
-    await rest(n);
+    await play();
   } finally {
     server.close();
     for (const socket of sockets) socket.destroy();
