@@ -12,6 +12,7 @@ import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/s
 import { hasEnded } from '#src/api/pod-state.ts';
 import { AWAITS_RESTORE, DIRECTORY_USED, LOCAL_PATH, NODE_ATTRIBUTE, REPLICATED } from '#src/api/volume-binding.ts';
 import { HOSTNAME_LABEL } from '#src/api/well-known.ts';
+import { FIRST_KEY, WHOLE_RANGE } from '#src/base/store/view.ts';
 import { isFault } from '#src/base/fault.ts';
 import type { Operation } from '#src/base/store/command.ts';
 import { SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
@@ -88,7 +89,7 @@ export async function planClusterRestore(facts: ClusterFacts): Promise<ClusterPl
   };
   return {
     namespaces: listed(facts, 'Namespace').map(nameOf),
-    objectCount: store.range({ from: '/registry/', to: '/registry0', limit: 1 }).count,
+    objectCount: store.range({ from: '/registry/', to: '/registry0', ...FIRST_KEY }).count,
     volumes: volumes.fates,
     has: volumes.fates.flatMap(({ fate, volume }) => (fate === 'filled' ? [volume] : [])),
     lacks: lost.map(({ volume }) => volume),
@@ -151,7 +152,7 @@ async function planVolumes(facts: ClusterFacts): Promise<Part & { fates: VolumeF
     operations.push(put('PersistentVolume', next));
   }
   for (const id of obsolete) operations.push({ type: 'delete', key: `/kontiki/volumes/${id}` });
-  const places = facts.store.range({ from: '/kontiki/volume-places/', to: '/kontiki/volume-places0', limit: 0 });
+  const places = facts.store.range({ from: '/kontiki/volume-places/', to: '/kontiki/volume-places0', ...WHOLE_RANGE });
   for (const { key } of places.items) operations.push({ type: 'delete', key });
   const hasSnapshots = [...records.values()].some(({ snapshots }) => snapshots.some(({ id }) => !isForBackup(id)));
   const notes = hasSnapshots ? ['a backup has no content of VolumeSnapshots: delete those of replicated volumes'] : [];
@@ -278,7 +279,7 @@ const newMetadata = (name: string, { uuid, nowMs }: ClusterFacts): NonNullable<K
 
 function listed<T extends KubeObject>({ store, open }: ClusterFacts, name: string): T[] {
   const kind = kindOf(name);
-  const { items } = store.range({ ...objectRange(kind, undefined), limit: 0 });
+  const { items } = store.range({ ...objectRange(kind, undefined), ...WHOLE_RANGE });
   return items.map(({ key, value }) => objectOf(kind, open(key, value)) as T);
 }
 

@@ -5,6 +5,7 @@ import { KINDS, type Kind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ClusterRoleBinding, RoleBinding } from '#src/api/objects/access.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
+import { WHOLE_RANGE } from '#src/base/store/view.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { getRecord } from '#src/cluster/record-data.ts';
@@ -60,7 +61,7 @@ export async function readNamespace(
   // Without a limit: a restore in place removes every object that the list lacks.
   const listed = (kind: Kind, namespace?: string): Stored[] =>
     store
-      .range({ ...objectRange(kind, namespace), limit: 0 })
+      .range({ ...objectRange(kind, namespace), ...WHOLE_RANGE })
       .items.map(({ key, value }) => ({ kind, object: objectOf(kind, open(key, value)) }));
   const whole = around.flatMap((kind) => listed(kind));
   const all = <T extends KubeObject>(resource: string): T[] =>

@@ -8,7 +8,7 @@ import { Fault } from '#src/base/fault.ts';
 import { pemsIn } from '#src/base/pem.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Operation, Proposer } from '#src/base/store/command.ts';
-import type { Reader, StoreView } from '#src/base/store/view.ts';
+import { type Reader, type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 import { expiredBeforeMs, hasSurelyPassed, isDueAgain, watchClock } from '#src/base/stored-time.ts';
 import type { Keys } from './identity.ts';
 import { hashOf } from './join.ts';
@@ -95,7 +95,7 @@ export interface Access {
 }
 
 export function accessIn(view: StoreView): Map<string, AccessRecord> {
-  const { items } = view.range({ from: ACCESS, to: `${ACCESS}~`, limit: 0 });
+  const { items } = view.range({ from: ACCESS, to: `${ACCESS}~`, ...WHOLE_RANGE });
   return new Map(
     items.map(({ key, value }) => [
       key.slice(ACCESS.length),
@@ -109,7 +109,9 @@ export const putAccess = (fingerprint: string, record: AccessRecord): Operation 
   putRecord(ACCESS + fingerprint, record);
 
 const withdrawnIn = (view: StoreView): string[] =>
-  view.range({ from: WITHDRAWN, to: `${WITHDRAWN}~`, limit: 0 }).items.map(({ key }) => key.slice(WITHDRAWN.length));
+  view
+    .range({ from: WITHDRAWN, to: `${WITHDRAWN}~`, ...WHOLE_RANGE })
+    .items.map(({ key }) => key.slice(WITHDRAWN.length));
 
 /** No session that began with a certificate lasts longer. */
 const SESSIONS_MS = 86_400_000;

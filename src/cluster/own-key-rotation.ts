@@ -13,7 +13,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
-import type { Reader, StoreView } from '#src/base/store/view.ts';
+import { type Reader, type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
 import {
   type Condition,
@@ -202,7 +202,7 @@ function resealed(
   { crypto, keys, next, view }: { crypto: Crypto; keys: OwnKeys; next: string; view: StoreView },
   { prefix, field, contextOf, guard }: SealedPlace,
 ): { conditions: Condition[]; operations: Operation[] } {
-  const { items } = view.range({ from: prefix, to: `${prefix}~`, limit: 0 });
+  const { items } = view.range({ from: prefix, to: `${prefix}~`, ...WHOLE_RANGE });
   const operations = items.map(({ key }) => {
     const { revision: _own, ...record } = getRecord<Record<string, unknown>>(view, key)!;
     const context = contextOf(key.slice(prefix.length));

@@ -15,7 +15,7 @@
  *   /kontiki/signed-out/USER    when a user ended all sessions
  */
 import type { Condition, Operation, Transaction } from '#src/base/store/command.ts';
-import type { StoreView } from '#src/base/store/view.ts';
+import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 
 export const CLUSTER_KEY = '/kontiki/cluster';
 export const TRUST_KEY = '/kontiki/trust';
@@ -130,13 +130,13 @@ export function getNode(view: StoreView, name: string): Readonly<NodeRecord> | u
 }
 
 export function listNodes(view: StoreView): Map<string, Readonly<NodeRecord>> {
-  const { items } = view.range({ from: NODES, to: `${NODES}~`, limit: 0 });
+  const { items } = view.range({ from: NODES, to: `${NODES}~`, ...WHOLE_RANGE });
   return new Map(items.map(({ key, value }) => [key.slice(NODES.length), decode(value.bytes)]));
 }
 
 /** Used Pod ranges by number. */
 export function podRangesOf(view: StoreView): Map<number, { node: string; revision: number }> {
-  const { items } = view.range({ from: POD_RANGES, to: `${POD_RANGES}~`, limit: 0 });
+  const { items } = view.range({ from: POD_RANGES, to: `${POD_RANGES}~`, ...WHOLE_RANGE });
   return new Map(
     items.map(({ key, value }) => [
       Number(key.slice(POD_RANGES.length)),

@@ -3,7 +3,7 @@
  * time.
  * Read next: record-data.ts (keys and content), admission.ts (names and Pod ranges of new nodes).
  */
-import type { Reader, StoreView } from '#src/base/store/view.ts';
+import { type Reader, type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 import type { ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import type { Operation, Proposer } from '#src/base/store/command.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -256,7 +256,7 @@ function localRecords(
       return trust.sealed;
     },
     localReports() {
-      const { items } = reader.local().range({ from: CERTIFICATES, to: `${CERTIFICATES}~`, limit: 0 });
+      const { items } = reader.local().range({ from: CERTIFICATES, to: `${CERTIFICATES}~`, ...WHOLE_RANGE });
       return new Map(
         items.map(({ key, value }) => [
           key.slice(CERTIFICATES.length),
@@ -268,7 +268,7 @@ function localRecords(
     localDecisions: () => getRecord<{ decisions: Decision[] }>(reader.local(), DECISIONS)?.decisions ?? [],
     localFacts() {
       const view = reader.local();
-      const { items } = view.range({ from: HELD, to: `${HELD}~`, limit: 0 });
+      const { items } = view.range({ from: HELD, to: `${HELD}~`, ...WHOLE_RANGE });
       const zones = [...listNodes(view)].flatMap(([name, { member = name, zone }]) =>
         zone === undefined ? [] : [[member, zone]],
       );

@@ -6,7 +6,7 @@
 import type { Clock } from '#src/base/ports/clock.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { Operation, Proposer } from '#src/base/store/command.ts';
-import type { StoreView } from '#src/base/store/view.ts';
+import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 import { hasSurelyPassed, watchClock } from '#src/base/stored-time.ts';
 import { ATTEMPTS_MAX, DEADLINE_MS, getRecord, putRecord, TOKENS, unchanged } from './record-data.ts';
 
@@ -155,7 +155,7 @@ interface Known {
 }
 
 function tokensIn(view: StoreView): Known[] {
-  const { items } = view.range({ from: TOKENS, to: `${TOKENS}~`, limit: 0 });
+  const { items } = view.range({ from: TOKENS, to: `${TOKENS}~`, ...WHOLE_RANGE });
   return items.map(({ key, value }) => ({
     hash: key.slice(TOKENS.length),
     record: JSON.parse(new TextDecoder().decode(value.bytes)) as TokenRecord,

@@ -2,7 +2,7 @@
 import { findKind, type Kind } from '#src/api/kinds.ts';
 import type { SelfSubjectRulesReview } from '#src/api/objects/access.ts';
 import { NAMESPACES, PODS } from '#src/api/resources.ts';
-import type { StoreView } from '#src/base/store/view.ts';
+import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { objectRange } from '#src/server/registry/keys.ts';
@@ -113,7 +113,7 @@ export function createFind(of: { registry: Registry; clock: Clock; view: () => S
 
 function* namesOf(kind: Kind, view: StoreView): Generator<[namespace: string | undefined, name: string]> {
   const range = objectRange(kind, undefined);
-  for (const { key } of view.range({ ...range, limit: 0, uncounted: true }).items) {
+  for (const { key } of view.range({ ...range, ...WHOLE_RANGE, uncounted: true }).items) {
     const place = key.slice(range.from.length);
     const slash = place.indexOf('/');
     yield slash === -1 ? [undefined, place] : [place.slice(0, slash), place.slice(slash + 1)];

@@ -9,7 +9,7 @@
  *   placements/…         which cluster runs how much of it
  *   shares/CLUSTER/…     what a cluster reports about its share
  */
-import type { StoreView } from '#src/base/store/view.ts';
+import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 import { getRecord } from '#src/cluster/record-data.ts';
 
 export const MEMBERS = 'members/';
@@ -74,7 +74,7 @@ export interface InviteRecord {
 
 /** All records whose keys begin with `prefix`, by the rest of the key. */
 export function recordsIn<T>(view: StoreView, prefix: string): Map<string, T> {
-  const { items } = view.range({ from: prefix, to: endOf(prefix), limit: 0 });
+  const { items } = view.range({ from: prefix, to: endOf(prefix), ...WHOLE_RANGE });
   return new Map(items.map(({ key }) => [key.slice(prefix.length), getRecord<T>(view, key)!]));
 }
 

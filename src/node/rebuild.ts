@@ -4,6 +4,7 @@
  * majority (docs/developers/raft-traps.md A3.27). The revision jumps far ahead, so that no client mistakes new state for old.
  * The trust roots stay, so kubeconfigs and Pods' tokens keep working.
  */
+import { WHOLE_RANGE } from '#src/base/store/view.ts';
 import { beginRebuild, endRebuild, writeIdentity, type Identity, type Keys } from '#src/cluster/identity.ts';
 import { issuePeer, issueServing, openTrust, publicTrust } from '#src/cluster/pki.ts';
 import {
@@ -151,7 +152,7 @@ const FORMER_MAX = 16;
 const RECORDS_MAX = 100_000;
 
 function freePodIndex(store: Store): number {
-  const { items } = store.range({ from: '/kontiki/podcidr/', to: '/kontiki/podcidr0', limit: 0 });
+  const { items } = store.range({ from: '/kontiki/podcidr/', to: '/kontiki/podcidr0', ...WHOLE_RANGE });
   const taken = new Set(items.map(({ key }) => Number(key.slice('/kontiki/podcidr/'.length))));
   let index = 0;
   while (taken.has(index)) index += 1;

@@ -80,7 +80,7 @@ function* objectsIn(
   { store, kind, open }: { store: Store; kind: Kind; open: Open },
   state: StoredState,
 ): Generator<KubeObject> {
-  const { items } = store.range({ ...objectRange(kind, undefined), limit: OBJECTS_MAX });
+  const { items } = store.range({ ...objectRange(kind, undefined), limit: OBJECTS_MAX, bytesMax: Infinity });
   for (const { key, value } of items) {
     const note = (why: string): void =>
       void (state.problems.length < PROBLEMS_MAX && state.problems.push(`${key}: ${why}`));

@@ -1,5 +1,6 @@
 /** A machine loses its disk, its member is removed, and it comes back under its name: as another member (A3.12). */
 import test, { type ExecutionContext } from 'ava';
+import { WHOLE_RANGE } from '#src/base/store/view.ts';
 import type { DiskMedium } from '#src/lab/sim/disk.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 import { createWorkload } from '#src/lab/sim/workload.ts';
@@ -46,7 +47,7 @@ for (const seed of isLong ? [21, 22, 23] : [21]) {
     await stage.until('all have answers', () => workload.isIdle());
     workload.close();
     const ranges = cluster.node('n1').process?.node.inspect()?.reads.local();
-    t.is(ranges?.range({ from: '/kontiki/podcidr/', to: '/kontiki/podcidr0', limit: 0 }).items.length, 3);
+    t.is(ranges?.range({ from: '/kontiki/podcidr/', to: '/kontiki/podcidr0', ...WHOLE_RANGE }).items.length, 3);
     t.deepEqual(stage.leader?.replica.removed, [victim, `${victim}.2`]);
     // The newest member answers to the node's name in every command.
     t.is((await stage.ask('n1', 'demote', victim)).status, 200);

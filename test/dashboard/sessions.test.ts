@@ -1,6 +1,7 @@
 /** Signing in at the dashboard, and requests that other sites make a browser send. */
 import test from 'ava';
 import { ApiError } from '#src/api/api-error.ts';
+import { WHOLE_RANGE } from '#src/base/store/view.ts';
 import { ANSWERS_PER_USER_MAX, UserTurns } from '#src/dashboard/user-turns.ts';
 import { parseAuditPolicy } from '#src/server/apiserver/audit/policy.ts';
 import { isFromOtherSite } from '#src/server/apiserver/authenticate.ts';
@@ -103,7 +104,7 @@ test('a login and a sign-out count on all nodes, and the store learns no token',
     401,
     'a copy of the token is worth nothing',
   );
-  const { items } = f.replica.store.range({ from: '/kontiki/', to: '/kontiki0', limit: 0 });
+  const { items } = f.replica.store.range({ from: '/kontiki/', to: '/kontiki0', ...WHOLE_RANGE });
   const stored = items.map(({ key, value }) => key + new TextDecoder().decode(value.bytes)).join('\n');
   t.false([login, token].some((one) => stored.includes(one.split('.')[2] ?? '')));
 });
@@ -150,7 +151,7 @@ test('all sessions have ended: also one that an open login would begin; one sess
 
 test('records of tokens that are over are removed with the next one', async (t) => {
   const f = await fixture();
-  const spent = () => f.replica.store.range({ from: '/kontiki/spent', to: '/kontiki/spent~', limit: 0 }).count;
+  const spent = () => f.replica.store.range({ from: '/kontiki/spent', to: '/kontiki/spent~', ...WHOLE_RANGE }).count;
   const spend = (id: string) => {
     const issuedMs = f.clock.wallMs();
     const ends = { expiresMs: issuedMs + 60_000, untilMs: Infinity };

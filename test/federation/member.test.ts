@@ -2,6 +2,7 @@
 import test from 'ava';
 
 import { runFor, settle } from '#test/support/virtual.ts';
+import { WHOLE_RANGE } from '#src/base/store/view.ts';
 import { DISK, found } from './founded.ts';
 
 const OBJECTS = 13;
@@ -12,7 +13,7 @@ test('the log is cut off behind snapshots, and the next leader of the cluster fi
   const { world, member, cluster } = await found();
   const stored = (): number =>
     cluster.store
-      .range({ from: DISK, to: `${DISK}~`, limit: 0 })
+      .range({ from: DISK, to: `${DISK}~`, ...WHOLE_RANGE })
       .items.reduce((sum, { value }) => sum + value.bytes.length, 0);
   let most = 0;
   for (let write = 0; write < WRITES; write += 1) {

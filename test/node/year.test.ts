@@ -5,6 +5,7 @@
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import test from 'ava';
+import { WHOLE_RANGE } from '#src/base/store/view.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import type { CertificatesView } from '#src/cluster/rotator.ts';
 import { ApiClient } from '#src/lab/sim/api-client.ts';
@@ -59,7 +60,7 @@ function heapKb(): number {
 async function measure(stage: Stage) {
   const { world, nodes, agents } = stage.cluster;
   const all = [...nodes, ...agents];
-  const { items } = newestView(nodes)!.range({ from: '', to: '\uffff', limit: 0 });
+  const { items } = newestView(nodes)!.range({ from: '', to: '\uffff', ...WHOLE_RANGE });
   const files = await settle(world, Promise.all(all.map(({ process }) => filesOn(process!.disk))));
   let series = 0;
   for (const { name } of nodes) series += (await stage.text(name, '/metrics')).split('\n').length;

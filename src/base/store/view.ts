@@ -34,13 +34,21 @@ export interface KeyRange {
 export interface RangeOptions extends KeyRange {
   /** The most items; 0: all. */
   limit: number;
-  /** The result ends with the value that reaches this many bytes. Whoever decodes objects of users must give it. */
-  bytesMax?: number;
+  /** The result ends with the value that reaches this many bytes. */
+  bytesMax: number;
   /** Reads history. */
   atRevision?: number;
   /** `count` is 0, and keys beyond the result cost nothing, also of the past. */
   uncounted?: boolean;
 }
+
+/**
+ * The limits of a read that needs every key of its range. Use it for the cluster's own records, for rules that must all be applied,
+ * and where only keys are read. Code that decodes the objects of users reads them in steps, with a budget for each.
+ */
+export const WHOLE_RANGE = { limit: 0, bytesMax: Infinity } as const;
+/** The limits of a read that needs only the first key of its range, or the number of keys. */
+export const FIRST_KEY = { limit: 1, bytesMax: Infinity } as const;
 
 export interface RangeResult {
   items: { key: Key; value: Value }[];

@@ -4,6 +4,7 @@ import { open } from 'node:fs/promises';
 import { request } from 'node:https';
 import { dirname, resolve } from 'node:path';
 import { text } from 'node:stream/consumers';
+import { FIRST_KEY } from '#src/base/store/view.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import { keysAt } from '#src/cluster/own-key.ts';
 import { isThere } from '#src/host/cluster-files.ts';
@@ -232,7 +233,7 @@ async function opening<T>(file: string, use: (backup: OpenBackup, bytes: number)
 async function printSummary(file: string, isJson: boolean, name = file): Promise<void> {
   await opening(file, async ({ header, body }, bytes) => {
     const store = await storeFrom(body());
-    const keys = store.range({ from: '', to: '~~', limit: 1 }).count;
+    const keys = store.range({ from: '', to: '~~', ...FIRST_KEY }).count;
     const { clusterId, node, takenAtMs, revision, index, term, voters } = header;
     if (isJson) {
       // The header also has the key of the cluster.

@@ -10,7 +10,7 @@
  *
  * A sync is atomic, unless it is larger than SYNC_BYTES_MAX.
  */
-import type { Reader, StoreView } from '#src/base/store/view.ts';
+import { FIRST_KEY, type Reader, type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 import { getRecord, putRecord } from '#src/cluster/record-data.ts';
 import type { Disk, DiskFile } from '#src/base/ports/disk.ts';
 import type { Condition, Operation, Proposer } from '#src/base/store/command.ts';
@@ -202,7 +202,7 @@ export async function openClusterDisk(options: ClusterDiskOptions): Promise<Clus
 
 /** Removes everything that such a disk has left in the store. */
 export function removalOf(view: StoreView, prefix: string): Operation[] {
-  return removal(prefix, view.range({ from: prefix, to: `${prefix}~`, limit: 1 }).count);
+  return removal(prefix, view.range({ from: prefix, to: `${prefix}~`, ...FIRST_KEY }).count);
 }
 
 /** Removes up to `count` keys that begin with this. */
@@ -311,7 +311,7 @@ class StoredDisk implements ClusterDisk {
     const { prefix } = this.#options;
     const byId = new Map<number, Content>();
     const names = `${prefix}names/`;
-    for (const { key } of view.range({ from: names, to: `${names}~`, limit: 0, uncounted: true }).items) {
+    for (const { key } of view.range({ from: names, to: `${names}~`, ...WHOLE_RANGE, uncounted: true }).items) {
       const path = key.slice(names.length);
       const { revision: _own, ...name } = getRecord<Name & { revision: number }>(view, key)!;
       this.#stored.set(path, JSON.stringify(name));
@@ -324,7 +324,7 @@ class StoredDisk implements ClusterDisk {
       }
     }
     const pages = `${prefix}pages/`;
-    for (const { key, value } of view.range({ from: pages, to: `${pages}~`, limit: 0, uncounted: true }).items) {
+    for (const { key, value } of view.range({ from: pages, to: `${pages}~`, ...WHOLE_RANGE, uncounted: true }).items) {
       const [id = '', page = ''] = key.slice(pages.length).split('/');
       this.#keeps(Number(id), 1);
       this.#nextId = Math.max(this.#nextId, Number(id) + 1);

@@ -10,7 +10,7 @@ import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { ENDPOINT_SLICES, SERVICES } from '#src/api/resources.ts';
 import { SERVICE_NAME_LABEL, SERVICE_LABEL } from '#src/api/well-known.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
-import type { StoreView } from '#src/base/store/view.ts';
+import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 import { createEventRecorder, type EventRecorder } from '#src/client/event-recorder.ts';
 import { getRecord } from '#src/cluster/record-data.ts';
 import type { Federation, FederationWork } from '#src/federation/federation.ts';
@@ -214,7 +214,7 @@ class ServiceRounds {
     const term = this.#federation.leadingTerm();
     if (term === undefined) return;
     for (const prefix of [EXPORTS, RELAYS]) {
-      for (const { key } of view.range({ from: prefix, to: endOf(prefix), limit: 0 }).items) {
+      for (const { key } of view.range({ from: prefix, to: endOf(prefix), ...WHOLE_RANGE }).items) {
         if (!members.has(clusterIn(key, prefix))) writes.remove(key, { type: 'entryTerm', term });
       }
     }

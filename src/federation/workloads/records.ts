@@ -8,7 +8,7 @@
  * KEY is KIND.GROUP/NAMESPACE/NAME, with `-` for no namespace.
  */
 import type { KubeObject } from '#src/api/object.ts';
-import type { StoreView } from '#src/base/store/view.ts';
+import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 import { getRecord } from '#src/cluster/record-data.ts';
 import type { Health } from '../placement/health.ts';
 import type { OverridePolicy } from '../placement/overrides.ts';
@@ -145,7 +145,7 @@ const decoded = new WeakMap<Uint8Array, object>();
 /** They are shared by all readers: never change one. */
 export function records<T extends object>(view: StoreView, prefix: string): Map<string, T> {
   const found = new Map<string, T>();
-  for (const { key, value } of view.range({ from: prefix, to: endOf(prefix), limit: 0 }).items) {
+  for (const { key, value } of view.range({ from: prefix, to: endOf(prefix), ...WHOLE_RANGE }).items) {
     let record = decoded.get(value.bytes) as T | undefined;
     if (record === undefined) {
       // The store adds the revision to each record.

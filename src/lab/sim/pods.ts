@@ -5,7 +5,7 @@
  */
 import { ApiClient } from './api-client.ts';
 import { hasEnded } from '#src/api/pod-state.ts';
-import type { StoreView } from '#src/base/store/view.ts';
+import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 import type { SimCluster } from './cluster.ts';
 import { newestView } from './node.ts';
 
@@ -137,7 +137,7 @@ function createView({ nodes }: SimCluster): View {
   const newest = (): StoreView | undefined => newestView(nodes);
   return {
     pods() {
-      const items = newest()?.range({ ...podsRange, limit: 0 }).items ?? [];
+      const items = newest()?.range({ ...podsRange, ...WHOLE_RANGE }).items ?? [];
       return items.map(({ value }) => parse(value.bytes) as PodObject);
     },
     replicas() {
@@ -178,7 +178,7 @@ function finalPhaseCheck(cluster: SimCluster): () => void {
   return () => {
     const view = newestView(cluster.nodes);
     if (view === undefined || view.revision <= revision) return;
-    const present = new Set(view.range({ ...podsRange, limit: 0 }).items.map(({ key }) => key));
+    const present = new Set(view.range({ ...podsRange, ...WHOLE_RANGE }).items.map(({ key }) => key));
     for (const key of revision < view.compactedRevision ? [] : keys.difference(present)) {
       let last = view.getAt(key, revision);
       for (let at = revision + 1; at < view.revision; at += 1) last = view.getAt(key, at) ?? last;

@@ -3,6 +3,7 @@
  * checked.
  * Read next: cluster.ts, workload.ts, faults.ts, history.ts.
  */
+import { WHOLE_RANGE } from '#src/base/store/view.ts';
 import { ClusterFaults, profileFacts, type Profile } from './faults.ts';
 import type { FaultKind } from '#src/lab/faults.ts';
 import type { ReplicaMutation, ReplicaSettings } from '#src/consensus/replica/replica.ts';
@@ -150,7 +151,7 @@ export function finalsOf(cluster: SimCluster): FinalState[] {
   for (const { name, process } of cluster.nodes) {
     const view = process?.node.inspect()?.reads.local();
     if (!view) continue;
-    const { items, revision } = view.range({ ...configMapsRange, limit: 0 });
+    const { items, revision } = view.range({ ...configMapsRange, ...WHOLE_RANGE });
     const objects: FinalState['objects'] = new Map();
     for (const { key, value } of items) {
       const object = JSON.parse(new TextDecoder().decode(value.bytes)) as { data?: { token?: string } };

@@ -6,6 +6,7 @@ import type { StatusCause } from '#src/api/api-error.ts';
 import { findKind, type Kind } from '#src/api/kinds.ts';
 import { type ConditionLike, formatTime, type KubeObject, type ObjectMeta, withCondition } from '#src/api/object.ts';
 import { Causes } from '#src/api/validation/causes.ts';
+import { WHOLE_RANGE } from '#src/base/store/view.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Value } from '#src/base/store/command.ts';
 import { decodeValue } from './bytes.ts';
@@ -118,7 +119,7 @@ export function remoteApiService(core: RegistryCore, group: string, version: str
 export function remoteApiServices(core: RegistryCore): () => readonly ApiService[] {
   let known: { values: readonly Value[]; services: readonly ApiService[] } = { values: [], services: [] };
   return () => {
-    const { items } = core.reader.local().range({ ...objectRange(kindOf(), undefined), limit: 0 });
+    const { items } = core.reader.local().range({ ...objectRange(kindOf(), undefined), ...WHOLE_RANGE });
     const isSame = items.length === known.values.length && items.every(({ value }, at) => value === known.values[at]);
     if (!isSame) {
       const values = items.map(({ value }) => value);

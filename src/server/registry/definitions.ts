@@ -13,7 +13,7 @@ import { KINDS, type Kind } from '#src/api/kinds.ts';
 import { deepEqual, formatTime } from '#src/api/object.ts';
 import { Causes } from '#src/api/validation/causes.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import type { StoreView } from '#src/base/store/view.ts';
+import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 import { decodeValue } from './bytes.ts';
 import { objectRange } from './keys.ts';
 import type { NamedObject } from './raw.ts';
@@ -69,7 +69,7 @@ function takenNames(view: StoreView, kind: Kind, definition: Definition): TakenN
     kind: known.kind,
     listKind: known.listKind,
   }));
-  const stored = view.range({ ...objectRange(kind, undefined), limit: 0 }).items.flatMap(({ key, value }) => {
+  const stored = view.range({ ...objectRange(kind, undefined), ...WHOLE_RANGE }).items.flatMap(({ key, value }) => {
     // The name of a definition ends with its group, so that those of other groups need not be decoded.
     if (!key.endsWith(`.${group}`)) return [];
     const other = decodeValue(value) as unknown as Definition;

@@ -11,7 +11,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { PodDisruptionBudget } from '#src/api/objects/policy.ts';
 import { hasEnded, isActive } from '#src/api/pod-state.ts';
 import type { Value } from '#src/base/store/command.ts';
-import type { StoreView } from '#src/base/store/view.ts';
+import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 import type { DeleteOptions } from '#src/client/client.ts';
 import { after } from './admission/admission.ts';
 import type { BodyKind } from './admission/attributes.ts';
@@ -85,7 +85,7 @@ interface FoundBudget {
 function budgetOf(core: RegistryCore, view: StoreView, pod: PodObject): FoundBudget | undefined {
   const kind = kindOf('policy/v1', 'PodDisruptionBudget');
   if (kind === undefined) return undefined;
-  const { items } = view.range({ ...objectRange(kind, pod.metadata.namespace), limit: 0 });
+  const { items } = view.range({ ...objectRange(kind, pod.metadata.namespace), ...WHOLE_RANGE });
   const found = items.flatMap(({ key, value }) => {
     const budget = core.decoded.peek(kind, value) as BudgetObject;
     return selectsPod(budget, pod) ? [{ key, value, kind, budget }] : [];
@@ -151,7 +151,7 @@ function refused(budget: BudgetObject, desired: number, current: number): ApiErr
 }
 
 function podsOf(core: RegistryCore, view: StoreView, kind: Kind, budget: BudgetObject): PodObject[] {
-  const { items } = view.range({ ...objectRange(kind, budget.metadata.namespace), limit: 0 });
+  const { items } = view.range({ ...objectRange(kind, budget.metadata.namespace), ...WHOLE_RANGE });
   return items
     .map(({ value }) => core.decoded.peek(kind, value) as PodObject)
     .filter((pod) => selectsPod(budget, pod) && !hasEnded(pod));

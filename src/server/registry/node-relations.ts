@@ -31,6 +31,7 @@ const PLACED: Record<string, ResourceRef> = {
 const WITNESS_BYTES_MAX = 16 * MIB;
 /** Pods that one step of a search takes from the store. */
 const SEARCH_STEP = 512;
+const SEARCH_STEP_BYTES = 1024 * 1024;
 
 function kindOf(resource: ResourceRef): Kind {
   const kind = findKind(resource);
@@ -70,7 +71,13 @@ export function createNodeRelations(reader: Reader, decoded: DecodedCache): IsRe
     witnesses.delete(id);
     const range = objectRange(pods, namespace);
     for (let { from } = range; ;) {
-      const { items, more } = view.range({ from, to: range.to, limit: SEARCH_STEP, uncounted: true });
+      const { items, more } = view.range({
+        from,
+        to: range.to,
+        limit: SEARCH_STEP,
+        bytesMax: SEARCH_STEP_BYTES,
+        uncounted: true,
+      });
       const found = items.find(({ value }) => shows(value));
       if (found !== undefined) {
         witnesses.set(id, found.key);

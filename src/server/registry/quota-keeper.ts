@@ -50,7 +50,7 @@ export function createQuotaKeeper(core: RegistryCore): QuotaKeeper {
     const current = lap;
     const { items, more } = core.reader
       .local()
-      .range({ from: current.from ?? range.from, to: range.to, limit: core.config.roundQuotasMax });
+      .range({ from: current.from ?? range.from, to: range.to, limit: core.config.roundQuotasMax, bytesMax: Infinity });
     for (const { key, value } of items) {
       if (term !== undefined && term !== office) return;
       const { metadata } = objectOf(kind, value);

@@ -7,6 +7,7 @@
  * watch.ts.
  */
 import { type Kind } from '#src/api/kinds.ts';
+import { FIRST_KEY } from '#src/base/store/view.ts';
 import { assert } from '#src/base/fault.ts';
 import type { AccessWebhook, Attributes } from './access-questions.ts';
 import { POD_SECURITY_DEFAULTS } from './admission/pod-security-policy.ts';
@@ -150,7 +151,7 @@ export function createRegistry(from: RegistryPorts & { config: RegistryConfig })
     requirePath: (identity, verb, path) => requirePath({ identity, verb, path }, core.rbac),
     impersonate: (identity, as) => impersonate(core.rbac, identity, as),
     countOf: (kind, namespace) =>
-      core.reader.local().range({ ...objectRange(kind, kind.namespaced ? namespace : undefined), limit: 1 }).count,
+      core.reader.local().range({ ...objectRange(kind, kind.namespaced ? namespace : undefined), ...FIRST_KEY }).count,
     bytesOf(kind, { namespace, name }) {
       const from = name === undefined ? undefined : objectKey(kind, namespace, name);
       const range = from === undefined ? objectRange(kind, namespace) : { from, to: keyAfter(from) };

@@ -8,7 +8,7 @@ import type { Definition } from '#src/api/custom/definition.ts';
 import { findKind, type Kind, kindOf, KINDS, type Verb } from '#src/api/kinds.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import type { Value } from '#src/base/store/command.ts';
-import type { Reader, StoreView } from '#src/base/store/view.ts';
+import { type Reader, type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 import { decodeValue } from './bytes.ts';
 import { objectKey, objectRange } from './keys.ts';
 import { methodNotAllowed } from './refusals.ts';
@@ -61,7 +61,7 @@ export function servedKinds(reader: Reader): ServedKinds {
   };
 
   const all = (): readonly Kind[] => {
-    const { items } = reader.local().range({ ...objectRange(DEFINITIONS, undefined), limit: 0 });
+    const { items } = reader.local().range({ ...objectRange(DEFINITIONS, undefined), ...WHOLE_RANGE });
     const values = items.map((item) => item.value);
     const same = values.length === whole.values.length && values.every((value, i) => value === whole.values[i]);
     if (!same) {

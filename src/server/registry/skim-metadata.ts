@@ -24,6 +24,14 @@ export type Skimmed = { known: true; labels: Labels | undefined } | { known: fal
 const UNKNOWN: Skimmed = { known: false };
 const NONE: Skimmed = { known: true, labels: undefined };
 
+/** False if the labels of a stored object certainly fail the test. It neither decodes nor decrypts the object. */
+export function mayHaveLabels(value: Value, matches: (labels: Labels) => boolean): boolean {
+  const outline = value.outline?.members as { metadata?: { labels?: Labels } } | undefined;
+  const skimmed: Skimmed =
+    outline === undefined ? skimLabels(value) : { known: true, labels: outline.metadata?.labels };
+  return !skimmed.known || matches(skimmed.labels ?? {});
+}
+
 export function skimLabels({ bytes, revisionAt, revisionLength }: Value): Skimmed {
   let at = revisionAt + revisionLength;
   if (bytes[at] !== QUOTE) return UNKNOWN;

@@ -1,7 +1,7 @@
 /** Finds what takes the room in the store: the kind and namespace with most bytes. It reads keys and sums, and no value. */
 import type { Clock } from '#src/base/ports/clock.ts';
 import { Slices } from '#src/base/slices.ts';
-import type { StoreView } from '#src/base/store/view.ts';
+import { FIRST_KEY, type StoreView } from '#src/base/store/view.ts';
 
 /** The objects of one resource in one namespace. */
 export interface StoreShare {
@@ -21,7 +21,7 @@ export async function largestShare(view: StoreView, clock: Clock): Promise<Store
   const slices = new Slices(clock, SLICE_SHARES);
   let largest: StoreShare | undefined;
   for (let { from } = OBJECTS; ;) {
-    const [first] = view.range({ from, to: OBJECTS.to, limit: 1, uncounted: true }).items;
+    const [first] = view.range({ from, to: OBJECTS.to, ...FIRST_KEY, uncounted: true }).items;
     if (first === undefined) return largest;
     const folder = first.key.slice(0, first.key.lastIndexOf('/'));
     // '0' is the code unit after '/'.

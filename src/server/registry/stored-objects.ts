@@ -34,7 +34,12 @@ export class Lookups {
     if (found === undefined) this.#found.set(kind, (found = new Map<string, readonly NamedObject[]>()));
     let objects = found.get(namespace ?? '');
     if (objects === undefined) {
-      const { items } = view.range({ ...objectRange(kind, namespace), limit: most, uncounted: true });
+      const { items } = view.range({
+        ...objectRange(kind, namespace),
+        limit: most,
+        bytesMax: Infinity,
+        uncounted: true,
+      });
       objects = items.map(({ value }) => this.#decoded.peek(kind, value));
       found.set(namespace ?? '', objects);
     }

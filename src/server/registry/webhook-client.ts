@@ -2,11 +2,13 @@
 import { findKind, type Kind } from '#src/api/kinds.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
+import { WHOLE_RANGE } from '#src/base/store/view.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import { parseStrictJson } from '#src/base/strict-json.ts';
 import { decodeValue, utf8 } from './bytes.ts';
 import type { WebhookContext } from './core.ts';
 import { objectKey, objectRange } from './keys.ts';
+import { mayHaveLabels } from './skim-metadata.ts';
 
 export interface WebhookTarget {
   url?: string;
@@ -132,7 +134,8 @@ export function endpointOf(
   if (wanted === undefined) throw new Error(`no service port ${port} found for service "${name}"`);
   if (service.spec?.type === 'ExternalName') return { host: service.spec.externalName ?? '', port };
   const range = objectRange(kindOf('discovery.k8s.io', 'endpointslices'), namespace);
-  const found = view.range({ ...range, limit: 0 }).items.flatMap(({ value }) => {
+  const found = view.range({ ...range, ...WHOLE_RANGE }).items.flatMap(({ value }) => {
+    if (!mayHaveLabels(value, (labels) => labels[SERVICE_NAME_LABEL] === name)) return [];
     const slice = decodeValue(value) as unknown as EndpointSlice;
     if (slice.metadata.labels?.[SERVICE_NAME_LABEL] !== name) return [];
     const at = slice.ports?.find((one) => (one.name ?? '') === (wanted.name ?? ''))?.port;

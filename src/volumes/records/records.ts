@@ -7,7 +7,7 @@
  * Each change is conditional on the revision that it was based on, so that of two writers one is refused.
  * Read next: src/node/volumes.ts (who asks).
  */
-import type { Reader, StoreView } from '#src/base/store/view.ts';
+import { type Reader, type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 import { getRecord, putRecord, unchanged } from '#src/cluster/record-data.ts';
 import type { Proposer } from '#src/base/store/command.ts';
 import { assert, Fault } from '#src/base/fault.ts';
@@ -50,8 +50,8 @@ export function createVolumeRecords({ proposer, reader }: { proposer: Proposer; 
   /** Decoded again only when something was written. */
   let known: VolumesState | undefined;
   function stateOf(view: StoreView): VolumesState {
-    const volumes = view.range({ from: VOLUMES, to: `${VOLUMES}~`, limit: 0 }).items;
-    const places = view.range({ from: PLACES, to: `${PLACES}~`, limit: 0 }).items;
+    const volumes = view.range({ from: VOLUMES, to: `${VOLUMES}~`, ...WHOLE_RANGE }).items;
+    const places = view.range({ from: PLACES, to: `${PLACES}~`, ...WHOLE_RANGE }).items;
     let newest = 0;
     for (const { value } of [...volumes, ...places]) newest = Math.max(newest, value.modRevision);
     const mark = `${newest}/${volumes.length + places.length}`;
@@ -121,7 +121,7 @@ export function createVolumeRecords({ proposer, reader }: { proposer: Proposer; 
 
 export const recordsIn = (view: StoreView): VolumeRecord[] =>
   view
-    .range({ from: VOLUMES, to: `${VOLUMES}~`, limit: 0 })
+    .range({ from: VOLUMES, to: `${VOLUMES}~`, ...WHOLE_RANGE })
     .items.flatMap(({ key }) => recordIn(view, key.slice(VOLUMES.length)) ?? []);
 
 export function recordIn(view: StoreView, id: string): VolumeRecord | undefined {

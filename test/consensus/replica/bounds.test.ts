@@ -1,5 +1,6 @@
 /** What a replica holds in memory and writes again, whatever is written: the log, the history, the snapshots. */
 import test from 'ava';
+import { WHOLE_RANGE } from '#src/base/store/view.ts';
 import { SNAPSHOT_IDLE_BYTES } from '#src/consensus/replica/settings.ts';
 import { Cluster, put, type Member } from './cluster.ts';
 
@@ -32,7 +33,13 @@ test('what all members have leaves the memory long before it is in a snapshot; a
   for (const id of ['n1', 'n2', 'n3']) await cluster.start(id);
   await cluster.leader();
   t.true(await cluster.converged());
-  t.is(cluster.member('n2').replica.reads.local().range({ from: 'k', to: 'l', limit: 0 }).count, 40);
+  t.is(
+    cluster
+      .member('n2')
+      .replica.reads.local()
+      .range({ from: 'k', to: 'l', ...WHOLE_RANGE }).count,
+    40,
+  );
 });
 
 test('a member that is away for a short time gets what it missed from the log', async (t) => {
@@ -138,5 +145,5 @@ test('a small disk holds a state of a quarter of it, however much is written: sn
   cluster.crash('n1');
   const again = await cluster.start('n1');
   await cluster.leader();
-  t.is(again.replica.reads.local().range({ from: 'k', to: 'l', limit: 0 }).count, 24);
+  t.is(again.replica.reads.local().range({ from: 'k', to: 'l', ...WHOLE_RANGE }).count, 24);
 });

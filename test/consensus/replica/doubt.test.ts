@@ -1,5 +1,6 @@
 /** All nodes end under load, and a disk loses its last write: nobody can tell whether it had been acknowledged, but the others. */
 import test from 'ava';
+import { WHOLE_RANGE } from '#src/base/store/view.ts';
 import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
 import { Cluster, put, type Member } from './cluster.ts';
 
@@ -53,7 +54,7 @@ test('who may have lost an acknowledged write elects nobody without it, and is e
   await cluster.start(leader);
   const { replica } = await cluster.leader();
   await cluster.settle(replica.writes.propose([put('after')], WAIT));
-  t.is(replica.reads.local().range({ from: 'acknowledged', to: 'acknowledged0', limit: 0 }).count, 1);
+  t.is(replica.reads.local().range({ from: 'acknowledged', to: 'acknowledged0', ...WHOLE_RANGE }).count, 1);
   t.true(await cluster.converged());
   await cluster.run(1000);
   t.false(await cluster.settle(cluster.member(loser).disk.exists('raft/doubt.json')), 'it is settled');
@@ -66,7 +67,7 @@ test('taken for a torn write, it is gone without a word: the mutant does what et
   await cluster.settle(replica.writes.propose([put('after')], WAIT));
   await cluster.start(leader);
   await cluster.run(1000);
-  t.is(replica.reads.local().range({ from: 'acknowledged', to: 'acknowledged0', limit: 0 }).count, 0);
+  t.is(replica.reads.local().range({ from: 'acknowledged', to: 'acknowledged0', ...WHOLE_RANGE }).count, 0);
 });
 
 test('after a power cut each may have a torn write: the cluster comes back by itself, at once', async (t) => {
@@ -129,7 +130,7 @@ async function keepsFirstOfBatch(seed: number, mutations: ReplicaMutation[]): Pr
   for (const { id } of [leader, loser, third]) await cluster.start(id);
   const { replica } = await cluster.leader();
   await cluster.settle(replica.writes.propose([put('after')], WAIT));
-  return replica.reads.local().range({ from: 'acknowledged', to: 'acknowledged0', limit: 0 }).count === 1;
+  return replica.reads.local().range({ from: 'acknowledged', to: 'acknowledged0', ...WHOLE_RANGE }).count === 1;
 }
 
 test('an acknowledged entry survives the loss of a batch whose last entry no disk has', async (t) => {

@@ -3,7 +3,7 @@ import { recoverLog } from '#src/consensus/wal/recovery.ts';
 import { Cluster, create, put } from './cluster.ts';
 
 const WAIT = { deadlineMs: 5000 };
-const all = { from: '', to: '\uffff', limit: 0 };
+const all = { from: '', to: '\uffff', limit: 0, bytesMax: Infinity };
 
 test('a write through any node is applied by all, and a linearizable read anywhere sees it', async (t) => {
   const cluster = await new Cluster().up();

@@ -1,4 +1,5 @@
 import test from 'ava';
+import { WHOLE_RANGE } from '#src/base/store/view.ts';
 import { SEALED_KEY, type Transaction } from '#src/base/store/command.ts';
 import type { ReplicaMutation, ReplicaSettings } from '#src/consensus/replica/replica.ts';
 import { Cluster, put } from './cluster.ts';
@@ -92,7 +93,13 @@ test('a downgrade: refused while leases exist, then nodes go back to the older r
   }
   for (const id of ['n1', 'n2', 'n3']) await restart(cluster, id, undefined);
   await upTo(NEWEST, cluster);
-  t.is(cluster.member('n1').replica.reads.local().range({ from: '', to: 'z', limit: 0 }).count, 4);
+  t.is(
+    cluster
+      .member('n1')
+      .replica.reads.local()
+      .range({ from: '', to: 'z', ...WHOLE_RANGE }).count,
+    4,
+  );
 });
 
 test('a program that cannot read encrypted values keeps the cluster at version 2, and cannot come back while there are some', async (t) => {

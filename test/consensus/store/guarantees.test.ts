@@ -1,7 +1,7 @@
 /** What the store promises its readers, each promise by name; and that a planted mistake breaks it. */
 import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
-import type { StoreWatch } from '#src/base/store/view.ts';
+import { type StoreWatch, WHOLE_RANGE } from '#src/base/store/view.ts';
 import { encodeCommand, versionNeeded } from '#src/consensus/store/codec.ts';
 import type { Command, Operation, StoreEvent, Transaction } from '#src/base/store/command.ts';
 import { LEASE_KEYS_MAX, LEASE_TTL_MS_MIN, LEASES_MAX } from '#src/consensus/store/leases.ts';
@@ -275,7 +275,7 @@ test('leases: bounds, attachment moves with the last put, a revoke takes what is
   t.truthy(subject.store.get('d'));
   t.like(subject.run(revoke('l')), { ok: true, deleted: [1] });
   t.deepEqual(
-    subject.store.range({ from: '', to: 'z', limit: 0 }).items.map(({ key }) => key),
+    subject.store.range({ from: '', to: 'z', ...WHOLE_RANGE }).items.map(({ key }) => key),
     ['a', 'b', 'c'],
   );
   t.false(subject.run({ type: 'keepAlive', lease: 'l' }).ok, 'not found');

@@ -1,5 +1,6 @@
 /** What is left of a damaged snapshot: everything but what lies in the damage, and that is named. */
 import test from 'ava';
+import { WHOLE_RANGE } from '#src/base/store/view.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
 import type { Operation } from '#src/base/store/command.ts';
 import { SnapshotSalvage } from '#src/consensus/store/salvage.ts';
@@ -60,7 +61,7 @@ function salvaged(whole: Uint8Array, damage: (bytes: Uint8Array) => void) {
 const valuesOf = (store: Store): Map<string, string> =>
   new Map(
     store
-      .range({ from: '', to: '\uffff', limit: 0 })
+      .range({ from: '', to: '\uffff', ...WHOLE_RANGE })
       .items.map(({ key, value }) => [key, new TextDecoder().decode(value.bytes)]),
   );
 

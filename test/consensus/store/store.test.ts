@@ -1,6 +1,6 @@
 import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
-import type { StoreWatch } from '#src/base/store/view.ts';
+import { type StoreWatch, WHOLE_RANGE } from '#src/base/store/view.ts';
 import { encodeCommand, versionNeeded } from '#src/consensus/store/codec.ts';
 import type { Command, Condition, Operation, StoreEvent, Transaction, Value } from '#src/base/store/command.ts';
 import { SESSION_WINDOW_SEQUENCES } from '#src/consensus/store/sessions.ts';
@@ -185,17 +185,17 @@ test('compaction: reads below the floor fail, at the floor they work, and it nev
     message: 'read at revision 2, but history begins at 3; list again',
   });
   t.throws(() => store.watch({ ...all, afterRevision: 2 }), { code: 'STORE_COMPACTED' });
-  t.throws(() => store.range({ ...all, limit: 0, atRevision: 6 }), { code: 'STORE_FUTURE_REVISION' });
+  t.throws(() => store.range({ ...all, ...WHOLE_RANGE, atRevision: 6 }), { code: 'STORE_FUTURE_REVISION' });
   t.throws(() => store.watch({ ...all, afterRevision: 6 }), { code: 'STORE_FUTURE_REVISION' });
   t.is(textOf(store.getAt('b', 4)), 'b@2.');
   t.is(store.getAt('a', 3), undefined);
   t.deepEqual(
-    store.range({ ...all, limit: 0, atRevision: 4 }).items.map(({ key }) => key),
+    store.range({ ...all, ...WHOLE_RANGE, atRevision: 4 }).items.map(({ key }) => key),
     ['b', 'c'],
   );
   subject.compact(99);
   t.is(store.compactedRevision, 5, 'a floor past the newest revision stops there');
-  t.is(store.range({ ...all, limit: 0 }).count, 2);
+  t.is(store.range({ ...all, ...WHOLE_RANGE }).count, 2);
   t.true(store.historyBytes < 400, `${store.historyBytes} bytes: only the event at the floor stays`);
 });
 
@@ -354,7 +354,13 @@ test('a page of a past revision looks at its own keys and at what was written si
   const { revision } = subject.store;
   subject.run(put('c0000'), put('c9999'), remove('c4000'), put('other'));
   const looks = { count: 0 };
-  const page = subject.store.range({ from: 'c', to: counted('d', looks), limit: 10, atRevision: revision });
+  const page = subject.store.range({
+    from: 'c',
+    to: counted('d', looks),
+    limit: 10,
+    bytesMax: Infinity,
+    atRevision: revision,
+  });
   t.like(page, { count: KEYS, more: true, revision });
   t.is(page.items.length, 10);
   t.true(looks.count < 100, `${looks.count} keys were looked at`);
@@ -521,7 +527,7 @@ function compare(subject: Subject, model: Model): string[] {
     ] as const) {
       const keys = model.keys(from, to, revision);
       const want = keys.slice(0, limit || keys.length).map((name) => [name, model.valueAt(name, revision)!] as const);
-      const got = store.range({ from, to, limit, atRevision: revision });
+      const got = store.range({ from, to, limit, bytesMax: Infinity, atRevision: revision });
       const wantText = want.map(([name, { text, modRevision, createRevision }]) =>
         [name, text, modRevision, createRevision].join(' '),
       );

@@ -5,7 +5,7 @@ import type { Deployment } from '#src/api/objects/workloads.ts';
 import { DEPLOYMENTS, PODS } from '#src/api/resources.ts';
 import type { Authority } from '#src/base/ports/crypto.ts';
 import type { Transaction } from '#src/base/store/command.ts';
-import type { StoreView } from '#src/base/store/view.ts';
+import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 import { getRecord, putRecord } from '#src/cluster/record-data.ts';
 import type { Federation, FederationWork } from '#src/federation/federation.ts';
 import type { RelayTable } from '#src/federation/services/relay-table.ts';
@@ -242,7 +242,7 @@ export async function clusters(
     record: (key) => getRecord<object>(shared.reader.local(), key),
     share: (key, record) => void shared.apply([{ conditions: [], operations: [putRecord(key, record)] }]),
     shared() {
-      const { items } = shared.reader.local().range({ from: 'a', to: 'z', limit: 0 });
+      const { items } = shared.reader.local().range({ from: 'a', to: 'z', ...WHOLE_RANGE });
       return items.map(({ value }) => new TextDecoder().decode(value.bytes)).join('\n');
     },
     by,

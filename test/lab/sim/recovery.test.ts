@@ -20,7 +20,7 @@ import { settle } from '#test/support/virtual.ts';
 import { isLong } from './seeds.ts';
 
 /** Objects of the API, of whatever kind. */
-const objects = { from: '/registry/', to: '/registry0', limit: 0 };
+const objects = { from: '/registry/', to: '/registry0', limit: 0, bytesMax: Infinity };
 
 type Left = Leftover & { disk: SimDisk };
 

@@ -16,7 +16,7 @@ import { createMetrics } from '#src/base/metrics.ts';
 import type { Companions } from '#src/base/ports/companions.ts';
 import { createSimLog } from '#src/lab/sim/log.ts';
 
-const ALL = { from: '', to: '\uffff', limit: 0 };
+const ALL = { from: '', to: '\uffff', limit: 0, bytesMax: Infinity };
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
 class Server {

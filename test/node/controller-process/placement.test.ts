@@ -2,6 +2,7 @@
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
+import { FIRST_KEY } from '#src/base/store/view.ts';
 import type { Incarnation } from '#src/lab/sim/node.ts';
 import type { ProcessMode } from '#src/node/config.ts';
 import { MISSED_REPORTS_MAX, RETRY_MS } from '#src/node/controller-process/link.ts';
@@ -47,7 +48,7 @@ class Cluster {
   }
 
   get pods(): number {
-    return this.leader.node.inspect()!.store.range({ ...PODS, limit: 1 }).count;
+    return this.leader.node.inspect()!.store.range({ ...PODS, ...FIRST_KEY }).count;
   }
 
   async up(): Promise<this> {

@@ -9,6 +9,7 @@ import { decodeObject } from '#src/api/decode.ts';
 import { KINDS, type Kind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { tableOf } from '#src/api/table.ts';
+import { WHOLE_RANGE } from '#src/base/store/view.ts';
 import { splitAroundRevision } from '#src/server/registry/bytes.ts';
 import { isComponentStatus } from '#src/server/registry/component-statuses.ts';
 import { skimLabels, skimMetadata } from '#src/server/registry/skim-metadata.ts';
@@ -45,7 +46,7 @@ function shown(kind: Kind, value: Value): KubeObject {
 }
 
 function allShown(f: ServerFixture, kind: Kind): KubeObject[] {
-  const { items } = f.replica.store.range({ ...objectRange(kind, namespaceOf(kind)), limit: 0 });
+  const { items } = f.replica.store.range({ ...objectRange(kind, namespaceOf(kind)), ...WHOLE_RANGE });
   return items.map(({ value }) => shown(kind, value));
 }
 

@@ -2,6 +2,7 @@
 import { defaultClassOf, namesNoClass } from '#src/api/default-class.ts';
 import { findKind } from '#src/api/kinds.ts';
 import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
+import { WHOLE_RANGE } from '#src/base/store/view.ts';
 import { decodeValue } from '../bytes.ts';
 import { objectRange } from '../keys.ts';
 import type { AdmissionPlugin } from './attributes.ts';
@@ -14,7 +15,7 @@ export const defaultStorageClass: AdmissionPlugin = {
     if (claim.spec === undefined || !namesNoClass(claim)) return;
     const classes = findKind({ group: 'storage.k8s.io', version: 'v1', resource: 'storageclasses' });
     if (classes === undefined) return;
-    const { items } = view.range({ ...objectRange(classes, undefined), limit: 0, uncounted: true });
+    const { items } = view.range({ ...objectRange(classes, undefined), ...WHOLE_RANGE, uncounted: true });
     const name = defaultClassOf(items.map(({ value }) => decodeValue(value)));
     if (name !== undefined) claim.spec.storageClassName = name;
   },

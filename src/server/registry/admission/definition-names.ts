@@ -3,7 +3,7 @@ import { isDefinitionKind, type Definition } from '#src/api/custom/definition.ts
 import type { Kind } from '#src/api/kinds.ts';
 import { deepEqual } from '#src/api/object.ts';
 import type { Condition, Operation } from '#src/base/store/command.ts';
-import type { StoreView } from '#src/base/store/view.ts';
+import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 import { markerBytes } from '../bytes.ts';
 import { definitionNamesKey, objectRange } from '../keys.ts';
 import type { NamedObject } from '../raw.ts';
@@ -27,7 +27,7 @@ export const definitionNames: AdmissionPlugin = {
 /** For the removal of a definition: the key of its group goes with the last one. */
 export function releaseGroupKey(view: StoreView, kind: Kind, removed: NamedObject): GroupKeyWrite {
   const { group } = (removed as unknown as Definition).spec;
-  const { items } = view.range({ ...objectRange(kind, undefined), limit: 0 });
+  const { items } = view.range({ ...objectRange(kind, undefined), ...WHOLE_RANGE });
   // A definition is named PLURAL.GROUP.
   const ofGroup = items.filter(({ key }) => key.slice(key.indexOf('.', key.lastIndexOf('/')) + 1) === group);
   return writeGroupKey(view, group, ofGroup.length > 1 ? 'put' : 'delete');

@@ -92,7 +92,7 @@ function requireIsolatingNode({ core, view, kind, name }: Attributes, pod: Pod):
   const key = objectKey(NODES, undefined, nodeName);
   const range = nodeName === '' ? objectRange(NODES, undefined) : { from: key, to: `${key}\0` };
   const haveNoContainers = (limit: number): boolean => {
-    const { items } = view.range({ ...range, limit, uncounted: true });
+    const { items } = view.range({ ...range, limit, bytesMax: Infinity, uncounted: true });
     return items.length > 0 && items.every(({ value }) => runsProcesses(core.decoded.peek(NODES, value) as Node));
   };
   // In most clusters the first node settles it.

@@ -9,8 +9,10 @@ import type {
   Variable,
 } from '#src/api/objects/admission.ts';
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
+import { WHOLE_RANGE } from '#src/base/store/view.ts';
 import { objectKey, objectRange } from '../keys.ts';
 import { objectOf, type NamedObject } from '../raw.ts';
+import { mayHaveLabels } from '../skim-metadata.ts';
 import { judgeKind, type Attributes } from './attributes.ts';
 import type { Bindings, Budget } from './expressions.ts';
 import { isExempt, matchedKind, type Matching } from './match.ts';
@@ -98,8 +100,9 @@ function paramsOf(
   }
   const matcher = labelSelectorMatcher(ref.selector);
   const found = view
-    .range({ ...objectRange(kind, namespace), limit: 0, uncounted: true })
-    .items.map(({ value }) => objectOf(kind, value))
+    .range({ ...objectRange(kind, namespace), ...WHOLE_RANGE, uncounted: true })
+    .items.filter(({ value }) => mayHaveLabels(value, (labels) => matcher.matches(labels)))
+    .map(({ value }) => objectOf(kind, value))
     .filter(({ metadata }) => matcher.matches(metadata.labels ?? {}));
   return found.length === 0 ? 'missing' : found;
 }

@@ -218,7 +218,7 @@ class Leadership {
     const lot: Transaction[] = [];
     let bytes = 0;
     let unreadable = 0;
-    const { items, more } = view.range({ from, to, limit: 4 * LOT_OBJECTS, uncounted: true });
+    const { items, more } = view.range({ from, to, limit: 4 * LOT_OBJECTS, bytesMax: 4 * LOT_BYTES, uncounted: true });
     for (const { key, value } of items) {
       const isRight = isSealed(value) ? keyIdOf(value) === wanted : wanted === undefined;
       if (isRight) continue;

@@ -15,7 +15,7 @@ import type { Random } from '#src/base/ports/random.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { toHex } from '#src/base/sha256.ts';
 import { type Condition, type Key, type Operation, OWN_KEY, type Value } from '#src/base/store/command.ts';
-import type { StoreView } from '#src/base/store/view.ts';
+import { FIRST_KEY, type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 import { KEY_ID_LENGTH, type SealKey } from './sealed-value.ts';
 
 export const SETTINGS = '/kontiki/sealing/settings';
@@ -72,7 +72,7 @@ export function recordOf<T>(value: Value): T {
 }
 
 export function keysIn(view: StoreView, prefix: Key): { id: string; record: KeyRecord }[] {
-  const { items } = view.range({ from: prefix, to: `${prefix}~`, limit: 0, uncounted: true });
+  const { items } = view.range({ from: prefix, to: `${prefix}~`, ...WHOLE_RANGE, uncounted: true });
   return items.map(({ key, value }) => ({ id: key.slice(prefix.length), record: recordOf<KeyRecord>(value) }));
 }
 
@@ -111,7 +111,7 @@ export class Keyring {
 
   /** The key for new values. Faults: SEAL_BROKEN when this node has the key of another cluster. */
   sealing(view: StoreView): SealKey | undefined {
-    const [first] = view.range({ from: SEALING_KEY, to: `${SEALING_KEY}~`, limit: 1, uncounted: true }).items;
+    const [first] = view.range({ from: SEALING_KEY, to: `${SEALING_KEY}~`, ...FIRST_KEY, uncounted: true }).items;
     return first && this.find(view, first.key.slice(SEALING_KEY.length));
   }
 

@@ -2,7 +2,7 @@
 import type { Operation, Transaction } from '#src/base/store/command.ts';
 import { Fault } from '#src/base/fault.ts';
 import { Slices } from '#src/base/slices.ts';
-import type { Reader, StoreView } from '#src/base/store/view.ts';
+import { type Reader, type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 import { rotation, retired, unchanged, VERSION, type KeeperOptions } from './keeper.ts';
 import {
   keysIn,
@@ -170,7 +170,8 @@ async function scan({ keyring, opener, clock }: KeeperOptions, view: StoreView):
   for (const [resource, isWanted] of Object.entries(settings?.resources ?? {})) {
     const prefix = prefixOf(resource);
     const row = { resource, isEncrypted: isWanted && active !== undefined, right: 0, other: 0 };
-    for (const { key, value } of view.range({ from: prefix, to: `${prefix}~`, limit: 0, uncounted: true }).items) {
+    for (const { key, value } of view.range({ from: prefix, to: `${prefix}~`, ...WHOLE_RANGE, uncounted: true })
+      .items) {
       const wanted = isWanted ? active : undefined;
       const isRight = isSealed(value) ? keyIdOf(value) === wanted : wanted === undefined;
       if (typeof opener.open(view, key, value) === 'string') seen.unreadable.push(key);

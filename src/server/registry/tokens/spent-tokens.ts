@@ -3,7 +3,7 @@
  * store can end one before its time. A record has the id and the end of a token, and neither helps anybody to sign in.
  */
 import type { Operation, Proposer } from '#src/base/store/command.ts';
-import type { StoreView } from '#src/base/store/view.ts';
+import { FIRST_KEY, type StoreView } from '#src/base/store/view.ts';
 import { utf8 } from '../bytes.ts';
 import type { Person } from './person.ts';
 
@@ -49,7 +49,7 @@ export async function spend({ proposer, view, nowMs }: Place, person: Person): P
   if (isSpent(view, person)) return false;
   const key = keyOf(person);
   const over: Operation = { type: 'deleteRange', from: SPENT, to: timeKey(nowMs), limit: REMOVED_MAX };
-  const excess = view.range({ from: SPENT, to: `${SPENT}~`, limit: 1 }).count + 1 - SPENT_MAX;
+  const excess = view.range({ from: SPENT, to: `${SPENT}~`, ...FIRST_KEY }).count + 1 - SPENT_MAX;
   const forgotten: Operation[] =
     excess > 0 ? [{ type: 'deleteRange', from: SPENT, to: `${SPENT}~`, limit: excess }] : [];
   const put: Operation = { type: 'put', key, head: utf8('{"revision":'), tail: utf8('}') };

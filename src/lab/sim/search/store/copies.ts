@@ -1,4 +1,5 @@
 /** Checks what is made of a copy of the store's state: a restore from a backup, a salvage, and a snapshot of damaged memory. */
+import { WHOLE_RANGE } from '#src/base/store/view.ts';
 import { SnapshotSalvage } from '#src/consensus/store/salvage.ts';
 import { createStore, REVISION_JUMP, SnapshotReader, type Store } from '#src/consensus/store/store.ts';
 import type { Prng } from '../../random.ts';
@@ -63,7 +64,7 @@ export function checkRestore(store: Store, model: Model, prng: Prng): void {
   next.install(reader);
   const { from, to } = rangeOfKind(KINDS[0]);
   demandEqual(rule, 'a state with one kind', {
-    found: next.range({ ...ALL_KEYS, limit: 0 }).items.map(({ key }) => key),
+    found: next.range({ ...ALL_KEYS, ...WHOLE_RANGE }).items.map(({ key }) => key),
     wanted: model.keys(from, to),
   });
 }

@@ -1,4 +1,5 @@
 /** Compares what a store answers with the model. */
+import { FIRST_KEY, WHOLE_RANGE } from '#src/base/store/view.ts';
 import { storedBytesOf } from '#src/base/store/command.ts';
 import { isFault } from '#src/base/fault.ts';
 import type { Value } from '#src/base/store/command.ts';
@@ -37,12 +38,12 @@ function demandValue(key: string, found: Value | undefined, wanted: ModelValue |
 
 /** All keys of the store have the values that the model has at this revision. */
 export function checkAllValues(store: Store, model: Model, revision = store.revision): void {
-  const { items } = store.range({ ...ALL_KEYS, limit: 0 });
+  const { items } = store.range({ ...ALL_KEYS, ...WHOLE_RANGE });
   const wanted = model.keys(ALL_KEYS.from, ALL_KEYS.to, revision);
   demandEqual(RULE, 'the list of all keys', { found: items.map(({ key }) => key), wanted });
   for (const { key, value } of items) demandValue(key, value, model.valueAt(key, revision));
   demandEqual(RULE, 'the number of keys', {
-    found: store.range({ ...ALL_KEYS, limit: 1 }).count,
+    found: store.range({ ...ALL_KEYS, ...FIRST_KEY }).count,
     wanted: wanted.length,
   });
   const bytes = items.reduce((sum, { key, value }) => sum + storedBytesOf(key, value.bytes.length), 0);
@@ -68,7 +69,13 @@ export function checkRead(
   const range = draw.range();
   const limit = pick([0, 1, 2, 10], prng);
   const uncounted = prng.chance(0.3);
-  const options = { ...range, limit, uncounted, ...(atRevision === undefined ? {} : { atRevision }) };
+  const options = {
+    ...range,
+    limit,
+    bytesMax: Infinity,
+    uncounted,
+    ...(atRevision === undefined ? {} : { atRevision }),
+  };
   demandValue(key, store.get(key), model.valueAt(key, revision));
   if (at < compactedRevision || at > revision) {
     const wanted = at > revision ? 'STORE_FUTURE_REVISION' : 'STORE_COMPACTED';
