@@ -1,4 +1,5 @@
 /** Fair use of the event loop by many callers, such as open watches. */
+import { FairTurns } from './fair-turns.ts';
 import type { Clock } from './ports/clock.ts';
 
 /**
@@ -53,14 +54,14 @@ export class Turns {
 }
 
 /**
- * Returns a function that waits for a later turn of the event loop, in which at most `perTurn` of its callers continue. Each clock
- * stands for one thread, and has a queue of its own.
+ * Returns a function that waits for a later turn of the event loop, in which at most `perTurn` of its callers continue, and only
+ * until they have used one slice. Each clock stands for one thread, and has a queue of its own.
  */
 export function createTurnQueue(perTurn: number): (clock: Clock) => Promise<void> {
-  const queues = new WeakMap<Clock, Turns>();
+  const queues = new WeakMap<Clock, FairTurns>();
   return (clock) => {
-    const queue = queues.get(clock) ?? new Turns(clock, perTurn);
+    const queue = queues.get(clock) ?? new FairTurns(clock, perTurn);
     queues.set(clock, queue);
-    return new Promise((resolve) => clock.soon(() => queue.take(resolve)));
+    return queue.wait('');
   };
 }

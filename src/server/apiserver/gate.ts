@@ -4,6 +4,7 @@
  */
 import { ApiError } from '#src/api/api-error.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
+import { FairTurns } from '#src/base/fair-turns.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import type { Metrics } from '#src/base/metrics.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
@@ -87,11 +88,15 @@ export interface Gate {
 }
 
 const LOG_AGAIN_MS = 60_000;
+/** More than the cheapest requests that fit into a slice. */
+const RESUMED_PER_TURN_MAX = 64;
 
 interface GateState {
   options: GateOptions;
   fairness: Fairness;
   largeWrites: LargeWrites;
+  /** Seats bound the requests under way, but not how many of them start in one turn of the event loop. */
+  turns: FairTurns;
   load: RequestLoad;
   deadlines: Deadlines;
   bodyReader: BodyReader;
@@ -119,6 +124,7 @@ export function createGate(options: GateOptions): Gate {
     options,
     fairness: createFairness({ clock, metrics }),
     largeWrites: new LargeWrites(clock),
+    turns: new FairTurns(clock, RESUMED_PER_TURN_MAX),
     load: new RequestLoad(clock),
     deadlines: new Deadlines(clock, REQUEST_DEADLINE_MS),
     bodyReader: new BodyReader(),
@@ -400,6 +406,9 @@ async function serveInTurn(
       if (info.longRunning) exchange.onHead = () => taken.release();
     }
     if (isLarge) await betweenStages(options.clock, bytes);
+    // The resource is part of the flow, so that an operator's hot loop does not delay its own Lease.
+    const turn = state.turns.enter(`${exchange.identity.user} ${info.resource}`);
+    if (turn !== undefined) await turn;
     if (exchange.answered) return;
     const { route } = target;
     if (route.type === 'path')

@@ -18,6 +18,9 @@ export const STALLED_READER_MS = 30_000;
 /** More objects than a list sends before it first waits in line. */
 const FIRST_OBJECTS = 1000;
 
+/** A larger object is sent in pieces, so that a chunk costs the same whatever the size of the objects. */
+const PIECE_BYTES_MAX = 32 * 1024;
+
 const COMMA = utf8(',');
 
 export interface ListMeta {
@@ -36,7 +39,7 @@ function metaOf(list: RawList): ListMeta {
 
 export async function sendList(exchange: Exchange, presenter: Presenter, list: RawList): Promise<void> {
   const { presentation, kind, clock } = presenter;
-  // Lists that one round of the quorum has confirmed begin in the same turn, and none can pause within an object.
+  // Lists that one round of the quorum has confirmed begin in the same turn, and none can pause while it decrypts an object.
   if (list.items.slice(0, FIRST_OBJECTS).some(({ value }) => byteLengthOf(value) >= LARGE_BYTES))
     await waitInLine(clock);
   if (await sendProtobufList(exchange, presenter, list, metaOf(list))) return;
@@ -87,22 +90,25 @@ async function sendJoined(
   let bytes = start.length;
   let started = false;
   let isFirst = true;
-  for (const piece of pieces) {
+  for (const whole of pieces) {
     if (!isFirst) waiting.push(COMMA);
     isFirst = false;
-    waiting.push(piece);
-    bytes += piece.length + 1;
-    const isOver = slices.isOver(piece.length + 1);
-    if (bytes < LIST_CHUNK_BYTES) {
-      if (isOver) await slices.next();
-      continue;
+    for (let at = 0; at < whole.length; at += PIECE_BYTES_MAX) {
+      const piece = whole.length <= PIECE_BYTES_MAX ? whole : whole.subarray(at, at + PIECE_BYTES_MAX);
+      waiting.push(piece);
+      bytes += piece.length + 1;
+      const isOver = slices.isOver(piece.length + 1);
+      if (bytes < LIST_CHUNK_BYTES) {
+        if (isOver) await slices.next();
+        continue;
+      }
+      if (!started && !exchange.head(200, { 'content-type': 'application/json' }, { compress: true })) return;
+      started = true;
+      if (!(await writeAndYield(exchange, clock, waiting))) return;
+      slices.restart();
+      waiting = [];
+      bytes = 0;
     }
-    if (!started && !exchange.head(200, { 'content-type': 'application/json' }, { compress: true })) return;
-    started = true;
-    if (!(await writeAndYield(exchange, clock, waiting))) return;
-    slices.restart();
-    waiting = [];
-    bytes = 0;
   }
   waiting.push(end);
   if (started) exchange.response.end(joined(waiting));

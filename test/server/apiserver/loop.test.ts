@@ -15,6 +15,8 @@ const PARTIAL = 'application/json;as=PartialObjectMetadata;v=v1;g=meta.k8s.io';
 const OBJECTS = 4200;
 const VALUE_BYTES = 1000;
 const CHUNK_BYTES = 256 * 1024;
+/** A turn in which requests start schedules the end of their slice. No request waits for that. */
+const SLICE_END = 1;
 
 const configMap = (name: string, labels: Record<string, string> = {}): object => ({
   apiVersion: 'v1',
@@ -187,14 +189,28 @@ test('a large write is done in stages, a small one in one', async (t) => {
   const f = await serverFixture();
   const yields = countYields(f);
   await f.ask({ method: 'POST', url: PATH, body: configMap('small') });
-  t.is(yields(), 0);
+  t.is(yields(), SLICE_END);
   const body = { ...configMap('large'), data: { value: 'x'.repeat(300_000) } };
   t.is((await f.ask({ method: 'POST', url: PATH, body })).status, 201);
   const created = yields();
-  t.true(created >= 4, `${created} pauses`);
+  t.true(created - 2 * SLICE_END >= 4, `${created} pauses`);
   const headers = { 'content-type': 'application/merge-patch+json' };
   t.is((await f.ask({ method: 'PATCH', url: `${PATH}/large`, headers, body: { data: { n: '1' } } })).status, 200);
-  t.true(yields() - created >= 4, `${yields() - created} pauses`);
+  t.true(yields() - created - SLICE_END >= 4, `${yields() - created} pauses`);
+});
+
+test("a flood of one user's requests starts over many turns, and another user's request overtakes it", async (t) => {
+  const f = await serverFixture();
+  // Each look at the clock takes a millisecond.
+  const monotonicMs = f.clock.monotonicMs.bind(f.clock);
+  let workedMs = 0;
+  f.clock.monotonicMs = () => monotonicMs() + (workedMs += 1);
+  const flood = Array.from({ length: 50 }, () => f.open({ url: '/version' }));
+  const other = f.open({ url: '/version', client: { commonName: 'other', organizations: ['system:masters'] } });
+  const answeredBefore = await f.run(other.done.then(() => flood.filter(({ ended }) => ended).length));
+  t.true(answeredBefore < 10, `${answeredBefore} requests of the flood came first`);
+  await f.run(Promise.all(flood.map(({ done }) => done)));
+  t.true(flood.every(({ status }) => status === 200));
 });
 
 test('OpenAPI documents are made in slices, once for all who ask meanwhile', async (t) => {
@@ -208,8 +224,8 @@ test('OpenAPI documents are made in slices, once for all who ask meanwhile', asy
   await f.run(Promise.all([first.done, second.done]));
   const made = yields();
   t.true(made >= Math.floor(first.text.length / (64 * 1024)), `${made} slices of ${first.text.length} characters`);
-  t.true(made <= Math.ceil(first.text.length / (64 * 1024)) + 1, 'it was made once');
+  t.true(made <= Math.ceil(first.text.length / (64 * 1024)) + 1 + SLICE_END, 'it was made once');
   t.is(second.text, first.text);
   await f.ask({ url: '/openapi/v3/api/v1' });
-  t.is(yields(), made);
+  t.is(yields(), made + SLICE_END);
 });

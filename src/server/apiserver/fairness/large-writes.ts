@@ -11,7 +11,7 @@ const MIB = 1024 * 1024;
 /** A write is large when its body, or the object that it changes, has this many bytes. */
 export const LARGE_WRITE_BYTES = 32 * 1024;
 /** Bytes of one user's large writes that are being served. One write is always allowed. */
-export const SERVED_BYTES_PER_USER_MAX = 4 * MIB;
+export const SERVED_BYTES_PER_USER_MAX = MIB;
 /** The same for all users. A few whose clients or webhooks hang do not take all of it. */
 export const SERVED_BYTES_MAX = 32 * MIB;
 /** Bytes of waiting writes, of one user and of all. HTTP/2 receives the start of a body before anybody reads it. */

@@ -19,7 +19,7 @@ test('users take turns when all bytes are in use', async (t) => {
   const writes = new LargeWrites(world.clock());
   const holders = Array.from({ length: SERVED_BYTES_MAX / MIB }, (_, at) => writes.admit(`holder-${at}`, MIB));
   const started: string[] = [];
-  for (const user of ['a', 'a', 'a', 'b', 'b']) void writes.admit(user, MIB).then(() => started.push(user));
+  for (const user of ['a', 'a', 'a', 'b', 'b']) void writes.admit(user, MIB / 4).then(() => started.push(user));
   await runFor(world, 1);
   t.deepEqual(started, []);
   for (const release of await Promise.all(holders)) release();
@@ -69,7 +69,7 @@ test('a create without Content-Length waits only if its body is large, and frees
     body: { metadata: { name }, data: { a: 'x'.repeat(bytes) } },
   });
   for (const name of ['first', 'second']) t.is((await f.ask(create(name, 100_000))).status, 201);
-  f.open({ method: 'POST', url: MAPS, bodyless: true, headers: { 'content-length': String(2 * MIB) } });
+  f.open({ method: 'POST', url: MAPS, bodyless: true, headers: { 'content-length': String(MIB / 2) } });
   const large = f.open(create('large', 100_000));
 
   t.is((await f.ask(create('small', 100))).status, 201);
