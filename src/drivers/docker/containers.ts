@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ContainerResources, ContainerSpec } from '#src/base/ports/runtime.ts';
-import { Fault } from '#src/base/fault.ts';
+import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import { refuseBelow } from '../engines/cgroup.ts';
 import { makeMessageFile } from '../engines/message-files.ts';
 import { hasSeLinux, hasSysResource, LABEL, securityOptions } from '../engines/security.ts';
@@ -43,6 +43,7 @@ export async function createContainer(
   await checkRecursion(engine, spec.mounts);
   const enforced = await host.enforced();
   const securityOpt = securityOptions(spec, enforced);
+  const { supplementalGroups, notes } = await groupsOf(host, spec);
   const key = unique();
   const opened = await host.subPaths.open(spec.mounts, { podUid: sandbox.podUid, key });
   // Files of the machine keep the labels that they have.
@@ -57,7 +58,7 @@ export async function createContainer(
       folders: volumeFoldersOf(host.directory, sandbox.podUid),
     });
     const body = containerBody(
-      { ...spec, mounts, ...(cannotBeSpared(spec, enforced) ? { oomScoreAdj: 0 } : {}) },
+      { ...spec, mounts, supplementalGroups, ...(cannotBeSpared(spec, enforced) ? { oomScoreAdj: 0 } : {}) },
       {
         owner: { node: host.node, directory: host.directory },
         sandbox,
@@ -86,12 +87,25 @@ export async function createContainer(
       throw new Fault('RUNTIME_NOT_FOUND', `the sandbox of pod ${lone.spec.podName} is gone`, 'later');
     }
     const { memoryBytes = Infinity } = spec.resources;
-    return memoryBytes >= MEMORY_BYTES_MIN
-      ? { id }
-      : { id, notes: [`the memory limit of ${memoryBytes} bytes is below what the engine takes; it is 6 MiB`] };
+    if (memoryBytes < MEMORY_BYTES_MIN)
+      notes.push(`the memory limit of ${memoryBytes} bytes is below what the engine takes; it is 6 MiB`);
+    return notes.length === 0 ? { id } : { id, notes };
   } catch (error) {
     await host.subPaths.close(key);
     throw error;
+  }
+}
+
+/** The groups of the Pod, and those of the image that the engine would drop. An image whose groups cannot be read still runs. */
+async function groupsOf(host: Host, spec: ContainerSpec): Promise<{ supplementalGroups: number[]; notes: string[] }> {
+  const { user, supplementalGroups = [] } = spec;
+  if (user?.gid === undefined) return { supplementalGroups, notes: [] };
+  try {
+    const ofImage = await host.imageGroups(spec.engineImage ?? spec.image, user);
+    return { supplementalGroups: [...new Set([...ofImage, ...supplementalGroups])], notes: [] };
+  } catch (error) {
+    if (isFault(error, 'RUNTIME_UNAVAILABLE')) throw error;
+    return { supplementalGroups, notes: [`the user lacks the groups that the image gives it: ${messageOf(error)}`] };
   }
 }
 

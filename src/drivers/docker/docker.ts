@@ -27,6 +27,7 @@ import { call, connectEngine, type Engine, pingEngine, withDeadline } from './en
 import { createEvents } from './events.ts';
 import { ANSWER_TIMEOUT_MS, type Host, inAll, inspect, inspectKnown, inspectListed, listKind } from './host.ts';
 import { readImageDirectory } from './image-directory.ts';
+import { createImageGroups } from './image-groups.ts';
 import { createImages } from './images.ts';
 import { endRestarted, findMembers, gateOf, withStartFailure } from './single-containers.ts';
 import { createLonePods, networkOf } from './single-container-pods.ts';
@@ -170,6 +171,7 @@ function createHost(
     engine,
     ...settings,
     images: createImages(engine, log, runtimeDirectory, options.imageVerification),
+    imageGroups: createImageGroups(engine, options.directory),
     hostPorts: createHostPorts(log, options.hostPorts),
     terminationMessages: createTerminationMessages(engine),
     subPaths: createSubPaths(join(runtimeDirectory, 'sub-paths'), log),

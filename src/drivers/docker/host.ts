@@ -8,6 +8,7 @@ import { LABEL } from '../engines/security.ts';
 import type { HostPorts } from '../host-ports/host-ports.ts';
 import type { SubPaths } from '../volumes/sub-path-mounts.ts';
 import { call, type Engine, withDeadline } from './engine.ts';
+import type { ImageGroups } from './image-groups.ts';
 import type { Images } from './images.ts';
 import type { LonePod, LonePods } from './single-container-pods.ts';
 import type { TerminationMessages } from './termination-messages.ts';
@@ -24,6 +25,7 @@ export interface Host {
   log: Log;
   engine: Engine;
   images: Images;
+  imageGroups: ImageGroups;
   hostPorts: HostPorts;
   terminationMessages: TerminationMessages;
   subPaths: SubPaths;
