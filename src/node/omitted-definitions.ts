@@ -22,6 +22,7 @@ export function followOmittedDefinitions(options: {
 }): { start(): void; stop(): void } {
   const { client, cache, clock, log, manifests } = options;
   let informers: { stop(): void }[] = [];
+  /** Also the groups that are no longer omitted: their definitions come back once a chart has removed its own. */
   let omitted: string[] = [];
 
   async function reconcile(): Promise<void> {
@@ -38,7 +39,6 @@ export function followOmittedDefinitions(options: {
     // The end of a deletion causes the next round.
     if (outcomes.some((outcome) => outcome.status === 'fulfilled' && !outcome.value)) return;
     await giveManifests(client, { manifests, isNewCluster: false }, { term });
-    omitted = groups;
   }
 
   const loop = createLoop({

@@ -25,8 +25,19 @@ async function lab() {
   followOmittedDefinitions({ client, cache, clock, log, manifests, leading: () => 1 }).start();
   return {
     ...plane,
-    async omit(...omitDefinitions: string[]) {
+    omit: async (...omitDefinitions: string[]) => {
       await run(client.patch(SETTINGS, SETTINGS_NAME, { type: 'merge', body: { spec: { omitDefinitions } } }));
+      await pass(15_000);
+    },
+    installChart: async () => {
+      for (const { metadata, ...rest } of structuredClone(builtIn)) {
+        delete metadata.annotations?.['kontiki/given'];
+        await run(client.create(CUSTOM_RESOURCE_DEFINITIONS, { ...rest, metadata }));
+      }
+      await pass(15_000);
+    },
+    uninstallChart: async () => {
+      for (const { metadata } of builtIn) await run(client.delete(CUSTOM_RESOURCE_DEFINITIONS, metadata.name ?? ''));
       await pass(15_000);
     },
     async definitions() {
@@ -43,11 +54,7 @@ test("omitted definitions make room for a chart's, which stay and get the built-
   t.is(await l.definitions(), 0);
   await l.run(giveManifests(l.admin, { manifests: { ...manifests, version: '2' }, isNewCluster: false }));
   t.is(await l.definitions(), 0, 'the next release leaves them out');
-  for (const { metadata, ...rest } of structuredClone(builtIn)) {
-    delete metadata.annotations?.['kontiki/given'];
-    await l.run(l.admin.create(CUSTOM_RESOURCE_DEFINITIONS, { ...rest, metadata }));
-  }
-  await l.pass(15_000);
+  await l.installChart();
   t.deepEqual([await l.definitions(), await l.classes()], [3, ['replicated']]);
 });
 
@@ -57,6 +64,20 @@ test('definitions come back with their class when the setting no longer omits th
   await l.omit();
   t.deepEqual([await l.definitions(), await l.classes()], [3, ['replicated']]);
 });
+
+for (const order of [
+  ['uninstall', 'stop omitting'],
+  ['stop omitting', 'uninstall'],
+  ['uninstall', 'install'],
+] as const)
+  test(`the built-in class that went with a chart's definitions comes back after: ${order.join(', ')}`, async (t) => {
+    const l = await lab();
+    await l.omit(SNAPSHOT_GROUP);
+    await l.installChart();
+    const steps = { install: l.installChart, uninstall: l.uninstallChart, 'stop omitting': l.omit };
+    for (const step of order) await steps[step]();
+    t.deepEqual([await l.definitions(), await l.classes()], [3, ['replicated']]);
+  });
 
 test("definitions stay while they have a user's object, and a problem names it", async (t) => {
   const l = await lab();

@@ -89,8 +89,11 @@ export async function giveManifests(
   const objects = all.filter((object) => !isDefinitionIn(omitted, object));
   const given = isNewCluster ? new Set<string>() : await givenBefore(client, record);
   const missing: KubeObject[] = [];
-  for (const object of objects) {
-    if (isGivenOnce(object) && (given.has(keyOf(object)) || (await isReplaced(client, object)))) continue;
+  for (const object of objects.toSorted((a, b) => Number(isCustom(a)) - Number(isCustom(b)))) {
+    // A class went with the definition of its kind, and comes back with it.
+    const group = object.apiVersion?.split('/')[0] ?? '';
+    const wasGiven = given.has(keyOf(object)) && !missing.some((one) => isDefinitionIn([group], one));
+    if (isGivenOnce(object) && (wasGiven || (await isReplaced(client, object)))) continue;
     if (isNewCluster || !(await isThere(client, object))) missing.push(object);
   }
   const fixed = await applyFirstObjects(
@@ -142,7 +145,7 @@ export async function omitDefinitions(
     ({ metadata: { annotations = {}, deletionTimestamp } }) =>
       GIVEN_ANNOTATION in annotations && !(HELM_RELEASE in annotations) && deletionTimestamp === undefined,
   );
-  if (builtIn.length === 0) return ofGroup.every(({ metadata }) => metadata.deletionTimestamp === undefined);
+  if (builtIn.length === 0 && ofGroup.length > 0) return ofGroup.every(({ metadata }) => metadata.deletionTimestamp === undefined);
   const own = (await manifests.read()).filter(
     (object) => isDefinitionIn([group], object) || object.apiVersion?.startsWith(`${group}/`),
   );
@@ -158,12 +161,15 @@ export async function omitDefinitions(
     throw new Fault('MANIFEST_IN_USE', `the definitions of ${group} stay: ${why}`, 'later');
   }
   const record = await readRecord(client);
-  if (record !== undefined) {
+  if (record !== undefined && !ownKeys.isDisjointFrom(new Set(Object.keys(record.data ?? {})))) {
     const data = Object.fromEntries(Object.entries(record.data ?? {}).filter(([key]) => !ownKeys.has(key)));
     await client.update<ConfigMap>(CONFIG_MAPS, { ...record, data }, options);
   }
-  for (const { metadata } of builtIn) await found(client.delete(DEFINITIONS, metadata.name ?? '', options));
-  return false;
+  // The definition of the class goes last, so that users have one name to wait for (docs/settings.md).
+  const isOfClass = ({ spec }: Definition): number => Number(GIVEN_ONCE.has(spec.names.kind));
+  for (const { metadata } of builtIn.toSorted((a, b) => isOfClass(a) - isOfClass(b)))
+    await found(client.delete(DEFINITIONS, metadata.name ?? '', options));
+  return builtIn.length === 0;
 }
 
 async function readRecord(client: Client): Promise<ConfigMap | undefined> {
