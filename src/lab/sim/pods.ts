@@ -16,6 +16,9 @@ const mergePatch = 'application/merge-patch+json';
 const scaleEveryMs = 800;
 const replicasMax = 6;
 const retryMs = 100;
+/** It outlasts the time between two changes, so that Pods are also deleted before their program has started. */
+const initContainer = { name: 'prepare', image: 'kontiki/prepare' };
+const initMs = 1.5 * scaleEveryMs;
 
 interface PodObject {
   metadata: { uid: string; name: string; deletionTimestamp?: string };
@@ -79,6 +82,8 @@ export function createPodsWorkload(cluster: SimCluster): PodsWorkload {
   return {
     start() {
       running = true;
+      for (const { engine } of [...cluster.nodes, ...cluster.agents])
+        engine.programs.set(initContainer.image, { runMs: initMs });
       cluster.checks.push(checkRemovals, finalPhaseCheck(cluster));
       void create();
     },
@@ -122,7 +127,7 @@ function deployment(replicas: number): unknown {
     spec: {
       replicas,
       selector: { matchLabels: labels },
-      template: { metadata: { labels }, spec: { containers: [container] } },
+      template: { metadata: { labels }, spec: { initContainers: [initContainer], containers: [container] } },
     },
   };
 }

@@ -4,12 +4,13 @@
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { Session } from 'node:inspector/promises';
-import { enableCompileCache, registerHooks, stripTypeScriptTypes } from 'node:module';
+import { enableCompileCache } from 'node:module';
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import type { Broken, Finding } from '#src/lab/sim/search/world.ts';
-import { edited, type Mistake } from './mistakes.ts';
+import type { Mistake } from './mistakes.ts';
+import { plantMistake } from './plant.ts';
 import { ROOT } from './scope.ts';
 
 export interface Job {
@@ -38,7 +39,7 @@ const job = JSON.parse(process.argv[2]!) as Job;
 const urlOf = (file: string): string => pathToFileURL(join(ROOT, file)).href;
 
 enableCompileCache();
-if (job.mistake !== undefined) plant(job.mistake);
+if (job.mistake !== undefined) plantMistake(job.mistake);
 const profiler = job.covers && (await startCoverage());
 const { loadWorld } = await import('#src/cli/sim/worlds.ts');
 const { beat, watched } = await import('#src/cli/sim/watchdog.ts');
@@ -48,15 +49,6 @@ const { replay } = await import('#src/lab/sim/search/finding.ts');
 const result = await watched([job.mistake?.file ?? 'the sources'], job.replays === true ? replayCase : searchWorlds);
 if (profiler !== undefined) result.executed = await takeCoverage(profiler, job.covers!);
 process.stdout.write(`\n${JSON.stringify(result)}\n`, () => process.exit(0));
-
-function plant(mistake: Mistake): void {
-  const source = edited(stripTypeScriptTypes(readFileSync(join(ROOT, mistake.file), 'utf8')), mistake);
-  const target = urlOf(mistake.file);
-  registerHooks({
-    load: (url, context, next) =>
-      url === target ? { format: 'module', source, shortCircuit: true } : next(url, context),
-  });
-}
 
 function usedSeconds(): number {
   beat();
