@@ -39,7 +39,8 @@ export async function settingsTwice(layout: Layout, shape: Shape, node: string):
     await askNode(readCredentials(layout), asked, { method: 'GET', path, timeoutMs: ANSWER_MS_MAX });
   const { group, version, resource } = SETTINGS;
   const own = (await get(`/apis/${group}/${version}/${resource}/${SETTINGS_NAME}`)) as ClusterSettings | undefined;
-  const sections = Object.keys(own?.spec ?? {}) as Section[];
+  // The object also has fields that are no section, and one of a later release may have more.
+  const sections = (Object.keys(SECTIONS) as Section[]).filter((section) => own?.spec?.[section] !== undefined);
   const lines = sections.map(async (section) => {
     const map = await get(`/api/v1/namespaces/${SETTINGS_NAMESPACE}/configmaps/${SECTIONS[section].name}`);
     return whichCounts(section, { own, map: map as { data?: Record<string, string> } | undefined });

@@ -2,10 +2,11 @@
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { runChecks } from './checks.ts';
+import { runChecks, until } from './checks.ts';
 
 const [, , HELM = 'helm'] = process.argv;
 const CHART = fileURLToPath(new URL('chart', import.meta.url));
+const ADD_ON = fileURLToPath(new URL('add-on-chart', import.meta.url));
 const NS = 'helm';
 const run = promisify(execFile);
 
@@ -28,6 +29,8 @@ const greeting = async (): Promise<string> =>
   await kubectl('get', 'configmap', 'it', '-o', 'jsonpath={.data.greeting}');
 const ready = async (): Promise<string> =>
   await kubectl('get', 'deployment', 'it', '-o', 'jsonpath={.status.readyReplicas}');
+const omit = (...omitDefinitions: string[]): Promise<string> =>
+  kubectl('patch', 'settings', 'cluster', '--type=merge', '-p', JSON.stringify({ spec: { omitDefinitions } }));
 const KINDS = 'deployment,service,configmap,secret,serviceaccount,role,rolebinding,pdb,ingress,hpa';
 
 await runChecks([
@@ -65,6 +68,18 @@ await runChecks([
     async () => {
       await helm('uninstall', 'it', '--wait', '--timeout', '120s');
       await expect('left', kubectl('get', KINDS, '-o', 'name', '--field-selector', 'metadata.name=it'), '');
+    },
+  ],
+  [
+    'helm: a chart with a built-in definition and the APIService of metrics-server installs after one setting',
+    async () => {
+      await omit('snapshot.storage.k8s.io');
+      await kubectl('wait', '--for=delete', '--timeout=120s', 'crd/volumesnapshotclasses.snapshot.storage.k8s.io');
+      await helm('install', 'add-on', ADD_ON);
+      await helm('uninstall', 'add-on');
+      await omit();
+      const builtIn = ['get', '--raw', '/apis/snapshot.storage.k8s.io/v1/volumesnapshotclasses/replicated'];
+      await until('the built-in class', 120, () => kubectl(...builtIn).catch(() => undefined));
     },
   ],
 ]);
