@@ -6,6 +6,7 @@
 import { isRecord } from '#src/base/is-record.ts';
 import { type FieldFacts, fieldsOf, findType } from './facts/facts.ts';
 import { deepCopy, deepEqual } from './object.ts';
+import { formatQuantity, isQuantity, parseQuantity } from './quantity.ts';
 
 type Json = Record<string, unknown>;
 
@@ -15,6 +16,7 @@ interface Member {
   empty: (() => unknown) | undefined;
   /** What the field means when it is absent. */
   implied: string | undefined;
+  hasQuantities: boolean;
   shape: FieldFacts['shape'];
   /** The full name of the struct below; undefined: a leaf. */
   below: string | undefined;
@@ -37,7 +39,10 @@ export function writeAlways(typeName: string, object: unknown, only?: 'structs')
   if (findType(typeName) !== undefined && isRecord(object)) write(planOf(typeName), object, only);
 }
 
-/** Returns a copy with the values that its absent fields imply. It is for comparisons and hashes, and is never stored. */
+/**
+ * Returns a copy with the values that its absent fields imply, and with quantities in their shortest form, which is how earlier
+ * releases stored all of them. It is for comparisons and hashes, and is never stored.
+ */
 export function withImplied<T>(typeName: string, object: T): T {
   const copy = deepCopy(object);
   if (findType(typeName) !== undefined && isRecord(copy)) write(planOf(typeName), copy, 'implied');
@@ -55,7 +60,7 @@ export function equalAsWritten(typeName: string, a: unknown, b: unknown): boolea
 }
 
 function write(plan: readonly Member[], object: Json, only?: 'structs' | 'implied'): void {
-  for (const { name, empty, implied, shape, below } of plan) {
+  for (const { name, empty, implied, hasQuantities, shape, below } of plan) {
     let value = object[name];
     if (value === undefined) {
       if (only === 'implied') {
@@ -66,10 +71,18 @@ function write(plan: readonly Member[], object: Json, only?: 'structs' | 'implie
       value = empty();
       object[name] = value;
     }
+    if (hasQuantities && only === 'implied') object[name] = shortened(value);
     if (below === undefined || typeof value !== 'object' || value === null) continue;
     if (shape === 'single') write(planOf(below), value as Json, only);
     else for (const item of Object.values(value)) if (isRecord(item)) write(planOf(below), item, only);
   }
+}
+
+function shortened(value: unknown): unknown {
+  if (typeof value === 'string') return isQuantity(value) ? formatQuantity(parseQuantity(value)) : value;
+  if (Array.isArray(value)) return value.map(shortened);
+  if (isRecord(value)) for (const key of Object.keys(value)) value[key] = shortened(value[key]);
+  return value;
 }
 
 function planOf(typeName: string): readonly Member[] {
@@ -80,7 +93,9 @@ function planOf(typeName: string): readonly Member[] {
       const below = findType(type) === undefined ? undefined : type;
       const implied = IMPLIED[typeName]?.[name];
       const empty = field.always && implied === undefined ? emptyOf(field) : undefined;
-      return (empty ?? implied ?? below) === undefined ? [] : [{ name, empty, implied, shape, below }];
+      const hasQuantities = type === 'Quantity';
+      const isPlain = (empty ?? implied ?? below) === undefined && !hasQuantities;
+      return isPlain ? [] : [{ name, empty, implied, hasQuantities, shape, below }];
     });
     PLANS.set(typeName, plan);
   }

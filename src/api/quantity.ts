@@ -69,6 +69,27 @@ export function isQuantity(text: string): boolean {
   return text.length <= DIGITS_MAX && QUANTITY.test(text);
 }
 
+/** Kubernetes computes with an int64 up to this many digits, and for binary suffixes up to the second number. */
+const INT64_DIGITS = 18;
+const INT64_BINARY_DIGITS = 14;
+
+/**
+ * Returns true if Kubernetes stores this quantity as it is written. Its parser takes some texts for canonical at a glance, such as
+ * `1.125` and `1.500G`, although its formatter would write `1125m` and `1500M`.
+ */
+export function keepsSpelling(text: string): boolean {
+  const [, , padded = '', fraction = '', , suffix = ''] = QUANTITY.exec(text) ?? [];
+  const whole = padded.replace(/^0+/, '');
+  if (whole === '') return false;
+  const shift = BINARY_SHIFTS[suffix];
+  if (shift !== undefined)
+    return fraction === '' && whole.length + (shift / 10) * 3 <= INT64_BINARY_DIGITS && Number(whole) % 8 !== 0;
+  const digits = whole + fraction;
+  const scale = exponentOf(suffix) - fraction.length;
+  const isExact = scale >= -9 && digits.length + Math.max(0, scale) <= INT64_DIGITS;
+  return isExact && scale % 3 === 0 && !digits.endsWith('000');
+}
+
 /** Negative, zero or positive. */
 export function compareQuantity(a: Quantity, b: Quantity): number {
   return a.nano < b.nano ? -1 : a.nano > b.nano ? 1 : 0;

@@ -1,6 +1,6 @@
 /** Leaf values in canonical form: times in UTC, quantities shortened, base64 without line breaks. */
 import { isInt64 } from '#src/base/exact-integers.ts';
-import { formatQuantity, isQuantity, parseQuantity, QUANTITY_PATTERN } from './quantity.ts';
+import { formatQuantity, isQuantity, keepsSpelling, parseQuantity, QUANTITY_PATTERN } from './quantity.ts';
 
 /** The reason why a leaf value is refused; the caller adds its path. */
 export class ScalarProblem extends Error {
@@ -49,13 +49,13 @@ export function timeFromUnix(seconds: number, micros: number, digits: 0 | 6): st
   return digits === 0 ? `${text}Z` : `${text}.${String(micros).padStart(6, '0')}Z`;
 }
 
-/** The shortest form with the same value: `1000m` becomes `1`. @throws ScalarProblem in the words of Kubernetes. */
+/** The form that Kubernetes stores: `1000m` becomes `1`, and `1.125` stays. @throws ScalarProblem in the words of Kubernetes. */
 export function canonicalQuantity(value: string | number | bigint): string {
   const text = String(value).trim();
   if (!isQuantity(text)) {
     throw new ScalarProblem(`quantities must match the regular expression '${QUANTITY_PATTERN}'`);
   }
-  return formatQuantity(parseQuantity(text));
+  return keepsSpelling(text) ? text : formatQuantity(parseQuantity(text));
 }
 
 /** Standard base64 with padding; line breaks are removed. @throws ScalarProblem in the words of Go. */

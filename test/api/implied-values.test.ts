@@ -13,6 +13,7 @@ import {
   STATEFUL_SETS,
   VOLUME_CLAIMS,
 } from '#src/api/resources.ts';
+import { canonicalQuantity } from '#src/api/scalars.ts';
 import { apiFixture } from '#test/support/api-fixture.ts';
 import { controlPlane } from '#test/support/control-plane.ts';
 
@@ -21,8 +22,11 @@ const metadata = { name: 'web', ...place };
 const labels = { app: 'web' };
 const WRITTEN = { maxSkew: 1, topologyKey: 'kubernetes.io/hostname', whenUnsatisfiable: 'ScheduleAnyway' };
 const STORED = { ...WRITTEN, nodeAffinityPolicy: 'Honor', nodeTaintsPolicy: 'Ignore' };
+/** With the stored policies goes the quantity as earlier releases stored it. */
 const podSpec = (constraint: typeof WRITTEN) => ({
-  containers: [{ name: 'c', image: 'web:1' }],
+  containers: [
+    { name: 'c', image: 'web:1', resources: { limits: { cpu: constraint === WRITTEN ? '1.125' : '1125m' } } },
+  ],
   topologySpreadConstraints: [constraint],
 });
 const template = (constraint: typeof WRITTEN) => ({ metadata: { labels }, spec: podSpec(constraint) });
@@ -36,6 +40,15 @@ test('a spread constraint and a data source are stored as they were written', as
   const spec = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } }, dataSource };
   const claim = await run(admin.create<PersistentVolumeClaim>(VOLUME_CLAIMS, { metadata, spec }));
   t.deepEqual({ ...claim.spec?.dataSource }, dataSource);
+});
+
+// What kube-apiserver 1.34 answers.
+const KEPT = ['1.125', '1.500M', '+1Gi', '01Gi', '1E3', '1.', '+5m', '12e3', '1.234e3'];
+const RESPELLED = { '1.5': '1500m', '0.250': '250m', '1024Mi': '1Gi', '1.250Gi': '1280Mi', '1000m': '1' };
+
+test('a quantity keeps its spelling exactly where Kubernetes keeps it', (t) => {
+  t.deepEqual(KEPT.map(canonicalQuantity), KEPT);
+  t.deepEqual(Object.keys(RESPELLED).map(canonicalQuantity), Object.values(RESPELLED));
 });
 
 test('a template has the hash that it had with the stored policies', (t) => {
@@ -63,14 +76,7 @@ for (const [resource, history] of [
     };
     const before = await uids();
     t.not(before.length, 0);
-    await run(
-      admin.patch(
-        resource,
-        'web',
-        { type: 'merge', body: { spec: { template: { spec: { topologySpreadConstraints: [WRITTEN] } } } } },
-        place,
-      ),
-    );
+    await run(admin.patch(resource, 'web', { type: 'merge', body: { spec: { template: template(WRITTEN) } } }, place));
     await pass(10_000);
     t.deepEqual(await uids(), before);
   });
@@ -93,4 +99,15 @@ test('a Pod and a Job of an earlier release accept their unchanged manifests, bu
     await t.notThrowsAsync(write(WRITTEN));
     await t.throwsAsync(write({ ...WRITTEN, nodeTaintsPolicy: 'Honor' }), { message: /Forbidden|immutable/ });
   }
+});
+
+test('a Pod of an earlier release accepts its quantity as it was written, but no other amount', async (t) => {
+  const { admin, run } = await apiFixture();
+  await run(admin.create<Pod>(PODS, { metadata, spec: podSpec(STORED) }));
+  const write = (cpu: string) => {
+    const body = { spec: { containers: [{ name: 'c', resources: { limits: { cpu } } }] } };
+    return run(admin.patch(PODS, 'web', { type: 'strategic', body }, place));
+  };
+  await t.notThrowsAsync(write('1.125'));
+  await t.throwsAsync(write('1.126'), { message: /Forbidden/ });
 });

@@ -3,7 +3,7 @@
  * applied in place, or by a restart where the container's resizePolicy says so.
  */
 import { stateText } from '#src/base/state-texts.ts';
-import { deepEqual } from '#src/api/object.ts';
+import { equalAsWritten, withImplied } from '#src/api/always-written.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Claimed, KubeletParts } from '../parts.ts';
 import { resourcesOf } from '../spec/environment.ts';
@@ -12,6 +12,9 @@ import type { Journal, Transition } from './journal.ts';
 import type { PodSide } from './pod-side.ts';
 import type { ResizeView } from './status.ts';
 import { isMain, type Tracked } from './tracked.ts';
+
+/** Amounts are compared, not their spellings. */
+const RESOURCES = 'io.k8s.api.core.v1.ResourceRequirements';
 
 const counts = (tracked: Tracked): boolean => isMain(tracked) || tracked.isSidecar;
 
@@ -44,7 +47,7 @@ export class PodResize {
   /** The Pod's desired resources may have changed, or an earlier request may fit now. */
   look(): void {
     const own = this.#pod.containers.filter(counts);
-    const wants = own.filter(({ allocated, spec }) => !deepEqual(allocated, spec.resources ?? {}));
+    const wants = own.filter(({ allocated, spec }) => !equalAsWritten(RESOURCES, allocated, spec.resources ?? {}));
     this.#pending = undefined;
     if (wants.length > 0) {
       const { cpuMillis, memoryBytes } = this.#kubelet.config;
@@ -60,14 +63,15 @@ export class PodResize {
     const { spec, allocated, applied, current, state } = tracked;
     if (state.value !== 'running' || current?.state !== 'running' || applied === undefined) return;
     if (this.#applying.has(current.id)) return;
-    if (deepEqual(applied, allocated)) {
+    if (equalAsWritten(RESOURCES, applied, allocated)) {
       // The resize was taken back, or applies to the next attempt.
       if (this.#errors.delete(spec.name)) this.#pod.report();
       return;
     }
+    const before = withImplied(RESOURCES, applied);
+    const after = withImplied(RESOURCES, allocated);
     const changed = ['cpu', 'memory'].filter(
-      (name) =>
-        applied.limits?.[name] !== allocated.limits?.[name] || applied.requests?.[name] !== allocated.requests?.[name],
+      (name) => before.limits?.[name] !== after.limits?.[name] || before.requests?.[name] !== after.requests?.[name],
     );
     const mustRestart = (spec.resizePolicy ?? []).some(
       ({ resourceName, restartPolicy }) => restartPolicy === 'RestartContainer' && changed.includes(resourceName),

@@ -145,7 +145,8 @@ export async function omitDefinitions(
     ({ metadata: { annotations = {}, deletionTimestamp } }) =>
       GIVEN_ANNOTATION in annotations && !(HELM_RELEASE in annotations) && deletionTimestamp === undefined,
   );
-  if (builtIn.length === 0 && ofGroup.length > 0) return ofGroup.every(({ metadata }) => metadata.deletionTimestamp === undefined);
+  if (builtIn.length === 0 && ofGroup.length > 0)
+    return ofGroup.every(({ metadata }) => metadata.deletionTimestamp === undefined);
   const own = (await manifests.read()).filter(
     (object) => isDefinitionIn([group], object) || object.apiVersion?.startsWith(`${group}/`),
   );

@@ -43,6 +43,19 @@ test('a container whose resizePolicy says so is restarted with them', async (t) 
   t.like(specOf(b), { memoryBytes: 128 << 20 });
 });
 
+test('another spelling of the same amount restarts no container, also beside a real change', async (t) => {
+  const b = await bench(t);
+  const resizePolicy = [{ resourceName: 'cpu', restartPolicy: 'RestartContainer' }];
+  await b.create({ containers: [sized('1125m', '64Mi', { resizePolicy })] });
+  await b.pass(2000);
+  const before = b.running();
+  await resize(b, sized('1.125', '64Mi'));
+  await resize(b, sized('1.125', '128Mi'));
+  await b.pass(5000);
+  t.deepEqual(b.running(), before);
+  t.like(specOf(b), { memoryBytes: 128 << 20 });
+});
+
 test('without room a resize waits and is told; it is done when another Pod has gone', async (t) => {
   const b = await bench(t);
   await b.create({ containers: [sized('500m', '64Mi')] });
