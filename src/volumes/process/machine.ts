@@ -5,7 +5,8 @@
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
 import type { VolumeNetwork } from '#src/base/ports/volume-network.ts';
-import type { Shares, SharesHost } from '#src/volumes/shared/shares.ts';
+import type { SharesHost } from '#src/volumes/shared/ports.ts';
+import type { Shares } from '#src/volumes/shared/shares.ts';
 import type * as device from './device.ts';
 import type { FileRequests, FuseFile } from './fuse.ts';
 import type { handOver } from './handover.ts';

@@ -1,0 +1,311 @@
+/**
+ * The homes of shared volumes on this node: mounts their file systems, starts and stops their processes, and passes frames between
+ * them and the machines that use them. shares.ts decides when this node becomes a home.
+ *
+ * The home runs in a separate process (`kontiki volumes --home`), since reading the file system blocks on the volume's bytes,
+ * which this process serves.
+ */
+import { Fault, messageOf } from '#src/base/fault.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { VolumeRecord } from '#src/volumes/record.ts';
+import { CLOSED, IDLE, READY, FINISH, FINISHED, writeTo, readFrom } from './home-channel.ts';
+import type { HomeProcess, SharesHost, SharesMachine } from './ports.ts';
+import { FRAME, frame } from './protocol.ts';
+import { within } from './within.ts';
+
+const START_MS = 20_000;
+const UNSTAGE_RETRY_MS = 5000;
+/** The time that a home has to answer its running requests before it stops. */
+const FINISH_MS = 5000;
+
+/** What the homes need to know of this node's own mounts of the volumes. */
+interface OwnMounts {
+  /** This process is ending, or is handing its volumes over. */
+  isStopped(): boolean;
+  isUsed(id: string): boolean;
+  /** A mount on this node has reached a home of the volume before. */
+  hadHome(id: string): boolean;
+  flagsOf(id: string): readonly string[];
+}
+
+interface RunningHome {
+  path: string;
+  child: HomeProcess;
+  mounted: string;
+  /** How to answer each machine. */
+  clients: Map<string, (frame: Buffer) => void>;
+  /** Set during a clean stop, when it accepts no more requests. Called when all running ones are answered. */
+  finished?: () => void;
+}
+
+export class HomeProcesses {
+  readonly #folder: string;
+  readonly #host: SharesHost;
+  readonly #machine: SharesMachine;
+  readonly #clock: Clock;
+  readonly #mounts: OwnMounts;
+  readonly #homes = new Map<string, Promise<RunningHome>>();
+  readonly #running = new Set<string>();
+  /** Homes that are stopping. They can be restarted afterwards. */
+  readonly #ending = new Map<string, Promise<void>>();
+  /** Volumes that are remounted here, and the machines that wait for that. */
+  readonly #renewed = new Map<string, RunningHome['clients']>();
+  /** Volumes whose file system stayed mounted while this process took over from another one. */
+  readonly #mountedBefore = new Map<string, string>();
+
+  constructor(folder: string, host: SharesHost, machine: SharesMachine, mounts: OwnMounts) {
+    this.#folder = folder;
+    this.#host = host;
+    this.#machine = machine;
+    this.#clock = machine.clock;
+    this.#mounts = mounts;
+  }
+
+  /** The home is here, also while its file system is not mounted. */
+  get renewed(): string[] {
+    return [...this.#renewed.keys()];
+  }
+
+  isHomePath(path: string): boolean {
+    return path.startsWith(`${this.#folder}/homes`);
+  }
+
+  isRunning(id: string): boolean {
+    return this.#running.has(id);
+  }
+
+  /** Identifies the mount of a file system that has stayed mounted without a home. */
+  mountedBefore(id: string): string | undefined {
+    return this.#mountedBefore.get(id);
+  }
+
+  /** Takes over a file system that the previous process has left mounted. */
+  inherit(id: string, mounted: string): void {
+    this.#mountedBefore.set(id, mounted);
+  }
+
+  /** Ends all homes, and leaves their file systems mounted for a successor. */
+  async letGo(): Promise<void> {
+    for (const [id, home] of this.#homes) {
+      const running = await home.catch(() => undefined);
+      if (running === undefined) continue;
+      // Other machines say hello to the successor, and ask again for what was not answered.
+      await finish(this.#clock, running);
+      running.clients.clear();
+      this.#mountedBefore.set(id, running.mounted);
+      await endOf(this.#clock, running);
+      this.#homes.delete(id);
+    }
+  }
+
+  /** Ends all homes, and unmounts their file systems. */
+  async stop(): Promise<void> {
+    for (const id of this.#homes.keys()) await this.#endHome(id);
+  }
+
+  /** From a machine that uses a volume. */
+  received(from: string, id: string, bytes: Buffer, answer: (frame: Buffer) => void): void {
+    const waiting = this.#renewed.get(id);
+    if (waiting !== undefined) {
+      // All other requests are retried afterwards.
+      if (bytes[0] === FRAME.HELLO) waiting.set(from, answer);
+      else if (bytes[0] === FRAME.BEAT) answer(bytes);
+      else return;
+      answer(frame(FRAME.WAIT));
+      return;
+    }
+    const home = this.#ending.has(id) ? undefined : this.#homes.get(id);
+    if (home === undefined) {
+      answer(frame(FRAME.ELSEWHERE));
+      // It was killed, and is still the home.
+      if (bytes[0] === FRAME.HELLO)
+        void this.#host
+          .newest(id)
+          .then((record) => (record.writer === this.#host.node ? this.start(id, record) : undefined))
+          .catch((error: unknown) => this.#host.log(`${id} is not served again: ${messageOf(error)}`));
+      return;
+    }
+    void home.then(
+      ({ clients, child, finished }) => {
+        // Machines ask the next home for it.
+        if (finished !== undefined) return;
+        if (bytes[0] === FRAME.HELLO) clients.set(from, answer);
+        if (bytes[0] === FRAME.BEAT || !clients.has(from)) {
+          // Without a hello on this link, it would wait for responses that are never delivered.
+          answer(clients.has(from) ? bytes : frame(FRAME.ELSEWHERE));
+          return;
+        }
+        writeTo(child.pipe, from, bytes);
+      },
+      () => answer(frame(FRAME.ELSEWHERE)),
+    );
+  }
+
+  /** The link from a node that may use volumes of this home. */
+  closed(from: string): void {
+    for (const waiting of this.#renewed.values()) waiting.delete(from);
+    for (const home of this.#homes.values())
+      void home.then(
+        ({ clients, child }) => {
+          if (clients.delete(from)) writeTo(child.pipe, from, Buffer.of(CLOSED));
+        },
+        () => undefined,
+      );
+  }
+
+  async start(id: string, record: VolumeRecord): Promise<void> {
+    if (this.#mounts.isStopped()) return;
+    await this.#ending.get(id);
+    const known = this.#homes.get(id);
+    if (known !== undefined) {
+      await known;
+      return;
+    }
+    const starting = this.#openHome(id, record);
+    this.#homes.set(id, starting);
+    starting.catch(() => this.#homes.delete(id));
+    await starting;
+  }
+
+  async #openHome(id: string, { writer }: VolumeRecord): Promise<RunningHome> {
+    const path = this.#pathOf(id);
+    // The home updates access times.
+    const flags = this.#mounts.flagsOf(id).filter((flag) => flag.endsWith('atime'));
+    if (!this.#host.isWriter(id)) this.#mountedBefore.delete(id);
+    await this.#host.stage({ id, path, type: 'ext4', flags });
+    const mounted = this.#mountedBefore.get(id) ?? this.#machine.random.uuid();
+    this.#mountedBefore.delete(id);
+    // There was an earlier home, so machines may hold locks. One that stopped cleanly is no longer the writer.
+    const hadHome = writer !== undefined || this.#mounts.hadHome(id);
+    const { node } = this.#host;
+    const child = this.#machine.startHome({
+      path,
+      mounted,
+      hasGrace: hadHome,
+      node,
+      isUsedHere: this.#mounts.isUsed(id),
+    });
+    const running: RunningHome = { path, child, mounted, clients: new Map() };
+    const { promise, resolve, reject } = Promise.withResolvers<void>();
+    const fail = (why: string): void =>
+      reject(new Fault('VOLUME_COMMAND', `the files of ${id} are not served: ${why}`, 'later'));
+    const late = this.#clock.after(START_MS, () => fail('its process did not start in time'));
+    void child.exited.then((reason) => {
+      this.#running.delete(id);
+      fail(reason);
+      if (this.#mounts.isStopped() || this.#ending.has(id)) return;
+      // The file system is still mounted, with all that was written.
+      this.#mountedBefore.set(id, mounted);
+      this.#homes.delete(id);
+      if (!this.#host.isWriter(id)) this.diskEnded(id);
+      for (const answer of running.clients.values()) answer(frame(FRAME.ELSEWHERE));
+    });
+    readFrom(child.pipe, (client, bytes) => {
+      if (bytes[0] === READY) resolve();
+      else if (bytes[0] === IDLE) void this.#leave(id);
+      else if (bytes[0] === FINISHED) running.finished?.();
+      else running.clients.get(client)?.(bytes);
+    });
+    try {
+      await promise;
+    } catch (error) {
+      child.kill();
+      throw error;
+    } finally {
+      late.cancel();
+    }
+    this.#running.add(id);
+    // It took long to start, and others have another home by now.
+    if (!this.#host.isWriter(id)) this.diskEnded(id);
+    return running;
+  }
+
+  /** Nobody uses the volume here or elsewhere. */
+  async #leave(id: string): Promise<void> {
+    if (!this.#mounts.isUsed(id)) await this.#endHome(id);
+  }
+
+  /** The copies refuse this node, since another one is the home. */
+  diskEnded(id: string): void {
+    // What was not synced is gone, so a later mount must not pass for the same one.
+    const wasKept = this.#mountedBefore.delete(id);
+    if (this.#mounts.isStopped()) return;
+    if (this.#running.has(id)) void this.#endHome(id, { isCutOff: true });
+    else if (wasKept && !this.#homes.has(id)) void this.#end(id, () => this.#host.unstage(id, this.#pathOf(id)));
+  }
+
+  #pathOf(id: string): string {
+    return `${this.#folder}/homes/${id}`;
+  }
+
+  /** Stops the home cleanly and restarts it here, so that nothing is lost. Programs that use the files wait meanwhile. */
+  async mountAnew(id: string): Promise<void> {
+    const running = await this.#homes.get(id)?.catch(() => undefined);
+    // Programs continue meanwhile, and then wait only for what they have written since.
+    if (running !== undefined) await this.#machine.syncFiles(running.path);
+    const waiting = new Map(running?.clients);
+    this.#renewed.set(id, waiting);
+    try {
+      await this.#endHome(id, { isAnew: true });
+      await this.start(id, await this.#host.newest(id));
+    } finally {
+      this.#renewed.delete(id);
+      for (const answer of waiting.values()) answer(frame(FRAME.ELSEWHERE));
+    }
+  }
+
+  async #endHome(id: string, { isAnew = false, isCutOff = false } = {}): Promise<void> {
+    const home = this.#homes.get(id);
+    if (home === undefined) return;
+    await this.#end(id, async () => {
+      const running = await home.catch(() => undefined);
+      if (running === undefined) return;
+      if (!isCutOff) await finish(this.#clock, running);
+      if (!isAnew) for (const answer of running.clients.values()) answer(frame(FRAME.ELSEWHERE));
+      await endOf(this.#clock, running);
+      if (isAnew) {
+        // An unmount writes nothing while a container still has the file system (device.ts).
+        await this.#machine.syncFiles(running.path);
+        this.#mountedBefore.set(id, running.mounted);
+        await this.#machine.unmountUnused(running.path);
+      } else await this.#host.unstage(id, running.path);
+    });
+  }
+
+  /** No home starts here until `end` is done. */
+  async #end(id: string, end: () => Promise<void>): Promise<void> {
+    if (this.#ending.has(id)) return;
+    const ending = end().catch((error: unknown) => {
+      this.#host.log(`${id} is still mounted here: ${messageOf(error)}`);
+      this.#clock.after(UNSTAGE_RETRY_MS, () => this.#unstageAgain(id));
+    });
+    this.#ending.set(id, ending);
+    await ending;
+    this.#homes.delete(id);
+    this.#ending.delete(id);
+  }
+
+  /** An unmount fails if this node is replaced while it syncs. Without a home, nothing else would ever ask for it again. */
+  #unstageAgain(id: string): void {
+    if (this.#mounts.isStopped() || this.#homes.has(id)) return;
+    this.#mountedBefore.delete(id);
+    void this.#end(id, () => this.#host.unstage(id, this.#pathOf(id)));
+  }
+}
+
+/** A request that was executed but not answered would be retried, which would duplicate an append. */
+async function finish(clock: Clock, running: RunningHome): Promise<void> {
+  const { child } = running;
+  const { promise, resolve } = Promise.withResolvers<void>();
+  running.finished = resolve;
+  if (child.hasExited) return;
+  writeTo(child.pipe, '', Buffer.of(FINISH));
+  await within(clock, FINISH_MS, Promise.race([promise, child.exited]));
+}
+
+async function endOf(clock: Clock, { child }: RunningHome): Promise<void> {
+  if (child.hasExited) return;
+  child.kill();
+  // It may wait in the kernel for the bytes of the volume.
+  await within(clock, START_MS, child.exited);
+}
