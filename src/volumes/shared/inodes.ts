@@ -1,0 +1,134 @@
+/**
+ * Opens the files of a home's file system by their numbers, and owns the descriptors: those of retained files, and those of the
+ * folders that were used last.
+ *
+ * A file's number is its inode number with the generation in the upper bits, as in an ext4 file handle (linux/exportfs.h,
+ * FILEID_INO32_GEN).
+ */
+import type { HomeFileSystem } from '#src/base/ports/home-file-system.ts';
+import type { Limits } from './limits.ts';
+import { ROOT } from './protocol.ts';
+
+const O_PATH = 0o10000000;
+/** O_RDONLY with O_NONBLOCK: a FIFO of this name does not wait for its writer. */
+const READ = 0o4000;
+const O_RDWR = 2;
+const EXT4_ROOT = 2n;
+const HANDLE_BYTES = 8;
+const HANDLE_TYPE = 1;
+
+interface OpenNode {
+  descriptor: number;
+  count: number;
+}
+
+export class Inodes {
+  readonly #libc: HomeFileSystem;
+  readonly #limits: Limits;
+  readonly #root: number;
+  readonly #rootNode: bigint;
+  readonly #open = new Map<bigint, OpenNode>();
+  /** In order of last use. */
+  readonly #folders = new Map<bigint, number>();
+  readonly #handle = Buffer.alloc(8 + 128);
+  readonly #mount = Buffer.alloc(8);
+
+  constructor(fileSystem: HomeFileSystem, limits: Limits) {
+    this.#limits = limits;
+    this.#libc = fileSystem;
+    this.#root = fileSystem.root;
+    this.#rootNode = this.nodeAt(this.#root, Buffer.from('.\0'));
+    if ((this.#rootNode & 0xffffffffn) !== EXT4_ROOT || this.#handle.readInt32LE(4) !== HANDLE_TYPE)
+      throw new Error('the folder of the home is not the root of an ext4 file system');
+  }
+
+  /** Keeps the file, even if unlinked, until it is released as many times. */
+  retain(node: bigint, count = 1): void {
+    const known = this.#open.get(node);
+    if (known !== undefined) {
+      known.count += count;
+      return;
+    }
+    const descriptor = this.#openNode(node, O_RDWR | READ);
+    this.#open.set(node, { descriptor, count });
+  }
+
+  release(node: bigint, count = 1): void {
+    const known = this.#open.get(node);
+    if (known === undefined || (known.count -= count) > 0) return;
+    this.#open.delete(node);
+    this.#libc.close(known.descriptor);
+  }
+
+  /** The file must be retained. */
+  descriptorOf(node: bigint): number {
+    return this.#open.get(node)!.descriptor;
+  }
+
+  nodeAt(folder: number, name: Buffer): bigint {
+    this.#handle.writeUInt32LE(this.#handle.length - 8, 0);
+    this.#libc.name_to_handle_at(folder, name, this.#handle, this.#mount, 0);
+    const node = this.#handle.readBigUInt64LE(8);
+    return node === this.#rootNode ? ROOT : node;
+  }
+
+  #openNode(node: bigint, flags: number): number {
+    this.#handle.writeUInt32LE(HANDLE_BYTES, 0);
+    this.#handle.writeInt32LE(HANDLE_TYPE, 4);
+    this.#handle.writeBigUInt64LE(node === ROOT ? this.#rootNode : node, 8);
+    return this.#libc.open_by_handle_at(this.#root, this.#handle, flags);
+  }
+
+  folder(node: bigint): number {
+    const known = this.#folders.get(node);
+    if (known !== undefined) {
+      this.#folders.delete(node);
+      this.#folders.set(node, known);
+      return known;
+    }
+    const descriptor = this.#openNode(node, READ);
+    this.#folders.set(node, descriptor);
+    if (this.#folders.size > this.#limits.openFolders) {
+      const [oldest, old] = this.#folders.entries().next().value!;
+      this.#folders.delete(oldest);
+      this.#libc.close(old);
+    }
+    return descriptor;
+  }
+
+  /** `at` is open only as a path; reading and writing need `withData`. */
+  withNode(node: bigint, use: (at: number) => Buffer): Buffer {
+    const known = this.#open.get(node)?.descriptor ?? this.#folders.get(node);
+    if (known !== undefined) return use(known);
+    const descriptor = this.#openNode(node, O_PATH);
+    try {
+      return use(descriptor);
+    } finally {
+      this.#libc.close(descriptor);
+    }
+  }
+
+  withData(node: bigint, use: (file: number) => Buffer): Buffer {
+    const known = this.#open.get(node);
+    if (known !== undefined) return use(known.descriptor);
+    const descriptor = this.#openNode(node, O_RDWR | READ);
+    try {
+      return use(descriptor);
+    } finally {
+      this.#libc.close(descriptor);
+    }
+  }
+
+  async sync(node: bigint, isDataOnly: boolean): Promise<void> {
+    const known = this.#open.get(node)?.descriptor;
+    const descriptor = known ?? this.#openNode(node, READ);
+    // It must not be closed meanwhile.
+    if (known !== undefined) this.retain(node);
+    try {
+      await this.#libc.sync(descriptor, isDataOnly);
+    } finally {
+      if (known === undefined) this.#libc.close(descriptor);
+      else this.release(node);
+    }
+  }
+}
