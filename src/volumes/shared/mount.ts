@@ -8,10 +8,10 @@
  * local-answers.ts has the responses that the home has not recalled, and a machine that is alone with a file need not wait
  * for its writes (leases.ts).
  */
-import { assert } from '#src/base/fault.ts';
-import type { Clock, Timer } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import { OpenState, ownerIn } from './open-state.ts';
+import { FrameBatcher } from './frame-batcher.ts';
 import { Kernel } from './kernel.ts';
 import { LIMITS, type Limits } from './limits.ts';
 import { LocalAnswers } from './local-answers.ts';
@@ -37,20 +37,17 @@ import {
   requestIn,
   unlockOf,
   ROOT,
-  together,
   TRUST_MS,
   type Hello,
   type Request,
   type Welcome,
 } from './protocol.ts';
+import { type PendingRequest, PendingRequests } from './pending-requests.ts';
 import type { FuseConnection } from './ports.ts';
 import { Unsynced } from './unsynced.ts';
 import { CHANGES_SESSION, changesOf, removesName, writtenBy } from './operations.ts';
 import { MAKES_NAMES, giveHandle, shortened, askAgain, writtenAll } from './kernel-answers.ts';
 
-/** Requests that nothing waits for are sent with the next one, or after this delay. */
-const DELAY_MS = 2;
-const DELAYED_BYTES_MAX = 128 * 1024;
 const LOCK_WAITS_MAX = 10_000;
 /** After this long without a home, all pending and new requests fail until there is one. */
 const HOME_MS = 60_000;
@@ -64,19 +61,6 @@ const OWN_FROM = 2n ** 62n;
 
 /** The operations that the home handles. The kernel stops sending the others after ENOSYS. */
 const FORWARDED: ReadonlySet<number> = new Set(Object.values(OP));
-
-interface Pending {
-  bytes: Buffer;
-  operation: number;
-  node: bigint;
-  sinceMs: number;
-  /** The kernel has its answer. */
-  isAnswered: boolean;
-  /** A signal has reached the program that waits for this lock. */
-  isInterrupted: boolean;
-  /** What this request changes. */
-  changes: readonly bigint[];
-}
 
 export interface MountState {
   session: string;
@@ -106,11 +90,7 @@ export class SharedMount {
   readonly #kernel: Kernel;
   #isReleasing = false;
   readonly #session: string;
-  readonly #pending = new Map<bigint, Pending>();
-  #pendingBytes = 0;
-  #lockWaits = 0;
-  /** Pending requests that may delete a file. */
-  #removals = 0;
+  readonly #pending = new PendingRequests();
   readonly #held: OpenState;
   readonly #unsynced: Unsynced;
   readonly #known: LocalAnswers;
@@ -130,9 +110,7 @@ export class SharedMount {
   #nextOwn: bigint;
   /** Sends to the home; undefined while there is no link. */
   #send: ((frame: Buffer) => void) | undefined;
-  #delayed: Buffer[] = [];
-  #delayedBytes = 0;
-  #delay: Timer | undefined;
+  readonly #frames: FrameBatcher;
   #isWelcome = false;
   /** A request was given up since the last hello, so the home may record an open file or a lock that no program has. */
   #needsHello = false;
@@ -144,6 +122,7 @@ export class SharedMount {
   constructor({ connection, clock, random, limits = LIMITS, ended, before }: MountOptions) {
     this.#clock = clock;
     this.#limits = limits;
+    this.#frames = new FrameBatcher(clock, (bytes) => this.#send?.(bytes));
     this.#session = before?.session ?? random.uuid();
     this.#nextOwn = OWN_FROM + 2n ** 29n * BigInt(random.below(2 ** 32));
     this.#disconnectedSinceMs = clock.monotonicMs();
@@ -182,7 +161,7 @@ export class SharedMount {
 
   /** Whether a request is pending, other than one that waits for a lock. */
   get isBusy(): boolean {
-    return this.#pending.size > this.#lockWaits;
+    return this.#pending.all.size > this.#pending.lockWaits;
   }
 
   /** Stops reading requests from the kernel. */
@@ -201,7 +180,9 @@ export class SharedMount {
     return {
       session: this.#session,
       // A successor makes its own requests. A response to this process says nothing about later changes.
-      pending: [...this.#pending].flatMap(([unique, { bytes }]) => (unique < OWN_FROM ? bytes.toString('base64') : [])),
+      pending: [...this.#pending.all].flatMap(([unique, { bytes }]) =>
+        unique < OWN_FROM ? bytes.toString('base64') : [],
+      ),
       hello: this.#hello(),
       mounted: this.#mounted,
       unsynced: this.#unsynced.all.map(String),
@@ -238,7 +219,7 @@ export class SharedMount {
     this.#dropLeases();
     this.#isWelcome = false;
     // The kernel sends each interrupt once, and it may be lost with the link.
-    for (const [unique, { isInterrupted }] of this.#pending) if (isInterrupted) this.#fail(unique, ERRNO.EINTR);
+    for (const [unique, { isInterrupted }] of this.#pending.all) if (isInterrupted) this.#fail(unique, ERRNO.EINTR);
   }
 
   receive(bytes: Buffer, nowMs: number): void {
@@ -273,7 +254,7 @@ export class SharedMount {
         return;
       case FRAME.WAIT:
         if (this.#disconnectedSinceMs !== undefined) this.#disconnectedSinceMs = nowMs;
-        for (const pending of this.#pending.values()) pending.sinceMs = nowMs;
+        for (const pending of this.#pending.all.values()) pending.sinceMs = nowMs;
         return;
       default:
     }
@@ -281,23 +262,8 @@ export class SharedMount {
 
   /** In the order of the calls. */
   #sendFrame(bytes: Buffer, mayWait = false): void {
-    if (mayWait && this.#isTrusting && this.#delayedBytes + bytes.length < DELAYED_BYTES_MAX) {
-      this.#delayed.push(bytes);
-      this.#delayedBytes += bytes.length;
-      this.#delay ??= this.#clock.after(DELAY_MS, () => this.#sendDelayed());
-    } else if (this.#delayed.length === 0) this.#send?.(bytes);
-    else {
-      this.#delayed.push(bytes);
-      this.#sendDelayed();
-    }
-  }
-
-  #sendDelayed(): void {
-    this.#delay?.cancel();
-    this.#delay = undefined;
-    const frames = this.#delayed;
-    [this.#delayed, this.#delayedBytes] = [[], 0];
-    if (frames.length > 0) this.#send?.(together(frames));
+    if (mayWait && this.#isTrusting) this.#frames.sendSoon(bytes);
+    else this.#frames.send(bytes);
   }
 
   /** Every second. */
@@ -310,9 +276,9 @@ export class SharedMount {
     if (this.#isWelcome && this.#unsynced.isDue) this.#syncAll();
     const isLate =
       this.#disconnectedSinceMs === undefined
-        ? ({ operation, sinceMs }: Pending) => operation !== OP.SETLKW && nowMs - sinceMs > ANSWER_MS
+        ? ({ operation, sinceMs }: PendingRequest) => operation !== OP.SETLKW && nowMs - sinceMs > ANSWER_MS
         : () => nowMs - this.#disconnectedSinceMs! > HOME_MS;
-    for (const [unique, pending] of this.#pending) if (isLate(pending)) this.#fail(unique, ERRNO.EIO);
+    for (const [unique, pending] of this.#pending.all) if (isLate(pending)) this.#fail(unique, ERRNO.EIO);
   }
 
   #renewLeases(): void {
@@ -327,7 +293,7 @@ export class SharedMount {
 
   /** No more recalls will come, so the cache cannot be trusted. */
   #dropLeases(): void {
-    this.#sendDelayed();
+    this.#frames.flush();
     if (this.#trustedUntilMs > 0) {
       this.#unleasedUntilMs = this.#clock.monotonicMs() + KERNEL_CACHE_MS;
       this.#kernel.forgetNames();
@@ -358,10 +324,10 @@ export class SharedMount {
   }
 
   #hello(): Hello {
-    const closing = [...this.#pending.values()].flatMap(({ operation, node }) =>
+    const closing = [...this.#pending.all.values()].flatMap(({ operation, node }) =>
       operation === OP.RELEASE ? { node: String(node), count: 1 } : [],
     );
-    const pending = [...this.#pending.keys()].map(String);
+    const pending = [...this.#pending.all.keys()].map(String);
     return { session: this.#session, remembers: true, others: this.#others, closing, pending, ...this.#held.all };
   }
 
@@ -375,7 +341,7 @@ export class SharedMount {
     this.#syncsAll = true;
     this.#disconnectedSinceMs = undefined;
     for (const node of lost) this.#held.lose(BigInt(node));
-    for (const [unique, { bytes }] of this.#pending)
+    for (const [unique, { bytes }] of this.#pending.all)
       if (this.#isLockLost(requestIn(bytes))) this.#fail(unique, ERRNO.EIO);
       else this.#send?.(frame(FRAME.REQUEST, bytes));
     // Sent after them, so that the home knows that it has them all.
@@ -391,7 +357,7 @@ export class SharedMount {
       return;
     }
     // The home must know of each open file before it deletes one, or the file vanishes under its program.
-    const isLocal = this.#isTrusting && (operation !== OP.OPEN || this.#removals === 0);
+    const isLocal = this.#isTrusting && (operation !== OP.OPEN || this.#pending.removals === 0);
     if (removesName(operation) && this.#held.hasQuiet && this.#isWelcome) this.#announceOpen();
     const known = isLocal ? this.#known.answer(request) : undefined;
     if (known !== undefined) {
@@ -440,7 +406,7 @@ export class SharedMount {
       this.#kernel.answer(unique, ERRNO.EIO);
       return;
     }
-    if (operation === OP.SETLKW && this.#lockWaits >= LOCK_WAITS_MAX) {
+    if (operation === OP.SETLKW && this.#pending.lockWaits >= LOCK_WAITS_MAX) {
       this.#kernel.answer(unique, ERRNO.ENOLCK);
       return;
     }
@@ -477,7 +443,7 @@ export class SharedMount {
     this.#ask(OP.SYNCFS, ROOT, Buffer.alloc(8));
   }
 
-  #keep(bytes: Buffer): Pending {
+  #keep(bytes: Buffer): PendingRequest {
     const request = requestIn(bytes);
     const { operation, unique, node } = request;
     const changes = changesOf(request);
@@ -495,31 +461,15 @@ export class SharedMount {
       isInterrupted: false,
       changes,
     };
-    const count = this.#pending.size;
-    this.#pending.set(unique, pending);
-    assert(this.#pending.size > count, 'two pending requests have one number');
-    this.#pendingBytes += bytes.length;
-    if (operation === OP.SETLKW) this.#lockWaits += 1;
-    if (removesName(operation)) this.#removals += 1;
+    this.#pending.add(unique, pending);
     this.#pace();
     return pending;
   }
 
-  #settle(unique: bigint, errno: number): Pending | undefined {
-    const pending = this.#pending.get(unique);
+  #settle(unique: bigint, errno: number): PendingRequest | undefined {
+    const pending = this.#pending.remove(unique);
     if (pending === undefined) return undefined;
-    this.#pending.delete(unique);
-    this.#pendingBytes -= pending.bytes.length;
     for (const changed of pending.changes) this.#known.memory.end(changed);
-    if (pending.operation === OP.SETLKW) this.#lockWaits -= 1;
-    if (removesName(pending.operation)) this.#removals -= 1;
-    const isEmpty = this.#pendingBytes === 0 && this.#lockWaits === 0 && this.#removals === 0;
-    assert(
-      isEmpty === (this.#pending.size === 0),
-      '% requests are pending, with % bytes',
-      this.#pending.size,
-      this.#pendingBytes,
-    );
     this.#unsynced.end(unique, errno === 0);
     this.#pace();
     return pending;
@@ -528,8 +478,8 @@ export class SharedMount {
   #pace(): void {
     this.#kernel.isPaused =
       this.#isReleasing ||
-      this.#pending.size - this.#lockWaits >= this.#limits.requests ||
-      this.#pendingBytes >= this.#limits.requestBytes ||
+      this.#pending.all.size - this.#pending.lockWaits >= this.#limits.requests ||
+      this.#pending.bytes >= this.#limits.requestBytes ||
       this.#unsynced.mustWait;
   }
 
@@ -542,7 +492,7 @@ export class SharedMount {
   }
 
   /** Nobody waits for this answer any more. */
-  #isHeard({ isAnswered, operation, node }: Pending, unique: bigint, errno: number): boolean {
+  #isHeard({ isAnswered, operation, node }: PendingRequest, unique: bigint, errno: number): boolean {
     if (isAnswered && errno !== 0 && operation === OP.WRITE) this.#loseWrite(node, errno);
     return isAnswered || unique >= OWN_FROM;
   }
@@ -560,7 +510,7 @@ export class SharedMount {
 
   /** Only a request that waits for a lock can be interrupted; all others are answered soon. */
   #interrupt(bytes: Buffer, unique: bigint): void {
-    const pending = this.#pending.get(unique);
+    const pending = this.#pending.all.get(unique);
     if (pending?.operation !== OP.SETLKW) return;
     pending.isInterrupted = true;
     if (this.#isWelcome) this.#sendFrame(frame(FRAME.REQUEST, Buffer.from(bytes)));
@@ -623,7 +573,7 @@ export class SharedMount {
   }
 
   /** Records the effect for the next home. Returns the response for the kernel. */
-  #noted({ operation, node, bytes, changes, isAnswered }: Pending, answer: Buffer, isKnown: boolean): Buffer {
+  #noted({ operation, node, bytes, changes, isAnswered }: PendingRequest, answer: Buffer, isKnown: boolean): Buffer {
     // A new name is a change of its folder only.
     for (const changed of operation === OP.LINK ? [node] : changes) this.#changed(changed);
     const body = bytes.subarray(IN_HEAD);

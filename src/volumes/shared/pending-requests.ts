@@ -1,0 +1,71 @@
+/** The requests of a mount that its home has not answered, with the counts by which the mount limits them. */
+import { assert } from '#src/base/fault.ts';
+import { removesName } from './operations.ts';
+import { OP } from './protocol.ts';
+
+export interface PendingRequest {
+  bytes: Buffer;
+  operation: number;
+  node: bigint;
+  sinceMs: number;
+  /** The kernel has its answer. */
+  isAnswered: boolean;
+  /** A signal has reached the program that waits for this lock. */
+  isInterrupted: boolean;
+  /** What this request changes. */
+  changes: readonly bigint[];
+}
+
+export class PendingRequests {
+  readonly #requests = new Map<bigint, PendingRequest>();
+  #bytes = 0;
+  #lockWaits = 0;
+  #removals = 0;
+
+  /** By their numbers, in the order in which they were made. */
+  get all(): ReadonlyMap<bigint, PendingRequest> {
+    return this.#requests;
+  }
+
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /** The number of requests that wait for a lock. */
+  get lockWaits(): number {
+    return this.#lockWaits;
+  }
+
+  /** The number of requests that may delete a file. */
+  get removals(): number {
+    return this.#removals;
+  }
+
+  add(unique: bigint, request: PendingRequest): void {
+    const count = this.#requests.size;
+    this.#requests.set(unique, request);
+    assert(this.#requests.size > count, 'two pending requests have one number');
+    this.#count(request, 1);
+  }
+
+  remove(unique: bigint): PendingRequest | undefined {
+    const request = this.#requests.get(unique);
+    if (request === undefined) return undefined;
+    this.#requests.delete(unique);
+    this.#count(request, -1);
+    const isEmpty = this.#bytes === 0 && this.#lockWaits === 0 && this.#removals === 0;
+    assert(
+      isEmpty === (this.#requests.size === 0),
+      '% requests are pending, with % bytes',
+      this.#requests.size,
+      this.#bytes,
+    );
+    return request;
+  }
+
+  #count({ bytes, operation }: PendingRequest, sign: 1 | -1): void {
+    this.#bytes += sign * bytes.length;
+    if (operation === OP.SETLKW) this.#lockWaits += sign;
+    if (removesName(operation)) this.#removals += sign;
+  }
+}
