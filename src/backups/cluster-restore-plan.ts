@@ -117,8 +117,13 @@ async function planVolumes(facts: ClusterFacts): Promise<Part & { fates: VolumeF
   const fates: VolumeFate[] = [];
   const fills: VolumeFill[] = [];
   const operations = listed(facts, 'VolumeAttachment').map((one) => remove('VolumeAttachment', one));
-  const obsolete = new Set([...records.values()].filter(({ isDeleted }) => isDeleted).map(({ id }) => id));
-  for (const volume of listed<PersistentVolume>(facts, 'PersistentVolume')) {
+  const volumes = listed<PersistentVolume>(facts, 'PersistentVolume');
+  const handles = new Set(volumes.map(({ spec }) => spec?.csi?.volumeHandle));
+  // Their copies were on the lost machines, and nothing would ever delete their records. If a disk turns up, its copies are found again.
+  const unused = [...records.values()].filter(({ id, isDeleted }) => isDeleted !== true && !handles.has(id));
+  const deleted = [...records.values()].filter(({ isDeleted }) => isDeleted);
+  const obsolete = new Set([...deleted, ...unused].map(({ id }) => id));
+  for (const volume of volumes) {
     const { claimRef, csi } = volume.spec ?? {};
     if (claimRef === undefined || volume.metadata.deletionTimestamp !== undefined) continue;
     const from = csi?.volumeHandle ?? '';
@@ -156,6 +161,8 @@ async function planVolumes(facts: ClusterFacts): Promise<Part & { fates: VolumeF
   for (const { key } of places.items) operations.push({ type: 'delete', key });
   const hasSnapshots = [...records.values()].some(({ snapshots }) => snapshots.some(({ id }) => !isForBackup(id)));
   const notes = hasSnapshots ? ['a backup has no content of VolumeSnapshots: delete those of replicated volumes'] : [];
+  const ids = unused.map(({ id }) => id).join(', ');
+  if (unused.length > 0) notes.push(`these replicated volumes had no PersistentVolume, and are not restored: ${ids}`);
   return { fates: fates.toSorted((a, b) => (a.claim < b.claim ? -1 : 1)), fills, operations, notes };
 }
 

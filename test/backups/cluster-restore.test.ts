@@ -11,6 +11,7 @@ import { Fault } from '#src/base/fault.ts';
 import type { Operation } from '#src/base/store/command.ts';
 import { putRecord } from '#src/cluster/record-data.ts';
 import type { VolumeView } from '#src/volumes/record.ts';
+import { recordsIn } from '#src/volumes/records/records.ts';
 import { claimText, podSpecText, RestoreWorld } from './restore-world.ts';
 
 const CONTENT = { cutAt: '2026-01-01T00:00:00Z', bytes: 2 ** 30, usedBytes: 5 };
@@ -41,6 +42,8 @@ async function lostCluster(): Promise<{ world: RestoreWorld; plan: ClusterPlan }
     if (world.copies.has(id)) await propose(world, [putRecord(`/kontiki/volumes/${id}`, record)]);
     else await world.patch('PersistentVolume', id, { metadata: { annotations: { [DIRECTORY_USED]: 'yes' } } });
   }
+  const found = { id: 'pvc-found', bytes: 2 ** 30, wanted: 1, generation: 1, copies: [], snapshots: [], isFound: true };
+  await propose(world, [putRecord('/kontiki/volumes/pvc-found', found)]);
   const plan = await planClusterRestore({
     store: world.plane.replica.store,
     open: (_key, value) => value,
@@ -84,6 +87,14 @@ test('the plan names each volume without data, moves the others to the new node,
   t.like(await volumeOf(world, 'cache'), {
     metadata: { annotations: { [AWAITS_RESTORE]: undefined, [DIRECTORY_USED]: undefined } },
   });
+});
+
+test('the plan names a replicated volume without a PersistentVolume, and drops its record', async (t) => {
+  const { world, plan } = await lostCluster();
+  t.regex(plan.notes.join('\n'), /had no PersistentVolume, and are not restored: pvc-found$/m);
+  await propose(world, plan.operations);
+  const kept = recordsIn(world.plane.replica.store).map(({ id }) => id);
+  t.deepEqual(kept.toSorted(), [await world.volumeOf('broken'), await world.volumeOf('unsaved')].toSorted());
 });
 
 test('a restore with a failed volume is not finished, and the next run fills only that one', async (t) => {

@@ -165,6 +165,23 @@ export class OwnCopies {
     this.#takeEarly(id);
   }
 
+  /**
+   * Called when the node no longer sends the record of a volume. If the volume was deleted, its copy is removed now, and not after
+   * FORGOTTEN_MS. Each restart of this process begins that wait anew, and a cluster that is recovered meanwhile would take the copy for
+   * a volume that its state has lost.
+   */
+  async removeIfDeleted(id: string): Promise<void> {
+    const cluster = this.#on.cluster();
+    if (cluster === undefined || this.#held.get(id)?.label?.cluster !== cluster) return;
+    try {
+      if ((await this.#on.newest(id)) !== undefined) return;
+      await this.#forget(id);
+      this.#on.changed();
+    } catch {
+      // The periodic comparison tries again, and reports a lasting failure.
+    }
+  }
+
   #isNamed(record: VolumeRecord | undefined): record is VolumeRecord {
     return record?.copies.some(({ node }) => node === this.#node) === true;
   }

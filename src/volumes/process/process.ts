@@ -526,7 +526,11 @@ export class VolumesProcess {
     }
     this.#cluster = cluster ?? this.#cluster;
     const ids = new Set(records.map(({ id }) => id));
-    for (const id of this.#records.keys()) if (!ids.has(id) && !this.#writers.served.has(id)) this.#records.delete(id);
+    for (const id of this.#records.keys()) {
+      if (ids.has(id) || this.#writers.served.has(id)) continue;
+      this.#records.delete(id);
+      void this.#copies.removeIfDeleted(id);
+    }
     for (const record of records) this.#learn(record);
     this.#wantLinks();
     if (this.#hasStarted) return;

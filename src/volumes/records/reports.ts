@@ -4,6 +4,7 @@ import {
   mismatchOf,
   snapshotsToKeep,
   type SetAsideView,
+  type VolumeCopy,
   type VolumeRecord,
   type VolumeView,
 } from '#src/volumes/record.ts';
@@ -58,7 +59,8 @@ export function viewOf(
   safe: Safeguards = SAFEGUARDS,
 ): VolumeView {
   const isUncompared = isOfEarlierCluster(stored, cluster);
-  const record = isUncompared ? stored : audited(stored, factsOf(stored, rooms), safe);
+  const facts = factsOf(stored, rooms);
+  const record = isUncompared ? withEmptyCopies(stored, facts) : audited(stored, facts, safe);
   const { id, bytes, wanted, generation, writer, snapshots } = record;
   const confirmed = isUncompared ? [] : safe.confirmed(confirmedCopies(record, rooms), record);
   const written = rooms.get(writer ?? '')?.states[id];
@@ -110,6 +112,13 @@ export function viewOf(
       ? 'not known until its copies are compared with the restored cluster'
       : costOfLoss(record, (node) => confirmed.includes(node)),
   };
+}
+
+/** A new machine may have the name of a lost one. The record of a restored cluster then names a copy that has no data. */
+function withEmptyCopies(record: VolumeRecord, facts: Facts): VolumeRecord {
+  const isEmpty = ({ node, state, from }: VolumeCopy): boolean =>
+    record.formatted === true && state === 'whole' && from === undefined && facts.get(node)?.even === 0;
+  return { ...record, copies: record.copies.map((copy) => (isEmpty(copy) ? { ...copy, isEmpty: true } : copy)) };
 }
 
 /** The newest first. */

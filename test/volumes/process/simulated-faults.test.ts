@@ -1,7 +1,7 @@
 /** Faults that the search has found in the volume process, each as its shortest story on the simulated machines. */
 import test from 'ava';
 import { createSimHost } from '#src/cli/sim/event-loop.ts';
-import { ACT, create, takeSnapshot } from '#src/lab/sim/volumes/process/actions.ts';
+import { ACT, create, deleteClaim, takeSnapshot } from '#src/lab/sim/volumes/process/actions.ts';
 import { refused } from '#src/lab/sim/volumes/process/bad-requests.ts';
 import { copyFolder, settle, until } from '#src/lab/sim/volumes/process/checks.ts';
 import type { Claim, Sim } from '#src/lab/sim/volumes/process/claim.ts';
@@ -210,6 +210,15 @@ story('the scrub reads each of two regions', async ({ sim, claim, n2 }) => {
     return read(into, at);
   };
   await until(sim, () => (offsets.size < 2 ? 'a region is not read' : undefined), 400_000);
+});
+
+story('a volume that was deleted just before a recovery of the cluster does not come back', async ({ sim, claim }) => {
+  await create(sim);
+  await deleteClaim(sim, claim);
+  await sim.sleep(3000);
+  sim.restore(sim.backup());
+  await sim.sleep(90_000);
+  sim.expectEqual('the record of the deleted volume', sim.record(claim.id), undefined);
 });
 
 story('a copy that was discarded does not come back after a power cut', async ({ sim, claim }) => {

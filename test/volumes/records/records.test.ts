@@ -397,6 +397,16 @@ test('a node that leaves takes with it what no confirmed copy elsewhere has', (t
   t.deepEqual(lost('a', {}, { even: 0 }), ['the last whole copy of pvc-1']);
 });
 
+test('a new machine with the name of a lost one does not have the last copy of a volume of the restored cluster', (t) => {
+  const record = { ...FREE, formatted: true, revision: 1, cluster: 'before' };
+  const lostWithMark = (even: number): string[] => {
+    const states = { 'pvc-1': { revision: 1, copy: { ...FACTS, even } } };
+    return lostWith('a', viewOf(record, new Map([['a', { freeBytes: 0, reportsCopies: true, states }]]), 'now'));
+  };
+  t.deepEqual(lostWithMark(0), []);
+  t.true(lostWithMark(FACTS.even).includes('the last whole copy of pvc-1'));
+});
+
 test('the process of a node ends five minutes after the last volume of the cluster, and starts again for the next one', async (t) => {
   const { clock, move } = byHand();
   const advance = async (ms: number): Promise<void> => {
