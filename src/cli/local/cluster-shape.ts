@@ -1,0 +1,112 @@
+/** The nodes, ports and runtime of a local cluster: from the flags at its first start, and from its directory afterwards. */
+import { readdirSync } from 'node:fs';
+import { ASIDE } from '#src/base/ports/whole-file.ts';
+import { Fault } from '#src/base/fault.ts';
+import { isThere, isWritten, writeClusterFile, writeNewClusterFile } from '#src/host/cluster-files.ts';
+import { rangeSettings } from './range-flags.ts';
+import { choiceFlag, type Flags, integerFlag, PEER_PORT_OFFSET, RUNTIMES, UsageError } from '../usage.ts';
+import { readCluster, readContainerRecord, readShape, type Layout, type Shape } from './layout.ts';
+import { anyFreePort } from './preflight.ts';
+import { hasSupervisor } from '../machine/machine.ts';
+import type { Placement } from '../container/placement.ts';
+import { type LocalDefaults, NODES, PORTS } from './up-flags.ts';
+
+/** The ports of a cluster with `count` nodes, from `port` on. */
+export const portsFrom = (port: number, count: number): { port: number; use: string }[] => [
+  { port, use: 'API shared by all nodes' },
+  ...Array.from({ length: count }, (_, i) => [
+    { port: port + i + 1, use: `API of n${i + 1}` },
+    { port: port + PEER_PORT_OFFSET + i + 1, use: `peer link of n${i + 1}` },
+  ]).flat(),
+];
+
+/** Replaces `--port 0` with the port of the cluster that is resumed, or with one from which all needed ports are free. */
+export async function choosePort(layout: Layout, flags: Flags, defaults: LocalDefaults): Promise<void> {
+  if (flags.values['port'] !== '0') return;
+  if (flags.values['host'] !== undefined || hasSupervisor(layout.directory))
+    throw new UsageError('--port 0 is for a local cluster; other machines need a fixed port to join');
+  const isResumed = flags.values['fresh'] !== true && [layout.shapeFile, layout.containerFile].some(isWritten);
+  const count = integerFlag(flags, 'nodes', defaults.nodes, NODES);
+  const port = isResumed ? readCluster(layout).sharedPort : await anyFreePort((first) => portsFrom(first, count));
+  flags.values['port'] = String(port);
+}
+
+export function newShape(flags: Flags, defaults: LocalDefaults): Shape {
+  const count = integerFlag(flags, 'nodes', defaults.nodes, NODES);
+  const port = integerFlag(flags, 'port', defaults.port, PORTS);
+  // Checked with the other flags, before --fresh deletes anything.
+  rangeSettings(flags, { nodes: flags.values['host'] === undefined ? count : 1 });
+  return {
+    version: 1,
+    sharedPort: port,
+    runtime: choiceFlag(flags, 'runtime', defaults.runtime, RUNTIMES),
+    nodes: Array.from({ length: count }, (_, i) => ({
+      name: `n${i + 1}`,
+      apiPort: port + i + 1,
+      peerPort: port + PEER_PORT_OFFSET + i + 1,
+    })),
+  };
+}
+
+/** The files that belong to a cluster. Logs and incomplete files of a failed start do not count. */
+export function made({ directory }: Layout): string[] {
+  return readdirSync(directory).filter(
+    (name) => !name.startsWith('.') && !/\.log(\.1)?$/.test(name) && !name.endsWith(ASIDE),
+  );
+}
+
+/** The shape on disk wins; a flag that contradicts it is refused rather than ignored. */
+export function settleShape(layout: Layout, flags: Flags, defaults: LocalDefaults): { shape: Shape; isNew: boolean } {
+  const wanted = newShape(flags, defaults);
+  const isInContainer = placementOf(layout) === 'container';
+  if (placementOf(layout) === undefined) {
+    const left = isThere(layout.directory) ? made(layout) : [];
+    if (left.length > 0) {
+      throw new UsageError(
+        `--data ${layout.directory} is not empty and holds no cluster (found ${left.slice(0, 3).join(', ')}); name an empty directory`,
+      );
+    }
+    return { shape: wanted, isNew: true };
+  }
+  if (!isInContainer && !isWritten(layout.shapeFile)) {
+    const note = `use the same flags as at the first start`;
+    console.log(`  ! ${layout.shapeFile} was empty, probably after a power cut, and has been recreated; ${note}`);
+    return { shape: wanted, isNew: false };
+  }
+  const shape = isInContainer ? readContainerRecord(layout).shape : readShape(layout);
+  const conflicts = [
+    flags.values['nodes'] !== undefined &&
+      wanted.nodes.length !== shape.nodes.length &&
+      `--nodes ${wanted.nodes.length} (it has ${shape.nodes.length})`,
+    flags.values['port'] !== undefined &&
+      wanted.sharedPort !== shape.sharedPort &&
+      `--port ${wanted.sharedPort} (it uses ${shape.sharedPort})`,
+    flags.values['runtime'] !== undefined &&
+      wanted.runtime !== shape.runtime &&
+      `--runtime ${wanted.runtime} (it uses ${shape.runtime})`,
+  ].filter((one) => one !== false);
+  if (conflicts.length > 0) throw conflict(layout, conflicts);
+  return { shape, isNew: false };
+}
+
+export const conflict = ({ directory }: Layout, flags: readonly string[]): UsageError =>
+  new UsageError(
+    `the cluster in ${directory} was created with other flags: ${flags.join('; ')}; leave the flag out; --fresh removes this cluster with all its data, and creates a new one`,
+  );
+
+/** Where the nodes of the cluster in the directory run; undefined if it has none. */
+export function placementOf(layout: Layout): Placement | undefined {
+  if (isThere(layout.shapeFile)) return 'machine';
+  return isThere(layout.containerFile) ? 'container' : undefined;
+}
+
+/** Faults: CLI_STARTING when another command has written the file meanwhile. */
+export async function writeShape(layout: Layout, shape: Shape): Promise<void> {
+  const text = `${JSON.stringify(shape, null, 2)}\n`;
+  // An empty file is left from a power cut, not from another command that has just begun.
+  if (isThere(layout.shapeFile) && !isWritten(layout.shapeFile)) await writeClusterFile(layout.shapeFile, text);
+  else if (!(await writeNewClusterFile(layout.shapeFile, text))) {
+    const message = `another 'kontiki up' has just started a cluster in ${layout.directory}; wait for that one`;
+    throw new Fault('CLI_STARTING', message, 'later');
+  }
+}

@@ -1,0 +1,88 @@
+/** `kontiki up --fresh`: checks that a new local cluster can start, and only then deletes the old one. */
+import { existsSync, readdirSync, rmSync } from 'node:fs';
+import { join, resolve, sep } from 'node:path';
+import { Fault } from '#src/base/fault.ts';
+import { isWritten } from '#src/host/cluster-files.ts';
+import { rangeSettings, rangeSettingsHere, requireApart, requireUsable } from './range-flags.ts';
+import { stopAll } from '../commands/down.ts';
+import { runningPid } from './processes.ts';
+import { type Flags, UsageError } from '../usage.ts';
+import { readContainerRecord, readShape, type Layout, type Shape } from './layout.ts';
+import { GIT_IGNORE } from '#src/host/git-ignore.ts';
+import type { Placement } from '../container/placement.ts';
+import { subnetsOfHost } from '#src/drivers/dataplane/routed.ts';
+import { portsFrom, placementOf } from './cluster-shape.ts';
+import { engineFor, requirePorts } from './start-checks.ts';
+
+/** Refuses what the first start of the new cluster would refuse, while the old one is still untouched. */
+export async function requireReplaceable(
+  layout: Layout,
+  flags: Flags,
+  { shape, placement }: { shape: Shape; placement: Placement },
+): Promise<void> {
+  const nodes = shape.nodes.length;
+  if (placement === 'container') {
+    const { ranges } = rangeSettings(flags, { nodes });
+    if (ranges !== undefined) {
+      requireUsable(ranges, { isRouted: true });
+      requireApart(ranges, await (await import('../container/up.ts')).subnetsOfEngine());
+    }
+    const { config } = flags.values;
+    if (typeof config === 'string' && resolve(config).startsWith(layout.directory + sep))
+      throw new UsageError(`--config is ${config}, which --fresh would delete; move it out of ${layout.directory}`);
+  } else {
+    const { ranges = {} } = await rangeSettingsHere(flags, { nodes });
+    requireApart(ranges, subnetsOfHost(undefined));
+    if (shape.runtime === 'containerd') await requireContainerd();
+    await engineFor(shape, true);
+  }
+  const held = await heldPorts(layout);
+  const needed = portsFrom(shape.sharedPort, nodes).filter(({ port }) => !held.includes(port));
+  await requirePorts(needed, { shape, isNew: true });
+  if (placement === 'container') await (await import('../container/up.ts')).prepareImage();
+}
+
+/** Faults: RUNTIME_*. */
+async function requireContainerd(): Promise<void> {
+  if (process.getuid?.() !== 0)
+    throw new Fault('RUNTIME_PERMISSION', '--runtime containerd needs root; use docker or process', 'never');
+  const engine = (await import('#src/drivers/cri/client.ts')).connectCri();
+  try {
+    await engine.call('Version', {});
+  } finally {
+    engine.close();
+  }
+}
+
+/** The ports that become free when the cluster in the directory stops. */
+async function heldPorts(layout: Layout): Promise<number[]> {
+  const portsOf = ({ sharedPort }: Shape, nodes: Shape['nodes']): number[] =>
+    nodes.length === 0 ? [] : [sharedPort, ...nodes.flatMap(({ apiPort, peerPort }) => [apiPort, peerPort])];
+  if (placementOf(layout) === 'container') {
+    const { shape } = readContainerRecord(layout);
+    const { isContainerRunning } = await import('../container/up.ts');
+    return portsOf(shape, (await isContainerRunning(layout)) ? shape.nodes : []);
+  }
+  if (!isWritten(layout.shapeFile)) return [];
+  const shape = readShape(layout);
+  return portsOf(
+    shape,
+    shape.nodes.filter(({ name }) => runningPid(layout, name) !== undefined),
+  );
+}
+
+export async function removeData(layout: Layout): Promise<void> {
+  if (!existsSync(layout.directory)) return;
+  const placement = placementOf(layout);
+  if (placement === undefined && readdirSync(layout.directory).some((name) => name !== GIT_IGNORE)) {
+    throw new UsageError(
+      `--fresh would remove ${layout.directory}, which holds no cluster; remove it by hand if you are sure`,
+    );
+  }
+  if (isWritten(layout.shapeFile)) await stopAll(layout, { keep: false, isQuiet: true });
+  if (placement === 'container') await (await import('../container/up.ts')).removeFromEngine(layout);
+  // Removes the content and keeps the directory, which may be a link or a mount point.
+  for (const name of readdirSync(layout.directory))
+    rmSync(join(layout.directory, name), { recursive: true, force: true });
+  if (placement !== undefined) console.log(`  deleted the old cluster in ${layout.directory}, with its data`);
+}

@@ -1,0 +1,59 @@
+/** What a local cluster needs before its nodes start: an engine that answers, and free ports. */
+import { Fault } from '#src/base/fault.ts';
+import { runningPid } from './processes.ts';
+import type { Layout, Shape } from './layout.ts';
+import { diskSyncP99, type EngineFinding, findEngine, freePortFrom, requireFreePorts } from './preflight.ts';
+import { line } from './start-lines.ts';
+import { PORTS } from './up-flags.ts';
+import { portsFrom } from './cluster-shape.ts';
+
+/** Faults: CLI_NO_ENGINE. */
+export async function engineFor(shape: Shape, isNew: boolean): Promise<EngineFinding> {
+  const engine = await findEngine();
+  if (shape.runtime === 'docker' && engine.version === undefined) {
+    const why = engine.forbidden
+      ? 'this user cannot open its socket; add the user to the group docker'
+      : 'no engine answers; start dockerd';
+    const instead = isNew ? ', or leave --runtime out to use plain processes' : '';
+    throw new Fault('CLI_NO_ENGINE', `--runtime docker: ${why}${instead} (${engine.text})`, 'never');
+  }
+  return engine;
+}
+
+export async function preflight(layout: Layout, shape: Shape, isNew: boolean): Promise<void> {
+  const engine = await engineFor(shape, isNew);
+  const runtime =
+    shape.runtime === 'containerd'
+      ? 'containerd'
+      : shape.runtime === 'process' || engine.version === undefined
+        ? `${shape.runtime === 'process' ? 'processes' : engine.text}, using the process runtime`
+        : engine.text;
+  if (engine.forbidden && shape.runtime === 'auto')
+    line('!', 'docker', 'this user cannot open its socket (add the user to the group docker to use it)');
+  const sync = diskSyncP99(layout.directory);
+  line('✔', 'preflight', `node ${process.versions.node} · ${runtime} · disk sync p99 ${sync.toFixed(1)} ms`);
+}
+
+export function takenPorts(layout: Layout, shape: Shape): { port: number; use: string }[] {
+  const idle = shape.nodes.filter((node) => runningPid(layout, node.name) === undefined);
+  const own = idle.flatMap((node) => [
+    { port: node.apiPort, use: `API of ${node.name}` },
+    { port: node.peerPort, use: `peer link of ${node.name}` },
+  ]);
+  return idle.length === shape.nodes.length
+    ? [{ port: shape.sharedPort, use: 'API shared by all nodes' }, ...own]
+    : own;
+}
+
+export async function requirePorts(
+  ports: { port: number; use: string }[],
+  { shape, isNew }: { shape: Shape; isNew: boolean },
+): Promise<void> {
+  const instead = async (): Promise<string> => {
+    if (!isNew) return 'since a cluster keeps the ports of its first start';
+    const count = shape.nodes.length;
+    const free = await freePortFrom(shape.sharedPort, PORTS.max, (port) => portsFrom(port, count));
+    return free === undefined ? 'choose other ports with --port' : `or use --port ${free}, where all are free`;
+  };
+  await requireFreePorts(ports, instead);
+}

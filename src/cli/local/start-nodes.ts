@@ -1,0 +1,187 @@
+/** Starts the nodes of a local cluster, on the machine or in a container, and prints the outcome. */
+import { readFileSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import type { NodeTimes } from '#src/node/config.ts';
+import { isThere, isWritten, makeClusterDirectory } from '#src/host/cluster-files.ts';
+import { rangeSettingsHere } from './range-flags.ts';
+import { hasData, prepareToJoin, timesOf } from './rejoin.ts';
+import { STOP_GRACE_MS, stopAll } from '../commands/down.ts';
+import { endProcess, logTail, runningPid, spawnServer, waitFor } from './processes.ts';
+import {
+  type CommonSettings,
+  READY_DEADLINE_MS,
+  requireAlive,
+  startFirst,
+  writeMissingSettings,
+} from './first-start.ts';
+import type { Flags } from '../usage.ts';
+import type { Layout, Shape } from './layout.ts';
+import { asTyped, ownFile } from '../self.ts';
+import { clusterStatus, removedText, type ClusterStatus } from '../commands/status.ts';
+import { printHealth } from './health-lines.ts';
+import { unlessInterrupted, untilSignal } from './interruption.ts';
+import { line, printIngressPorts, printNextSteps, takenIngressPorts } from './start-lines.ts';
+import { findTools } from '#src/drivers/dataplane/routed.ts';
+import { nodeContainerName } from '#src/drivers/system/node-container.ts';
+import type { LocalDefaults } from './up-flags.ts';
+import { made, settleShape, writeShape } from './cluster-shape.ts';
+import { preflight, takenPorts, requirePorts } from './start-checks.ts';
+
+export interface Running {
+  signal: AbortSignal;
+  stop: (options: { keep: boolean }) => Promise<number>;
+}
+
+interface Started {
+  status: ClusterStatus;
+  /** By node: why it does not run. The others form a cluster without it. */
+  missing: Map<string, string>;
+}
+
+export async function upInContainer(
+  layout: Layout,
+  flags: Flags,
+  defaults: LocalDefaults,
+): Promise<Running | { exitCode: number }> {
+  const settled = settleShape(layout, flags, defaults);
+  const { shape } = settled;
+  let taken: number[] = [];
+  const { startInContainer } = await import('../container/up.ts');
+  const started = await startInContainer({
+    layout,
+    shape,
+    flags,
+    async checkPorts() {
+      await requirePorts(takenPorts(layout, shape), settled);
+      taken = await takenIngressPorts(shape);
+    },
+  });
+  if ('exitCode' in started) return started;
+  printIngressPorts(shape, taken);
+  printNextSteps(layout, shape.nodes.length);
+  return started;
+}
+
+export async function upOnMachine(layout: Layout, flags: Flags, defaults: LocalDefaults): Promise<Running> {
+  const { shape, isNew } = settleShape(layout, flags, defaults);
+  const first = { nodes: shape.nodes.length, data: layout.data(shape.nodes[0]?.name ?? '') };
+  const common = { ...defaults.common, ...(await rangeSettingsHere(flags, first)) };
+  await preflight(layout, shape, isNew);
+  await requirePorts(takenPorts(layout, shape), { shape, isNew });
+  await makeClusterDirectory(layout.directory);
+  const started = performance.now();
+  if (isNew || !isWritten(layout.shapeFile)) await writeShape(layout, shape);
+  const signal = untilSignal();
+  const before = shape.nodes.map(({ name }) => name).filter((name) => runningPid(layout, name) !== undefined);
+  const taken = before.length === 0 ? await takenIngressPorts(shape) : [];
+  let outcome: Started;
+  try {
+    outcome = await unlessInterrupted(signal, () => startAll(layout, shape, { isNew, common, signal }));
+  } catch (error) {
+    // Nodes that ran before, and existing containers, continue.
+    await stopAll(layout, { keep: !isNew, except: before, isQuiet: true });
+    // A failed first start removes its directory, which would otherwise make the next start fail.
+    if (isNew && !isWritten(layout.kubeconfig))
+      for (const name of made(layout)) rmSync(join(layout.directory, name), { recursive: true, force: true });
+    throw error;
+  }
+  await printSummary(
+    layout,
+    shape,
+    timesOf(layout, shape, outcome.status.leader),
+    outcome,
+    performance.now() - started,
+  );
+  await printLimits(layout, shape);
+  // In a container, the command outside prints these.
+  if (nodeContainerName() === undefined) {
+    printIngressPorts(shape, taken);
+    printNextSteps(layout, shape.nodes.length - outcome.missing.size);
+  }
+  return { signal, stop: (options) => stopAll(layout, options) };
+}
+
+async function startAll(
+  layout: Layout,
+  shape: Shape,
+  { isNew, common, signal }: { isNew: boolean; common: CommonSettings; signal: AbortSignal },
+): Promise<Started> {
+  // The kubeconfig is the last file that a first start writes.
+  if (!isWritten(layout.kubeconfig)) await startFirst(layout, shape, common);
+  signal.throwIfAborted();
+  await writeMissingSettings(layout, shape, common);
+  // Nodes with data start first, because a node without data joins through them.
+  const idle = shape.nodes.filter(({ name }) => runningPid(layout, name) === undefined);
+  const known = shape.nodes.filter((node) => hasData(layout, node)).map(({ name }) => name);
+  for (const node of idle.toSorted((a, b) => Number(known.includes(b.name)) - Number(known.includes(a.name)))) {
+    await prepareToJoin(layout, shape, node);
+    // An interrupted start ends the nodes that it has started.
+    signal.throwIfAborted();
+    await spawnServer(layout, node.name);
+  }
+  return await waitFor('a leader with every node ready', READY_DEADLINE_MS, async () => {
+    const ended = shape.nodes.map(({ name }) => name).filter((name) => runningPid(layout, name) === undefined);
+    const [first] = ended;
+    // Two of three nodes must be able to form the cluster when the disk of the third is damaged.
+    if (first !== undefined && (isNew || 2 * ended.length >= shape.nodes.length)) requireAlive(layout, first);
+    const status = await clusterStatus(layout, shape);
+    const missing = new Map(
+      ended.map((name) => [
+        name,
+        `exited while starting; last log line (${layout.log(name)}): ${logTail(layout, name, 1)}`,
+      ]),
+    );
+    for (const { name, removed } of status.nodes)
+      if (removed && known.includes(name)) missing.set(name, removedText(name));
+    if (status.leader === null || !status.nodes.every(({ name, ready }) => ready || missing.has(name)))
+      return undefined;
+    for (const name of missing.keys()) await endProcess(layout, name, STOP_GRACE_MS);
+    return { status, missing };
+  });
+}
+
+async function printSummary(
+  layout: Layout,
+  shape: Shape,
+  times: NodeTimes,
+  { status, missing }: Started,
+  elapsedMs: number,
+): Promise<void> {
+  const running = status.nodes.filter(({ name }) => !missing.has(name));
+  const names = running.map((node) => node.name).join(' ');
+  const pids = running.map((node) => node.pid).join(' ');
+  const ports = shape.nodes.map((node) => `:${node.apiPort} ${node.name}`).join(' ');
+  const seconds = (ms: number): number => Math.round(ms / 100) / 10;
+  line(
+    '✔',
+    `${running.length} node${running.length === 1 ? '' : 's'}`,
+    `${names} (pids ${pids}) · leader ${status.leader}, term ${status.term}   ${seconds(elapsedMs)} s`,
+  );
+  for (const [name, why] of missing) line('!', name, asTyped(why));
+  line('✔', 'api', `https://127.0.0.1:${shape.sharedPort} (any node) · ${ports}`);
+  const isRunning = ({ name }: { name: string }): boolean => running.some((node) => node.name === name);
+  await printHealth(async () => (await clusterStatus(layout, shape)).health.filter(isRunning), line);
+  line(' ', 'reached by', "this machine only, including Ingresses; use '--host ADDRESS' to serve other machines");
+  line(
+    '✔',
+    'node grace',
+    `${seconds(times.nodeGraceMs)} s + ${seconds(times.podEvictionMs)} s in a local cluster (Kubernetes: 40 s + 300 s)`,
+  );
+}
+
+/** What a user should know about the place of the nodes. */
+async function printLimits(layout: Layout, shape: Shape): Promise<void> {
+  if (nodeContainerName() !== undefined) {
+    const { missingHere } = await import('#src/volumes/process/device.ts');
+    const missing = missingHere();
+    if (missing !== undefined) line('!', 'volumes', `only local volumes work: ${missing}`);
+    return;
+  }
+  const chosen = join(layout.data(shape.nodes[0]?.name ?? ''), 'runtime/chosen');
+  const usesDocker = isThere(chosen) && readFileSync(chosen, 'utf8').trim() === 'docker';
+  if (!usesDocker || (process.getuid?.() === 0 && findTools().tools !== undefined)) return;
+  const limit = 'Pods reach no Service, DNS or API, since the nodes run on this machine without root or network tools';
+  line('!', 'limited', limit);
+  const move = `'kontiki up --fresh' deletes this cluster and creates a complete one in a container; to keep its objects, see 'Moving to a container' in ${ownFile('docs/local-cluster.md')}`;
+  line(' ', '', asTyped(move));
+}

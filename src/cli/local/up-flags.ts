@@ -1,0 +1,126 @@
+/** The flags of `kontiki up`, and their defaults from cluster-config/local.yaml or the file of `--config`. */
+import { fileURLToPath } from 'node:url';
+import { isRecord } from '#src/base/is-record.ts';
+import { parseControllers, parseTelemetry, parseTimes } from '#src/node/config.ts';
+import { Fault, messageOf } from '#src/base/fault.ts';
+import { RANGE_FLAGS } from './range-flags.ts';
+import type { CommonSettings } from './first-start.ts';
+import {
+  choiceFlag,
+  DATA_FLAG,
+  type Flags,
+  type FlagTable,
+  integerFlag,
+  PEER_PORT_OFFSET,
+  RUNTIMES,
+  UsageError,
+} from '../usage.ts';
+import { NEW_NODE_FLAGS } from '../machine/node-flags.ts';
+import { INSTALLED_DATA } from '../machine/unit.ts';
+import { PLAIN_FLAGS } from '../commands/node-settings.ts';
+import { readSettings } from '#src/host/user-files.ts';
+import { PLACEMENTS } from '../container/placement.ts';
+
+export interface LocalDefaults {
+  nodes: number;
+  port: number;
+  runtime: 'auto' | 'docker' | 'containerd' | 'process';
+  common: CommonSettings;
+}
+
+export const LOCAL = fileURLToPath(new URL('../../../cluster-config/local.yaml', import.meta.url));
+export const NODES = { min: 1, max: 9 };
+export const PORTS = { min: 1, max: 65_535 - PEER_PORT_OFFSET - NODES.max };
+
+/** A file of users, read like flags. Faults: CONFIG_INVALID. */
+function mappingIn(path: string): Record<string, unknown> {
+  const read = readSettings(path, 'the file') ?? {};
+  if (isRecord(read)) return read;
+  throw new Fault('CONFIG_INVALID', `${path}: it must be a mapping, as cluster-config/local.yaml is`, 'never');
+}
+
+/** What `path` leaves out is as in cluster-config/local.yaml. Faults: CONFIG_INVALID. */
+export function defaultsIn(path: string): LocalDefaults {
+  const local = mappingIn(LOCAL);
+  const own = mappingIn(path);
+  try {
+    const { nodes, port, runtime, times, telemetry, controllers, ...others } = { ...local, ...own };
+    const [unknown] = Object.keys(others);
+    if (unknown !== undefined)
+      throw new UsageError(
+        `'${unknown}' is not a setting; the settings are nodes, port, runtime, times, telemetry, controllers`,
+      );
+    const isPart = typeof times === 'object' && !Array.isArray(times);
+    const given: Flags = {
+      values: { nodes: String(nodes), port: String(port), runtime: String(runtime) },
+      positionals: [],
+    };
+    return {
+      nodes: integerFlag(given, 'nodes', 0, NODES),
+      port: integerFlag(given, 'port', 0, PORTS),
+      runtime: choiceFlag(given, 'runtime', 'auto', RUNTIMES),
+      common: {
+        times: parseTimes(isPart ? { ...(local['times'] as object), ...times } : times),
+        ...(telemetry === undefined ? {} : { telemetry: parseTelemetry(telemetry) }),
+        ...(controllers === undefined ? {} : { controllers: parseControllers(controllers) }),
+      },
+    };
+  } catch (error) {
+    throw new Fault('CONFIG_INVALID', `${path}: ${messageOf(error).replace(/^--/, '')}`, 'never', error);
+  }
+}
+
+export const flagsOf = ({ nodes, port, runtime }: LocalDefaults): FlagTable => ({
+  nodes: { type: 'string', value: 'COUNT', default: String(nodes), meaning: 'how many nodes, from 1 to 9' },
+  data: {
+    ...DATA_FLAG,
+    meaning: `the data directory, which is resumed; ${INSTALLED_DATA} for a node that systemd runs`,
+  },
+  port: {
+    type: 'string',
+    value: 'PORT',
+    default: String(port),
+    meaning: 'the API port; the following ports are used too; 0 chooses free ones',
+  },
+  runtime: {
+    type: 'string',
+    value: 'RUNTIME',
+    default: runtime,
+    choices: RUNTIMES,
+    meaning: 'what runs containers: docker, containerd, process, or auto (Docker if an engine answers)',
+  },
+  'nodes-in': {
+    type: 'string',
+    value: 'PLACE',
+    default: 'auto',
+    choices: PLACEMENTS,
+    meaning: 'where the nodes run: machine, container, or auto (a container if Docker answers and you are not root)',
+  },
+  config: {
+    type: 'string',
+    value: 'FILE',
+    meaning:
+      'for the first start: nodes, port, runtime, times, telemetry and controllers, in place of cluster-config/local.yaml',
+  },
+  ...RANGE_FLAGS,
+  fresh: { type: 'boolean', meaning: 'delete the existing cluster and create a new one' },
+  detach: { type: 'boolean', meaning: "return when the cluster is ready; 'kontiki down' stops the cluster" },
+  json: { type: 'boolean', meaning: 'when ready, print the kubeconfig and addresses as JSON, and all else to stderr' },
+  keep: { type: 'boolean', meaning: 'on exit, stop only the nodes; their containers keep running' },
+  host: {
+    type: 'string',
+    value: 'HOST',
+    meaning: 'start one node that other machines can join at this address; as root, systemd runs it',
+  },
+  peers: {
+    ...PLAIN_FLAGS.peers,
+    meaning: "with --host: the other nodes' peer addresses, after all addresses have changed",
+  },
+  'address-for-clients': {
+    type: 'string',
+    value: 'ADDRESS',
+    meaning: 'with --host: a free IPv4 address in this network, shared by the servers for kubectl',
+  },
+  name: { type: 'string', value: 'NAME', meaning: "with --host: the node's name (default: the host name)" },
+  background: { ...NEW_NODE_FLAGS.background, meaning: `with --host: ${NEW_NODE_FLAGS.background.meaning}` },
+});
