@@ -333,6 +333,12 @@ const COMMANDS: Record<string, Command> = {
     forms: [{ names: '', flags: {} }],
     run: async () => (await import('./commands/ingress.ts')).ingressCommand(),
   },
+  'ingress-relay': {
+    group: 'internal',
+    summary: 'internal, started by agents: keeps the Ingress ports open during a restart',
+    forms: [{ names: '', flags: {} }],
+    run: async () => (await import('./commands/ingress-relay.ts')).ingressRelayCommand(),
+  },
   'test-cluster': {
     group: 'internal',
     summary: 'internal, started by run and startCluster: a throw-away cluster',

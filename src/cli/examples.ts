@@ -472,6 +472,11 @@ kontiki controller-process: the leader starts this command itself; set controlle
 $ kontiki ingress
 kontiki ingress: nodes start this command themselves, when there is an Ingress for it`,
   },
+  'ingress-relay': {
+    text: `
+$ kontiki ingress-relay
+kontiki ingress-relay: agents start this command themselves, when they stop`,
+  },
   'test-cluster': {
     text: `
 $ kontiki test-cluster

@@ -78,7 +78,7 @@ function folderOf(path: string): string {
 }
 
 /** Only root may raise a priority again. */
-function setNiceness(pid: number | undefined, priority: number): void {
+export function setNiceness(pid: number | undefined, priority: number): void {
   try {
     if (pid !== undefined) setPriority(pid, priority);
   } catch {

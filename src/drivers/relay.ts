@@ -1,5 +1,5 @@
-/** The Relay port over node:net. */
-import { connect, createServer, type Socket } from 'node:net';
+/** The Relay port over node:net. Read next: lasting-relay.ts (for ports that stay open while the node restarts). */
+import { connect, createServer, type Server, type Socket } from 'node:net';
 import type { Relay } from '#src/base/ports/relay.ts';
 import { listenOn } from './http/listen.ts';
 
@@ -9,58 +9,144 @@ const CONNECT_MS = 1000;
 const CONNECTIONS_MAX = 4096;
 const CHECK_MS = 1000;
 const KEEPALIVE_MS = 30_000;
+const NO_BYTES: Buffer = Buffer.alloc(0);
+
+/** One side of a connection, with the bytes that were read from it and have not been written to the other side. */
+export interface RelayedSide {
+  socket: Socket;
+  unsent: Buffer;
+}
+
+export interface RelayedConnection {
+  client: RelayedSide;
+  /** Absent while the targets are being dialed. */
+  server?: RelayedSide & { target: string };
+}
+
+export interface RelayServer {
+  /** It does not listen yet. */
+  readonly listener: Server;
+  readonly connectionCount: number;
+  /** Continues a connection that another process has relayed. */
+  adopt(connection: RelayedConnection): void;
+  /** Stops copying. The caller passes the sockets on and destroys them in the same turn of the event loop, or bytes are lost. */
+  freeze(): RelayedConnection[];
+  close(): void;
+}
 
 export function createRelay(): Relay {
   return {
     async listen(place, targets) {
-      /** The open connections of clients, with the target of each. */
-      const open = new Map<Socket, string>();
-      const server = createServer({ allowHalfOpen: true, noDelay: true }, (client) => {
-        client.on('error', () => client.destroy());
-        passOn(client, targets()).then(
-          (target) => {
-            open.set(client, target);
-            client.once('close', () => open.delete(client));
-          },
-          () => client.destroy(),
-        );
+      const relay = createRelayServer(targets);
+      await listenOn(relay.listener, place).catch((error: unknown) => {
+        relay.close();
+        throw error;
       });
-      server.maxConnections = CONNECTIONS_MAX;
-      await listenOn(server, place);
-      const timer = setInterval(() => {
-        const alive = targets();
-        for (const [client, target] of open) if (!alive.includes(target)) client.destroy();
-      }, CHECK_MS);
-      timer.unref();
-      return {
-        close() {
-          clearInterval(timer);
-          server.close();
-          for (const client of open.keys()) client.destroy();
-        },
-      };
+      return { close: () => relay.close() };
     },
   };
 }
 
-/** Joins the client with the first target that takes the connection. Returns it; rejects when there is none. */
-async function passOn(client: Socket, targets: readonly string[]): Promise<string> {
-  for (const target of targets) {
-    const server = await dial(target).catch(() => undefined);
-    if (client.destroyed) {
-      // It has gone while the server was dialed: its `close` event has passed.
-      server?.destroy();
-      break;
-    }
-    if (server === undefined) continue;
+/** Clients wait until `targetsKnown` has resolved. */
+export function createRelayServer(targets: () => readonly string[], targetsKnown?: Promise<void>): RelayServer {
+  /** By the sockets of clients. */
+  const open = new Map<Socket, { target?: string; freeze: () => RelayedConnection }>();
+
+  function join(client: Socket, server: Socket, target: string): void {
     server.on('error', () => client.destroy());
     server.once('close', () => client.destroy());
     client.once('close', () => server.destroy());
-    client.pipe(server);
-    server.pipe(client);
-    return target;
+    const stopRequests = copy(client, server);
+    const stopAnswers = copy(server, client);
+    const freeze = (): RelayedConnection => ({
+      client: { socket: client, unsent: stopRequests() },
+      server: { socket: server, unsent: stopAnswers(), target },
+    });
+    open.set(client, { target, freeze });
   }
-  throw new Error('no target answers');
+
+  /** Joins the client with the first target that takes the connection. */
+  async function passOn(client: Socket): Promise<void> {
+    await targetsKnown;
+    for (const target of targets()) {
+      const server = await dial(target).catch(() => undefined);
+      // It has gone while the server was dialed: its `close` event has passed.
+      if (client.destroyed) return void server?.destroy();
+      if (server !== undefined) return join(client, server, target);
+    }
+    client.destroy();
+  }
+
+  function track(client: Socket): void {
+    client.on('error', () => client.destroy());
+    client.once('close', () => open.delete(client));
+    open.set(client, { freeze: () => ({ client: { socket: client, unsent: bufferedIn(client) } }) });
+  }
+
+  const listener = createServer({ allowHalfOpen: true, noDelay: true }, (client) => {
+    track(client);
+    void passOn(client);
+  });
+  listener.maxConnections = CONNECTIONS_MAX;
+  const timer = setInterval(() => {
+    const alive = targets();
+    for (const [client, { target }] of open) if (target !== undefined && !alive.includes(target)) client.destroy();
+  }, CHECK_MS);
+  timer.unref();
+  return {
+    listener,
+    get connectionCount() {
+      return open.size;
+    },
+    adopt({ client, server }) {
+      track(client.socket);
+      client.socket.unshift(client.unsent);
+      server?.socket.unshift(server.unsent);
+      if (server === undefined) void passOn(client.socket);
+      else join(client.socket, server.socket, server.target);
+    },
+    freeze: () =>
+      [...open.values()]
+        .map(({ freeze }) => freeze())
+        .filter(({ client, server }) => !client.socket.destroyed && server?.socket.destroyed !== true),
+    close() {
+      clearInterval(timer);
+      listener.close();
+      for (const client of open.keys()) client.destroy();
+    },
+  };
+}
+
+/**
+ * Like `pipe`, but at most one chunk waits to be written, so that it is known which bytes the kernel does not have yet. The returned
+ * function stops the copying, and returns these bytes.
+ */
+function copy(from: Socket, to: Socket): () => Buffer {
+  let last = NO_BYTES;
+  const resume = (): void => {
+    if (to.writableLength > 0) return;
+    last = NO_BYTES;
+    from.resume();
+  };
+  const write = (chunk: Buffer): void => {
+    last = chunk;
+    to.write(chunk, resume);
+    if (to.writableLength > 0) from.pause();
+  };
+  from.on('data', write);
+  if (from.readableEnded) to.end();
+  else from.once('end', () => to.end());
+  return () => {
+    from.off('data', write);
+    // Node does not document this member.
+    const queued = (to as unknown as { _handle?: { writeQueueSize: number } | null })._handle?.writeQueueSize ?? 0;
+    return Buffer.concat([last.subarray(last.length - queued), bufferedIn(from)]);
+  };
+}
+
+function bufferedIn(socket: Socket): Buffer {
+  socket.pause();
+  return socket.readableLength === 0 ? NO_BYTES : (socket.read(socket.readableLength) as Buffer);
 }
 
 function dial(target: string): Promise<Socket> {

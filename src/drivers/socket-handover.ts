@@ -33,7 +33,7 @@ const TEXT_AT = 2048;
 const TEXT_BYTES_MAX = 16_384;
 
 /** Node does not document this member. */
-const descriptorOf = (socket: Server | Socket): number | undefined =>
+export const descriptorOf = (socket: Server | Socket): number | undefined =>
   (socket as unknown as { _handle?: { fd?: number } | null })._handle?.fd;
 
 export const socketHandover: SocketHandover<Server> = {

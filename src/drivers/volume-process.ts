@@ -20,6 +20,7 @@ import type { VolumeProcess } from '#src/base/ports/volume-process.ts';
 import { SMALL_FLAGS } from './companions.ts';
 import { ask } from './volume-content-stream.ts';
 import { shortPath } from './plugins/socket-path.ts';
+import { signalUnlessGone } from './system/process-identity.ts';
 
 const START_MS = 20_000;
 const KILLED_MS = 10_000;
@@ -158,19 +159,11 @@ export async function endVolumeProcess(directory: string, graceMs = START_MS): P
     if (performance.now() > killMs + KILLED_MS)
       throw new Fault('VOLUME_PROCESS', `the process ${pids[0]}, which carries volumes, does not end`, 'later');
     for (const pid of pids) {
-      if (performance.now() > killMs) signal(pid, 'SIGKILL');
-      else if (!asked.has(pid)) signal(pid, 'SIGTERM');
+      if (performance.now() > killMs) signalUnlessGone(pid, 'SIGKILL');
+      else if (!asked.has(pid)) signalUnlessGone(pid, 'SIGTERM');
       asked.add(pid);
     }
     await sleep(POLL_MS);
-  }
-}
-
-function signal(pid: number, name: NodeJS.Signals): void {
-  try {
-    process.kill(pid, name);
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
   }
 }
 

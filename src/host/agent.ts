@@ -5,6 +5,7 @@
 import { join, resolve } from 'node:path';
 import { createLoop } from '#src/base/loop.ts';
 import { quietClock } from '#src/drivers/clock.ts';
+import { createLastingRelay } from '#src/drivers/lasting-relay.ts';
 import { createLog } from '#src/drivers/log/log.ts';
 import { createRelay } from '#src/drivers/relay.ts';
 import { createAgent, type AgentNode } from '#src/node/agent/agent.ts';
@@ -15,6 +16,7 @@ import { AGENT_STATUS, noteAddresses } from './last-addresses.ts';
 import { spareMemory } from './spare-memory.ts';
 import { runToEnd } from './running.ts';
 import { createWithin } from './in-process-telemetry.ts';
+import { announceSuccessor } from './waiting-proxy.ts';
 import { worldOf, writerOf, type HostOptions } from './world.ts';
 import { keepProblemsFile } from './problems-file.ts';
 
@@ -24,10 +26,16 @@ export async function runAgent(options: HostOptions): Promise<never> {
   const { data, config, logFile } = options;
   const log = createLog({ level: config.logLevel, ...writerOf(logFile) }, config.name);
   return await runToEnd(log, async (onFatal) => {
+    await announceSuccessor(data);
     const { ports, host } = await worldOf(options, log);
     const telemetry = createWithin(resolve(data));
     const node = createAgent({
-      ports: { ...ports, relay: createRelay(), companions: telemetry.companions },
+      ports: {
+        ...ports,
+        relay: createRelay(),
+        lastingRelay: createLastingRelay(data),
+        companions: telemetry.companions,
+      },
       host,
       config,
       manifests: () => [],

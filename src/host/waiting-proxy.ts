@@ -1,7 +1,7 @@
 /**
- * The Ingress proxy outlives its node, and waits for the next one to take its ports. Only a server of this release or a later one does
- * that. An earlier release would find the ports in use and move to others, and so would an agent. So such a server announces itself in a
- * file, and the proxy ends when any other process has the data directory.
+ * The Ingress proxy, or the stand-in of an agent, outlives its node, and waits for the next one to take its ports. Only a node of this
+ * release or a later one does that. An earlier release would find the ports in use and move to others. So such a node announces itself in
+ * a file, and the proxy ends when any other process has the data directory.
  */
 import { readFile } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
@@ -9,18 +9,18 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { HANDOVER_SOCKET, PROXY_FOLDER } from '#src/base/ports/socket-handover.ts';
 import { holderPidOf } from '#src/drivers/disk/lock.ts';
 import { dismissOffer } from '#src/drivers/socket-handover.ts';
-import { startTimeOf } from '#src/drivers/system/process-identity.ts';
+import { signalUnlessGone, startTimeOf } from '#src/drivers/system/process-identity.ts';
 import { isThere, writeClusterFile } from './cluster-files.ts';
 
 const SUCCESSOR_FILE = 'successor';
 /** A node needs longer from its lock to its ports. */
 const LOOK_MS = 100;
-/** The Pods are about to be removed, so requests that are under way get only this long. The access log is written each second. */
-const EXIT_MS = 1500;
+/** The node's Pods are about to be removed, so requests that are under way get only this long. An idle proxy exits at once. */
+const EXIT_MS = 10_000;
 const KILLED_MS = 10_000;
 const EXIT_POLL_MS = 10;
 
-/** To be called before the server locks its data directory. */
+/** To be called before the node locks its data directory. */
 export async function announceSuccessor(data: string): Promise<void> {
   if (!isThere(join(data, PROXY_FOLDER, HANDOVER_SOCKET))) return;
   // Without the file the proxy ends, and the ports are opened anew.
@@ -37,8 +37,10 @@ export async function dismissProxy(data: string): Promise<void> {
     while (startTimeOf(pid) === started && performance.now() < endMs) await sleep(EXIT_POLL_MS);
     return startTimeOf(pid) !== started;
   };
+  // It has taken the dismissal for a handover, and would keep idle connections open.
+  signalUnlessGone(pid, 'SIGTERM');
   if (await exitsWithin(EXIT_MS)) return;
-  process.kill(pid, 'SIGKILL');
+  signalUnlessGone(pid, 'SIGKILL');
   if (!(await exitsWithin(KILLED_MS))) throw new Error(`the Ingress proxy (pid ${pid}) has not exited after SIGKILL`);
 }
 

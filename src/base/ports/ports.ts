@@ -13,7 +13,7 @@ import type { Clock } from './clock.ts';
 import type { Log } from './log.ts';
 import type { Random } from './random.ts';
 import type { Companions } from './companions.ts';
-import type { Relay } from './relay.ts';
+import type { LastingRelay, Relay } from './relay.ts';
 import type { ContainerLogs, Runtime } from './runtime.ts';
 import type { Crypto } from './crypto.ts';
 import type { Transport } from './transport.ts';
@@ -51,6 +51,8 @@ export interface Ports {
   acme?: Acme;
   /** Absent: an agent does not take requests to the API here. */
   relay?: Relay;
+  /** Absent: an agent does not take Ingress traffic here. */
+  lastingRelay?: LastingRelay;
   /** Absent: no tokens of OpenID issuers can be verified here. */
   webKeys?: WebKeys;
   /** Absent: policies of users cannot be run here. */

@@ -1,6 +1,5 @@
 /** Passes TCP connections on, unread: TLS stays between the client and the server behind. Real: drivers/relay.ts. */
 
-/** Passes TCP connections on, unread: TLS stays between the client and the server behind. Real: drivers/companions.ts. */
 export interface Relay {
   /**
    * Listens at a place of this machine. `targets` gives HOST:PORT of those that answer now, the best first; a connection whose
@@ -11,4 +10,28 @@ export interface Relay {
 
 export interface RelayListener {
   close(): void;
+}
+
+export interface RelayedPort {
+  port: number;
+  /** As for `Relay`. */
+  targets: () => readonly string[];
+}
+
+/** A relay whose ports stay open while its node restarts. Real: drivers/lasting-relay.ts. */
+export interface LastingRelay {
+  /**
+   * Takes the ports from the stand-in of the previous node, or opens them. Clients wait until `targetsKnown` has resolved. Faults: as
+   * `Relay`; no port stays open then.
+   */
+  listen(options: {
+    host: string;
+    ports: readonly RelayedPort[];
+    targetsKnown: Promise<void>;
+  }): Promise<LastingListener>;
+}
+
+export interface LastingListener extends RelayListener {
+  /** Gives the ports and their connections to a process that serves the present targets until the next node listens. Without targets it does nothing. */
+  leaveToStandIn(): Promise<void>;
 }

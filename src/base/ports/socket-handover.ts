@@ -4,6 +4,9 @@
 export const PROXY_FOLDER = 'ingress';
 export const HANDOVER_SOCKET = 'handover.sock';
 
+/** The name under which a listening socket is handed over. */
+export const socketName = (host: string, port: number): string => `${host}:${port}`;
+
 export interface SocketOffer {
   /** False once it was taken or closed, or its file was removed. */
   isOpen(): boolean;

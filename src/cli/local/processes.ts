@@ -10,6 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import { makeSpaceToStart } from '#src/drivers/disk/start-reserve.ts';
+import { signalUnlessGone } from '#src/drivers/system/process-identity.ts';
 import { writeClusterFile } from '#src/host/cluster-files.ts';
 import { isAgentSettings, joinedFolder, OF_NODE } from '../joined.ts';
 import type { Layout } from './layout.ts';
@@ -192,13 +193,13 @@ export async function endProcess(
     rmSync(layout.pid(node), { force: true });
     return 'absent';
   }
-  process.kill(pid, signal);
+  signalUnlessGone(pid, signal);
   const end = performance.now() + graceMs;
   while (runningPid(layout, node) !== undefined && performance.now() < end) await sleep(POLL_MS);
   let outcome: 'stopped' | 'killed' = 'stopped';
   if (runningPid(layout, node) === pid) {
     outcome = 'killed';
-    process.kill(pid, 'SIGKILL');
+    signalUnlessGone(pid, 'SIGKILL');
     await waitFor(`the end of ${node} (pid ${pid})`, KILLED_MS, async () =>
       runningPid(layout, node) === undefined ? true : undefined,
     );

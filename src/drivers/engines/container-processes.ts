@@ -5,7 +5,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { Fault } from '#src/base/fault.ts';
-import { startTimeOf } from '../system/process-identity.ts';
+import { signalUnlessGone, startTimeOf } from '../system/process-identity.ts';
 
 function read(path: string): string {
   try {
@@ -47,6 +47,6 @@ export const elsewhere = ({ where }: { where: string }, proof: string): Fault =>
 export function killOfContainer(pid: number, containerId: string): boolean {
   const started = pid > 1 ? startTimeOf(pid) : undefined;
   if (started === undefined || !isOfContainer(pid, containerId) || startTimeOf(pid) !== started) return false;
-  process.kill(pid, 'SIGKILL');
+  signalUnlessGone(pid, 'SIGKILL');
   return true;
 }

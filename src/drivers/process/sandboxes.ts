@@ -4,7 +4,7 @@ import { Fault } from '#src/base/fault.ts';
 import type { Runtime } from '#src/base/ports/runtime.ts';
 import { createHostPorts } from '../host-ports/host-ports.ts';
 import { readJson, writeJson } from '../system/json-files.ts';
-import { isSame } from '../system/process-identity.ts';
+import { isSame, signalUnlessGone } from '../system/process-identity.ts';
 import { listNames, type SandboxFile } from './files.ts';
 import { startHolder } from './launch.ts';
 import { refuseSandbox } from './privileges.ts';
@@ -54,7 +54,7 @@ export function createSandboxes(
       if (!file) return Promise.resolve();
       for (const container of records.containers()) if (container.sandboxId === id) records.kill(container.id);
       writeJson(files.sandbox(id), { ...file, stopped: true });
-      if (file.holder && isSame(file.holder)) process.kill(file.holder.pid, 'SIGKILL');
+      if (file.holder && isSame(file.holder)) signalUnlessGone(file.holder.pid, 'SIGKILL');
       return Promise.resolve();
     },
     async listSandboxes() {

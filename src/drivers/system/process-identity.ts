@@ -14,6 +14,15 @@ export function startTimeOf(pid: number): string | undefined {
   }
 }
 
+/** A process may exit just before the signal, which is no error. */
+export function signalUnlessGone(pid: number, signal: NodeJS.Signals): void {
+  try {
+    process.kill(pid, signal);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
+  }
+}
+
 let ownBoot: string | undefined;
 
 /** No process outlives its boot, so it is read once. */

@@ -84,6 +84,8 @@ export interface AgentStatus extends Partial<HealthReport> {
 
 /** All agents dial a server that has just started. One that gives up early wastes the handshake that the server has begun. */
 const DIAL_MS = 5000;
+/** The start of one process, on a busy machine. */
+const STAND_IN_MS = 5000;
 const VOLUMES_MS = 15_000;
 const NO_SERVER =
   "no server answers it, and its Pods keep running; if the cluster was restored at other addresses: 'kontiki join TOKEN@HOST:PORT --anew' here";
@@ -237,6 +239,7 @@ export function createAgent(options: NodeOptions): AgentNode {
     isStopping = true;
     if (!parts) return;
     const { kubelet, network, dns, proxy, wire, servers, memory, ingress, telemetry, volumes, door } = parts;
+    if (!isGoingDown) await step('keep the Ingress ports open', () => ingress.leaveOpen(), STAND_IN_MS);
     parts.health.stop();
     door?.close();
     volumes?.stop();
@@ -275,7 +278,8 @@ function partsOf(
     openStream: (node, method, header) => wire.openStream(servers.reach(node), method, header),
   };
   const ingress = createIngressDoor({
-    relay: options.ports.relay,
+    relay: options.ports.lastingRelay,
+    clock,
     log: log.scope('ingress'),
     host: options.config.api.host,
     nodes: cache.shared<Node>('nodes'),

@@ -5,17 +5,22 @@
 import { isConditionTrue } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import { messageOf } from '#src/base/fault.ts';
+import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import type { Relay, RelayListener } from '#src/base/ports/relay.ts';
+import type { LastingListener, LastingRelay } from '#src/base/ports/relay.ts';
 import type { Informer } from '#src/client/informer.ts';
 import { PORTS_ANNOTATION } from '#src/network/ingress/announce.ts';
 import { addressOf } from '#src/network/node-facts.ts';
 
 /** The ports of plain connections and of TLS, in the order of the annotation. */
 const PORTS = [80, 443] as const;
+/** After its start, an agent lets clients wait for this long while it lists the Nodes. */
+const LIST_MS_MAX = 10_000;
 
 export interface IngressDoor {
   start(): Promise<void>;
+  /** Before `stop`: the ports and their connections are served until the agent has restarted. */
+  leaveOpen(): Promise<void>;
   stop(): void;
   /** For the Node object. */
   annotations(): Record<string, string>;
@@ -32,33 +37,38 @@ export function proxiesIn(nodes: readonly Node[], own: string, which: number): s
 }
 
 export function createIngressDoor(options: {
-  relay: Relay | undefined;
+  relay: LastingRelay | undefined;
+  clock: Clock;
   nodes: Informer<Node>;
   nodeName: string;
   host: string;
   log: Log;
 }): IngressDoor {
-  const { relay, nodes, nodeName, host, log } = options;
-  const doors: RelayListener[] = [];
-  const stop = (): void => {
-    for (const door of doors.splice(0)) door.close();
-  };
+  const { relay, clock, nodes, nodeName, host, log } = options;
+  let listener: LastingListener | undefined;
+  let listTimer: Timer | undefined;
   return {
     async start() {
       nodes.start();
       if (relay === undefined) return;
+      const targetsKnown = new Promise<void>((resolve) => {
+        listTimer = clock.after(LIST_MS_MAX, resolve);
+        void nodes.synced().then(resolve);
+      });
+      const ports = PORTS.map((port, which) => ({ port, targets: () => proxiesIn(nodes.list(), nodeName, which) }));
       try {
-        for (const [which, port] of PORTS.entries())
-          doors.push(await relay.listen({ host, port }, () => proxiesIn(nodes.list(), nodeName, which)));
+        listener = await relay.listen({ host, ports, targetsKnown });
       } catch (error) {
-        stop();
         log.info('this agent does not serve Ingress traffic', { why: messageOf(error) });
       }
     },
+    leaveOpen: async () => await listener?.leaveToStandIn(),
     stop() {
-      stop();
+      listTimer?.cancel();
+      listener?.close();
+      listener = undefined;
       nodes.stop();
     },
-    annotations: () => ({ [PORTS_ANNOTATION]: doors.length === PORTS.length ? PORTS.join() : '' }),
+    annotations: () => ({ [PORTS_ANNOTATION]: listener === undefined ? '' : PORTS.join() }),
   };
 }

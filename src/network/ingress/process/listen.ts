@@ -1,5 +1,6 @@
 /** Opens the proxy's ports: 80 and 443 if possible, otherwise the first free pair of high ports. */
 import type { Server } from 'node:net';
+import { socketName } from '#src/base/ports/socket-handover.ts';
 
 const USUAL = { http: 80, https: 443 };
 /** The search begins here each time, so the ports stay the same after a restart unless another program takes them. */
@@ -19,8 +20,6 @@ export interface Ports {
 
 /** The descriptors of sockets that listen already, by `socketName`. One that is used is removed. */
 export type Inherited = Map<string, number>;
-
-export const socketName = (host: string, port: number): string => `${host}:${port}`;
 
 /** Returns undefined if all ports are taken. */
 export async function listen(

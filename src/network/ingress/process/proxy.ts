@@ -7,12 +7,12 @@
  */
 import type { Server } from 'node:net';
 import { messageOf } from '#src/base/fault.ts';
-import type { SocketHandover, SocketOffer } from '#src/base/ports/socket-handover.ts';
+import { type SocketHandover, socketName, type SocketOffer } from '#src/base/ports/socket-handover.ts';
 import type { FromProxy, ProxySettings, ToProxy } from '#src/network/ingress/messages.ts';
 import { changeTo, type Change } from '#src/network/ingress/parts.ts';
 import type { Crew } from './workers.ts';
 import { createDoors } from './listeners.ts';
-import { type Inherited, type Ports, socketName } from './listen.ts';
+import type { Inherited, Ports } from './listen.ts';
 import { type LocalhostRelay, relayFromLocalhost } from './localhost-relay.ts';
 import { createRates } from './rate-limits.ts';
 import { createServing } from './serving.ts';
@@ -124,7 +124,7 @@ export function createIngressProxy(
 
   return {
     async take(message) {
-      if (message.type === 'end') return end();
+      if (message.type === 'end') return hasEnded ? serving.stopDraining() : end();
       const done = last.then(async () => {
         if (message.type === 'listen') {
           if (message.isTableNext === true) waiting = message;

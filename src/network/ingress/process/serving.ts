@@ -35,6 +35,8 @@ export interface Serving<D extends Doors> {
   heed(settings: ProxySettings & { logFile?: string | undefined }, mayMoveLog: boolean): void;
   /** Takes no new clients, and calls `ended` when all requests are answered. `isHandedOver`: another proxy has the ports. */
   end(isHandedOver?: boolean): void;
+  /** After a handover: closes idle connections now. */
+  stopDraining(): void;
 }
 
 export function createServing<D extends Doors>(options: {
@@ -133,6 +135,7 @@ export function createServing<D extends Doors>(options: {
     doubts = text;
   }
   let last: Promise<void> = Promise.resolve();
+  let isDraining = false;
 
   return {
     doors,
@@ -154,11 +157,15 @@ export function createServing<D extends Doors>(options: {
         send({ type: 'log', level: 'warn', message: `requests from outside are not logged: ${messageOf(error)}` });
       }
     },
+    stopDraining() {
+      isDraining = false;
+    },
     end(isHandedOver = false) {
+      isDraining = isHandedOver;
       doors.close();
       const began = performance.now();
       const wait = setInterval(() => {
-        if (isHandedOver && performance.now() - began < DRAIN_MS) return clients.drain();
+        if (isDraining && performance.now() - began < DRAIN_MS) return clients.drain();
         clients.finish();
         const isBusy = clients.isBusy || handler.isPassingThrough;
         if (isBusy && performance.now() - began < END_MS_MAX) return;

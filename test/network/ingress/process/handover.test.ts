@@ -2,7 +2,7 @@
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
-import { Agent, get } from 'node:http';
+import { Agent, get, type ServerResponse } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
@@ -30,7 +30,10 @@ function machine(t: ExecutionContext) {
   t.teardown(() => rmSync(directory, { recursive: true }));
 
   /** A proxy whose Pod answers with `name`. `nodeExits` leaves it alone. */
-  async function startProxy(name: string, { workers = 1, hasGateway = false } = {}) {
+  async function startProxy(
+    name: string,
+    { workers = 1, hasGateway = false, answer = (response: ServerResponse): unknown => response.end(name) } = {},
+  ) {
     const listening = Promise.withResolvers<number>();
     const proxy = createCompanions({ directory }).start(
       'ingress',
@@ -48,7 +51,7 @@ function machine(t: ExecutionContext) {
     const listener = listenerOf(GATEWAY_PORT);
     const table = {
       certificates: [],
-      pools: { pods: poolOf([await pod(t, (_, response) => response.end(name))]) },
+      pools: { pods: poolOf([await pod(t, (_, response) => void answer(response))]) },
       routes: [routeOf('/', 'pods'), ...(hasGateway ? [routeOf('/', 'pods', { listener: listener.id })] : [])],
       listeners: hasGateway ? [listener] : [],
     };
@@ -109,6 +112,27 @@ needs('ss (Debian: iproute2)', findProgram('ss') !== undefined)(
     t.is(startTimeOf(pid), undefined);
   },
 );
+
+test('a dismissed proxy finishes the request that is under way, and does not wait for an idle connection', async (t) => {
+  const { directory, startProxy, fetchFrom } = machine(t);
+  const slow = Promise.withResolvers<ServerResponse>();
+  let requests = 0;
+  const answer = (response: ServerResponse): unknown =>
+    requests++ === 0 ? response.end('quick') : slow.resolve(response);
+  const { port, nodeExits } = await startProxy('old', { answer });
+  const agent = new Agent({ keepAlive: true });
+  t.teardown(() => agent.destroy());
+  t.is(await fetchFrom(port, agent), 'quick');
+  const fetched = fetchFrom(port);
+  const response = await slow.promise;
+  const idleClosed = once(Object.values(agent.freeSockets)[0]![0]!, 'close');
+  nodeExits();
+  const dismissed = dismissProxy(directory);
+  await idleClosed;
+  response.end('slow');
+  t.is(await fetched, 'slow');
+  await dismissed;
+});
 
 /** As a node of an earlier release does. */
 async function lockAsOther(directory: string, t: ExecutionContext): Promise<void> {

@@ -1,0 +1,108 @@
+/**
+ * The LastingRelay port. A node that stops gives its listening sockets and its connections to a small process, the stand-in. The next
+ * node takes the listening sockets from it, in the same way as one Ingress proxy from another. So the ports never close, and no process
+ * takes memory between two restarts.
+ * Read next: relay-stand-in.ts, socket-handover.ts.
+ */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { closeSync, mkdirSync } from 'node:fs';
+import type { Server, Socket } from 'node:net';
+import { constants } from 'node:os';
+import { dirname, resolve } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import type { LastingRelay, RelayedPort } from '#src/base/ports/relay.ts';
+import { HANDOVER_SOCKET, PROXY_FOLDER, socketName } from '#src/base/ports/socket-handover.ts';
+import { setNiceness, SMALL_FLAGS } from './companions.ts';
+import { listenOn } from './http/listen.ts';
+import type { InheritedSide, StandInOrder } from './relay-stand-in.ts';
+import { createRelayServer, type RelayedSide, type RelayServer } from './relay.ts';
+import { descriptorOf, socketHandover } from './socket-handover.ts';
+
+/** After standard input, output and error. */
+const FIRST_DESCRIPTOR = 3;
+
+interface OpenPort extends RelayedPort {
+  name: string;
+  relay: RelayServer;
+}
+
+/** `directory` is the node's data directory. */
+export function createLastingRelay(directory: string): LastingRelay {
+  const handoverPath = resolve(directory, PROXY_FOLDER, HANDOVER_SOCKET);
+  return {
+    async listen({ host, ports, targetsKnown }) {
+      // If the handover fails, the ports are opened anew.
+      const inherited = await socketHandover.take(handoverPath).catch(() => new Map<string, number>());
+      const open = ports.map((one): OpenPort => ({
+        ...one,
+        name: socketName(host, one.port),
+        relay: createRelayServer(one.targets, targetsKnown),
+      }));
+      const close = (): void => {
+        for (const { relay } of open) relay.close();
+      };
+      try {
+        for (const { name, port, relay } of open) {
+          const fd = inherited.get(name);
+          inherited.delete(name);
+          if (fd === undefined) await listenOn(relay.listener, { host, port });
+          else await once(relay.listener.listen({ fd }), 'listening');
+        }
+      } catch (error) {
+        close();
+        throw error;
+      } finally {
+        for (const fd of inherited.values()) closeSync(fd);
+      }
+      return {
+        close,
+        async leaveToStandIn() {
+          if (open.some(({ targets }) => targets().length > 0)) await startStandIn(open, handoverPath);
+        },
+      };
+    },
+  };
+}
+
+/** Resolves when a successor can take the ports from the stand-in. */
+async function startStandIn(open: readonly OpenPort[], handoverPath: string): Promise<void> {
+  mkdirSync(dirname(handoverPath), { recursive: true, mode: 0o700 });
+  const descriptors: number[] = [];
+  const sockets: Socket[] = [];
+  const pass = (socket: Server | Socket): number => FIRST_DESCRIPTOR + descriptors.push(descriptorOf(socket)!) - 1;
+  const passSide = ({ socket, unsent }: RelayedSide): InheritedSide => {
+    sockets.push(socket);
+    return { fd: pass(socket), unsent: unsent.toString('base64') };
+  };
+  const order: StandInOrder = {
+    handoverPath,
+    nodePid: process.pid,
+    ports: open.map(({ name, targets, relay }) => ({
+      name,
+      fd: pass(relay.listener),
+      targets: targets(),
+      connections: relay.freeze().map(({ client, server }) => ({
+        client: passSide(client),
+        ...(server && { server: { ...passSide(server), target: server.target } }),
+      })),
+    })),
+  };
+  const main = fileURLToPath(new URL('../main.ts', import.meta.url));
+  const child = spawn(process.execPath, [...SMALL_FLAGS, main, 'ingress-relay'], {
+    stdio: ['pipe', 'pipe', 'ignore', ...descriptors],
+    detached: true,
+    // A supervisor's socket is the node's alone.
+    env: { ...process.env, NOTIFY_SOCKET: undefined, NODE_OPTIONS: undefined },
+  });
+  for (const socket of sockets) socket.destroy();
+  for (const { relay } of open) relay.close();
+  // A node that stops has lowered its own priority.
+  setNiceness(child.pid, constants.priority.PRIORITY_NORMAL);
+  child.unref();
+  await new Promise((ready, fail) => {
+    child.once('error', fail);
+    child.stdout?.once('data', ready).once('end', () => fail(new Error('the stand-in has exited')));
+    child.stdin?.on('error', () => undefined).end(JSON.stringify(order)); // Its exit is reported above.
+  });
+}
