@@ -1,19 +1,24 @@
 /** `kontiki backup schedule PLACE --key FILE`: everything that a restore will need, in one command. */
+import { statSync } from 'node:fs';
 import { resolve, sep } from 'node:path';
 import { readBackupKey } from '#src/backups/backup-key.ts';
 import { type BackupSettings, checkBackupSettings } from '#src/backups/settings.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { isRecord } from '#src/base/is-record.ts';
 import { SETTINGS, SETTINGS_NAME, SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
 import { isThere } from '#src/host/cluster-files.ts';
 import { writeOutput } from '#src/host/output-file.ts';
 import { readTextFile } from '#src/host/user-files.ts';
 import { type Api, openApi } from '../check/api.ts';
+import type { Backups } from '../local/backups.ts';
 import { type Layout, readCluster } from '../local/layout.ts';
 import { DATA_FLAG, type Flags, integerFlag, textFlag, UsageError } from '../usage.ts';
 import { bucketOf } from './restore-source.ts';
 import { keyOfCluster } from './secrets.ts';
 
 const SECRET = 'backups-s3';
+
+type Undo = () => Promise<unknown>;
 
 export const SCHEDULE_FLAGS = {
   key: {
@@ -35,8 +40,15 @@ export const SCHEDULE_FLAGS = {
   data: DATA_FLAG,
 } as const;
 
-/** Saves the key and stores the schedule. Settings of backups that the flags do not name stay. */
-export async function scheduleBackups(layout: Layout, flags: Flags): Promise<void> {
+/**
+ * Saves the key and stores the schedule. Settings of backups that the flags do not name stay. A schedule is proved by its first backup,
+ * whose outcome is returned. Faults: BACKUP_FAILED, after the earlier settings were put back.
+ */
+export async function scheduleBackups(
+  layout: Layout,
+  flags: Flags,
+  backUpNow: () => Promise<Backups>,
+): Promise<Backups> {
   const [place = ''] = flags.positionals;
   const keyFile = textFlag(flags, 'key', '');
   if (keyFile === '') throw new UsageError('--key FILE is required: without the key no backup can be restored');
@@ -67,13 +79,49 @@ export async function scheduleBackups(layout: Layout, flags: Flags): Promise<voi
     throw new UsageError(messageOf(error).replace(/^'?schedule'?/, '--at'));
   }
   if (node !== '') await requireNode(api, node);
+  if (bucket === undefined && node === shape.nodes[0]?.name && isThere(directory) && !statSync(directory).isDirectory())
+    throw new UsageError(
+      `${place} is a file; name a folder for the backups, or a bucket as https://HOST/BUCKET/PREFIX/`,
+    );
 
   await saveKey(keyFile, key);
-  if (bucket !== undefined) await storeCredentials(api, { id: bucket.place.id, key: bucket.place.secret });
-  await api.text('PATCH', path, { spec: { backups } });
+  const undoSteps: Undo[] = [];
+  let first: Backups;
+  try {
+    if (bucket !== undefined) undoSteps.push(await storeCredentials(api, bucket.place));
+    undoSteps.push(() => api.text('PATCH', path, inversePatch({ spec: { backups } }, { spec: { backups: present } })));
+    await api.text('PATCH', path, { spec: { backups } });
+    first = await backUpNow();
+    if (first.error !== undefined) throw new Error(first.error);
+  } catch (error) {
+    const outcome = await undo(undoSteps);
+    throw new Fault(
+      'BACKUP_FAILED',
+      `no backup was written to ${place}: ${messageOf(error)}; ${outcome}`,
+      'later',
+      error,
+    );
+  }
   const writer = node === '' ? 'the leader' : node;
   console.log(`${writer} writes a backup to ${bucket === undefined ? directory : place} at '${backups.schedule}'`);
   console.log(`${keyFile} decrypts every backup of this cluster; copy it off these machines`);
+  return first;
+}
+
+/** Returns what has become of the schedule. */
+async function undo(steps: readonly Undo[]): Promise<string> {
+  try {
+    for (const step of steps) await step();
+    return 'the schedule is unchanged';
+  } catch (error) {
+    return `the earlier schedule could not be put back (${messageOf(error)}); check 'kubectl get settings cluster -o yaml'`;
+  }
+}
+
+/** The merge patch (RFC 7386) that takes `patch` back. */
+function inversePatch(patch: unknown, before: unknown): unknown {
+  if (!isRecord(patch) || !isRecord(before)) return before ?? null;
+  return Object.fromEntries(Object.entries(patch).map(([name, value]) => [name, inversePatch(value, before[name])]));
 }
 
 async function requireNode(api: Api, node: string): Promise<void> {
@@ -100,10 +148,17 @@ function holdsKey(file: string, key: string): boolean {
   }
 }
 
-async function storeCredentials(api: Api, stringData: { id: string; key: string }): Promise<void> {
-  const path = `/api/v1/namespaces/${SETTINGS_NAMESPACE}/secrets`;
-  await api.text('POST', path, { metadata: { name: SECRET }, stringData }).catch(async (error: unknown) => {
-    if (!isFault(error, 'CLI_EXISTS')) throw error;
-    await api.text('PATCH', `${path}/${SECRET}`, { stringData });
+async function storeCredentials(api: Api, { id, secret }: { id: string; secret: string }): Promise<Undo> {
+  const secrets = `/api/v1/namespaces/${SETTINGS_NAMESPACE}/secrets`;
+  const path = `${secrets}/${SECRET}`;
+  const data = { id: Buffer.from(id).toString('base64'), key: Buffer.from(secret).toString('base64') };
+  const before = await api.get(path).catch((error: unknown) => {
+    if (!isFault(error, 'CLI_NOT_FOUND')) throw error;
   });
+  if (before === undefined) {
+    await api.text('POST', secrets, { metadata: { name: SECRET }, data });
+    return () => api.text('DELETE', path);
+  }
+  await api.text('PATCH', path, { data });
+  return () => api.text('PATCH', path, inversePatch({ data }, before));
 }

@@ -24,9 +24,11 @@ export async function backupCommand(args: string[]): Promise<number> {
   const flags = task === 'schedule' ? readFlags(rest, SCHEDULE_FLAGS, 1) : readFlags(rest, FLAGS);
   const layout = layoutOf(textFlag(flags, 'data', DATA_FLAG.default));
   const isJson = flags.values['json'] === true;
-  // A schedule is proved by its first backup.
-  if (task === 'schedule') await scheduleBackups(layout, flags);
-  return await (task === 'list' ? list : now)(layout, isJson);
+  if (task === 'list') return await list(layout, isJson);
+  return printOutcome(
+    await (task === 'schedule' ? scheduleBackups(layout, flags, () => backUpNow(layout)) : backUpNow(layout)),
+    isJson,
+  );
 }
 
 const ask = async (layout: Layout, method: string): Promise<unknown> =>
@@ -48,7 +50,7 @@ async function list(layout: Layout, isJson: boolean): Promise<number> {
 }
 
 /** Waits for it: with volumes it may take long, and Ctrl-C ends only the waiting. */
-async function now(layout: Layout, isJson: boolean): Promise<number> {
+async function backUpNow(layout: Layout): Promise<Backups> {
   const shape = readCluster(layout);
   const known = async (): Promise<Backups | undefined> =>
     await scheduledBackups(layout, shape, (await bestFirst(layout, shape))[0]?.name ?? '').catch(() => undefined);
@@ -72,10 +74,15 @@ async function now(layout: Layout, isJson: boolean): Promise<number> {
         `the backup has not finished after ${WAIT_MS / 3_600_000} hours; see 'kontiki status'`,
         'later',
       );
-    if (after?.triedAt === undefined || (isRecorded ? after.asked !== undefined : after.triedAt === before)) continue;
-    if (isJson) console.log(JSON.stringify(after, null, 2));
-    else for (const line of describeBackups(after, Date.now())) console.log(line);
-    if (after.error !== undefined && isJson) throw new Fault('BACKUP_FAILED', after.error, 'later');
-    return after.error === undefined && after.missing === undefined ? 0 : 1;
+    if (after?.triedAt !== undefined && (isRecorded ? after.asked === undefined : after.triedAt !== before))
+      return after;
   }
+}
+
+/** Returns the exit code. */
+function printOutcome(backups: Backups, isJson: boolean): number {
+  if (isJson) console.log(JSON.stringify(backups, null, 2));
+  else for (const line of describeBackups(backups, Date.now())) console.log(line);
+  if (backups.error !== undefined && isJson) throw new Fault('BACKUP_FAILED', backups.error, 'later');
+  return backups.error === undefined && backups.missing === undefined ? 0 : 1;
 }

@@ -21,14 +21,19 @@ export type Backups = Omit<BackupRecord, 'settings' | 'bytes'> & { bytes?: numbe
 
 /** Undefined if there is no schedule, or the node does not answer. `node`: the leader, or another one that answers. */
 export async function scheduledBackups(layout: Layout, shape: Shape, node: string): Promise<Backups | undefined> {
+  const data = await readBackupRecord(layout, shape, node);
+  if (data === undefined || (data.triedAt ?? data.asked) === undefined) return undefined;
+  const { settings: _, bytes, ...fields } = data;
+  return { ...fields, ...(bytes === undefined ? {} : { bytes: Number(bytes) }) };
+}
+
+/** Undefined if there is none, or the node does not answer. `node`: as above. */
+export async function readBackupRecord(layout: Layout, shape: Shape, node: string): Promise<BackupRecord | undefined> {
   const asked = shape.nodes.find(({ name }) => name === node) ?? shape.nodes[0];
   if (asked === undefined) return undefined;
   const path = `/api/v1/namespaces/${SETTINGS_NAMESPACE}/configmaps/${STATUS_NAME}`;
   const found = await askNode(readCredentials(layout), asked, { method: 'GET', path, timeoutMs: ANSWER_MS_MAX });
-  const { data } = (found ?? {}) as { data?: BackupRecord };
-  if (data === undefined || (data.triedAt ?? data.asked) === undefined) return undefined;
-  const { settings: _, bytes, ...fields } = data;
-  return { ...fields, ...(bytes === undefined ? {} : { bytes: Number(bytes) }) };
+  return (found as { data?: BackupRecord } | undefined)?.data;
 }
 
 /** Which place counts, for each section of the cluster's settings that is set in two. `node`: as above. */

@@ -1,6 +1,8 @@
-/** What a cluster would lose with this machine: the last copy of a volume, or its quorum. What cannot be checked counts as lost. */
+/** What a cluster would lose with this machine: the last copy of a volume, its quorum, or its backups. What cannot be checked counts as lost. */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
+import { isRecord } from '#src/base/is-record.ts';
+import { parseOneDocument } from '#src/base/yaml-document.ts';
 import { memberNameOf } from '#src/cluster/identity.ts';
 import { nodeOf } from '#src/cluster/member-names.ts';
 import { LIVE_MS } from '#src/cluster/voters.ts';
@@ -9,6 +11,7 @@ import { isThere } from '#src/host/cluster-files.ts';
 import type { VolumesView } from '#src/node/volumes.ts';
 import { lostWith } from '#src/volumes/records/reports.ts';
 import { askAny } from '../local/admin.ts';
+import { readBackupRecord } from '../local/backups.ts';
 import { type Layout, readCluster } from '../local/layout.ts';
 import { viewOf } from '../local/view.ts';
 import { identityIn } from '../machine/anew.ts';
@@ -62,7 +65,18 @@ export async function standingOf(layout: Layout): Promise<{ membership?: Members
     .map((lost) => `${name} has ${lost}; move it first with 'kontiki volume move'`);
   const quorum = quorumRisk(leader.replica, member);
   const membership = { name, canLeave: quorum === undefined, isMember, hasOthers: members.length > 1 };
-  return { membership, risks: [...(quorum === undefined ? [] : [quorum]), ...local, ...copies] };
+  const record = membership.hasOthers ? await readBackupRecord(layout, readCluster(layout), leader.name) : undefined;
+  const backups = backupRisk(record?.settings ?? '', name);
+  return { membership, risks: [quorum, ...local, ...copies, backups].filter((risk) => risk !== undefined) };
+}
+
+/** Undefined unless the schedule names this node as its writer. `settings` is YAML, from the Settings object or a ConfigMap. */
+export function backupRisk(settings: string, name: string): string | undefined {
+  const { document, errors } = parseOneDocument(settings);
+  const values: unknown = errors.length === 0 ? document.toJS() : undefined;
+  if (!isRecord(values) || values['node'] !== name) return undefined;
+  const place = typeof values['directory'] === 'string' ? ` to ${values['directory']}` : '';
+  return `${name} writes the scheduled backups${place}, which would stop; first run 'kontiki backup schedule PLACE --key FILE' on another machine`;
 }
 
 /** Undefined if the other voters are a quorum without `member`, in the view of the leader. */

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import { layoutOf } from '#src/cli/local/layout.ts';
-import { quorumRisk, standingOf } from '#src/cli/uninstall/risks.ts';
+import { backupRisk, quorumRisk, standingOf } from '#src/cli/uninstall/risks.ts';
 
 /** `a` leads, and `b` is uninstalled. */
 const cases: [voters: string, silent: string, risk: RegExp | undefined][] = [
@@ -27,6 +27,12 @@ for (const [voters, silent, risk] of cases)
     if (risk === undefined) t.is(found, undefined);
     else t.regex(found ?? '', risk);
   });
+
+test('only the node that the backup schedule names risks the backups', (t) => {
+  t.regex(backupRisk('{"node":"b","directory":"/mnt/b"}', 'b') ?? '', /^b writes the scheduled backups to \/mnt\/b, /);
+  t.regex(backupRisk('node: b\ns3: { bucket: one }\n', 'b') ?? '', /^b writes the scheduled backups, /);
+  for (const settings of ['', 'node: a', 'directory: /mnt/b', '{ node: b']) t.is(backupRisk(settings, 'b'), undefined);
+});
 
 test('a server whose cluster does not answer risks its vote and every volume with files', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kt-uninstall-'));
