@@ -1,10 +1,30 @@
 /** What keeps a node with one owner and one cluster, as far as it shows without systemd. installed.long.test.ts has the rest. */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import type { ExecutionContext } from 'ava';
 import { prepareJoin, putAside } from '#src/cli/machine/anew.ts';
-import { canMakeNetns, MAIN, type Output } from '#test/support/lab.ts';
+import { canMakeNetns, type Lab, MAIN, type Output } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 import { createQuickLab } from '#test/support/quick-commands.ts';
+
+async function failedScheduleChangesNothing(t: ExecutionContext, kontiki: Lab['tool'], lab: Lab): Promise<void> {
+  const key = join(lab.data, 'cluster.key');
+  const schedule = (place: string, ...flags: string[]): Promise<Output> =>
+    kontiki('backup', 'schedule', place, '--key', key, ...flags);
+  const stored = async (): Promise<string> => {
+    const get = ['get', 'settings', 'cluster', '-o', 'jsonpath={.spec.backups}'];
+    return (await lab.exec('kubectl', '--kubeconfig', join(lab.data, 'node/kubeconfig'), ...get)).stdout;
+  };
+  t.is((await schedule(join(lab.data, 'backups'))).code, 0);
+  const working = await stored();
+  t.regex(working, /"directory":".*backups"/);
+  t.regex((await schedule(key)).stderr, /cluster\.key is a file; name a folder/);
+  const failed = await schedule(join(key, 'below'), '--keep', '3', '--at', '@hourly');
+  t.like(failed, { code: 1, stdout: '' });
+  t.regex(failed.stderr, /no backup was written to .*below: .*; the schedule is unchanged/);
+  t.log(failed.stderr);
+  t.is(await stored(), working);
+}
 
 needs('root, for namespaces', canMakeNetns())(
   "commands find the machine's node, doctor examines it while it is stopped, and its empty directory founds no cluster",
@@ -44,7 +64,10 @@ needs('root, for namespaces', canMakeNetns())(
     );
     t.regex(found.stdout, /^leader a[^]*\n1 +a +leader/, found.stderr);
 
+    await failedScheduleChangesNothing(t, kontiki, lab);
+
     await kontiki('down');
+    t.regex((await kontiki('status')).stdout, /^a is not ready: it is not running; '.* up --data .*' starts it$/m);
     const settings = readFileSync(file, 'utf8');
     writeFileSync(file, settings.replaceAll('127.0.0.1', '192.0.2.77'));
     const doctor = await kontiki('doctor', '--quiet');

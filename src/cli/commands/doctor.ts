@@ -10,7 +10,7 @@ import { askAny, askNode, readCredentials } from '../local/admin.ts';
 import { agentStatusIn } from '../local/agent-status.ts';
 import { layoutOf, readCluster, type Layout, type Shape } from '../local/layout.ts';
 import { findingLines, gathered, hasErrors } from '../machine/findings.ts';
-import { hasIdentity, hasSupervisor } from '../machine/machine.ts';
+import { hasIdentity, hasSupervisor, startAdvice } from '../machine/machine.ts';
 import { findSupervisor } from '../machine/supervisor.ts';
 import { DATA_FLAG, dataWords, JSON_FLAG, readFlags, textFlag } from '../usage.ts';
 import { readProblemsFile } from '#src/host/problems-file.ts';
@@ -86,13 +86,12 @@ async function examineSilentNode(layout: Layout): Promise<Finding[] | undefined>
   ]);
   const last = (await supervisor?.lastLogLines(1)) ?? '';
   const log = supervisor?.unit === undefined ? 'its log' : `'journalctl -u ${supervisor.unit.name}'`;
-  const start = supervisor === undefined ? 'start it as before' : `'kontiki up${dataWords(directory)}' starts it`;
   const node: Finding = {
     check: 'node',
     level: 'error',
     measured: isRunning ? "this machine's node runs, but does not answer" : "this machine's node is not running",
     ...(last === '' ? {} : { effect: `its last log line: ${last}` }),
-    remedy: isRunning ? `see ${log}` : `${start}; if it exits again, see ${log}`,
+    remedy: isRunning ? `see ${log}` : `${startAdvice(directory)}; if it exits again, see ${log}`,
   };
   return [...moved, node, ...(await examineAlone(layout))];
 }

@@ -17,10 +17,10 @@ import { copyDurably, type OpenDirectory, openDirectory, PODS_OF_LOST, quietLog 
 import { layoutOf } from '../local/layout.ts';
 import { identityIn } from '../machine/anew.ts';
 import { nodeData } from '../machine/default-data.ts';
-import { hasIdentity, hasSupervisor } from '../machine/machine.ts';
+import { hasIdentity, startAdvice } from '../machine/machine.ts';
 import { findSupervisor, type Supervisor } from '../machine/supervisor.ts';
 import { asTyped } from '../self.ts';
-import { dataWords, JSON_FLAG, readFlags, shellWord, textFlag, UsageError } from '../usage.ts';
+import { JSON_FLAG, readFlags, shellWord, textFlag, UsageError } from '../usage.ts';
 import { leaderOf, QUORUM_LEFT, type Report, reportOf, tableIn } from './recover-report.ts';
 
 export const FLAGS = {
@@ -180,9 +180,7 @@ async function beginFrom(
   const ports = { log: quietLog(), random: createRandom(), crypto: createCrypto(), clock: createClock() };
   const fresh = await beginAnew(best, held, ports);
   await removeOldNetwork(identity);
-  say(
-    `${identity.nodeName} is the only voter of cluster ${fresh.clusterId} now; ${hasSupervisor(path) ? asTyped(`'kontiki up${dataWords(path)}' starts it`) : 'start it as before'}`,
-  );
+  say(`${identity.nodeName} is the only voter of cluster ${fresh.clusterId} now; ${asTyped(startAdvice(path))}`);
   say('agents reconnect within a minute if this node has the address of a former server');
   say('to rejoin the other servers with their volumes, run on each:');
   say(`  kontiki join TOKEN@HOST:PORT --anew    (the token is in ${path}/join-token)`);

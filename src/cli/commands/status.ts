@@ -6,6 +6,7 @@ import { slowDisksOf } from '#src/cluster/slow-leader.ts';
 import { NO_LEADER } from '#src/cluster/survival.ts';
 import { listOf, LIVE_MS } from '#src/cluster/voters.ts';
 import type { ReplicaStatus } from '#src/consensus/replica/replica.ts';
+import { holderPidOf } from '#src/drivers/disk/lock.ts';
 import { readProblemsFile } from '#src/host/problems-file.ts';
 import type { AgentView } from '#src/node/agents.ts';
 import { isStateOfMember } from '#src/node/health/health.ts';
@@ -18,6 +19,7 @@ import type { NodeHealth } from '../local/health-lines.ts';
 import { addressOf, type Layout, layoutOf, readCluster, type Shape } from '../local/layout.ts';
 import { runningPid } from '../local/processes.ts';
 import { type View, viewOf } from '../local/view.ts';
+import { startAdvice } from '../machine/machine.ts';
 import { asTyped } from '../self.ts';
 import { DATA_FLAG, JSON_FLAG, readFlags, textFlag } from '../usage.ts';
 import { evictionLines } from './status-evictions.ts';
@@ -92,6 +94,9 @@ export async function clusterStatus(layout: Layout, shape: Shape): Promise<Clust
   // In a cluster of several machines the leader may be unreachable from here, or run an older release.
   const named = shape.partial && voice?.replica.leader !== undefined ? nodeOf(voice.replica.leader) : null;
   const name = leader?.name ?? named;
+  const lines = isAll
+    ? [...[...new Set([...members, ...answers.keys()])].toSorted().map((name) => lineOf(name, view)), ...agents]
+    : shape.nodes.map((node) => localLine(layout, shape, node, view));
   return {
     leader: name,
     term: Math.max(0, ...[...answers.values()].map(({ replica }) => replica.term)),
@@ -108,11 +113,16 @@ export async function clusterStatus(layout: Layout, shape: Shape): Promise<Clust
     ),
     poorLinks: poorLinksOf([...answers.values()]),
     commandVersion: voice?.replica.commandVersion ?? null,
-    nodes: isAll
-      ? [...[...new Set([...members, ...answers.keys()])].toSorted().map((name) => lineOf(name, view)), ...agents]
-      : shape.nodes.map((node) => localLine(layout, shape, node, view)),
+    nodes: shape.partial ? await withStoppedNode(lines, layout, own[0]) : lines,
     others: isAll ? [] : [...others, ...agents],
   };
+}
+
+/** The other nodes see only that this machine's node is silent. Here it can be seen whether it runs. */
+async function withStoppedNode(lines: NodeLine[], { directory }: Layout, own: string | undefined): Promise<NodeLine[]> {
+  const line = lines.find(({ name }) => name === own);
+  if (line?.role !== 'unreachable' || line.removed || (await holderPidOf(directory)) !== undefined) return lines;
+  return lines.with(lines.indexOf(line), { ...line, unready: `it is not running; ${startAdvice(directory)}` });
 }
 
 /**
@@ -184,7 +194,7 @@ function lineOf(name: string, view: View): NodeLine {
     heardMs === undefined
       ? (silent[member ?? ''] ?? 'it does not answer')
       : heardMs < LIVE_MS
-        ? `${leader?.name} gets its heartbeats, but it does not answer requests: it is starting, or its machine is busy`
+        ? `${leader?.name} heard from it a moment ago, but it does not answer requests: it has just stopped or started, or its machine is busy`
         : `${leader?.name} has not heard from it for ${Math.round(heardMs / 1000)} s`;
   const isOlder = answer === undefined && member !== undefined && older.includes(member);
   const olderRole = member === voice?.replica.leader ? 'leader' : 'unknown';
@@ -263,7 +273,7 @@ export async function statusCommand(args: string[]): Promise<number> {
   const flags = readFlags(args, FLAGS);
   const layout = layoutOf(textFlag(flags, 'data', '.kontiki'));
   const agent = agentStatusIn(layout.directory);
-  if (agent !== undefined) return printAgentStatus(agent, flags.values['json'] === true);
+  if (agent !== undefined) return printAgentStatus(agent, layout.directory, flags.values['json'] === true);
   const shape = readCluster(layout);
   const status = await clusterStatus(layout, shape);
   const asked = informantOf(status);

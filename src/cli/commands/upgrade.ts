@@ -19,7 +19,7 @@ import { agentStatusIn } from '../local/agent-status.ts';
 import { type Layout, layoutOf, readCluster } from '../local/layout.ts';
 import { startTimeOf, waitFor } from '../local/processes.ts';
 import { unitsOfDirectory } from '../machine/installed-units.ts';
-import { hasIdentity, isMachine } from '../machine/machine.ts';
+import { hasIdentity, isMachine, startAdvice } from '../machine/machine.ts';
 import { findSupervisor } from '../machine/supervisor.ts';
 import { healthOf } from '../upgrade/health.ts';
 import { install, installedProgram } from '../upgrade/installed.ts';
@@ -165,7 +165,11 @@ async function restarterOf({ directory }: Layout, program: string): Promise<() =
   if (unit !== undefined) return async () => await restartUnit(unit);
   if (!isMachine(directory)) {
     const message = `the node in ${directory} was started by hand, or does not run: no systemd unit can restart it`;
-    throw new Fault('CLI_NO_RESTART', `${message}; replace the program and start it as before`, 'never');
+    throw new Fault(
+      'CLI_NO_RESTART',
+      `${message}; stop it and replace the program; then ${startAdvice(directory)}`,
+      'never',
+    );
   }
   // Started from here, neither release could read its keys without that of the operator.
   const keys = join(directory, 'pki.json');

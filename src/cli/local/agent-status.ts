@@ -5,6 +5,8 @@ import { problemText } from '#src/base/problems.ts';
 import { nodeOf } from '#src/cluster/member-names.ts';
 import { AGENT_STATUS } from '#src/host/last-addresses.ts';
 import type { AgentStatus } from '#src/node/agent/agent.ts';
+import { startAdvice } from '../machine/machine.ts';
+import { asTyped } from '../self.ts';
 import { startTimeOf } from './processes.ts';
 
 export interface WrittenStatus extends AgentStatus {
@@ -18,11 +20,11 @@ export function agentStatusIn(directory: string): WrittenStatus | undefined {
 }
 
 /** `kontiki status` on the machine of an agent. The exit code is 0 only while a server answers the agent. */
-export function printAgentStatus(agent: WrittenStatus, isJson: boolean): number {
+export function printAgentStatus(agent: WrittenStatus, directory: string, isJson: boolean): number {
   const isRunning = startTimeOf(agent.pid) !== undefined;
   const { name, server, apis } = agent;
   if (isJson) console.log(JSON.stringify({ ...agent, running: isRunning }, null, 2));
-  else if (!isRunning) console.log(`${name} is an agent, and is not running`);
+  else if (!isRunning) console.log(asTyped(`${name} is an agent, and is not running; ${startAdvice(directory)}`));
   else {
     const how = agent.ready ? 'runs Pods' : `is not ready: ${agent.unready ?? 'it has just started'}`;
     console.log(`${name} is an agent, and ${how}${server === undefined ? '' : `; it is connected to ${server}`}`);

@@ -21,7 +21,8 @@ import { Fault, messageOf } from '#src/base/fault.ts';
 import { isThere, isWritten } from '#src/host/cluster-files.ts';
 import { type Server, serversIn } from '#src/host/kubeconfig-file.ts';
 import { AGENT_STATUS, API_ADDRESS } from '#src/host/last-addresses.ts';
-import { unitsOfDirectory } from '../machine/installed-units.ts';
+import { hasSystemd } from '#src/host/supervisor.ts';
+import { isSystemdOff, unitsOfDirectory } from '../machine/installed-units.ts';
 import { START } from '../self.ts';
 
 /** A file in the data directory of each node that belongs to a cluster. */
@@ -118,6 +119,8 @@ function insteadOfCluster({ directory }: Layout): string {
     return `, but the data of one node; 'kontiki ${isInstalled ? 'up' : 'server'}' starts it, 'kontiki down' stops it`;
   if (isInstalled) return ", though this machine's node should have its data there; run 'kontiki doctor'";
   if (isThere(join(directory, LOCK))) return ' yet: its node has neither created nor joined one; see its log';
+  if (process.getuid?.() === 0 && hasSystemd() && !isSystemdOff())
+    return "; 'kontiki up --host ADDRESS' creates one with this machine, 'kontiki join' joins one, and --data names the directory of another";
   return `; start one with ${START}, or name its directory with --data`;
 }
 

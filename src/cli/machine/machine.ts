@@ -6,8 +6,10 @@
  */
 import { join } from 'node:path';
 import { isThere } from '#src/host/cluster-files.ts';
+import { AGENT_STATUS } from '#src/host/last-addresses.ts';
 import type { NodeConfig } from '#src/node/config.ts';
 import { layoutOf, type Layout } from '../local/layout.ts';
+import { dataWords, shellWord } from '../usage.ts';
 import { unitsOfDirectory } from './installed-units.ts';
 import type { Settings } from './preflight.ts';
 
@@ -32,6 +34,13 @@ export const isMachine = (directory: string): boolean => isThere(layoutOfMachine
 /** Whether the directory is that of a background node or of a unit, running or not. */
 export const hasSupervisor = (directory: string): boolean =>
   unitsOfDirectory(directory).length > 0 || isMachine(directory);
+
+/** Names the command that starts the stopped node of this directory. */
+export function startAdvice(directory: string): string {
+  if (hasSupervisor(directory)) return `'kontiki up${dataWords(directory)}' starts it`;
+  const command = isThere(join(directory, AGENT_STATUS)) ? 'agent' : 'server';
+  return `'kontiki ${command} --data ${shellWord(directory)}' starts it, with the other flags of its last start`;
+}
 
 /** Whether the node of the directory belongs to a cluster. */
 export const hasIdentity = (directory: string): boolean => isThere(join(directory, IDENTITY));
