@@ -155,6 +155,21 @@ export class Site {
     );
   }
 
+  /** Fetches the site from `machine` again and again during `work`. @throws If a request fails. */
+  async withoutFailedRequest(machine: SystemdMachine, work: () => Promise<unknown>): Promise<void> {
+    const fetch = `curl --silent --show-error --fail --insecure --resolve shop.example:443:${machine.address} https://shop.example/`;
+    await this.until(this.c, fetch);
+    const client = this.type(this.c, `until rm /tmp/done 2>/dev/null; do ${fetch} >/dev/null || exit; sleep 0.1; done`);
+    const workAndStop = async (): Promise<void> => {
+      try {
+        await work();
+      } finally {
+        await this.type(this.c, 'touch /tmp/done');
+      }
+    };
+    await Promise.all([client, workAndStop()]);
+  }
+
   /** For the message of a failure. */
   async journals(): Promise<string> {
     const tails = this.machines.all.map(async (machine) => {

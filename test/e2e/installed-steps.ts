@@ -56,6 +56,7 @@ export const STEPS: Step[] = [
       const [up = '', join = '', ...more] = manual.commands(WEEK, 'Monday');
       const [backup = '', check = '', status = '', ...looks] = manual.commands(WEEK, 'Tuesday');
       t.deepEqual(more, []);
+      t.regex(await site.refused(a, status), /there is no cluster .*; 'kontiki up --host ADDRESS' creates one/);
       const started = await site.type(a, up);
       t.regex(started, /✔ systemd +kontiki\.service starts the node at boot/);
       const printed = started.trimEnd().split('\n').at(-1) ?? '';
@@ -95,7 +96,10 @@ export const STEPS: Step[] = [
       const [down = '', up = ''] = manual.commands(WEEK, 'Friday');
       const containers = await containersOf(site, b);
       await site.type(b, down);
-      t.regex(await site.until(b, 'cd /tmp; kontiki status'), /^b +unreachable/m);
+      t.regex(
+        await site.until(b, 'cd /tmp; kontiki status'),
+        /^b +unreachable[^]*^b is not ready: it is not running; 'kontiki up' starts it/m,
+      );
       t.regex(await site.refused(b, 'kontiki doctor --quiet'), /^b\n +✘ node +this machine's node is not running/);
       await site.type(b, up);
       t.is(await containersOf(site, b), containers);
@@ -190,15 +194,22 @@ export const STEPS: Step[] = [
     },
   },
   {
-    title: 'a server becomes an agent, and a server again',
+    title: 'a server becomes an agent, is upgraded without a failed request, and becomes a server again',
     async run(site, manual) {
-      const { t, c } = site;
+      const { t, b } = site;
+      const [, upgrade = ''] = manual.commands(REPAIR, 'Upgrade');
       const [agent = '', server = ''] = manual.commands('operations.md', 'Change the role of a machine');
-      await site.type(c, agent);
-      t.regex(await site.type(c, 'kontiki status'), /^c is an agent/);
-      await site.type(c, 'kontiki down --keep; kontiki up');
-      t.regex((await c.shell('kontiki doctor')).stdout, /^this machine\n/);
-      await site.joinBy(c, server);
+      await site.type(b, agent);
+      t.regex(await site.type(b, 'kontiki status'), /^b is an agent/);
+      await site.withoutFailedRequest(b, async () => {
+        await site.type(b, upgrade.replace('FILE', PACKAGE));
+        await site.type(b, 'kontiki down --keep');
+        t.regex(await site.refused(b, 'kontiki status'), /is not running; 'kontiki up' starts it/);
+        await site.type(b, 'kontiki up');
+      });
+      await site.until(b, "! pgrep -f '[i]ngress-relay'");
+      t.regex((await b.shell('kontiki doctor')).stdout, /^this machine\n/);
+      await site.joinBy(b, server);
     },
   },
   {
@@ -207,8 +218,8 @@ export const STEPS: Step[] = [
       const { t, a, b, c } = site;
       const [plan = '', upgrade = ''] = manual.commands(REPAIR, 'Upgrade');
       await site.until(a, plan.replace('FILE', EXECUTABLE));
-      await site.type(a, upgrade.replace('FILE', EXECUTABLE));
-      await site.type(b, upgrade.replace('FILE', PACKAGE));
+      await site.withoutFailedRequest(a, () => site.type(a, upgrade.replace('FILE', EXECUTABLE)));
+      await site.withoutFailedRequest(b, () => site.type(b, upgrade.replace('FILE', PACKAGE)));
 
       await site.copyEarlierCheckout(EARLIER);
       const older = await site.type(c, '/opt/kontiki-OLD/node_modules/.bin/node /opt/kontiki-OLD/src/main.ts version');
@@ -252,7 +263,7 @@ export const STEPS: Step[] = [
     async run(site, manual) {
       const { t, a, b, c } = site;
       const [look = '', recover = '', up = ''] = manual.commands(REPAIR, 'A lost quorum');
-      const [, token = '', join = '', anew = ''] = manual.commands(REPAIR, 'A lost disk');
+      const [, token = '', , anew = ''] = manual.commands(REPAIR, 'A lost disk');
       t.regex(await site.refused(a, recover), /there is nothing to recover/);
       // One of the two has a disk that returns later, so a copy of the volume survives wherever it is.
       const hasCopy = (await site.volume())?.copies.some(({ node }) => node === 'c');
@@ -266,7 +277,9 @@ export const STEPS: Step[] = [
       await returning.boot();
       await site.joinBy(returning, anew, token);
       await replaceMachine(site, lost);
-      await site.joinBy(lost, join, token);
+      // The operator forgets that this machine is to join, and starts a cluster there.
+      await site.type(lost, `${manual.inText(REPAIR, 'A lost disk', 'kontiki up --host')} ${lost.address}`);
+      await site.joinBy(lost, anew, token);
     },
   },
   {
@@ -274,11 +287,17 @@ export const STEPS: Step[] = [
     async run(site, manual) {
       const { a, b, c } = site;
       const [restore = '', token = '', join = ''] = manual.commands(REPAIR, 'All machines are lost');
+      // Those of Tuesday's check stay deleted, also after a recovery.
+      site.t.notRegex(await site.type(a, 'kontiki volume'), /scratch/);
       await site.type(a, 'kontiki backup now');
       for (const machine of [a, b, c]) await machine.cutPower();
       for (const machine of [a, b, c]) await replaceMachine(site, machine);
+      await site.type(a, `cp /mnt/cluster.key .; ${restore} --dry-run; ! test -e ${DATA}/identity.json`);
       // The command asks on a terminal.
-      await site.type(a, `cp /mnt/cluster.key .; echo y | script --quiet --return --command '${restore}' /dev/null`);
+      await site.type(a, `echo y | script --quiet --return --command '${restore}' /dev/null`);
+      const restored = await site.clusterOf(a);
+      await site.type(a, `${restore} --yes`);
+      site.t.is(await site.clusterOf(a), restored, 'a repetition only checks again');
       for (const machine of [b, c]) await site.joinBy(machine, join, token);
     },
   },
@@ -293,6 +312,7 @@ export const STEPS: Step[] = [
       await site.until(b, `! ${uninstall} --dry-run`, /LOSS the cluster has no quorum without b; bring back c first/);
       await site.type(c, 'kontiki up');
       await site.verify();
+      t.regex(await site.refused(a, `${uninstall} --dry-run`), /LOSS a writes the scheduled backups to \/mnt\/backups/);
       t.regex(await site.refused(c, uninstall), /this removes:\n +member +c leaves[^]*nothing was changed/);
 
       for (const machine of [c, b]) {
