@@ -22,7 +22,6 @@ async function failedScheduleChangesNothing(t: ExecutionContext, kontiki: Lab['t
   const failed = await schedule(join(key, 'below'), '--keep', '3', '--at', '@hourly');
   t.like(failed, { code: 1, stdout: '' });
   t.regex(failed.stderr, /no backup was written to .*below: .*; the schedule is unchanged/);
-  t.log(failed.stderr);
   t.is(await stored(), working);
 }
 

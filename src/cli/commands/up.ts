@@ -16,30 +16,30 @@ import { hasSupervisor } from '../machine/machine.ts';
 import { directoryOfUp, upMachine } from '../machine/up-machine.ts';
 import { asTyped } from '../self.ts';
 import { choosePlacement, PLACEMENTS, requireLinux } from '../container/placement.ts';
-import { LOCAL, defaultsIn, flagsOf } from '../local/up-flags.ts';
-import { portsFrom, choosePort, newShape, conflict, placementOf } from '../local/cluster-shape.ts';
-import { type Running, upInContainer, upOnMachine } from '../local/start-nodes.ts';
-import { requireReplaceable, removeData } from '../local/replace-cluster.ts';
+import { LOCAL_DEFAULTS_FILE, readLocalDefaults, upFlagsOf } from '../local/up-flags.ts';
+import { clusterPortsFrom, choosePort, shapeFromFlags, flagConflict, placementOf } from '../local/cluster-shape.ts';
+import { type RunningCluster, upInContainer, upOnMachine } from '../local/start-nodes.ts';
+import { requireReplaceable, deleteLocalCluster } from '../local/replace-cluster.ts';
 
 /** The flags for the help. */
 export function upForm(): Form {
-  const defaults = defaultsIn(LOCAL);
-  const ports = portsFrom(defaults.port, defaults.nodes).map(({ port, use }) => `  ${port}  ${use}`);
+  const defaults = readLocalDefaults(LOCAL_DEFAULTS_FILE);
+  const ports = clusterPortsFrom(defaults.port, defaults.nodes).map(({ port, use }) => `  ${port}  ${use}`);
   const ingress = localIngressPorts(defaults.port);
   if (ingress !== undefined) ports.push(`  ${ingress.http}  Ingresses, HTTP`, `  ${ingress.https}  Ingresses, HTTPS`);
-  return { names: '', flags: flagsOf(defaults), notes: [['ports, on 127.0.0.1:', ...ports].join('\n')] };
+  return { names: '', flags: upFlagsOf(defaults), notes: [['ports, on 127.0.0.1:', ...ports].join('\n')] };
 }
 
 export async function upCommand(args: string[]): Promise<number> {
-  const builtIn = flagsOf(defaultsIn(LOCAL));
+  const builtIn = upFlagsOf(readLocalDefaults(LOCAL_DEFAULTS_FILE));
   const file = textFlag(readFlags(args, builtIn), 'config', '');
-  const defaults = defaultsIn(file === '' ? LOCAL : file);
-  const flags = readFlags(args, flagsOf(defaults));
+  const defaults = readLocalDefaults(file === '' ? LOCAL_DEFAULTS_FILE : file);
+  const flags = readFlags(args, upFlagsOf(defaults));
   const layout = layoutOf(directoryOfUp(flags));
   if (isThere(layout.directory) && !statSync(layout.directory).isDirectory())
     throw new UsageError(`--data is ${layout.directory}, which is a file; name a directory`);
   await choosePort(layout, flags, defaults);
-  newShape(flags, defaults);
+  shapeFromFlags(flags, defaults);
   const wanted = choiceFlag(flags, 'nodes-in', 'auto', PLACEMENTS);
   if (flags.values['host'] !== undefined || hasSupervisor(layout.directory)) {
     if (wanted === 'container' || isThere(layout.containerFile))
@@ -56,12 +56,12 @@ export async function upCommand(args: string[]): Promise<number> {
   const isFresh = flags.values['fresh'] === true;
   const existing = isFresh ? undefined : placementOf(layout);
   if (existing !== undefined && wanted !== 'auto' && wanted !== existing)
-    throw conflict(layout, [`--nodes-in ${wanted} (it uses ${existing})`]);
+    throw flagConflict(layout, [`--nodes-in ${wanted} (it uses ${existing})`]);
   // Before --fresh deletes anything, since it may find that no cluster can start.
-  const placement = existing ?? (await choosePlacement(wanted, newShape(flags, defaults).runtime));
+  const placement = existing ?? (await choosePlacement(wanted, shapeFromFlags(flags, defaults).runtime));
   if (isFresh && placementOf(layout) !== undefined)
-    await requireReplaceable(layout, flags, { shape: newShape(flags, defaults), placement });
-  if (isFresh) await removeData(layout);
+    await requireReplaceable(layout, flags, { shape: shapeFromFlags(flags, defaults), placement });
+  if (isFresh) await deleteLocalCluster(layout);
   const started = await (placement === 'container' ? upInContainer : upOnMachine)(layout, flags, defaults);
   if ('exitCode' in started) return started.exitCode;
   onReady?.();
@@ -69,7 +69,7 @@ export async function upCommand(args: string[]): Promise<number> {
 }
 
 /** Without --detach, stays in the foreground until Ctrl-C, then stops all nodes; or until another command has stopped them. */
-async function stayUntilInterrupted(layout: Layout, flags: Flags, { signal, stop }: Running): Promise<number> {
+async function stayUntilInterrupted(layout: Layout, flags: Flags, { signal, stop }: RunningCluster): Promise<number> {
   if (flags.values['detach']) return 0;
   const keep = flags.values['keep'] === true;
   console.log(`\n  Ctrl-C stops all nodes${keep ? '' : ' and their containers'}`);

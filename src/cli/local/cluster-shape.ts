@@ -9,10 +9,10 @@ import { readCluster, readContainerRecord, readShape, type Layout, type Shape } 
 import { anyFreePort } from './preflight.ts';
 import { hasSupervisor } from '../machine/machine.ts';
 import type { Placement } from '../container/placement.ts';
-import { type LocalDefaults, NODES, PORTS } from './up-flags.ts';
+import { type LocalDefaults, NODE_COUNT_RANGE, FIRST_PORT_RANGE } from './up-flags.ts';
 
 /** The ports of a cluster with `count` nodes, from `port` on. */
-export const portsFrom = (port: number, count: number): { port: number; use: string }[] => [
+export const clusterPortsFrom = (port: number, count: number): { port: number; use: string }[] => [
   { port, use: 'API shared by all nodes' },
   ...Array.from({ length: count }, (_, i) => [
     { port: port + i + 1, use: `API of n${i + 1}` },
@@ -26,14 +26,16 @@ export async function choosePort(layout: Layout, flags: Flags, defaults: LocalDe
   if (flags.values['host'] !== undefined || hasSupervisor(layout.directory))
     throw new UsageError('--port 0 is for a local cluster; other machines need a fixed port to join');
   const isResumed = flags.values['fresh'] !== true && [layout.shapeFile, layout.containerFile].some(isWritten);
-  const count = integerFlag(flags, 'nodes', defaults.nodes, NODES);
-  const port = isResumed ? readCluster(layout).sharedPort : await anyFreePort((first) => portsFrom(first, count));
+  const count = integerFlag(flags, 'nodes', defaults.nodes, NODE_COUNT_RANGE);
+  const port = isResumed
+    ? readCluster(layout).sharedPort
+    : await anyFreePort((first) => clusterPortsFrom(first, count));
   flags.values['port'] = String(port);
 }
 
-export function newShape(flags: Flags, defaults: LocalDefaults): Shape {
-  const count = integerFlag(flags, 'nodes', defaults.nodes, NODES);
-  const port = integerFlag(flags, 'port', defaults.port, PORTS);
+export function shapeFromFlags(flags: Flags, defaults: LocalDefaults): Shape {
+  const count = integerFlag(flags, 'nodes', defaults.nodes, NODE_COUNT_RANGE);
+  const port = integerFlag(flags, 'port', defaults.port, FIRST_PORT_RANGE);
   // Checked with the other flags, before --fresh deletes anything.
   rangeSettings(flags, { nodes: flags.values['host'] === undefined ? count : 1 });
   return {
@@ -49,7 +51,7 @@ export function newShape(flags: Flags, defaults: LocalDefaults): Shape {
 }
 
 /** The files that belong to a cluster. Logs and incomplete files of a failed start do not count. */
-export function made({ directory }: Layout): string[] {
+export function clusterFilesIn({ directory }: Layout): string[] {
   return readdirSync(directory).filter(
     (name) => !name.startsWith('.') && !/\.log(\.1)?$/.test(name) && !name.endsWith(ASIDE),
   );
@@ -57,10 +59,10 @@ export function made({ directory }: Layout): string[] {
 
 /** The shape on disk wins; a flag that contradicts it is refused rather than ignored. */
 export function settleShape(layout: Layout, flags: Flags, defaults: LocalDefaults): { shape: Shape; isNew: boolean } {
-  const wanted = newShape(flags, defaults);
+  const wanted = shapeFromFlags(flags, defaults);
   const isInContainer = placementOf(layout) === 'container';
   if (placementOf(layout) === undefined) {
-    const left = isThere(layout.directory) ? made(layout) : [];
+    const left = isThere(layout.directory) ? clusterFilesIn(layout) : [];
     if (left.length > 0) {
       throw new UsageError(
         `--data ${layout.directory} is not empty and holds no cluster (found ${left.slice(0, 3).join(', ')}); name an empty directory`,
@@ -85,11 +87,11 @@ export function settleShape(layout: Layout, flags: Flags, defaults: LocalDefault
       wanted.runtime !== shape.runtime &&
       `--runtime ${wanted.runtime} (it uses ${shape.runtime})`,
   ].filter((one) => one !== false);
-  if (conflicts.length > 0) throw conflict(layout, conflicts);
+  if (conflicts.length > 0) throw flagConflict(layout, conflicts);
   return { shape, isNew: false };
 }
 
-export const conflict = ({ directory }: Layout, flags: readonly string[]): UsageError =>
+export const flagConflict = ({ directory }: Layout, flags: readonly string[]): UsageError =>
   new UsageError(
     `the cluster in ${directory} was created with other flags: ${flags.join('; ')}; leave the flag out; --fresh removes this cluster with all its data, and creates a new one`,
   );

@@ -11,7 +11,7 @@ import { readContainerRecord, readShape, type Layout, type Shape } from './layou
 import { GIT_IGNORE } from '#src/host/git-ignore.ts';
 import type { Placement } from '../container/placement.ts';
 import { subnetsOfHost } from '#src/drivers/dataplane/routed.ts';
-import { portsFrom, placementOf } from './cluster-shape.ts';
+import { clusterPortsFrom, placementOf } from './cluster-shape.ts';
 import { engineFor, requirePorts } from './start-checks.ts';
 
 /** Refuses what the first start of the new cluster would refuse, while the old one is still untouched. */
@@ -37,7 +37,7 @@ export async function requireReplaceable(
     await engineFor(shape, true);
   }
   const held = await heldPorts(layout);
-  const needed = portsFrom(shape.sharedPort, nodes).filter(({ port }) => !held.includes(port));
+  const needed = clusterPortsFrom(shape.sharedPort, nodes).filter(({ port }) => !held.includes(port));
   await requirePorts(needed, { shape, isNew: true });
   if (placement === 'container') await (await import('../container/up.ts')).prepareImage();
 }
@@ -71,7 +71,7 @@ async function heldPorts(layout: Layout): Promise<number[]> {
   );
 }
 
-export async function removeData(layout: Layout): Promise<void> {
+export async function deleteLocalCluster(layout: Layout): Promise<void> {
   if (!existsSync(layout.directory)) return;
   const placement = placementOf(layout);
   if (placement === undefined && readdirSync(layout.directory).some((name) => name !== GIT_IGNORE)) {

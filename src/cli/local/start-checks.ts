@@ -4,8 +4,8 @@ import { runningPid } from './processes.ts';
 import type { Layout, Shape } from './layout.ts';
 import { diskSyncP99, type EngineFinding, findEngine, freePortFrom, requireFreePorts } from './preflight.ts';
 import { line } from './start-lines.ts';
-import { PORTS } from './up-flags.ts';
-import { portsFrom } from './cluster-shape.ts';
+import { FIRST_PORT_RANGE } from './up-flags.ts';
+import { clusterPortsFrom } from './cluster-shape.ts';
 
 /** Faults: CLI_NO_ENGINE. */
 export async function engineFor(shape: Shape, isNew: boolean): Promise<EngineFinding> {
@@ -20,7 +20,7 @@ export async function engineFor(shape: Shape, isNew: boolean): Promise<EngineFin
   return engine;
 }
 
-export async function preflight(layout: Layout, shape: Shape, isNew: boolean): Promise<void> {
+export async function checkEngineAndDisk(layout: Layout, shape: Shape, isNew: boolean): Promise<void> {
   const engine = await engineFor(shape, isNew);
   const runtime =
     shape.runtime === 'containerd'
@@ -34,7 +34,7 @@ export async function preflight(layout: Layout, shape: Shape, isNew: boolean): P
   line('✔', 'preflight', `node ${process.versions.node} · ${runtime} · disk sync p99 ${sync.toFixed(1)} ms`);
 }
 
-export function takenPorts(layout: Layout, shape: Shape): { port: number; use: string }[] {
+export function portsOfIdleNodes(layout: Layout, shape: Shape): { port: number; use: string }[] {
   const idle = shape.nodes.filter((node) => runningPid(layout, node.name) === undefined);
   const own = idle.flatMap((node) => [
     { port: node.apiPort, use: `API of ${node.name}` },
@@ -52,7 +52,7 @@ export async function requirePorts(
   const instead = async (): Promise<string> => {
     if (!isNew) return 'since a cluster keeps the ports of its first start';
     const count = shape.nodes.length;
-    const free = await freePortFrom(shape.sharedPort, PORTS.max, (port) => portsFrom(port, count));
+    const free = await freePortFrom(shape.sharedPort, FIRST_PORT_RANGE.max, (port) => clusterPortsFrom(port, count));
     return free === undefined ? 'choose other ports with --port' : `or use --port ${free}, where all are free`;
   };
   await requireFreePorts(ports, instead);

@@ -24,10 +24,10 @@ import { line, printIngressPorts, printNextSteps, takenIngressPorts } from './st
 import { findTools } from '#src/drivers/dataplane/routed.ts';
 import { nodeContainerName } from '#src/drivers/system/node-container.ts';
 import type { LocalDefaults } from './up-flags.ts';
-import { made, settleShape, writeShape } from './cluster-shape.ts';
-import { preflight, takenPorts, requirePorts } from './start-checks.ts';
+import { clusterFilesIn, settleShape, writeShape } from './cluster-shape.ts';
+import { checkEngineAndDisk, portsOfIdleNodes, requirePorts } from './start-checks.ts';
 
-export interface Running {
+export interface RunningCluster {
   signal: AbortSignal;
   stop: (options: { keep: boolean }) => Promise<number>;
 }
@@ -42,7 +42,7 @@ export async function upInContainer(
   layout: Layout,
   flags: Flags,
   defaults: LocalDefaults,
-): Promise<Running | { exitCode: number }> {
+): Promise<RunningCluster | { exitCode: number }> {
   const settled = settleShape(layout, flags, defaults);
   const { shape } = settled;
   let taken: number[] = [];
@@ -52,7 +52,7 @@ export async function upInContainer(
     shape,
     flags,
     async checkPorts() {
-      await requirePorts(takenPorts(layout, shape), settled);
+      await requirePorts(portsOfIdleNodes(layout, shape), settled);
       taken = await takenIngressPorts(shape);
     },
   });
@@ -62,12 +62,12 @@ export async function upInContainer(
   return started;
 }
 
-export async function upOnMachine(layout: Layout, flags: Flags, defaults: LocalDefaults): Promise<Running> {
+export async function upOnMachine(layout: Layout, flags: Flags, defaults: LocalDefaults): Promise<RunningCluster> {
   const { shape, isNew } = settleShape(layout, flags, defaults);
   const first = { nodes: shape.nodes.length, data: layout.data(shape.nodes[0]?.name ?? '') };
   const common = { ...defaults.common, ...(await rangeSettingsHere(flags, first)) };
-  await preflight(layout, shape, isNew);
-  await requirePorts(takenPorts(layout, shape), { shape, isNew });
+  await checkEngineAndDisk(layout, shape, isNew);
+  await requirePorts(portsOfIdleNodes(layout, shape), { shape, isNew });
   await makeClusterDirectory(layout.directory);
   const started = performance.now();
   if (isNew || !isWritten(layout.shapeFile)) await writeShape(layout, shape);
@@ -82,7 +82,7 @@ export async function upOnMachine(layout: Layout, flags: Flags, defaults: LocalD
     await stopAll(layout, { keep: !isNew, except: before, isQuiet: true });
     // A failed first start removes its directory, which would otherwise make the next start fail.
     if (isNew && !isWritten(layout.kubeconfig))
-      for (const name of made(layout)) rmSync(join(layout.directory, name), { recursive: true, force: true });
+      for (const name of clusterFilesIn(layout)) rmSync(join(layout.directory, name), { recursive: true, force: true });
     throw error;
   }
   await printSummary(

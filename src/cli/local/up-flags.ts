@@ -28,9 +28,9 @@ export interface LocalDefaults {
   common: CommonSettings;
 }
 
-export const LOCAL = fileURLToPath(new URL('../../../cluster-config/local.yaml', import.meta.url));
-export const NODES = { min: 1, max: 9 };
-export const PORTS = { min: 1, max: 65_535 - PEER_PORT_OFFSET - NODES.max };
+export const LOCAL_DEFAULTS_FILE = fileURLToPath(new URL('../../../cluster-config/local.yaml', import.meta.url));
+export const NODE_COUNT_RANGE = { min: 1, max: 9 };
+export const FIRST_PORT_RANGE = { min: 1, max: 65_535 - PEER_PORT_OFFSET - NODE_COUNT_RANGE.max };
 
 /** A file of users, read like flags. Faults: CONFIG_INVALID. */
 function mappingIn(path: string): Record<string, unknown> {
@@ -40,8 +40,8 @@ function mappingIn(path: string): Record<string, unknown> {
 }
 
 /** What `path` leaves out is as in cluster-config/local.yaml. Faults: CONFIG_INVALID. */
-export function defaultsIn(path: string): LocalDefaults {
-  const local = mappingIn(LOCAL);
+export function readLocalDefaults(path: string): LocalDefaults {
+  const local = mappingIn(LOCAL_DEFAULTS_FILE);
   const own = mappingIn(path);
   try {
     const { nodes, port, runtime, times, telemetry, controllers, ...others } = { ...local, ...own };
@@ -56,8 +56,8 @@ export function defaultsIn(path: string): LocalDefaults {
       positionals: [],
     };
     return {
-      nodes: integerFlag(given, 'nodes', 0, NODES),
-      port: integerFlag(given, 'port', 0, PORTS),
+      nodes: integerFlag(given, 'nodes', 0, NODE_COUNT_RANGE),
+      port: integerFlag(given, 'port', 0, FIRST_PORT_RANGE),
       runtime: choiceFlag(given, 'runtime', 'auto', RUNTIMES),
       common: {
         times: parseTimes(isPart ? { ...(local['times'] as object), ...times } : times),
@@ -70,7 +70,7 @@ export function defaultsIn(path: string): LocalDefaults {
   }
 }
 
-export const flagsOf = ({ nodes, port, runtime }: LocalDefaults): FlagTable => ({
+export const upFlagsOf = ({ nodes, port, runtime }: LocalDefaults): FlagTable => ({
   nodes: { type: 'string', value: 'COUNT', default: String(nodes), meaning: 'how many nodes, from 1 to 9' },
   data: {
     ...DATA_FLAG,
