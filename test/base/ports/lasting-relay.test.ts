@@ -1,18 +1,19 @@
 /** An agent's Ingress ports across its restart, with the real stand-in process. */
-import { createHash, randomBytes } from 'node:crypto';
+import { createHash, hash, randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
+import { setTimeout as sleep } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import { createLastingRelay } from '#src/drivers/lasting-relay.ts';
 import { dismissProxy } from '#src/host/waiting-proxy.ts';
-import { eventually } from '#test/support/lab.ts';
 
-/** More than the buffers of four sockets hold. */
-const LARGE_BYTES = 48 * 1024 ** 2;
+const BLOCK_BYTES = 256 * 1024;
+/** Longer than a delayed acknowledgement. */
+const STALLED_MS = 500;
 const PORT = 18_180;
 let hosts = 0;
 
@@ -78,18 +79,18 @@ test('while an agent restarts, no connection is refused or cut, and the next age
 test('a transfer whose receiver has stalled continues in the stand-in without a lost or repeated byte', async (t) => {
   const { startAgent, dial } = machine(t);
   const old = await startAgent([await target(t, (socket) => socket.pipe(socket))]);
-  const sent = randomBytes(LARGE_BYTES);
   const client = dial();
-  for (let at = 0; at < sent.length; at += 65_536) client.write(sent.subarray(at, at + 65_536));
+  const sent = createHash('sha1');
+  // The client does not read the echo, so the buffers of both directions fill up.
+  for (let isFlowing = true; isFlowing;) {
+    const block = randomBytes(BLOCK_BYTES);
+    sent.update(block);
+    const written = new Promise<boolean>((resolve) => client.write(block, () => resolve(true)));
+    isFlowing = await Promise.race([written, sleep(STALLED_MS, false)]);
+  }
   client.end();
-  await once(client, 'readable');
-  // Both directions are stalled when the client's queue in libuv no longer shrinks.
-  const queued = (): number => (client as unknown as { _handle: { writeQueueSize: number } })._handle.writeQueueSize;
-  let before = -1;
-  await eventually('the transfer stalls', 30_000, () => Promise.resolve(before === (before = queued())));
   await old.leaveToStandIn();
-  const digest = (bytes: Buffer): string => createHash('sha1').update(bytes).digest('hex');
-  t.is(digest(await buffer(client)), digest(sent));
+  t.is(hash('sha1', await buffer(client)), sent.digest('hex'));
 });
 
 test('the ports close when the stand-in is dismissed, and at once if the cluster has no Ingress', async (t) => {
