@@ -11,6 +11,7 @@ import type { Server, Socket } from 'node:net';
 import { constants } from 'node:os';
 import { dirname, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { onChildEnd } from '#src/base/child-process.ts';
 import type { LastingRelay, RelayedPort } from '#src/base/ports/relay.ts';
 import { HANDOVER_SOCKET, PROXY_FOLDER, socketName } from '#src/base/ports/socket-handover.ts';
 import { setNiceness, SMALL_FLAGS } from './companions.ts';
@@ -21,6 +22,7 @@ import { descriptorOf, socketHandover } from './socket-handover.ts';
 
 /** After standard input, output and error. */
 const FIRST_DESCRIPTOR = 3;
+const ERROR_CHARS_MAX = 500;
 
 interface OpenPort extends RelayedPort {
   name: string;
@@ -90,7 +92,7 @@ async function startStandIn(open: readonly OpenPort[], handoverPath: string): Pr
   };
   const main = fileURLToPath(new URL('../main.ts', import.meta.url));
   const child = spawn(process.execPath, [...SMALL_FLAGS, main, 'ingress-relay'], {
-    stdio: ['pipe', 'pipe', 'ignore', ...descriptors],
+    stdio: ['pipe', 'pipe', 'pipe', ...descriptors],
     detached: true,
     // A supervisor's socket is the node's alone.
     env: { ...process.env, NOTIFY_SOCKET: undefined, NODE_OPTIONS: undefined },
@@ -101,8 +103,10 @@ async function startStandIn(open: readonly OpenPort[], handoverPath: string): Pr
   setNiceness(child.pid, constants.priority.PRIORITY_NORMAL);
   child.unref();
   await new Promise((ready, fail) => {
-    child.once('error', fail);
-    child.stdout?.once('data', ready).once('end', () => fail(new Error('the stand-in has exited')));
+    onChildEnd(child, ERROR_CHARS_MAX, ({ message, status }) =>
+      fail(new Error(`the stand-in has exited: ${message || status}`)),
+    );
+    child.stdout?.once('data', ready);
     child.stdin?.on('error', () => undefined).end(JSON.stringify(order)); // Its exit is reported above.
   });
 }
