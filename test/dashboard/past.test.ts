@@ -336,3 +336,21 @@ test('a right in a namespace does not reach the objects of an earlier namespace 
   t.deepEqual(shortly(await f.changed({ since: at }, client)), ['ConfigMap both made']);
   t.is((await f.ask({ url: `${url}&name=bank` })).status, 200, 'a right in the whole cluster does');
 });
+
+test('recording the deletion of large objects releases the event loop after each of them', async (t) => {
+  const f = await fixture(t);
+  const names = ['a', 'b', 'c', 'd', 'e'];
+  const data = { release: 'QUJD'.repeat(100_000) };
+  for (const name of names) await f.run(f.admin.create(SECRETS, map(name, data), {}));
+  await f.record();
+  for (const name of names) await f.run(f.admin.delete(SECRETS, name, place));
+  await f.pass(1000);
+  let yields = 0;
+  const soon = f.clock.soon.bind(f.clock);
+  f.clock.soon = (fire) => {
+    yields += 1;
+    soon(fire);
+  };
+  await f.record();
+  t.true(yields >= names.length, `${yields} pauses`);
+});

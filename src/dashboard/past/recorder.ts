@@ -9,7 +9,8 @@ import { messageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import type { StoreEvent, Value } from '#src/base/store/command.ts';
+import { Slices } from '#src/base/slices.ts';
+import { byteLengthOf, type StoreEvent, type Value } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { decodeValue } from '#src/server/registry/bytes.ts';
 import { isSealed } from '#src/server/registry/encryption/sealed-value.ts';
@@ -22,8 +23,8 @@ const CALM_MS = 30_000;
 /** A busy store soon gives up its history, so it is read more often. */
 const BUSY_EVERY_MS = 1_000;
 const BUSY_CHANGES = 2_000;
-/** Yields to other work after this many objects. */
-const A_TURN = 100;
+/** Yields to other work after this many bytes of objects. */
+const SLICE_BYTES = 256 * 1024;
 /** The size limit of one message, and of all messages of one round. Beyond it, only the fact of a change is sent. */
 const MESSAGE_CHARS_MAX = 1024 * 1024;
 const ROUND_CHARS_MAX = 16 * 1024 * 1024;
@@ -87,17 +88,15 @@ export function createRecorder({ clock, log, view, moments, ask }: RecorderOptio
     const from = (known = await sentRevision());
     const { revision: until } = view();
     if (until === from) return 0;
-    const changes = await changesIn(view(), { from, until });
+    const slices = new Slices(clock, SLICE_BYTES);
+    const changes = await changesIn(view(), { from, until }, slices);
     const timeOf = timesOf(moments(), clock);
-    const turn = () => new Promise<void>((resolve) => clock.soon(resolve));
     let message: Added['changes'] = [];
     let chars = 0;
     let allChars = 0;
-    let count = 0;
     for (const [key, change] of changes) {
-      count += 1;
-      if (count % A_TURN === 0) await turn();
       const was = wasOf(key, change, allChars < ROUND_CHARS_MAX);
+      if (slices.isOver(change.before === undefined ? 0 : byteLengthOf(change.before))) await slices.next();
       if (was === undefined) continue;
       const length = was.text?.length ?? 0;
       [chars, allChars] = [chars + length, allChars + length];
@@ -151,8 +150,10 @@ export function createRecorder({ clock, log, view, moments, ask }: RecorderOptio
 async function changesIn(
   view: StoreView,
   { from, until }: { from: number; until: number },
+  slices: Slices,
 ): Promise<Map<string, Change>> {
-  const changes = new Map<string, Change>();
+  // All events are taken before the first pause, in which later ones would arrive.
+  const events: StoreEvent[] = [];
   const watch = view.watch({ ...ALL, afterRevision: from, queueBytesMax: QUEUE_BYTES_MAX });
   try {
     for (let isLast = false; !isLast;) {
@@ -160,15 +161,17 @@ async function changesIn(
       isLast = watch.progress() >= until;
       // Where nothing is left it would wait for the next change.
       if (isLast) watch.cancel();
-      for (const event of (await coming) ?? []) {
-        if (NOT_KEPT.test(event.key)) continue;
-        // For a Secret only the names of its keys are sent. Other encrypted objects are not sent at all.
-        const opened = event.key.startsWith(SECRETS) ? watch.readable?.(event) : undefined;
-        note(changes, opened ?? event);
-      }
+      for (const event of (await coming) ?? []) if (!NOT_KEPT.test(event.key)) events.push(event);
     }
   } finally {
     watch.cancel();
+  }
+  const changes = new Map<string, Change>();
+  for (const event of events) {
+    // For a Secret only the names of its keys are sent. Other encrypted objects are not sent at all.
+    const opened = event.key.startsWith(SECRETS) ? watch.readable?.(event) : undefined;
+    note(changes, opened ?? event);
+    if (opened !== undefined && slices.isOver(byteLengthOf(opened.value))) await slices.next();
   }
   return changes;
 }
