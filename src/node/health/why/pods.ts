@@ -30,7 +30,7 @@ export async function explainPod(
   if (metadata.deletionTimestamp !== undefined) return await explainEnd(pod, look, said);
   if (phase === 'Succeeded') return { state: phase };
   if (isEvicted(pod)) return explainEviction(pod);
-  if (phase === 'Failed') return explainFailure(pod);
+  if (phase === 'Failed') return await withHookFailure(explainFailure(pod), pod, look);
   if (!spec?.nodeName) return await explainPlace(pod, look, sources);
   if (isConditionTrue(status?.conditions, 'Ready')) return { state: 'ready' };
   const silent = await silentNode(spec.nodeName, look);
@@ -38,7 +38,10 @@ export async function explainPod(
   const held = await explainHeldClaim(pod, look);
   if (held !== undefined) return { state: phase, ...held };
   const trouble = troubleOf(pod);
-  if (trouble !== undefined) return { state: phase, ...trouble, ...(await pullSecretTrouble(pod, trouble, look)) };
+  if (trouble !== undefined) {
+    const finding = { state: phase, ...trouble, ...(await pullSecretTrouble(pod, trouble, look)) };
+    return await withHookFailure(finding, pod, look);
+  }
   const containers = said?.waitsFor ? `its containers on ${spec.nodeName} (${said.waitsFor})` : undefined;
   return { state: phase, waitsFor: containers ?? gateOf(pod) ?? `the kubelet of ${spec.nodeName}` };
 }
@@ -71,6 +74,16 @@ function explainEviction(pod: Pod): Finding {
     state: `${from}: ${pod.status?.message?.trim() ?? 'no reason was given'}`,
     remedy: `${remedy}. This Pod does not run again${pod.metadata.ownerReferences?.length ? '; its controller creates a replacement' : ': delete it and create it again'}`,
   };
+}
+
+/** A failed postStart hook kills its container, but shows neither in the container's status nor in its logs: only in an Event. */
+async function withHookFailure(finding: Finding, pod: Pod, look: Look): Promise<Finding> {
+  const containers = [...(pod.spec?.initContainers ?? []), ...(pod.spec?.containers ?? [])];
+  if (!containers.some(({ lifecycle }) => lifecycle?.postStart !== undefined)) return finding;
+  const failure = await look.warning(pod, 'FailedPostStartHook');
+  if (failure === undefined) return finding;
+  const remedy = `check \`lifecycle.postStart\`, since a failed hook kills its container (${failure})`;
+  return { ...finding, remedy: finding.remedy === undefined ? remedy : `${remedy}; ${finding.remedy}` };
 }
 
 function explainFailure({ metadata, spec, status }: Pod): Finding {

@@ -3,7 +3,7 @@ import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
-import { DEPLOYMENTS, PODS, SECRETS, STORAGE_CLASSES, VOLUME_CLAIMS } from '#src/api/resources.ts';
+import { DEPLOYMENTS, EVENTS, PODS, SECRETS, STORAGE_CLASSES, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import { HERE_ANNOTATION } from '#src/api/well-known.ts';
 import { explanationText } from '#src/node/health/why/print.ts';
 import { applyFirstObjects } from '#src/server/registry/first-objects.ts';
@@ -611,4 +611,23 @@ test('a LoadBalancer Service with a ready Pod waits for its address until it has
   const body = { status: { loadBalancer: { ingress: [{ ip: '192.0.2.200' }] } } };
   await c.run(c.admin.patch(services, 'other', { type: 'merge', body }, { namespace, subresource: 'status' }));
   t.is((await c.why('svc/other')).remedy, undefined);
+});
+
+test('kontiki why names a failed postStart hook as the cause of a failed Pod', async (t) => {
+  const { admin, run, why, status } = await lab();
+  const containers = [{ name: 'c', image: 'app:1', lifecycle: { postStart: { exec: { command: ['false'] } } } }];
+  const pod = await run(admin.create(PODS, { metadata: { name: 'h', namespace }, spec: { containers } } as Pod));
+  const state = { terminated: { exitCode: 143, reason: 'Error' } };
+  const container = { name: 'c', image: 'app:1', imageID: '', ready: false, restartCount: 0, state };
+  await status('h', { phase: 'Failed', containerStatuses: [container] });
+  t.notRegex(explanationText(await why('pod/h')), /postStart/);
+  const event = {
+    metadata: { name: 'h.1', namespace },
+    involvedObject: { kind: 'Pod', namespace, name: 'h', uid: pod.metadata.uid },
+    type: 'Warning',
+    reason: 'FailedPostStartHook',
+    message: 'PostStartHook failed: exited with code 3',
+  };
+  await run(admin.create(EVENTS, event as KubeObject));
+  t.regex(explanationText(await why('pod/h')), /check `lifecycle.postStart`.*exited with code 3/s);
 });
