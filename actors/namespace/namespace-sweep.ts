@@ -6,8 +6,9 @@ import type { ApiService } from '#actors/controllers/api-services.ts';
 import type { ControllerContext } from '#actors/controllers/context.ts';
 import { ApiError } from '#src/api/api-error.ts';
 import type { Namespace } from '#src/api/objects/namespace.ts';
-import { API_SERVICES, NAMESPACES } from '#src/api/resources.ts';
+import { API_SERVICES, CONFIG_MAPS, NAMESPACES } from '#src/api/resources.ts';
 import type { Write } from '#src/client/client.ts';
+import { imageListWithoutNamespace } from '#src/client/loaded-images.ts';
 import { sweepContent, type Swept } from './namespace-content.ts';
 import { sweepRemoteContent } from './remote-content.ts';
 
@@ -21,6 +22,9 @@ export async function sweepNamespace(
   const inside = await sweepServers(context, { name, uid }, servers.filter(isInside));
   const stored = await sweepContent({ client: context.client, namespace: name, write });
   if (stored.isHeld) return together([inside, stored]);
+  // A later namespace of this name must not run the images that were loaded for this one.
+  const imageList = await imageListWithoutNamespace(context.client, name);
+  if (imageList !== undefined) await write([{ verb: 'update', resource: CONFIG_MAPS, object: imageList }]);
   const others = servers.filter((server) => !isInside(server));
   return together([inside, stored, await sweepServers(context, { name, uid }, others)]);
 }

@@ -19,7 +19,7 @@ import {
   loadedFor,
   readLoadedImages,
   withImages,
-} from './loaded-images.ts';
+} from '#src/client/loaded-images.ts';
 import { sharedCall } from './shared-call.ts';
 
 /** A load asks the connected nodes at once; this is for those that it missed. */

@@ -9,7 +9,7 @@ import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import type { CredentialHolder, ListedImage, Runtime } from '#src/base/ports/runtime.ts';
 import { isOneOf, isShaped, isText, misfit, optional } from '#src/base/shape.ts';
 import type { Client } from '#src/client/client.ts';
-import { engineNameOfPinned } from './loaded-images.ts';
+import { engineNameOfPinned } from '#src/client/loaded-images.ts';
 
 export type Asking = 'all' | CredentialHolder;
 

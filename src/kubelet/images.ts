@@ -20,7 +20,13 @@ import type { Client } from '#src/client/client.ts';
 import { createImageInstaller, type ImageInstaller } from './image-installer.ts';
 import { wrongImageName } from './image-name.ts';
 import { type Asking, findImage, offerImages, withArchive } from './image-transfer.ts';
-import { changeLoadedImages, engineNameOf, engineNameOfPinned, isOwnName, type LoadedImage } from './loaded-images.ts';
+import {
+  changeLoadedImages,
+  engineNameOf,
+  engineNameOfPinned,
+  isOwnName,
+  type LoadedImage,
+} from '#src/client/loaded-images.ts';
 import { sharedCall } from './shared-call.ts';
 
 const LIST_MS = 10_000;
@@ -57,7 +63,7 @@ export interface ImageExchange {
   load(
     archive: AsyncIterable<Uint8Array>,
     options?: LoadOptions,
-  ): Promise<{ images: string[]; deliveries: Delivery[] }>;
+  ): Promise<{ images: string[]; architectures: string[]; deliveries: Delivery[] }>;
   /** Loads an image that a node has; this node's comes first. Faults: KUBELET_NO_IMAGE, and those of `load`. */
   push(image: string): Promise<Delivery[]>;
   /** Removes a name from the list of loaded images and from all nodes. Faults: KUBELET_NO_IMAGE. */
@@ -177,14 +183,16 @@ export function createImageExchange(options: {
 
   async function load(archive: AsyncIterable<Uint8Array>, { namespace, name }: LoadOptions = {}) {
     let images: string[] = [];
+    let architectures: string[] = [];
     const choose: ChooseImages = async (found) => {
       const named = namedImages(found, name);
       images = named.flatMap(({ names }) => names);
+      architectures = [...new Set(found.flatMap(({ architecture }) => architecture ?? []))];
       return await Promise.resolve(named.map(({ digest, names }) => ({ digest, names: names.map(fullImageName) })));
     };
     const added = await requireInstaller().add(archive, { namespace, choose });
     log.info('loaded images', { images: images.join(), namespace });
-    return { images, deliveries: await deliver(added) };
+    return { images, architectures, deliveries: await deliver(added) };
   }
 
   return {

@@ -8,7 +8,7 @@ import type { EnsuredImage, RegistryCredentials } from '#src/base/ports/runtime.
 import type { PullingAccount } from './config.ts';
 import { findImage } from './image-transfer.ts';
 import { isRegistryAway } from './images.ts';
-import { engineNameOf, engineNameOfPinned, type LoadedImage } from './loaded-images.ts';
+import { engineNameOf, engineNameOfPinned, type LoadedImage } from '#src/client/loaded-images.ts';
 import type { KubeletParts } from './parts.ts';
 import { pullLogins } from './pull-secrets.ts';
 import type { References } from './spec/environment.ts';

@@ -1,13 +1,14 @@
 /** /cluster/v1/images, for `kontiki image`. Roles give these routes as the resource `images` of `kontiki.io`, in a namespace or in all. */
+import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { hasEnded } from '#src/api/pod-state.ts';
-import { NAMESPACES, PODS } from '#src/api/resources.ts';
+import { NAMESPACES, NODES, PODS } from '#src/api/resources.ts';
 import { Fault } from '#src/base/fault.ts';
 import { fullImageName } from '#src/base/image-reference.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Client } from '#src/client/client.ts';
 import type { ImageExchange, NodeImages } from '#src/kubelet/images.ts';
-import { engineNameOf, type LoadedImage, loadedFor, readLoadedImages } from '#src/kubelet/loaded-images.ts';
+import { engineNameOf, type LoadedImage, loadedFor, readLoadedImages } from '#src/client/loaded-images.ts';
 import type { Asked, Call, Need, Route } from '#src/server/apiserver/route.ts';
 import { clusterRoute, jsonOf } from './cluster-route.ts';
 
@@ -63,12 +64,16 @@ export function imageRoutes({
     const { request, query } = call;
     const namespace = namespaceOf(call);
     if (!request.parts) throw new Fault('CLUSTER_REQUEST', 'the body of the request is the file', 'never');
-    if (namespace !== undefined) await client.get(NAMESPACES, namespace);
+    if (namespace !== undefined && (await client.get(NAMESPACES, namespace)).metadata?.deletionTimestamp !== undefined)
+      throw new Fault('CLUSTER_REQUEST', `the namespace ${namespace} is being deleted, and takes no images`, 'never');
+    const nodes = await client.list(NODES);
     if (loads >= LOADS_AT_ONCE_MAX)
       throw new Fault('CLUSTER_REQUEST', `this node is loading ${loads} archives; try again later`, 'later');
     loads += 1;
     try {
-      return await images.load(untilIdle(request.parts(), clock), { namespace, name: query.get('name') ?? undefined });
+      const options = { namespace, name: query.get('name') ?? undefined };
+      const { architectures, ...result } = await images.load(untilIdle(request.parts(), clock), options);
+      return { ...result, warnings: architectureWarnings(architectures, nodes.items) };
     } finally {
       loads -= 1;
     }
@@ -98,6 +103,18 @@ export function imageRoutes({
     })),
   ];
   return routes.map((route) => ({ ...route, lasts: true }));
+}
+
+/** Warns of each architecture that no node has. It is no error, because a node may run such images through an emulator. */
+export function architectureWarnings(architectures: readonly string[], nodes: readonly KubeObject[]): string[] {
+  const present = [...new Set(nodes.flatMap(({ metadata }) => metadata?.labels?.['kubernetes.io/arch'] ?? []))];
+  if (present.length === 0) return [];
+  return architectures
+    .filter((architecture) => !present.includes(architecture))
+    .map(
+      (architecture) =>
+        `the archive has an image for ${architecture}, and the nodes are ${present.join(' and ')}; build it with 'docker build --platform linux/${present[0]}'`,
+    );
 }
 
 function imageOf(body: unknown): string {

@@ -17,7 +17,7 @@ import { tarBytes } from '#src/drivers/engines/tar.ts';
 import { createImageAccess } from '#src/drivers/image-access.ts';
 import { createImagePuller } from '#src/drivers/image-puller.ts';
 import { createImageExchange, fullName, isRegistryAway } from '#src/kubelet/images.ts';
-import { type LoadedImage, withImages } from '#src/kubelet/loaded-images.ts';
+import { type LoadedImage, withImages } from '#src/client/loaded-images.ts';
 import type { KubeletParts } from '#src/kubelet/parts.ts';
 import { getImage, type ImageWish } from '#src/kubelet/pull.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
@@ -209,7 +209,7 @@ test('a loaded image replaces its name on all nodes, and on one that was away be
   const { a, b, c, away } = cluster();
   await a.images.load(chunked(await v1.docker('app:1')));
   away.add('c');
-  t.deepEqual(await b.images.load(chunked(await v2.docker('app:1'))), {
+  t.like(await b.images.load(chunked(await v2.docker('app:1'))), {
     images: ['app:1'],
     deliveries: [
       { node: 'a', result: 'given' },
@@ -243,6 +243,11 @@ test('a Pod waits with the reason if no connected node has its loaded image', as
   await a.images.load(chunked(await v2.docker('app:1')));
   away.add('a').add('b').delete('c');
   await t.throwsAsync(c.start('app:1'), { code: 'RUNTIME_IMAGE_PULL', message: /no connected node has it/ });
+});
+
+test('a load reports the architecture of the images in the archive', async (t) => {
+  const { architectures } = await cluster().a.images.load(chunked(await v1.docker('app:1')));
+  t.deepEqual(architectures, [process.arch === 'arm64' ? 'arm64' : 'amd64']);
 });
 
 test('a tag that is pulled after a load is not set back to the loaded image', async (t) => {

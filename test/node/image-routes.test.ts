@@ -2,7 +2,7 @@
 import test from 'ava';
 import { LOADED_IMAGES } from '#src/api/well-known.ts';
 import { readManifests } from '#src/host/manifests.ts';
-import { imageRoutes } from '#src/node/image-routes.ts';
+import { architectureWarnings, imageRoutes } from '#src/node/image-routes.ts';
 import { findRoute, type Permissions } from '#src/server/apiserver/route.ts';
 import { nodeRuleOf } from '#src/server/registry/node-authorizer.ts';
 import { CLUSTER_ROLES, CONFIG_MAPS } from '#src/api/resources.ts';
@@ -41,4 +41,10 @@ test('a node may read the list of loaded images, and may not change it', (t) => 
     [may('get', LOADED_IMAGES.name), may('update', LOADED_IMAGES.name), may('get', 'backups')],
     [true, false, false],
   );
+});
+
+test('loading an image warns only if no node has its architecture', (t) => {
+  const node = (architecture: string): KubeObject => ({ metadata: { labels: { 'kubernetes.io/arch': architecture } } });
+  t.deepEqual(architectureWarnings(['arm64'], [node('amd64'), node('arm64')]), []);
+  t.regex(architectureWarnings(['arm64'], [node('amd64')]).join(), /image for arm64, .* --platform linux\/amd64/);
 });

@@ -345,6 +345,8 @@ export interface ListedImage {
 export interface ArchivedImage {
   digest: string;
   names: string[];
+  /** The CPU architecture that the image's configuration names, such as `arm64`. */
+  architecture?: string;
 }
 
 /** Gets the images of an archive, and returns those to load with their new names. If it throws, the engine stores none. */

@@ -5,7 +5,7 @@ import { fullImageName } from '#src/base/image-reference.ts';
 import type { HttpAnswer } from '#src/base/ports/http.ts';
 import { openOnce } from '#src/drivers/http/client.ts';
 import type { Delivery } from '#src/kubelet/images.ts';
-import { engineNameOf } from '#src/kubelet/loaded-images.ts';
+import { engineNameOf } from '#src/client/loaded-images.ts';
 import type { ImageList } from '#src/node/image-routes.ts';
 import { tableOf } from '../help.ts';
 import { bestFirst, readCredentials, reasonOf } from '../local/admin.ts';
@@ -211,9 +211,11 @@ async function* withProgress(chunks: AsyncIterable<Uint8Array>, totalBytes: numb
 interface Outcome {
   images: string[];
   deliveries: Delivery[];
+  warnings?: string[];
 }
 
-function report({ images, deliveries }: Outcome, done: string, flags: Flags): number {
+function report({ images, deliveries, warnings = [] }: Outcome, done: string, flags: Flags): number {
+  for (const warning of warnings) console.error(`warning: ${warning}`);
   if (flags.values['json']) console.log(JSON.stringify({ images, deliveries }, null, 2));
   else {
     console.log(`${images.join(', ')}: ${done}`);

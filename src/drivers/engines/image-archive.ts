@@ -47,7 +47,7 @@ export async function loadChosen<T>(
   const fill = async (): Promise<void> => {
     const found = imagesIn(await passFiles(archive, output));
     if (isOver) return;
-    const chosen = await choose(found.map(({ digest, names }) => ({ digest, names })));
+    const chosen = await choose(found.map(({ config: _config, layers: _layers, ...image }) => image));
     const manifest = chosen.flatMap(({ digest, names }) => {
       const image = found.find((one) => one.digest === digest);
       return image ? { Config: image.config, RepoTags: names, Layers: image.layers } : [];
@@ -206,9 +206,11 @@ function imagesIn(fileAt: (path: string) => Passed | undefined): Found[] {
       const { name, document } = file(Config);
       if (document === undefined) throw unreadable(`its file ${Config} is no configuration of an image`);
       const digest = `sha256:${hash('sha256', document)}`;
+      const { architecture } = json(Config) as { architecture?: unknown };
       const image = images.getOrInsert(digest, {
         digest,
         names: [],
+        ...(typeof architecture === 'string' && { architecture }),
         config: name,
         layers: Layers.map((path) => file(path).name),
       });

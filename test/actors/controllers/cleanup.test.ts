@@ -12,6 +12,7 @@ import { createControllers } from '#actors/controllers/controllers.ts';
 import { CLEANUP_LOT_OBJECTS } from '#actors/controllers/definitions.ts';
 import { createInformers } from '#actors/controllers/informers.ts';
 import type { Write, Client } from '#src/client/client.ts';
+import { changeLoadedImages, readLoadedImages } from '#src/client/loaded-images.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import {
   API_SERVICES,
@@ -300,6 +301,18 @@ test('an empty namespace goes within a second', async (t) => {
   await plane.run(plane.admin.delete(NAMESPACES, 'empty'));
   await plane.pass(1_000);
   await t.throwsAsync(plane.run(plane.admin.get(NAMESPACES, 'empty')), { message: /not found/ });
+});
+
+test('deleting a Namespace removes the images loaded for it, and keeps those of the cluster and of other namespaces', async (t) => {
+  const plane = await running();
+  await plane.run(plane.admin.create(NAMESPACES, namespaceOf('shop')));
+  const image = { name: 'docker.io/library/app:1', digest: 'sha256:1', imageId: 'sha256:1', loadedAt: 'now' };
+  const kept = [image, { ...image, namespace: 'default' }];
+  await plane.run(changeLoadedImages(plane.admin, () => [...kept, { ...image, namespace: 'shop' }]));
+  await plane.run(plane.admin.delete(NAMESPACES, 'shop'));
+  await plane.pass(1_000);
+  await t.throwsAsync(plane.run(plane.admin.get(NAMESPACES, 'shop')), { message: /not found/ });
+  t.deepEqual(await plane.run(readLoadedImages(plane.admin)), kept);
 });
 
 /** An API server of somebody else; only its gauges can be deleted all at once. */

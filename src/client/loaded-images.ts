@@ -10,7 +10,7 @@ import { Fault } from '#src/base/fault.ts';
 import { fullImageName, readImageReference } from '#src/base/image-reference.ts';
 import type { ImageReceipt } from '#src/base/ports/runtime.ts';
 import { isShaped, isText, optional } from '#src/base/shape.ts';
-import { type Client, found } from '#src/client/client.ts';
+import { type Client, found } from './client.ts';
 
 const KEY = 'images.json';
 /** These fit into one ConfigMap, and no namespace can take them all. */
@@ -124,4 +124,24 @@ export async function changeLoadedImages(
       if (!isOutdated || attempt >= WRITE_ATTEMPTS_MAX) throw error;
     }
   }
+}
+
+/**
+ * Returns the ConfigMap without the images of this namespace, or undefined if it lists none. A corrupt list gives no Pod an image, so
+ * it counts as empty here. Faults: ApiError.
+ */
+export async function imageListWithoutNamespace(
+  client: Pick<Client, 'get'>,
+  namespace: string,
+): Promise<ConfigMap | undefined> {
+  const stored = await readMap(client);
+  if (stored === undefined) return undefined;
+  let all: LoadedImage[];
+  try {
+    all = imagesIn(stored);
+  } catch {
+    return undefined; // The nodes report it as the problem `loaded-images`.
+  }
+  const kept = all.filter((image) => image.namespace !== namespace);
+  return kept.length === all.length ? undefined : { ...stored, data: { [KEY]: JSON.stringify(kept) } };
 }
