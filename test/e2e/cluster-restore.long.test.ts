@@ -3,7 +3,7 @@
  * volume are compared afterwards. It takes minutes, so only `test:long` runs it.
  */
 import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import test from 'ava';
 import { missingHere } from '#src/volumes/process/device.ts';
 import { background, canMakeNetns, eventually, PROJECT, type Lab } from '#test/support/lab.ts';
@@ -128,12 +128,13 @@ needs(missingHere() ?? 'root, FUSE and loop devices', missingHere() === undefine
         '/mnt/backups': pathIn(lab, 'backups'),
         'cluster.key': pathIn(lab, 'cluster.key'),
         '192.0.2.': '127.0.1.',
-        DIR: pathIn(lab, machine),
         TOKEN: token,
       };
-      return words.map((word) =>
-        word.replace(/\/mnt\/backups|cluster\.key|192\.0\.2\.|DIR|TOKEN/g, (at) => values[at as 'DIR']),
+      const filled = words.map((word) =>
+        word.replace(/\/mnt\/backups|cluster\.key|192\.0\.2\.|TOKEN/g, (at) => values[at as 'TOKEN']),
       );
+      // The machines of this test share one file system.
+      return [...filled, '--data', pathIn(lab, machine)];
     };
     const [restoring = [], tokenCreate = [], joining = []] = documented();
     const restore = [...typed(restoring, 'a'), '--runtime', 'process', '--yes'];
@@ -155,7 +156,8 @@ needs(missingHere() ?? 'root, FUSE and loop devices', missingHere() === undefine
       const packs = readdirSync(pathIn(lab, 'backups'), { recursive: true, encoding: 'utf8' }).filter((name) =>
         name.endsWith('-2.pack'),
       );
-      t.is(packs.length, 2);
+      // The new schedule may have written a backup before the one that was asked for.
+      t.is(new Set(packs.map((pack) => dirname(pack))).size, 2);
       for (const pack of packs) renameSync(pathIn(lab, 'backups', pack), pathIn(lab, 'backups', `${pack}.away`));
       const first = background(lab, process.execPath, join(PROJECT, 'src/main.ts'), ...restore);
       await eventually('the node has started', 120_000, () => Promise.resolve(first.output().includes('kubeconfig')));
