@@ -83,6 +83,8 @@ export interface Records {
   ): Promise<void>;
   /** The server of this run holds the state no more, so its quota does not count. */
   forgetStoreNote(name: string, run: string | undefined): Promise<void>;
+  /** Moves the store's reserve back to this server's quota, if the state has shrunk below that quota. */
+  resetStoreReserve(name: string): Promise<void>;
   /** Keeps a member as a standby, or allows the cluster to promote it again. */
   hold(name: string, held: boolean): Promise<void>;
   note(decision: Decision): Promise<void>;
@@ -211,6 +213,14 @@ export function createRecords(options: { proposer: Proposer; reader: Reader; clo
       await rewrite<NodeRecord>(NODES + name, (known) => {
         const { store: _note, ...record } = known!;
         return record.run === run ? record : known!;
+      });
+    },
+    async resetStoreReserve(name) {
+      await rewrite<NodeRecord>(NODES + name, (known) => {
+        if (known === undefined) throw new Fault('CLUSTER_BUSY', `${name} has left the cluster meanwhile`, 'later');
+        const { storedBytes } = options.reader.local();
+        if (known.store === undefined || storedBytes > known.store.quotaBytes) return known;
+        return { ...known, store: { ...known.store, foundBytes: storedBytes } };
       });
     },
     async hold(name, held) {

@@ -29,7 +29,7 @@ export const ELECTIONS_MIN = 5;
 export const ELECTIONS_WINDOW_MS = 10 * 60_000;
 
 const MORE_ROOM =
-  "Delete what is not needed, or give the servers more memory and restart them; see 'A full store' in docs/repair.md.";
+  "Delete what is not needed, or raise the quota: it is the node setting store.quota, or else follows the server's memory. See 'A full store' in docs/repair.md.";
 const STORE_FILLS: ProblemKind = {
   part: 'store',
   effect: 'At the quota, new objects will be refused.',
@@ -38,7 +38,8 @@ const STORE_FILLS: ProblemKind = {
 };
 const STORE_FULL: ProblemKind = {
   part: 'store',
-  effect: 'Objects that do not fit are refused. Deletions, small changes and running workloads go on.',
+  effect:
+    'Objects that do not fit are refused. Deletions and running workloads go on, and so do small changes until their reserve is used up.',
   remedy: MORE_ROOM,
   afterMs: 0,
 };
@@ -64,7 +65,7 @@ export function createPressureWatch(options: {
   store: StoreView;
   membership: Pick<Membership, 'status'>;
   lostLeaders: () => readonly LostLeader[];
-  records: Pick<Records, 'forgetStoreNote'>;
+  records: Pick<Records, 'forgetStoreNote' | 'resetStoreReserve'>;
   /** Who causes most requests to this server. */
   culprit: () => string | undefined;
   clock: Clock;
@@ -76,6 +77,8 @@ export function createPressureWatch(options: {
   const busyCause = createBusyMeter(clock);
   let known: { level: string; untilMs: number; cause: string } | undefined;
   let seenMembers = '';
+  /** False while this leader's store stays too small for any quota, so that an idle cluster reads no node records. */
+  let mayHaveRaisedReserve = true;
 
   async function look(): Promise<void> {
     const leads = membership.status().role === 'leader';
@@ -93,6 +96,15 @@ export function createPressureWatch(options: {
     observe(problems, STORE_FILLS, part < FULL_PART ? cause : undefined);
     observe(problems, STORE_FULL, part < FULL_PART ? undefined : cause);
     if (leads) await forgetFormerServers();
+    if (leads && mayHaveRaisedReserve) await resetRaisedReserves();
+    mayHaveRaisedReserve = !leads || limit !== undefined;
+  }
+
+  /** A reserve that stayed above the size of an earlier, larger state would let the store outgrow its servers again. */
+  async function resetRaisedReserves(): Promise<void> {
+    for (const [name, { store: note }] of listNodes(store))
+      if (note !== undefined && note.foundBytes > note.quotaBytes && store.storedBytes <= note.quotaBytes)
+        await options.records.resetStoreReserve(name);
   }
 
   async function storeCause({ quotaBytes, server }: StoreLimit): Promise<string> {

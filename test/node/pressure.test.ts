@@ -48,6 +48,24 @@ test('the smallest server sets the quota; the problem names the largest share, a
   t.is(await create(), 201);
 });
 
+test('a store that was above a new quota gets the usual reserve again once it is below that quota', async (t) => {
+  const stage = new Stage({ seed: 1, nodes: 1 });
+  await stage.cluster.up();
+  await stage.pass(2000);
+  const node = stage.cluster.node('n1');
+  const reserveFromBytes = (): number => storeLimitOf(node.process!.node.inspect()!.store)?.reserveFromBytes ?? 0;
+  for (let at = 0; at < 9; at += 1)
+    await stage.call('n1', 'POST', MAPS, { metadata: { name: `m${at}` }, data: { a: 'x'.repeat(MIB - 1000) } });
+  await stage.restart(node, (config) => (config.store = { quotaBytes: 8 * MIB }));
+  await stage.until('the store is reported as full', () => problemsOf(stage, 'store').length > 0);
+  t.true(reserveFromBytes() > 9 * MIB);
+  t.regex(problemsOf(stage, 'store')[0]?.remedy ?? '', /store\.quota/);
+
+  for (let at = 0; at < 9; at += 1) await stage.call('n1', 'DELETE', `${MAPS}/m${at}`);
+  await stage.pass(5000);
+  t.is(reserveFromBytes(), 8 * MIB);
+});
+
 test('handovers are no problem, and leaders that fall silent again and again are', async (t) => {
   const stage = new Stage({ seed: 2, nodes: 3 });
   await stage.cluster.up();

@@ -320,7 +320,7 @@ test('a loud Pod loses its own oldest lines, other Pods keep all of theirs, and 
   t.true(files().length < rounds / 2, `the remaining lines are in ${files().length} files`);
   t.regex(
     log.problems.list()[0]?.cause ?? '',
-    /Pod chatter in namespace loud takes 2 of its 2 MB; 'kubectl logs -n loud chatter/,
+    /Pod chatter in namespace loud takes 2 of its 2 MB; 'kontiki logs -n loud chatter/,
   );
   t.deepEqual(log.lines, []);
   history.close();

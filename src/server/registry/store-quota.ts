@@ -157,8 +157,8 @@ function isClusterItself({ identity, isRestored }: Writer): boolean {
 function refusalOf(plan: Plan, usedBytes: number, { quotaBytes }: StoreLimit): ApiError {
   const message =
     `${qualified(plan.resource)} "${plan.name}" was not written: the cluster's store has no room for it ` +
-    `(${mebibytes(usedBytes)} of its quota of ${mebibytes(quotaBytes)} are used). Delete objects, or give the servers more ` +
-    "memory; 'kontiki status' shows what takes the most room";
+    `(${mebibytes(usedBytes)} of its quota of ${mebibytes(quotaBytes)} are used). Delete objects, or raise the quota; ` +
+    "'kontiki status' shows how, and what takes the most room";
   const details = { name: plan.name, group: plan.resource.group, kind: plan.resource.resource };
   return new ApiError(507, 'InsufficientStorage', message, { details });
 }

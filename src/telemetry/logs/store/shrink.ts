@@ -114,7 +114,7 @@ function* keepOnly(
 
 function causeOf({ namespace, pod, bytes }: HeavyUser, { bytesMax }: Limits): string {
   const user = pod === undefined ? `namespace ${namespace}` : `Pod ${pod} in namespace ${namespace}`;
-  const command = pod === undefined ? `kontiki logs -n ${namespace}` : `kubectl logs -n ${namespace} ${pod} --tail 20`;
+  const command = pod === undefined ? `kontiki logs -n ${namespace}` : `kontiki logs -n ${namespace} ${pod} --limit 20`;
   const size = `${Math.round(Math.min(bytes, bytesMax) / MB)} of its ${Math.round(bytesMax / MB)} MB`;
   return `the log history is full, and ${user} takes ${size}; '${command}' shows the lines`;
 }
