@@ -17,10 +17,18 @@ export async function takeFolder(directory: string, clock: Clock): Promise<void>
   const file = join(directory, FILE);
   const endMs = clock.monotonicMs() + WAIT_MS_MAX;
   for (let before = runningIn(directory, file); before !== undefined; before = runningIn(directory, file)) {
-    if (clock.monotonicMs() > endMs) process.kill(before, 'SIGKILL');
+    if (clock.monotonicMs() > endMs) killUnlessGone(before);
     await pause(clock, LOOK_MS);
   }
   writeFileSync(file, String(process.pid));
+}
+
+function killUnlessGone(pid: number): void {
+  try {
+    process.kill(pid, 'SIGKILL');
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
+  }
 }
 
 /** Returns the process that the file names, if it still runs in this folder: its id may belong to another one by now. */
