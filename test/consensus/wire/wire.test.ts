@@ -150,8 +150,10 @@ test('each side of a link measures how far the other clock is ahead; a program t
   const hello = { protocol: 1, clusterId: 'c1', node: 'c', incarnation: 'c-1', version: '0.1.0' };
   old.send(encodeFrame([['h', hello]]));
   old.send(encodeFrame([['p', 7]]));
-  await until(() => got.length >= 2);
-  t.deepEqual(got[1], ['o', 7]);
+  // The node's own ping may arrive before its pong.
+  const pong = (): unknown => got.find((item) => Array.isArray(item) && item[0] === 'o');
+  await until(() => pong() !== undefined);
+  t.deepEqual(pong(), ['o', 7]);
   old.close('done');
 });
 
