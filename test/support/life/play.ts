@@ -23,7 +23,7 @@ import {
   serveSite,
   useClaim,
 } from './acts.ts';
-import { descriptorsOf, measureProcess, processesIn, type ProcessUse } from './processes.ts';
+import { childCommandsOf, descriptorsOf, measureProcess, processesIn, type ProcessUse } from './processes.ts';
 import { connectApi, IDLE_MS, spdyHeaders, webSocketHeaders } from './real-api.ts';
 
 export interface LifeOptions {
@@ -173,14 +173,16 @@ async function measure(life: number): Promise<ClusterUse> {
     const snapshot = options.snapshots && join(options.snapshots, `${name.replace(' ', '-')}-${life}.heapsnapshot`);
     use.processes[name] = await measureProcess(pid, snapshot);
     use.pids[name] = pid;
-    descriptors.push(...descriptorsOf(pid).map((target) => `${name}: ${target}`));
+    descriptors.push(...[...descriptorsOf(pid), ...childCommandsOf(pid)].map((target) => `${name}: ${target}`));
   }
   const found = entries();
   const folders = found.filter((entry) => entry.isDirectory()).length;
+  // A series counts once for all nodes: each server that has led keeps the controllers' series, so an election would look like growth.
+  const distinct = new Set(exported.map((line) => line.replace(/ [\d.e+-]+( \d+)?$/, '')));
   const counts = {
     files: found.length - folders,
     folders,
-    series: exported.length,
+    series: distinct.size,
     streams: exported.reduce(
       (sum, line) => sum + Number(/^apiserver_longrunning_requests.* (\d+)$/.exec(line)?.[1] ?? 0),
       0,
@@ -189,7 +191,7 @@ async function measure(life: number): Promise<ClusterUse> {
     rules: linesOf('nft', 'list', 'ruleset').length,
     mounts: mounts().length,
   };
-  return { ...use, counts, pathsAndDescriptors: [...pathsOf(found), ...descriptors] };
+  return { ...use, counts, pathsAndDescriptors: [...pathsOf(found), ...descriptors, ...distinct] };
 }
 
 // The Ingress proxy runs only while there is an Ingress. One stays, so that the same process serves both lives.

@@ -54,6 +54,12 @@ export function processesIn(data: string): NodeProcess[] {
 export const descriptorsOf = (pid: number): string[] =>
   readdirSync(`/proc/${pid}/fd`).flatMap((fd) => orNothing(() => readlinkSync(`/proc/${pid}/fd/${fd}`)) ?? []);
 
+/** The command lines of a process's children. One that has ended and was not waited for has only its name. */
+export const childCommandsOf = (pid: number): string[] =>
+  pids()
+    .filter((other) => parentOf(other) === pid)
+    .map((child) => `${child} ${fileOf(child, 'cmdline').replaceAll('\0', ' ') || fileOf(child, 'comm')}`);
+
 const socketOf = (pid: number): string => `\0kontiki-life-${pid}`;
 
 /** Runs in the measured process. It answers each connection with the process's use, after a collection of garbage. */
@@ -85,7 +91,7 @@ async function ask(pid: number, question: Question): Promise<ProcessUse> {
   const socket = connect(socketOf(pid));
   socket.write(JSON.stringify(question));
   const inside = (await json(socket)) as Pick<ProcessUse, 'heapKb' | 'buffersKb' | 'timers'>;
-  const children = pids().filter((other) => parentOf(other) === pid).length;
+  const children = childCommandsOf(pid).length;
   return { ...inside, descriptors: descriptorsOf(pid).length, children };
 }
 
