@@ -1,8 +1,8 @@
 /**
- * `npm run build [-- x64|arm64 …]`: writes to build/, for each platform, the whole program with its Node in one executable file, and
- * the same as a Debian package, and for the platform of this machine as a container image. .build/one-file.sh is the head of the
- * executable and says how it starts. `--quick` compresses nothing and takes the packages that are installed here, `--into DIR` names another
- * folder.
+ * `npm run build [-- x64|arm64 …]` writes a release to build/. For each platform there is one executable file that
+ * contains the program and Node.js, and a Debian package; for this machine's platform there is also a container image.
+ * .build/one-file.sh is the header of the executable and explains how it starts. `--quick` skips compression and uses
+ * the packages installed here; `--into DIR` selects another output folder.
  */
 import { execFileSync } from 'node:child_process';
 import {
@@ -37,24 +37,24 @@ const { values, positionals: wanted } = parseArgs({
 const TARGET = resolve(values.into);
 export const ARCHITECTURES = { x64: 'x86_64', arm64: 'aarch64' } as const;
 export type Architecture = keyof typeof ARCHITECTURES;
-/** Parts of packages that no program reads, for `find`. */
+/** `find` arguments that match the folders of npm packages that are not needed at run time. */
 const UNREAD_FOLDERS = ['-regextype', 'posix-extended', '-regex', '.*/(tests?|docs|examples?)'];
 const UNREAD_FILES = [
   ...['-regextype', 'posix-extended', '-regex', String.raw`.*\.(md|map|markdown|d\.[mc]?ts|flow|tsbuildinfo)`],
-  // Whoever gives a program on has to give its licenses, too.
+  // License files are kept, because a redistributed program must include them.
   ...['-not', '-iregex', '.*(licen[cs]e|notice|copying)[^/]*'],
 ];
 
 const { version } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as { version: string };
 const commit = (commitOf() ?? 'unknown').slice(0, 8);
 
-/** The folders `bin`, `lib` and `app` of a release. */
+/** Assembles the `bin`, `lib` and `app` folders of a release in a staging folder, and returns its path. */
 async function stage(architecture: Architecture): Promise<string> {
   const folder = join(TARGET, `.${architecture}`);
   const app = join(folder, 'app');
   rmSync(folder, { recursive: true, force: true });
   mkdirSync(folder, { recursive: true });
-  // By cp: Node looks at each file several times, and takes as long as for all else here.
+  // Copy with `cp`: Node.js inspects each file several times, and would take as long as the rest of this function.
   execFileSync('cp', ['-a', join(ROOT, 'dist'), app]);
   const isOwn = process.platform === 'linux' && process.arch === architecture;
   if (values.quick && isOwn) bringPackages(folder);
@@ -65,17 +65,17 @@ async function stage(architecture: Architecture): Promise<string> {
   chmodSync(join(folder, 'bin/node'), 0o755);
   for (const name of [...globSync('node-{linux,bin}-*', { cwd: packages }), '.bin', '.package-lock.json'])
     rmSync(join(packages, name), { recursive: true, force: true });
-  // By find: to look for thousands of files and to remove them one by one takes Node seconds.
+  // Delete with `find`: Node.js takes seconds to find thousands of files and remove them one by one.
   execFileSync('find', [packages, '-type', 'd', ...UNREAD_FOLDERS, '-prune', '-exec', 'rm', '-r', '{}', '+']);
   execFileSync('find', [packages, '-type', 'f', ...UNREAD_FILES, '-delete']);
   renameSync(packages, join(app, 'node_modules'));
-  // For a machine without libatomic (.build/atomic.c).
+  // Ship a libatomic for machines that lack one (.build/atomic.c).
   const own = join(app, '.cache/lib', architecture === 'x64' ? '' : architecture, 'libatomic.so.1');
   cpSync(own, join(folder, 'lib/libatomic.so.1'));
   rmSync(join(app, '.cache/lib'), { recursive: true, force: true });
   const joined = join(app, JOINED.slice(ROOT.length), RELEASED);
   await joinModules({ root: app, into: joined, isMoved: true });
-  // Another platform's Node does not run here: its first start compiles.
+  // The Node.js binary of another platform cannot run here, so that release compiles its code on first start.
   if (isOwn)
     execFileSync(
       join(folder, 'bin/node'),
@@ -85,7 +85,7 @@ async function stage(architecture: Architecture): Promise<string> {
   return folder;
 }
 
-/** The packages that a user gets, for that platform: npm leaves out the others' native parts. */
+/** Installs the production packages for the given platform. npm leaves out the native addons of other platforms. */
 function installPackages(architecture: Architecture, folder: string): void {
   const files = ['package.json', 'package-lock.json', '.npmrc'];
   for (const file of files) cpSync(join(ROOT, file), join(folder, file));

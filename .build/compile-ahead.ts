@@ -1,22 +1,25 @@
 /**
- * compile-ahead.ts FILE: writes the compiled code that a released program brings with it (src/host/compiled.ts). It runs in a process of its
- * own, with the flags of a server and those below.
+ * `compile-ahead.ts FILE` writes the V8 code cache that ships with a release (src/host/compiled.ts). It runs in a
+ * separate process, with the flags of a server plus those below.
  */
 import { writeFileSync } from 'node:fs';
 import { setFlagsFromString } from 'node:v8';
 import type { Program } from '../src/main.ts';
 import { broughtCode, runCompiled } from '../src/host/compiled.ts';
 
-/** The same program makes the same code: V8 orders its tables by a random number, and forgets code by time. */
+/**
+ * V8 flags that make the code cache reproducible. Without them V8 orders its hash tables by a random seed, and discards
+ * bytecode over time.
+ */
 export const AHEAD_FLAGS = ['--hash-seed=1', '--no-flush-bytecode'];
 
 const file = process.argv[2];
 if (import.meta.main && file !== undefined) {
   const { exports, keepCode } = runCompiled<Program>(file);
-  // All that a server consists of is loaded before its flags are read, and refused.
+  // This loads all modules of the server, which then rejects the unknown flag.
   await exports.main(['server', '--none']);
-  // V8 takes code only from a process with its own flags.
+  // V8 accepts a code cache only if it was produced with the same flags, so switch to those of a server.
   setFlagsFromString('--hash-seed=0');
-  setFlagsFromString('--initial-old-space-size=0'); // As src/main.ts does.
+  setFlagsFromString('--initial-old-space-size=0'); // src/main.ts sets the same flag.
   await keepCode(async (_, code) => writeFileSync(broughtCode(file), code));
 }

@@ -1,4 +1,6 @@
-/** A Debian package of a release: the program in /usr/lib/kontiki, the command in /usr/bin, a unit for systemd. */
+/**
+ * Builds the Debian package of a release: the program in /usr/lib/kontiki, the command in /usr/bin, and a systemd unit.
+ */
 import { execFileSync } from 'node:child_process';
 import { appendFileSync, mkdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,15 +12,15 @@ import { PACKAGE_UNIT } from '../src/cli/machine/unit.ts';
 import { appendFiles, packFolder, tarFolder } from './packing.ts';
 
 const NAMES = { x64: 'amd64', arm64: 'arm64' };
-/** The command of a program that is unpacked already. */
+/** The launcher script in /usr/bin, which starts the unpacked program. */
 export const COMMAND = `#!/bin/sh
 home=/usr/lib/kontiki
 export KONTIKI_FILE="$0"
 . "$home/app/start.sh"
 `;
-/** In a release. To load all commands from the sources takes ten times as long. */
+/** The path of the bundled CLI within a release. Loading all commands from the sources takes ten times as long. */
 const JOINED_PROGRAM = join('app', JOINED.slice(ROOT.length), RELEASED, 'cli.js');
-/** Where Debian's shells look for what completes a command. */
+/** The paths from which Debian's shells load completion scripts. */
 const COMPLETIONS = {
   bash: 'usr/share/bash-completion/completions/kontiki',
   zsh: 'usr/share/zsh/vendor-completions/_kontiki',
@@ -33,8 +35,8 @@ const SETTINGS = `# Settings of this node: 'kontiki config check /etc/kontiki/no
 `;
 
 /**
- * What dpkg runs around its work, as debhelper has it: a node ends before its program is removed, and runs the newer one after an upgrade.
- * The first installation starts nothing, since the node has no settings yet.
+ * The dpkg maintainer scripts, modelled on debhelper's. The node is stopped before its program is removed, and
+ * restarted after an upgrade. The first installation starts nothing, since the node has no settings yet.
  */
 const HOOKS: Readonly<Record<string, string>> = {
   prerm: `[ "$1" != remove ] || systemctl stop kontiki.service || true`,
@@ -64,7 +66,8 @@ export async function debianPackage(options: {
   const commands = await describeCommands();
   for (const shell of ['bash', 'zsh', 'fish'] as const)
     write(`data/${COMPLETIONS[shell]}`, completionFor(shell, commands));
-  // Borrowed: it has thousands of files, and the image is made of it, too.
+  // Move the folder in temporarily instead of copying it: it has thousands of files, and the image is built from it
+  // too.
   const place = join(tree, 'data/usr/lib/kontiki');
   renameSync(folder, place);
   const [kilobytes = '0'] = execFileSync('du', ['-sk', '--apparent-size', join(tree, 'data')], {
@@ -105,7 +108,7 @@ Description: Kubernetes-compatible cluster in one program
   return file;
 }
 
-/** What stands before a file in an archive of ar(5), whose files begin at even places. */
+/** Formats the header of a file in an ar(5) archive. Files in such an archive begin at even offsets. */
 function headOf(name: string, size: number): string {
   const fields = [name.padEnd(16), '0'.padEnd(12), '0'.padEnd(6), '0'.padEnd(6), '100644'.padEnd(8)].join('');
   return `${fields}${String(size).padEnd(10)}\`\n`;

@@ -1,7 +1,7 @@
 /**
- * Makes .cache/descriptions.json, the texts of `kubectl explain`, from the type declarations of
- * @kubernetes/client-node; run once after installing (.build/ensure-modules). Nothing of it is committed.
- * Keys: the full type name, or type name and field joined by '.'.
+ * Generates .cache/descriptions.json, the texts of `kubectl explain`, from the type declarations of
+ * @kubernetes/client-node. It runs once after installation (.build/ensure-modules), and its output is not committed.
+ * Each key is a full type name, or a type name and a field joined by '.'.
  */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -11,7 +11,10 @@ import { TYPES } from '#src/api/facts/facts.ts';
 const MODELS = fileURLToPath(new URL('../node_modules/@kubernetes/client-node/dist/gen/models/', import.meta.url));
 const TARGET = fileURLToPath(new URL('../.cache/descriptions.json', import.meta.url));
 
-/** io.k8s.api.core.v1.Event → CoreV1Event (where names collide), V1Event. */
+/**
+ * Returns the client-node class names to try for a type. For io.k8s.api.core.v1.Event they are CoreV1Event (used where
+ * names collide) and V1Event.
+ */
 function candidates(typeName: string): string[] {
   const [kind = '', version = '', group = ''] = typeName.split('.').toReversed();
   const capital = (text: string): string => `${text[0]?.toUpperCase() ?? ''}${text.slice(1)}`;

@@ -1,7 +1,7 @@
 /**
- * A container image of a release, as a file for `docker load`: an OCI image layout that has Docker's own `manifest.json`, too. No engine
- * and no registry is needed. What the program needs beside itself (C libraries, a shell, nft and others) comes from the machine that
- * builds, so there is an image for its own architecture only.
+ * Builds the container image of a release as a file for `docker load`: an OCI image layout that also has Docker's
+ * `manifest.json`. No container engine or registry is needed. The program's system dependencies (C libraries, a shell,
+ * nft and others) are copied from the build machine, so an image can be built only for that machine's architecture.
  */
 import { createHash } from 'node:crypto';
 import {
@@ -25,12 +25,12 @@ import { COMMAND } from './debian.ts';
 import { packing } from './packing.ts';
 
 const NAMES = { x64: 'amd64', arm64: 'arm64' };
-/** For the network of Pods and the processes in them; the image does without those that are missing here. */
+/** System tools for Pod networking and Pod processes. Tools that the build machine lacks are left out of the image. */
 const TOOLS = ['ip', 'nft', 'nsenter', 'conntrack', 'unshare', 'setpriv', 'mount', 'umount', 'script', 'wg', 'ping'];
 const DATA = '/var/lib/kontiki';
 /**
- * The node listens at all addresses of the container, and tells clients 127.0.0.1: with `docker run -p 127.0.0.1:6443:6443` that is right
- * on the machine, too.
+ * The default settings in the image. The node listens on all addresses of the container and advertises 127.0.0.1, which
+ * is also correct on the host with `docker run -p 127.0.0.1:6443:6443`.
  */
 const SETTINGS = `name: n1
 api: { host: 0.0.0.0, port: 6443 }
@@ -115,12 +115,12 @@ export async function containerImage(options: {
 }
 
 interface Blob {
-  /** `sha256:…` */
+  /** The digest in the form `sha256:…`. */
   digest: string;
   size: number;
 }
 
-/** `diffId` is the digest of the layer before its compression. */
+/** Writes one image layer. The returned `diffId` is the digest of the layer before compression. */
 async function writeLayer(path: string, entries: TarEntry[], isQuick: boolean): Promise<Blob & { diffId: string }> {
   const plain = createHash('sha256');
   const packed = createHash('sha256');
@@ -152,7 +152,7 @@ function entriesOf(folder: string): TarEntry[] {
   });
   const files: TarEntry[] = [
     ...shell.entries,
-    // In /usr/bin, since the small ones of the shell are in /bin.
+    // The tools go into /usr/bin, because the shell's minimal utilities are in /bin.
     ...tools.map((path): TarEntry => ({ path: `usr/bin/${basename(path)}`, type: 'copy', source: realpathSync(path) })),
     ...[...libraries]
       .filter((path) => existsSync(path))
@@ -162,7 +162,7 @@ function entriesOf(folder: string): TarEntry[] {
     text('etc/kontiki/node.yaml', SETTINGS),
     text('etc/passwd', 'root:x:0:0:root:/root:/bin/sh\nnobody:x:65534:65534:nobody:/:/bin/sh\n'),
     text('etc/group', 'root:x:0:\nnogroup:x:65534:\n'),
-    // Where the commands look for a cluster, so that they need no --data.
+    // CLI commands look for a cluster at this path by default, so they need no --data.
     { path: 'root/.kontiki', type: 'link', target: DATA },
   ];
   if (![...libraries].some((path) => path.includes('libatomic')))

@@ -1,10 +1,13 @@
-/** Makes the joined files that src/cli/joined.ts looks for, unless they are there. Without esbuild the program runs from its sources. */
+/**
+ * Builds the bundles that src/cli/joined.ts loads, unless they exist already. Without esbuild the program runs from its
+ * sources.
+ */
 import { execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { JOINED, joinedFolder, madeOf, ROOT, seen, stateOfSources, WHOLE } from '../src/cli/joined.ts';
 
-/** How many states of the sources keep their files, of 15 MB each. */
+/** The number of source versions whose bundles (15 MB each) are retained. */
 const KEPT = 6;
 
 async function keepJoined(): Promise<void> {
@@ -16,7 +19,7 @@ async function keepJoined(): Promise<void> {
   for (const [file, sources] of joined) writeFileSync(join(made, madeOf(file)), JSON.stringify(sources.map(seen)));
   await compileAhead(join(made, WHOLE));
   const target = join(JOINED, state);
-  // Another process was quicker, or a source was changed meanwhile.
+  // Discard the result if another process finished first, or if a source file changed during the build.
   if (stateOfSources() !== state || existsSync(target)) rmSync(made, { recursive: true });
   else renameSync(made, target);
   const byAge = readdirSync(JOINED)
@@ -25,7 +28,7 @@ async function keepJoined(): Promise<void> {
   for (const old of byAge.slice(KEPT)) rmSync(old, { recursive: true, force: true });
 }
 
-/** The manifests of every cluster as lines of JSON, which the first node reads much faster than YAML. */
+/** Caches the default manifests of every cluster as JSON lines, which the first node parses much faster than YAML. */
 async function keepManifests(): Promise<void> {
   const { linesFileOf, linesOf } = await import('../src/host/manifests.ts');
   const folder = join(ROOT, 'cluster-config/manifests');
@@ -33,13 +36,16 @@ async function keepManifests(): Promise<void> {
     const yaml = readFileSync(join(folder, name), 'utf8');
     const path = linesFileOf(yaml);
     mkdirSync(dirname(path), { recursive: true });
-    // A node that starts meanwhile finds all lines or none.
+    // Write and rename, so that a node that starts meanwhile never reads a partial file.
     writeFileSync(`${path}.${process.pid}`, linesOf(yaml));
     renameSync(`${path}.${process.pid}`, path);
   }
 }
 
-/** Without it each node compiles what it calls while it loads, a fifth of a second, until a leader has ended and saved its code. */
+/**
+ * Builds the V8 code cache for a bundle. Without the cache each node spends 200 ms compiling at startup, until a leader
+ * has exited and saved its compiled code.
+ */
 async function compileAhead(file: string): Promise<void> {
   const { AHEAD_FLAGS } = await import('./compile-ahead.ts');
   const { NODE_FLAGS } = await import('../src/cli/local/processes.ts');
@@ -51,7 +57,7 @@ async function compileAhead(file: string): Promise<void> {
   }
 }
 
-/** Another start may have removed it meanwhile. */
+/** Returns the modification time of a path, or 0 if another process has removed it meanwhile. */
 const madeMs = (path: string): number => statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0;
 
 if (joinedFolder() === undefined && existsSync(join(ROOT, 'node_modules/esbuild'))) await keepJoined();

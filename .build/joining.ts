@@ -1,43 +1,59 @@
-/** Joins the modules of the program into a few files, which load faster (src/cli/joined.ts). */
+/** Bundles the modules of the program into a few files, which load faster (src/cli/joined.ts). */
 import { globSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, relative, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { build, type BuildOptions, type Metafile, type Plugin } from 'esbuild';
 import { QUICK, TEST_CLUSTER, WHOLE } from '../src/cli/joined.ts';
 
-/** A server needs no other command; what it does not need is text that it would keep in memory. */
+/**
+ * Matches the modules left out of the server bundle. A server needs no other command, and unused source text would stay
+ * in its memory.
+ */
 const APART = /^\.\/(agent|sim\/sim|lab\/lab|commands\/(?!server\.)[\w-]+)\.(ts|js)$/;
-/** Other commands need neither a server nor the simulator and the laboratory, whose processes run from their own modules. */
+/**
+ * Matches the modules left out of the CLI bundle: the server, the simulator and the lab, whose processes run from their
+ * own modules.
+ */
 const APART_OR_NODE = /^\.\/(sim\/sim|lab\/lab|commands\/server)\.(ts|js)$/;
-/** A file with quick commands has no others. Some of them lie in the module `lifecycle`. */
+/**
+ * Returns a pattern for the modules left out of a bundle that contains only the given commands. Some commands are
+ * defined in the module `lifecycle`.
+ */
 const apartFrom = (commands: readonly string[]): RegExp => {
   const modules = commands.map((name) => (name === 'start' ? 'lifecycle' : name)).join('|');
   return new RegExp(`^\\./(sim|lab|commands)/(?!(${modules})\\.)[\\w-]+\\.(ts|js)$`);
 };
-/** All that one of these may name. esbuild asks a plugin only for what its filter finds, since each question costs more than a module. */
+/**
+ * Matches every import that any of the patterns above can match. It serves as the plugin's filter, because each call of
+ * an esbuild plugin costs more than bundling a module.
+ */
 const MAYBE_APART = /^\.\/(agent|(sim|lab|commands)\/[\w-]+)\.(ts|js)$/;
 /**
- * Longer lines are broken where they can be. Without white space the program takes a quarter less memory, and a stack trace still names
- * the function and a line that somebody can find.
+ * The line length at which bundles are wrapped. Without white space the program takes a quarter less memory, and with
+ * wrapping a stack trace still names the function and a usable line.
  */
 const LINE_CHARS = 160;
-// esbuild ends before memory matters: up to this size it need not collect garbage, which is a third of its work.
+// Turn off esbuild's garbage collection up to a memory limit. Collection is a third of its work, and it exits before
+// memory matters.
 process.env['GOGC'] ??= 'off';
 process.env['GOMEMLIMIT'] ??= '512MiB';
 
-/** As Node wraps modules in the older form. */
+/** The function wrapper that Node.js puts around CommonJS modules. */
 const WRAPPING = ['(function (exports, require, module, __filename, __dirname) {', '})'];
 
 export interface Joining {
-  /** Folder with `src` and `actors`. */
+  /** The folder that contains `src` and `actors`. */
   root: string;
-  /** Folder for the joined files. */
+  /** The output folder for the bundles. */
   into: string;
-  /** The files will be run from another place, which has the same folders. */
+  /** True if the bundles will run from another location that has the same folder layout. */
   isMoved?: boolean;
 }
 
-/** The result is, for each joined file, the modules of which it is made; for the whole program also those of the other commands. */
+/**
+ * Builds all bundles, and returns the source modules of each. The list for the whole program includes the modules of
+ * the other commands.
+ */
 export async function joinModules(joining: Joining): Promise<Map<string, string[]>> {
   const { into, isMoved = false } = joining;
   const setup = setupOf(joining);
@@ -51,13 +67,13 @@ export async function joinModules(joining: Joining): Promise<Map<string, string[
       lazyHttp,
       lazyYaml,
     ],
-    // Packages in the older form of modules ask for it.
+    // CommonJS packages need `require`.
     banner: {
       js: "import { createRequire as makeRequire } from 'node:module'; const require = makeRequire(import.meta.url);",
     },
   });
   const ofWhole = await joinScript(setup, WHOLE, [setup.without(APART)]);
-  /** The packages change with their list. */
+  /** Lists the source files of the given bundles. package-lock.json stands for all npm packages. */
   const modulesOf = (...made: readonly Metafile[]): string[] => {
     const own = new Set(
       made.flatMap(({ inputs }) => Object.keys(inputs)).filter((path) => /^(src|actors)\//.test(path)),
@@ -69,7 +85,7 @@ export async function joinModules(joining: Joining): Promise<Map<string, string[
   return joined;
 }
 
-/** Only these files of QUICK. All other commands then run from their modules. */
+/** Builds only the named bundles of `QUICK`. All other commands then run from their source modules. */
 export async function joinOnly(joining: Joining, names: readonly string[]): Promise<void> {
   const setup = setupOf(joining);
   for (const name of names) await joinQuick(setup, name);
@@ -91,18 +107,19 @@ function setupOf({ root, into, isMoved = false }: Joining) {
     absWorkingDir: root,
     minifyWhitespace: true,
     lineLimit: LINE_CHARS,
-    // These packages find their own files, native ones among them, only where npm has put them.
+    // These packages load their own files, including native addons, relative to where npm installed them.
     external: ['acme-client', 'dockerode', '@grpc/*', '@kubernetes/client-node'],
-    // msgpackr without its native part: each process would wait for it at its start, and small frames are decoded no faster with it.
+    // Disable msgpackr's native addon: loading it delays the start of each process, and it decodes small frames no
+    // faster.
     define: { 'process.env.MSGPACKR_NATIVE_ACCELERATION_DISABLED': '"true"' },
   } satisfies BuildOptions;
-  // Not by `require`: a module may have a constant of that name, and asks for its own address to make it.
+  // Avoid `require` here: a module may declare a constant of that name and initialize it from its own URL.
   const here = "process.getBuiltinModule('node:url').pathToFileURL(__filename).href";
   const without = (apart: RegExp): Plugin => ownPlaces(apart, placed, isMoved ? { into, here } : undefined);
   return { into, placed, common, without };
 }
 
-/** A file for `runCompiled` (src/host/compiled.ts). */
+/** Builds a bundle in the format that `runCompiled` loads (src/host/compiled.ts). */
 async function joinScript({ into, common }: Setup, file: string, plugins: Plugin[]): Promise<Metafile> {
   const [before = '', after = ''] = WRAPPING;
   const { outputFiles, metafile } = await build({
@@ -113,7 +130,7 @@ async function joinScript({ into, common }: Setup, file: string, plugins: Plugin
     banner: { js: before },
     footer: { js: after },
   });
-  // V8 keeps a text of plain letters in half the room.
+  // Escape non-ASCII characters: V8 stores an ASCII string in half the memory.
   const text = outputFiles[0]?.text.replaceAll(/[^\0-\x7f]/g, (letter) => `\\u${hex(letter)}`) ?? '';
   writeFileSync(join(into, file), text);
   return metafile;
@@ -127,7 +144,8 @@ async function joinQuick(setup: Setup, name: string): Promise<Metafile> {
     ...common,
     outfile: join(into, `${name}.cjs`),
     format: 'cjs',
-    // The process for volumes speaks gRPC in any case, and finds the library's hundred files in a third of the time when they are one.
+    // The volume process always uses gRPC, and loads the library's hundred files in a third of the time when they are
+    // bundled.
     external: common.external.filter((one) => name !== 'volumes' || one !== '@grpc/*'),
     plugins,
   });
@@ -135,8 +153,9 @@ async function joinQuick(setup: Setup, name: string): Promise<Metafile> {
 }
 
 /**
- * An import of node:http reads all that it exports, and with its WebSocket Node loads a whole client for HTTP, which takes 80 ms and 4 MB
- * in each process. Nothing is read before it is used where the module is required.
+ * An esbuild plugin that loads node:http with `require`. An ES import evaluates all exports, and the WebSocket export
+ * loads a whole HTTP client, which costs each process 80 ms and 4 MB. With `require`, an export is evaluated only when
+ * it is used.
  */
 const lazyHttp: Plugin = {
   name: 'lazy-http',
@@ -151,7 +170,7 @@ const lazyHttp: Plugin = {
   },
 };
 
-/** What the sources use of the package yaml; names with a capital are classes. */
+/** The exports of the yaml package that the sources use. Capitalized names are classes. */
 const OF_YAML = [
   'parse',
   'parseDocument',
@@ -167,7 +186,10 @@ const OF_YAML = [
   'visit',
 ];
 
-/** Many commands can read YAML, and few have to: the package takes a sixth of the time of a short command. */
+/**
+ * An esbuild plugin that loads the yaml package on first use. Few commands actually parse YAML, and loading the package
+ * takes a sixth of the run time of a short command.
+ */
 const lazyYaml: Plugin = {
   name: 'lazy-yaml',
   setup(building) {
@@ -185,7 +207,7 @@ const lazyYaml: Plugin = {
   },
 };
 
-/** Finds the modules that ask for their own address. */
+/** Returns a pattern that matches the modules that use `import.meta.url`. */
 function modulesWithPlace(root: string, extension: string): RegExp {
   const names = globSync(`{src,actors}/**/*.${extension}`, { cwd: root }).filter((path) =>
     readFileSync(join(root, path), 'utf8').includes('import.meta.url'),
@@ -193,7 +215,11 @@ function modulesWithPlace(root: string, extension: string): RegExp {
   return new RegExp(`/(${names.join('|').replaceAll('.', '\\.')})$`);
 }
 
-/** `here` is the expression for the address of a joined file, from which the modules' places are found after a move. */
+/**
+ * An esbuild plugin that keeps the `apart` modules out of the bundle and gives bundled modules their original
+ * `import.meta.url`. `here` is the expression for the bundle's URL, against which module URLs are resolved if the
+ * bundle is moved.
+ */
 const ownPlaces = (apart: RegExp, placed: RegExp, moved?: { into: string; here: string }): Plugin => ({
   name: 'own-places',
   setup(building) {
@@ -210,7 +236,7 @@ const ownPlaces = (apart: RegExp, placed: RegExp, moved?: { into: string; here: 
   },
 });
 
-/** The expression that gives a module its own address, as `import.meta.url` does where the module is a file. */
+/** Returns the expression that replaces `import.meta.url` in a bundled module. */
 function addressOf(path: string, moved: { into: string; here: string } | undefined): string {
   if (moved === undefined) return JSON.stringify(pathToFileURL(path).href);
   return `new URL(${JSON.stringify(relative(moved.into, path))}, ${moved.here}).href`;

@@ -1,6 +1,7 @@
 /**
- * Makes dist/, which is what an npm package of Kontiki runs: Node strips no types below node_modules. Every file keeps its place
- * and its lines; only the types are blanked, and .ts becomes .js. With `--unless-made` a dist/ of the same sources stays.
+ * Builds dist/, which the npm package of Kontiki runs, because Node.js does not strip types below node_modules. Every
+ * file keeps its path and line numbers; types are replaced by blanks, and .ts becomes .js. With `--unless-made`, a
+ * dist/ built from the same sources is reused.
  */
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -15,15 +16,15 @@ import { joinOnly } from './joining.ts';
 const TARGET = 'dist';
 const PAGE = 'src/page';
 const MANIFEST = /^cluster-config\/manifests\/.*\.yaml$/;
-/** The commands in these name modules, too. */
+/** Matches the experiment files, whose commands also contain module paths. */
 const EXPERIMENT = /^cluster-config\/experiments\/operators\/.*\.yaml$/;
-/** All that it is made of. */
+/** The files and folders from which dist/ is built. */
 const SOURCES = ['src', 'actors', 'cluster-config', '.build', 'package.json', 'package-lock.json'];
-/** Texts for 'kubectl explain', which ensure-modules makes where it can. */
+/** The texts for `kubectl explain`, which ensure-modules generates if it can. */
 const TEXTS = '.cache/descriptions.json';
-/** Names the state of the sources that dist/ was made of. */
+/** The file that records the hash of the sources from which dist/ was built. */
 const MADE_OF = '.cache/packaged';
-/** A module of ours, named in an import or a URL. */
+/** Matches the path of one of the project's modules in an import or a URL. */
 const OWN_MODULE = /(['"])((?:\.{1,2}|#src|#actors)\/[^'"\n]+)\.ts\1/g;
 
 const state = stateOf([...SOURCES, TEXTS]);
@@ -33,7 +34,7 @@ rmSync(MADE_OF, { force: true });
 rmSync(TARGET, { recursive: true, force: true });
 for (const folder of ['src', 'actors', 'cluster-config']) {
   for (const entry of readdirSync(folder, { recursive: true, withFileTypes: true })) {
-    // Browsers get it built.
+    // Skip the dashboard's sources: browsers get the built page.
     if (!entry.isFile() || entry.parentPath.startsWith(PAGE)) continue;
     const source = join(entry.parentPath, entry.name);
     const target = join(TARGET, source);
@@ -49,7 +50,7 @@ for (const folder of ['src', 'actors', 'cluster-config']) {
   }
 }
 writeFileSync(join(TARGET, 'src/commit.txt'), `${commitOf() ?? ''}\n`);
-// For a machine without libatomic (src/kontiki.js).
+// Ship a libatomic for machines that lack one (src/kontiki.js).
 for (const [file, folder] of [
   ['.build/atomic.b64', '.cache/lib'],
   ['.build/atomic-arm64.b64', '.cache/lib/arm64'],
@@ -62,7 +63,7 @@ execFileSync(process.execPath, ['.build/page.ts', join(TARGET, 'dashboard'), '--
 if (existsSync(TEXTS)) cpSync(TEXTS, join(TARGET, TEXTS));
 const { type, imports } = JSON.parse(readFileSync('package.json', 'utf8'));
 writeFileSync(join(TARGET, 'package.json'), `${JSON.stringify({ type, imports }, undefined, 2)}\n`);
-// Every test suite waits for the start of its cluster, so `run` does not load its modules one by one.
+// Bundle `run`, because every test suite waits for its cluster to start and loading modules one by one is slow.
 await joinOnly({ root: resolve(TARGET), into: resolve(TARGET, JOINED.slice(ROOT.length), RELEASED), isMoved: true }, [
   'run',
   TEST_CLUSTER,
@@ -70,7 +71,7 @@ await joinOnly({ root: resolve(TARGET), into: resolve(TARGET, JOINED.slice(ROOT.
 mkdirSync(dirname(MADE_OF), { recursive: true });
 writeFileSync(MADE_OF, state);
 
-/** A hash of the commit and of all that is in these files and folders. */
+/** Returns a hash of the commit and of the contents of these files and folders. */
 function stateOf(paths) {
   const hash = createHash('sha256').update(`${commitOf()}\n`);
   for (const path of paths.filter((one) => existsSync(one))) {

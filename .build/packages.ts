@@ -1,4 +1,7 @@
-/** The packages that are installed here, for another folder: npm would unpack each of them again, which takes longer than all else of a build. */
+/**
+ * Copies the installed npm packages to another folder. npm would unpack each of them again, which takes longer than the
+ * rest of a build.
+ */
 import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,13 +13,16 @@ interface Lock {
   packages: Record<string, { dev?: boolean }>;
 }
 
-/** Brings those that a user gets, into `node_modules` of an existing folder. Their files may be links: they can be removed, and never written to. */
+/**
+ * Copies the production packages into `node_modules` of an existing folder. The copies may be hard links, so they may
+ * be deleted but must never be written to.
+ */
 export function bringPackages(folder: string): void {
   const { packages } = JSON.parse(readFileSync(join(ROOT, 'package-lock.json'), 'utf8')) as Lock;
   const present = Object.entries(packages).flatMap(([path, { dev }]) =>
     /^node_modules\/(@[^/]+\/)?[^/]+$/.test(path) && dev !== true && existsSync(join(ROOT, path)) ? [path] : [],
   );
-  // Links, where both are on one disk, take neither time nor room.
+  // Try hard links first: within one file system they cost neither time nor space.
   for (const how of ['-al', '-a']) {
     const { status } = spawnSync('cp', [how, '--parents', ...present, 'node_modules/.bin', folder], { cwd: ROOT });
     if (status === 0) return;

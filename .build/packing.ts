@@ -1,4 +1,4 @@
-/** Archives of folders for a release, piece by piece: a program with its Node has 240 MB. */
+/** Archives the folders of a release as streams, because the program with Node.js is 240 MB. */
 import { execFileSync, spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
@@ -6,21 +6,24 @@ import { closeSync, createWriteStream, openSync } from 'node:fs';
 import { pipeline } from 'node:stream/promises';
 import { constants, createGzip, type ZlibOptions } from 'node:zlib';
 
-/** The files have one age, so that the same sources make the same archive. */
+/** tar flags that fix the order, times and owners of files, so that the same sources give the same archive. */
 const AGE = ['--sort=name', '--mtime=@0', '--owner=0', '--group=0', '--numeric-owner'];
 
-/** How the parts of a release are compressed. By default zlib gives away pieces of 16 kB, which costs more than a quick build's packing itself. */
+/**
+ * Returns the zlib options for the parts of a release. zlib's default chunk size of 16 kB would cost more time than the
+ * packing of a quick build itself.
+ */
 export const packing = (isQuick: boolean): ZlibOptions => ({
   level: isQuick ? constants.Z_NO_COMPRESSION : constants.Z_BEST_COMPRESSION,
   chunkSize: 1024 * 1024,
 });
 
-/** Writes what is in the folder to a new file, as `tar -c` does. */
+/** Archives the contents of the folder into a new file, as `tar -c` does. */
 export function tarFolder(folder: string, file: string): void {
   execFileSync('tar', ['-C', folder, ...AGE, '-cf', file, '.'], { stdio: 'inherit' });
 }
 
-/** The same as `tar -cz` does. The result is the hash of the file. */
+/** Archives and compresses the folder, as `tar -cz` does, and returns the hash of the file. */
 export async function packFolder(folder: string, file: string, isQuick: boolean): Promise<string> {
   const tar = spawn('tar', ['-C', folder, ...AGE, '-cf', '-', '.'], { stdio: ['ignore', 'pipe', 'inherit'] });
   const ended = once(tar, 'close');

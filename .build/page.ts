@@ -1,6 +1,7 @@
 /**
- * Builds the dashboard's page into a folder: `node .build/page.ts FOLDER [--packed]`. A node in a checkout does so when somebody opens /ui
- * (src/host/dashboard-files.ts), .build/package.mjs for a package. The names of the files change with their content.
+ * Builds the dashboard's page into a folder: `node .build/page.ts FOLDER [--packed]`. A node that runs from a checkout
+ * calls it when /ui is opened (src/host/dashboard-files.ts), and .build/package.mjs calls it for a package. The output
+ * files are named by their content.
  */
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
@@ -11,13 +12,16 @@ import { livesOfPage } from '../src/dashboard/lifecycle-charts.ts';
 
 const SOURCES = fileURLToPath(new URL('../src/page/', import.meta.url));
 const LIVES = 'virtual:lives';
-/** Builds of earlier sources, 3 MB each. */
+/** The number of earlier builds (3 MB each) that are retained. */
 const KEPT = 4;
 
-/** A fiftieth larger than with the highest quality, in two fifths of the time. */
+/** Brotli quality 10 gives 2% larger files than the highest quality, in 40% of the time. */
 const BROTLI = { params: { [constants.BROTLI_PARAM_QUALITY]: 10 } };
 
-/** A package also has the files compressed, which takes longer than all the rest. */
+/**
+ * Builds the page. With `isPacked`, used for packages, it also writes compressed files, which takes longer than the
+ * rest of the build.
+ */
 async function buildPage(target: string, isPacked: boolean): Promise<void> {
   const made = `${target}.${process.pid}`;
   mkdirSync(made, { recursive: true });
@@ -39,7 +43,7 @@ async function buildPage(target: string, isPacked: boolean): Promise<void> {
     logLevel: 'error',
     plugins: [
       {
-        // The charts are data of the same machines that the program follows.
+        // The state charts are generated from the state machines that the program runs.
         name: 'lives',
         setup(page) {
           page.onResolve({ filter: /^virtual:lives$/ }, () => ({ path: LIVES, namespace: 'lives' }));
@@ -54,7 +58,8 @@ async function buildPage(target: string, isPacked: boolean): Promise<void> {
   const outputs = Object.entries(metafile.outputs);
   const [script = '', { cssBundle = '' } = {}] =
     outputs.find(([, { entryPoint }]) => entryPoint?.endsWith('page.tsx')) ?? [];
-  // Named in the page, they come together; else a browser learns of each only from the file that imports it.
+  // List all static imports in the HTML so that they load in parallel. Otherwise a browser discovers each one only from
+  // the file that imports it.
   const needed = new Set([script]);
   for (const path of needed)
     for (const { path: next, kind } of metafile.outputs[path]?.imports ?? [])
@@ -72,7 +77,7 @@ async function buildPage(target: string, isPacked: boolean): Promise<void> {
     for (const name of readdirSync(made))
       if (name !== 'index.html')
         writeFileSync(join(made, `${name}.br`), brotliCompressSync(readFileSync(join(made, name)), BROTLI));
-  // Another node may have built the same at the same time.
+  // Another node may have built the same page concurrently.
   if (existsSync(target)) rmSync(made, { recursive: true });
   else renameSync(made, target);
 }

@@ -1,26 +1,30 @@
 /**
- * What came of each test file, from AVA's own events (ava.config.js hands them over when TEST_RESULTS names a file).
- * AVA calls that an experiment: the version in package.json is exact, and test/ci/ notices when an event changes.
+ * Collects the result of each test file from AVA's events (ava.config.js passes them on when TEST_RESULTS names a
+ * file). That AVA API is experimental, so package.json pins the exact version, and test/ci/ detects a change in the
+ * events.
  */
 import { writeFileSync } from 'node:fs';
 import { relative } from 'node:path';
 import { stripVTControlCharacters } from 'node:util';
 
 export interface FileResult {
-  /** Of files that shared a process: what ava.config.js calls them. */
+  /** The path of the test file. For files that shared a process, the group's name in ava.config.js. */
   file: string;
   passed: number;
   failed: number;
   skipped: number;
-  /** From its first event to its last: without the time it takes to load. */
+  /** The time from the file's first event to its last, which excludes loading. */
   seconds: number;
-  /** The first thing that went wrong: a failed test, a crash, tests that never ended. */
+  /** The first failure: a failed test, a crash, or tests that never finished. */
   failure?: string;
-  /** Where files shared a process: those that have to run once more, and how many tests passed in the others. */
+  /**
+   * Set for files that shared a process: the files that must be rerun, and the number of tests that passed in the other
+   * files.
+   */
   again?: { files: string[]; passedElsewhere: number };
 }
 
-/** The parts used here of the events in ava/lib/run-status.js. */
+/** The fields of AVA's events (ava/lib/run-status.js) that are used here. */
 export interface AvaEvent {
   type: string;
   testFile?: string;
@@ -34,7 +38,7 @@ export interface AvaEvent {
   pendingTests?: Map<string, Set<string>>;
 }
 
-/** What is wrong with a file as a whole; a failed test has a title besides. */
+/** Messages for the AVA events that fail a whole file. A single failed test is reported with its title instead. */
 const TROUBLE: Record<string, string> = {
   'hook-failed': 'a hook failed',
   'internal-error': 'AVA failed',
@@ -46,20 +50,23 @@ const TROUBLE: Record<string, string> = {
 };
 
 const TOGETHER = /^\.cache\/together\/(.*)\.test\.ts$/;
-/** By the title of a test that shared its process (test/support/serial.ts). */
+/** Derives the test file from the title of a test that ran in a shared process (test/support/serial.ts). */
 const fileOf = (title: string): string => `test/${title.split(' › ')[0]}.test.ts`;
 
-/** What is known of a process of AVA's so far. */
+/** The state collected so far for one AVA worker process. */
 interface Watched {
   result: FileResult;
   startedMs: number;
   isShared: boolean;
-  /** The titles of tests that passed, and of those that have not, or not yet. */
+  /** The titles of the tests that passed (`passed`), and of those that failed or have not finished (`open`). */
   passed: Set<string>;
   open: Set<string>;
 }
 
-/** With what has to run once more, where files shared a process. If no test failed, that may be any of them. */
+/**
+ * Returns the result of a worker, including the files to rerun if several shared it. If the worker failed but no test
+ * did, all its files are rerun.
+ */
 function resultOf({ result, isShared, passed, open }: Watched): FileResult {
   if (result.failure === undefined || !isShared) return result;
   const files = new Set([...(open.size > 0 ? open : passed)].map(fileOf));
@@ -67,7 +74,7 @@ function resultOf({ result, isShared, passed, open }: Watched): FileResult {
   return { ...result, again: { files: [...files], passedElsewhere } };
 }
 
-/** `onFile` is told the results so far whenever a file has ended. */
+/** Collects the results of all files. `onFile` is called with the results so far whenever a file finishes. */
 export async function collect(
   events: AsyncIterable<AvaEvent>,
   projectDir: string,
@@ -122,13 +129,15 @@ export async function collect(
 
 export async function record(events: AsyncIterable<AvaEvent>, projectDir: string, path: string): Promise<void> {
   const write = (results: FileResult[]): void => writeFileSync(path, JSON.stringify(results));
-  // Who stops AVA wants to know what came of the files until then.
+  // Write after every file, so that the results so far survive if AVA is stopped.
   write(await collect(events, projectDir, write));
 }
 
 const REASON_CHARS_MAX = 200;
 
-/** On one line. An assertion without words of its own has only what AVA shows below it. */
+/**
+ * Returns the reason of a failure as one line. For an assertion without a message it uses the details that AVA prints.
+ */
 function reasonOf({ err, signal, nonZeroExitCode }: AvaEvent): string {
   if (signal !== undefined) return signal;
   if (nonZeroExitCode !== undefined) return `exit code ${nonZeroExitCode}`;

@@ -1,15 +1,18 @@
 /**
- * After `npm test`: runs each file that failed once more, alone, and ends with the line 'N passed, N failed'.
+ * Runs after `npm test`: reruns each failed file on its own, and finishes with the line 'N passed, N failed'.
  *   TEST_RESULTS=FILE npm test; node .ci/summary.ts FILE $? [RESULTS OF test/kubernetes/run.ts]
- * A file that passes alone counts as passed and is named under 'flaky:'. That is help against chance, no licence for it.
+ * A file that passes on its own counts as passed and is listed under 'flaky:'. This absorbs chance failures; flaky
+ * tests must still be fixed.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import type { FileResult } from './results.ts';
 
-/** More flaky files than this fail the run. */
+/** The run fails if more files than this are flaky. */
 export const FLAKY_FILES_MAX = 3;
-/** Of a run in which more files fail, these show what kind of trouble it is. */
+/**
+ * The maximum number of failed files that are rerun. If more fail, this many are enough to show the kind of failure.
+ */
 const REPEATED_FILES_MAX = 10;
 const SLOWEST_FILES = 10;
 
@@ -18,7 +21,10 @@ export interface Outcome {
   ok: boolean;
 }
 
-/** `again` has the results of the files that ran a second time; `status` is how the first run of AVA ended. */
+/**
+ * Builds the summary of a run. `again` holds the results of the files that were rerun; `status` is the exit status of
+ * the first AVA run.
+ */
 export function summarize(first: FileResult[], again: FileResult[], status: number): Outcome {
   const repeated = new Map(again.map((result) => [result.file, result]));
   const last = first.map((result) => repeated.get(result.file) ?? result);
@@ -48,7 +54,7 @@ const isGood = (result: FileResult | undefined): boolean => result !== undefined
 
 const told = ({ file, failure }: FileResult): string => `  ${file}: ${failure}`;
 
-/** An AVA that was killed before any file ended has written nothing. */
+/** Reads a results file. The file is missing if AVA was killed before any test file finished. */
 const read = (path: string): FileResult[] =>
   existsSync(path) ? (JSON.parse(readFileSync(path, 'utf8')) as FileResult[]) : [];
 
@@ -62,7 +68,7 @@ function repeat(first: FileResult, results: string): FileResult {
   return joined(first, read(results), status);
 }
 
-/** What came of a file, or of those that shared a process, when those that failed had run by themselves. */
+/** Computes the result of a file, or of a group of files that shared a process, from the reruns of the failed files. */
 export function joined({ file, again, skipped }: FileResult, results: FileResult[], status: number | null): FileResult {
   const sum = (key: 'passed' | 'failed' | 'seconds'): number =>
     results.reduce((total, result) => total + result[key], 0);
@@ -80,7 +86,7 @@ export function joined({ file, again, skipped }: FileResult, results: FileResult
   };
 }
 
-/** The parts of the comparison with Kubernetes count as one test each, and do not run again. */
+/** Reads the results of the comparison with Kubernetes. Each part counts as one test and is never rerun. */
 function readComparison(path: string): FileResult[] {
   const parts = read(path);
   const failure = 'it wrote no results: see above';
