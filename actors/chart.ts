@@ -1,18 +1,20 @@
 /**
- * Draws the lives of objects: as data for the dashboard, and as Mermaid text, which GitHub shows as a picture. Guards, actions and
- * timers are read from the machines that run.
+ * Renders object lifecycles as state charts: as data for the dashboard, and as Mermaid text, which GitHub displays as a
+ * diagram. Guards, actions and timers are read from the actual state machines.
  * Imports: xstate's types.
  */
 import type { AnyStateNode } from 'xstate';
 import type { AboutState, Life } from './life.ts';
 
-/** The source of the transitions that a machine takes in any state that has none of its own for the event. */
+/**
+ * The pseudo source state of machine-level transitions, which apply in any state that does not handle the event itself.
+ */
 export const ANY_STATE = '*';
 
 export interface Graph {
   initial: string;
   states: GraphState[];
-  /** Those from one state are in the order in which their guards are tried. */
+  /** The transitions. Those that leave one state are in the order in which their guards are evaluated. */
   arrows: Arrow[];
 }
 
@@ -20,24 +22,24 @@ interface GraphState {
   name: string;
   waitsFor: string;
   isSettled: boolean;
-  /** A machine passes through it within one step. */
+  /** True for a transient state, which the machine passes through within one step. */
   isChoice: boolean;
-  /** The actions on entry. */
+  /** The state's entry actions. */
   actions: string[];
-  /** For a table: each state of the group may follow each other. */
+  /** Set for lifecycles defined by a state table: any state of the group may follow any other. */
   group?: string;
 }
 
 interface Arrow {
-  /** A state, a group, or ANY_STATE. */
+  /** The source of the transition: a state, a group, or `ANY_STATE`. */
   from: string;
-  /** The same as `from` if the state stays. */
+  /** The target state; the same as `from` if the state does not change. */
   to: string;
-  /** Absent in a choice and in a table. */
+  /** The triggering event; absent for transitions out of a transient state and in a state table. */
   event?: string;
   guard?: string;
   actions: string[];
-  /** The entry actions of `to` follow. */
+  /** True if the entry actions of `to` run after the transition. */
   isEntering: boolean;
 }
 
@@ -89,14 +91,14 @@ function arrowsOf(node: AnyStateNode, from: string): Arrow[] {
   );
 }
 
-/** Unnamed changes of the context are left out. */
+/** Returns the names of the actions. Unnamed context assignments are left out. */
 function actionNames(actions: readonly unknown[]): string[] {
   return actions.flatMap((action) => {
     if (typeof action === 'string') return [action];
     if (typeof action === 'function') return [];
     const { type, params } = action as { type: string; params: unknown };
     if (type === 'timer') return [`timer(${params as string})`];
-    // The machines of the kubelet have one action, whose parameter is the intent.
+    // The kubelet's machines have a single action, whose parameter is the intent.
     const intent = (typeof params === 'function' ? params(ANY_FACTS) : params) as { kind: string; name?: string };
     return [intent.kind === 'timer' ? `timer(${intent.name})` : intent.kind];
   });
@@ -108,7 +110,10 @@ function labelOf({ event, guard, actions }: Arrow): string {
   return parts.filter(Boolean).join(' ');
 }
 
-/** With `isShared`, an arrow is left out: the page draws what all controllers share once. */
+/**
+ * Renders a graph as a Mermaid state diagram. Arrows for which `isShared` is true are left out, because the page draws
+ * the transitions common to all controllers only once.
+ */
 export function chartOf(graph: Graph, isShared: (arrow: Arrow) => boolean = () => false): string {
   const arrows = graph.arrows.filter((arrow) => !isShared(arrow));
   const drawn = new Set(arrows.flatMap(({ from, to }) => [from, to]));
@@ -128,7 +133,7 @@ export function chartOf(graph: Graph, isShared: (arrow: Arrow) => boolean = () =
   return ['stateDiagram-v2', ...lines.map((line) => `  ${line}`)].join('\n');
 }
 
-/** The states of a table, as a list. */
+/** Formats the states of a state table as a Markdown list. */
 export function listOf({ states }: Life): string {
   const lines = [...states].map(([name, about]) => {
     const { next } = about;
@@ -143,17 +148,17 @@ function wordsOf({ waitsFor = '' }: AboutState = {}): string {
   try {
     return plain(waitsFor(ANY_FACTS).replaceAll('NaN', '…'));
   } catch {
-    // A time that is not known cannot be written.
+    // Formatting a time throws when the time is only a placeholder.
     return 'a scheduled time';
   }
 }
 
-/** Mermaid ends a text at a semicolon, and takes # for the beginning of a character's code. */
+/** Sanitizes a Mermaid label. Mermaid ends a label at a semicolon, and treats # as the start of a character code. */
 function plain(text: string): string {
   return text.replace(/[;:#]/g, ',').replace(/\s+/g, ' ').replace(/, ?$/, '');
 }
 
-/** Stands for facts that are not known: every number and name in a sentence about them is "…". */
+/** A placeholder for an observation that is not available. Every number and name read from it is rendered as "…". */
 const ANY_FACTS = new Proxy(() => undefined, {
   get(_target, property) {
     if (property === Symbol.toPrimitive) return (hint: string) => (hint === 'number' ? NaN : '…');

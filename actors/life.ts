@@ -6,25 +6,34 @@
  */
 import { type AnyStateMachine, StateMachine } from 'xstate';
 
-/** The description of a state: a row of a table, or the `meta` of a machine's state. `Facts` is what the text is made from. */
+/**
+ * The description of a state: a row of a state table, or the `meta` of a machine's state. `Facts` is the input from
+ * which its text is generated.
+ */
 export interface AboutState<Facts = never> {
-  /** Completes "waits for …"; by default "a change". */
+  /** The text that completes "waits for …"; by default "a change". */
   readonly waitsFor?: string | ((facts: Facts) => string);
-  /** An object in this state needs nothing until something changes, so no actor is kept. */
+  /** True if an object in this state needs nothing until something changes, so that no actor is kept. */
   readonly isSettled?: true;
   /** The states that may come next; by default any. A state that cannot be reached by these is reported as impossible. */
   readonly next?: readonly string[];
-  /** The name that programs know from earlier releases. JSON has it as `state`, and this state's own name beside it. */
+  /**
+   * The state's name in earlier releases, on which programs rely. JSON output has it as `state`, next to the current
+   * name.
+   */
   readonly formerName?: string;
 }
 
-/** States by name. The first is that of a new object. */
+/** The states of a kind, keyed by name. A new object is in the first state. */
 export type StateTable<Facts = never> = Readonly<Record<string, AboutState<Facts>>>;
 
 export interface Life {
-  /** The states of an object. A machine's choices, `catchingUp` and `backingOff` are states of its actor, and not among them. */
+  /**
+   * The states of an object. They exclude a machine's transient states, `catchingUp` and `backingOff`, which are states
+   * of the actor.
+   */
   readonly states: ReadonlyMap<string, AboutState>;
-  /** Absent for a table. */
+  /** The kind's state machine; absent if it has a state table. */
   readonly machine?: AnyStateMachine;
   /**
    * Returns true if one state leads to the other, directly or through other states: a controller observes an object only
@@ -54,7 +63,7 @@ function describedStates({ states }: AnyStateMachine): Map<string, AboutState> {
 
 function reachableFrom(from: string, states: Life['states']): ReadonlySet<string> {
   const reached = new Set([from]);
-  // A set that grows is walked to its new end.
+  // Iterating over a Set also visits the elements that are added meanwhile.
   for (const name of reached) for (const next of states.get(name)?.next ?? states.keys()) reached.add(next);
   return reached;
 }

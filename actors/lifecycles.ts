@@ -1,7 +1,8 @@
 /**
- * Replaces guards, actions and delays of the controllers' machines with those of an experiment's module, through xstate's
- * `provide`. The module is somebody's own code, so its names are checked when it is loaded, and its answers when they are given.
- * Read next: machine.ts (what guards, actions and delays get), docs/developers/laboratory.md.
+ * Replaces guards, actions and delays of the controllers' machines with those of an experiment's module, through
+ * xstate's `provide`. The module is user code, so its names are validated when it is loaded, and its return values on
+ * each call.
+ * Read next: machine.ts (the arguments of guards, actions and delays), docs/developers/laboratory.md.
  */
 import type { AnyStateMachine } from 'xstate';
 import { Fault, messageOf } from '#src/base/fault.ts';
@@ -13,7 +14,7 @@ import { replicaSetMachine } from './replicaset/life.ts';
 import { BURST_PODS } from './replicaset/plan.ts';
 import { serviceMachine } from './service/life.ts';
 
-/** The kinds whose controllers run on a machine of their own. */
+/** The state machines of the controllers that have one, keyed by kind. */
 export const MACHINES: Readonly<Record<string, AnyStateMachine>> = {
   Deployment: deploymentMachine,
   Job: jobMachine,
@@ -26,7 +27,7 @@ export const MACHINES: Readonly<Record<string, AnyStateMachine>> = {
 const SECTIONS = ['guards', 'actions', 'delays'] as const;
 type Section = (typeof SECTIONS)[number];
 
-/** What a function of a module must return, and the check for it. */
+/** Returns a description of what a module's function must return, and a validator for it. */
 function answerOf(
   section: Section,
   { root }: AnyStateMachine,
@@ -35,7 +36,7 @@ function answerOf(
   if (section === 'delays')
     return {
       wanted: 'a number of milliseconds from 0 on',
-      // Without `retry` a back-off would never end.
+      // The `retry` delay must be defined, or a back-off would never end.
       isValid: (answer, name) =>
         answer === undefined ? name !== 'retry' : Number.isFinite(answer) && (answer as number) >= 0,
     };
@@ -54,12 +55,13 @@ function answerOf(
 export interface ModuleHost {
   /** Calls a function of the module. */
   run?: <T>(call: () => T) => T;
-  /** A function of the module has thrown, or has returned an invalid value. The step that called it fails. */
+  /** Called when a function of the module throws or returns an invalid value. The step that called it fails. */
   onFault?: (why: string) => void;
 }
 
 /**
- * The machines for `ControllersSetup.machines`. `exported` is `{ ReplicaSet: { guards, actions, delays }, … }`.
+ * Builds the machines for `ControllersSetup.machines` from a module's export, which has the form `{ ReplicaSet: {
+ * guards, actions, delays }, … }`.
  * Faults: LAB_LIFECYCLE.
  */
 export function machinesFrom(exported: unknown, host: ModuleHost = {}): Record<string, AnyStateMachine> {
@@ -80,7 +82,10 @@ export function machinesFrom(exported: unknown, host: ModuleHost = {}): Record<s
   return Object.fromEntries(machines) as Record<string, AnyStateMachine>;
 }
 
-/** The names that a module can give. Actions that change the context are xstate's own objects, and stay. */
+/**
+ * Returns the names that a module can override. Actions that change the context are xstate objects and cannot be
+ * replaced.
+ */
 export function replaceableNames({ implementations }: AnyStateMachine, section: Section): string[] {
   const all = Object.entries(implementations[section] as Record<string, object>);
   return all.filter(([, one]) => !('resolve' in one)).map(([name]) => name);

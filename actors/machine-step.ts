@@ -1,6 +1,6 @@
 /**
- * One step of a controller's machine, as a value: a snapshot and an event in; the next snapshot, intents and timers out. No actor
- * of xstate is ever started.
+ * Runs one step of a controller's machine as a pure function: a snapshot and an event go in; the next snapshot, intents
+ * and timers come out. No xstate actor is ever started.
  * Imports: xstate.
  */
 import type { AnyActorScope, AnyMachineSnapshot, AnyStateMachine } from 'xstate';
@@ -8,9 +8,9 @@ import type { LifecycleEvent, WriteStatus } from './machine.ts';
 import type { Intent, Observation, Plan } from './plan.ts';
 import { unstartedScope } from './unstarted-scope.ts';
 
-/** Why a machine is in its state, by the names in its chart. */
+/** The guards and actions that led a machine to its state, by the names in its state chart. */
 export interface Decision {
-  /** The guards that held, in their order. */
+  /** The guards that were true, in the order of evaluation. */
   readonly guards: string[];
   /** The actions that returned an intent. */
   readonly actions: string[];
@@ -19,18 +19,18 @@ export interface Decision {
 export interface MachineStep<I extends Intent> extends Decision {
   snapshot: AnyMachineSnapshot;
   intents: (I | WriteStatus)[];
-  /** The earliest of the timers after which the object is observed again. */
+  /** The delay of the earliest timer that makes the host observe the object again. */
   wakeAfterMs: number | undefined;
   /** The time until TIMER.retry. */
   retryAfterMs: number | undefined;
 }
 
 export class MachineStepper<I extends Intent> {
-  /** Snapshots never change, so all actors of a machine begin with this one. */
+  /** The initial snapshot. Snapshots are immutable, so all actors of a machine share it. */
   readonly initial: AnyMachineSnapshot;
   readonly #machine: AnyStateMachine;
   readonly #scope: AnyActorScope;
-  /** The step that is being made. Steps are synchronous. */
+  /** The step in progress. Steps are synchronous, so there is at most one. */
   #current: MachineStep<I> | undefined;
 
   constructor(machine: AnyStateMachine) {
@@ -57,7 +57,7 @@ export class MachineStepper<I extends Intent> {
     };
     this.#current = step;
     step.snapshot = this.#machine.transition(snapshot, event, this.#scope) as AnyMachineSnapshot;
-    // The intents refer to Pods, which are not to be kept alive here.
+    // Drop the reference, because the intents would keep Pods from being garbage collected.
     this.#current = undefined;
     return step;
   }
@@ -80,7 +80,10 @@ export class MachineStepper<I extends Intent> {
   }
 }
 
-/** What a new leader decides from these facts, as a plan. Its state has the name that programs know. */
+/**
+ * Returns, as a plan, what a fresh machine (as on a new leader) decides from this observation. The plan's state uses
+ * the name from earlier releases, on which programs rely.
+ */
 export function planOf<I extends Intent>(machine: AnyStateMachine, facts: Observation): Plan<I> {
   const stepper = new MachineStepper<I>(machine);
   const { snapshot, intents, wakeAfterMs } = stepper.step(stepper.initial, { type: 'OBSERVED', facts });

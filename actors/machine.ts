@@ -1,12 +1,12 @@
 /**
- * What the machines of all controllers share. An observation leads through the choices of `observing` to a state, whose actions
- * return intents. The host carries them out and answers with DONE or REFUSED.
+ * The states and events that the machines of all controllers share. An observation leads through the guards of
+ * `observing` to a state, whose actions return intents. The host carries them out and responds with DONE or REFUSED.
  *
  *   catchingUp ─OBSERVED→ observing ─[guards]→ (a state of the kind) ─DONE→ catchingUp
  *                                                    └─REFUSED→ backingOff ─TIMER.retry→ catchingUp
  *
- * Every observation begins at `observing`, whatever the state was, and the context holds only what may be lost. So a new leader,
- * which begins in `catchingUp` with an empty context, reaches the same decision from the stored objects.
+ * Every observation begins at `observing`, whatever the state was, and the context holds only data that may be lost. So
+ * a new leader, which begins in `catchingUp` with an empty context, reaches the same decision from the stored objects.
  * Imports: xstate.
  * Read next: replicaset/life.ts (an example), machine-step.ts (one step), controllers/actor-host.ts (the host).
  */
@@ -15,26 +15,29 @@ import { backoffMs } from '#src/base/backoff.ts';
 import type { AboutState } from './life.ts';
 import type { Failure, Intent, Observation, Plan } from './plan.ts';
 
-/** The first wait after an intent was refused; it doubles with each further refusal. */
+/** The first retry delay after a failed intent. It doubles with each further failure. */
 const RETRY_MIN_MS = 200;
-/** The first wait after a refusal that only says that a copy was old: by then it is newer, and others wait for the write. */
+/**
+ * The first retry delay after a failure caused by a stale cache. It is short, because the cache catches up quickly and
+ * others wait for the write.
+ */
 const STALE_RETRY_MIN_MS = 10;
 const RETRY_MAX_MS = 60_000;
 
-/** The context of every machine. */
+/** The retry state, which is part of every machine's context. */
 export interface Attempts {
-  /** Refusals since the last success. */
+  /** The number of failed intents since the last success. */
   readonly failures: number;
-  /** The last refusal that did not come from an old copy. */
+  /** The last failure that was not caused by a stale cache. */
   readonly failure: Failure | undefined;
 }
 
 export type LifecycleEvent<Facts = Observation> =
-  /** The host sends it only once the actor's own writes are in its copies. */
+  /** The host sends OBSERVED only after the informers have seen the actor's own writes. */
   | { readonly type: 'OBSERVED'; readonly facts: Facts }
-  /** `facts`: those from which the intents were decided. */
+  /** `facts` is the observation from which the intents were decided. */
   | { readonly type: 'DONE'; readonly facts: Facts; readonly intents: readonly Intent[] }
-  /** `isStale`: a conflict or a vanished object, which only says that a copy was old. */
+  /** `isStale` marks a conflict or a missing object, which only means that the cache was stale. */
   | { readonly type: 'REFUSED'; readonly failure: Failure; readonly isStale: boolean }
   | { readonly type: 'TIMER.retry' };
 
@@ -44,7 +47,10 @@ export interface Situation<Facts, Context = object> {
   readonly event: { readonly facts: Facts; readonly intents?: readonly Intent[] };
 }
 
-/** Starts a timer with the named delay. `retry` sends TIMER.retry; after any other the object is observed again. */
+/**
+ * Starts a timer with the named delay. `retry` sends TIMER.retry; any other timer makes the host observe the object
+ * again.
+ */
 export const timer = <const Delay extends string>(delay: Delay) => ({ type: 'timer' as const, params: delay });
 
 type Actions<Action, Delay> = readonly (Action | 'writeStatus' | { type: 'timer'; params: Delay })[];
@@ -56,7 +62,10 @@ interface TransitionConfig<Guard, Action, Delay> {
   readonly reenter?: true;
 }
 
-/** The part of xstate's configuration of a state that lifecycles use. A state has `meta`; a choice has `always`. */
+/**
+ * The subset of xstate's state configuration that lifecycles use. A regular state has `meta`; a transient state has
+ * `always`.
+ */
 interface StateConfig<Facts, Guard, Action, Delay> {
   readonly meta?: AboutState<Facts>;
   readonly entry?: Actions<Action, Delay>;
@@ -74,31 +83,34 @@ interface LifecycleConfig<
   Delay extends string,
 > {
   readonly id: string;
-  /** The kinds of intent that its controller carries out, apart from `writeStatus`. */
+  /** The kinds of intent that the machine's controller carries out, apart from `writeStatus`. */
   readonly intents?: readonly I['kind'][];
   readonly context?: Context;
   readonly guards: Record<Guard, (situation: Situation<Facts, Context>) => boolean>;
-  /** Each returns its intent or intents, or undefined if there is nothing to do. */
+  /** The named actions. Each returns one or more intents, or undefined if there is nothing to do. */
   readonly actions: Record<
     Action,
     (situation: Situation<Facts, Context>) => I | readonly I[] | WriteStatus | undefined
   >;
   /** Actions that change the context. */
   readonly updates?: Record<Update, (situation: Situation<Facts, Context>) => Partial<Context>>;
-  /** In milliseconds; undefined starts no timer. */
+  /** The named delays, in milliseconds. A result of undefined starts no timer. */
   readonly delays?: Record<Delay, (situation: Situation<Facts, Context>) => number | undefined>;
   /** The timers that every observation starts, also during a back-off. */
   readonly timers?: readonly NoInfer<Delay>[];
   readonly states: NoInfer<Record<string, StateConfig<Facts, Guard, Action | Update, Delay>>>;
 }
 
-/** It is left out of a step that has other intents, so that a status never overtakes the writes that it reports. */
+/**
+ * The intent to write the status. It is left out of a step that has other intents, so that a status is never stored
+ * before the writes that it reports.
+ */
 export interface WriteStatus {
   readonly kind: 'writeStatus';
   readonly status: object;
 }
 
-/** Returns the function that makes the machine of a kind. Its `states` must include the choice `observing`. */
+/** Returns the factory for a kind's machine. The machine's `states` must include the transient state `observing`. */
 export function setupLifecycle<Facts extends Observation, I extends Intent, Context extends object = object>() {
   return <Guard extends string, Action extends string, Update extends string = never, Delay extends string = never>(
     config: LifecycleConfig<Facts, I, Context, Guard, Action, Update, Delay>,
@@ -120,7 +132,8 @@ export function setupLifecycle<Facts extends Observation, I extends Intent, Cont
       states: {
         catchingUp: {},
         ...states,
-        // Only the status is written, which gives the reason. That it was written says nothing about the refused intent.
+        // During a back-off only the status, which reports the failure, is written. Its success does not end the
+        // back-off.
         backingOff: {
           entry: timer('retry'),
           on: { OBSERVED: { actions: ['writeStatus', ...timers] }, DONE: {}, 'TIMER.retry': 'catchingUp' },
@@ -155,7 +168,10 @@ function retry({ context: { failures, failure } }: { context: Attempts }): numbe
   return backoffMs({ firstMs, maxMs: RETRY_MAX_MS }, failures);
 }
 
-/** The machine of the kinds that have a table of states: their plan has decided, and this carries it out. */
+/**
+ * The generic machine for kinds that have a state table. It only carries out the intents that their plan function has
+ * decided.
+ */
 export const planMachine = setupLifecycle<Plan<Intent>, Intent>()({
   id: 'plan',
   guards: {},

@@ -1,7 +1,7 @@
 /**
- * What a controller's pure functions make of an object: the facts from which its machine decides (machine.ts), or, for a kind
- * with a table of states (life.ts), a plan that names the state and the intents.
- * Read next: actors/controllers/define-controller.ts, which observes the facts and carries out the plan.
+ * The results of a controller's pure functions for an object: the observation from which its machine decides
+ * (machine.ts), or, for a kind with a state table (life.ts), a plan that names the state and the intents.
+ * Read next: actors/controllers/define-controller.ts, which observes objects and carries out plans.
  */
 import type { ClockReading } from '#src/base/stored-time.ts';
 
@@ -10,35 +10,37 @@ export interface Intent {
   kind: string;
 }
 
-/** The moment at which a plan is made. */
+/** The time at which a plan is made, and the last failure that it must take into account. */
 export interface Now {
-  /** Wall time. */
+  /** The wall-clock time. */
   readonly nowMs: number;
-  /** The last refusal of an intent, until one succeeds. */
+  /** The last failed intent. It is cleared when an intent succeeds. */
   readonly failure?: Failure | undefined;
 }
 
 export interface Failure {
-  /** The kind of the intent that was refused. */
+  /** The kind of the intent that failed. */
   readonly intent: string;
   readonly message: string;
 }
 
-/** What every plan gets. One that deletes by age needs all of it. */
+/**
+ * The full context passed to every plan, including a clock reading. Plans that delete objects by age need that reading.
+ */
 export type WatchedNow = Now & ClockReading;
 
-/** An Event of the object, as displayed. */
+/** An Event to record for the object. */
 export interface Note {
   readonly type: 'Normal' | 'Warning';
   readonly reason: string;
   readonly message: string;
 }
 
-/** What the facts of every kind and every plan include. */
+/** The fields common to the observations of all kinds and to all plans. */
 export interface Observation {
-  /** The status to write; undefined when the stored one says the same. It waits until there are no intents. */
+  /** The status to write; undefined if the stored one is the same. It is written only when there are no intents. */
   readonly status?: object | undefined;
-  /** Recorded when they differ from those of the last observation. */
+  /** The Events to record. They are recorded only if they differ from those of the last observation. */
   readonly notes?: readonly Note[];
   /** The states of parts with their own lifecycles, such as the ordinals of a StatefulSet, as far as they exist. */
   readonly parts?: ReadonlyMap<number, string> | undefined;
@@ -47,7 +49,7 @@ export interface Observation {
 /** The state of an object, and the steps that it needs now. */
 export interface Plan<I extends Intent, State extends string = string> extends Observation {
   readonly state: State;
-  /** The steps in their order. Their effects are seen before the next plan is made. */
+  /** The steps, in order. Their effects are observed before the next plan is made. */
   readonly intents: readonly I[];
   /** The time after which the object must be planned again although nothing changes. */
   readonly wakeAfterMs?: number | undefined;

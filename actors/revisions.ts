@@ -1,5 +1,6 @@
 /**
- * The history of a template in ControllerRevisions, as StatefulSets and DaemonSets keep it and `kubectl rollout` reads it.
+ * The history of a Pod template in ControllerRevisions, as StatefulSets and DaemonSets keep it and `kubectl rollout`
+ * reads it.
  * Pure. After kubernetes/pkg/controller/history, 1.36.
  * Read next: actors/controllers/revisions.ts, which carries the intents out.
  */
@@ -11,15 +12,15 @@ import { labelSelectorMatcher } from '#src/api/selectors.ts';
 import { nameWithHash } from './deployment/history.ts';
 import { templateHash } from './deployment/template-hash.ts';
 
-/** Names of revisions become values of labels. */
+/** The maximum length of a revision's name, which must fit into a label value. */
 const NAME_LENGTH_MAX = 63;
-/** The most names of other objects that are skipped in one go. */
+/** The maximum number of name collisions that one plan skips. */
 const COLLISIONS_MAX = 100;
 const DEFAULT_LIMIT = 10;
 
 export type RevisionIntent =
   | { readonly kind: 'createRevision'; readonly revision: ControllerRevision }
-  /** An older template is wanted again: it becomes the newest. */
+  /** Makes an older revision the newest, because its template is current again. */
   | { readonly kind: 'renumberRevision'; readonly revision: ControllerRevision; readonly to: number }
   | { readonly kind: 'adoptRevisions'; readonly revisions: readonly ControllerRevision[] }
   | { readonly kind: 'deleteRevisions'; readonly revisions: readonly ControllerRevision[] };
@@ -32,16 +33,19 @@ export interface RevisionsInput {
     spec?: { selector?: object; template?: PodTemplateSpec };
     status?: { collisionCount?: number };
   };
-  /** Owned by it, or without an owner in its namespace. */
+  /** The revisions that the owner controls, and those in its namespace that have no owner. */
   readonly revisions: readonly ControllerRevision[];
   /** Returns true if any object in the namespace has this name, regardless of its owner. */
   readonly isTaken: (name: string) => boolean;
-  /** `controller.kubernetes.io/hash` for a StatefulSet, `controller-revision-hash` for a DaemonSet. */
+  /**
+   * The label for the revision hash: `controller.kubernetes.io/hash` for a StatefulSet, `controller-revision-hash` for
+   * a DaemonSet.
+   */
   readonly hashLabel: string;
 }
 
 export interface Revisions {
-  /** Its own revisions, the oldest first. */
+  /** The owner's revisions, oldest first. */
   readonly history: readonly ControllerRevision[];
   /** The revision of the current template; undefined until it is stored. */
   readonly newest: ControllerRevision | undefined;
@@ -49,7 +53,7 @@ export interface Revisions {
    * The count of name collisions. If it differs from that of the status, the status is written first, and nothing else is done.
    */
   readonly collisionCount: number | undefined;
-  /** The steps that come before any Pod is made. */
+  /** The steps that must be carried out before any Pod is created. */
   readonly intents: readonly RevisionIntent[];
 }
 
@@ -67,7 +71,7 @@ export function planRevisions({ owner, revisions, isTaken, hashLabel }: Revision
   }
   const data = revisionData(owner.spec?.template);
   const last = history.at(-1);
-  // Another release may have written the same template with fewer empty fields: that is no new revision.
+  // Another release may have written the same template with fewer empty fields, which is not a new revision.
   const equal = history.findLast((one) =>
     equalAsWritten('io.k8s.api.core.v1.PodTemplateSpec', templateIn(one.data), templateIn(data)),
   );
@@ -88,7 +92,7 @@ export function planRevisions({ owner, revisions, isTaken, hashLabel }: Revision
   return { history, newest: undefined, collisionCount: collisions, intents };
 }
 
-/** Revisions beyond the limit that no Pod uses, the oldest first. */
+/** Returns the revisions beyond the history limit that no Pod uses, oldest first. */
 export function surplusRevisions(
   history: readonly ControllerRevision[],
   isLive: (revision: ControllerRevision) => boolean,
@@ -109,7 +113,7 @@ function templateIn(data: unknown): unknown {
   return (data as { spec?: { template?: unknown } } | undefined)?.spec?.template;
 }
 
-/** A strategic merge patch: `kubectl rollout undo` sends it as it is. */
+/** Builds a revision's data: a strategic merge patch that `kubectl rollout undo` sends unchanged. */
 function revisionData(template: PodTemplateSpec | undefined): unknown {
   return sorted({ spec: { template: { ...template, $patch: 'replace' } } });
 }

@@ -1,6 +1,6 @@
 /**
- * The scope in which a machine makes its transitions, as xstate gives it to the logic of each actor. The library's function
- * `transition` makes a whole actor for each step to get one.
+ * Creates the actor scope that xstate needs to compute a transition. xstate's own `transition` function creates a whole
+ * actor for every step just to get one.
  */
 import { type ActorLogic, type AnyActorScope, type AnyEventObject, createActor, type Snapshot } from 'xstate';
 import { assert } from '#src/base/fault.ts';

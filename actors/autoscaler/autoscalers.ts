@@ -1,6 +1,6 @@
 /**
- * HorizontalPodAutoscalers: every 15 seconds each reads the scale of its target and its metrics, and decides once
- * (actors/autoscaler/plan.ts). Between two syncs the only work is to record the last decision.
+ * The HorizontalPodAutoscaler controller. Every 15 seconds it reads each autoscaler's metrics and the scale of its
+ * target, and makes one decision (actors/autoscaler/plan.ts). Between two syncs it only records the last decision.
  */
 import { concluded, decide, type Decision, NO_MEMORY, type TargetScale } from '#actors/autoscaler/plan.ts';
 import { isFenced } from '#actors/controllers/actor-host.ts';
@@ -21,9 +21,12 @@ import { messageOf } from '#src/base/fault.ts';
 import { objectKey } from '#src/client/object-copy.ts';
 import { createReadings } from './metric-readings.ts';
 
-/** The interval of kube-controller-manager (--horizontal-pod-autoscaler-sync-period). */
+/** The sync interval, as in kube-controller-manager (--horizontal-pod-autoscaler-sync-period). */
 export const LOOK_EVERY_MS = 15_000;
-/** The age at which a memory is dropped: another node has led meanwhile, and this one starts afresh like every new leader. */
+/**
+ * The age at which an autoscaler's history is discarded. Another node has been leader meanwhile, so this node starts
+ * afresh like any new leader.
+ */
 const MEMORY_MS = 300_000;
 
 interface Look {
@@ -31,7 +34,7 @@ interface Look {
   uid: string;
   generation: number;
   decision: Omit<Decision, 'rescale'>;
-  /** The selector of its target's Pods. */
+  /** The label selector for the Pods of the scale target. */
   selector: string;
 }
 
@@ -67,7 +70,7 @@ export const autoscalers: Controller = {
         async look(_, act) {
           const look = await reconcile(context, looks, act);
           const { namespace, name = '', uid } = act.object.metadata;
-          // The memory of a deleted autoscaler would compete with its successor forever.
+          // Do not store the result for a deleted autoscaler: it would count as a rival of its successor forever.
           if (all.get(namespace, name)?.metadata.uid === uid) looks.set(objectKey(act.object), look);
         },
       },
@@ -80,10 +83,11 @@ const STATES = {
   waiting: { waitsFor: 'the next metrics check', isSettled: true },
 } as const satisfies StateTable;
 
-/** Pure. */
+/** Decides whether an autoscaler is due for its next sync. Pure. */
 export function planLook({ autoscaler, last, nowMs }: Facts): Plan<LookIntent, keyof typeof STATES> {
   const { uid = '', generation = 0 } = autoscaler.metadata;
-  // It came with its target, which the autoscaler in their home scales for all clusters.
+  // This autoscaler was propagated with its target. The autoscaler in the owner cluster scales the target for all
+  // clusters.
   if (autoscaler.metadata.labels?.[HOME_LABEL] !== undefined) return { state: 'waiting', intents: [] };
   const isCurrent = last?.uid === uid && last.generation === generation;
   const leftMs = isCurrent ? last.atMs + LOOK_EVERY_MS - nowMs : 0;
@@ -175,7 +179,7 @@ async function targetOf(
     };
     const { replicas: present = 0, selector = '' } = scale.status ?? {};
     const replicas = scale.spec?.replicas ?? 0;
-    // A federation spreads no scale of other kinds.
+    // A federation distributes replicas only for the kinds of the `apps` group.
     if (group !== 'apps') return { resource, replicas, present, selector };
     const object = await client.get<Replicated>(resource, name, { namespace: metadata.namespace ?? '' });
     const home = object.metadata?.labels?.[HOME_LABEL];
@@ -196,7 +200,7 @@ function podsOf({ informers }: ControllerContext, namespace: string, selector: s
   return informers.pods.byIndex(NAMESPACE, namespace).filter(({ metadata }) => wanted.matches(metadata.labels));
 }
 
-/** Autoscalers whose targets have Pods among these, itself included. */
+/** Returns the autoscalers, including this one, whose targets select any of these Pods. */
 function rivalsOf(
   looks: ReadonlyMap<string, Look>,
   { key, namespace, pods }: { key: string; namespace: string; pods: readonly Pod[] },

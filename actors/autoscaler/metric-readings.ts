@@ -1,6 +1,7 @@
 /**
- * Reads the metrics of autoscalers: CPU and memory from the nodes (metrics.k8s.io), the others from custom.metrics.k8s.io and
- * external.metrics.k8s.io, which an adapter or the metrics history answers. A metric that cannot be read yields Kubernetes' message.
+ * Reads the metrics of autoscalers. CPU and memory come from the nodes (metrics.k8s.io); other metrics come from
+ * custom.metrics.k8s.io and external.metrics.k8s.io, which an adapter or the metrics history serves. A metric that
+ * cannot be read yields the same error message as in Kubernetes.
  */
 import type { ControllerContext } from '#actors/controllers/context.ts';
 import type { KubeObject } from '#src/api/object.ts';
@@ -14,7 +15,7 @@ import type { PodReading } from './replicas.ts';
 const POD_METRICS = { group: 'metrics.k8s.io', version: 'v1beta1', resource: 'pods' };
 const CUSTOM = { group: 'custom.metrics.k8s.io', versions: ['v1beta2', 'v1beta1'] };
 const EXTERNAL = { group: 'external.metrics.k8s.io', versions: ['v1beta1'] };
-/** The window of a metric that names none. */
+/** The default window of a metric sample that specifies none. */
 const WINDOW_MS = 60_000;
 
 interface PodMetrics extends KubeObject {
@@ -35,7 +36,7 @@ interface Selected {
   selector: string;
 }
 
-/** The same list serves all metrics of one look. */
+/** Creates the metric reader for one sync of an autoscaler. All metrics of that sync share one list of Pod metrics. */
 export function createReadings(
   context: Pick<ControllerContext, 'client' | 'readApi'>,
   { namespace, selector }: Selected,
@@ -55,7 +56,7 @@ export function createReadings(
       if (container !== undefined && counted.length === 0)
         return { error: `container ${container} not present in metrics for pod ${namespace}/${name}` };
       const values = counted.map((one) => one.usage?.[resource]);
-      // A part of a Pod says nothing about the whole.
+      // Skip a Pod if the usage of any of its containers is missing, because a partial sum would be misleading.
       if (values.includes(undefined)) continue;
       const value = values.reduce((sum, text = '0') => sum + milli(text), 0);
       pods.set(name, {
@@ -125,7 +126,7 @@ export function createReadings(
 
 const milli = (text: string): number => quantityMilliValue(parseQuantity(text));
 
-/** The values of one metric. Throws what Kubernetes would say. */
+/** Fetches the values of one metric. Throws errors with the same messages as Kubernetes. */
 async function valuesOf(
   context: Pick<ControllerContext, 'readApi'>,
   api: typeof CUSTOM,

@@ -1,6 +1,6 @@
 /**
- * Evaluates one metric of an autoscaler: turns its reading into a number of Pods, an entry of the status, and Kubernetes'
- * messages for both. Pure.
+ * Evaluates one metric of an autoscaler: turns its reading into a replica count and a status entry, with the same
+ * messages as Kubernetes. Pure.
  */
 import type {
   HorizontalPodAutoscaler,
@@ -24,28 +24,31 @@ import {
   type Tolerance,
 } from './replicas.ts';
 
-/** The reading of a metric: values by Pod, one value in milli-units, or why there is none. */
+/** The reading of a metric: values by Pod, a single value in milli-units, or an error. */
 export type Reading = { pods: PodReadings } | { total: number } | { error: string };
 
 export interface Scale {
-  /** The replicas that its spec asks for, and those that there are. */
+  /** The target's desired replicas (`replicas`) and existing replicas (`present`). */
   replicas: number;
   present: number;
   /**
-   * The number of replicas in all clusters for each one that can be measured here; 1 if absent. The others are assumed to be
-   * equally busy.
+   * The ratio of the replicas in all clusters to those that can be measured here; 1 if absent. Replicas in other
+   * clusters are assumed to be equally busy.
    */
   everywhere?: number;
 }
 
 export interface Judged {
-  /** The metric's name in the reason of a change. */
+  /** The metric's name as it appears in the reason for a rescale. */
   name: string;
   replicas: number;
   status: MetricStatus;
 }
 
-/** No number: for the condition and its Event, and for the one about all metrics. */
+/**
+ * A metric that yielded no replica count. `reason` and `message` are for its condition and Event; `summary` is for the
+ * Event about all metrics.
+ */
 export interface Refused {
   reason: string;
   message: string;
@@ -64,7 +67,7 @@ const TOLERANCE = 0.1;
 
 const milli = (quantity: string | undefined): number => quantityMilliValue(parseQuantity(quantity ?? '0'));
 
-/** Formats milli-units as a quantity; memory is written in its own format. */
+/** Formats milli-units as a quantity, with binary suffixes for memory. */
 function quantity(value: number, resource = ''): string {
   if (resource !== 'memory')
     return formatQuantity({ nano: BigInt(Math.round(value)) * 1_000_000n, format: 'DecimalSI' });
@@ -170,7 +173,10 @@ function ofPods({ pods: source }: MetricSpec, facts: Facts): Judged | Refused {
   };
 }
 
-/** `value`: all Pods together bring it there. `averageValue`: each Pod gets its part of it. */
+/**
+ * Evaluates a metric that has a single value. A `value` target applies to the value itself, an `averageValue` target to
+ * the value divided by the number of Pods.
+ */
 function ofTotal(
   target: MetricTarget | undefined,
   facts: Facts,
@@ -193,7 +199,7 @@ function ofObject({ object }: MetricSpec, facts: Facts): Judged | Refused {
   const { metric = { name: '' }, describedObject = { kind: '', name: '' }, target } = object ?? {};
   const { kind, name } = describedObject;
   const namespace = facts.autoscaler.metadata.namespace ?? '';
-  // The order of its parts is Kubernetes' own.
+  // The odd order of this message's parts matches Kubernetes.
   const judged = ofTotal(
     target,
     facts,
@@ -230,7 +236,7 @@ function ofExternal({ external }: MetricSpec, facts: Facts): Judged | Refused {
 
 const externalName = ({ name, selector }: MetricIdentifier): string => `external metric ${name}(${goText(selector)})`;
 
-/** Formats a selector as Go does, which programs that read these messages know. */
+/** Formats a selector as Go prints it, for programs that parse these messages. */
 function goText(selector: LabelSelector | undefined): string {
   if (selector === undefined) return 'nil';
   const labels = Object.entries(selector.matchLabels ?? {}).toSorted(([a], [b]) => (a < b ? -1 : 1));

@@ -1,6 +1,6 @@
 /**
- * Plans a HorizontalPodAutoscaler: from the scale of its target, its metrics and its Pods to a number of Pods, a status and
- * Events. Pure.
+ * Plans a HorizontalPodAutoscaler: computes a replica count, a status and Events from the scale of its target, its
+ * metrics and its Pods. Pure.
  * Source: Kubernetes 1.36 pkg/controller/podautoscaler/horizontal.go.
  * Read next: metrics.ts (one metric), replicas.ts (the arithmetic).
  */
@@ -20,7 +20,7 @@ import { judge, type Judged, type Reading, type Refused, type Scale } from './me
 export const NO_MEMORY: Memory = { recommendations: [], changes: [] };
 
 export interface TargetScale extends Scale {
-  /** The selector of its Pods, as text; '' if it has none. */
+  /** The label selector for the target's Pods, as text; '' if the target has none. */
   selector: string;
 }
 
@@ -28,11 +28,11 @@ export interface AutoscalerFacts {
   autoscaler: HorizontalPodAutoscaler;
   /** The scale of the target, or the error that keeps it from being read. */
   scale: TargetScale | { error: string };
-  /** The Pods that its target selects. */
+  /** The Pods that the scale target selects. */
   pods: readonly Pod[];
   /** A reading for each metric of the spec. */
   readings: readonly Reading[];
-  /** `namespace/name` of all autoscalers that want these Pods, when there are several. */
+  /** `namespace/name` of every autoscaler that selects these Pods, if more than one does. */
   rivals: readonly string[];
   memory: Memory;
   nowMs: number;
@@ -155,9 +155,9 @@ interface Found {
   best?: Judged;
   statuses: MetricStatus[];
   refusals: Refused[];
-  /** The reason why nothing can be decided. */
+  /** The reason why no replica count could be computed. */
   summary?: string;
-  /** The condition of the status, where its text differs from the Event's. */
+  /** The status condition, if its text differs from the Event's. */
   condition?: { reason: string; message: string };
 }
 
@@ -176,7 +176,7 @@ function selectorTrouble({ scale, rivals }: AutoscalerFacts & { scale: TargetSca
   return trouble('AmbiguousSelector', message);
 }
 
-/** The largest number that any metric asks for. A metric that fails keeps the others from taking Pods away. */
+/** Returns the largest replica count that any metric proposes. If one metric fails, the others may not scale down. */
 function proposalOf({ autoscaler, readings, ...facts }: AutoscalerFacts & { scale: TargetScale }): Found {
   const specs = autoscaler.spec?.metrics ?? [];
   const judged = specs.map((metric, i) =>
@@ -196,7 +196,7 @@ function proposalOf({ autoscaler, readings, ...facts }: AutoscalerFacts & { scal
   return { statuses, refusals, summary };
 }
 
-/** Completes the decision after the scale was written, or was refused with `error`. */
+/** Completes the decision after the write of the scale succeeded, or failed with `error`. */
 export function concluded(
   { rescale, ...decision }: Decision,
   nowMs: number,
@@ -222,30 +222,30 @@ export function concluded(
   };
 }
 
-/** The default window in which the highest recommendation counts. */
+/** The default stabilization window for scaling down. The highest recommendation within it applies. */
 const DOWNSCALE_WINDOW_SECONDS = 300;
-/** The default limit of scaling up: at most this factor at once, and up to the minimum in any case. */
+/** The default scale-up limit: one step may multiply the replicas by `factor`, and may always reach `minimum`. */
 const SCALE_UP = { factor: 2, minimum: 4 };
 
-/** The recent history of an autoscaler. A new leader begins with the present state. */
+/** The recent recommendations and scale changes of an autoscaler. A new leader starts without this history. */
 export interface Memory {
   readonly recommendations: readonly { atMs: number; replicas: number }[];
-  /** The change in replicas; positive when scaling up. */
+  /** Recent rescales. `by` is the change in replicas, positive when scaling up. */
   readonly changes: readonly { atMs: number; by: number }[];
 }
 
 interface Verdict {
   readonly reason: string;
   readonly message: string;
-  /** A limit has changed the wanted number, which the condition reports. */
+  /** True if a limit changed the desired replica count, which the condition reports. */
   readonly held: boolean;
 }
 
 interface Limited {
   replicas: number;
-  /** Condition AbleToScale. */
+  /** The content of the AbleToScale condition. */
   able: Verdict;
-  /** Condition ScalingLimited. */
+  /** The content of the ScalingLimited condition. */
   limited: Verdict;
   memory: Memory;
 }
@@ -288,8 +288,8 @@ const TOO_MANY = held('TooManyReplicas', 'the desired replica count is more than
 const TOO_FEW = held('TooFewReplicas', 'the desired replica count is less than the minimum replica count');
 
 /**
- * Limits how fast the number of Pods may change: recent recommendations hold it back, policies bound each period, and the
- * spec's minimum and maximum apply last. Pure.
+ * Limits how fast the replica count may change: the stabilization window applies first, then the scaling policies of
+ * each period, and the spec's minimum and maximum last. Pure.
  * Source: Kubernetes 1.36 pkg/controller/podautoscaler/horizontal.go.
  */
 export function limited(asked: Wanted): Limited {
@@ -302,7 +302,7 @@ export function limited(asked: Wanted): Limited {
     memory.recommendations.filter(({ atMs }) => atMs > nowMs - seconds * 1000).map(({ replicas }) => replicas);
   const lowest = Math.min(wanted, ...within(windows.up));
   const highest = Math.max(wanted, ...within(windows.down));
-  // Without a behaviour only scaling down is held back.
+  // Without `spec.behavior`, only scaling down is stabilized.
   const stable = behavior === undefined ? highest : Math.min(Math.max(current, lowest), highest);
   const way = behavior === undefined || wanted < current ? 'down' : 'up';
   const [replicas, verdict] = behavior === undefined ? bounded(stable, asked) : paced(stable, asked, behavior);
@@ -340,7 +340,9 @@ function paced(wanted: number, asked: Wanted, behavior: HorizontalPodAutoscalerB
   return [wanted, WITHIN];
 }
 
-/** The furthest that the policies let it go, counted from where each period began. */
+/**
+ * Returns the furthest replica count that the scaling policies allow, counted from the start of each policy's period.
+ */
 function reachable({ current, memory, nowMs }: Wanted, rules: HPAScalingRules | undefined, way: 1 | -1): number {
   const { selectPolicy = 'Max', policies = [] } = rules ?? {};
   if (selectPolicy === 'Disabled') return current;
@@ -348,7 +350,7 @@ function reachable({ current, memory, nowMs }: Wanted, rules: HPAScalingRules | 
     const changed = memory.changes.filter(({ atMs }) => atMs > nowMs - periodSeconds * 1000);
     const start = current - changed.reduce((total, { by }) => total + by, 0);
     if (type === 'Pods') return start + way * value;
-    // Rounded towards the larger step up, or one Pod would never become two.
+    // Round up when scaling up, or one Pod would never become two.
     const end = (start * (100 + way * value)) / 100;
     return way === 1 ? Math.ceil(end) : Math.floor(end);
   });
@@ -356,7 +358,7 @@ function reachable({ current, memory, nowMs }: Wanted, rules: HPAScalingRules | 
   return isFurthest === (way === 1) ? Math.max(...ends) : Math.min(...ends);
 }
 
-/** Adds a change to the memory. Policies look back an hour at most. */
+/** Adds a scale change to the history. Changes older than an hour are dropped, since no policy's period is longer. */
 export function remembered(memory: Memory, by: number, nowMs: number): Memory {
   const changes = memory.changes.filter(({ atMs }) => atMs > nowMs - 3_600_000);
   return { ...memory, changes: [...changes, { atMs: nowMs, by }] };

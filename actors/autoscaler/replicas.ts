@@ -1,15 +1,15 @@
 /**
- * Computes the number of Pods for a measured value: the ratio of usage and target, times the Pods that were measured. Pods
- * without a measurement are counted so that they never make a change larger, nor turn its direction. Pure; values are in
+ * Computes the replica count for a metric: the ratio of usage to target, times the number of measured Pods. Pods
+ * without a measurement are counted so that they never enlarge a change or reverse its direction. Pure; values are in
  * milli-units. Source: Kubernetes 1.36 pkg/controller/podautoscaler/replica_calculator.go.
  */
 import { findCondition } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { parseQuantity, quantityMilliValue } from '#src/api/quantity.ts';
 
-/** The time after its start in which a Pod may use much more CPU than later. */
+/** The period after a Pod's start in which it may use much more CPU than later. */
 const CPU_INITIALIZATION_MS = 300_000;
-/** A Pod that became unready so soon after its start never was ready. */
+/** A Pod that became unready within this time after its start counts as never having been ready. */
 const INITIAL_READINESS_MS = 30_000;
 const REPLICAS_MAX = 2 ** 31 - 1;
 
@@ -19,46 +19,46 @@ export interface PodReading {
   windowMs: number;
 }
 
-/** The readings by the name of the Pod. */
+/** Metric readings, keyed by Pod name. */
 export type PodReadings = ReadonlyMap<string, PodReading>;
 
 export interface Tolerance {
-  /** Parts of the target: 0.1 for a tenth. */
+  /** The tolerance as a fraction of the target: 0.1 means 10%. */
   up: number;
   down: number;
 }
 
 export interface Proposal {
   replicas: number;
-  /** The average per Pod. */
+  /** The average metric value per Pod. */
   average: number;
-  /** Percent of what was requested. */
+  /** The usage as a percentage of the Pods' resource requests. */
   utilization?: number;
 }
 
-/** No number could be computed; the message is Kubernetes' own. */
+/** Thrown when no replica count can be computed. The message is the same as in Kubernetes. */
 export class Unmeasured extends Error {}
 
 interface Asked {
   pods: readonly Pod[];
   readings: PodReadings;
-  /** `cpu`, `memory`; undefined: a metric of the Pods' own. */
+  /** `cpu` or `memory`; undefined for a custom per-Pod metric. */
   resource?: string;
   replicas: number;
-  /** Replicas of all clusters for each one that is measured. */
+  /** The ratio of the replicas in all clusters to those that are measured here. */
   everywhere: number;
   tolerance: Tolerance;
   nowMs: number;
 }
 
-/** A quotient may be a little too large for its whole number. */
+/** The margin for floating-point error, which may push a quotient slightly above a whole number. */
 const ROUNDING = 1e-9;
 const inAll = (count: number, everywhere: number): number =>
   everywhere === 1 ? Math.ceil(count) : Math.ceil(count * everywhere - ROUNDING);
 
 const isWithin = (ratio: number, { up, down }: Tolerance): boolean => 1 - down <= ratio && ratio <= 1 + up;
 
-/** Faults: Unmeasured. */
+/** Computes the replica count for a target utilization, in percent of the requests. Faults: `Unmeasured`. */
 export function byUtilization(asked: Asked & { resource: string; container?: string }, target: number): Proposal {
   const { pods, resource, container } = asked;
   const groups = groupPods(asked);
@@ -76,7 +76,7 @@ export function byUtilization(asked: Asked & { resource: string; container?: str
   return propose(asked, groups, { measure, missing: full });
 }
 
-/** Faults: Unmeasured. */
+/** Computes the replica count for a target average value per Pod. Faults: `Unmeasured`. */
 export function byAverage(asked: Asked, target: number): Proposal {
   const measure = (values: ReadonlyMap<string, number>): Measured => {
     const average = Math.floor(sum([...values.values()]) / values.size);
@@ -85,7 +85,10 @@ export function byAverage(asked: Asked, target: number): Proposal {
   return propose(asked, groupPods(asked), { measure, missing: () => target });
 }
 
-/** A metric with one value for all Pods together, which falls when there are more Pods. Faults: Unmeasured. */
+/**
+ * Computes the replica count for a metric with one value for all Pods, which falls as Pods are added. Faults:
+ * `Unmeasured`.
+ */
 export function byTotal({ pods, replicas, everywhere, tolerance }: Omit<Asked, 'readings'>, ratio: number): number {
   if (replicas === 0) return Math.min(REPLICAS_MAX, Math.ceil(ratio));
   if (isWithin(ratio, tolerance)) return replicas;
@@ -97,7 +100,10 @@ export function byTotal({ pods, replicas, everywhere, tolerance }: Omit<Asked, '
   return Math.min(REPLICAS_MAX, inAll(ratio * ready, everywhere));
 }
 
-/** A metric whose value is divided among the Pods: each is to have the target. */
+/**
+ * Computes the replica count for a metric whose value is divided among the Pods, so that each Pod's share meets the
+ * target.
+ */
 export function byShare(
   total: number,
   target: number,
@@ -116,7 +122,7 @@ interface Measured {
 
 interface Groups {
   measured: Map<string, number>;
-  /** Measured and ready. */
+  /** The number of Pods that are ready and have a measurement. */
   ready: number;
   unready: string[];
   missing: string[];
@@ -165,7 +171,7 @@ function groupPods({ pods, readings, resource, nowMs }: Asked): Groups {
 
 const readyOf = (status: Pod['status']) => findCondition(status?.conditions, 'Ready');
 
-/** The processor time that a Pod takes to start says nothing about the load. */
+/** Returns true if the reading may include the Pod's startup, whose CPU usage does not reflect the load. */
 function isStarting({ status }: Pod, reading: PodReading, nowMs: number): boolean {
   const ready = readyOf(status);
   const startedMs = Date.parse(status?.startTime ?? '');

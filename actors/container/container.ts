@@ -1,14 +1,14 @@
 /**
- * The life of one container of a Pod, through all its attempts.
+ * The lifecycle of one container of a Pod, across all its attempts.
  *
  *   waiting ─START→ creating ─STARTED→ running ─EXITED→ backoff ─TIMER.backoff→ creating (attempt + 1)
  *                      └─FAILED→ backoff            └────────→ done (the restart policy says no)
  *   running ─STOP→ stopping ─EXITED→ done          running ─UNHEALTHY→ killing ─EXITED→ backoff | done
  *   running ─CHANGED→ replacing ─EXITED→ creating (attempt + 1), whatever the restart policy says
  *
- * Owns: when to try, when to try again, when it is over. The kubelet carries out the intents.
+ * Owns: the decisions to start, restart and finish a container. The kubelet carries out the intents.
  * Imports: xstate. Never: Docker, clocks.
- * Read next: outcome.ts (what follows from an exit).
+ * Read next: outcome.ts (the consequences of an exit).
  */
 import { assign, setup } from 'xstate';
 import { backoffMs, nextBackoffMs } from '#src/base/backoff.ts';
@@ -19,35 +19,35 @@ export interface ContainerContext {
   name: string;
   restartPolicy: RestartPolicy;
   rules?: readonly RestartRule[];
-  /** restartCount; the attempt that is or was the last. */
+  /** The number of the current or last attempt, reported as restartCount. */
   attempt: number;
-  /** The next wait; 0: none yet. */
+  /** The delay before the next restart; 0 if there is no back-off yet. */
   backoffMs: number;
   startedAtMs: number | undefined;
-  /** The reason why the container waits, in Kubernetes' words (ErrImagePull, CrashLoopBackOff …). */
+  /** The Kubernetes reason why the container is waiting (ErrImagePull, CrashLoopBackOff …). */
   reason: string;
   message: string;
-  /** Set from UNHEALTHY or CHANGED until the next attempt. */
+  /** Why the node is stopping the container. It is set by UNHEALTHY or CHANGED, and cleared by the next attempt. */
   stopCause?: StopCause | undefined;
 }
 
 export type ContainerEvent =
   | { type: 'START' }
   | { type: 'STARTED'; atMs: number }
-  /** The image, the creation or the command failed. */
+  /** Pulling the image, creating the container or starting its command failed. */
   | { type: 'FAILED'; reason: string; message: string }
-  /** `why`: it never ran, since its command could not be started. */
+  /** `why` is set if the container never ran because its command could not be started. */
   | { type: 'EXITED'; exitCode: number; atMs: number; why?: { reason: string; message: string } }
-  /** The Pod's spec has another image for the container now. */
+  /** The container's image in the Pod spec has changed. */
   | { type: 'CHANGED'; message: string }
   | { type: 'UNHEALTHY'; cause: Exclude<StopCause, 'replacement'>; message: string }
   | { type: 'STOP' }
   | { type: 'TIMER.backoff' };
 
 export type ContainerIntent =
-  /** Pull, create and start this attempt; answer STARTED or FAILED. */
+  /** Pull, create and start this attempt, then send STARTED or FAILED. */
   | { kind: 'run'; attempt: number }
-  /** preStop, SIGTERM, grace, SIGKILL; EXITED follows from the runtime. */
+  /** Run preStop, send SIGTERM, wait for the grace period, send SIGKILL. The runtime then reports EXITED. */
   | { kind: 'stop'; why: string }
   | { kind: 'timer'; name: 'backoff'; delayMs: number };
 
@@ -60,8 +60,9 @@ export const BACKOFF_RESET_MS = 600_000;
 const BACKOFF = { firstMs: BACKOFF_FIRST_MS, maxMs: BACKOFF_MAX_MS };
 
 /**
- * Only pulls back off increasingly, to spare registries. Other obstacles are often removed soon: a ConfigMap that comes after
- * its Pod, an engine that was away. As in Kubernetes that wait does not grow.
+ * Returns true for image pull failures, the only start failures with a growing back-off, which spares registries. Other
+ * obstacles often clear soon, such as a ConfigMap created after its Pod or an unreachable engine, so their delay is
+ * constant, as in Kubernetes.
  */
 const isPull = (reason: string): boolean => reason === 'ErrImagePull' || reason === 'ImagePullBackOff';
 
@@ -118,7 +119,7 @@ export const containerMachine = setup({
           actions: assign({ startedAtMs: ({ event }) => event.atMs, reason: '', message: '' }),
         },
         FAILED: { target: 'failing', actions: 'noteFailure' },
-        // A command that ends at once may be seen as ended before its start is answered.
+        // The exit of a short-lived command may be observed before its start is confirmed.
         EXITED: [{ guard: 'mayRestart', target: 'backoff', actions: 'noteExit' }, { target: 'done' }],
         STOP: { target: 'stopping', actions: { type: 'intent', params: { kind: 'stop', why: '' } } },
       },
@@ -144,9 +145,9 @@ export const containerMachine = setup({
         STOP: 'stopping',
       },
     },
-    /** The container is ending, and a new one of its kind replaces it. */
+    /** The container is stopping, and a new attempt will replace it. */
     replacing: { on: { EXITED: { target: 'creating', actions: 'nextAttempt' }, STOP: 'stopping' } },
-    /** Exited and waiting for its next attempt. */
+    /** The container has exited and waits for its next attempt. */
     backoff: {
       entry: {
         type: 'intent',
@@ -158,7 +159,7 @@ export const containerMachine = setup({
         STOP: 'done',
       },
     },
-    /** Never started (image, configuration); the same attempt is tried again. */
+    /** The container failed to start (image or configuration error). The same attempt is retried. */
     failing: {
       entry: {
         type: 'intent',
@@ -183,7 +184,10 @@ export type ContainerObservation =
   | { state: 'created' | 'running'; attempt: number; startedAtMs: number | undefined }
   | { state: 'exited'; attempt: number; startedAtMs: number | undefined; exitCode: number; finishedAtMs: number };
 
-/** The state in which an activation begins: after a restart of the node as on the first day. */
+/**
+ * Derives a container's initial machine state from the runtime. The same code serves a new container and a restart of
+ * the node.
+ */
 export function deriveContainer(
   spec: Pick<ContainerContext, 'name' | 'restartPolicy' | 'rules' | 'stopCause'>,
   seen: ContainerObservation,
@@ -204,7 +208,7 @@ export function deriveContainer(
     backoffMs: backoffOf(seen.attempt),
   };
   if (seen.state === 'running') return { value: runningState(spec.stopCause), context: known };
-  // Created and never started: the same attempt is made again.
+  // The container was created but never started, so the same attempt is repeated.
   if (seen.state !== 'exited') return { value: 'waiting', context: known };
   if (!mayRestart(spec, seen.exitCode)) return { value: 'done', context: known };
   const forget = seen.startedAtMs !== undefined && seen.finishedAtMs - seen.startedAtMs >= BACKOFF_RESET_MS;

@@ -1,30 +1,35 @@
 /**
- * What follows from the end of a container: whether it starts again, and whether it counts as a success for the phase of its
- * Pod. The exit code alone does not say: a program that handles SIGTERM exits with 0, also when its work is not done. Pure.
+ * The consequences of a container's exit: whether it restarts, and whether it counts as a success for its Pod's phase.
+ * The exit code alone is not enough, because a program that handles SIGTERM exits with 0 even if its work is
+ * unfinished. Pure.
  */
 
 export type RestartPolicy = 'Always' | 'OnFailure' | 'Never';
 
-/** Exit codes after which a container is started again whatever its policy says (KEP-5307). */
+/** Exit codes after which a container is restarted regardless of its restart policy (KEP-5307). */
 export interface RestartRule {
   operator: 'In' | 'NotIn';
   exitCodes: readonly number[];
 }
 
 /**
- * Why the node stops a container that its Pod still wants: a liveness or startup probe failed, a postStart hook failed, a volume
- * failed, or the container is replaced, as for a new image. When the Pod itself ends, no container restarts.
+ * The reason why the node stops a container of a Pod that keeps running: a liveness or startup probe failed, a
+ * postStart hook failed, a volume failed, or the container is being replaced, for example for a new image. When the Pod
+ * itself terminates, no container restarts.
  */
 export type StopCause = 'probe' | 'hook' | 'volume' | 'replacement';
 
 interface Consequences {
   /** The policies under which the container restarts whatever its exit code. */
   restartsUnder: readonly RestartPolicy[];
-  /** Exit code 0 is a success if the container does not restart. */
+  /** True if exit code 0 counts as a success, provided that the container does not restart. */
   canSucceed: boolean;
 }
 
-/** `exit`: the container ended by itself, or with its Pod. Kubernetes has no `volume`; the other rows are its kubelet's. */
+/**
+ * The consequences of each stop cause. `exit` means that the container exited by itself or with its Pod. Kubernetes has
+ * no `volume` cause; the other rows match its kubelet.
+ */
 const CONSEQUENCES: Record<StopCause | 'exit', Consequences> = {
   exit: { restartsUnder: ['Always'], canSucceed: true },
   hook: { restartsUnder: ['Always'], canSucceed: true },

@@ -1,7 +1,7 @@
 /**
- * Steps of the machines that lead a Pod and its containers: a transition is a value, with the state and an event in, the next
- * state and intents out. No actor of xstate is ever started: timers and effects are intents, which the kubelet carries out and
- * answers with events.
+ * Runs the Pod and container state machines as pure functions: a state and an event go in, the next state and intents
+ * come out. No xstate actor is ever started. Timers and effects are intents, which the kubelet carries out and reports
+ * back as events.
  * Imports: xstate.
  */
 import type { AnyActorScope, AnyEventObject, AnyMachineSnapshot, AnyStateMachine } from 'xstate';
@@ -17,7 +17,7 @@ export interface MachineState<Context = unknown> {
 export interface StepResult<Context, I extends Intent> {
   state: MachineState<Context>;
   intents: I[];
-  /** A transition was taken, even if to the same state. */
+  /** True if a transition was taken, even one to the same state. */
   changed: boolean;
 }
 
@@ -25,7 +25,10 @@ export interface Stepper<Context, Event extends { type: string }, I extends Inte
   step(state: MachineState<Context>, event: Event): StepResult<Context, I>;
 }
 
-/** The machine has no groups of states, and its actions are `intent`, with the intent as `params`, or `assign`. */
+/**
+ * Creates a stepper for a machine. The machine must have no nested states, and its only actions are `assign` and
+ * `intent` (with the intent as `params`).
+ */
 export function stepperOf<Context, Event extends { type: string }, I extends Intent>(
   machine: AnyStateMachine,
 ): Stepper<Context, Event, I> {
@@ -37,11 +40,13 @@ export function stepperOf<Context, Event extends { type: string }, I extends Int
     },
   };
   const heeded = new Map(Object.values(machine.states).map(({ key, ownEvents }) => [key, new Set(ownEvents)]));
-  /** The library's own form of states that were the result of a step; most steps continue from the last one. */
+  /**
+   * Caches the xstate snapshot of each state that a step returned, because most steps continue from the previous one.
+   */
   const snapshots = new WeakMap<MachineState<Context>, AnyMachineSnapshot>();
   return {
     step(state, event) {
-      // Most events of the runtime repeat what is known, and concern no state.
+      // Fast path: most runtime events repeat known facts, and the current state does not handle them.
       if (heeded.get(state.value)?.has(event.type) !== true) return { state, intents: [], changed: false };
       intents = [];
       const before = snapshots.get(state) ?? (machine.resolveState(state) as AnyMachineSnapshot);

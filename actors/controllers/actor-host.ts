@@ -1,8 +1,9 @@
 /**
- * Hosts the actors of one kind. When something about an object changed or a timer fired, the host waits until the actor's own
- * writes are seen, gives its machine an observation, carries out the intents under the leader's term, and answers with their
- * outcome. The machine decides everything else. When nothing is left to do the actor is dropped.
- * Owns: live actors, their memories, the last transitions of each object.
+ * Hosts the actors of one kind. When an object changes or a timer fires, the host waits until the informers have seen
+ * the actor's own writes, sends an observation to its machine, carries out the intents under the leader's term, and
+ * reports their outcome to the machine. The machine decides everything else. An actor with nothing left to do is
+ * dropped.
+ * Owns: live actors, their pending state, the last transitions of each object.
  * Read next: actors/machine.ts (the states that all machines share), actors/life.ts.
  */
 import type { AnyMachineSnapshot } from 'xstate';
@@ -25,11 +26,17 @@ export type { Transition } from './transitions.ts';
 
 /** The time until the next reconcile after a write whose effect is not observed. */
 export const RECHECK_MS = 5_000;
-/** A timer does not notice that the clock on the wall jumped, so a plan that waits for a time is made again this often. */
+/**
+ * Timers do not notice jumps of the wall clock, so a plan that waits for a point in time is recomputed at least this
+ * often.
+ */
 const WAKE_MS_MAX = 60_000;
-/** The most steps that follow from one observation: enough to make a burst of Pods one at a time. */
+/** The maximum number of machine steps after one observation. It is enough to create a burst of Pods one at a time. */
 const STEPS_MAX = 1000;
-/** The log message when no state of a kind leads from one state to another. Tests and the simulator look for it. */
+/**
+ * The log message for a transition that the kind's lifecycle does not allow. Tests and the simulator search the log for
+ * it.
+ */
 export const IMPOSSIBLE_TRANSITION =
   'impossible transition: a mistake of the program, or a status that was edited by hand';
 
@@ -40,9 +47,9 @@ export interface ActorView extends Partial<Decision> {
   name: string;
   uid: string;
   state: string;
-  /** The machine's name of the state, where `state` is that of an earlier release. */
+  /** The state's current name in the machine. It is set when `state` shows the name from an earlier release. */
   lifecycleState?: string;
-  /** The change that would move the object on, in words. */
+  /** A human-readable description of what the object is waiting for. */
   waitsFor: string;
   transitions: Transition[];
 }
@@ -51,7 +58,7 @@ export interface ActorView extends Partial<Decision> {
 export interface ReconcileContext {
   readonly term: number;
   readonly expectations: Expectations;
-  /** Attempts that failed since the last success. */
+  /** The number of failed attempts since the last success. */
   readonly failures: number;
 }
 
@@ -59,17 +66,17 @@ export interface ReconcileContext {
 export interface ActorKind<I extends Intent> {
   readonly kind: string;
   readonly life: Life;
-  /** The life of the parts that an observation names. */
+  /** The lifecycle of the object's parts, for observations that report parts. */
   readonly partLife?: Life | undefined;
   object(key: string): KubeObject | undefined;
   /**
-   * The facts for the kind's machine, or the plan if it has a table; undefined when the object is gone. Synchronous and without
-   * any effect: `kontiki why` calls it, too.
+   * Returns the observation for the kind's machine, or the plan if the kind has a state table; undefined if the object
+   * is deleted. It must be synchronous and free of side effects, because `kontiki why` calls it too.
    */
   observe(key: string, failure: Failure | undefined): Observation | Plan<I> | undefined;
-  /** An observation that is acted on now; undefined: the object is gone. */
+  /** Called with an observation that the host is about to act on; with undefined if the object is deleted. */
   observed?(key: string, facts: Observation | undefined): void;
-  /** Throws when the intent was refused. */
+  /** Carries out one intent. Throws if the API server rejects it. */
   perform(intent: I | WriteStatus, key: string, reconcile: ReconcileContext): Promise<void>;
 }
 
@@ -77,18 +84,19 @@ export interface ActorHost {
   readonly kind: string;
   /** Reports a change that concerns this object; `change` is its human-readable description. */
   changed(key: string, change?: Change): void;
-  /** Reports that the object was deleted. A new object of this name begins a life of its own. */
+  /** Reports that the object was deleted. A new object of the same name starts a new lifecycle. */
   ended(key: string): void;
   start(term: number): void;
-  /** Cancels every timer and drops every actor; writes under way are fenced by their term. */
+  /** Cancels every timer and drops every actor. Writes in flight are fenced by their term. */
   stop(): void;
   list(): ActorView[];
   /** The view of one object, settled or not; undefined when there is none. */
   view(key: string): ActorView | undefined;
-  /** The life of its kind, to be drawn. */
+  /** The lifecycle of this kind, used to draw its state chart. */
   readonly life: Life;
   /**
-   * Registers a handler for tests that end a leader at a transition. It is called before anything follows from the transition.
+   * Registers a handler for tests that stop a leader at a transition. The handler is called before the transition has
+   * any effect.
    */
   onTransition(handler: TransitionHandler): void;
 }
@@ -98,16 +106,16 @@ export type TransitionHandler = (of: { kind: string; key: string; from: string; 
 interface Actor {
   /** The displayed state: one of the kind's, `catchingUp` or `backingOff`. */
   state: string;
-  /** The last state that says something of the object: not `catchingUp`. */
+  /** The last state that describes the object itself, which excludes `catchingUp`. */
   reported: string;
   /** The last state that an observation led to; '' when none is known. */
   observed: string;
-  /** How the machine came to that state. */
+  /** The guards and actions through which the machine reached the observed state. */
   decision: Decision | undefined;
   parts: ReadonlyMap<number, string>;
   /** The reason why the last intent was refused. */
   refusal: string | undefined;
-  /** The change because of which the actor looks now. */
+  /** The change that triggered the current reconcile. */
   change: Change | undefined;
 }
 
@@ -117,7 +125,7 @@ interface HostSetup<I extends Intent> {
   log: Log;
   informerFor: InformerFor;
   metrics?: Metrics | undefined;
-  /** Objects handled side by side; by default as many as a queue does. */
+  /** The number of objects reconciled concurrently; by default that of a work queue. */
   workers?: number;
 }
 
@@ -137,7 +145,7 @@ class Host<I extends Intent> implements ActorHost {
   readonly #actors = new Map<string, Actor>();
   readonly #memories = new Map<string, ActorMemory>();
   readonly #transitions = new Transitions();
-  /** The changes since the actor last looked, for the record of its transitions. */
+  /** The change to each object since its last reconcile, kept for the transition history. */
   readonly #changes = new Map<string, Change>();
   #term = 0;
   #run = 0;
@@ -218,7 +226,7 @@ class Host<I extends Intent> implements ActorHost {
     };
   }
 
-  /** What the machine makes of an object that has no actor. */
+  /** Computes the state that the machine would enter for an object that has no live actor. */
   #preview(facts: Observation): Pick<Actor, 'state' | 'decision' | 'refusal'> {
     const { snapshot, guards, actions } = this.#stepper.step(this.#stepper.initial, { type: 'OBSERVED', facts });
     return { state: stateOf(snapshot, facts), decision: { guards, actions }, refusal: undefined };
@@ -228,7 +236,7 @@ class Host<I extends Intent> implements ActorHost {
     const memory = this.#memories.get(key) ?? this.#remember(key);
     const event = memory.takeEvent();
     if (event === 'TIMER.retry') this.#send(memory, { type: event });
-    // Nothing is observed until the actor's own writes are seen: many changes arrive before.
+    // Do not observe until the informers have seen the actor's own writes; many changes arrive before then.
     const isCaughtUp = memory.expectations.caughtUp();
     const facts = isCaughtUp ? this.#kind.observe(key, memory.attempts.failure) : undefined;
     if (facts === undefined && (isCaughtUp || this.#kind.object(key) === undefined)) {
@@ -239,7 +247,8 @@ class Host<I extends Intent> implements ActorHost {
     if (facts === undefined) {
       this.#wake(key, memory.snapshot.value === 'backingOff' ? 'backingOff' : 'catchingUp', event);
       memory.arm('recheck', RECHECK_MS);
-      // A list reports its changes before the copy has its revision, so no change follows that would wake the actor.
+      // An informer that relists reports its changes before it updates its revision, so no later change would wake the
+      // actor.
       void memory.expectations.listed()?.then(() => this.changed(key));
       return;
     }
@@ -271,7 +280,7 @@ class Host<I extends Intent> implements ActorHost {
     memory.arm('recheck', RECHECK_MS);
   }
 
-  /** Makes a step of the actor's machine, and starts its timers. */
+  /** Sends an event to the actor's machine, and starts the timers that the step requests. */
   #send(memory: ActorMemory, event: LifecycleEvent): MachineStep<I> {
     const step = this.#stepper.step(memory.snapshot, event);
     memory.snapshot = step.snapshot;
@@ -284,7 +293,7 @@ class Host<I extends Intent> implements ActorHost {
     return { term: this.#term, expectations, failures: attempts.failures };
   }
 
-  /** Reports a state that cannot follow the last one, and continues from what was observed. */
+  /** Logs a state that cannot follow the previous one, and continues from the observed state. */
   #follow(key: string, actor: Actor, { parts }: Observation, event: LookEvent): void {
     const { life, partLife } = this.#kind;
     const report = (transition: { part?: number; from: string; to: string }): void => {
@@ -313,14 +322,15 @@ class Host<I extends Intent> implements ActorHost {
     }
     const wasBackingOff = actor.state === 'backingOff';
     const message = messageOf(error);
-    // A conflict says that the copy was old, and the next look repairs it: no news for the operator.
+    // A conflict only means that the cache was stale. The next reconcile repairs it, so the operator needs no warning.
     const isStale = isApiError(error, 'Conflict') || isApiError(error, 'NotFound');
     this.#log[isStale ? 'debug' : 'warn']('an intent failed', { key, intent: intent.kind, error: message });
     memory.cancel('due', 'recheck');
     const { snapshot } = this.#send(memory, { type: 'REFUSED', failure: { intent: intent.kind, message }, isStale });
     actor.refusal = message;
     this.#enter(key, actor, snapshot.value as string, 'INTENT.FAILED');
-    // Look once more, so that the failure gets into the status; not again if that is what fails.
+    // Reconcile once more to record the failure in the status, but only after the first failure, since the status write
+    // may be what fails.
     if (!wasBackingOff) this.#queue.add(key);
   }
 
@@ -335,7 +345,7 @@ class Host<I extends Intent> implements ActorHost {
     return memory;
   }
 
-  /** Puts the object's actor into a state, because of the changes since it last looked. */
+  /** Moves the object's actor into a state, and records the change since its last reconcile as the cause. */
   #wake(key: string, state: string, event: LookEvent): Actor {
     const actor = this.#actors.get(key) ?? this.#activate(key, state);
     actor.change = this.#changes.get(key);
@@ -366,7 +376,7 @@ class Host<I extends Intent> implements ActorHost {
     if (to === actor.reported || to === 'catchingUp') return;
     const { reported, change } = actor;
     actor.reported = to;
-    // A new leader finds most objects settled, and nothing ever happens to them.
+    // Record no history for objects that a new leader finds settled: most objects are, and never change.
     if (reported === '' && this.#isSettled(to)) return;
     this.#transitions.record(key, { atMs: this.#clock.wallMs(), event, from: reported, to }, change);
   }
@@ -390,7 +400,10 @@ class Host<I extends Intent> implements ActorHost {
   }
 }
 
-/** Only the machine that carries out plans stays in `observing`: there the plan names the state. */
+/**
+ * Returns the displayed state. Only the generic machine that executes plans stays in `observing`, and then the plan
+ * names the state.
+ */
 function stateOf({ value }: AnyMachineSnapshot, facts: Observation): string {
   return value === 'observing' ? (facts as Plan<Intent>).state : (value as string);
 }
@@ -412,7 +425,7 @@ function withFormerNames(transition: Transition, states: Life['states']): Transi
   };
 }
 
-/** The write came from an ended term (WriteOptions.term). */
+/** Returns true if a write was rejected because its leader term has ended (WriteOptions.term). */
 export function isFenced(error: unknown): boolean {
   return isApiError(error) && (error.details?.causes ?? []).some((cause) => cause.reason === 'FENCED');
 }

@@ -1,13 +1,16 @@
-/** The memory of an object while something about it is pending: its machine's snapshot, its unseen writes, and its timers. */
+/**
+ * The in-memory state of an object while work is pending: its machine's snapshot, its writes that the informers have
+ * not seen yet, and its timers.
+ */
 import type { AnyMachineSnapshot } from 'xstate';
 import type { Attempts } from '#actors/machine.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Expectations } from './expectations.ts';
 
-/** `retry` and `due` are the machine's. `recheck` is the host's: a write may have changed nothing that is watched. */
+/** The machine requests `retry` and `due`. The host sets `recheck`, because a write may produce no watch event. */
 type TimerName = 'retry' | 'due' | 'recheck';
 
-/** Why an actor reconciles its object. All changes and timers since the last reconcile are one event. */
+/** The event that triggers a reconcile. All changes and timers since the last reconcile are merged into one event. */
 export type LookEvent = 'OBSERVED' | 'TIMER.retry' | 'TIMER.due';
 
 export class ActorMemory {
@@ -34,7 +37,7 @@ export class ActorMemory {
     return this.#timers.size > 0;
   }
 
-  /** Replaces the timer of this name, even if it has fired and its event has not been taken. */
+  /** Replaces the timer of this name, even if it has fired and its event has not been handled yet. */
   arm(name: TimerName, delayMs: number): void {
     this.cancel(name);
     this.#fired.delete(name);

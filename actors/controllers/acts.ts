@@ -1,6 +1,6 @@
 /**
- * How a controller carries out its plan and writes the status of an object. The status of an object that a federation
- * propagates goes into an annotation.
+ * Helpers with which a controller carries out its plan and writes an object's status. For an object that a federation
+ * propagates, the status is written to an annotation.
  */
 import type { Note } from '#actors/plan.ts';
 import { isApiError } from '#src/api/api-error.ts';
@@ -13,7 +13,7 @@ import type { ReconcileContext } from './actor-host.ts';
 import type { ControllerContext } from './context.ts';
 import type { Informers } from './informers.ts';
 
-/** Writes the status of an object that `asHere` has returned. */
+/** Builds the status write for an object that `asHere` has returned. */
 export function statusWrite(resource: ResourceRef, object: KubeObject, status: object): Write {
   if (!isAsHere(object)) {
     return { verb: 'update', resource, subresource: 'status', object: { ...object, status } as KubeObject };
@@ -29,31 +29,33 @@ export function statusWrite(resource: ResourceRef, object: KubeObject, status: o
   };
 }
 
-/** The argument of each function that performs an intent. */
+/** The context passed to each function that performs an intent. */
 export interface Act<T> {
   readonly context: ControllerContext;
   readonly object: T;
-  /** Attempts that failed since the last success. */
+  /** The number of failed attempts since the last success. */
   readonly failures: number;
   /**
-   * Returns the written objects. Throws the first refusal after all writes were tried; a deleted object that is already gone is
-   * no refusal. Creates in a namespace that is being deleted are left out.
+   * Performs the writes and returns the written objects. After trying all of them it throws the first error; deleting
+   * an object that no longer exists is not an error. Creates in a terminating namespace are skipped.
    */
   write: (writes: readonly Write[]) => Promise<KubeObject[]>;
-  /** Records an Event of the object. */
+  /** Records an Event for the object. */
   note: (note: Note) => void;
-  /** Plans the object again at once, for steps that change nothing that would wake its actor. */
+  /** Reconciles the object again at once. It is for steps that change nothing that would wake the actor. */
   lookAgain: () => void;
 }
 
-/** The kind of the objects, and the source of their Events as Kubernetes names it. */
+/** The kind that a controller manages, and the component name that Kubernetes uses as the source of its Events. */
 export interface Identity {
   readonly apiVersion: string;
   readonly kind: string;
   readonly component: string;
 }
 
-/** The means to carry out a controller's plan: writes under the leader's term, and Events of the object. */
+/**
+ * Creates the context for carrying out a controller's plan: writes under the leader's term, and Events for the object.
+ */
 export function actOf<T extends KubeObject>(with_: {
   identity: Identity;
   context: ControllerContext;
@@ -93,8 +95,8 @@ async function writeAll(
 }
 
 /**
- * Returns true for a create in a namespace that is being deleted: there Pods go first, and their controllers would make new
- * ones.
+ * Returns true for a create in a terminating namespace. Its Pods are deleted first, and their controllers would
+ * otherwise recreate them.
  */
 function isTooLate(write: Write, { namespaces }: Informers): boolean {
   if (write.verb !== 'create' || write.namespace === undefined) return false;

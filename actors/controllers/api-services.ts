@@ -1,7 +1,7 @@
 /**
- * APIServices: one of our own for each group and version that is served here, and the condition of those of other servers. They
- * count as reachable when their Service exists with its port, has a ready endpoint for it, and the server behind it answers
- * discovery.
+ * The APIService controller. It maintains a local APIService for each group and version served by this cluster, and the
+ * Available condition of those of aggregated API servers. An aggregated server is available if its Service exists with
+ * the port, has a ready endpoint for it, and the server responds to discovery.
  */
 import type { Kind } from '#src/api/kinds.ts';
 import { type ConditionLike, findCondition, formatTime, type KubeObject, withCondition } from '#src/api/object.ts';
@@ -13,13 +13,16 @@ import { type ControlLoop, keyedLoop } from './control-loop.ts';
 import { SERVICE } from './informers.ts';
 
 const AUTOMANAGED = 'kube-aggregator.kubernetes.io/automanaged';
-/** This group is served here without an APIService: the name belongs to metrics-server, and Helm takes over no existing object. */
+/**
+ * This group is served without an APIService, because metrics-server's chart creates an object of this name and Helm
+ * does not adopt existing objects.
+ */
 const METRICS_SERVER = 'v1beta1.metrics.k8s.io';
 /** The priorities that Kubernetes gives to the core group, its own groups and custom resources. */
 const PRIORITIES = { core: 18_000, own: 17_000, custom: 1_000 };
 const VERSION_PRIORITY = { own: 15, custom: 100 };
 
-/** The time until a server that answered is checked again, and below that the time for one that did not. */
+/** The recheck interval for an aggregated API server that responded. The next constant is for one that did not. */
 export const RECHECK_MS = 30_000;
 export const RETRY_MS = 5_000;
 
@@ -44,7 +47,10 @@ export function keepApiServices(context: ControllerContext): ControlLoop {
 
   let kinds: readonly Kind[] = [];
   let served = new Map<string, { group: string; version: string; isCustom: boolean }>();
-  /** Name → the group and version that are served here. Each object asks for it, so it is made once for the same kinds. */
+  /**
+   * Returns the locally served groups and versions, keyed by APIService name. The map is cached until the kinds change,
+   * because every reconcile needs it.
+   */
   const wanted = (): typeof served => {
     const now = client.kinds();
     if (now !== kinds) {
@@ -72,7 +78,7 @@ export function keepApiServices(context: ControllerContext): ControlLoop {
 
   const judge = async (service: ApiService, term: number): Promise<void> => {
     const condition = placeOf(service) ?? (await answerOf(service));
-    // The server may come up, or go down, without any object that changes.
+    // The server may come up or go down without a change to any object.
     loop.lookAfter(service.metadata?.name ?? '', condition.status === 'True' ? RECHECK_MS : RETRY_MS);
     const before = findCondition(service.status?.conditions ?? [], 'Available') as Condition | undefined;
     const isSame = before?.status === condition.status && before.reason === condition.reason;
@@ -82,7 +88,10 @@ export function keepApiServices(context: ControllerContext): ControlLoop {
     await client.update(API_SERVICES, updated, { term, subresource: 'status' });
   };
 
-  /** Says what is wrong before the API server is asked. */
+  /**
+   * Returns a failure condition if the Service or its endpoints already show that the server is unreachable, before any
+   * request is sent.
+   */
   const placeOf = ({ spec }: ApiService): Condition | undefined => {
     const { namespace = '', name = '', port = 443 } = spec?.service ?? {};
     const where = `service/${name} in "${namespace}"`;
@@ -116,7 +125,9 @@ export function keepApiServices(context: ControllerContext): ControlLoop {
     handle,
     outdated: ['Conflict', 'NotFound', 'AlreadyExists'],
   });
-  /** Each look asks the other server: only a change of what leads to it is a reason. */
+  /**
+   * Each reconcile sends a request to the aggregated server, so only a change to its Service or endpoints triggers one.
+   */
   const behind = (place: string | undefined): void => {
     for (const service of services.list()) {
       const { namespace = '', name = '' } = service.spec?.service ?? {};

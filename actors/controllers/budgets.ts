@@ -1,4 +1,7 @@
-/** PodDisruptionBudgets say what they allow. After pkg/controller/disruption, 1.36; evictions count for themselves. */
+/**
+ * Maintains the status of PodDisruptionBudgets, following pkg/controller/disruption, 1.36. An eviction updates the
+ * budget itself.
+ */
 import { equalAsWritten } from '#src/api/always-written.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import {
@@ -69,7 +72,7 @@ export function keepBudgets(context: ControllerContext): ControlLoop {
     const counted = countDisruptions(budget, pods, (pod) => scaleOf(pod) ?? custom.get(controllerOf(pod)?.uid ?? ''));
     if (counted.failure !== undefined) counted.failure = withoutScale(client, others) ?? counted.failure;
     const disruptedPods = stillDisrupted(budget, pods, clock.wallMs());
-    // A Pod that was not deleted by then will not be.
+    // Recheck when the eviction times out: a Pod that is not deleted by then will not be.
     if (disruptedPods !== undefined) loop.lookAfter(key, DISRUPTED_MS_MAX);
     const status = {
       ...statusOf(budget, counted, formatTime(clock.wallMs())),
@@ -97,7 +100,7 @@ export function keepBudgets(context: ControllerContext): ControlLoop {
       );
   };
 
-  /** One Event is enough to find the budgets. */
+  /** Records a warning for a Pod that matches several budgets. One Event is enough to identify them. */
   const warnOfOverlap = (budget: PodDisruptionBudget, pods: readonly Pod[]): void => {
     for (const other of budgets.byIndex(NAMESPACE, budget.metadata.namespace ?? '')) {
       if (other.metadata.uid === budget.metadata.uid) continue;
@@ -140,7 +143,7 @@ function matcherOf(budget: PodDisruptionBudget): LabelMatcher {
   return matcher;
 }
 
-/** Returns true if the change does not matter for budgets, as most changes of a starting Pod. */
+/** Returns true if a Pod update cannot affect any budget, like most updates of a starting Pod. */
 function countsTheSame(pod: Pod, previous: Pod): boolean {
   const countOf = (one: Pod): unknown => [
     isHealthy(one),
@@ -152,7 +155,10 @@ function countsTheSame(pod: Pod, previous: Pod): boolean {
   return deepEqual(countOf(pod), countOf(previous));
 }
 
-/** The size of a workload with a controller is that of the controller. */
+/**
+ * Returns a value that changes with a workload's size: its replicas, or its controller's uid if it has one, since that
+ * controller's size counts.
+ */
 function sizeOf(owner: Scaled): string | number | undefined {
   return controllerOf(owner)?.uid ?? owner.spec?.replicas;
 }
@@ -168,7 +174,7 @@ function withoutScale(client: Client, pods: readonly Pod[]): string | undefined 
   return undefined;
 }
 
-/** The scales of custom resources that own these Pods, by uid. No copy of them is kept here. */
+/** Fetches the scales of the custom resources that own these Pods, keyed by uid. They are not cached. */
 async function customScales(client: Client, namespace: string, pods: readonly Pod[]): Promise<Map<string, Scale>> {
   const owners = new Map(pods.flatMap((pod) => controllerOf(pod) ?? []).map((owner) => [owner.uid, owner]));
   const found = new Map<string, Scale>();
@@ -186,8 +192,8 @@ async function customScales(client: Client, namespace: string, pods: readonly Po
 }
 
 /**
- * The Pods whose eviction was announced, for as long as that may take. An eviction is recorded in the budget before the Pod is
- * deleted.
+ * Returns the Pods whose eviction is recorded in the budget and has not timed out. An eviction is recorded before the
+ * Pod is deleted.
  */
 function stillDisrupted(
   { status }: PodDisruptionBudget,
@@ -220,7 +226,7 @@ function statusOf(
   };
   const conditions = withCondition(before?.conditions, condition, now);
   if (failure !== undefined && before !== undefined) return { ...before, disruptionsAllowed: 0, conditions };
-  // An evicted Pod is being deleted already: the delete is in the same transaction as the budget.
+  // An evicted Pod is already terminating, because its deletion and the budget's update are one transaction.
   return {
     observedGeneration: generation,
     disruptionsAllowed,

@@ -1,5 +1,5 @@
 /**
- * Aggregated ClusterRoles: the rules of all roles that their selectors find are written into them.
+ * Maintains aggregated ClusterRoles: each gets the rules of all roles that its selectors match.
  * After pkg/controller/clusterroleaggregation, 1.36.
  */
 import { deepEqual } from '#src/api/object.ts';

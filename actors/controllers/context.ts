@@ -10,7 +10,10 @@ import type { EventRecorder } from '#src/client/event-recorder.ts';
 import type { Metrics } from '#src/base/metrics.ts';
 import type { Informers } from './informers.ts';
 
-/** Signs what its signer's rules let pass; undefined when it is not that signer. PEM in, PEM out. Faults: CERTIFICATE_INVALID. */
+/**
+ * Signs a certificate request if the signer's rules allow it; returns undefined for an unknown signer. Input and output
+ * are PEM. Faults: CERTIFICATE_INVALID.
+ */
 export type SignRequest = (of: {
   signerName: string;
   requestPem: string;
@@ -18,12 +21,12 @@ export type SignRequest = (of: {
   validityMs: number;
 }) => Promise<string | undefined>;
 
-/** `method`: of csi.v1.Controller. Throws what the driver says. */
+/** Calls a `method` of the csi.v1.Controller service of a driver on a node. Throws the driver's error. */
 export type CallDriver = (call: { node: string; driver: string; method: string; request: object }) => Promise<object>;
 
 /**
- * Asks another API server, as one whom it lets do everything; `path` is below `/apis/GROUP/VERSION`. Undefined from it: none
- * serves this group and version. Throws when there is no answer.
+ * Sends a fully privileged request to an aggregated API server; `path` is relative to `/apis/GROUP/VERSION`. Returns
+ * undefined if no server serves this group and version. Throws if there is no response.
  */
 export type AskApi = (call: {
   group: string;
@@ -41,23 +44,31 @@ export interface ControllerContext {
   metrics?: Metrics | undefined;
   config: ControllerConfig;
   informers: Informers;
-  /** Writes for many keys at the same time become one proposal. */
+  /** Writes an object. Concurrent writes for many keys are batched into one Raft proposal. */
   write: WriteInLots;
-  /** The Event recorder of a component. It is stopped with the duties. */
+  /** Returns the Event recorder of a component. It stops when the leader duties stop. */
   recorder(component: string): EventRecorder;
-  /** Says what is wrong with the discovery of another API server; absent where none can be asked. */
+  /**
+   * Probes the discovery of an aggregated API server and returns the error, if any. Absent if no such server can be
+   * called.
+   */
   checkApiService?: ((service: KubeObject) => Promise<string | undefined>) | undefined;
   /** Signs a certificate request. If it is absent or returns undefined, this cluster does not have the signer. */
   signRequest?: SignRequest | undefined;
-  /** Calls the controller's part of a CSI driver on a node that has it; absent: no driver is called. */
+  /** Calls the controller service of a CSI driver on a node that runs it. If absent, no driver is called. */
   callDriver?: CallDriver | undefined;
-  /** The nodes with a whole copy of a replicated volume; undefined if it is none. Absent if this cluster has no such volumes. */
+  /**
+   * Returns the nodes with an in-sync copy of a replicated volume; undefined for other volumes. Absent if this cluster
+   * has no replicated volumes.
+   */
   wholeCopies?: ((volume: PersistentVolume) => readonly string[] | undefined) | undefined;
-  /** A document of another API server; undefined: none serves this group and version. */
+  /** Reads a document from an aggregated API server. Returns undefined if no server serves this group and version. */
   readApi?: ((group: string, version: string, path: string) => Promise<unknown>) | undefined;
-  /** Calls another API server; absent: its objects in a deleted namespace stay there. */
+  /**
+   * Calls an aggregated API server. If absent, that server's objects are not removed when their namespace is deleted.
+   */
   askApi?: AskApi | undefined;
-  /** For experiments: the machines that decide in place of the built-in ones, by kind (actors/lifecycles.ts). */
+  /** State machines, keyed by kind, that replace the built-in ones in experiments (actors/lifecycles.ts). */
   machines?: Readonly<Record<string, AnyStateMachine>> | undefined;
 }
 
@@ -65,19 +76,19 @@ export interface ControllerContext {
 export interface ControllerConfig {
   /** A node whose Lease and status did not change for this long is Unknown (node-monitor-grace-period). */
   nodeMonitorGraceMs: number;
-  /** Pods of such a node are deleted after this long when their tolerations do not say otherwise. */
+  /** Pods on an unresponsive node are deleted after this long, unless their tolerations specify another time. */
   podEvictionMs: number;
-  /** The most ended Pods that are kept. Beyond it the oldest are deleted (terminated-pod-gc-threshold). */
+  /** The maximum number of terminated Pods. Beyond it the oldest are deleted (terminated-pod-gc-threshold). */
   endedPodsMax: number;
   /** Events older than this are deleted. */
   eventTtlMs: number;
-  /** The most Events that are kept, about 100 MB. Beyond it the oldest are deleted before their time. */
+  /** The maximum number of stored Events, about 100 MB. Beyond it the oldest are deleted before they expire. */
   eventsMax: number;
   /** The interval of the sweeps for old Events and orphaned Pods. */
   sweepMs: number;
   /** PEM of the API's serving CA, published as kube-root-ca.crt; none is published while it is empty. */
   rootCa: string;
-  /** Address ranges for Services of type LoadBalancer; none: another load balancer serves them. */
+  /** Address ranges for Services of type LoadBalancer. If empty, another load balancer serves those Services. */
   balancerAddresses: readonly string[];
   /** Returns true if this node is in contact with the given one; if absent, all nodes count as reachable. */
   isHeard?: (node: string) => boolean | Promise<boolean>;
@@ -94,10 +105,11 @@ export const DEFAULT_CONFIG: ControllerConfig = {
   balancerAddresses: [],
 };
 
-/** The settings for a cluster on one machine, where a node that is silent for ten seconds is gone. */
+/** The settings for a cluster on one machine, where a node that is unresponsive for ten seconds counts as down. */
 export const LOCAL_CONFIG: ControllerConfig = { ...DEFAULT_CONFIG, nodeMonitorGraceMs: 10_000, podEvictionMs: 10_000 };
 
 /**
- * Writes under the fence of a term. Callers wait for the result, so the number of a queue's workers bounds the waiting writes.
+ * Performs a write fenced by a leader term. Callers wait for the result, so a queue's worker count bounds the number of
+ * pending writes.
  */
 export type WriteInLots = (term: number, write: Write) => Promise<KubeObject>;

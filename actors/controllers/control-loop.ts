@@ -1,6 +1,6 @@
 /**
- * Duties of the leader that do not follow the life of an object: a control loop over keys that need attention, or a sweep on a
- * timer. Both end with the term, and their writes carry it.
+ * Leader duties that do not follow an object's lifecycle: a control loop over a queue of keys, or a periodic sweep.
+ * Both stop when the term ends, and their writes are fenced by it.
  * Read next: define-controller.ts (controllers that follow one object), controllers.ts (the table of all).
  */
 import { isApiError, type StatusReason } from '#src/api/api-error.ts';
@@ -20,32 +20,35 @@ const NOT_LISTED: ExpiringProblemKind = {
 };
 
 export interface ControlLoop {
-  /** This node leads from now on. */
+  /** Starts the loop when this node becomes the leader. */
   start(term: number): void;
   stop(): void;
-  /** Settings have changed: everything is looked at again. */
+  /** Reconciles everything again after a change of settings. */
   refresh?(): void;
 }
 
 export interface KeyedLoop extends ControlLoop {
-  /** Handles this key soon, since something about it changed. On a follower it does nothing. */
+  /** Enqueues a key for reconciling because something about it changed. On a follower it does nothing. */
   look(key: string): void;
-  /** Handles this key after a delay, whatever happens until then; the last call counts. */
+  /**
+   * Enqueues a key after a delay, regardless of reconciles in between. A later call for the same key replaces the
+   * timer.
+   */
   lookAfter(key: string, delayMs: number): void;
   refresh(): void;
 }
 
 export interface KeyedLoopParts {
-  /** The name of its queue in logs and metrics. */
+  /** The name of the loop's queue in logs and metrics. */
   name: string;
-  /** Keys handled side by side; many where their writes go in lots. */
+  /** The number of keys handled concurrently. Loops whose writes are batched use many workers. */
   workers?: number;
-  /** The keys that may need attention when this node begins to lead. */
+  /** Returns the keys to reconcile when this node becomes the leader. */
   keys: () => Iterable<string>;
   handle: (key: string, term: number) => Promise<void>;
   /**
-   * Refusals that only say that a copy was old: the change that is on its way brings the key back. By default a conflict and an
-   * object that is gone. Others are tried again after a while.
+   * Error reasons that only mean that the cache was stale, so that the pending watch event requeues the key. The
+   * default is Conflict and NotFound. Other errors are retried after a delay.
    */
   outdated?: readonly StatusReason[];
 }
@@ -104,7 +107,7 @@ export function keyedLoop(context: ControllerContext, parts: KeyedLoopParts): Ke
   };
 }
 
-/** Runs a sweep on a timer: the next one is armed when the last has ended. */
+/** Creates a loop that runs a sweep periodically. The next sweep is scheduled when the previous one has finished. */
 export function everySweep(
   context: ControllerContext,
   name: string,

@@ -1,9 +1,10 @@
 /**
- * The control loops: informers that stay warm on every voter, and duties that run on the leader only, each write
- * fenced by its term. A new leader starts by observing: everything is derived from stored objects.
+ * The controller manager: informers that stay warm on every voter, and controllers ("duties") that run only on the
+ * leader, with each write fenced by its term. A new leader starts by observing, since all state is derived from stored
+ * objects.
  * Owns: the informers, the actor hosts, the sweeps. Reads and writes only through the Client.
  * Imports: std, ports, api, actors, registry's Client and informer. Never: kubelet, scheduler, the store.
- * Read next: actor-host.ts (how an actor lives), informers.ts, garbage-collector.ts.
+ * Read next: actor-host.ts (the lifecycle of an actor), informers.ts, garbage-collector.ts.
  */
 import { releaseJobPods } from '#actors/job/job-pods.ts';
 import type { Life } from '#actors/life.ts';
@@ -63,14 +64,19 @@ import { keyOf } from '#src/client/object-copy.ts';
 export { DEFAULT_CONFIG, LOCAL_CONFIG, type ControllerConfig } from './context.ts';
 export type { ActorView, Transition } from './actor-host.ts';
 
-/** Duties would hold up the writes that have waited for this leader: those go first. */
+/**
+ * The delay before a new leader starts its controllers, so that client writes that waited for the election go first.
+ */
 const BEGIN_LATER_MS = 100;
 export { BEGIN_LATER_MS as TAKE_OFFICE_MS };
-/** … and from then on between the duties, too: each starts after a pause of this many times the previous one's duration. */
+/**
+ * Each controller starts after a pause of this many times the previous one's start-up time, so that client writes can
+ * run in between.
+ */
 const RESTS = 2;
 const REST_MS_MAX = 20;
 
-/** Controllers of objects (define-controller.ts). */
+/** The controllers that follow individual objects (define-controller.ts), keyed by name. */
 const DEFINED: Readonly<Record<string, Controller>> = {
   node: nodes,
   deployment: deployments,
@@ -120,11 +126,14 @@ const LOOPS: Readonly<Record<string, (context: ControllerContext) => ControlLoop
 export const CONTROLLER_NAMES: readonly string[] = Object.keys({ ...DEFINED, ...LOOPS });
 
 export interface ControllersSetup {
-  /** The node's; absent if it has one of its own. */
+  /** The node's shared informer cache. If absent, the controllers create their own. */
   cache?: Cache | undefined;
-  /** Identity system:kube-controller-manager or system:masters. */
+  /** An API client with the identity system:kube-controller-manager or system:masters. */
   client: Client;
-  /** For experiments: a client for each controller, by its name. A controller that gets none does not run. */
+  /**
+   * For experiments: returns the client for a controller, given its name. A controller that gets no client does not
+   * run.
+   */
   clientOf?: (controller: string) => Client | undefined;
   clock: Clock;
   log: Log;
@@ -138,33 +147,33 @@ export interface ControllersSetup {
   callDriver?: ControllerContext['callDriver'];
   wholeCopies?: ControllerContext['wholeCopies'];
   machines?: ControllerContext['machines'];
-  /** For experiments: called for each write of a controller that was refused. */
+  /** For experiments: called for each controller write that is rejected. */
   onRefusal?: ((write: Write) => void) | undefined;
-  /** The controllers in addition to those that every cluster has. */
+  /** Additional controllers, beyond those that every cluster has. */
   more?: readonly Controller[];
   /** Called at each transition of an actor, for tests. */
   onTransition?: TransitionHandler;
 }
 
 export interface Controllers {
-  /** Lists and watches, on every voter, from the start. Idempotent. */
+  /** Starts the informers. Every voter calls it at startup. Idempotent. */
   warm(): void;
-  /** Resolves when the copies have everything that the store has now. */
+  /** Resolves when the informers have seen everything that is in the store now. */
   caughtUp(): Promise<unknown>;
   /**
-   * Leader duties of this term begin, not before the copies have all that the store has now. Call when the term's no-op is
-   * applied: then that is all that earlier leaders wrote.
+   * Starts the controllers for this term, once the informers have seen everything that is in the store now. Call it
+   * after the term's no-op entry is applied, so that the store has all writes of earlier leaders.
    */
   start(term: number): void;
-  /** Leader duties end: timers are cancelled, actors dropped. The informers stay warm. */
+  /** Stops the controllers: cancels timers and drops actors. The informers stay warm. */
   stop(): void;
-  /** stop(), and the informers too. */
+  /** Stops the controllers and the informers. */
   close(): void;
   /** Live actors, for `kontiki actors`. Empty on followers. */
   listActors(): ActorView[];
   /** The view of one object, settled or not; undefined when there is none, or no controller manages its kind. */
   viewActor(of: { kind: string; namespace: string; name: string }): ActorView | undefined;
-  /** The life of each kind, for docs/reference/lifecycles.md. */
+  /** The lifecycle of each kind, for docs/reference/lifecycles.md. */
   lives(): { kind: string; life: Life }[];
   /** Changes settings in place, e.g. the root CA once it is known. Values apply from the next decision on. */
   configure(config: Partial<ControllerConfig>): void;
@@ -222,7 +231,7 @@ export function createControllers(setup: ControllersSetup): Controllers {
   let waiting: Timer | undefined;
   let run = 0;
 
-  /** Starts one duty in each turn of the event loop, since each scans all of its objects. */
+  /** Starts one controller per event-loop turn, since each scans all of its objects. */
   const begin = async (term: number, ofRun: number) => {
     log.info('leader duties begin', { term });
     const starts = [
@@ -258,7 +267,7 @@ export function createControllers(setup: ControllersSetup): Controllers {
       informers.start();
       const thisRun = run;
       waiting = clock.after(BEGIN_LATER_MS, () => {
-        // Plans from older copies would make or delete Pods twice.
+        // Wait for the informers: plans made from a stale cache would create or delete Pods twice.
         void informers.caughtUp().then(() => {
           if (thisRun === run) void begin(term, thisRun);
         });

@@ -1,19 +1,25 @@
-/** Every custom resource, for the garbage collector: one copy per storage, as definitions come and go. */
+/**
+ * Metadata informers for all custom resources, used by the garbage collector. There is one per storage prefix, started
+ * and stopped as CustomResourceDefinitions change.
+ */
 import type { Kind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Cache, MetadataOnly } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import type { Informer } from '#src/client/informer.ts';
 
-/** The answered function is called when the copy ends: its kind is served no more, or in another version. */
+/**
+ * A listener for a new informer. The function that it returns is called when the informer stops, because its kind is no
+ * longer served or has another version.
+ */
 type Follow = (kind: Kind, informer: Informer<MetadataOnly>) => () => void;
 
 export interface CustomInformers {
-  /** Called for each copy before it is filled, those to come included. */
+  /** Registers a listener that is called for each current and future informer, before the informer is filled. */
   follow(listener: Follow): void;
-  /** Returns true if all copies have been listed. A kind whose conversion fails is never listed. */
+  /** Returns true if all informers have completed their list. A kind whose conversion fails never does. */
   isSynced(): boolean;
-  /** Resolves when the present copies have all that this node's store had at the call. */
+  /** Resolves when the current informers have seen everything that this node's store had at the time of the call. */
   caughtUp(): Promise<unknown>;
   stop(): void;
 }
@@ -21,7 +27,7 @@ export interface CustomInformers {
 export function createCustomInformers(setup: {
   client: Client;
   cache: Cache;
-  /** The copy of the definitions. */
+  /** The informer for CustomResourceDefinitions. */
   definitions: Informer<KubeObject>;
 }): CustomInformers {
   const { client, cache, definitions } = setup;
@@ -60,7 +66,7 @@ export function createCustomInformers(setup: {
   };
 }
 
-/** The kinds without repetition: one for each storage, in the preferred version. */
+/** Returns one kind for each storage prefix, in the preferred version. */
 export function oncePerStorage(kinds: readonly Kind[]): Kind[] {
   const found = new Map<string, Kind>();
   for (const kind of kinds) if (!found.has(kind.storagePrefix)) found.set(kind.storagePrefix, kind);

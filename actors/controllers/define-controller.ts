@@ -1,7 +1,7 @@
 /**
- * A controller in one piece: which objects it manages, what wakes them, what they need, and how that is done. The rest is
- * common: the queue, the fence of the term, waiting for its own writes, back-off, the status, Events, `kontiki actors`.
- * Writes of many objects that are wanted at the same time become one proposal.
+ * Defines a controller declaratively: the objects that it manages, what wakes them, what they need, and how that is
+ * done. The rest is shared code: the queue, term fencing, waiting for the controller's own writes, back-off, status,
+ * Events and `kontiki actors`. Concurrent writes of many objects are batched into one Raft proposal.
  * Read next: actors/machine.ts (a kind with a machine), actors/plan.ts (a kind with a plan), docs/CONTRIBUTING.md.
  */
 import type { AnyStateMachine } from 'xstate';
@@ -22,38 +22,38 @@ import type { Wake } from './wakes.ts';
 
 interface Definition<T extends KubeObject, Input, I extends Intent> extends Identity {
   readonly resource: ResourceRef;
-  /** The other resources that `observe` reads whole. */
+  /** The other resources of which `observe` needs full objects, not only metadata. */
   readonly reads?: readonly ResourceRef[];
   readonly wakes: readonly Wake[];
-  /** Synchronous, from the node's copies, which are never changed. */
+  /** Gathers the input for one object, synchronously, from the informers. It must not modify the cached objects. */
   observe(object: T, informers: Informers, config: ControllerConfig): Input;
-  /** The states of the parts that an observation names. */
+  /** The state table for the object's parts, if observations report parts. */
   readonly partLife?: StateTable;
   readonly perform: { [K in I['kind']]: (intent: Extract<I, { kind: K }>, act: Act<T>) => Promise<void> };
 }
 
-/** A controller whose plan decides. */
+/** The definition of a controller that is driven by a plan function. */
 export interface ControllerDefinition<
   T extends KubeObject,
   Input,
   P extends Plan<I>,
   I extends Intent,
 > extends Definition<T, Input, I> {
-  /** Pure. */
+  /** Computes the plan for one object. Pure. */
   plan(this: void, input: Input, now: WatchedNow): P;
-  /** It has each state that a plan names. */
+  /** The state table. It must contain every state that a plan can name. */
   readonly life: StateTable;
 }
 
-/** A controller whose machine decides. */
+/** The definition of a controller that is driven by a state machine. */
 interface MachineDefinition<T extends KubeObject, Input, I extends Intent> extends Definition<T, Input, I> {
-  /** Pure: counts, ranks and computes the status. */
+  /** Computes the observation for the machine: counts, rankings and the status. Pure. */
   facts(this: void, input: Input, now: WatchedNow): Observation;
   readonly machine: AnyStateMachine;
 }
 
 export interface Controller {
-  /** Resources that have to be held whole. */
+  /** The resources whose full objects must be cached, not only their metadata. */
   readonly reads: readonly ResourceRef[];
   host(context: ControllerContext): { host: ActorHost; keys: () => string[] };
 }
@@ -64,7 +64,10 @@ export function defineController<T extends KubeObject, Input, P extends Plan<I>,
   return controllerOf(definition, definition.plan, () => definition.life);
 }
 
-/** An experiment may replace the machine (`ControllerContext.machines`). */
+/**
+ * Defines a controller that is driven by a state machine. An experiment may replace the machine
+ * (`ControllerContext.machines`).
+ */
 export function defineMachineController<T extends KubeObject, Input, I extends Intent>(
   definition: MachineDefinition<T, Input, I>,
 ): Controller {
@@ -109,13 +112,13 @@ function controllerOf<T extends KubeObject, Input, I extends Intent>(
         log,
         informerFor: informers.metadata,
         metrics,
-        // The workers wait for the same proposal.
+        // One worker per write of a batch, since the workers wait for the same proposal.
         workers: LOT_WRITES_MAX,
       });
       informer.onChange((type, object, previous) => {
         const key = objectKey(object);
         if (type === 'DELETED') {
-          // The notes also are dropped when another node leads, and no actor reconciles the object any more.
+          // Forget the recorded Events here, because on a follower no actor reconciles the object and would do so.
           notes.forget(key);
           host.ended(key);
         }
@@ -146,7 +149,7 @@ function performerOf<T extends KubeObject, Input, I extends Intent>(
   };
 }
 
-/** Records notes as Events, but not again while the observations of an object keep producing the same ones. */
+/** Records planned Events, but does not repeat them while an object's observations keep producing the same ones. */
 function createNotes(context: ControllerContext, identity: Identity) {
   const reported = new Map<string, string>();
   return {

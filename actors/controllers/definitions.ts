@@ -1,5 +1,5 @@
 /**
- * Empties a CustomResourceDefinition that is being deleted, then lets it go (its cleanup finalizer).
+ * Deletes all objects of a terminating CustomResourceDefinition, then removes its cleanup finalizer.
  * After kubernetes/staging/src/k8s.io/apiextensions-apiserver/pkg/controller/finalizer, 1.36.
  */
 import { type ConditionLike, formatTime, type KubeObject, withCondition } from '#src/api/object.ts';
@@ -10,13 +10,16 @@ import { type ControlLoop, keyedLoop } from './control-loop.ts';
 import { dependentsOfKinds } from './kind-dependents.ts';
 
 export const CLEANUP_FINALIZER = 'customresourcecleanup.apiextensions.k8s.io';
-/** Objects looked at and deleted at a time. */
+/** The number of objects that are listed and deleted in one batch. */
 export const CLEANUP_LOT_OBJECTS = 500;
-/** Lots of one turn; the rest is the next turn's. */
+/** The maximum number of batches per reconcile. The next reconcile continues with the rest. */
 const CLEANUP_LOTS_MAX = 20;
-/** Objects that finalizers hold are looked at again after this. */
+/** The delay before rechecking objects that finalizers still hold. */
 export const CLEANUP_AGAIN_MS = 5_000;
-/** An empty definition waits so long for the garbage collector, whose deletions may be refused, and looks again after this. */
+/**
+ * The longest time that an empty definition waits for the garbage collector, whose deletions may be rejected. The next
+ * constant is the shortest recheck interval.
+ */
 export const DEPENDENTS_WAIT_MS = 30_000;
 const DEPENDENTS_AGAIN_MS = 250;
 
@@ -29,11 +32,12 @@ export function cleanUpDefinitions(context: ControllerContext): ControlLoop {
   const { client, clock, informers } = context;
   const definitions = informers.whole<Definition>(CUSTOM_RESOURCE_DEFINITIONS);
   /**
-   * The places in the lists where the next turn continues: objects that finalizers hold must not hide the others behind them.
+   * The continue token at which each definition's next reconcile resumes, so that objects held by finalizers do not
+   * hide those listed after them.
    */
   const places = new Map<string, string>();
   const hasDependents = dependentsOfKinds(informers);
-  /** By name: when a definition was first found empty. */
+  /** The time at which each definition was first found empty, keyed by name. */
   const emptySinceMs = new Map<string, number>();
   const handle = async (name: string, term: number): Promise<void> => {
     const definition = definitions.get(undefined, name);
@@ -60,14 +64,14 @@ export function cleanUpDefinitions(context: ControllerContext): ControlLoop {
   const kindsOf = ({ spec }: Definition) =>
     client.kinds().filter((one) => one.group === spec?.group && one.resource === spec.names?.plural);
 
-  /** Deletes the objects of a definition, and returns how many are still there. */
+  /** Deletes the objects of a definition, and returns how many remain. */
   const empty = async (definition: Definition, term: number): Promise<number> => {
     const [kind] = kindsOf(definition);
-    // Never served, so never filled.
+    // A kind that was never served has no objects.
     if (kind?.custom === undefined) return 0;
     const name = definition.metadata?.name ?? '';
     let next = places.get(name);
-    // If the place is too old by now, the next turn starts over.
+    // If the continue token has expired, the next reconcile starts over.
     places.delete(name);
     let lots = 0;
     do {

@@ -1,4 +1,4 @@
-/** Events that are old go in bounded sweeps; what is left is the next sweep's. */
+/** Deletes old Events in bounded sweeps. The next sweep handles whatever is left. */
 import type { Event } from '#src/api/objects/event.ts';
 import { EVENTS } from '#src/api/resources.ts';
 import { batchSizeOf, type Client, type Write } from '#src/client/client.ts';
@@ -6,33 +6,33 @@ import { expiredBeforeMs, isInFuture, watchClock } from '#src/base/stored-time.t
 import type { ControllerContext } from './context.ts';
 import { type ControlLoop, everySweep } from './control-loop.ts';
 
-/** Deleted per sweep. */
+/** The maximum number of Events deleted per sweep. */
 export const EVENTS_PER_SWEEP = 5_000;
 export const EVENTS_PER_PAGE = 500;
 /** How many of the oldest Events a full scan keeps in memory: about 5 MB. */
 export const EVENTS_REMEMBERED = 20_000;
-/** The clock of a machine may be ahead by this much. */
+/** The tolerated skew of a machine's clock into the future. */
 const AHEAD_MS_MAX = 600_000;
 
 interface Remembered {
   readonly seenMs: number;
   readonly namespace: string;
   readonly name: string;
-  /** A repetition makes it young again. */
+  /** The scanned version of the Event. A repeated Event has a newer version and is no longer old. */
   readonly resourceVersion: string;
 }
 
 interface Oldest {
-  /** The oldest first. */
+  /** The oldest Events, oldest first. */
   readonly events: Remembered[];
-  /** Events that are not among them were seen later than this, or written since. */
+  /** Every Event that is not in `events` was last seen after this time, or was written after the scan. */
   readonly throughMs: number;
 }
 
 /**
- * Deletes Events older than the setting, and the oldest ones beyond the greatest number, in bounded sweeps. The result of one
- * full scan serves the sweeps until the oldest that it found are gone, so that a sweep costs as much as it deletes, not as
- * much as there is.
+ * Deletes Events older than the TTL, and the oldest ones beyond the maximum count, in bounded sweeps. The result of one
+ * full scan is reused until the Events that it found are deleted, so the cost of a sweep depends on how many Events it
+ * deletes, not on how many exist.
  */
 export function expireEvents(context: ControllerContext): ControlLoop {
   const { client, clock, config } = context;
@@ -42,7 +42,7 @@ export function expireEvents(context: ControllerContext): ControlLoop {
     const now = readClock();
     const { nowMs } = now;
     const oldMs = expiredBeforeMs(config.eventTtlMs, now);
-    // A scan by a clock that was ahead would stand for the Events of all the days in between.
+    // Discard a scan made while the clock was ahead: it would wrongly claim to cover all Events up to that future time.
     if (isInFuture(oldest.throughMs, nowMs)) oldest = { events: [], throughMs: 0 };
     const surplus = (await countEvents(client)) - config.eventsMax;
     const isShort = oldest.throughMs < oldMs || oldest.events.length < surplus;
@@ -68,7 +68,7 @@ async function countEvents(client: Client): Promise<number> {
   return items.length + (metadata.remainingItemCount ?? 0);
 }
 
-/** Looks at all: young ones that come first in order of their keys must not hide the old ones behind them. */
+/** Scans all Events for the oldest ones. A partial scan would miss old Events whose keys sort after recent ones. */
 async function findOldest(client: Client, nowMs: number): Promise<Oldest> {
   let events: Remembered[] = [];
   let throughMs = nowMs;
@@ -94,7 +94,10 @@ async function findOldest(client: Client, nowMs: number): Promise<Oldest> {
   return { events, throughMs };
 }
 
-/** The time of the Event according to its writer; but a time far in the future would keep the Event forever. */
+/**
+ * Returns the time that the Event's writer reported. A time far in the future would keep the Event forever, so the
+ * creation time is used instead.
+ */
 function lastSeenMs({ series, lastTimestamp, eventTime, metadata }: Event, nowMs: number): number {
   const createdMs = Date.parse(metadata.creationTimestamp ?? '') || 0;
   const reportedMs = Date.parse(series?.lastObservedTime ?? lastTimestamp ?? eventTime ?? '') || createdMs;

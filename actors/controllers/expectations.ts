@@ -1,24 +1,25 @@
 /**
- * The changes that the informers must have seen before an object is planned again: the newest revision written per resource,
- * and the objects deleted. A plan from an older copy would make or delete Pods twice. Revisions are one counter for the whole
- * store, so "the informer of pods has passed revision r" means that every Pod written up to r is seen.
+ * The changes that the informers must have seen before an object is planned again: the newest revision written per
+ * resource, and the objects deleted. A plan made from a stale cache would create or delete Pods twice. Revisions are
+ * one counter for the whole store, so once the Pod informer has passed revision r, it has seen every Pod written up to
+ * r.
  */
 import type { KubeObject } from '#src/api/object.ts';
 import { resourceName, type ResourceRef } from '#src/api/resources.ts';
 import type { Write } from '#src/client/client.ts';
 import type { Informer } from '#src/client/informer.ts';
 
-/** The copy a resource is read from, if this controller watches it. */
+/** Returns the informer for a resource, or undefined if this controller does not watch it. */
 export type InformerFor = (resource: ResourceRef) => Informer<KubeObject> | undefined;
 
 export interface Expectations {
   wrote(resource: ResourceRef, object: KubeObject): void;
   deleted(resource: ResourceRef, object: { namespace: string; name: string; uid: string }): void;
-  /** Notes a write that was answered with `object`. */
+  /** Records a write whose response was `object`. */
   effectOf(write: Write, object: KubeObject): void;
-  /** Forgets what has been seen. */
+  /** Drops the expectations that the informers have met, and returns true if none remain. */
   caughtUp(): boolean;
-  /** Resolves when a copy that is waited for has been listed again; undefined: none is being listed. */
+  /** Resolves when an awaited informer has finished relisting; undefined if none is relisting. */
   listed(): Promise<void> | undefined;
 }
 

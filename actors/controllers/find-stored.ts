@@ -1,4 +1,7 @@
-/** Asks a quorum whether an object exists: before a step that cannot be undone, a copy that may be behind is not enough. */
+/**
+ * Checks with a quorum read whether an object exists. A possibly stale cache is not enough before a step that cannot be
+ * undone.
+ */
 import { isApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';

@@ -1,4 +1,6 @@
-/** FlowSchemas report whether the priority level that they name exists: the column MISSINGPL of kubectl. */
+/**
+ * Reports in each FlowSchema's status whether its priority level exists. kubectl shows this in the column MISSINGPL.
+ */
 import type { Plan } from '#actors/plan.ts';
 import { type ConditionLike, findCondition, formatTime, type KubeObject, withCondition } from '#src/api/object.ts';
 import { FLOW_SCHEMAS, PRIORITY_LEVELS } from '#src/api/resources.ts';

@@ -19,10 +19,13 @@ import type { MetadataOnly } from '#src/client/cache.ts';
 import { objectKey } from '#src/client/object-copy.ts';
 
 const ORPHAN = 'orphan';
-/** A new leader waits this long for the copies of custom resources, as Kubernetes does, and checks again after this. */
+/**
+ * The longest time that a new leader waits for the custom resource informers to sync, as in Kubernetes. The next
+ * constant is the recheck interval.
+ */
 const CUSTOM_WAIT_MS = 30_000;
 const CUSTOM_AGAIN_MS = 500;
-/** The longest wait for the copies of custom resources whose kind is being removed. */
+/** The longest wait for custom resource informers to catch up, since their kind may be being removed. */
 const CUSTOM_SEEN_MS = 1_000;
 
 export function collectGarbage(context: ControllerContext): ControlLoop {
@@ -30,11 +33,11 @@ export function collectGarbage(context: ControllerContext): ControlLoop {
     const { uid = '', ownerReferences = [] } = object.metadata ?? {};
     if (isGone) {
       for (const dependent of graph.dependentsOf(uid)) loop.look(dependent);
-      // An owner in the foreground may have waited for this one.
+      // An owner that is being deleted in the foreground may have been waiting for this object.
       for (const owner of ownerReferences) loop.look(owner.uid);
     } else if (concerns(object, previous)) {
       loop.look(uid);
-      // An owner in the foreground may no longer be blocked by it.
+      // An owner that is being deleted in the foreground may no longer be blocked by this object.
       for (const owner of previous?.metadata?.ownerReferences ?? []) loop.look(owner.uid);
     }
   });
@@ -43,9 +46,12 @@ export function collectGarbage(context: ControllerContext): ControlLoop {
   const { clock, informers } = context;
   let beganMs = 0;
   let term = 0;
-  /** The term in which the copies of custom resources have all that its leader found. */
+  /** The last term in which the custom resource informers have caught up with the store. */
   let caughtUpTerm = 0;
-  /** Dependents that are not known yet would not be let go, but deleted once their owner has gone. */
+  /**
+   * Returns true while the graph may lack dependents. Those would not be orphaned, and would be deleted once their
+   * owner is gone.
+   */
   const mayMissDependents = (): boolean =>
     clock.monotonicMs() - beganMs < CUSTOM_WAIT_MS && !(caughtUpTerm === term && informers.custom.isSynced());
   const loop = keyedLoop(context, {
@@ -86,8 +92,9 @@ export function collectGarbage(context: ControllerContext): ControlLoop {
 }
 
 /**
- * Resolves when the graph has all that was written before: each kind is followed by itself, and the end of an owner may be seen
- * before the dependents that were made just then. All who ask in one turn wait for the same.
+ * Returns a function that waits until the graph has seen all earlier writes. Each kind has its own informer, so an
+ * owner's deletion may be seen before dependents created just before it. All callers in one event-loop turn share one
+ * wait.
  */
 function allSeen({ informers, clock }: ControllerContext): () => Promise<void> {
   const customSeen = (): Promise<void> =>
@@ -103,14 +110,14 @@ function allSeen({ informers, clock }: ControllerContext): () => Promise<void> {
     next ??= new Promise<void>((resolve) => clock.soon(resolve)).then(async () => {
       next = undefined;
       await informers.caughtUp();
-      // An object whose conversion fails is never listed.
+      // Skip the wait if an informer is not synced: a kind whose conversion fails is never listed.
       if (informers.custom.isSynced()) await customSeen();
     });
     return next;
   };
 }
 
-/** Decides and carries out what one object needs. */
+/** Decides on and performs the garbage collection of one object. */
 class Collector {
   readonly #context: ControllerContext;
   readonly #graph: OwnerGraph;
@@ -163,8 +170,8 @@ class Collector {
   }
 
   /**
-   * Ends the block of an owner in the foreground. Dependents that are being deleted in the foreground form a cycle: then none
-   * may block its owner.
+   * Breaks a cycle of foreground deletions. If this object's dependents are themselves being deleted in the foreground,
+   * it stops blocking its owners.
    */
   async #unblock(known: Known, term: number): Promise<Known> {
     const { uid = '', ownerReferences = [] } = known.object.metadata ?? {};
@@ -184,11 +191,12 @@ class Collector {
     const blocks = ({ object }: Known): boolean =>
       object.metadata?.ownerReferences?.find((owner) => owner.uid === uid)?.blockOwnerDeletion === true;
     if (dependents.some(blocks)) return dependents.forEach(look);
-    // The finalizer goes last: another one may keep the owner, and a new leader would then not know that its dependents have to go.
+    // Remove the finalizer last: another finalizer may keep the owner alive, and a new leader would then not know that
+    // its dependents must be deleted.
     const judge = (dependent: Known): Promise<void> =>
       this.#checkOwners(dependent, term).catch((error: unknown) => {
         if (!isApiError(error) || isFenced(error)) throw error;
-        // A refusal must not make it block its owner.
+        // Requeue the dependent, so that a rejected write does not make it block its owner.
         look(dependent);
       });
     await Promise.all(dependents.filter(({ object }) => object.metadata?.deletionTimestamp === undefined).map(judge));
@@ -207,10 +215,10 @@ class Collector {
       }),
     );
     for (const one of released) {
-      // A dependent that is gone by now is done; the others still have to be handled.
+      // Ignore dependents that are already deleted; any other failure must be retried.
       if (one.status === 'rejected' && !isApiError(one.reason, 'NotFound')) throw one.reason;
     }
-    // A controller that was about to make another one has done so by now.
+    // Wait for the informers, in case a controller was just creating another dependent.
     if (dependents.size > 0) await this.#seen();
     if ([...this.#graph.dependentsOf(uid)].some((dependent) => !dependents.has(dependent))) {
       this.#enqueue(uid);
@@ -219,7 +227,7 @@ class Collector {
     await this.#patch(known, { finalizers: finalizers.filter((finalizer) => finalizer !== ORPHAN) }, term);
   }
 
-  /** Patches the metadata, if the object still has the revision that was decided from. */
+  /** Patches the metadata, provided that the object still has the resourceVersion on which the decision was based. */
   async #patch({ kind, object }: Known, metadata: object, term: number): Promise<KubeObject> {
     const { name = '', namespace, resourceVersion } = object.metadata ?? {};
     const patch = { type: 'merge' as const, body: { metadata: { resourceVersion, ...metadata } } };
@@ -235,14 +243,15 @@ class Collector {
     const { name = '', namespace, uid = '', resourceVersion = '' } = object.metadata ?? {};
     const log = this.#context.log.scope('garbage-collector');
     log.debug('deleting what nobody owns', { resource: resourceName(kind), object: objectKey(object) });
-    // The revision too: an owner may have been given to it meanwhile.
+    // Also require the resourceVersion, because the object may have been adopted meanwhile.
     const options = { propagationPolicy, preconditions: { uid, resourceVersion } };
     const place = { name, ...(namespace === undefined ? {} : { namespace }) };
     try {
       await this.#context.write(term, { verb: 'delete', resource: kind, ...place, options });
     } catch (error) {
       if (!isApiError(error, 'Conflict') || isFenced(error)) throw error;
-      // The object changed, perhaps only in its status, which the copies do not follow: a Pod that starts.
+      // Retry, since the change may be a status update (such as a starting Pod's) that the metadata informers do not
+      // report.
       this.#enqueue(uid);
     }
   }
@@ -263,7 +272,7 @@ function foreignOwners(context: ControllerContext): (dependent: Known, reference
   };
 }
 
-/** Status changes of Pods are most of what is watched, and none of our business. */
+/** Returns true if a change matters for garbage collection. Most watch events are Pod status updates, which do not. */
 function concerns(object: KubeObject, previous: KubeObject | undefined): boolean {
   const { ownerReferences = [], finalizers = [], deletionTimestamp } = object.metadata ?? {};
   if (deletionTimestamp !== undefined) return finalizers.includes(FOREGROUND) || finalizers.includes(ORPHAN);
@@ -277,28 +286,31 @@ function differs(a: OwnerReference, b: OwnerReference | undefined): boolean {
   return a.uid !== b?.uid || a.blockOwnerDeletion !== b.blockOwnerDeletion;
 }
 
-/** Finds out if the owner that a reference names exists: from the node's cache, or else by a request. */
+/** Finds out whether the owner in an owner reference exists, from the node's cache or else by a request. */
 const FOREGROUND = 'foregroundDeletion';
 
-/** `waiting`: it is deleted in the foreground, once its dependents are gone. */
+/**
+ * `solid`: the owner exists. `waiting`: the owner is being deleted in the foreground and waits for its dependents.
+ * `absent`: the owner does not exist.
+ */
 type OwnerState = 'solid' | 'waiting' | 'absent';
 
 interface OwnerStates {
   of(dependent: Known, reference: OwnerReference): Promise<OwnerState>;
-  /** Owners may have come since. */
+  /** Clears the cache of absent owners, since they may have been created meanwhile. */
   reset(): void;
 }
 
 function createOwnerStates(setup: {
   client: Client;
   graph: OwnerGraph;
-  /** The owner is in a namespace that the dependent cannot name. */
+  /** Called when the owner is in a namespace that the dependent cannot refer to. */
   onForeign: (dependent: Known, reference: OwnerReference) => void;
 }): OwnerStates {
   const { client, graph, onForeign } = setup;
-  /** Owners known not to exist, so that thousands of dependents ask once. */
+  /** Owners known not to exist, so that thousands of dependents cause only one request. */
   const absent = new BoundedCache<string, true>({ bytesMax: MIB / 2 });
-  /** Being asked for, by thousands of dependents at once. */
+  /** The owner lookups in flight, which thousands of dependents may share. */
   const asked = new Map<string, Promise<boolean>>();
 
   const isThere = async (kind: Kind, { name, uid }: OwnerReference, namespace: string | undefined) => {
@@ -319,7 +331,7 @@ function createOwnerStates(setup: {
     const kind = client.kinds().find((known) => known.apiVersion === apiVersion && known.kind === ownerKind);
     // The kind is not served, so its object cannot be considered deleted.
     if (kind === undefined) return 'solid';
-    // An object of the cluster cannot have an owner in a namespace; it says so, and is left alone.
+    // A cluster-scoped object cannot have a namespaced owner. Report this in an Event and leave the object alone.
     if (kind.namespaced && namespace === undefined) {
       onForeign(dependent, reference);
       return 'solid';
@@ -336,7 +348,7 @@ function createOwnerStates(setup: {
       const owner = graph.get(reference.uid);
       const namespace = dependent.object.metadata?.namespace;
       if (owner !== undefined && isNamedBy(reference, owner, namespace)) return isWaiting(owner) ? 'waiting' : 'solid';
-      // The same uid under another name, kind or namespace names something else.
+      // A reference with the right uid but another name, kind or namespace does not refer to this owner.
       const ownerNamespace = owner?.object.metadata?.namespace;
       if (ownerNamespace !== undefined && ownerNamespace !== namespace) onForeign(dependent, reference);
       return await ask(dependent, reference);
@@ -366,7 +378,7 @@ interface Known {
 /** The graph of owners and dependents among all stored objects, by uid, from the node's cache. */
 class OwnerGraph {
   readonly #known = new Map<string, Known>();
-  /** uids of dependents by uid of owner. */
+  /** The uids of the dependents, keyed by the uid of their owner. */
   readonly #dependents = new Map<string, Set<string>>();
   readonly #onChange: (object: KubeObject, previous: KubeObject | undefined, isGone: boolean) => void;
 
@@ -386,7 +398,7 @@ class OwnerGraph {
     return this.#dependents.get(uid) ?? NOBODY;
   }
 
-  /** The answered function is called when the copy ends. */
+  /** Feeds an informer's objects into the graph. Call the returned function when the informer stops. */
   follow(kind: Kind, informer: Informer<MetadataOnly>): () => void {
     informer.onChange((type, object, previous) => {
       const uid = object.metadata?.uid ?? '';
@@ -401,7 +413,7 @@ class OwnerGraph {
       }
       this.#onChange(object, previous, type === 'DELETED');
     });
-    // The informer of this kind has ended. The next one reports the objects that are still there.
+    // The informer of this kind has stopped. Its replacement will report the objects that still exist.
     return () => {
       for (const [uid, entry] of this.#known) {
         if (entry.kind.storagePrefix !== kind.storagePrefix) continue;

@@ -1,4 +1,7 @@
-/** The informers of the control loops: parts of the node's cache, warm on every voter, with the indices for look-ups. */
+/**
+ * The informers of the control loops, with their indexes. They are part of the node's cache and stay warm on every
+ * voter.
+ */
 import { type Kind, KINDS } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ConfigMap, Lease, Namespace, Secret, ServiceAccount } from '#src/api/objects/namespace.ts';
@@ -42,23 +45,26 @@ export interface Informers {
   readonly leases: Informer<Lease>;
   readonly configMaps: Informer<ConfigMap>;
   readonly serviceAccounts: Informer<ServiceAccount>;
-  /** Secrets that hold the token of a ServiceAccount; no others are kept whole. */
+  /** The Secrets that hold a ServiceAccount token. Of other Secrets only the metadata is cached. */
   readonly tokenSecrets: Informer<Secret>;
   readonly disruptionBudgets: Informer<PodDisruptionBudget>;
   /** Every kind that may own or be owned, for the garbage collector. */
   readonly collected: readonly { kind: Kind; informer: Informer<MetadataOnly> }[];
-  /** Custom resources, as their definitions come and go. */
+  /** The informers for custom resources, which start and stop with their definitions. */
   readonly custom: CustomInformers;
-  /** The copy of a resource that is held with all of its fields. */
+  /** Returns the informer of a resource whose full objects are cached. */
   readonly whole: <T extends KubeObject>(resource: ResourceRef) => Informer<T>;
-  /** The metadata held of a resource; undefined if it is not watched. */
+  /** Returns the metadata-only informer of a resource; undefined if it is not watched. */
   readonly metadata: (resource: ResourceRef) => Informer<MetadataOnly> | undefined;
   /** The earlier name of `metadata`. */
   readonly of: (resource: ResourceRef) => Informer<MetadataOnly> | undefined;
   start(): void;
   stop(): void;
   synced(): Promise<void>;
-  /** Resolves when all informers but `custom` have what this node's store had at the call. */
+  /**
+   * Resolves when all informers except `custom` have seen everything that this node's store had at the time of the
+   * call.
+   */
   caughtUp(): Promise<unknown>;
 }
 
@@ -70,10 +76,10 @@ export const VOLUME_SOURCE = 'volumeSource';
 export const SELECTOR = 'selector';
 export const ACCOUNT = 'account';
 
-/** Controlled objects by their controller, others by `orphan/NAMESPACE`. */
+/** The index of objects by their controller. Objects without one are under `orphan/NAMESPACE`. */
 export const CONTROLLER = 'controller';
 
-/** The resources that control loops outside of the table of controllers read whole. */
+/** The resources of which control loops outside the controller table need full objects. */
 const READ_WHOLE = [
   resources.API_SERVICES,
   resources.CLUSTER_ROLES,
@@ -100,7 +106,10 @@ const byAccount = ({ metadata }: Secret) => [
 ];
 const byType = ({ type }: Secret) => [type ?? ''];
 
-/** `reads`: resources that controllers name in addition to those here. `cache` is the node's; without one it has its own. */
+/**
+ * Creates the informers. `reads` lists additional resources that controllers need. `cache` is the node's shared cache;
+ * if absent, a private one is created.
+ */
 export function createInformers(
   setup: CacheSetup & { cache?: Cache | undefined },
   reads: readonly ResourceRef[] = [],

@@ -5,7 +5,10 @@ import type { Informer } from '#src/client/informer.ts';
 import type { MetadataOnly } from '#src/client/cache.ts';
 import type { Informers } from './informers.ts';
 
-/** The function tells whether the garbage collector still has work for owners of these versions of one kind. It reads all copies. */
+/**
+ * Returns a function that reports whether the garbage collector still has work for owners of the given versions of one
+ * kind. That function scans all informers.
+ */
 export function dependentsOfKinds(informers: Informers): (versions: readonly Kind[]) => boolean {
   const copies = new Set<Informer<MetadataOnly>>(informers.collected.map(({ informer }) => informer));
   informers.custom.follow((_kind, informer) => {

@@ -1,10 +1,13 @@
-/** Writes that many keys ask for at the same time become one proposal, with an answer for each. */
+/** Batches concurrent writes for many keys into one Raft proposal, with a separate result for each write. */
 import type { KubeObject } from '#src/api/object.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { batchSizeOf, type Client, type Write } from '#src/client/client.ts';
 import type { WriteInLots } from './context.ts';
 
-/** Writes in one proposal: to apply them and to notify all watches takes a few milliseconds of one turn. */
+/**
+ * The maximum number of writes in one proposal. Applying them and notifying all watches blocks the event loop for a few
+ * milliseconds.
+ */
 export const LOT_WRITES_MAX = 128;
 
 interface Waiting {

@@ -1,6 +1,6 @@
 /**
- * Deletes Pods that no other controller would: those of nodes that are gone, those that end without ever having had a node, and
- * the oldest of very many that have ended. After kubernetes/pkg/controller/podgc, 1.36.
+ * Deletes Pods that no other controller would: Pods of deleted nodes, terminating Pods that were never scheduled, and
+ * the oldest terminated Pods beyond the limit. After kubernetes/pkg/controller/podgc, 1.36.
  */
 import type { Pod } from '#src/api/objects/pod.ts';
 import { hasEnded } from '#src/api/pod-state.ts';
@@ -14,15 +14,15 @@ import { findStored } from './find-stored.ts';
 import { NODE } from './informers.ts';
 import { removePods } from './pod-writes.ts';
 
-/** Deleted per sweep of each sort. */
+/** The maximum number of Pods of each category that one sweep deletes. */
 const PODS_PER_SWEEP = 500;
-/** A node that vanished may be about to come back (Kubernetes' quarantine). */
+/** The wait before the Pods of a deleted Node are deleted, since the node may return (Kubernetes' quarantine). */
 export const ORPHAN_QUARANTINE_MS = 40_000;
 
 export function collectPods(context: ControllerContext): ControlLoop {
   const { informers, client, clock, config } = context;
   const missingSinceMs = new Map<string, number>();
-  /** The timers of deleted nodes, at whose end their Pods are deleted. */
+  /** A timer for each deleted Node. The node's Pods are deleted when it fires. */
   const timers = new Map<string, Timer>();
   let leading: number | undefined;
   informers.nodes.onChange((type, { metadata }) => {
@@ -40,9 +40,12 @@ export function collectPods(context: ControllerContext): ControlLoop {
     void forsakeIfUnheard(name, timer);
   });
 
-  /** A node that still answers recreates its Node object. One that does not was deleted because it is gone for good. */
+  /**
+   * Deletes a deleted Node's Pods at once if the node is unreachable, since it is then gone for good. A reachable node
+   * recreates its Node object.
+   */
   async function forsakeIfUnheard(name: string, timer: Timer): Promise<void> {
-    // Without an answer the node gets the whole quarantine.
+    // If reachability cannot be determined, wait for the full quarantine.
     const isHeard = await Promise.resolve(config.isHeard?.(name) ?? true).catch(() => true);
     if (isHeard || timers.get(name) !== timer) return;
     timer.cancel();
@@ -75,7 +78,7 @@ export function collectPods(context: ControllerContext): ControlLoop {
     await removePods(pods, writer(term), why);
   }
 
-  /** Nodes of Pods that have been gone for the quarantine. */
+  /** Returns the nodes that still have Pods and have been missing for the whole quarantine. */
   const goneNodes = (): string[] => {
     const names = new Set(informers.pods.list().map((pod) => pod.spec?.nodeName ?? ''));
     names.delete('');

@@ -7,7 +7,10 @@ import { messageOf } from '#src/base/fault.ts';
 import type { Write } from '#src/client/client.ts';
 import type { Act } from './acts.ts';
 
-/** Creates all Pods at once; after a refusal in doubling batches, so that a quota is not asked 500 times. */
+/**
+ * Creates all Pods at once. After a failure it uses doubling batches (slow start), so that a quota does not reject 500
+ * requests.
+ */
 export async function createPods<T extends KubeObject>(act: Act<T>, pods: readonly Pod[]): Promise<void> {
   let batch = act.failures > 0 ? 1 : pods.length;
   for (let made = 0; made < pods.length; made += batch, batch *= 2)
@@ -40,7 +43,10 @@ export async function deletePods<T extends KubeObject>(
   throw refusal;
 }
 
-/** The Pods are created in one proposal, but each has an Event of its own: a quota may admit three of ten. */
+/**
+ * Performs the writes in one proposal, but with a separate result for each, because a quota may admit only some of the
+ * Pods.
+ */
 async function each<T extends KubeObject>(
   act: Act<T>,
   writes: readonly Write[],
@@ -53,7 +59,7 @@ async function each<T extends KubeObject>(
   };
 }
 
-/** Patches the metadata of a Pod. The uid makes it a no-op for another Pod of that name. */
+/** Builds a patch of a Pod's metadata. The uid makes it a no-op for another Pod of the same name. */
 export function patchOf({ metadata }: Pick<Pod, 'metadata'>, change: object): Write {
   const { namespace = '', name = '', uid = '' } = metadata;
   const body = { metadata: { uid, ...change } };
@@ -66,7 +72,10 @@ export function deletionOf({ metadata }: Pick<Pod, 'metadata'>, gracePeriodSecon
   return { verb: 'delete', resource: PODS, namespace, name, options: { ...grace, preconditions: { uid } } };
 }
 
-/** The condition that a Pod gets before the control plane deletes it, so that a Job need not count it as a failure. */
+/**
+ * Builds the write that sets DisruptionTarget on a Pod before the control plane deletes it, so that a Job need not
+ * count it as a failure.
+ */
 export function disruptionOf(pod: Pod, why: { reason: string; message: string }, nowMs: number): Write {
   const condition = {
     type: 'DisruptionTarget',
@@ -79,8 +88,8 @@ export function disruptionOf(pod: Pod, why: { reason: string; message: string },
 }
 
 /**
- * Removes Pods that no kubelet will end. Their status becomes Failed, so that their controllers count them, and they are
- * deleted at once.
+ * Force-deletes Pods that no kubelet will terminate. Their phase is first set to Failed, so that their controllers
+ * count them.
  */
 export async function removePods(
   pods: readonly Pod[],

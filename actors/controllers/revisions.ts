@@ -1,4 +1,4 @@
-/** Carries out what actors/revisions.ts wants, for every kind with such a history. */
+/** Carries out the ControllerRevision intents of actors/revisions.ts, for every kind that has a revision history. */
 import type { RevisionIntent, RevisionsInput } from '#actors/revisions.ts';
 import { controllerReference, type KubeObject } from '#src/api/object.ts';
 import type { ControllerRevision } from '#src/api/objects/workloads.ts';
@@ -6,7 +6,10 @@ import type { Act } from './acts.ts';
 import { CONTROLLER, type Informers } from './informers.ts';
 import { CONTROLLER_REVISIONS } from '#src/api/resources.ts';
 
-/** Reads the revisions for `observe`. The controller has CONTROLLER_REVISIONS in its `reads`, and is woken by them. */
+/**
+ * Reads an object's ControllerRevisions for `observe`. The controller must list `CONTROLLER_REVISIONS` in its `reads`
+ * and be woken by them.
+ */
 export function revisionsFor(
   { metadata }: KubeObject,
   informers: Informers,
@@ -23,7 +26,7 @@ type Performers<T extends KubeObject> = {
   [K in RevisionIntent['kind']]: (intent: Extract<RevisionIntent, { kind: K }>, act: Act<T>) => Promise<void>;
 };
 
-/** The performers of revision intents for `perform`. */
+/** Returns the handlers of the revision intents, for a controller's `perform` table. */
 export function revisionPerformers<T extends KubeObject>(owner: { apiVersion: string; kind: string }): Performers<T> {
   const resource = CONTROLLER_REVISIONS;
   return {

@@ -31,7 +31,7 @@ export function publishRootCa(context: ControllerContext): ControlLoop {
       const map: ConfigMap = { apiVersion: 'v1', kind: 'ConfigMap', metadata, data };
       await client.create(CONFIG_MAPS, map, { term, namespace });
     },
-    // The ConfigMap was made or changed meanwhile, or the namespace is being deleted.
+    // The ConfigMap was created or changed meanwhile, or the namespace is being deleted.
     outdated: ['AlreadyExists', 'Conflict', 'NotFound', 'Forbidden'],
   });
   namespaces.onChange((type, namespace) => {

@@ -1,4 +1,7 @@
-/** Every namespace has a ServiceAccount `default`. After kubernetes/pkg/controller/serviceaccount, 1.36. */
+/**
+ * Ensures that every namespace has a ServiceAccount named `default`. After kubernetes/pkg/controller/serviceaccount,
+ * 1.36.
+ */
 import type { ServiceAccount } from '#src/api/objects/namespace.ts';
 import { SERVICE_ACCOUNTS } from '#src/api/resources.ts';
 import { objectKey } from '#src/client/object-copy.ts';
@@ -20,7 +23,7 @@ export function keepServiceAccounts(context: ControllerContext): ControlLoop {
       const account: ServiceAccount = { apiVersion: 'v1', kind: 'ServiceAccount', metadata };
       await client.create(SERVICE_ACCOUNTS, account, { term, namespace });
     },
-    // The account was made meanwhile, or the namespace is being deleted.
+    // The ServiceAccount was created meanwhile, or the namespace is being deleted.
     outdated: ['AlreadyExists', 'NotFound', 'Forbidden'],
   });
   namespaces.onChange((type, namespace) => {

@@ -1,6 +1,6 @@
 /**
- * Resets the disruption condition of a Pod that was marked but never deleted. Otherwise a later failure of its own would
- * count as a disruption. After pkg/controller/disruption (stalePodDisruption), 1.36.
+ * Resets the DisruptionTarget condition of a Pod that was marked but never deleted. Otherwise a later failure of the
+ * Pod would count as a disruption. After pkg/controller/disruption (stalePodDisruption), 1.36.
  */
 import { findCondition, formatTime, withCondition } from '#src/api/object.ts';
 import type { Pod, PodCondition } from '#src/api/objects/pod.ts';
@@ -10,14 +10,20 @@ import { objectKey } from '#src/client/object-copy.ts';
 import type { ControllerContext } from './context.ts';
 import { type ControlLoop, keyedLoop } from './control-loop.ts';
 
-/** The component that announces a disruption deletes the Pod right after; later than this the announcement is stale. */
+/**
+ * The age at which a DisruptionTarget condition is stale. The component that sets it normally deletes the Pod right
+ * afterwards.
+ */
 export const STALE_AFTER_MS = 120_000;
-/** A Pod that a kubelet evicts may take any time to end. */
+/** The reason used by kubelet evictions. It never goes stale, because such a Pod may take any time to terminate. */
 const BY_KUBELET = 'TerminationByKubelet';
 
 export function endStaleDisruptions(context: ControllerContext): ControlLoop {
   const { informers, clock, write } = context;
-  /** The time until a DisruptionTarget condition is stale; undefined if there is none, or it is true. */
+  /**
+   * Returns the time until the Pod's DisruptionTarget condition is stale; undefined if the Pod has none or is really
+   * being disrupted.
+   */
   const staleInMs = (pod: Pod): number | undefined => {
     const condition = findCondition(pod.status?.conditions, 'DisruptionTarget');
     if (condition?.status !== 'True' || condition.reason === BY_KUBELET || isEnding(pod) || hasEnded(pod))
@@ -39,7 +45,7 @@ export function endStaleDisruptions(context: ControllerContext): ControlLoop {
       }
       const condition: PodCondition = { type: 'DisruptionTarget', status: 'False' };
       const conditions = withCondition(pod.status?.conditions, condition, formatTime(clock.wallMs()));
-      // Conditional on what was seen: it may be deleted just now.
+      // Use an update, which is conditional on the resourceVersion, because the Pod may be deleted at this moment.
       const object: Pod = { ...pod, status: { ...pod.status, conditions } };
       await write(term, { verb: 'update', resource: PODS, subresource: 'status', object });
     },

@@ -1,8 +1,9 @@
 /**
- * Makes sure that a controller creates an object only once, even if the result of the first attempt is unknown: that create may
- * be in the log and still be applied. The next create like it uses the same name, and so finds the object if it exists by then.
- * The controller then replans from copies that have it. In one term entries are applied in the order of their proposals, and
- * a new leader has applied those of all terms before.
+ * Makes sure that a controller creates an object only once, even if the result of the first attempt is unknown: that
+ * create may be in the Raft log and still be applied. The next equivalent create reuses the same name, and so finds the
+ * object if it exists by then. The controller then replans from informers that have seen it. This works because within
+ * one term entries are applied in the order of their proposals, and a new leader has applied those of all earlier
+ * terms.
  */
 import { ApiError, isApiError } from '#src/api/api-error.ts';
 import { GENERATED_SUFFIX_LENGTH, generatedName } from '#src/api/names.ts';
@@ -14,17 +15,20 @@ import type { WriteInLots } from './context.ts';
 
 type Create = Extract<Write, { verb: 'create' }>;
 
-/** The most names that are kept of attempts with an unknown result; the oldest are forgotten. */
+/** The maximum number of remembered names of creates with an unknown result. The oldest are forgotten first. */
 const OPEN_NAMES_MAX = 10_000;
-/** The most names that are tried for one object, when other objects have them. */
+/** The maximum number of generated names tried for one object when names are already taken. */
 const NAMES_TRIED_MAX = 8;
 
-/** `write`, with names of its own for objects that are to get one. */
+/**
+ * Wraps `write` so that it generates the names for `generateName` objects itself, and reuses a name after an attempt
+ * with an unknown result.
+ */
 export function createOnce(from: {
   client: Client;
   random: Random;
   write: WriteInLots;
-  /** The copy that is planned from has all that the store has now. */
+  /** Resolves when the resource's informer has seen everything that is in the store now. */
   caughtUp: (resource: ResourceRef) => Promise<unknown> | undefined;
 }): WriteInLots {
   const open = new OpenNames();
@@ -39,7 +43,8 @@ export function createOnce(from: {
       if (!isApiError(error, 'AlreadyExists')) throw error;
     }
     if (earlier === undefined) return undefined;
-    // Most of these names come from the same attempt; tried one at a time they would delay other creates.
+    // Check all names at once: most come from the same failed attempt, and checking them one at a time would delay
+    // other creates.
     const names = [name, ...open.takeAll(term, create)];
     const found = await Promise.allSettled(names.map((one) => findOwn(from.client, create, one)));
     found.forEach((one, at) => {
@@ -66,7 +71,9 @@ function isUnnamed(write: Write): write is Create {
   return name === '' && generateName !== '';
 }
 
-/** The open names by the object that was to be created. Another term begins with none. */
+/**
+ * The names of creates with an unknown result, keyed by the object that was to be created. A new term starts with none.
+ */
 class OpenNames {
   readonly #names = new Map<string, string[]>();
   #count = 0;
@@ -108,7 +115,10 @@ class OpenNames {
   }
 }
 
-/** Finds the object that an earlier attempt created; undefined: the name belongs to another object, or is free again. */
+/**
+ * Finds the object that an earlier attempt created. Returns undefined if the name belongs to another object, or is free
+ * again.
+ */
 async function findOwn(client: Client, { resource, namespace, object }: Create, name: string) {
   try {
     const found = await client.get<KubeObject>(resource, name, namespace === undefined ? {} : { namespace });

@@ -1,6 +1,7 @@
 /**
- * Secrets of type kubernetes.io/service-account-token: filled with a token of their ServiceAccount for what runs outside
- * of the cluster, and deleted with it. The token is bound to the Secret: deleting that is how it is taken back.
+ * Fills Secrets of type kubernetes.io/service-account-token with a token of their ServiceAccount, for clients outside
+ * the cluster, and deletes them with that ServiceAccount. The token is bound to the Secret, so deleting the Secret
+ * revokes it.
  */
 import { isApiError } from '#src/api/api-error.ts';
 import type { Secret, ServiceAccount } from '#src/api/objects/namespace.ts';
@@ -12,7 +13,7 @@ import { type ControlLoop, keyedLoop } from './control-loop.ts';
 import { ACCOUNT } from './informers.ts';
 
 const ACCOUNT_UID = 'kubernetes.io/service-account.uid';
-/** The longest there is, 136 years: such tokens do not expire in Kubernetes. */
+/** The maximum token lifetime, 136 years, because such tokens do not expire in Kubernetes. */
 const TOKEN_SECONDS = 2 ** 32;
 
 export function fillTokenSecrets(context: ControllerContext): ControlLoop {
@@ -28,7 +29,10 @@ export function fillTokenSecrets(context: ControllerContext): ControlLoop {
     } else await fill(secret, account, term);
   };
 
-  /** The account of a Secret; undefined only when a quorum says that it is gone, or that another has its name. */
+  /**
+   * Returns a Secret's ServiceAccount; undefined only if a quorum read confirms that it was deleted or replaced by
+   * another of the same name.
+   */
   const accountOf = async ({ metadata }: Secret): Promise<ServiceAccount | undefined> => {
     const { namespace = '', annotations = {} } = metadata;
     const name = annotations[ACCOUNT_NAME_ANNOTATION] ?? '';

@@ -1,29 +1,33 @@
 /**
- * Keeps the last transitions of every object's actor with their causes. They are packed, since most objects are settled and
- * seldom asked about; texts are made on request.
+ * Keeps the last transitions of every object's actor, with their causes. They are stored packed, since most objects are
+ * settled and seldom inspected; the text is generated on request.
  */
 import { KINDS } from '#src/api/kinds.ts';
 import { formatTime, isConditionTrue, type KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import type { ChangeType } from '#src/client/object-copy.ts';
 
-/** The transitions that are kept of each object, also while it is settled. */
+/** The number of transitions retained per object, even while the object is settled. */
 export const TRANSITIONS_PER_ACTOR = 5;
-/** Objects of one kind whose transitions are kept; the longest unchanged is forgotten first. */
+/**
+ * The maximum number of objects per kind whose transitions are retained. The least recently changed is dropped first.
+ */
 export const RINGS_MAX = 100_000;
 
 export interface Transition {
-  /** RFC 3339. */
+  /** The time of the transition, in RFC 3339 format. */
   at: string;
   event: string;
   from: string;
   to: string;
-  /** The machine's names of the states, where `from` and `to` are those of an earlier release. */
+  /**
+   * The states' current names in the machine. They are set when `from` and `to` show the names from an earlier release.
+   */
   lifecycleFrom?: string;
   lifecycleTo?: string;
-  /** The change in words: "Pod web-1 became ready". */
+  /** A description of the change that caused the transition, such as "Pod web-1 became ready". */
   cause?: string;
-  /** The object that `cause` names: not everybody may know of it. */
+  /** The object that `cause` names. Not every user is allowed to see it. */
   about?: { group: string; resource: string; namespace?: string; name: string };
 }
 
@@ -78,10 +82,13 @@ function turned(holds: (object: WithStatus) => boolean): (change: Change) => boo
   return ({ object, previous }) => holds(object) && previous !== undefined && !holds(previous);
 }
 
-/** `pods`, `jobs.batch`. */
+/** Formats a resource as `pods` or `jobs.batch`. */
 const wordOf = ({ group, resource }: ResourceRef): string => (group === '' ? resource : `${resource}.${group}`);
 
-/** The name of what caused a transition; with its namespace where that is not the one of the actor's object. */
+/**
+ * Returns the name of the object that caused a transition, with its namespace if that differs from the namespace of the
+ * actor's object.
+ */
 function nameOf({ metadata }: KubeObject, key: string): string {
   const { namespace = '', name = '' } = metadata ?? {};
   return namespace === '' || key.startsWith(`${namespace}/`) ? name : `${namespace}/${name}`;
@@ -96,7 +103,7 @@ function causeOf(word: string, named: string, key: string): Required<Pick<Transi
   return { cause: `${kind?.kind ?? resource} ${named}`, about: { group, resource, ...place, name: name ?? '' } };
 }
 
-/** Words by number; there are few of them. */
+/** Interns a small set of strings as integer codes. */
 class Words {
   readonly #words: string[] = [''];
   readonly #max: number;
@@ -105,7 +112,7 @@ class Words {
     this.#max = 2 ** bits;
   }
 
-  /** 0 for what does not fit any more. */
+  /** Returns the code of a string, or 0 if the table is full. */
   code(word: string): number {
     const known = this.#words.indexOf(word);
     if (known >= 0) return known;
@@ -117,11 +124,14 @@ class Words {
   }
 }
 
-/** A transition takes three slots: seconds since 1970, its words as bits, the name of the object that caused it. */
+/**
+ * A transition takes three array slots: the seconds since 1970, its packed codes, and the name of the object that
+ * caused it.
+ */
 const SLOTS = 3;
 /**
- * The bits of a packed transition from the lowest: from, to, event, news + 1, and the resource of the cause. Together they are
- * a small integer of V8.
+ * The bit widths of a packed transition, from the lowest bits: from, to, event, index in `NEWS` + 1, and the resource
+ * of the cause. Together they fit a V8 small integer.
  */
 const BITS = { state: 6, event: 3, news: 5, resource: 8 };
 
@@ -143,7 +153,8 @@ export class Transitions {
     code = (code << BITS.state) | this.#states.code(step.to);
     code = (code << BITS.state) | this.#states.code(step.from);
     const before = this.#rings.get(key) ?? [];
-    // The newest are the last of the map. A copy of the exact length: what grows by itself grows by 16 slots.
+    // Delete and reinsert, so that the most recently changed objects are last in the map. The array is copied to its
+    // exact length, because V8 grows arrays by 16 slots.
     this.#rings.delete(key);
     const kept = before.slice(Math.max(0, before.length - (TRANSITIONS_PER_ACTOR - 1) * SLOTS));
     this.#rings.set(
@@ -153,13 +164,13 @@ export class Transitions {
     if (this.#rings.size > RINGS_MAX) this.#rings.delete(this.#rings.keys().next().value ?? '');
   }
 
-  /** The state that the last one led to, '' when none is known. */
+  /** Returns the target state of the object's last transition; '' if none is recorded. */
   last(key: string): string {
     const bits = this.#rings.get(key)?.at(-2) as number | undefined;
     return bits === undefined ? '' : this.#states.word((bits >> BITS.state) & (2 ** BITS.state - 1));
   }
 
-  /** Oldest first. */
+  /** Returns the object's transitions, oldest first. */
   of(key: string): Transition[] {
     const ring = this.#rings.get(key) ?? [];
     return Array.from({ length: ring.length / SLOTS }, (_, at) => {

@@ -1,14 +1,17 @@
 /**
- * The time that the work queues of a node may take in one turn of the event loop. They share one slice: with a slice each, some
- * thirty queues would keep consensus waiting for a tenth of a second.
+ * Limits the time that a node's work queues may use in one event-loop turn. All queues share one time slice: with a
+ * slice each, some thirty queues would delay consensus by 100 ms.
  */
 import type { Clock } from '#src/base/ports/clock.ts';
 import { Slices } from '#src/base/slices.ts';
 
-/** Returns true if work may still begin in this turn. If not, `resume` is called in a later turn; callers take turns. */
+/**
+ * Returns true if work may still begin in this event-loop turn. If not, `resume` is called in a later turn; waiting
+ * callers are served in order.
+ */
 export type HasTime = (resume: () => void) => boolean;
 
-/** Each clock identifies one thread. */
+/** The budget of each thread, which is identified by its clock. */
 const budgets = new WeakMap<Clock, HasTime>();
 
 export function turnBudgetOf(clock: Clock): HasTime {
@@ -27,7 +30,7 @@ function createBudget(clock: Clock): HasTime {
   function nextTurn(): void {
     hasBegun = false;
     for (const resume of [...waiting]) {
-      // Those that are left keep their place, ahead of the one that has spent this slice.
+      // The remaining callers keep their position, ahead of the caller that used up this slice.
       if (isSpent()) return;
       waiting.delete(resume);
       resume();

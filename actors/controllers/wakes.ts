@@ -1,4 +1,4 @@
-/** Finds the objects that a change of another object concerns. */
+/** Maps a change of one object to the other objects that must be reconciled because of it. */
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import type { LabelSelector } from '#src/api/objects/reference.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
@@ -15,7 +15,8 @@ export type Wake = (
 ) => void;
 
 /**
- * Wakes the owner of a changed object of this resource. An object without an owner wakes those that select it and may adopt it.
+ * Wakes the owner of a changed object of this resource. For an object without an owner, it wakes the objects whose
+ * selector matches it and that may adopt it.
  */
 export function owned(resource: ResourceRef): Wake {
   return (informers, wake, { kind, resource: own }) => {
@@ -27,7 +28,7 @@ export function owned(resource: ResourceRef): Wake {
           if (owner.kind === kind) wake(`${namespace}/${owner.name}`, change);
       }
       if ((object.metadata?.ownerReferences ?? []).length > 0) return;
-      // Its labels decide which object may adopt it; only its status changes often.
+      // Skip status-only updates of an orphan, which are frequent: only its labels decide which object may adopt it.
       const { ownerReferences, labels } = previous?.metadata ?? {};
       const isKnown = previous !== undefined && (ownerReferences ?? []).length === 0;
       if (isKnown && deepEqual(labels ?? {}, object.metadata?.labels ?? {})) return;
@@ -45,7 +46,9 @@ function selectorOf({ spec }: Selecting, kind: string): LabelMatcher {
   return storedSelectorMatcher({ matchLabels: spec?.selector as Record<string, string> });
 }
 
-/** A change of these wakes the object that has their key, or the key that `keyOf` answers. */
+/**
+ * When an object of this resource changes, wakes the object with the same key, or with the key that `keyOf` returns.
+ */
 export function named(resource: ResourceRef, keyOf: (object: KubeObject) => string | undefined = objectKey): Wake {
   return (informers, wake) => {
     informers.whole(resource).onChange((type, object, previous) => {

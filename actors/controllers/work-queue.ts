@@ -1,6 +1,7 @@
 /**
- * Keys that want attention, each handled by one worker at a time. A key that changes while it is handled is
- * handled again; changes in between are one. Bounded by the number of objects, since a key waits at most once.
+ * A queue of keys to reconcile, each handled by one worker at a time. A key that changes while it is handled is handled
+ * once more, however often it changed. The length is bounded by the number of objects, since a key is queued at most
+ * once.
  */
 import { backoffMs } from '#src/base/backoff.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
@@ -11,9 +12,9 @@ import type { Metrics } from '#src/base/metrics.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import { turnBudgetOf } from './turn-budget.ts';
 
-/** Keys of one queue that are handled side by side, unless it says otherwise. */
+/** The default number of keys that a queue handles concurrently. */
 export const WORKERS = 16;
-/** A key that keeps changing is handled at most this often: one wave of changes, one write. */
+/** The minimum interval between two runs for the same key, so that a burst of changes causes one write. */
 export const WAVE_MS = 50;
 /**
  * On a busy thread the key waits longer: this many times the work that the thread did while the key was handled, up to the
@@ -21,20 +22,23 @@ export const WAVE_MS = 50;
  */
 const BUSY_WAVES = 4;
 export const WAVE_MS_MAX = 500;
-/** Keys that were taken stay in the line up to this number before the line is copied. */
+/** The number of dequeued keys that may remain in the array before it is compacted. */
 const TAKEN_MAX = 1024;
 export const KEY_RETRY_MIN_MS = 100;
 export const KEY_RETRY_MAX_MS = 60_000;
-/** Races with other writers are over sooner. */
+/**
+ * The time for which a key must keep failing before it is reported as a problem. Races with other writers resolve
+ * sooner.
+ */
 const PROBLEM_AFTER_MS = 20_000;
 
 export interface WorkQueue {
   add(key: string): void;
   /** Adds many keys, some in each turn of the event loop, until the queue is stopped. */
   addAll(keys: Iterable<string>): Promise<void>;
-  /** Handling begins; keys added before waited. */
+  /** Starts the workers. Keys added earlier have waited until now. */
   start(): void;
-  /** Begins no new work, and forgets all keys and timers. Work under way ends by itself. */
+  /** Starts no new work, and forgets all keys and timers. Work in progress runs to completion. */
   stop(): void;
   readonly length: number;
 }
@@ -45,13 +49,16 @@ interface Key {
   /** The time from which the key may be handled again, monotonic ms. */
   notBeforeMs: number;
   timer: Timer | undefined;
-  /** The time at which the key was put in line, monotonic ms. */
+  /** The time at which the key was enqueued, in monotonic ms. */
   addedMs: number;
 }
 
-/** The keys in line: first come, first served. */
+/** A FIFO queue of keys. */
 class Line {
-  /** The keys before `#next` have been taken: to shift an array of 100,000 moves all of it. */
+  /**
+   * The keys before `#next` are already dequeued. This avoids `shift`, which moves the whole of an array of 100,000
+   * keys.
+   */
   #keys: string[] = [];
   #next = 0;
 
@@ -85,13 +92,13 @@ interface QueueSetup {
   log: Log;
   handle: (key: string) => Promise<void>;
   metrics?: Metrics | undefined;
-  /** Keys handled side by side; many where their writes go in lots. */
+  /** The number of keys handled concurrently. Queues whose writes are batched use many workers. */
   workers?: number;
 }
 
 /**
- * `handle` must not throw for what is expected. A throw is logged and the key is tried again with back-off; a key that keeps failing
- * is a problem of the node.
+ * Creates a work queue. `handle` must not throw for expected outcomes. An exception is logged and the key is retried
+ * with back-off; a key that keeps failing is reported as a problem of the node.
  */
 export function createWorkQueue(setup: QueueSetup): WorkQueue {
   const { clock, log, workers = WORKERS } = setup;
@@ -146,7 +153,7 @@ export function createWorkQueue(setup: QueueSetup): WorkQueue {
     }
   };
 
-  /** Puts a key that was handled in line again, if it has changed meanwhile or the work has failed. */
+  /** Requeues a handled key if it has changed meanwhile or the work has failed. */
   const settle = (name: string, key: Key, { error, busyMs }: { error: unknown; busyMs: number }) => {
     const isDirty = key.state === 'runningDirty';
     if (error === undefined && key.failures > 0) log.problems.ended(problem, name);
@@ -211,7 +218,7 @@ interface QueueMeters {
   depth(length: () => number): void;
   added(): void;
   retried(): void;
-  /** A key put in line at `addedMs` is being worked on, until the returned function is called. */
+  /** Records that work has begun on a key enqueued at `addedMs`. Call the returned function when the work ends. */
   began(addedMs: number): () => void;
 }
 

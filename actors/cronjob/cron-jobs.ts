@@ -1,4 +1,4 @@
-/** CronJobs: a Job at each time of a schedule. actors/cronjob/cron-jobs.ts decides which Jobs are due. */
+/** The CronJob controller, which creates a Job at each scheduled time. `planCronJob` decides which Jobs are due. */
 import { owned } from '#actors/controllers/wakes.ts';
 import { formatZonedTime, isTimeZone, newestCronTime, nextCronTime } from '#src/api/cron-times.ts';
 import type { CronJob, Job, CronJobStatus } from '#src/api/objects/jobs.ts';
@@ -14,18 +14,18 @@ import type { Note, Now, Plan } from '../plan.ts';
 import type { StateTable } from '../life.ts';
 
 export const SCHEDULED_AT = 'batch.kubernetes.io/cronjob-scheduled-timestamp';
-/** Missed times beyond which the user is warned. */
+/** The number of missed schedule times above which a warning Event is recorded. */
 const MISSED_MAX = 100;
 const SUCCESSFUL_KEPT = 3;
 const FAILED_KEPT = 1;
 
 interface CronJobFacts {
   readonly cronJob: CronJob;
-  /** Controlled by it. */
+  /** The Jobs that the CronJob controls. */
   readonly jobs: readonly Job[];
   /** Returns true if any Job in the namespace has this name, regardless of its owner. */
   readonly isTaken: (name: string) => boolean;
-  /** The time at which this node saw the schedule change. Times of the new schedule before it were not missed. */
+  /** The time at which this node saw the schedule change. Earlier times of the new schedule do not count as missed. */
   readonly rescheduledMs?: number | undefined;
 }
 
@@ -39,8 +39,9 @@ interface Runs {
 }
 
 /**
- * Plans a CronJob: makes the Job that is due, and deletes old ones. Pure. After kubernetes/pkg/controller/cronjob, 1.36.
- * A Job is named after its scheduled time, so that no time gets two Jobs. The times of past Jobs are read from the Jobs
+ * Plans a CronJob: creates the Job that is due, and deletes old ones. Pure. After kubernetes/pkg/controller/cronjob,
+ * 1.36.
+ * A Job is named after its scheduled time, so that no time gets two Jobs. The times of past runs are read from the Jobs
  * themselves.
  */
 const CRON_JOB_STATES = {
@@ -76,11 +77,11 @@ export function planCronJob({ cronJob, jobs, isTaken, rescheduledMs = 0 }: CronJ
   const due = dueOf(cronJob, schedule, nowMs);
   if (due === undefined || (due.atMs < rescheduledMs && !isInFuture(rescheduledMs, nowMs))) return later;
   const job = jobFor(cronJob, due.atMs, schedule.zone);
-  // A Job that was made by others with this name counts, too.
+  // A Job of this name counts as the run even if another client created it.
   if (isTaken(job.metadata.name ?? '')) return later;
   const warnings = due.isManyMissed ? [MANY_MISSED] : [];
   if (running.length > 0 && spec.concurrencyPolicy === 'Forbid') return { ...later, notes: [...warnings, FORBIDDEN] };
-  // The Jobs that it replaces are deleted first, so that both never run.
+  // The Jobs that are replaced are deleted first, so that the old and the new Job never run together.
   const intents: CronJobIntent[] =
     running.length > 0 && spec.concurrencyPolicy === 'Replace'
       ? [
@@ -118,7 +119,7 @@ function scheduleOf({ spec }: CronJob): Schedule | { refusal: Note } {
   }
 }
 
-/** The newest time that is past and has no Job yet; those before it are not made up for. */
+/** Returns the most recent past schedule time that has no Job yet. Earlier missed times are skipped. */
 function dueOf(
   { spec, status, metadata }: CronJob,
   { cron, zone }: Schedule,
@@ -153,7 +154,7 @@ function jobFor(cronJob: CronJob, atMs: number, zone: string): Job {
   };
 }
 
-/** The scheduled time of a Job; undefined for one that a user made from the CronJob. */
+/** Returns the scheduled time of a Job; undefined for a Job that a user created manually from the CronJob. */
 function scheduledMsOf({ metadata }: Job): number | undefined {
   return Date.parse(metadata.annotations?.[SCHEDULED_AT] ?? '') || undefined;
 }
@@ -184,7 +185,7 @@ function statusOf(
   }
   const isAhead = (time: string | undefined): boolean => isInFuture(Date.parse(time ?? ''), nowMs);
   const since = before.lastScheduleTime ?? metadata.creationTimestamp;
-  // Which runs came before it is no longer known, so the schedule goes on from now, and repeats none.
+  // The last run is dated in the future, so the real history is unknown. Continue from now and repeat no run.
   if (isAhead(since)) {
     const message = `The schedule was to continue after ${since}, which is in the future; a clock was wrong. It continues from now`;
     notes.push({ type: 'Warning', reason: 'TimeInFuture', message });
@@ -210,7 +211,10 @@ function statusOf(
   return { status, notes };
 }
 
-/** The ended Jobs beyond the history limits, the oldest first to go. One that is dated in the future would hold its place for long. */
+/**
+ * Returns the finished Jobs beyond the history limits, oldest first. A Job dated in the future counts as the oldest, or
+ * it would be retained for too long.
+ */
 function surplusOf({ spec }: CronJob, jobs: readonly Job[], nowMs: number): Job[] {
   const startMs = ({ status, metadata }: Job): number => {
     const atMs = Date.parse(status?.startTime ?? metadata.creationTimestamp ?? '') || 0;
@@ -239,7 +243,7 @@ export const cronJobs: Controller = {
   },
 };
 
-/** `rescheduled`: by uid. */
+/** Defines the controller. `rescheduled` holds the time of each CronJob's last schedule change, keyed by uid. */
 const controllerOf = (rescheduled: ReadonlyMap<string | undefined, number>) =>
   defineController<CronJob, CronJobFacts, CronJobPlan, CronJobIntent>({
     kind: 'CronJob',
@@ -266,7 +270,7 @@ const controllerOf = (rescheduled: ReadonlyMap<string | undefined, number>) =>
           await write([{ verb: 'create', resource: JOBS, namespace, object: job }]);
           note({ type: 'Normal', reason: 'SuccessfulCreate', message: `Created job ${name}` });
         } catch (error) {
-          // The last leader made this Job, and the copies lack it yet.
+          // The previous leader created this Job, and the informer has not seen it yet.
           if (isApiError(error, 'AlreadyExists')) return;
           const why = error instanceof Error ? error.message : '';
           note({ type: 'Warning', reason: 'FailedCreate', message: `Error creating job: ${why}` });

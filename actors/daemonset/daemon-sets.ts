@@ -1,4 +1,4 @@
-/** DaemonSets: a Pod on every node that suits it. actors/daemonset/daemon-sets.ts plans each of them. */
+/** The DaemonSet controller, which runs a Pod on every eligible node. `planDaemonSet` makes the decisions. */
 import { owned, type Wake } from '#actors/controllers/wakes.ts';
 import { podOf, targetOf, type Place } from '#actors/daemonset/pod.ts';
 import { resolvePercent } from '#src/api/int-or-string.ts';
@@ -21,7 +21,7 @@ import { isAvailable, isOf, spotsOf, tend, type Changes, type Spot, type Work } 
 import { objectKey } from '#src/client/object-copy.ts';
 import type { StateTable } from '../life.ts';
 
-/** The life of a DaemonSet: it follows the nodes and its template until it is deleted. */
+/** The states of a DaemonSet, which follows the nodes and its template until it is deleted. */
 export const DAEMON_SET_STATES = {
   recording: { waitsFor: 'its ControllerRevision to be stored' },
   claiming: {},
@@ -36,7 +36,7 @@ type DaemonSetState = keyof typeof DAEMON_SET_STATES;
 
 export interface DaemonSetFacts extends Pick<RevisionsInput, 'revisions' | 'isTaken'> {
   readonly daemonSet: DaemonSet;
-  /** The Pods that it controls, and those of its namespace without a controller. */
+  /** The Pods that the DaemonSet controls, and the Pods of its namespace that have no controller. */
   readonly pods: readonly Pod[];
   readonly nodes: readonly Node[];
 }
@@ -48,7 +48,7 @@ type DaemonSetIntent =
   | { readonly kind: 'createPods'; readonly hash: string; readonly places: readonly Place[] };
 
 export interface DaemonSetPlan extends Plan<DaemonSetIntent, DaemonSetState> {
-  /** Nodes that lack a Pod, an available one, or one of the newest template. */
+  /** The number of nodes whose Pod is missing, unavailable, or not of the newest template. */
   readonly behind: number;
 }
 
@@ -60,7 +60,7 @@ const NOTHING_SCHEDULED: DaemonSetStatus = {
 };
 
 /**
- * Plans a DaemonSet: one Pod on each node that suits it, made from the current template, and the history of templates. Pure.
+ * Plans a DaemonSet: one Pod of the current template on each eligible node, and the revision history. Pure.
  * After kubernetes/pkg/controller/daemon, 1.36.
  */
 export function planDaemonSet(facts: DaemonSetFacts, { nowMs }: Now): DaemonSetPlan {
@@ -124,7 +124,7 @@ function claimOf({ daemonSet, pods }: DaemonSetFacts): { owned: Pod[]; adopt: Po
   };
 }
 
-/** First those too many go. */
+/** Turns the changes into intents. Deletions come before creations. */
 function intentsOf(hash: string, changes: readonly Changes[]): DaemonSetIntent[] {
   const pods = changes.flatMap(({ remove }) => remove).slice(0, BURST_PODS);
   const places = changes.flatMap(({ create }) => create).slice(0, BURST_PODS);
@@ -134,7 +134,7 @@ function intentsOf(hash: string, changes: readonly Changes[]): DaemonSetIntent[]
   ];
 }
 
-/** Each node counts once, by its oldest Pod. */
+/** Computes the DaemonSet's status. Each node counts once, by its oldest Pod. */
 function statusOf(work: Work, spots: readonly Spot[]): DaemonSetStatus {
   const wanted = spots.filter(({ isWanted }) => isWanted);
   const first = wanted.flatMap(({ pods }) => pods.slice(0, 1));
@@ -155,8 +155,9 @@ function statusOf(work: Work, spots: readonly Spot[]): DaemonSetStatus {
 }
 
 /**
- * Chooses the Pods of an old template that are replaced next. After rollingUpdate of kubernetes/pkg/controller/daemon, 1.36.
- * places.ts makes the successors of the Pods that are deleted here.
+ * Chooses the Pods of an old template that are replaced next. After rollingUpdate of kubernetes/pkg/controller/daemon,
+ * 1.36.
+ * `tend` creates the replacements of the Pods that are deleted here.
  */
 function rollOut(work: Work, spots: readonly Spot[]): Changes {
   const { type, rollingUpdate } = work.daemonSet.spec?.updateStrategy ?? {};
@@ -165,7 +166,8 @@ function rollOut(work: Work, spots: readonly Spot[]): Changes {
   const maxSurge = resolvePercent(rollingUpdate?.maxSurge ?? 0, wanted, 'up') ?? 0;
   const maxUnavailable = resolvePercent(rollingUpdate?.maxUnavailable ?? 1, wanted, 'up') ?? 1;
   const concerned = spots.filter(({ isWanted, pods }) => isWanted || pods.length > 0);
-  // Both numbers may be 0: as percentages of few nodes, or in an object from before validation.
+  // Both maxSurge and maxUnavailable may be 0: as percentages of few nodes, or in an object that was stored before
+  // validation existed.
   return maxSurge === 0 ? replace(work, concerned, Math.max(1, maxUnavailable)) : surge(work, concerned, maxSurge);
 }
 
@@ -190,7 +192,7 @@ function replace(work: Work, spots: readonly Spot[], maxUnavailable: number): Ch
   return { remove: [...unavailable, ...candidates.slice(0, Math.max(0, maxUnavailable - missing))], create: [] };
 }
 
-/** The new Pod comes first, on at most this many nodes at a time. */
+/** Rolls out by creating the new Pod before deleting the old one, on at most `maxSurge` nodes at a time. */
 function surge(work: Work, spots: readonly Spot[], maxSurge: number): Changes {
   const unavailable: Place[] = [];
   const candidates: Place[] = [];
@@ -205,13 +207,16 @@ function surge(work: Work, spots: readonly Spot[], maxSurge: number): Changes {
       if (isAvailable(work, current)) remove.push(old);
       else surging += 1;
     } else if (spot.isWanted) (isAvailable(work, old) ? candidates : unavailable).push(place);
-    // No successor comes to a node that the new template does not suit.
+    // The new template excludes this node, so the old Pod gets no replacement.
     else remove.push(old);
   }
   return { remove, create: [...unavailable, ...candidates.slice(0, Math.max(0, maxSurge - surging))] };
 }
 
-/** `isPlain`: at most one of each, else places.ts has to tidy up first. */
+/**
+ * Returns a node's old and current Pod. `isPlain` is true if there is at most one of each; otherwise `tend` must remove
+ * the extra Pods first.
+ */
 function pairOf(work: Work, { pods }: Spot): { old?: Pod | undefined; current?: Pod | undefined; isPlain: boolean } {
   const present = pods.filter((pod) => !isEnding(pod));
   const current = present.filter(isOf(work));
@@ -221,7 +226,10 @@ function pairOf(work: Work, { pods }: Spot): { old?: Pod | undefined; current?: 
 
 const HEAD = { apiVersion: 'apps/v1', kind: 'DaemonSet' };
 
-/** Any of them may want a Pod there, or no longer. The status of a node changes often and decides nothing. */
+/**
+ * Wakes all DaemonSets when a node changes, since any of them may gain or lose a Pod there. Node status updates are
+ * frequent and irrelevant, so they are ignored.
+ */
 const nodesThatChange: Wake = (informers, wake, { resource }) => {
   informers.nodes.onChange((type, { metadata, spec }, previous) => {
     const isSame =

@@ -1,6 +1,6 @@
 /**
- * The nodes as a DaemonSet sees them: which should have a Pod, which have one, and what each needs for that, whatever the
- * state of a rollout. After podsShouldBeOnNode of kubernetes/pkg/controller/daemon, 1.36.
+ * A DaemonSet's view of the nodes: which should run a Pod, which do, and which Pods to create or delete on each, apart
+ * from any rollout. After podsShouldBeOnNode of kubernetes/pkg/controller/daemon, 1.36.
  */
 import { resolvePercent } from '#src/api/int-or-string.ts';
 import { matchesNodeSelection, toleratesAll } from '#src/api/node-fit.ts';
@@ -12,7 +12,7 @@ import { REVISION_HASH_LABEL } from '#src/api/well-known.ts';
 import { backoffMs } from '#src/base/backoff.ts';
 import { earlierEndsOf, targetOf, tolerationsOf, type Place } from './pod.ts';
 
-/** The back-off after the second end in a row on a node; it doubles from there. */
+/** The back-off after the second consecutive Pod termination on a node. It doubles from there. */
 const BACKOFF_MS = 1_000;
 const BACKOFF_MS_MAX = 900_000;
 /** The back-off is reset for a daemon that ran this long. */
@@ -20,11 +20,11 @@ const BACKOFF_FORGOTTEN_MS = 2 * BACKOFF_MS_MAX;
 
 export interface Spot {
   readonly name: string;
-  /** The node should have a Pod. */
+  /** True if the node should run a Pod of the DaemonSet. */
   readonly isWanted: boolean;
-  /** An existing Pod may stay. */
+  /** True if an existing Pod may keep running on the node. */
   readonly mayStay: boolean;
-  /** The oldest first, those that are ending included. */
+  /** The DaemonSet's Pods on the node, oldest first, including terminating ones. */
   readonly pods: readonly Pod[];
 }
 
@@ -38,17 +38,20 @@ export interface Work {
 export interface Changes {
   readonly remove: readonly Pod[];
   readonly create: readonly Place[];
-  /** The time until an ended Pod may be replaced. */
+  /** The time until a terminated Pod may be replaced. */
   readonly waitMs?: number | undefined;
 }
 
-/** The Pods by node name. They include Pods that wait for a node that is gone, since no other controller would delete those. */
+/**
+ * Groups the Pods by node. `stranded` holds the Pods that wait for a deleted node, since no other controller would
+ * delete them.
+ */
 export function spotsOf(
   { spec }: DaemonSet,
   nodes: readonly Node[],
   pods: readonly Pod[],
 ): { spots: Spot[]; stranded: Pod[] } {
-  // An ended Pod on its way out is the garbage collector's or waits for a finalizer.
+  // Ignore terminated Pods that are being deleted: they belong to the garbage collector or wait for a finalizer.
   const present = pods.filter((pod) => pod.metadata.deletionTimestamp === undefined || !hasEnded(pod));
   const byNode = Map.groupBy(present, targetOf);
   const template = spec?.template.spec;
@@ -78,7 +81,10 @@ export function spotsOf(
   return { spots: spots.toSorted((a, b) => (a.name < b.name ? -1 : 1)), stranded };
 }
 
-/** A node has one Pod if it is wanted there, none if it is not allowed, and two during a rollout with a surge. */
+/**
+ * Computes the Pods to create and delete on one node. A node has one Pod if it should run one, none if it may not, and
+ * two during a rollout with maxSurge.
+ */
 export function tend(work: Work, spot: Spot): Changes {
   const { pods, isWanted, mayStay, name } = spot;
   const present = pods.filter((pod) => !isEnding(pod));
@@ -94,14 +100,17 @@ export function tend(work: Work, spot: Spot): Changes {
     waitMs: isWaiting ? Math.min(...waits.filter((ms) => ms > 0)) : undefined,
   };
   const isMissing = running.length === 0 || (due.some(isOf(work)) && !running.some(isOf(work)));
-  // Without a surge the predecessor must be gone first.
+  // Without maxSurge, the old Pod must be gone before the new one is created.
   const hasRoom = surges(work.daemonSet) || pods.length === due.length;
   if (!isWanted || !isMissing || isWaiting || !hasRoom) return { ...changes, create: [] };
   const earlierEnds = due.length === 0 ? 0 : 1 + Math.max(...due.map((pod) => countedEnds(work, pod)));
   return { ...changes, create: [{ node: name, earlierEnds }] };
 }
 
-/** The oldest Pod of each revision stays; the old one only until the new one can take over, and not if it is unavailable itself. */
+/**
+ * Returns a node's surplus Pods during a surge. The oldest Pod of each revision remains; the old revision's only while
+ * it is available and the new one is not.
+ */
 function surplusOfSurge(work: Work, running: readonly Pod[]): Pod[] {
   const isNew = isOf(work);
   const [newest, ...moreNew] = running.filter(isNew);
@@ -132,7 +141,7 @@ function remainingBackoffMs(work: Work, pod: Pod): number {
   return Math.max(0, wholeMs - ageMs(work, pod));
 }
 
-/** The number of ends in a row. A new template resets the count. */
+/** Returns the number of consecutive Pod terminations on the node. A new template resets the count. */
 function countedEnds(work: Work, pod: Pod): number {
   return isOf(work)(pod) && ageMs(work, pod) < BACKOFF_FORGOTTEN_MS ? earlierEndsOf(pod) : 0;
 }

@@ -1,4 +1,4 @@
-/** The Pod that a DaemonSet makes for a node. After kubernetes/pkg/controller/daemon/util, 1.36. */
+/** Builds the Pod that a DaemonSet runs on a node. After kubernetes/pkg/controller/daemon/util, 1.36. */
 import type { Toleration } from '#src/api/objects/placement.ts';
 import type { Pod, PodSpec } from '#src/api/objects/pod.ts';
 import type { DaemonSet } from '#src/api/objects/workloads.ts';
@@ -6,7 +6,8 @@ import { podFromTemplate } from '#src/api/pod-template.ts';
 import { REVISION_HASH_LABEL } from '#src/api/well-known.ts';
 
 /**
- * Annotation with the number of earlier Pods of this node and revision that ended, so that a new leader continues the back-off.
+ * The annotation that counts the earlier terminated Pods of this node and revision, so that a new leader continues the
+ * back-off.
  */
 export const EARLIER_ENDS = 'kontiki/earlier-ends';
 const TEMPLATE_GENERATION = 'pod-template-generation';
@@ -22,7 +23,7 @@ const TOLERATED: readonly [name: string, effect: string][] = [
   ['pid-pressure', 'NoSchedule'],
   ['unschedulable', 'NoSchedule'],
 ];
-/** A Pod on the node's own network may be the one that sets up the network of the Pods. */
+/** Additional tolerations for hostNetwork Pods, since such a Pod may be the one that sets up the Pod network. */
 const TOLERATED_ON_HOST_NETWORK: typeof TOLERATED = [['network-unavailable', 'NoSchedule']];
 
 export interface Place {
@@ -41,7 +42,7 @@ export function podOf(daemonSet: DaemonSet, hash: string, { node, earlierEnds }:
   if (earlierEnds > 0) pod.metadata.annotations = { ...pod.metadata.annotations, [EARLIER_ENDS]: String(earlierEnds) };
   if (pod.spec === undefined) return pod;
   pod.spec.tolerations = tolerationsOf(pod.spec);
-  // This term replaces those of the template, which the node has met.
+  // This term replaces the template's node affinity terms, which the node is known to satisfy.
   const term = { matchFields: [{ key: NODE_NAME, operator: 'In', values: [node] }] };
   pod.spec.affinity = {
     ...pod.spec.affinity,

@@ -1,4 +1,4 @@
-/** Deployments: a ReplicaSet for each template. life.ts decides for each of them. */
+/** The Deployment controller, which maintains a ReplicaSet for each template. The decisions are in life.ts. */
 import type { Act } from '#actors/controllers/acts.ts';
 import { defineMachineController } from '#actors/controllers/define-controller.ts';
 import { CONTROLLER } from '#actors/controllers/informers.ts';
@@ -16,7 +16,10 @@ import { type DeploymentIntent, deploymentMachine } from './life.ts';
 
 const HEAD = { apiVersion: 'apps/v1', kind: 'Deployment' };
 
-/** A Recreate waits for the last old Pod; every other strategy reads the statuses of ReplicaSets only. */
+/**
+ * Wakes a Deployment when one of its Pods terminates. The Recreate strategy waits for the last old Pod; other
+ * strategies read only the statuses of ReplicaSets.
+ */
 const podsThatEnd: Wake = (informers, wake) => {
   informers.pods.onChange((type, pod) => {
     const owner = controllerOf(pod);
@@ -79,7 +82,8 @@ export const deployments = defineMachineController<Deployment, DeploymentInput, 
       try {
         await act.write([{ verb: 'create', resource: REPLICA_SETS, namespace, object: replicaSet }]);
       } catch (error) {
-        // Our own that is not seen yet, or another's: the next plan sees whose.
+        // The existing ReplicaSet is either ours and not yet in the cache, or another owner's. The next plan finds out
+        // which.
         if (isApiError(error, 'AlreadyExists')) return;
         const message = `Failed to create new replica set "${name}": ${messageOf(error)}`;
         act.note({ type: 'Warning', reason: 'ReplicaSetCreateError', message });
@@ -101,7 +105,7 @@ export const deployments = defineMachineController<Deployment, DeploymentInput, 
   },
 });
 
-/** A write to one of its ReplicaSets. */
+/** Builds a patch of one of the Deployment's ReplicaSets. */
 function patch(act: Act<Deployment>, name: string, body: object, type: 'merge' | 'strategic' = 'merge'): Write {
   const { namespace = '' } = act.object.metadata;
   return { verb: 'patch', resource: REPLICA_SETS, namespace, name, patch: { type, body } };

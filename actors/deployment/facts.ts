@@ -1,4 +1,7 @@
-/** The facts from which a Deployment's machine (life.ts) decides. Pure. After kubernetes/pkg/controller/deployment, 1.36. */
+/**
+ * Computes the observation from which a Deployment's machine (life.ts) decides. Pure. After
+ * kubernetes/pkg/controller/deployment, 1.36.
+ */
 import { controllerOf, isConditionTrue } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Deployment, DeploymentStatus, ReplicaSet } from '#src/api/objects/workloads.ts';
@@ -11,11 +14,11 @@ import { planStatus } from './status.ts';
 
 export interface DeploymentInput {
   deployment: Deployment;
-  /** Controlled by it. */
+  /** The ReplicaSets that the Deployment controls. */
   replicaSets: readonly ReplicaSet[];
-  /** ReplicaSets of its namespace without a controller. */
+  /** The ReplicaSets in the Deployment's namespace that have no controller. */
   orphans?: readonly ReplicaSet[];
-  /** Controlled by these ReplicaSets; needed for Recreate only. */
+  /** The Pods that these ReplicaSets control. Only the Recreate strategy needs them. */
   pods?: readonly Pod[];
   /** Returns true if any ReplicaSet in the namespace has this name, regardless of its owner. */
   isTaken?: (name: string) => boolean;
@@ -34,18 +37,18 @@ export interface DeploymentFacts extends Observation {
   readonly old: readonly ReplicaSet[];
   /** The ReplicaSet to create, while there is none of the current template. */
   readonly draft: ReplicaSet | undefined;
-  /** The draft's name belongs to another ReplicaSet. */
+  /** True if another ReplicaSet already has the name of `draft`. */
   readonly isNameTaken: boolean;
-  /** ReplicaSets without an owner that its selector matches: left by a Deployment that was deleted without its dependents. */
+  /** The ownerless ReplicaSets that match the selector, such as those orphaned by a deleted Deployment. */
   readonly adopt: readonly ReplicaSetRef[];
-  /** Its own ReplicaSets whose labels no longer match its selector. */
+  /** The Deployment's ReplicaSets whose labels no longer match its selector. */
   readonly release: readonly ReplicaSetRef[];
   readonly annotate: readonly AnnotateStep[];
   /** The revision annotation of the Deployment itself, when it is to be written. */
   readonly revision: string | undefined;
-  /** Recreate: the old Pods that have not ended. */
+  /** For the Recreate strategy, the number of old Pods that have not terminated. */
   readonly oldPods: number;
-  /** The status as it should be, whether or not it is stored. */
+  /** The computed status, which may differ from the stored one. */
   readonly counts: DeploymentStatus;
   readonly isComplete: boolean;
   readonly isStalled: boolean;
@@ -87,7 +90,10 @@ export function deploymentFacts(input: DeploymentInput, { nowMs, failure }: Now)
 
 const refOf = ({ metadata }: ReplicaSet): ReplicaSetRef => ({ name: metadata.name ?? '', uid: metadata.uid ?? '' });
 
-/** Returns true until the ReplicaSet's status reports its new size: the Pods for that are made or gone, or cannot be. */
+/**
+ * Returns true until the ReplicaSet's status reflects its new size, meaning that its Pods have been created or deleted,
+ * or that this has failed.
+ */
 export function isResizing(set: ReplicaSet): boolean {
   const { metadata, status } = set;
   if ((metadata.generation ?? 0) > (status?.observedGeneration ?? 0)) return true;
@@ -97,7 +103,8 @@ export function isResizing(set: ReplicaSet): boolean {
 function countOldPods(old: readonly ReplicaSet[], pods: readonly Pod[]): number {
   const uids = new Set(old.map((set) => set.metadata.uid));
   const running = pods.filter((pod) => uids.has(controllerOf(pod)?.uid) && !hasEnded(pod)).length;
-  // The copies may lack Pods that were made just before. The ReplicaSet controller has seen them once it reports no replicas.
+  // The cache may lack recently created Pods. The ReplicaSet controller has seen them all once it reports zero
+  // replicas.
   const unsettled = old.filter((set) => isResizing(set) || (set.status?.replicas ?? 0) > 0).length;
   return Math.max(running, unsettled);
 }

@@ -1,6 +1,7 @@
 /**
- * The ReplicaSets of a Deployment as a history: which is of the template as it is now, how one is made, its revision and
- * annotations, and which old ones may go. Pure. After kubernetes/pkg/controller/deployment/util, 1.36.
+ * The revision history of a Deployment: finding or building the ReplicaSet of the current template, its revision and
+ * annotations, and the old ReplicaSets that may be deleted. Pure. After kubernetes/pkg/controller/deployment/util,
+ * 1.36.
  */
 import { equalAsWritten } from '#src/api/always-written.ts';
 import { controllerReference } from '#src/api/object.ts';
@@ -12,11 +13,14 @@ import { templateHash } from './template-hash.ts';
 
 export const REVISION_HISTORY = 'deployment.kubernetes.io/revision-history';
 export const TEMPLATE_HASH = 'pod-template-hash';
-/** The length of the annotation with earlier revisions (kubectl rollout history reads only the current one). */
+/**
+ * The maximum length of the annotation that lists earlier revisions (`kubectl rollout history` reads only the current
+ * one).
+ */
 export const REVISION_HISTORY_CHARS_MAX = 2_000;
 const DEFAULT_HISTORY_LIMIT = 10;
 
-/** Annotations that are the Deployment's own and not its ReplicaSets'. */
+/** The Deployment annotations that are not copied to its ReplicaSets. */
 const NOT_COPIED = new Set([
   LAST_APPLIED_ANNOTATION,
   REVISION_ANNOTATION,
@@ -29,13 +33,14 @@ const NOT_COPIED = new Set([
 export interface AnnotateStep {
   readonly name: string;
   readonly annotations: Readonly<Record<string, string>>;
-  /** The Deployment's value, if the ReplicaSet has another: it may change without a new template. */
+  /** The Deployment's minReadySeconds, if the ReplicaSet's differs. It may change without a new template. */
   readonly minReadySeconds?: number;
 }
 
 /**
- * The ReplicaSet whose template is the Deployment's. An earlier release may have made several, which differ in empty fields
- * alone: then the newest revision, which is the one that has the Pods, and of equals the oldest.
+ * Returns the ReplicaSet whose template equals the Deployment's. An earlier release may have created several that
+ * differ only in empty fields. Then the highest revision wins, since it has the Pods, and among equal revisions the
+ * oldest.
  */
 export function newReplicaSet(deployment: Deployment, replicaSets: readonly ReplicaSet[]): ReplicaSet | undefined {
   const template = withoutHash(deployment.spec?.template);
@@ -47,12 +52,12 @@ export function newReplicaSet(deployment: Deployment, replicaSets: readonly Repl
 function withoutHash(template: PodTemplateSpec | undefined): PodTemplateSpec | undefined {
   const { [TEMPLATE_HASH]: _, ...labels } = template?.metadata?.labels ?? {};
   if (template === undefined) return undefined;
-  // Clients write `creationTimestamp: null` into templates, or not; it means nothing.
+  // Ignore `creationTimestamp`, which some clients write into templates as null.
   const { creationTimestamp: __, ...metadata } = template.metadata ?? {};
   return { ...template, metadata: { ...metadata, labels } };
 }
 
-/** Old ReplicaSets without Pods, oldest revision first, beyond the limit. */
+/** Returns the names of the old ReplicaSets beyond revisionHistoryLimit that have no Pods, oldest revision first. */
 export function prunable(deployment: Deployment, old: readonly ReplicaSet[]): string[] {
   const limit = deployment.spec?.revisionHistoryLimit ?? DEFAULT_HISTORY_LIMIT;
   const empty = old.filter((set) => set.metadata.deletionTimestamp === undefined);
@@ -70,7 +75,9 @@ export function prunable(deployment: Deployment, old: readonly ReplicaSet[]): st
     .map((set) => set.metadata.name ?? '');
 }
 
-/** An int64 in Kubernetes: other clients write numbers past 2^53 there. */
+/**
+ * Returns the revision annotation as a bigint. It is an int64 in Kubernetes, and other clients write values above 2^53.
+ */
 export function revisionOf(object: ReplicaSet | Deployment): bigint {
   const text = object.metadata.annotations?.[REVISION_ANNOTATION] ?? '';
   return /^\d{1,19}$/.test(text) ? BigInt(text) : 0n;
@@ -80,7 +87,7 @@ function nextRevision(replicaSets: readonly ReplicaSet[]): bigint {
   return replicaSets.map(revisionOf).reduce((most, revision) => (revision > most ? revision : most), 0n) + 1n;
 }
 
-/** The revision, and the annotations that ReplicaSets copy from their Deployment. */
+/** Plans the revision number, and the annotations that ReplicaSets copy from their Deployment. */
 export function annotations(
   deployment: Deployment,
   fresh: ReplicaSet | undefined,
@@ -90,7 +97,7 @@ export function annotations(
   if (fresh === undefined) return { steps, revision: undefined };
   const next = nextRevision(old);
   const has = fresh.metadata.annotations ?? {};
-  // An old template taken back (rollout undo) becomes the newest revision; its former numbers are kept for users to read.
+  // A template restored by `rollout undo` becomes the newest revision. Its former numbers are kept for users to read.
   const revision = revisionOf(fresh) < next ? String(next) : String(revisionOf(fresh));
   const want: Record<string, string> = { ...copied(deployment), [REVISION_ANNOTATION]: revision };
   if (has[REVISION_ANNOTATION] !== undefined && has[REVISION_ANNOTATION] !== revision) {
@@ -149,7 +156,7 @@ export function makeReplicaSet(deployment: Deployment, replicaSets: readonly Rep
 
 const NAME_LENGTH_MAX = 253;
 
-/** A long name is cut, so that the result is still a valid name. */
+/** Appends a hash to a name, truncating the name so that the result is still valid. */
 export function nameWithHash(name: string, hash: string, lengthMax = NAME_LENGTH_MAX): string {
   return `${name.slice(0, lengthMax - hash.length - 1).replace(/\.$/, '')}-${hash}`;
 }

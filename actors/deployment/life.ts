@@ -1,5 +1,5 @@
 /**
- * The machine of a Deployment: one rollout after the other, until it is deleted.
+ * The state machine of a Deployment, which performs one rollout after another until it is deleted.
  * After kubernetes/pkg/controller/deployment (rolling.go, recreate.go, sync.go), 1.36.
  * Read next: facts.ts, sizes.ts (the numbers), history.ts (templates and revisions).
  */
@@ -65,7 +65,7 @@ export const deploymentMachine = setupLifecycle<DeploymentFacts, DeploymentInten
     }),
     annotate: ({ event: { facts } }) => ({ kind: 'annotate', replicaSets: facts.annotate, revision: facts.revision }),
     createReplicaSet: ({ event: { facts } }) => facts.draft && { kind: 'createReplicaSet', replicaSet: facts.draft },
-    // The count is part of the hash, so the next draft has another name.
+    // collisionCount is part of the hash, so the next ReplicaSet gets another name.
     countCollision: ({ event: { facts } }) => ({
       kind: 'writeStatus',
       status: { ...facts.counts, collisionCount: (facts.counts.collisionCount ?? 0) + 1 },
@@ -87,7 +87,7 @@ export const deploymentMachine = setupLifecycle<DeploymentFacts, DeploymentInten
     observing: {
       always: [
         { guard: 'isDeleted', target: 'deleting' },
-        // Sizes are decided once all that counts is ours.
+        // Adopt and release ReplicaSets first, since sizes depend on which ones the Deployment owns.
         { guard: 'hasReplicaSetsToClaim', target: 'claiming' },
         { guard: 'hasOutdatedAnnotations', target: 'annotating' },
         { guard: 'wasResized', target: 'scaling', actions: ['spreadNewSize'] },
@@ -115,7 +115,7 @@ export const deploymentMachine = setupLifecycle<DeploymentFacts, DeploymentInten
     },
     rollingOut: {
       always: [
-        // The next step follows from the result of the last: with its Pods unseen, too many would be made, or taken away.
+        // Wait for the previous step to take effect. Until its Pods are seen, too many would be created or deleted.
         { guard: 'isResizing', target: 'assessing' },
         { guard: 'lacksNewReplicaSet', target: 'naming' },
         { guard: 'canScaleUpNew', target: 'scaling', actions: ['scaleUpNew'] },
@@ -164,7 +164,10 @@ function proportionalSteps({ deployment, fresh, old }: DeploymentFacts): ScaleSt
   return proportionalScale(deployment, fresh, old);
 }
 
-/** ReplicaSets whose size stays are annotated with the new total too, or the Deployment would count as resized forever. */
+/**
+ * Returns the scale steps after a change of spec.replicas. ReplicaSets that keep their size are annotated with the new
+ * total too, or the Deployment would count as resized forever.
+ */
 function resizeSteps(facts: DeploymentFacts): ScaleStep[] {
   const steps = proportionalSteps(facts);
   const named = new Set(steps.map(({ name }) => name));

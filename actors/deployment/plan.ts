@@ -1,4 +1,4 @@
-/** What a Deployment's machine decides, as a value, for callers without a controller. */
+/** Returns the decisions of a Deployment's machine as a plain value, for callers that have no controller. */
 import type { ReplicaSet } from '#src/api/objects/workloads.ts';
 import { planOf } from '../machine-step.ts';
 import type { Now, Plan } from '../plan.ts';
@@ -13,13 +13,13 @@ export function planSteps(input: DeploymentInput, now: Now): Plan<DeploymentInte
 interface DeploymentPlan extends Pick<DeploymentFacts, 'adopt' | 'release' | 'annotate' | 'revision' | 'isNameTaken'> {
   readonly create: ReplicaSet | undefined;
   readonly scale: readonly ScaleStep[];
-  /** Old ReplicaSets beyond revisionHistoryLimit, by name; for when the rollout is complete, or paused. */
+  /** The names of the old ReplicaSets beyond revisionHistoryLimit, to delete when the rollout is complete or paused. */
   readonly prune: readonly string[];
-  /** Recreate: old Pods that must be gone before the new ReplicaSet comes. */
+  /** For the Recreate strategy, the number of old Pods that must terminate before the new ReplicaSet is created. */
   readonly draining: number;
 }
 
-/** The annotations to write, and the step that follows them. */
+/** Plans the annotations to write for a Deployment, and the rollout step that follows them. */
 export function planDeployment(input: DeploymentInput): DeploymentPlan {
   const facts = deploymentFacts(input, { nowMs: 0 });
   const annotated: DeploymentFacts = { ...facts, annotate: [], revision: undefined, isComplete: true };

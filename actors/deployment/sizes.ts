@@ -16,7 +16,10 @@ export interface ScaleStep {
 }
 
 export const wanted = (set: ReplicaSet) => set.spec?.replicas ?? 1;
-/** A status may lag behind the size it was last given; counting more than that would remove too many. */
+/**
+ * Returns a ReplicaSet's available Pods, capped at its desired size. The status may lag behind a scale-down, and
+ * counting more would delete too many Pods.
+ */
 const available = (set: ReplicaSet) => Math.min(set.status?.availableReplicas ?? 0, wanted(set));
 export const sum = (numbers: readonly number[]) => numbers.reduce((total, n) => total + n, 0);
 export const step = (set: ReplicaSet, to: number): ScaleStep => ({
@@ -30,10 +33,13 @@ export interface Fenceposts {
   readonly maxUnavailable: number;
 }
 
-/** Surge rounds up, unavailable down; both zero would never move, so one may be missing (ResolveFenceposts). */
+/**
+ * Resolves maxSurge (rounded up) and maxUnavailable (rounded down). If both are zero a rollout could never progress, so
+ * maxUnavailable becomes 1 (ResolveFenceposts).
+ */
 export function fenceposts(deployment: Deployment): Fenceposts {
   const replicas = deployment.spec?.replicas ?? 1;
-  // With Recreate no Pod may be left for a while, but the Deployment is available only with all.
+  // With Recreate there may be no Pods for a while, but the Deployment counts as available only with all of them.
   if (deployment.spec?.strategy?.type === 'Recreate') return { maxSurge: 0, maxUnavailable: 0 };
   const rolling = deployment.spec?.strategy?.rollingUpdate;
   const maxSurge = resolvePercent(rolling?.maxSurge ?? '25%', replicas, 'up') ?? 0;
@@ -55,7 +61,10 @@ export function scaleUpNew(
   return room <= 0 ? undefined : step(fresh, now + Math.min(room, replicas - now));
 }
 
-/** First the unhealthy, which cost no availability, then as many as availability allows; oldest first. */
+/**
+ * Scales down old ReplicaSets, oldest first: first their unhealthy Pods, which costs no availability, then as many Pods
+ * as maxUnavailable allows.
+ */
 export function scaleDownOld(deployment: Deployment, fresh: ReplicaSet, old: readonly ReplicaSet[]): ScaleStep[] {
   const oldTotal = sum(old.map(wanted));
   if (oldTotal === 0) return [];
@@ -84,7 +93,7 @@ export function scaleDownOld(deployment: Deployment, fresh: ReplicaSet, old: rea
   return old.filter((set) => target.get(set) !== wanted(set)).map((set) => step(set, target.get(set) ?? 0));
 }
 
-/** The desired number changed since the ReplicaSets were last sized. */
+/** Returns true if spec.replicas has changed since the ReplicaSets were last scaled. */
 export function isScalingEvent(deployment: Deployment, replicaSets: readonly ReplicaSet[]): boolean {
   return replicaSets.some((set) => sizedForOther(deployment, set));
 }
@@ -94,7 +103,10 @@ export function sizedForOther(deployment: Deployment, set: ReplicaSet): boolean 
   return wanted(set) > 0 && desired !== undefined && Number(desired) !== (deployment.spec?.replicas ?? 1);
 }
 
-/** Spreads a change of size over ReplicaSets in proportion to theirs, as in the middle of a rollout (sync.go scale). */
+/**
+ * Distributes a change of spec.replicas over the ReplicaSets in proportion to their sizes, as needed in the middle of a
+ * rollout (sync.go scale).
+ */
 export function proportionalScale(
   deployment: Deployment,
   fresh: ReplicaSet | undefined,
@@ -114,7 +126,7 @@ export function proportionalScale(
   const total = sum(all.map(wanted));
   const allowed = replicas > 0 ? replicas + fenceposts(deployment).maxSurge : 0;
   const toAdd = allowed - total;
-  // Larger first; when growing newer first, when shrinking older first.
+  // Larger ReplicaSets come first. Among equals, the newer comes first when scaling up, the older when scaling down.
   const order = active.toSorted((a, b) => wanted(b) - wanted(a) || (toAdd > 0 ? byAge(b, a) : byAge(a, b)));
   const target = new Map<ReplicaSet, number>();
   let added = 0;
@@ -143,7 +155,7 @@ function proportion(
   return toAdd > 0 ? Math.min(share, left) : Math.max(share, left);
 }
 
-/** The annotations a resized ReplicaSet carries: what it was sized for. */
+/** Returns the annotations that record on a ReplicaSet the Deployment size for which it was scaled. */
 export function sizeAnnotations(deployment: Deployment): Record<string, string> {
   const replicas = deployment.spec?.replicas ?? 1;
   return {

@@ -7,23 +7,23 @@ import type { Deployment, DeploymentCondition, DeploymentStatus, ReplicaSet } fr
 import { newReplicaSet } from './history.ts';
 import { fenceposts } from './sizes.ts';
 
-/** progressDeadlineSeconds for "no deadline". */
+/** The value of progressDeadlineSeconds that means "no deadline". */
 const NO_DEADLINE = 2_147_483_647;
 const OWN_CONDITIONS = new Set(['Available', 'Progressing', 'ReplicaFailure']);
-/** Reasons of Progressing after which no deadline runs. */
+/** The reasons of the Progressing condition under which the progress deadline does not run. */
 const UNTIMED = new Set(['ProgressDeadlineExceeded', 'NewReplicaSetAvailable']);
 
 export interface StatusInput {
   deployment: Deployment;
   replicaSets: readonly ReplicaSet[];
   nowMs: number;
-  /** The last attempt to make the new ReplicaSet failed: its name in quotes, and why. */
+  /** Set if the last attempt to create the new ReplicaSet failed: its quoted name and the error. */
   failure?: string | undefined;
 }
 
 export interface StatusPlan {
   readonly status: DeploymentStatus;
-  /** Differs from the stored one. */
+  /** True if `status` differs from the stored status. */
   readonly changed: boolean;
   readonly complete: boolean;
   readonly stalled: boolean;
@@ -36,13 +36,13 @@ export function planStatus(input: StatusInput): StatusPlan {
   const counts = countsOf(deployment, replicaSets);
   const complete = isComplete(deployment, counts);
   const progress = progressing(input, counts, complete);
-  // Conditions of other writers stay.
+  // Preserve the conditions of other writers.
   const conditions = (deployment.status?.conditions ?? []).filter(({ type }) => !OWN_CONDITIONS.has(type));
   put(conditions, deployment, available(deployment, counts), nowMs);
   if (progress !== undefined) put(conditions, deployment, progress.condition, nowMs, progress.updated);
   const failure = failureCondition(deployment, replicaSets);
   if (failure !== undefined) put(conditions, deployment, failure, nowMs);
-  // Stored order is kept, so that a status that says the same is the same.
+  // Keep the stored order of conditions, so that an unchanged status compares equal.
   const order = (deployment.status?.conditions ?? []).map((condition) => condition.type);
   conditions.sort((a, b) => rank(order, a.type) - rank(order, b.type));
 
@@ -95,7 +95,7 @@ function nonZero<K extends keyof Counts>(key: K, value: number): Partial<Record<
   return value === 0 ? {} : ({ [key]: value } as Record<K, number>);
 }
 
-/** Every replica is of the new template and available, and no old one is left. */
+/** Returns true if every replica is updated and available, and no old replica is left. */
 function isComplete(deployment: Deployment, counts: Counts): boolean {
   const replicas = deployment.spec?.replicas ?? 1;
   return (
@@ -127,7 +127,7 @@ function available(deployment: Deployment, counts: Counts): NewCondition {
 
 interface Progress {
   condition: NewCondition;
-  /** Progress was made now: restarts the deadline. */
+  /** True if the rollout has just made progress, which restarts the deadline. */
   updated: boolean;
   deadlineInMs: number | undefined;
 }
@@ -140,7 +140,7 @@ function progressing(input: StatusInput, counts: Counts, complete: boolean): Pro
   const before = findCondition(deployment.status?.conditions, 'Progressing');
   const fresh = newReplicaSet(deployment, replicaSets);
   const name = `"${(fresh ?? deployment).metadata.name ?? ''}"`;
-  // A Recreate has no new ReplicaSet while the old Pods end.
+  // With Recreate there is no new ReplicaSet while the old Pods terminate.
   const subject = `${fresh === undefined ? 'Deployment' : 'ReplicaSet'} ${name}`;
   const say = (status: 'True' | 'False' | 'Unknown', reason: string, message: string): Progress => ({
     condition: { type: 'Progressing', status, reason, message },
@@ -161,7 +161,7 @@ function progressing(input: StatusInput, counts: Counts, complete: boolean): Pro
   if (input.failure !== undefined && fresh === undefined)
     return say('False', 'ReplicaSetCreateError', `Failed to create new replica set ${input.failure}`);
   const isNew = fresh !== undefined && isNews(fresh, before);
-  // The numbers that are stored are those of the last template.
+  // For a new ReplicaSet the stored counts belong to the previous template, so they cannot be compared.
   if (isNew ? (counts.updatedReplicas ?? 0) > 0 : madeProgress(deployment, counts))
     return say('True', 'ReplicaSetUpdated', `${subject} is progressing.`);
   if (isNew) {
@@ -178,8 +178,8 @@ function keep(before: DeploymentCondition | undefined, deadlineInMs?: number): P
 }
 
 /**
- * Returns true if the ReplicaSet was made after the last change of the condition. An old ReplicaSet that is wanted again is no
- * news.
+ * Returns true if the ReplicaSet was created after the condition last changed. An old ReplicaSet that becomes current
+ * again does not count.
  */
 function isNews({ metadata }: ReplicaSet, before: DeploymentCondition | undefined): boolean {
   if (before === undefined) return true;
@@ -214,7 +214,9 @@ function madeProgress(deployment: Deployment, counts: Counts): boolean {
   );
 }
 
-/** The ReplicaFailure condition of a ReplicaSet that cannot make Pods; the new ReplicaSet comes before the others. */
+/**
+ * Returns the ReplicaFailure condition of a ReplicaSet that cannot create Pods, preferring that of the new ReplicaSet.
+ */
 function failureCondition(deployment: Deployment, replicaSets: readonly ReplicaSet[]): NewCondition | undefined {
   const fresh = newReplicaSet(deployment, replicaSets);
   for (const set of fresh === undefined ? replicaSets : [fresh, ...replicaSets]) {
@@ -235,7 +237,7 @@ function put(
 ): void {
   const now = formatTime(nowMs);
   const before = findCondition(deployment.status?.conditions, condition.type);
-  // The first message stays for as long as the reason does: names in it change with each attempt.
+  // Keep the first message while the reason is unchanged, because the names in the message change with each attempt.
   const same = before !== undefined && before.status === condition.status && before.reason === condition.reason;
   if (same && !restart) {
     list.push(before);

@@ -1,7 +1,7 @@
 /**
- * The short name of a Pod template: equal templates give equal names on every node and in every version of this
- * program, since the name of a ReplicaSet is made of it. FNV-1a over canonical JSON, written in the letters that
- * Kubernetes uses for names (no vowels, no words). The value itself is ours: nothing compares it with kube's.
+ * Computes the hash of a Pod template. Equal templates must give equal hashes on every node and in every release, since
+ * the hash is part of a ReplicaSet's name. It is FNV-1a over canonical JSON, encoded in the alphabet that Kubernetes
+ * uses for names (no vowels, so no words). The value differs from Kubernetes' hash; nothing compares the two.
  */
 import { withImplied } from '#src/api/always-written.ts';
 import type { PodTemplateSpec } from '#src/api/objects/pod.ts';
@@ -12,7 +12,7 @@ const ALPHABET = 'bcdfghjklmnpqrstvwxz2456789';
 export function templateHash(template: PodTemplateSpec | undefined, collisionCount = 0): string {
   const text = canonical(withImplied('io.k8s.api.core.v1.PodTemplateSpec', template));
   const hash = fnvBytes64(new TextEncoder().encode(`${text}${collisionCount > 0 ? collisionCount : ''}`));
-  // Folded: FNV's high and low halves alone are weak for inputs that differ in the last letters only.
+  // XOR the two halves, because either half of FNV alone is weak for inputs that differ only in the last characters.
   const folded = Number((hash >> 32n) ^ (hash & 0xffffffffn));
   return String(folded)
     .split('')
@@ -20,7 +20,7 @@ export function templateHash(template: PodTemplateSpec | undefined, collisionCou
     .join('');
 }
 
-/** JSON with sorted keys and without undefined members. */
+/** Serializes a value as JSON with sorted keys and without undefined members. */
 function canonical(value: unknown): string {
   if (Array.isArray(value)) return `[${value.map(canonical).join(',')}]`;
   if (typeof value !== 'object' || value === null) return JSON.stringify(value) ?? 'null';

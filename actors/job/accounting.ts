@@ -1,7 +1,7 @@
 /**
- * Counts the ended Pods of a Job, each exactly once. An end is first noted in the status (by uid, or by index); then the Pod
- * loses the finalizer that held it; once that is seen, the note becomes part of the count. A leader that stops anywhere in
- * between leaves all that the next one needs.
+ * Counts each terminated Pod of a Job exactly once. The Pod is first recorded in the status (by uid, or by index). Then
+ * its tracking finalizer is removed. Once that is observed, the record moves into the counter. If the leader stops
+ * between any two steps, the next leader finds everything that it needs.
  * After trackJobStatusAndRemoveFinalizers of Kubernetes 1.36.
  */
 import type { Job, JobStatus } from '#src/api/objects/jobs.ts';
@@ -10,7 +10,7 @@ import { Indexes } from './indexes.ts';
 import { completionIndexOf, countIn, INDEX_FAILURES, isFailed, isIndexed, isTracked, uidOf } from './pods.ts';
 import { judgeFailure } from './policies.ts';
 
-/** Noted at a time: about 20 KB of uids. */
+/** The maximum number of Pods in uncountedTerminatedPods: about 20 KB of uids. */
 export const UNCOUNTED_MAX = 500;
 
 export type Ending = 'success' | 'failure' | undefined;
@@ -21,19 +21,22 @@ export interface Account {
     JobStatus,
     'succeeded' | 'failed' | 'completedIndexes' | 'failedIndexes' | 'uncountedTerminatedPods'
   >;
-  /** Noted ones included. */
+  /** The numbers of succeeded and failed Pods, including those in uncountedTerminatedPods. */
   readonly succeeded: number;
   readonly failed: number;
   readonly completed: Indexes;
   readonly failedIndexes: Indexes;
-  /** The Pods whose end is noted in the stored status, or does not count. */
+  /** The Pods whose finalizer can be removed, because their termination is in the stored status or does not count. */
   readonly releasable: readonly Pod[];
-  /** The last failed Pod of each index that is tried again. It stays until its successor exists. */
+  /** The last failed Pod of each index that will be retried. That Pod is retained until its replacement exists. */
   readonly lastFailures: ReadonlyMap<number, Pod>;
   readonly isSettled: boolean;
 }
 
-/** `pods`: all that the Job controls. `ending`: as the stored status says. */
+/**
+ * Counts a Job's terminated Pods. `pods` are all Pods that the Job controls; `ending` is the outcome in the stored
+ * status.
+ */
 export function accountOf(job: Job, pods: readonly Pod[], ending: Ending): Account {
   const { spec, status = {} } = job;
   const completions = spec?.completions ?? 0;
@@ -95,7 +98,7 @@ export function accountOf(job: Job, pods: readonly Pod[], ending: Ending): Accou
   };
 }
 
-/** The verdict on a Pod; undefined if it has not ended. */
+/** Returns how a Pod counts for its Job; undefined if it has not terminated. */
 function verdictOf(job: Job, pod: Pod, ending: Ending): 'succeeded' | 'failed' | 'ignored' | undefined {
   if (pod.status?.phase === 'Succeeded') return 'succeeded';
   // Once a Job has failed, each of its Pods counts as failed.
@@ -106,7 +109,7 @@ function verdictOf(job: Job, pod: Pod, ending: Ending): 'succeeded' | 'failed' |
   return ending === 'success' || goesToo ? 'ignored' : undefined;
 }
 
-/** Failures of the index up to and including this Pod, as passed to its successor. */
+/** Returns the number of failures of an index up to and including this Pod, which is passed on to its replacement. */
 export function failuresOfIndex(job: Job, pod: Pod): number {
   return countIn(pod, INDEX_FAILURES) + (judgeFailure(job, pod).action === 'Ignore' ? 0 : 1);
 }

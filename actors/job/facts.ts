@@ -1,7 +1,8 @@
 /**
- * The facts from which a Job's machine (life.ts) decides: Pods that are missing, in surplus or counted, and its status. Pure.
+ * Computes the observation from which a Job's machine (life.ts) decides: missing, surplus and counted Pods, and the
+ * status. Pure.
  * After kubernetes/pkg/controller/job (syncJob, manageJob) and ttlafterfinished, 1.36.
- * Read next: accounting.ts (the count of ended Pods).
+ * Read next: accounting.ts (the count of terminated Pods).
  */
 import { controllerOf, deepEqual, findCondition, formatTime, isConditionTrue } from '#src/api/object.ts';
 import type { Job, JobCondition, JobStatus } from '#src/api/objects/jobs.ts';
@@ -17,7 +18,7 @@ import { type Account, accountOf, type Ending, failuresOfIndex } from './account
 import { completionIndexOf, finishedAtMs, isFailed, isIndexed, isTerminating, isTracked, waitsForEnd } from './pods.ts';
 import { judgeFailure, judgeSuccess } from './policies.ts';
 
-/** The back-off after the first failure in a row; each further failure doubles it. */
+/** The back-off after the first Pod failure. Each further consecutive failure doubles it. */
 export const POD_BACKOFF_MS = 10_000;
 export const POD_BACKOFF_MS_MAX = 600_000;
 const MANAGER = 'kubernetes.io/job-controller';
@@ -29,26 +30,29 @@ const TOO_MANY: Note = {
 
 export interface JobInput {
   readonly job: Job;
-  /** Owned by it, or without an owner in its namespace. */
+  /** The Pods that the Job owns, and the Pods of its namespace that have no owner. */
   readonly pods: readonly Pod[];
 }
 
-/** The place of a new Pod of an indexed Job. */
+/** The completion index for which an indexed Job creates a new Pod. */
 export interface Place {
   readonly index: number;
-  /** The Pod that failed there last, if that is passed to its successor. */
+  /** The index's last failed Pod, if its failure count is passed on to the new Pod. */
   readonly after: Pod | undefined;
 }
 
 export interface JobFacts extends Observation, Shortfall {
   readonly job: Job;
-  /** Another controller manages its Pods. */
+  /** True if another controller manages the Job (spec.managedBy). */
   readonly isManagedElsewhere: boolean;
-  /** The stored status is Complete or Failed. */
+  /** True if the stored status has the Complete or Failed condition. */
   readonly isFinished: boolean;
-  /** The stored status says why the Job ends, while its Pods may still run. */
+  /**
+   * True if the stored status has the Job's outcome (SuccessCriteriaMet or FailureTarget), although its Pods may still
+   * run.
+   */
   readonly hasOutcome: boolean;
-  /** The counts or conditions differ from the stored ones. */
+  /** True if the counts or conditions differ from the stored ones. */
   readonly hasUnstoredCounts: boolean;
   readonly active: readonly Pod[];
   readonly adopt: readonly Pod[];
@@ -58,16 +62,16 @@ export interface JobFacts extends Observation, Shortfall {
   readonly surplus: readonly Pod[];
   /** The time until activeDeadlineSeconds have passed. */
   readonly deadlineInMs: number | undefined;
-  /** The time until a finished Job is to be deleted; undefined: never. */
+  /** The time until a finished Job is to be deleted; undefined if never. */
   readonly expiresInMs: number | undefined;
 }
 
 interface Shortfall {
   /** The number of Pods to create. */
   readonly missing: number;
-  /** Their places, if the Job is indexed. */
+  /** The indexes of the Pods to create, if the Job is indexed. */
   readonly places: readonly Place[] | undefined;
-  /** The time until they may be created. */
+  /** The time until the missing Pods may be created. */
   readonly backoffMs: number;
 }
 
@@ -93,18 +97,18 @@ export function jobFacts({ job, pods }: JobInput, now: WatchedNow): JobFacts {
     surplus: [],
     ...NO_SHORTFALL,
     deadlineInMs: undefined,
-    // The time to live applies to every Job, whoever manages its Pods.
+    // ttlSecondsAfterFinished applies to every Job, even one managed by another controller.
     expiresInMs: finished && untilExpiryMs(job, finished, now),
   };
   if (isManagedElsewhere) return facts;
   if (finished !== undefined) {
-    // Nothing is counted any more.
+    // A finished Job counts no more Pods, so all finalizers can be removed.
     const tracked = pods.filter((pod) => controllerOf(pod)?.uid === job.metadata.uid && isTracked(pod));
     return { ...facts, releasable: tracked.slice(0, BURST_PODS) };
   }
   const { owned, adopt, disown } = claimsOf(job, pods);
   const active = owned.filter(isActive);
-  // Counts would be wrong until all Pods that count are the Job's.
+  // Adopt and release Pods first: until then the counts would be wrong.
   if (adopt.length + disown.length > 0) return { ...facts, active, adopt, disown };
   const work: Work = { job, pods: owned, active, account: accountOf(job, owned, ending), nowMs: now.nowMs };
   const { next, notes } = statusOf(work, ending);
@@ -166,7 +170,7 @@ function untilExpiryMs({ spec, metadata }: Job, finished: JobCondition, now: Wat
   const ttlSeconds = spec?.ttlSecondsAfterFinished;
   if (ttlSeconds === undefined || metadata.deletionTimestamp !== undefined) return undefined;
   const leftMs = untilExpiredMs(Date.parse(finished.lastTransitionTime ?? ''), ttlSeconds * 1000, now);
-  // The condition does not say when the Job ended.
+  // The result is NaN if the condition has no time.
   return Number.isNaN(leftMs) ? undefined : leftMs;
 }
 
@@ -175,7 +179,10 @@ function endingOf(status: JobStatus | undefined): Ending {
   return isConditionTrue(status?.conditions, 'FailureTarget') ? 'failure' : undefined;
 }
 
-/** The part of the status that must be stored before the Job proceeds. The rest (active, ready …) only describes. */
+/**
+ * Returns the part of the status that must be stored before the Job proceeds. The rest (active, ready …) is only
+ * informational.
+ */
 function essence(status: JobStatus | undefined): unknown {
   const { conditions = [], succeeded = 0, failed = 0, completedIndexes = '', failedIndexes = '' } = status ?? {};
   const { succeeded: a = [], failed: b = [] } = status?.uncountedTerminatedPods ?? {};
@@ -214,7 +221,8 @@ function statusOf(work: Work, ending: Ending): { next: JobStatus; notes: Note[] 
       const [reason, message] = isSuspended ? ['JobSuspended', 'Job suspended'] : ['JobResumed', 'Job resumed'];
       say('Suspended', reason, message, isSuspended ? 'True' : 'False');
       notes.push({ type: 'Normal', reason: isSuspended ? 'Suspended' : 'Resumed', message });
-      // The start time counts from when the Job runs again; until then its template may change where its Pods run.
+      // Reset startTime on suspension, so that it counts from the resumption. Until then the template's scheduling
+      // fields may be changed.
       startTime = isSuspended ? undefined : now;
     }
   }
@@ -298,7 +306,7 @@ function shortfallOf(work: Work, wanted: number): Shortfall {
   const taken = new Set([...active, ...waiting].flatMap((pod) => completionIndexOf(job, pod) ?? []));
   const free = placesFor(work, { missing, taken });
   if (free.length === 0) return NO_SHORTFALL;
-  // Each index has its own back-off: those that are due first go first.
+  // Each index has its own back-off. Create the Pods of the indexes that are due first.
   const indexWaitMs = Math.min(...free.map(({ waitMs }) => waitMs));
   const places = free.filter(({ waitMs }) => waitMs === indexWaitMs);
   return { missing: places.length, places, backoffMs: jobWaitMs > 0 ? jobWaitMs : indexWaitMs };
@@ -317,7 +325,7 @@ function placesFor(
   });
 }
 
-/** In an indexed Job, Pods without an index of their own are deleted first. */
+/** Returns the active Pods to delete. In an indexed Job, Pods with a missing or duplicate index are deleted first. */
 function surplusOf({ job, active, nowMs }: Work, atLeast: number): Pod[] {
   const places = new Set<unknown>(isIndexed(job) ? active.map((pod) => completionIndexOf(job, pod)) : active);
   if (atLeast === 0 && places.size === active.length && !places.has(undefined)) return [];
@@ -325,7 +333,7 @@ function surplusOf({ job, active, nowMs }: Work, atLeast: number): Pod[] {
   if (!isIndexed(job)) return ranked.slice(0, Math.min(atLeast, BURST_PODS));
   const seen = new Set<number>();
   const misplaced = new Set<Pod>();
-  // The last in rank is kept.
+  // Of several Pods with the same index, keep the one ranked last for deletion.
   for (const pod of ranked.toReversed()) {
     const index = completionIndexOf(job, pod);
     if (index === undefined || seen.has(index)) misplaced.add(pod);
@@ -335,13 +343,15 @@ function surplusOf({ job, active, nowMs }: Work, atLeast: number): Pod[] {
   return [...misplaced, ...others].slice(0, BURST_PODS);
 }
 
-/** The time until the next Pod may be made. The back-off doubles with each failure since the last success. */
+/**
+ * Returns the time until the next Pod may be created. The back-off doubles with each failure since the last success.
+ */
 function remainingBackoffMs(job: Job, pods: readonly Pod[], nowMs: number): number {
   let succeededMs = 0;
   const failures: number[] = [];
   for (const pod of pods) {
     if (pod.status?.phase === 'Succeeded') succeededMs = Math.max(succeededMs, finishedAtMs(pod));
-    // Pods that this controller deleted are no longer tracked.
+    // Skip Pods that this controller deleted, which no longer have the tracking finalizer.
     else if (isFailed(job, pod) && (isTracked(pod) || pod.metadata.deletionTimestamp === undefined))
       failures.push(finishedAtMs(pod));
   }

@@ -1,9 +1,10 @@
 /**
- * Completion indexes as a Job's status writes them: `1,3-5,7`. They are kept as ranges, since a Job may have 100,000 of them.
+ * A set of completion indexes, in the format of a Job's status: `1,3-5,7`. It is stored as ranges, since a Job may have
+ * 100,000 indexes.
  */
 
 export class Indexes {
-  /** Ascending, neither touching nor overlapping; both ends included. */
+  /** Inclusive ranges in ascending order, neither adjacent nor overlapping. */
   readonly #ranges: readonly (readonly [number, number])[];
 
   constructor(ranges: readonly (readonly [number, number])[] = []) {
@@ -60,7 +61,7 @@ export class Indexes {
     return new Indexes(merged([...this.#ranges, ...indexes.map((index): [number, number] => [index, index])]));
   }
 
-  /** The first `count` indexes below `end` that are neither here nor `taken`. */
+  /** Returns the first `count` indexes below `end` that are neither in this set nor in `taken`. */
   firstMissing(count: number, { end, taken }: { end: number; taken: ReadonlySet<number> }): number[] {
     const missing: number[] = [];
     let next = 0;
@@ -72,7 +73,7 @@ export class Indexes {
   }
 
   toString(): string {
-    // Two neighbours are written one by one, as Kubernetes does.
+    // Write a range of two indexes as `1,2`, as Kubernetes does.
     return this.#ranges
       .map(([from, to]) => (from === to ? `${from}` : to === from + 1 ? `${from},${to}` : `${from}-${to}`))
       .join(',');

@@ -1,4 +1,4 @@
-/** Releases Pods whose Job is gone: their end will not be counted, so the finalizer that waits for that is removed. */
+/** Removes the tracking finalizer from Pods whose Job is deleted, since their termination will never be counted. */
 import type { ControllerContext } from '#actors/controllers/context.ts';
 import { type ControlLoop, keyedLoop } from '#actors/controllers/control-loop.ts';
 import { CONTROLLER } from '#actors/controllers/informers.ts';
@@ -16,12 +16,15 @@ import { release } from './jobs.ts';
 export function releaseJobPods(context: ControllerContext): ControlLoop {
   const { informers, client, write } = context;
   const jobs = informers.whole<Job>(JOBS);
-  /** Jobs known not to exist, so that thousands of Pods ask once. */
+  /** Jobs known not to exist, so that thousands of Pods cause only one request. */
   const absent = new BoundedCache<string, Promise<boolean>>({ bytesMax: MIB / 4 });
-  /** The Pods whose release was written, and may not be seen yet. */
+  /** The Pods whose finalizer removal was written but may not be in the cache yet. */
   const released = new Set<string>();
 
-  /** A Pod without a living Job: released, or being deleted. The others are the garbage collector's, which would lose the race. */
+  /**
+   * Returns true for a tracked Pod that has no Job and was either orphaned or is being deleted. Other Pods of a deleted
+   * Job are left to the garbage collector, whose deletion would lose a race with this write.
+   */
   const isLeft = (pod: Pod): boolean => {
     if (!isTracked(pod) || released.has(pod.metadata.uid ?? '')) return false;
     const owner = controllerOf(pod);
@@ -44,7 +47,10 @@ export function releaseJobPods(context: ControllerContext): ControlLoop {
     }
   };
 
-  /** The copy may be behind that of the Pods: only a quorum can say that it is gone. */
+  /**
+   * Confirms with a quorum read that the Pod's Job is deleted, because the Job informer may lag behind the Pod
+   * informer.
+   */
   const isJobGone = async (pod: Pod): Promise<boolean> => {
     const owner = controllerOf(pod);
     if (owner?.kind !== 'Job') return true;

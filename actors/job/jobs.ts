@@ -1,4 +1,4 @@
-/** Jobs: Pods that run to their end. life.ts decides for each of them. */
+/** The Job controller, which runs Pods to completion. The decisions are in life.ts. */
 import { defineMachineController } from '#actors/controllers/define-controller.ts';
 import { CONTROLLER } from '#actors/controllers/informers.ts';
 import { createPods, deletePods, patchOf } from '#actors/controllers/pod-writes.ts';
@@ -63,7 +63,7 @@ export const jobs = defineMachineController<Job, JobInput, JobIntent>({
   },
 });
 
-/** Releases a Pod whose end is counted, or of no interest. */
+/** Builds the patch that removes the tracking finalizer from a Pod that is already counted or need not be. */
 export function release(pod: Pod): Write {
   return patchOf(pod, { '$deleteFromPrimitiveList/finalizers': [TRACKING] });
 }

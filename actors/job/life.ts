@@ -1,5 +1,5 @@
 /**
- * The machine of a Job, and the states of one index of an indexed Job: neither is run again after its end.
+ * The state machine of a Job, and the states of one index of an indexed Job. Neither runs again once it has finished.
  * After kubernetes/pkg/controller/job (syncJob, manageJob) and ttlafterfinished, 1.36.
  */
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -9,7 +9,7 @@ import type { IndexState, JobFacts, Place } from './facts.ts';
 
 export type JobIntent =
   | { readonly kind: 'createPods'; readonly count: number; readonly places: readonly Place[] | undefined }
-  /** `counted`: their end still has to be counted. */
+  /** `counted` is true if the termination of these Pods still has to be counted. */
   | { readonly kind: 'deletePods'; readonly pods: readonly Pod[]; readonly counted: boolean }
   | { readonly kind: 'releasePods'; readonly pods: readonly Pod[] }
   | { readonly kind: 'claimPods'; readonly adopt: readonly Pod[]; readonly disown: readonly Pod[] }
@@ -58,7 +58,7 @@ export const jobMachine = setupLifecycle<JobFacts, JobIntent>()({
         { guard: 'isManagedElsewhere', target: 'idle' },
         { guard: 'isEnding', target: 'stopping' },
         { guard: 'hasPodsToClaim', target: 'claiming' },
-        // The counts, and the reason for an end, are stored before any step that follows from them.
+        // The counts and the Job's outcome are stored before any step that depends on them.
         { guard: 'hasUnstoredCounts', target: 'counting' },
         { target: 'managingPods', actions: ['releasePods'] },
       ],

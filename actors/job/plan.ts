@@ -1,4 +1,4 @@
-/** What a Job's machine decides, as a value, for callers without a controller. */
+/** Returns the decisions of a Job's machine as a plain value, for callers that have no controller. */
 import { planOf } from '../machine-step.ts';
 import type { Plan, WatchedNow } from '../plan.ts';
 import { jobFacts, type JobInput } from './facts.ts';

@@ -1,4 +1,4 @@
-/** The Pod that a Job makes. After kubernetes/pkg/controller/job (indexed_job_utils.go), 1.36. */
+/** Builds the Pods of a Job. After kubernetes/pkg/controller/job (indexed_job_utils.go), 1.36. */
 import { failuresOfIndex } from '#actors/job/accounting.ts';
 import type { Place } from '#actors/job/facts.ts';
 import { COMPLETION_INDEX, countIn, INDEX_FAILURES, INDEX_IGNORED, TRACKING } from '#actors/job/pods.ts';
@@ -8,10 +8,13 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import { podFromTemplate } from '#src/api/pod-template.ts';
 
 const INDEX_VARIABLE = 'JOB_COMPLETION_INDEX';
-/** The registry adds five letters, and a Pod's name is its host name. */
+/**
+ * The maximum length of generateName. The API server appends five characters, and the Pod's name must be a valid host
+ * name.
+ */
 const PREFIX_LENGTH_MAX = 58;
 
-/** `place`: of an indexed Job. */
+/** Builds a Pod for a Job. `place` gives the completion index if the Job is indexed. */
 export function podOf(job: Job, place: Place | undefined): Pod {
   const owner = { ...job, apiVersion: 'batch/v1', kind: 'Job' };
   const name = job.metadata.name ?? '';

@@ -4,10 +4,13 @@ import type { Job } from '#src/api/objects/jobs.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { hasEnded, isEnding } from '#src/api/pod-state.ts';
 
-/** Holds a Pod until its end is counted. */
+/** The finalizer that keeps a Pod until its termination is counted. */
 export const TRACKING = 'batch.kubernetes.io/job-tracking';
 export const COMPLETION_INDEX = 'batch.kubernetes.io/job-completion-index';
-/** Annotations of a Pod with a back-off limit per index: how often its index failed before, and how often that was ignored. */
+/**
+ * Pod annotations used with backoffLimitPerIndex: the number of earlier failures of the Pod's index, and the number of
+ * those that were ignored.
+ */
 export const INDEX_FAILURES = 'batch.kubernetes.io/job-index-failure-count';
 export const INDEX_IGNORED = 'batch.kubernetes.io/job-index-ignored-failure-count';
 
@@ -20,12 +23,15 @@ export function isTerminating(pod: Pod): boolean {
   return isEnding(pod) && !hasEnded(pod);
 }
 
-/** Returns true if a Pod that is ending gets its successor only after it has ended. */
+/** Returns true if the Job replaces a terminating Pod only after that Pod has fully terminated. */
 export function waitsForEnd({ spec }: Job): boolean {
   return spec?.podReplacementPolicy === 'Failed' || spec?.podFailurePolicy !== undefined;
 }
 
-/** A deleted Pod may never get to report that it failed. */
+/**
+ * Returns true if a Pod counts as failed. A terminating Pod counts too, unless the Job waits for termination, since it
+ * may never report a failure.
+ */
 export function isFailed(job: Job, pod: Pod): boolean {
   if (pod.status?.phase === 'Failed') return true;
   return !waitsForEnd(job) && isTerminating(pod);
@@ -43,7 +49,10 @@ export function countIn(pod: Pod, annotation: string): number {
   return Number.isSafeInteger(count) && count > 0 ? count : 0;
 }
 
-/** The time of the Pod's end: by its containers, or else when it was no longer ready or was deleted. */
+/**
+ * Returns the time at which a Pod finished: from its containers, or else the time at which it became unready or was
+ * deleted.
+ */
 export function finishedAtMs(pod: Pod): number {
   const { status, metadata } = pod;
   const ends = (status?.containerStatuses ?? []).map(({ state }) => Date.parse(state?.terminated?.finishedAt ?? ''));

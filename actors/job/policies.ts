@@ -1,11 +1,11 @@
-/** Evaluates a Job's policies for failures and successes: the first rule that matches decides. */
+/** Evaluates a Job's podFailurePolicy and successPolicy. The first matching rule decides. */
 import type { Job, PodFailurePolicyOnExitCodesRequirement } from '#src/api/objects/jobs.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { Indexes } from './indexes.ts';
 
 export interface FailureVerdict {
   readonly action: string | undefined;
-  /** The reason why the whole Job fails. */
+  /** The message with which the whole Job fails, if the matching rule fails it. */
   readonly failsJob: string | undefined;
 }
 
@@ -43,7 +43,7 @@ function containerWith(
   return undefined;
 }
 
-/** The reason why enough has succeeded. */
+/** Evaluates the successPolicy. Returns a message that names the matching rule, or undefined if none matches. */
 export function judgeSuccess({ spec }: Job, succeeded: Indexes): string | undefined {
   if (succeeded.count === 0) return undefined;
   for (const [at, { succeededIndexes, succeededCount }] of (spec?.successPolicy?.rules ?? []).entries()) {

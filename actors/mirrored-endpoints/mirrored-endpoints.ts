@@ -1,4 +1,7 @@
-/** Endpoints that a user made for a Service without a selector get EndpointSlices, which is what proxies read. */
+/**
+ * The EndpointSlice mirroring controller. It creates EndpointSlices, which proxies read, for user-managed Endpoints of
+ * a Service without a selector.
+ */
 import { defineController } from '#actors/controllers/define-controller.ts';
 import { SERVICE } from '#actors/controllers/informers.ts';
 import { named } from '#actors/controllers/wakes.ts';

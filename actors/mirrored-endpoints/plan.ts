@@ -1,6 +1,6 @@
 /**
- * The EndpointSlices of an Endpoints object that a user made for a Service without a selector: clients of the Service read
- * slices only. Pure. After kubernetes/pkg/controller/endpointslicemirroring, 1.36.
+ * Plans the EndpointSlices that mirror the user-managed Endpoints of a Service without a selector, since clients of the
+ * Service read only slices. Pure. After kubernetes/pkg/controller/endpointslicemirroring, 1.36.
  */
 import { TRIGGER_TIME } from '#actors/service/trigger-time.ts';
 import { isIpv4, isIpv6 } from '#src/api/names.ts';
@@ -19,11 +19,11 @@ import type { Plan } from '../plan.ts';
 import { MANAGED_BY, newSlice } from '../service/plan.ts';
 
 const MIRRORER = 'endpointslicemirroring-controller.k8s.io';
-/** An older sort of leader election, which writes every few seconds. */
+/** The annotation of legacy Endpoints-based leader election, which rewrites the object every few seconds. */
 const LEADER = 'control-plane.alpha.kubernetes.io/leader';
-/** Addresses mirrored of one subset. */
+/** The maximum number of addresses mirrored from one subset. */
 export const MIRRORED_ADDRESSES_MAX = 1_000;
-/** These annotations concern the Endpoints object alone. */
+/** Annotations of the Endpoints object that are not copied to its slices. */
 const OWN_ANNOTATIONS = new Set([TRIGGER_TIME, LAST_APPLIED_ANNOTATION]);
 
 export interface MirrorFacts {
@@ -38,7 +38,7 @@ export interface WriteMirrorIntent {
   readonly create: readonly EndpointSlice[];
   readonly update: readonly EndpointSlice[];
   readonly remove: readonly EndpointSlice[];
-  /** Addresses that are none. */
+  /** The number of addresses that are not valid IP addresses. */
   readonly invalid: number;
   /** The number of addresses that are not mirrored. */
   readonly skipped: number;
@@ -97,7 +97,7 @@ function hasSelector({ spec }: Service): boolean {
   return Object.keys(spec?.selector ?? {}).length > 0;
 }
 
-/** Subsets of the same ports and addresses of one family are one slice. */
+/** Groups the addresses into slices, one for each combination of ports and address family. */
 function groupsOf({ subsets = [] }: Endpoints): { groups: Group[]; invalid: number; skipped: number } {
   const groups = new Map<string, Group>();
   let invalid = 0;

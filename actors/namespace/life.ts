@@ -1,7 +1,7 @@
-/** The life of a Namespace: a deleted namespace is emptied and never used again. */
+/** The lifecycle of a Namespace. A deleted namespace is emptied and never used again. */
 import type { StateTable } from '../life.ts';
 
-/** The objects that the last sweep found, by resource, and the other API servers that did not answer. */
+/** The object counts that the last sweep found, by resource, and the aggregated API servers that did not respond. */
 export interface Content {
   readonly remaining: Readonly<Record<string, number>>;
   readonly undiscovered: readonly string[];

@@ -1,6 +1,6 @@
 /**
- * Empties a namespace that is being deleted, kind by kind. Pods go first, and the rest stays until the last of them has gone:
- * without its NetworkPolicies a Pod that takes its time to end would reach whatever it likes. After
+ * Empties a terminating namespace, kind by kind. Pods are deleted first, and other objects remain until the last Pod is
+ * gone: without its NetworkPolicies, a slowly terminating Pod would have unrestricted network access. After
  * kubernetes/pkg/controller/namespace/deletion, 1.36.
  */
 import { isFenced } from '#actors/controllers/actor-host.ts';
@@ -11,23 +11,23 @@ import type { Kind } from '#src/api/kinds.ts';
 import { resourceName } from '#src/api/resources.ts';
 import type { Client, Write } from '#src/client/client.ts';
 
-/** The result of this leader's last sweep; undefined before the first. */
+/** The result of this leader's last sweep of a namespace. */
 export interface Sweep {
   /** The number of objects by resource (`pods`), including those that were just deleted. */
   readonly remaining: Readonly<Record<string, number>>;
-  /** Finalizers of what remains. */
+  /** The number of remaining objects that have each finalizer. */
   readonly finalizers: Readonly<Record<string, number>>;
-  /** The reasons why content could not be deleted, in the words of the refusals. */
+  /** The error messages of the deletions that failed. */
   readonly failures: readonly string[];
-  /** `GROUP/VERSION` of other API servers that did not answer: what they hold is not known. */
+  /** `GROUP/VERSION` of the aggregated API servers that did not respond, and whose content is therefore unknown. */
   readonly undiscovered: readonly string[];
-  /** Monotonic age. */
+  /** The time since the sweep, on the monotonic clock. */
   readonly ageMs: number;
 }
 
 export type Swept = Omit<Sweep, 'ageMs'>;
 
-/** Objects listed and deleted at a time. */
+/** The number of objects that are listed and deleted in one batch. */
 export const SWEEP_PAGE_OBJECTS = LOT_WRITES_MAX;
 /** The finalizers that belong to a deletion policy: a deletion with another policy removes them. */
 const OF_POLICIES: ReadonlySet<string> = new Set(['orphan', 'foregroundDeletion']);
@@ -41,13 +41,13 @@ interface Sweeping {
   write: (writes: readonly Write[]) => Promise<unknown>;
 }
 
-/** `isHeld`: there may still be Pods, and what serves them was let be. */
+/** `isHeld` is true if Pods may remain, so that the other kinds were not deleted yet. */
 type KindSwept = Omit<Sweep, 'ageMs'> & { isHeld: boolean };
 
 /**
- * The content stored here is deleted kind by kind. Pods go first, and the rest stays until the last of them has gone: without its
- * NetworkPolicies a Pod that takes its time to end would reach whatever it likes.
- * Deletes what can be deleted, and reports what is left and why.
+ * Deletes the namespace's locally stored content kind by kind, and reports what is left and why. Pods are deleted
+ * first, and other objects remain until the last Pod is gone: without its NetworkPolicies, a slowly terminating Pod
+ * would have unrestricted network access.
  */
 export async function sweepContent(sweeping: Sweeping): Promise<KindSwept> {
   const { client, namespace } = sweeping;
@@ -58,12 +58,12 @@ export async function sweepContent(sweeping: Sweeping): Promise<KindSwept> {
     try {
       await deleteAll(kind, { ...sweeping, finalizers });
     } catch (error) {
-      // A kind that cannot be deleted must not keep the others; the condition names it.
+      // A kind that cannot be deleted must not block the other kinds. The Namespace's condition reports the error.
       if (isFenced(error) || !isApiError(error)) throw error;
-      // The next sweep deletes the rest of a list that took too long.
+      // An expired list is not a failure: the next sweep deletes the rest.
       if (failures.length < FAILURES_MAX && error.reason !== 'Expired') failures.push(error.message);
     }
-    // Objects without finalizers are gone now; the rest is counted.
+    // Objects without finalizers are gone now. Count those that remain.
     const left = await client.list(kind, { namespace, limit: 1 }).catch((error: unknown) => {
       if (!isApiError(error)) throw error;
       if (failures.length < FAILURES_MAX && !failures.includes(error.message)) failures.push(error.message);
@@ -75,7 +75,10 @@ export async function sweepContent(sweeping: Sweeping): Promise<KindSwept> {
   return { remaining, finalizers, failures, undiscovered: [], isHeld: false };
 }
 
-/** Page by page, so that memory and proposals stay small. Notes the finalizers that will hold something. */
+/**
+ * Deletes all objects of a kind page by page, so that memory use and proposals stay small. Counts the finalizers that
+ * will delay a deletion.
+ */
 async function deleteAll(
   kind: Kind,
   { client, namespace, write, finalizers }: Sweeping & { finalizers: Record<string, number> },
@@ -112,7 +115,8 @@ async function deleteAll(
 const isPods = ({ group, resource }: Kind): boolean => group === '' && resource === 'pods';
 
 /**
- * The kinds of all objects in a namespace, once per storage: Pods come first, and Events last, since they describe the others.
+ * Returns the namespaced kinds, one per storage prefix. Pods come first, and Events last, since they describe the other
+ * objects.
  */
 function contentKinds(kinds: readonly Kind[]): Kind[] {
   const stored = kinds.filter(

@@ -1,6 +1,6 @@
 /**
- * One sweep of a namespace that is being deleted: it deletes the content stored here and the content of other API servers. After
- * kubernetes/pkg/controller/namespace/deletion, 1.36.
+ * One sweep of a terminating namespace, which deletes its content in this cluster's store and on aggregated API
+ * servers. After kubernetes/pkg/controller/namespace/deletion, 1.36.
  */
 import type { ApiService } from '#actors/controllers/api-services.ts';
 import type { ControllerContext } from '#actors/controllers/context.ts';
@@ -29,7 +29,7 @@ export async function sweepNamespace(
   return together([inside, stored, await sweepServers(context, { name, uid }, others)]);
 }
 
-/** The APIServices of other API servers. Groups that this one serves itself are left out. */
+/** Returns the APIServices of aggregated API servers, except for groups that this API server serves itself. */
 function serversOfOthers({ client, informers }: ControllerContext): ApiService[] {
   const all = informers.whole<ApiService>(API_SERVICES).list();
   const remote = all.filter(({ spec }) => spec?.service !== undefined);

@@ -1,4 +1,4 @@
-/** Namespaces: one that is deleted is emptied, then removed. plan.ts plans each of them. */
+/** The Namespace controller, which empties a deleted namespace and then removes it. The decisions are in plan.ts. */
 import { type Controller, defineController } from '#actors/controllers/define-controller.ts';
 import { NAMESPACE } from '#actors/controllers/informers.ts';
 import type { Wake } from '#actors/controllers/wakes.ts';
@@ -21,8 +21,8 @@ export const namespaces: Controller = {
       if (type === 'DELETED') sweeps.delete(name);
     });
     /**
-     * The age of the last sweep. Once the last Pod has gone the sweep counts as old, since waiting for the next one would only
-     * cost time.
+     * Returns the age of the last sweep. Once the last Pod is gone the sweep counts as expired, so that the next one
+     * starts at once.
      */
     const ageOf = (name: string, { atMs, remaining }: Swept & { atMs: number }): number => {
       const podsGone = (remaining['pods'] ?? 0) > 0 && informers.pods.byIndex(NAMESPACE, name).length === 0;
@@ -47,7 +47,7 @@ export const namespaces: Controller = {
           const { name = '', uid = '' } = act.object.metadata;
           const swept = await sweepNamespace(context, { name, uid, write: act.write });
           sweeps.set(name, { ...swept, uid, atMs: clock.monotonicMs() });
-          // An empty namespace brings no further change.
+          // Reconcile again explicitly, because an empty namespace produces no further watch event.
           act.lookAgain();
         },
         async finalize(_, { object, write }) {

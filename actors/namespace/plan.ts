@@ -1,6 +1,6 @@
 /**
- * Plans the deletion of a Namespace. Pure. Its content is deleted in bounded sweeps, and the result of a sweep is among the
- * facts; once nothing is left, the registry may remove the Namespace.
+ * Plans the deletion of a Namespace. Pure. Its content is deleted in bounded sweeps, and the result of the last sweep
+ * is an input of the plan. Once nothing is left, the registry may remove the Namespace.
  */
 import { deepEqual, formatTime } from '#src/api/object.ts';
 import type { Namespace, NamespaceCondition } from '#src/api/objects/namespace.ts';
@@ -8,7 +8,7 @@ import type { Now, Plan } from '../plan.ts';
 import type { Content, NamespaceState } from './life.ts';
 import type { Sweep } from './namespace-content.ts';
 
-/** The time between two sweeps of a namespace whose content does not go by itself. */
+/** The interval between sweeps of a namespace that still has content. */
 export const SWEEP_AGAIN_MS = 5_000;
 
 export interface NamespaceFacts {
@@ -38,7 +38,10 @@ export function planNamespace({ namespace, sweep }: NamespaceFacts, { nowMs }: P
   };
 }
 
-/** The conditions of a Namespace being deleted, in Kubernetes' words; undefined when stored so already. */
+/**
+ * Returns the conditions of a terminating Namespace, with Kubernetes' reasons and messages; undefined if the stored
+ * ones are the same.
+ */
 export function namespaceConditions(
   namespace: Namespace,
   sweep: Sweep,
@@ -110,7 +113,7 @@ function dotted(name: string): string {
   return name.includes('.') ? name : `${name}.`;
 }
 
-/** Returns true if every API server answered and no content was found. */
+/** Returns true if every API server responded and no content was found. */
 function isEmpty({ remaining, failures, undiscovered }: Sweep): boolean {
   return total(remaining) === 0 && failures.length === 0 && undiscovered.length === 0;
 }

@@ -1,5 +1,6 @@
 /**
- * Empties a namespace on API servers of others, which APIServices name: each says what it has, and deletes it itself.
+ * Empties a namespace on the aggregated API servers that APIServices name. Each server lists its resources and deletes
+ * its objects itself.
  * After kubernetes/pkg/controller/namespace/deletion, 1.36.
  */
 import type { ApiService } from '#actors/controllers/api-services.ts';
@@ -9,10 +10,12 @@ import { resourceName } from '#src/api/resources.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Sweep } from './namespace-content.ts';
 
-/** Objects asked for at a time; of what is deleted one by one, the rest is the next sweep's. */
+/**
+ * The page size of a list. If objects must be deleted one by one, the next sweep handles those beyond the first page.
+ */
 const PAGE_OBJECTS = 500;
 const DELETION = { apiVersion: 'v1', kind: 'DeleteOptions', propagationPolicy: 'Background' };
-/** Answers to a deletion that cannot be done for all objects of a resource at once, or at all. */
+/** The HTTP status codes that mean that a server does not support a deletion, for the whole collection or at all. */
 const UNSUPPORTED: ReadonlySet<number> = new Set([404, 405]);
 
 interface Remote {
@@ -31,7 +34,10 @@ interface RemoteSweeping {
   namespace: string;
   askApi: AskApi;
   readApi: NonNullable<ControllerContext['readApi']>;
-  /** Throws when the namespace is no longer the one that is to be emptied: no other server heeds the term of a leader. */
+  /**
+   * Throws if the namespace is no longer the one to be emptied. This check is needed because aggregated servers do not
+   * enforce the leader's term.
+   */
   confirm: () => Promise<void>;
 }
 
@@ -65,7 +71,7 @@ async function discover({ servers, namespace, readApi }: RemoteSweeping) {
   for (const [at, { spec }] of byPreference.entries()) {
     const { group = '', version = '', service } = spec ?? {};
     const resources = answers[at];
-    // A server that runs in the namespace is deleted with it, and would never answer again.
+    // Do not wait for a server that runs in this namespace: it is deleted with it, and would never respond again.
     if (resources === undefined && service?.namespace !== namespace) undiscovered.push(`${group}/${version}`);
     for (const resource of resources ?? []) {
       const remote = { group, version, resource };
@@ -75,12 +81,12 @@ async function discover({ servers, namespace, readApi }: RemoteSweeping) {
   return { found: [...found.values()], undiscovered: undiscovered.toSorted() };
 }
 
-/** The resources that a server lists; undefined if it does not answer. */
+/** Returns the resources that a server lists in its discovery; undefined if it does not respond. */
 async function resourcesOf(
   { spec, status }: ApiService,
   readApi: RemoteSweeping['readApi'],
 ): Promise<string[] | undefined> {
-  // A server that is known to be unavailable is not asked, so that no time is lost.
+  // Skip a server that is known to be unavailable, so that no time is lost.
   if (findCondition(status?.conditions, 'Available')?.status === 'False') return undefined;
   try {
     const said = (await readApi(spec?.group ?? '', spec?.version ?? '', '')) as { resources?: unknown } | undefined;
@@ -89,7 +95,7 @@ async function resourcesOf(
       .filter(({ name = '', namespaced, verbs }) => namespaced === true && !name.includes('/') && canDelete(verbs))
       .map(({ name = '' }) => name);
   } catch {
-    return undefined; // The server's APIService gives the reason.
+    return undefined; // The server's APIService already reports the reason.
   }
 }
 
@@ -101,13 +107,16 @@ async function deleteRemote(remote: Remote, sweeping: RemoteSweeping): Promise<v
   for (const { metadata } of items) await tryDelete(remote, `/${encodeURIComponent(metadata?.name ?? '')}`, sweeping);
 }
 
-/** False: this server does not do that, or there is nothing of that name. */
+/**
+ * Deletes a collection or one object. Returns false if the server does not support that, or if the object does not
+ * exist.
+ */
 async function tryDelete(remote: Remote, name: string, sweeping: RemoteSweeping): Promise<boolean> {
   const path = `${pathOf(remote, sweeping)}${name}`;
   return (await ask(remote, { method: 'DELETE', path, body: DELETION }, sweeping)) !== undefined;
 }
 
-/** Lists the objects of a resource; undefined: the server lists none. */
+/** Lists the objects of a resource; undefined if the server does not support listing it. */
 async function list(remote: Remote, sweeping: RemoteSweeping): Promise<RemoteList | undefined> {
   const path = `${pathOf(remote, sweeping)}?limit=${PAGE_OBJECTS}`;
   return (await ask(remote, { method: 'GET', path }, sweeping)) as RemoteList | undefined;

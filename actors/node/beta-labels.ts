@@ -1,6 +1,7 @@
 /**
- * Keeps the alpha and beta metadata of nodes that other programs register. The deprecated labels for operating system and
- * architecture equal the current ones, since old manifests select nodes by them. The annotation tells a kubelet not to cache Secrets.
+ * Maintains the alpha and beta metadata of Nodes that other programs register. The deprecated OS and architecture
+ * labels are kept equal to the current ones, since old manifests select nodes by them. The TTL annotation tells a
+ * kubelet not to cache Secrets.
  */
 import type { Node } from '#src/api/objects/node.ts';
 import { NODES } from '#src/api/resources.ts';

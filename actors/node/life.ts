@@ -1,16 +1,16 @@
 /**
- * The machine of a Node, as far as its health goes: it may fall silent and come back at any time.
+ * The state machine for a Node's health. A node may become unresponsive ("silent") and recover at any time.
  * After kubernetes/pkg/controller/nodelifecycle and tainteviction, 1.36.
- * Read next: plan.ts, which computes the facts.
+ * Read next: plan.ts, which computes the observation.
  */
 import type { Taint } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { type Attempts, setupLifecycle, timer } from '../machine.ts';
 import type { Observation } from '../plan.ts';
 
-/** The most Pods that one intent writes; the rest follows when these writes are seen. */
+/** The maximum number of Pods that one intent writes. The rest follow once these writes are observed. */
 const PODS_MAX = 500;
-/** The interval of checks while a node waits for others. */
+/** The recheck interval while the state of other nodes holds back a node's evictions. */
 const RECHECK_MS = 5_000;
 
 export interface PodName {
@@ -29,36 +29,39 @@ export type NodeIntent =
 export type Readiness = 'True' | 'False' | 'Unknown';
 
 export interface Evictions {
-  /** Pods whose tolerations have run out. */
+  /** The Pods whose toleration time has expired. */
   readonly due: readonly Pod[];
-  /** The time until the next is due; undefined if none is going to be. */
+  /** The time until the next Pod must be evicted; undefined if none will be. */
   readonly nextMs: number | undefined;
 }
 
-/** `status` is set when the node is silent and its conditions do not say so yet. */
+/** The observation of a Node. `status` is set if the node is unresponsive and its conditions do not show that yet. */
 export interface NodeFacts extends Observation {
   readonly ready: Readiness;
-  /** The rest of its grace time; 0 once it is silent. */
+  /** The remaining grace period of the node; 0 once it counts as unresponsive. */
   readonly graceLeftMs: number;
-  /** It is silent, and so is every other node. */
+  /** True if this node and every other node are unresponsive. */
   readonly isEveryNodeSilent: boolean;
-  /** It is unwell, and its zone's limit does not let it lose its Pods yet. */
+  /** True if the node is unhealthy, but its zone's rate limit does not allow evicting its Pods yet. */
   readonly isRateLimited: boolean;
-  /** The time until the limit lets it; undefined: not while its zone stays as it is. */
+  /**
+   * The time until the rate limit allows evictions from this node; undefined if it will not while the zone's state is
+   * unchanged.
+   */
   readonly turnInMs: number | undefined;
-  /** Its kubelet has reported that the machine is going down. */
+  /** True if the node's kubelet has reported that the machine is shutting down. */
   readonly isShuttingDown: boolean;
-  /** It is being deleted, or has the out-of-service taint. */
+  /** True if the Node is being deleted, or has the out-of-service taint. */
   readonly isRemoved: boolean;
   /** The taints to write; undefined when the stored ones are right. */
   readonly taints: readonly Taint[] | undefined;
-  /** The same for a node that is to keep its Pods: without the NoExecute taint. */
+  /** The taints to write if the node is to keep its Pods: like `taints`, but without the NoExecute taint. */
   readonly sparingTaints: readonly Taint[] | undefined;
-  /** Pods that count as ready although nobody hears from their node. */
+  /** The Pods that are still marked Ready although their node is unresponsive. */
   readonly readyPods: readonly Pod[];
   /** Terminating Pods that no kubelet will stop. */
   readonly lostPods: readonly Pod[];
-  /** A function, since the first call starts the clock of each taint. */
+  /** Computes the due evictions. It is lazy, because the first call starts the timer of each taint. */
   readonly evictions: () => Evictions;
 }
 
@@ -101,7 +104,7 @@ export const nodeMachine = setupLifecycle<NodeFacts, NodeIntent>()({
   states: {
     observing: {
       always: [
-        // Users see the conditions before anything follows from them.
+        // Write the conditions first, so that users see them before their consequences.
         { guard: 'hasFallenSilent', target: 'silent' },
         { guard: 'isEveryNodeSilent', target: 'suspending', actions: [timer('untilTurn')] },
         { guard: 'isRateLimited', target: 'holding', actions: [timer('untilTurn')] },
@@ -109,7 +112,8 @@ export const nodeMachine = setupLifecycle<NodeFacts, NodeIntent>()({
         { target: 'checkingPods' },
       ],
     },
-    // It is probably this leader that is cut off: nothing is evicted, and the Pods are assumed to keep serving.
+    // If every node is unresponsive, this leader is probably the one that is cut off. Nothing is evicted, and the Pods
+    // are assumed to keep serving.
     suspending: {
       always: [
         { guard: 'needsSparingTaints', target: 'tainting', actions: ['writeSparingTaints'] },
@@ -126,7 +130,8 @@ export const nodeMachine = setupLifecycle<NodeFacts, NodeIntent>()({
     checkingPods: {
       entry: [timer('untilEviction')],
       always: [
-        // The steps take turns after a refusal: a Pod whose update is always refused must not hold up the others.
+        // Rotate through the steps after a failure, so that a Pod whose update is always rejected does not block the
+        // others.
         { guard: 'isEvictionNext', target: 'evicting' },
         { guard: 'isRemovalNext', target: 'removingPods' },
         { guard: 'hasReadyPods', target: 'markingPods' },

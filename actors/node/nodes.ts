@@ -1,6 +1,7 @@
 /**
- * Nodes: finds silent ones, and evicts their Pods. life.ts decides for each of them; this file is the leader's
- * memory of them, and silence-meter.ts measures their silence.
+ * The node lifecycle controller, which detects unresponsive nodes and evicts their Pods. The decisions are in life.ts.
+ * This file holds the leader's in-memory state about nodes, and silence-meter.ts measures how long each has been
+ * unresponsive.
  */
 import { createSilenceMeter, type SilenceMeter } from '#actors/node/silence-meter.ts';
 import type { Wake } from '#actors/controllers/wakes.ts';
@@ -119,7 +120,8 @@ function controllerOf(context: ControllerContext, health: NodeHealth, graceMs: (
       async markPodsNotReady({ pods: names }, act) {
         const pods = onPods(names);
         const now = formatTime(clock.wallMs());
-        // Conditional on what was seen: should a Pod change meanwhile, the next look decides again.
+        // Use updates, which are conditional on the resourceVersion. If a Pod changes meanwhile, the next reconcile
+        // decides again.
         const writes = pods.map((pod): Write => {
           const before = findCondition(pod.status?.conditions, 'Ready');
           const conditions = withCondition(pod.status?.conditions, { ...before, type: 'Ready', status: 'False' }, now);
@@ -135,7 +137,8 @@ function controllerOf(context: ControllerContext, health: NodeHealth, graceMs: (
           reason: 'DeletionByTaintManager',
           message: 'Taint manager: deleting due to NoExecute taint',
         };
-        // Each for itself: one whose status is refused does not keep the others. They go in lots all the same.
+        // Evict each Pod independently, so that one rejected status write does not block the others. The writes are
+        // still batched.
         const evicted = await Promise.allSettled(
           pods.map(async (pod) => {
             // A Job's failure policy reads the condition.
@@ -151,7 +154,7 @@ function controllerOf(context: ControllerContext, health: NodeHealth, graceMs: (
         if (refused !== undefined) throw refused.reason;
       },
       async removePods({ pods }, act) {
-        // Each by itself, as above.
+        // Remove each Pod independently, so that one failure does not block the others.
         const removed = await Promise.allSettled(onPods(pods).map((pod) => removePods([pod], act.write)));
         for (const result of removed) if (result.status === 'rejected') throw result.reason;
       },
@@ -162,7 +165,7 @@ function controllerOf(context: ControllerContext, health: NodeHealth, graceMs: (
 function wakesOf(health: NodeHealth, graceMs: (name: string) => number): Wake {
   return (informers, wake) => {
     const isStale = (name: string): boolean => health.silentMs(name) >= graceMs(name);
-    /** Nodes that waited for their turn may have it now. */
+    /** Wakes the unhealthy nodes, since the eviction rate limit may now allow them to proceed. */
     const wakeUnwell = (): void => {
       health.changed();
       for (const name of [...health.unwell]) wake(name);
@@ -177,7 +180,7 @@ function wakesOf(health: NodeHealth, graceMs: (name: string) => number): Wake {
     informers.leases.onChange((type, lease, previous) => {
       if (lease.metadata.namespace !== LEASE_NAMESPACE || type === 'DELETED') return;
       if (lease.spec?.renewTime !== previous?.spec?.renewTime) heardFrom(lease.metadata.name ?? '');
-      // The next look was planned for the end of the grace time before.
+      // The pending timer was computed from the previous grace period.
       if (lease.spec?.leaseDurationSeconds !== previous?.spec?.leaseDurationSeconds) wake(lease.metadata.name ?? '');
     });
     informers.nodes.onChange((type, node, previous) => {
@@ -191,8 +194,8 @@ function wakesOf(health: NodeHealth, graceMs: (name: string) => number): Wake {
 }
 
 /**
- * Wakes the node of a Pod that is bound to a silent node, or changes there; healthy nodes need not process every change of their
- * Pods.
+ * Wakes an unresponsive node when a Pod is bound to it or changes there. Healthy nodes need not process every change of
+ * their Pods.
  */
 function wakeForPods(informers: Informers, wake: (key: string) => void, isStale: (name: string) => boolean): void {
   informers.pods.onChange((_, pod, previous) => {
@@ -203,7 +206,7 @@ function wakeForPods(informers: Informers, wake: (key: string) => void, isStale:
   });
 }
 
-/** The Pod's storage is only replicated volumes, each with a whole copy on another node. */
+/** Returns true if the Pod's only storage is replicated volumes, each with an in-sync copy on another node. */
 function isMovable({ informers, wholeCopies }: ControllerContext, pod: Pod): boolean {
   const { nodeName, volumes = [] } = pod.spec ?? {};
   const names = claimsOf(pod);
@@ -219,30 +222,30 @@ function isMovable({ informers, wholeCopies }: ControllerContext, pod: Pod): boo
 const isReady = (node: Node | undefined): boolean => isConditionTrue(node?.status?.conditions, 'Ready');
 
 /**
- * The part of the status that only the kubelet writes; the controller's own mark leaves it as it was, or null where there was
- * none.
+ * Returns the heartbeat time of the Ready condition, which only the kubelet writes. When this controller marks the node
+ * Unknown, it leaves the time unchanged, or null if there was none.
  */
 function heartbeatOf(node: Node | undefined): string {
   return findCondition(node?.status?.conditions, 'Ready')?.lastHeartbeatTime ?? '';
 }
 
-/** Zones are re-evaluated after this long, or when a node changes sides. */
+/** Zone states are recomputed after this long, or when a node becomes healthy or unhealthy. */
 const ZONES_MS = 1_000;
 /**
- * The share of the grace time after which a node counts as silent for its zone: nodes that fall silent together do so within
- * one renewal.
+ * The fraction of the grace period after which a node counts as unresponsive for its zone's state. Nodes that fail
+ * together reach their deadlines within one Lease renewal of each other.
  */
 const DOUBTFUL_SHARE = 0.75;
 
 interface Turn {
-  /** No zone answers. */
+  /** True if all zones are unresponsive. */
   readonly isAloneSilent: boolean;
-  /** The time until the node may lose its Pods; undefined if it may not while its zone stays as it is. */
+  /** The time until the node's Pods may be evicted; undefined if they may not while the zone's state is unchanged. */
   readonly waitMs: number | undefined;
 }
 
 interface NodeHealth {
-  /** The nodes that were silent or not Ready when they were last looked at. */
+  /** The nodes that were unresponsive or not Ready at their last reconcile. */
   readonly unwell: Set<string>;
   reset(): void;
   forget(name: string): void;
@@ -250,18 +253,19 @@ interface NodeHealth {
   heardFrom(name: string): void;
   silentMs(name: string): number;
   isUnheard(name: string): boolean;
-  /** The time since this leader saw the taint on the node. */
+  /** Returns the time since this leader first saw the taint on the node. */
   taintedMs(node: Node, taint: Taint): number;
   turnOf(node: Node): Turn;
-  /** Ends the turn of a node that is well again. */
+  /** Releases the eviction slot of a node that has recovered. */
   recovered(name: string): void;
-  /** Zones have to be re-evaluated. */
+  /** Invalidates the cached zone states. */
   changed(): void;
 }
 
 /**
- * The leader's memory of nodes: since when each is silent, since when it has its taints, and which nodes may lose their Pods
- * next. All times are monotonic and begin when the leader is elected: it has not seen what was before.
+ * Creates the leader's in-memory state about nodes: how long each has been unresponsive, how long it has had its
+ * taints, and whose Pods may be evicted next. All times are monotonic and start at the leader's election, since it has
+ * not seen what happened before.
  */
 function createNodeHealth(setup: {
   clock: Clock;
@@ -271,7 +275,7 @@ function createNodeHealth(setup: {
   nodes: { list: () => Node[] };
 }): NodeHealth {
   const { clock, config, graceMs, silence, nodes } = setup;
-  /** When this leader first saw each taint, by node. */
+  /** The time at which this leader first saw each taint, keyed by node and then by taint. */
   const seen = new Map<string, Map<string, number>>();
   const turns = new Map<string, number>();
   const unwell = new Set<string>();
@@ -280,7 +284,10 @@ function createNodeHealth(setup: {
 
   const silentMs = (name: string): number => silence.silentMs(name);
 
-  /** A node with a short grace time is judged when those that fell silent with it still have much of theirs, so they get its time. */
+  /**
+   * Computes the zone states for deciding about one node. If that node has a short grace period, the same period is
+   * applied to all nodes, because those that failed with it would otherwise still count as healthy.
+   */
   const zones = (judgedName: string): Map<string, Zone> => {
     const nowMs = clock.monotonicMs();
     const graceMsMax = graceMs(judgedName) < config.nodeMonitorGraceMs ? graceMs(judgedName) : Infinity;
@@ -352,14 +359,14 @@ function createNodeHealth(setup: {
 
 const keyOf = ({ key, value = '', effect }: Taint): string => `${key}=${value}:${effect}`;
 
-/** `partial`: most do not answer; `full`: none does. */
+/** The health of a zone. `partial`: most of its nodes are unresponsive. `full`: all are. */
 export type ZoneState = 'normal' | 'partial' | 'full';
 
-/** A zone counts as disrupted from this share of silent nodes on. */
+/** A zone counts as disrupted when at least this fraction of its nodes is unresponsive. */
 const UNHEALTHY_SHARE = 0.55;
-/** The number of silent nodes up to which a zone never counts as disrupted. */
+/** The number of unresponsive nodes up to which a zone never counts as disrupted. */
 const UNHEALTHY_NODES_MAX = 2;
-/** In a larger disrupted zone eviction slows down; in a smaller one it stops. */
+/** The size up to which evictions stop in a disrupted zone. In a larger zone they only slow down. */
 const SMALL_ZONE_NODES_MAX = 50;
 /** The default time between evictions from two nodes of one zone. */
 const INTERVAL_MS = 10_000;
@@ -371,9 +378,9 @@ interface Zone {
 }
 
 /**
- * Limits how fast the nodes of a zone may lose their Pods. A zone that is gone alone is emptied at the usual rate, so that its
- * work moves to the others. A zone where most nodes are silent is left alone. So are all zones when none answers: then it is
- * probably this leader that is cut off. Pure.
+ * Rate-limits evictions per zone. A single zone that is fully down is drained at the usual rate, so that its work moves
+ * to the other zones. A zone in which most nodes are unresponsive is left alone. So are all zones if none responds,
+ * since this leader is then probably the one that is cut off. Pure.
  * After kubernetes/pkg/controller/nodelifecycle (ComputeZoneState, handleDisruption), 1.36.
  */
 function zoneNameOf({ metadata }: Node): string {
@@ -389,7 +396,7 @@ export function zoneOf(isHealthy: readonly boolean[]): Zone {
   return { state: isDisrupted ? 'partial' : 'normal', nodes };
 }
 
-/** The time between two nodes that lose their Pods; undefined: none does. */
+/** Returns the interval between evictions from two nodes of a zone; undefined if evictions are stopped. */
 export function evictionIntervalMs({ state, nodes }: Zone): number | undefined {
   if (state !== 'partial') return INTERVAL_MS;
   return nodes > SMALL_ZONE_NODES_MAX ? SLOW_INTERVAL_MS : undefined;

@@ -1,6 +1,7 @@
 /**
- * The facts from which a Node's machine (life.ts) decides: its conditions and taints, and the Pods that are due. Pure; silence and
- * taint ages are monotonic durations since this leader saw a change, never differences of wall clocks.
+ * Computes the observation from which a Node's machine (life.ts) decides: its conditions and taints, and the Pods due
+ * for eviction. Pure. Heartbeat and taint ages are monotonic durations since this leader saw a change, never
+ * differences of wall clocks.
  * After kubernetes/pkg/controller/nodelifecycle and tainteviction, 1.36.
  */
 import { deepEqual, findCondition, formatTime } from '#src/api/object.ts';
@@ -21,11 +22,11 @@ import { planOf } from '../machine-step.ts';
 import type { Now, Plan } from '../plan.ts';
 import { type Evictions, type NodeFacts, type NodeIntent, nodeMachine, type Readiness } from './life.ts';
 
-/** In the message of the Ready condition, from Kubernetes' kubelet and from ours. */
+/** The text that both Kubernetes' kubelet and Kontiki's put into the Ready condition's message during a shutdown. */
 const SHUTTING_DOWN = 'node is shutting down';
 /**
- * The toleration that admission gives a Pod without one (DefaultTolerationSeconds); the configured eviction time applies
- * instead.
+ * The toleration time that admission gives a Pod that has none (DefaultTolerationSeconds). The configured eviction time
+ * applies in its place.
  */
 export const DEFAULT_TOLERATION_SECONDS = 300;
 
@@ -49,23 +50,23 @@ export interface NodeInput {
   pods: readonly Pod[];
   /** Monotonic time since this leader saw the Lease or the status change, or was elected. */
   silentMs: number;
-  /** The node has sent nothing since this leader was elected. */
+  /** True if the node has sent no heartbeat since this leader was elected. */
   isUnheard?: boolean;
   graceMs: number;
   /** Monotonic time since this leader saw the taint. */
   taintedMs: (taint: Taint) => number;
-  /** Stands in for a default toleration of 300 s. */
+  /** The eviction delay that replaces the default toleration of 300 s. */
   podEvictionMs: number;
   /**
-   * The Pod has replicated volumes, whole elsewhere, and no other storage of this node: the copies refuse its old writer, so that it can
-   * start elsewhere as soon as the node is given up. Absent: no Pod is like that.
+   * Returns true if a Pod's only node storage is replicated volumes with in-sync copies elsewhere. Those copies reject
+   * the old writer, so the Pod can start elsewhere as soon as its node is given up. If absent, no Pod qualifies.
    */
   isMovable?: (pod: Pod) => boolean;
-  /** The node's turn to lose its Pods; read only when it does not answer. */
+  /** Returns the node's eviction slot under the zone's rate limit. It is called only for an unhealthy node. */
   turn: () => { readonly isAloneSilent: boolean; readonly waitMs: number | undefined };
 }
 
-/** What the machine decides for a Node, for callers without a controller. */
+/** Returns the decisions of a Node's machine as a plain value, for callers that have no controller. */
 export function planNode(input: NodeInput, now: Now): Plan<NodeIntent> {
   return planOf(nodeMachine, nodeFacts(input, now));
 }
@@ -75,7 +76,8 @@ export function nodeFacts(input: NodeInput, { nowMs }: Now): NodeFacts {
   const stale = silentMs >= graceMs;
   const conditions = stale ? unknownConditions(node, nowMs) : undefined;
   const ready = readyOf(conditions ?? node.status?.conditions);
-  // The node has joined or come back and does not report yet: it gets no new Pods, but keeps those that it has.
+  // The node has joined or returned but has not reported its status yet. It gets no new Pods, but keeps those that it
+  // has.
   const isComing = !stale && ready === 'Unknown';
   const turn = ready === 'True' || isComing ? { isAloneSilent: false, waitMs: 0 } : input.turn();
   const changedTaints = (mayExecute: boolean): Taint[] | undefined => {
@@ -83,7 +85,8 @@ export function nodeFacts(input: NodeInput, { nowMs }: Now): NodeFacts {
     return sameTaints(taints, node.spec?.taints ?? []) ? undefined : taints;
   };
   const pods = input.pods.filter((pod) => !hasEnded(pod));
-  // An earlier leader has given the node up, and may have stopped before it had marked all Pods.
+  // An earlier leader has declared the node unreachable, and may have stopped before it had marked all Pods as not
+  // ready.
   const isGivenUp = isComing && input.isUnheard === true && isExecuted(node);
   const message = `Node ${node.metadata.name ?? ''} status is now: NodeNotReady`;
   let due: Evictions | undefined;
@@ -91,7 +94,7 @@ export function nodeFacts(input: NodeInput, { nowMs }: Now): NodeFacts {
     ready,
     graceLeftMs: Math.max(0, graceMs - silentMs),
     isEveryNodeSilent: stale && turn.isAloneSilent,
-    // Once no node is ready, Pods are no longer evicted even where that had begun: there is nowhere else to run.
+    // Once no node is ready, stop even the evictions that had begun, because the Pods have nowhere else to run.
     isRateLimited: turn.waitMs !== 0 && (turn.isAloneSilent || !isExecuted(node)),
     turnInMs: turn.waitMs,
     isShuttingDown:
@@ -111,14 +114,17 @@ export function nodeFacts(input: NodeInput, { nowMs }: Now): NodeFacts {
 function lostPods({ node, pods, isMovable }: NodeInput, { ready, stale }: { ready: Readiness; stale: boolean }): Pod[] {
   if (ready === 'True') return [];
   if (isOutOfService(node)) return pods.filter(isEnding);
-  // The taint says that the node's turn has come, and that this leader is not cut off.
+  // The NoExecute taint shows that the rate limit has admitted this node, and that this leader is not cut off.
   if (isMovable === undefined || !stale || ready !== 'Unknown' || !isExecuted(node)) return [];
   return pods.filter((pod) => isEnding(pod) && isMovable(pod));
 }
 
 const isOutOfService = ({ spec }: Node): boolean =>
   (spec?.taints ?? []).some(({ key }) => key === OUT_OF_SERVICE_TAINT);
-/** Returns true if the node has the NoExecute taint, so that its turn has come before. */
+/**
+ * Returns true if the node has the not-ready or unreachable NoExecute taint, which means that the rate limit has
+ * already admitted it.
+ */
 const isExecuted = ({ spec }: Node): boolean =>
   (spec?.taints ?? []).some(
     ({ key, effect }) => effect === 'NoExecute' && (key === NOT_READY_TAINT || key === UNREACHABLE_TAINT),
@@ -188,12 +194,16 @@ function isMarkedReady(pod: Pod): boolean {
   return findCondition(pod.status?.conditions, 'Ready')?.status === 'True';
 }
 
-/** A node's report that it is not ready comes up to a renewal late. With this share of its grace time, Pods move as after a crash. */
+/**
+ * The fraction of the grace period for which a movable Pod tolerates a not-ready node. The node's report arrives up to
+ * one renewal late, so with this fraction Pods move as quickly as after a crash.
+ */
 const NOT_READY_SHARE = 0.75;
 
 /**
- * The tolerations of a Pod that can move with its volumes. Those that admission gave it, which nobody chose, are shortened: it leaves a
- * silent node at once, and one that is not ready after a time in which its container engine can restart.
+ * Returns the effective tolerations of a Pod that can move with its volumes. The defaults that admission added are
+ * shortened: the Pod leaves an unresponsive node at once, and a not-ready node after enough time for its container
+ * engine to restart.
  */
 function tolerationsOfMovable(all: readonly Toleration[], podEvictionMs: number, graceMs: number): Toleration[] {
   const givenSeconds = [DEFAULT_TOLERATION_SECONDS, Math.round(podEvictionMs / 1000)];
@@ -217,7 +227,7 @@ function evictions(
   const aged = taints.map((taint) => ({ taint, ageMs: taintedMs(taint) }));
   for (const pod of pods) {
     if (isEnding(pod) || pod.metadata.annotations?.[MIRROR_ANNOTATION] !== undefined) continue;
-    // A Pod that came to a node with this taint may stay for its whole toleration time.
+    // A Pod that started on a node that already had this taint gets its full toleration time.
     const startMs = Date.parse(pod.status?.startTime ?? pod.metadata.creationTimestamp ?? '') || 0;
     const podAgeMs = isInFuture(startMs, nowMs) ? Infinity : nowMs - startMs;
     const all = pod.spec?.tolerations ?? [];
@@ -235,7 +245,7 @@ function evictions(
   return { due, nextMs };
 }
 
-/** The Pods that were to be evicted later, and are not now that the node has lost its last NoExecute taint. */
+/** Returns the Pods whose pending eviction is cancelled because the node has lost its last NoExecute taint. */
 export function sparedPods(before: Node, after: Node, pods: () => readonly Pod[]): Pod[] {
   const expelling = ({ spec }: Node) => (spec?.taints ?? []).filter(({ effect }) => effect === 'NoExecute');
   const taints = expelling(before);

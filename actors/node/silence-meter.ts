@@ -1,8 +1,9 @@
 /**
- * Measures how long each node has been silent, so that the leader never takes its own delay for silence. Time alone is not enough:
- * while the leader is paused, is overloaded or reads old copies, heartbeats wait. So towards the end of a node's grace time the
- * leader makes rounds: a read that a quorum confirms, and then its copies catch up. The grace ends only after enough of them.
- * A leader that keeps up has made them in time; a slow one finds a dead node later, but finds it. No rounds run while all nodes renew.
+ * Measures how long each node has been unresponsive, without mistaking the leader's own delays for a node failure.
+ * Elapsed time alone is not enough: while the leader is paused, overloaded or reading a stale cache, heartbeats are
+ * delayed. So towards the end of a node's grace period the leader runs confirmation rounds, each a quorum read after
+ * which its informers catch up. The grace period ends only after enough rounds. A healthy leader completes them in
+ * time; a slow one detects a dead node later, but still detects it. No rounds run while all nodes renew their Leases.
  */
 import type { Informers } from '#actors/controllers/informers.ts';
 import { isApiError } from '#src/api/api-error.ts';
@@ -14,28 +15,39 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Client } from '#src/client/client.ts';
 
-/** A node needs up to five round trips to renew: a failed attempt, a new link, a read and a write. */
+/**
+ * The number of confirmation rounds. A node needs up to five round trips to renew its Lease, with a failed attempt, a
+ * new connection, a read and a write.
+ */
 const ROUNDS = 8;
-/** The pause between rounds, as a share of the shortest grace time. Ten fit into its second half. */
+/**
+ * The pause between rounds, as a fraction of the shortest grace period. Ten rounds fit into the second half of that
+ * period.
+ */
 const PAUSE_SHARE = 1 / 20;
 
 export interface SilenceMeter {
-  /** Every node begins with the full grace. */
+  /** Starts measuring, and gives every node a full grace period. */
   start(): void;
   stop(): void;
   /** Records that the node's Lease or heartbeat has changed. */
   heardFrom(name: string): void;
   forget(name: string): void;
-  /** Monotonic. It stays below the node's grace time until the rounds have confirmed the silence. */
+  /**
+   * Returns the monotonic time since the node's last heartbeat. The value stays below the grace period until the rounds
+   * have confirmed that the node is unresponsive.
+   */
   silentMs(name: string): number;
-  /** Returns true if the node has sent nothing since this leader began. */
+  /** Returns true if the node has sent no heartbeat since this leader's election. */
   isUnheard(name: string): boolean;
 }
 
 interface Contact {
   readonly atMs: number;
   rounds: number;
-  /** Absent: `atMs` is when this leader first looked at the node. */
+  /**
+   * True if `atMs` is the time of a heartbeat. If absent, it is the time at which this leader first checked the node.
+   */
   isHeartbeat?: true;
 }
 
@@ -71,7 +83,7 @@ export function createSilenceMeter(setup: {
       if (!isApiError(error, 'NotFound')) throw error;
     });
     await Promise.all([leases.caughtUp(), nodes.caughtUp()]);
-    // A node that sent a heartbeat meanwhile has a new record.
+    // A node that sent a heartbeat meanwhile has a new record, so this round does not count against it.
     for (const { last } of late) last.rounds += 1;
     return pauseMs();
   }

@@ -1,4 +1,4 @@
-/** The life of a PersistentVolume: one claim after the other may have it, until it is deleted. */
+/** The lifecycle of a PersistentVolume, which may be bound to one claim after another until it is deleted. */
 import type { StateTable } from '../life.ts';
 
 export const VOLUME_STATES = {

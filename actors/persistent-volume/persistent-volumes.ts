@@ -1,4 +1,7 @@
-/** PersistentVolumes: their phase, and their end after their claim. plan.ts plans each of them. */
+/**
+ * The PersistentVolume controller, which maintains each volume's phase and reclaims it after its claim is deleted. The
+ * decisions are in plan.ts.
+ */
 import { callDriver, followDrivers, isFromHere, makerOf, secretOf } from '#actors/controllers/csi/calls.ts';
 import { DELETION_SECRET } from '#actors/controllers/csi/create-volume.ts';
 import { defineController } from '#actors/controllers/define-controller.ts';
@@ -70,7 +73,10 @@ export const persistentVolumes = defineController<PersistentVolume, VolumeFacts,
   },
 });
 
-/** The copy of the claims may be behind for any time, and what a volume holds does not come back. */
+/**
+ * Checks with a quorum read whether the volume's claim still exists. The claim informer may lag arbitrarily, and
+ * deleted data cannot be recovered.
+ */
 async function isClaimed(client: Client, { metadata, spec }: PersistentVolume): Promise<boolean> {
   const { namespace, name, uid } = spec?.claimRef ?? {};
   if (name === undefined) return false;
@@ -89,7 +95,7 @@ function removalOf(volume: PersistentVolume, informers: Informers): Pick<VolumeF
   return { remover: makerOf(informers, { driver: spec.csi.driver, ability: 'create', volume }) };
 }
 
-/** A deleted volume waits until it is detached, and for its driver. */
+/** Wakes a deleted volume when its attachments or its driver change, since it waits for both. */
 function byAttachments(): Wake {
   return (informers, wake) => {
     const volumes = informers.whole<PersistentVolume>(PERSISTENT_VOLUMES);
@@ -112,14 +118,14 @@ function byClaims(): Wake {
     informers.whole<PersistentVolumeClaim>(VOLUME_CLAIMS).onChange((type, claim) => {
       if ((claim.spec?.volumeName ?? '') !== '') wake(claim.spec?.volumeName ?? '');
       if (type !== 'DELETED') return;
-      // The volumes include those that the claim had not named yet.
+      // Scan all volumes, because one may refer to the claim although the claim did not name it yet.
       for (const { metadata, spec } of informers.whole<PersistentVolume>(PERSISTENT_VOLUMES).list())
         if (spec?.claimRef?.uid === claim.metadata.uid) wake(metadata.name ?? '');
     });
   };
 }
 
-/** A node that left the cluster removes nothing any more. */
+/** Wakes volumes when a Node is deleted, since that node can no longer remove their data. */
 function byNodes(): Wake {
   return (informers, wake) => {
     informers.nodes.onChange((type, { metadata }) => {

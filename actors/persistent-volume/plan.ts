@@ -1,4 +1,4 @@
-/** Plans a PersistentVolume: its binding to a claim, and its fate when the claim is gone. Pure. */
+/** Plans a PersistentVolume: its binding to a claim, and its reclamation after the claim is deleted. Pure. */
 import { CSI_FINALIZER } from '#src/api/csi-volumes.ts';
 import { deepEqual } from '#src/api/object.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
@@ -10,8 +10,8 @@ import type { VolumeState } from './life.ts';
 
 export const BOUND_BY_CONTROLLER = 'pv.kubernetes.io/bound-by-controller';
 /**
- * The time from Released to the removal of the data: the copy of the claims may lag behind that of the volumes, and a claim
- * that still exists takes its volume back.
+ * The delay between Released and the deletion of the data. The claim informer may lag behind the volume informer, and a
+ * claim that still exists is bound to its volume again.
  */
 export const RECLAIM_AFTER_MS = 3_000;
 
@@ -19,20 +19,23 @@ export interface VolumeFacts {
   volume: PersistentVolume;
   /** The claim that claimRef names. */
   claim: PersistentVolumeClaim | undefined;
-  /** The node that holds its directory is no longer one of the cluster. */
+  /** True if the node that holds the volume's directory has left the cluster. */
   isNodeGone: boolean;
-  /** The volume is or will be attached to a node: the attacher needs its data to detach it. */
+  /** True if the volume is or will be attached to a node. The attacher needs the PersistentVolume to detach it. */
   isAttached?: boolean;
-  /** The node whose driver deletes it, where no program in the cluster does; it is attached to none. */
+  /**
+   * The node through which the driver deletes the volume. It is set only if no sidecar does that and the volume is
+   * detached.
+   */
   remover?: string | undefined;
 }
 
 export type VolumeIntent =
   | { readonly kind: 'setFinalizers'; readonly finalizers: readonly string[] }
   | { readonly kind: 'deleteVolume' }
-  /** Deletes the volume that the driver made. */
+  /** Deletes the volume's data in the CSI driver. */
   | { readonly kind: 'deleteData'; readonly node: string }
-  /** Makes the volume free for other claims; `keepName`: only for claims of this name. */
+  /** Makes the volume available to other claims; with `keepName`, only to claims of the same name. */
   | { readonly kind: 'unbindVolume'; readonly keepName: boolean };
 
 export type VolumePlan = Plan<VolumeIntent, VolumeState>;
@@ -63,7 +66,7 @@ export function planVolume(facts: VolumeFacts, { nowMs }: Now): VolumePlan {
   if (!isOwned) return withStatus(volume, 'available', 'Available');
   if (owner !== undefined) {
     const taken = owner.spec?.volumeName ?? '';
-    // The claim is about to name it.
+    // The binding is in progress: the claim is about to name this volume.
     if (taken === '') return { state: 'available', intents: [] };
     if (taken === metadata.name) return withStatus(volume, 'bound', 'Bound');
     if (metadata.annotations?.[PROVISIONED_BY_ANNOTATION] === undefined) {
@@ -90,7 +93,7 @@ function planReclaim(volume: PersistentVolume, nowMs: number): VolumePlan {
   if (status.phase !== 'Released' && status.phase !== 'Failed') return withStatus(volume, 'released', 'Released');
   if (spec.persistentVolumeReclaimPolicy === 'Retain') return withStatus(volume, 'released', 'Released');
   const maker = metadata.annotations?.[PROVISIONED_BY_ANNOTATION];
-  // A volume is removed by the provisioner that made it.
+  // A volume is deleted by the provisioner that created it.
   const isOurs = spec.csi?.driver === LOCAL_PATH || metadata.finalizers?.includes(CSI_FINALIZER) === true;
   if (maker !== undefined && !isOurs) return withStatus(volume, 'released', 'Released');
   if (isOurs && spec.persistentVolumeReclaimPolicy === 'Delete') {

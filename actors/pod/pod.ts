@@ -1,5 +1,5 @@
 /**
- * The life of a Pod on its node.
+ * The lifecycle of a Pod on its node.
  *
  *   preparing ─PREPARED→ initializing ─INITIALIZED→ running ─ALL_DONE→ finished
  *       ↑ └─FAILED (again after a while)│                │
@@ -7,7 +7,7 @@
  *   any of these ─EXPIRED→ expiring ─STOPPED→ expired     (activeDeadlineSeconds)
  *   any ─DELETE→ terminating ─STOPPED→ cleaning ─CLEANED→ gone
  *
- * Containers have machines of their own (actors/container); this one says which of them may run.
+ * Containers have their own machines (actors/container); the Pod's machine decides which of them may run.
  * Imports: xstate.
  */
 import { assign, setup } from 'xstate';
@@ -15,9 +15,9 @@ import { backoffMs } from '#src/base/backoff.ts';
 import { stepperOf, type MachineState, type Stepper } from '../container/stepper.ts';
 
 export interface PodContext {
-  /** Sandboxes made so far; the next one's attempt. */
+  /** The number of sandboxes created so far, which is the attempt number of the next one. */
   sandboxAttempt: number;
-  /** Failures to prepare in a row, for the wait. */
+  /** The number of consecutive failures to prepare the Pod, which determines the retry delay. */
   failures: number;
 }
 
@@ -35,19 +35,22 @@ export type PodEvent =
   | { type: 'TIMER.retry' };
 
 export type PodIntent =
-  /** Volumes, sandbox, network; answer PREPARED or FAILED. */
+  /** Set up the volumes, sandbox and network, then send PREPARED or FAILED. */
   | { kind: 'prepare'; attempt: number }
   | { kind: 'startInit' }
   | { kind: 'startContainers' }
-  /** Every container: STOP; answer STOPPED when all are done. */
+  /** Send STOP to every container, then send STOPPED when all have exited. */
   | { kind: 'stopContainers' }
-  /** The Pod has finished: processes left in the sandbox end, and its address is free; containers stay for their logs. */
+  /**
+   * The Pod has finished: stop the processes left in the sandbox and release its IP address. Containers are retained
+   * for their logs.
+   */
   | { kind: 'retire' }
-  /** Removes the rest of a lost sandbox. */
+  /** Remove the remains of a lost sandbox. */
   | { kind: 'dropSandbox' }
-  /** Sandbox, volumes, address; answer CLEANED. */
+  /** Release the sandbox, volumes and IP address, then send CLEANED. */
   | { kind: 'cleanUp' }
-  /** The last delete, with grace 0. */
+  /** Delete the Pod object for good, with a grace period of 0. */
   | { kind: 'forget' }
   | { kind: 'timer'; name: 'retry'; delayMs: number };
 
@@ -102,7 +105,7 @@ export const podMachine = setup({
       entry: { type: 'intent', params: { kind: 'startContainers' } },
       on: { SANDBOX_LOST: 'lost', ALL_DONE: 'finished', EXPIRED: 'expiring', DELETE: 'terminating' },
     },
-    /** The network is gone and with it what ran in it: the whole Pod restarts. */
+    /** The sandbox's network is lost, and with it the containers, so the whole Pod restarts. */
     lost: {
       entry: [
         { type: 'intent', params: { kind: 'dropSandbox' } },
@@ -110,13 +113,13 @@ export const podMachine = setup({
       ],
       on: { STOPPED: 'preparing', DELETE: 'terminating' },
     },
-    /** Succeeded or Failed: the sandbox is no longer needed, containers stay for their logs. */
+    /** The Pod has Succeeded or Failed. Its sandbox is no longer needed, but containers are retained for their logs. */
     finished: { entry: { type: 'intent', params: { kind: 'retire' } }, on: { DELETE: 'terminating' } },
     expiring: {
       entry: { type: 'intent', params: { kind: 'stopContainers' } },
       on: { STOPPED: 'expired', DELETE: 'terminating' },
     },
-    /** Failed, whatever its containers last reported. */
+    /** The Pod has Failed, whatever its containers last reported. */
     expired: { entry: { type: 'intent', params: { kind: 'retire' } }, on: { DELETE: 'terminating' } },
     terminating: {
       entry: { type: 'intent', params: { kind: 'stopContainers' } },
@@ -148,9 +151,9 @@ export const podStepper: Stepper<PodContext, PodEvent, PodIntent> = stepperOf(po
 
 export interface PodObservation {
   deleting: boolean;
-  /** The stored status is Succeeded or Failed. */
+  /** True if the stored phase is Succeeded or Failed. */
   finished: boolean;
-  /** The node had begun to end the Pod before its time. */
+  /** True if the node had already begun to terminate the Pod early. */
   expiring?: boolean;
   /** The newest sandbox. */
   sandbox: { state: 'absent' | 'ready' | 'notReady'; attempt: number };
@@ -158,7 +161,7 @@ export interface PodObservation {
   anyContainer: boolean;
 }
 
-/** The state in which an activation begins. The host performs the entry intent of that state. */
+/** Derives a Pod's initial machine state from what is observed. The host performs the entry intent of that state. */
 export function derivePod(seen: PodObservation): MachineState<PodContext> {
   const context: PodContext = { sandboxAttempt: seen.sandbox.attempt, failures: 0 };
   if (seen.deleting) return { value: 'terminating', context };
@@ -170,7 +173,7 @@ export function derivePod(seen: PodObservation): MachineState<PodContext> {
   return { value: seen.initialized ? 'running' : 'initializing', context };
 }
 
-/** The entry intent of a state, for activations that begin in it. */
+/** Returns the entry intents of a state, for a machine that starts in that state. */
 export function entryIntents(state: MachineState<PodContext>): PodIntent[] {
   switch (state.value) {
     case 'preparing':

@@ -1,4 +1,4 @@
-/** The machine of a ReplicaSet, and of a ReplicationController: it follows its Pods until it is deleted. */
+/** The state machine of a ReplicaSet or ReplicationController, which maintains its Pods until it is deleted. */
 import { setupLifecycle, type Situation } from '../machine.ts';
 import type { PodRef, ReplicaSetFacts } from './plan.ts';
 
@@ -8,7 +8,7 @@ export type ReplicaSetIntent =
   | { readonly kind: 'deletePods'; readonly pods: readonly PodRef[] };
 
 interface Ramp {
-  /** The Pods that the earlier batches of this slow start have created. */
+  /** The number of Pods that the earlier batches of this slow start have created. */
   readonly created: number;
 }
 
@@ -21,14 +21,14 @@ export const replicaSetMachine = setupLifecycle<ReplicaSetFacts, ReplicaSetInten
     hasPodsToClaim: ({ event: { facts } }) => facts.adopt.length + facts.release.length > 0,
     hasTooFewPods: ({ event }) => event.facts.missing > 0,
     hasTooManyPods: ({ event }) => event.facts.surplus.length > 0,
-    // Kubernetes always starts slowly. Here a burst is one proposal, so it is tried first.
+    // Kubernetes always uses a slow start. Here a burst is a single proposal, so it is tried first.
     shouldStartSlowly: ({ context }) => context.failures > 0,
     needsAnotherBatch: (situation) => createdAfterBatch(situation) < situation.event.facts.missing,
   },
   actions: {
     claimPods: ({ event: { facts } }) => ({ kind: 'claimPods', adopt: facts.adopt, release: facts.release }),
     createPods: ({ event }) => ({ kind: 'createPods', count: event.facts.missing }),
-    // Batches of 1, 2, 4 …, so that a quota is not asked 500 times.
+    // Create batches of 1, 2, 4 … Pods, so that a quota does not reject 500 requests.
     createBatch: ({ context: { created }, event }) => ({
       kind: 'createPods',
       count: Math.min(created + 1, event.facts.missing - created),

@@ -1,6 +1,7 @@
 /**
- * The facts from which a ReplicaSet's machine (life.ts) decides: the Pods that are missing, in surplus, or to be adopted or
- * released, and its status. Pure: the time is an argument. After kubernetes/pkg/controller/replicaset and controller_utils.go, 1.36.
+ * Computes the observation from which a ReplicaSet's machine (life.ts) decides: the Pods that are missing, surplus, or
+ * to be adopted or released, and the status. Pure: the time is an argument. After kubernetes/pkg/controller/replicaset
+ * and controller_utils.go, 1.36.
  */
 import { controllerOf, deepEqual, findCondition, formatTime } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -9,7 +10,10 @@ import { availability, hasEnded, isActive, isEnding, isReady } from '#src/api/po
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
 import { rankForDeletion } from './ranking.ts';
 
-/** Pods made or deleted in one go; the rest follows when they are seen (Kubernetes' BurstReplicas). */
+/**
+ * The maximum number of Pods created or deleted at once. The rest follow when these are observed (Kubernetes'
+ * BurstReplicas).
+ */
 export const BURST_PODS = 500;
 
 export interface PodRef {
@@ -24,7 +28,7 @@ export interface ReplicaSetFacts {
   readonly surplus: readonly PodRef[];
   readonly adopt: readonly PodRef[];
   readonly release: readonly PodRef[];
-  /** The status to write; undefined when the stored one says the same. */
+  /** The status to write; undefined if the stored one is the same. */
   readonly status: ReplicaSetStatus | undefined;
   /** The time until a Pod becomes available by time alone (minReadySeconds). */
   readonly wakeAfterMs: number | undefined;
@@ -32,14 +36,17 @@ export interface ReplicaSetFacts {
 
 export interface ReplicaSetInput {
   replicaSet: ReplicaSet;
-  /** Owned by it, or selected by it without an owner. Others are ignored. */
+  /** The Pods that the ReplicaSet owns, and ownerless Pods that it selects. Any others in the list are ignored. */
   pods: readonly Pod[];
   nowMs: number;
-  /** The last intent failed with this; becomes the condition ReplicaFailure. */
+  /** The error of the last intent, which becomes the ReplicaFailure condition. */
   failure?: { reason: 'FailedCreate' | 'FailedDelete'; message: string } | undefined;
-  /** Active Pods of it and of the other ReplicaSets of its owner: who is crowded on a node is seen over all. */
+  /**
+   * Returns the active Pods of this and the other ReplicaSets of the same owner. All of them count when ranking Pods by
+   * how many share a node.
+   */
   related?: () => readonly Pod[];
-  /** The object is a ReplicationController, whose status has no terminatingReplicas. */
+  /** True if the object is a ReplicationController, whose status has no terminatingReplicas. */
   isController?: boolean;
 }
 
@@ -104,7 +111,7 @@ function changedStatus(
   return deepEqual(before, status) ? undefined : status;
 }
 
-/** Kubernetes leaves zero counts out of a status. */
+/** Returns `{ [key]: value }`, or {} for zero, because Kubernetes omits zero counts from a status. */
 export function positive<K extends string>(key: K, value: number): Partial<Record<K, number>> {
   return value > 0 ? ({ [key]: value } as Record<K, number>) : {};
 }
@@ -113,7 +120,8 @@ function failureConditions({ replicaSet, failure, nowMs }: ReplicaSetInput): Rep
   const others = (replicaSet.status?.conditions ?? []).filter((condition) => condition.type !== 'ReplicaFailure');
   if (failure === undefined) return others;
   const before = findCondition(replicaSet.status?.conditions, 'ReplicaFailure');
-  // The first message stays for as long as the reason does: the name in it is another with each attempt.
+  // Keep the first message while the reason is unchanged, because the Pod name in the message changes with each
+  // attempt.
   if (before?.reason === failure.reason) return [...others, before];
   return [...others, { type: 'ReplicaFailure', status: 'True', lastTransitionTime: formatTime(nowMs), ...failure }];
 }

@@ -2,12 +2,15 @@
 import type { ContainerStatus, Pod } from '#src/api/objects/pod.ts';
 import { isReady, readySinceMs } from '#src/api/pod-state.ts';
 
-/** The annotation that orders deletion, lower first. */
+/** The annotation that orders deletion: Pods with a lower cost are deleted first. */
 const DELETION_COST = 'controller.kubernetes.io/pod-deletion-cost';
 const PHASES: Record<string, number> = { Pending: 0, Unknown: 1, Running: 2 };
 const NS_PER_MS = 1_000_000;
 
-/** `related`: the Pods that count as a crowd on a node, by default these alone. */
+/**
+ * Sorts Pods so that those to delete first come first. `related` are the Pods counted to find crowded nodes; by default
+ * `pods`.
+ */
 export function rankForDeletion(pods: readonly Pod[], nowMs: number, related: readonly Pod[] = pods): Pod[] {
   const onNode = new Map<string, number>();
   for (const { spec } of related) {
@@ -20,11 +23,11 @@ export function rankForDeletion(pods: readonly Pod[], nowMs: number, related: re
 
 interface Rank {
   readonly uid: string;
-  /** Each lower first: unassigned, phase, not ready, cheap, crowded. */
+  /** The leading sort keys, lower first: unscheduled, phase, not ready, deletion cost, crowded node. */
   readonly before: readonly number[];
   /** The time since which the Pod is ready; undefined while it is not. */
   readonly readyMs: number | undefined;
-  /** Restarts of its containers, then of its sidecars; more restarts go first. */
+  /** The restart counts of the Pod's containers, then of its sidecars. Pods with more restarts are deleted first. */
   readonly restarts: readonly number[];
   readonly createdMs: number;
 }
@@ -66,8 +69,8 @@ function firstDifference(a: readonly number[], b: readonly number[]): number {
 }
 
 /**
- * Younger first, and those without a time before all. Ages compare by powers of two, and within one the uid decides, so
- * that it is not always the youngest of a few that are about as old (LogarithmicScaleDown).
+ * Orders younger Pods first, and Pods without a time before all others. Ages are compared by powers of two, with the
+ * uid as tie-breaker, so that among Pods of similar age the youngest is not always chosen (LogarithmicScaleDown).
  */
 function compareAges(a: number | undefined, b: number | undefined, nowMs: number, isFirstByUid: boolean): number {
   if (a === b || a === undefined || b === undefined) return 0;

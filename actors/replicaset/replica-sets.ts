@@ -1,6 +1,6 @@
 /**
- * ReplicaSets and ReplicationControllers: as many Pods as they want. A ReplicationController is read as a ReplicaSet
- * whose selector is a map. life.ts decides for each of them.
+ * The controllers for ReplicaSets and ReplicationControllers, which maintain the desired number of Pods. A
+ * ReplicationController is treated as a ReplicaSet whose selector is a map. The decisions are in life.ts.
  */
 import { type Controller, defineMachineController } from '#actors/controllers/define-controller.ts';
 import { CONTROLLER, type Informers } from '#actors/controllers/informers.ts';
@@ -99,7 +99,10 @@ function controllerOfSets<T extends KubeObject>(face: Face<T>): Controller {
   });
 }
 
-/** Active Pods of all ReplicaSets of its Deployment: in a rollout a node may be crowded by both templates. */
+/**
+ * Returns the active Pods of all ReplicaSets of the same Deployment, since during a rollout Pods of both templates
+ * share nodes.
+ */
 function relatedPods(replicaSet: ReplicaSet, informers: Informers): Pod[] {
   const parent = controllerOf(replicaSet)?.uid;
   const sets = parent === undefined ? [replicaSet] : informers.replicaSets.byIndex(CONTROLLER, parent);

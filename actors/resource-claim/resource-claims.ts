@@ -1,4 +1,7 @@
-/** ResourceClaims are given back by Pods that are done with them. Decided in actors/resource-claim/resource-claims.ts. */
+/**
+ * The ResourceClaim controller, which releases claims that their Pods no longer need. `planDeviceClaim` makes the
+ * decisions.
+ */
 import { LOT_WRITES_MAX } from '#actors/controllers/lots.ts';
 import type { Wake } from '#actors/controllers/wakes.ts';
 import { CLAIM_PROTECTION, deviceClaimsOf, POD_CLAIM_NAME } from '#src/api/device-claims.ts';
@@ -23,7 +26,7 @@ import type { ControllerContext } from '#actors/controllers/context.ts';
 import { keyedLoop, type ControlLoop } from '#actors/controllers/control-loop.ts';
 import { objectKey } from '#src/client/object-copy.ts';
 
-/** The life of a ResourceClaim: its devices go to one Pod after the other, until it is deleted. */
+/** The lifecycle of a ResourceClaim, whose devices are allocated to one Pod after another until it is deleted. */
 export const DEVICE_CLAIM_STATES = {
   pending: { waitsFor: 'a Pod that uses it to be scheduled', next: ['allocated', 'ending'] },
   allocated: { isSettled: true, next: ['releasing', 'ending'] },
@@ -40,7 +43,7 @@ interface DeviceClaimFacts {
 }
 
 type DeviceClaimIntent =
-  /** Users that are gone leave; without any the devices are free again. */
+  /** Removes the consumers that are gone from the status. If none remain, the devices are deallocated. */
   | { readonly kind: 'release'; readonly status: ResourceClaimStatus }
   | { readonly kind: 'unprotect' }
   | { readonly kind: 'deleteClaim' };
@@ -48,14 +51,14 @@ type DeviceClaimIntent =
 type DeviceClaimPlan = Plan<DeviceClaimIntent, DeviceClaimState>;
 
 /**
- * A claim on devices after the scheduler gave it some: Pods that are done with it leave, then the devices are given back, and what
- * was made for one Pod alone goes with it. Pure. After kubernetes/pkg/controller/resourceclaim, 1.36.
+ * Plans an allocated ResourceClaim: finished Pods are removed from its consumers, then its devices are deallocated, and
+ * a claim generated for a single Pod is deleted. Pure. After kubernetes/pkg/controller/resourceclaim, 1.36.
  */
 function planDeviceClaim({ claim, pod }: DeviceClaimFacts): DeviceClaimPlan {
   const { metadata, status = {} } = claim;
   const { reservedFor = [], allocation, ...rest } = status;
   const isUsing = ({ resource, apiGroup = '', name, uid }: ResourceClaimConsumerReference): boolean => {
-    // A consumer that is no Pod removes its own entry.
+    // A consumer that is not a Pod removes its own entry.
     if (apiGroup !== '' || resource !== 'pods') return true;
     const user = pod(name);
     return user !== undefined && user.metadata.uid === uid && !isDone(user);
@@ -99,7 +102,7 @@ export const resourceClaims = defineController<ResourceClaim, DeviceClaimFacts, 
   life: DEVICE_CLAIM_STATES,
   perform: {
     async release({ status }, { object, write }) {
-      // The object is written as it was seen: a Pod that was added meanwhile must not be lost.
+      // Use an update, which is conditional on the resourceVersion, so that a Pod added meanwhile is not lost.
       const changed = { ...object, status };
       await write([{ verb: 'update', resource: RESOURCE_CLAIMS, subresource: 'status', object: changed }]);
     },
@@ -126,7 +129,10 @@ function byPods(): Wake {
   };
 }
 
-/** Pods whose `resourceClaims` name templates get a ResourceClaim of their own for each, and its name in their status. */
+/**
+ * Creates a ResourceClaim for each template that a Pod's `resourceClaims` names, and records the claim's name in the
+ * Pod's status.
+ */
 export function makeDeviceClaims(context: ControllerContext): ControlLoop {
   const { informers, client, write } = context;
   const templates = informers.whole<ResourceClaimTemplate>(RESOURCE_CLAIM_TEMPLATES);
@@ -145,7 +151,7 @@ export function makeDeviceClaims(context: ControllerContext): ControlLoop {
           message,
         },
       );
-      // The creation of the template brings the Pod back.
+      // The Pod is requeued when the template is created.
       throw new Fault('CONTROLLER_TEMPLATE', message, 'later');
     }
     const object = claimFor(pod, name, template);
@@ -153,7 +159,7 @@ export function makeDeviceClaims(context: ControllerContext): ControlLoop {
       await write(term, { verb: 'create', resource: RESOURCE_CLAIMS, namespace, object });
     } catch (error) {
       if (!isApiError(error, 'AlreadyExists')) throw error;
-      // The claim was made before a change of leader, or belongs to another owner and is never taken.
+      // The claim was created by an earlier leader, or belongs to another owner and must not be adopted.
       const there = await client.get<ResourceClaim>(RESOURCE_CLAIMS, object.metadata.name ?? '', { namespace });
       if (controllerOf(there)?.uid !== pod.metadata.uid) throw error;
     }
@@ -197,7 +203,10 @@ function lackingOf(pod: Pod): PodResourceClaim[] {
   return (pod.spec?.resourceClaims ?? []).filter(({ name }) => open.has(name));
 }
 
-/** The same name whenever it is tried again: a Pod never has two claims for one purpose. */
+/**
+ * Builds a Pod's claim from a template. The name is deterministic, so that a retry never creates a second claim for the
+ * same entry.
+ */
 function claimFor(pod: Pod, name: string, { spec }: ResourceClaimTemplate): ResourceClaim {
   const { name: podName = '', namespace = '', uid = '' } = pod.metadata;
   const hash = sha256(new TextEncoder().encode(`${uid}/${name}`));

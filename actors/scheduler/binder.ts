@@ -1,4 +1,7 @@
-/** Carries out what was decided: bindings, reasons and evictions, many in one proposal, with their Events. */
+/**
+ * Writes the scheduler's decisions (bindings, unschedulable reasons and evictions) in batched proposals, and records
+ * their Events.
+ */
 import { isApiError } from '#src/api/api-error.ts';
 import type { Pod, PodCondition } from '#src/api/objects/pod.ts';
 import { observedGenerationOf } from '#src/api/pod-state.ts';
@@ -26,8 +29,8 @@ const NOT_BOUND: ExpiringProblemKind = {
 };
 
 /**
- * The time for which a node reserves capacity for a Pod that may be bound to it. A leader without a quorum resigns long
- * before.
+ * The longest time that capacity stays reserved for a binding whose outcome is unknown. A leader without a quorum steps
+ * down long before that.
  */
 const DOUBT_MS_MAX = 120_000;
 
@@ -50,7 +53,9 @@ export interface Binder {
   bind(bindings: readonly Binding[], errand: Errand, failed: (binding: Binding) => void): Promise<void>;
   /** Handles a binding that could not be attempted: logs the error and calls `failed`. */
   refused(binding: Binding, error: unknown, failed: (binding: Binding) => void): void;
-  /** Writes what the scheduler has to say about Pods. Errors are only logged: a later pass says the same again. */
+  /**
+   * Writes the scheduler's status updates of Pods. Errors are only logged, because a later pass repeats the updates.
+   */
   report(writes: readonly Write[], term: number): Promise<void>;
   evict(evictions: readonly Eviction[], term: number): Promise<void>;
   record(pod: Pod, note: EventNote): void;
@@ -82,7 +87,7 @@ export function createBinder(setup: { client: Client; clock: Clock; log: Log; ra
       log.warn('a binding failed', { pod: binding.info.key, error: messageOf(error) }, NOT_BOUND);
     failed(binding);
   };
-  /** Sends all open bindings, and takes those from `open` whose outcome is known. */
+  /** Sends all open bindings, and removes those whose outcome is known from `open`. */
   const attempt = async (open: Set<Binding>, term: number, isInDoubt: boolean, settle: Settle): Promise<void> => {
     const sent = [...open];
     const writes = sent.map(({ info, node }) => bindWrite(info.pod, node));
@@ -102,7 +107,10 @@ export function createBinder(setup: { client: Client; clock: Clock; log: Log; ra
     record,
     report,
     refused,
-    /** A Pod is bound once, so that the answer to a later attempt shows that an earlier one has happened or never will. */
+    /**
+     * A Pod can be bound only once, so the response to a retry shows whether an earlier attempt took effect or never
+     * will.
+     */
     async bind(bindings, errand, failed) {
       const open = new Set(bindings);
       const settle: Settle = (binding, error) => {
@@ -131,7 +139,8 @@ export function createBinder(setup: { client: Client; clock: Clock; log: Log; ra
       );
       const reasons = writes.map(([reason]) => reason);
       const deletions = writes.map(([, deletion]) => deletion);
-      // The reason first: a Pod without a grace period is gone with the second.
+      // Write the conditions before the deletions, because a Pod without a grace period disappears as soon as it is
+      // deleted.
       await report(reasons, term);
       await report(deletions, term);
       for (const { victim, by, node } of evictions) {
@@ -145,10 +154,13 @@ export function createBinder(setup: { client: Client; clock: Clock; log: Log; ra
   };
 }
 
-/** The outcome of a binding is known: with an error it was not written. */
+/** Called when the outcome of a binding is known. An error means that the binding was not written. */
 type Settle = (binding: Binding, error?: unknown) => void;
 
-/** Reads the Pod from the store: an earlier attempt at the same binding may be what refuses this one. */
+/**
+ * Reads the Pod from the store to check its binding, since an earlier attempt at the same binding may be why this one
+ * was rejected.
+ */
 async function isBound(client: Client, { info, node }: Binding): Promise<boolean> {
   const { namespace = '', name = '' } = info.pod.metadata;
   try {
@@ -168,7 +180,10 @@ export function bindWrite(pod: Pod, node: string): Write {
   return { verb: 'bind', ...idOf(pod), uid: pod.metadata.uid ?? '', node };
 }
 
-/** A victim gets a condition with the reason, and is then deleted with its own grace period. */
+/**
+ * Builds the writes that evict a preemption victim: a condition with the reason, then a deletion with the Pod's own
+ * grace period.
+ */
 export function evictionWrites(victim: Pod, nowMs: number, scheduler: string): [Write, Write] {
   const condition: PodCondition = {
     type: 'DisruptionTarget',

@@ -1,6 +1,6 @@
 /**
- * The scheduler's view of the cluster: copies of Pods, nodes, storage, namespaces and budgets, kept as a Snapshot, and word of
- * every change that may matter to a Pod that waits.
+ * The scheduler's view of the cluster. It keeps cached Pods, nodes, storage, namespaces and budgets in a snapshot, and
+ * reports every change that may matter to a pending Pod.
  */
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -24,27 +24,27 @@ export interface ClusterWatch {
   readonly storage: StorageCopies;
   pods(): readonly Pod[];
   pod(key: string): Pod | undefined;
-  /** The PodGroup with its Pods that the Pod belongs to. */
+  /** Returns the PodGroup to which the Pod belongs, with the group's Pods. */
   membershipOf(pod: Pod, isPending: (pod: Pod) => boolean): Membership;
   budgets(): readonly PodDisruptionBudget[];
-  /** Claims, classes or slices of resource.k8s.io have changed. */
+  /** Registers a handler for changes of resource.k8s.io claims, classes and slices. */
   onDevices(this: void, handler: () => void): void;
-  /** Bound by us, not yet seen as bound. */
+  /** Records a Pod that this scheduler has bound, but that the cache does not show as bound yet. */
   assume(pod: PodInfo, node: string): void;
   isAssumed(key: string): boolean;
   forgetAssumed(key?: string): void;
-  /** A decision about the Pod came to nothing: it is where its copy says, or nowhere. */
+  /** Undoes a failed placement: the Pod's position in the snapshot is reset to what the cache shows. */
   restore(key: string): void;
   start(): void;
-  /** Resolves when all copies have what this node's store had at the call. */
+  /** Resolves when all informers have seen everything that this node's store had at the time of the call. */
   caughtUp(): Promise<unknown>;
   stop(): void;
 }
 
 export interface WatchHandlers {
-  /** A Pod without a node that is new or has changed; `isNews`: more than its status. */
+  /** Called for an unscheduled Pod that is new or has changed. `isNews` is true if more than its status changed. */
   onWaiting(pod: Pod, isNews: boolean): void;
-  /** Called when a Pod has a node, has ended or is gone. */
+  /** Called when a Pod is bound to a node, has terminated or is deleted. */
   onSettled(key: string): void;
   onChange(change: Change): void;
 }
@@ -138,7 +138,7 @@ export function createClusterWatch(
   };
 }
 
-/** Returns the function that brings a change of a Pod into the snapshot, and passes it on. */
+/** Returns the handler that applies a Pod's change to the snapshot and passes it on to `handlers`. */
 function podFollower(copies: {
   snapshot: Snapshot;
   groups: PodGroups;
@@ -176,7 +176,7 @@ function podFollower(copies: {
   };
 }
 
-/** Returns true if the Pod's spec has changed, or the claims that were made for it. */
+/** Returns true if the Pod's spec has changed, or the ResourceClaims that were generated for it. */
 function isNews(pod: Pod, previous: Pod | undefined): boolean {
   const claimsOf = ({ status }: Pod) => JSON.stringify(status?.resourceClaimStatuses);
   if (previous === undefined || previous.metadata.generation !== pod.metadata.generation) return true;

@@ -1,6 +1,7 @@
 /**
- * Decides about Pods and returns each decision as a value: a node, or the reason for none and the Pods to evict. Pure but for
- * the snapshot, to which a placed Pod is added. The same code decides here and in the worker of a policy.
+ * Makes the scheduling decision for Pods and returns it as a value: a node, or the reason why there is none and the
+ * Pods to preempt. Pure, except that a placed Pod is added to the snapshot. The same code runs in the scheduler and in
+ * a policy's worker.
  */
 import type { PodDisruptionBudget } from '#src/api/objects/policy.ts';
 import { fitError, noPreemption, preemptionError, type Unfit } from './fit-error.ts';
@@ -13,10 +14,10 @@ import type { Snapshot } from './snapshot.ts';
 
 export interface Refused {
   readonly message: string;
-  /** Names of the plugins that refused. */
+  /** The names of the plugins that rejected the Pod. */
   readonly by: readonly string[];
   /**
-   * The node on which Pods are preempted for this one; '' clears the nomination. `victims` are the preempted Pods
+   * The node on which Pods are preempted for this Pod; '' clears the nomination. `victims` are the preempted Pods
    * (`namespace/name`).
    */
   readonly nominated?: string;
@@ -29,16 +30,16 @@ export interface Deciding {
   readonly snapshot: Snapshot;
   readonly search: Search;
   readonly budgets: readonly PodDisruptionBudget[];
-  /** Pods that were evicted and are still there, by uid. */
+  /** The preempted Pods that still exist, keyed by uid. */
   readonly going: Map<string, Going>;
 }
 
-/** Pods that are placed together or not at all; most are alone. */
+/** Pods that are scheduled together or not at all. Most groups consist of a single Pod. */
 export interface PodGroup {
   readonly pods: readonly PodInfo[];
-  /** The least number of these Pods that must find a node. */
+  /** The minimum number of these Pods that must find a node. */
   readonly needed: number;
-  /** The group's name in messages; absent for a Pod alone. */
+  /** The group's name in messages; absent for a single Pod. */
   readonly name?: string;
 }
 
@@ -47,7 +48,7 @@ export function decide(group: PodGroup, profile: Profile, deciding: Deciding): D
   for (let step = steps.next(); ; step = steps.next()) if (step.done === true) return step.value;
 }
 
-/** The same with a pause after each Pod of a group, in which other things may run. */
+/** Like `decide`, but yields after each Pod of a group, so that other work can run. */
 export function* decideInSteps(
   group: PodGroup,
   profile: Profile,
@@ -80,8 +81,9 @@ export function* decideInSteps(
 const GANG = 'GangScheduling';
 
 /**
- * Evicts less important Pods only if enough of the group can then be placed (KEP-5710). Until they are gone the whole group
- * waits, and each member keeps its place as its nominated node. Undefined if eviction would not help, and no Pod is evicted.
+ * Preempts lower-priority Pods only if enough of the group can then be placed (KEP-5710). Until the victims are gone
+ * the whole group waits, and each member holds its node as its nominated node. Returns undefined, and evicts nothing,
+ * if preemption would not help.
  */
 function* preemptForGroup(
   group: PodGroup,
@@ -91,7 +93,10 @@ function* preemptForGroup(
 ): Generator<undefined, Decision[] | undefined, undefined> {
   const { snapshot, going } = deciding;
   const message = `pod group "${group.name}" waits until less important pods have ended`;
-  /** The plugins that refused the Pod before stay in `by`: the end of another Pod may change their answer. */
+  /**
+   * Keep the plugins that rejected the Pod earlier in `by`, because the termination of another Pod may change their
+   * result.
+   */
   const keep = (node: string, by: readonly string[] = []): Refused => ({ message, by: [...by, GANG], nominated: node });
   const waiting = decisions.map(({ node, refused }) => refused ?? keep(node ?? ''));
   let found = decisions.filter(({ node }) => node !== undefined).length;

@@ -1,6 +1,6 @@
 /**
- * Counts the Pods of a selection in each domain (zone, host …) and keeps the counts current as Pods come and go, so that a rule
- * about other Pods costs the same with ten Pods and with a hundred thousand.
+ * Counts the Pods of a selection in each topology domain (zone, host …) and updates the counts incrementally, so that a
+ * rule about other Pods costs the same with ten Pods as with a hundred thousand.
  */
 import type { NodeInfo } from './node-info.ts';
 import type { PodInfo } from './pod-info.ts';
@@ -9,7 +9,7 @@ import type { NamespaceLabels, PodSelection } from './selection.ts';
 export interface Counted {
   readonly selection: PodSelection;
   readonly topologyKey: string;
-  /** Nodes that count, with a name for it; all when absent. */
+  /** Restricts the count to some nodes; `key` identifies the restriction. If absent, all nodes count. */
   readonly among?: { readonly key: string; readonly includes: (node: NodeInfo) => boolean };
 }
 
@@ -21,7 +21,7 @@ export class DomainCounts {
   readonly counted: Counted;
   readonly #namespaces: NamespaceLabels;
   readonly #counts = new Map<string, number>();
-  /** The number of domains by their count of Pods: finds the least count without scanning all domains. */
+  /** The number of domains for each Pod count. It gives the minimum count without a scan of all domains. */
   readonly #domainsAt = new Map<number, number>();
   #least = 0;
   #total = 0;
@@ -42,12 +42,12 @@ export class DomainCounts {
     this.#least = this.#counts.size === 0 ? 0 : Math.min(...this.#domainsAt.keys());
   }
 
-  /** 0 also for a domain that none of the counted nodes is in. */
+  /** Returns the Pod count of a domain; 0 also for a domain without counted nodes. */
   in(domain: string): number {
     return this.#counts.get(domain) ?? 0;
   }
 
-  /** The count of the emptiest domain. */
+  /** The Pod count of the emptiest domain. */
   get least(): number {
     return this.#least;
   }
@@ -73,7 +73,7 @@ export class DomainCounts {
     if (leftBehind === 0) this.#domainsAt.delete(before);
     else this.#domainsAt.set(before, leftBehind);
     this.#domainsAt.set(after, (this.#domainsAt.get(after) ?? 0) + 1);
-    // Counts change by one, so the next higher one exists when the least went up.
+    // Counts change by one, so when the last domain leaves the minimum, its new count is the minimum.
     if (after < this.#least || (before === this.#least && leftBehind === 0)) this.#least = after;
   }
 }

@@ -1,4 +1,4 @@
-/** Explains for `kontiki why` why a Pod is, or is not, placed where one expects it. It asks all nodes and changes nothing. */
+/** Explains for `kontiki why` why a Pod does or does not fit on each node. It checks all nodes and changes nothing. */
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Profile } from './framework.ts';
 import type { NodeInfo } from './node-info.ts';
@@ -8,13 +8,19 @@ import { profileOf } from './profiles.ts';
 import type { Snapshot } from './snapshot.ts';
 
 export interface Explanation {
-  /** The best first. `parts`: points by plugin, weighted; they add up to `score`. */
+  /** The feasible nodes, best first. `parts` holds the weighted score of each plugin; they add up to `score`. */
   readonly fits: readonly { node: string; score: number; parts: Record<string, number> }[];
-  /** The reason that most nodes give first. A node that lacks two things is in two of them. */
+  /**
+   * The rejection reasons with their nodes, the most common first. A node that fails for two reasons is listed under
+   * both.
+   */
   readonly refused: readonly { reason: string; nodes: string[]; remedy?: string }[];
 }
 
-/** `profile`: by default that of the Pod's schedulerName. A Pod that has a node is explained as if it had none. */
+/**
+ * Explains the placement of a Pod. `profile` defaults to that of the Pod's schedulerName. A bound Pod is explained as
+ * if it were unscheduled.
+ */
 export function explainPod(
   pod: Pod,
   snapshot: Snapshot,

@@ -1,4 +1,4 @@
-/** The message about a Pod that found no node, in Kubernetes' own words, since users search for them. */
+/** Formats the message for an unschedulable Pod with the same wording as Kubernetes, since users search for it. */
 import type { Refusal } from './framework.ts';
 import type { NodeInfo } from './node-info.ts';
 
@@ -6,15 +6,17 @@ export interface Unfit {
   readonly nodes: number;
   /** A reason that concerns the Pod itself, whatever the node. */
   readonly obstacle?: string;
-  /** The number of nodes that gave each refusal. */
+  /** The number of nodes that failed for each reason. */
   readonly refusals: ReadonlyMap<Refusal, number>;
-  /** The refusal of one node, valid until something changes; undefined: the node was not asked. */
+  /** Returns why one node was rejected, valid until the snapshot changes; undefined if the node was not checked. */
   refusalOf(node: NodeInfo): Refusal | undefined;
-  /** Names of the plugins that refused a node; a change that helps none of them is no reason to try again. */
+  /**
+   * The names of the plugins that rejected a node. The Pod is retried only after a change that matters to one of them.
+   */
   readonly by: ReadonlySet<string>;
 }
 
-/** `0/3 nodes are available: 1 …, 2 ….`, sorted as Kubernetes sorts it: as text. */
+/** Formats `0/3 nodes are available: 1 …, 2 ….`, with the reasons sorted as text, as in Kubernetes. */
 export function fitError({ nodes, obstacle, refusals }: Unfit, afterwards?: string): string {
   if (nodes === 0) return 'no nodes available to schedule pods';
   const histogram = new Map<string, number>();
@@ -27,7 +29,7 @@ export function fitError({ nodes, obstacle, refusals }: Unfit, afterwards?: stri
 
 const NO_CLAIMS = 'no new claims to deallocate';
 
-/** The message about eviction that did not help either. */
+/** Formats the part of the message that explains why preemption did not help. */
 export function preemptionError({ nodes, refusals, obstacle }: Unfit): string {
   let unresolvable = obstacle === undefined ? 0 : nodes;
   for (const [refusal, count] of refusals) if (refusal.unresolvable) unresolvable += count;

@@ -1,6 +1,6 @@
 /**
- * The interface of placement rules: a filter says which nodes cannot take a Pod, a score ranks those that can. The names,
- * weights and messages are those of kube-scheduler (Kubernetes 1.36), so that knowledge of it applies here.
+ * The interface of scheduler plugins: a filter rejects nodes that cannot run a Pod, and a score ranks the others. The
+ * names, weights and messages are those of kube-scheduler (Kubernetes 1.36), so that knowledge of it applies here.
  * Read next: plugins/, profiles.ts, place.ts.
  */
 import type { NodeInfo } from './node-info.ts';
@@ -10,22 +10,28 @@ import type { Snapshot } from './snapshot.ts';
 /** The reasons why a node cannot take a Pod. */
 export interface Refusal {
   readonly reasons: readonly string[];
-  /** Evicting other Pods would not help. */
+  /** True if preempting other Pods would not help. */
   readonly unresolvable: boolean;
 }
 
 export interface NodeFilter {
   /** The reason why no node at all can take the Pod for now. */
   readonly obstacle?: string;
-  /** The only nodes that can, by name: the others are not asked. */
+  /** The names of the only candidate nodes. Other nodes are not checked. */
   readonly only?: readonly string[];
-  /** Reads the snapshot at the time it is asked: preemption asks again with Pods taken out. */
+  /**
+   * Returns why a node is rejected, if it is. It must read the snapshot on each call, because preemption calls it again
+   * with Pods removed.
+   */
   refuse?(node: NodeInfo): Refusal | undefined;
 }
 
 export interface NodeScore {
   score(node: NodeInfo): number;
-  /** Brings what `score` gave to 0..100, in place; `nodes` in the same order. Without it the scores are 0..100 already. */
+  /**
+   * Scales the results of `score` to 0..100 in place; `nodes` is in the same order. If absent, the scores are in that
+   * range already.
+   */
   normalize?(scores: number[], nodes: readonly NodeInfo[]): void;
 }
 
@@ -45,13 +51,13 @@ export type Change =
 export interface Plugin {
   readonly name: string;
   /**
-   * The answers that are cached for a node until it changes, since they depend on the node and on the Pod's `kindOf` alone.
-   * Such a filter has no obstacle; such a score has no `normalize` and is given no `fits`.
+   * The extension points whose results are cached per node until the node changes, because they depend only on the node
+   * and the Pod's `kindOf`. Such a filter has no `obstacle`; such a score has no `normalize` and is not given `fits`.
    */
   readonly remembered?: readonly ('filter' | 'score')[];
-  /** Called once for each Pod; undefined: this rule does not apply to it. */
+  /** Prepares the filter, once per Pod. Returns undefined if this plugin does not apply to the Pod. */
   filter?(pod: PodInfo, snapshot: Snapshot): NodeFilter | undefined;
-  /** `fits`: the nodes that will be scored. */
+  /** Prepares the scoring for a Pod. `fits` are the nodes that will be scored. */
   score?(pod: PodInfo, snapshot: Snapshot, fits: readonly NodeInfo[]): NodeScore | undefined;
   /** Returns true if a Pod that this rule refused may fit after the change. Without this function any change may help. */
   mayHelp?(pod: PodInfo, change: Change): boolean;
@@ -64,13 +70,16 @@ export interface Profile {
   readonly name: string;
   readonly filters: readonly Plugin[];
   readonly scores: readonly { readonly plugin: Plugin; readonly weight: number }[];
-  /** The search ends when this part of all nodes fits; undefined: as the scheduler's settings say (place.ts). */
+  /**
+   * The search ends when this percentage of all nodes is feasible. If undefined, the scheduler's setting applies
+   * (place.ts).
+   */
   readonly percentageOfNodesToScore?: number;
 }
 
 export const SCORE_MAX = 100;
 
-/** The largest becomes 100, and with `reverse` 0; all nothing stays so. */
+/** Scales the scores so that the largest becomes 100, or 0 with `reverse`. */
 export function normalizeByMax(scores: number[], reverse = false): void {
   let most = 0;
   for (const score of scores) most = Math.max(most, score);

@@ -1,6 +1,7 @@
 /**
- * Tracks the batches of bindings on their way to the store. The next Pods wait for the answer to the last batches, so that they
- * go in large ones. Batches in doubt, whose answer may take minutes, do not hold them up.
+ * Tracks the batches of bindings that are being written. Scheduling waits for the responses to the latest batches, so
+ * that the next batches are large. It does not wait for batches with an unknown outcome ("in doubt"), which may take
+ * minutes to resolve.
  */
 import { messageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -13,23 +14,23 @@ const NOT_BOUND: ExpiringProblemKind = {
   needsLeader: true,
 };
 
-/** Batches without an answer while the next Pods are placed. */
+/** The maximum number of unanswered batches while the next Pods are placed. */
 const AWAITED_MAX = 2;
-/** Batches in doubt; with more of them, others would only come to doubt, too. */
+/** The maximum number of batches with an unknown outcome. Beyond it, further batches would only end up unknown too. */
 const IN_DOUBT_MAX = 16;
 
 export class InFlight {
   readonly #log: Log;
-  /** The batches whose end is still open. */
+  /** The batches that have not finished. */
   readonly #open = new Set<Promise<void>>();
-  /** The open batches that have no answer yet and are not in doubt. */
+  /** The unfinished batches that still await their first response. */
   readonly #awaited = new Set<Promise<void>>();
 
   constructor(log: Log) {
     this.#log = log;
   }
 
-  /** `work` calls `doubted` when it is unsure of an outcome, and continues until it knows. */
+  /** Starts a batch. `work` calls `doubted` when an outcome is unknown, and continues until it is resolved. */
   send(work: (doubted: () => void) => Promise<void>): void {
     const doubt = Promise.withResolvers<void>();
     const ended: Promise<void> = work(doubt.resolve)
@@ -40,7 +41,7 @@ export class InFlight {
     this.#awaited.add(awaited);
   }
 
-  /** Resolves when another batch may go. */
+  /** Resolves when another batch may be sent. */
   async room(): Promise<void> {
     while (this.#awaited.size >= AWAITED_MAX) await Promise.race(this.#awaited);
     while (this.#open.size - this.#awaited.size >= IN_DOUBT_MAX) await Promise.race(this.#open);
@@ -51,7 +52,7 @@ export class InFlight {
     await Promise.all(this.#awaited);
   }
 
-  /** Resolves when all batches have ended, those in doubt as well. */
+  /** Resolves when all batches have finished, including those with an unknown outcome. */
   async ended(): Promise<void> {
     await Promise.all(this.#open);
   }

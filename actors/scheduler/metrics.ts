@@ -1,17 +1,20 @@
-/** The scheduler's Prometheus metrics: those of kube-scheduler under their names, and those of policies. */
+/** The scheduler's Prometheus metrics: those of kube-scheduler, under the same names, and those of policies. */
 import type { Metrics } from '#src/base/metrics.ts';
 import type { PolicyReport } from './placer.ts';
 import type { SchedulingQueue } from './queue.ts';
 
 export type AttemptResult = 'scheduled' | 'unschedulable' | 'error';
-/** `seconds`: the time that the decision took; `sinceCreated`: the age of a Pod that has got its node. */
+/**
+ * Records a scheduling attempt. `seconds` is the duration of the decision; `sinceCreated` is the age of a Pod that was
+ * scheduled.
+ */
 export type CountAttempt = (
   profile: string,
   result: AttemptResult,
   times?: { seconds: number; sinceCreated?: number },
 ) => void;
 
-/** As in kube-scheduler: from a millisecond, and from a hundredth of a second, each twice the one before. */
+/** Returns 16 histogram buckets that double from `first`, as in kube-scheduler. */
 const doubled = (first: number): number[] =>
   Array.from({ length: 16 }, (_, at) => Number((first * 2 ** at).toPrecision(6)));
 

@@ -1,6 +1,7 @@
 /**
- * Caches the answers of rules about each node for Pods of one kind, until the node changes. Between two Pods usually one node
- * has changed, and only that one is asked again. Only rules that allow it are cached (Plugin.remembered).
+ * Caches the filter and score results of each node for equivalent Pods, until the node changes. Between two Pods
+ * usually only one node has changed, and only that node is re-evaluated. Only plugins that allow it are cached
+ * (Plugin.remembered).
  */
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { NodeFilter, NodeScore, Profile, Refusal } from './framework.ts';
@@ -8,7 +9,9 @@ import type { NodeBoard, NodeInfo } from './node-info.ts';
 import { kindOf, type PodInfo } from './pod-info.ts';
 import type { Snapshot } from './snapshot.ts';
 
-/** Pods that would have to go from a node, and how many of them a budget would keep. */
+/**
+ * A node on which preemption would make room: the victims, and the number of them that violate a PodDisruptionBudget.
+ */
 export interface Candidate {
   readonly node: NodeInfo;
   readonly victims: readonly PodInfo[];
@@ -16,13 +19,13 @@ export interface Candidate {
   /** The highest priority among the victims. */
   readonly highest: number;
   readonly sum: number;
-  /** The start time of the longest running among the most important victims. */
+  /** The earliest start time among the highest-priority victims. */
   readonly oldest: string;
 }
 
 export interface Answer {
   readonly refusal: Refusal;
-  /** The plugin that refused. */
+  /** The plugin that rejected the node. */
   readonly by: string;
 }
 
@@ -32,32 +35,32 @@ interface Asked<T> {
   rule: T;
 }
 
-/** Kinds of Pods that are remembered by default; the one that was not asked for longest goes first. */
+/** The default number of Pod equivalence classes that are cached. The least recently used is evicted first. */
 const KINDS_MAX = 16;
-/** The numbers that a kind keeps for each node. */
+/** The memory that one equivalence class uses per node. */
 const NODE_BYTES = 64;
-/** Different refusals of one kind of Pod: which resources are lacking. */
+/** The maximum number of distinct rejections (such as combinations of missing resources) per equivalence class. */
 const ANSWERS_MAX = 4_096;
 
 export class NodeAnswers {
-  /** The only nodes that can take such a Pod, by name. */
+  /** The names of the only nodes that can run such a Pod. */
   readonly only: readonly string[] | undefined;
   readonly #filters: Asked<NodeFilter>[] = [];
   readonly #scores: Asked<NodeScore>[] = [];
   readonly #board: NodeBoard;
-  /** The version of each node, by slot, for which the cached answers hold. */
+  /** The version of each node, by slot, for which the cached results are valid. */
   #askedAt = new Float64Array(0);
-  /** 0: it can take the Pod; else which of `#answers` it gave. */
+  /** The filter result of each node, by slot: 0 if the Pod fits, otherwise an index into `#answers`. */
   #codes = new Uint16Array(0);
   #points = new Float64Array(0);
   /**
-   * Points by slot for a Pod that names its nodes, as those of a DaemonSet do: tables of all nodes would cost more than they
-   * save.
+   * The scores by slot for a Pod that names its nodes, as DaemonSet Pods do. Tables of all nodes would cost more than
+   * they save.
    */
   readonly #pointsOfFew = new Map<number, number>();
   readonly #answers: (Answer | undefined)[] = [undefined];
   readonly #candidates: (Candidate | undefined)[] = [];
-  /** The version of each node, by slot, for which its candidate holds. */
+  /** The version of each node, by slot, for which its preemption candidate is valid. */
   #triedAt = new Float64Array(0);
 
   constructor(pod: PodInfo, snapshot: Snapshot, profile: Profile) {
@@ -74,7 +77,7 @@ export class NodeAnswers {
     }
   }
 
-  /** Asks in any case, and does not remember: for what-ifs. */
+  /** Runs the filters without reading or writing the cache, for trials on a temporarily modified node. */
   ask(node: NodeInfo): Answer | undefined {
     for (const { name, rule } of this.#filters) {
       const refusal = rule.refuse?.(node);
@@ -84,8 +87,8 @@ export class NodeAnswers {
   }
 
   /**
-   * Goes through all nodes from index `from` on and calls `use` with each that can take such a Pod, until it returns false. For
-   * the other nodes it reads only numbers. `counts` has the number of nodes for each code of an answer.
+   * Iterates over all nodes from index `from` and calls `use` for each feasible one, until it returns false. For the
+   * other nodes it reads only numeric tables. `counts` has the number of nodes for each result code.
    */
   scan(
     { nodes, slots }: Pick<Snapshot, 'nodes' | 'slots'>,
@@ -116,12 +119,12 @@ export class NodeAnswers {
     return this.#answers[code];
   }
 
-  /** The last answer of the node in this slot. */
+  /** Returns the cached rejection of the node in this slot. */
   refusalAt(slot: number): Refusal | undefined {
     return this.#answers[this.#codes[slot] ?? 0]?.refusal;
   }
 
-  /** Looks at the node itself only if it has changed. */
+  /** Returns a node's filter result, and re-evaluates the node only if it has changed. */
   of(node: NodeInfo): Answer | undefined {
     const { slot } = node;
     if (this.only !== undefined) {
@@ -133,7 +136,7 @@ export class NodeAnswers {
     return this.#answers[this.#codes[slot] ?? 0];
   }
 
-  /** Weighted points of a node that `of` has just let pass. */
+  /** Returns the weighted score of a node that `of` has just accepted. */
   pointsOf(slot: number): number {
     return (this.only === undefined ? this.#points[slot] : this.#pointsOfFew.get(slot)) ?? 0;
   }
@@ -190,14 +193,16 @@ function grown<T extends Float64Array | Uint16Array>(from: T, to: T): T {
 
 /** The state of a search through the nodes, from which the next search resumes. */
 export class Search {
-  /** The index at which the last search ended. The next one begins there, so that all nodes get their turn. */
+  /**
+   * The index at which the last search ended. The next search begins there, so that all nodes are considered over time.
+   */
   next = 0;
-  /** The number of nodes asked so far, as a measure of the work. */
+  /** The number of nodes checked so far, as a measure of the work done. */
   asked = 0;
   readonly percentageOfNodesToScore: number;
   readonly #kinds: BoundedCache<string, NodeAnswers>;
 
-  /** `kindsMax` is for workloads with many kinds of Pods: each costs some numbers for each node. */
+  /** Raise `kindsMax` for workloads with many different Pod shapes. Each cached shape costs a few numbers per node. */
   constructor({ percentageOfNodesToScore = 0, kindsMax = KINDS_MAX } = {}) {
     this.percentageOfNodesToScore = percentageOfNodesToScore;
     this.#kinds = new BoundedCache({ bytesMax: 256 * MIB, entriesMax: 2 * kindsMax });

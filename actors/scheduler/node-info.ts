@@ -1,4 +1,4 @@
-/** A node as placement sees it: what it offers, and the Pods that are on it or assumed to be. */
+/** The scheduler's view of a node: its capacity, and the Pods that are on it or assumed to be. */
 import type { Node, Taint } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { HOSTNAME_LABEL, ZONE_LABEL } from '#src/api/well-known.ts';
@@ -6,8 +6,8 @@ import { add, allocatable, type Amounts, podInfo, type PodInfo, subtract } from 
 import type { Labels } from './selection.ts';
 
 /**
- * The numbers of all nodes of a snapshot side by side: a search that scans thousands of nodes, of which one has
- * changed, would else wait for the memory of each.
+ * Stores the versions and Pod counts of all nodes of a snapshot in contiguous arrays. Otherwise a scan of thousands of
+ * nodes for the one that changed would incur a CPU cache miss for each.
  */
 export class NodeBoard {
   #changes = 0;
@@ -15,14 +15,14 @@ export class NodeBoard {
   versions = new Float64Array(1);
   podCounts = new Int32Array(1);
 
-  /** Never the same for two states of any nodes of this board. */
+  /** Gives a node a new version, unique among all versions of all nodes in this table, and updates its Pod count. */
   touch(slot: number, pods: number): void {
     this.#changes += 1;
     this.versions[slot] = this.#changes;
     this.podCounts[slot] = pods;
   }
 
-  /** Room for slots below `length`. */
+  /** Grows the arrays to hold the slots below `length`. */
   grow(length: number): void {
     if (length <= this.versions.length) return;
     const versionsBefore = this.versions;
@@ -36,14 +36,14 @@ export class NodeBoard {
 
 export class NodeInfo {
   readonly name: string;
-  /** A small number of its own among the nodes of a snapshot. */
+  /** The node's index in the snapshot's per-node arrays. */
   readonly slot: number;
   readonly #board: NodeBoard;
   node: Node;
   labels: Labels = {};
   /** The node's domain by HOSTNAME_LABEL. */
   host = '';
-  /** `zone/NAME`, which no host is called; undefined if it is in none. */
+  /** The node's zone as `zone/NAME`, which cannot collide with a host name; undefined if it has no zone. */
   zoneKey: string | undefined;
   /** Taints that keep Pods away. */
   barriers: readonly Taint[] = [];
@@ -51,11 +51,11 @@ export class NodeInfo {
   blemishes: readonly Taint[] = [];
   allocatable: Amounts = {};
   readonly pods: PodInfo[] = [];
-  /** Sum of the requests. */
+  /** The sum of the requests of the node's Pods. */
   readonly used: Amounts = {};
-  /** Sum of the requests as the scores count them. */
+  /** The sum of the requests as used for scoring, with defaults for containers that have none. */
   readonly scored = { cpu: 0, memory: 0 };
-  /** `TCP/0.0.0.0/80`, with how many ask for it. */
+  /** The host ports in use, such as `TCP/0.0.0.0/80`, each with its number of users. */
   readonly hostPorts = new Map<string, number>();
 
   constructor(node: Node, board = new NodeBoard(), slot = 0) {
@@ -68,12 +68,12 @@ export class NodeInfo {
     this.update(node);
   }
 
-  /** Changes with everything that is stored about the node here. */
+  /** A number that changes whenever anything in this NodeInfo changes. */
   get version(): number {
     return this.#board.versions[this.slot] ?? 0;
   }
 
-  /** Restores the version after a trial, when the node is again as it was. */
+  /** Restores the version after a trial change has been undone. */
   set version(version: number) {
     this.#board.versions[this.slot] = version;
   }
@@ -119,7 +119,7 @@ export class NodeInfo {
     }
   }
 
-  /** The value of a topology label. A node is its own host also where the label is missing. */
+  /** Returns the value of a topology label. The hostname label defaults to the node's name. */
   domain(key: string): string | undefined {
     return this.labels[key] ?? (key === HOSTNAME_LABEL ? this.name : undefined);
   }
@@ -131,7 +131,7 @@ export function nodeInfo(node: Node, pods: readonly Pod[]): NodeInfo {
   return info;
 }
 
-/** The node with one more Pod; the given one is left as it is. */
+/** Returns a copy of the node with one more Pod. */
 export function withPod(info: NodeInfo, pod: Pod): NodeInfo {
   const copy = new NodeInfo(info.node);
   for (const there of info.pods) copy.add(there);

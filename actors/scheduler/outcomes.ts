@@ -1,6 +1,6 @@
 /**
- * The consequences of the decisions about Pods: changes of the queue and the snapshot are made at once, writes are collected.
- * Read next: pass.ts (writes the lists).
+ * Applies scheduling decisions: the queue and the snapshot are updated at once, and API writes are collected.
+ * Read next: pass.ts (performs the writes).
  */
 import { findCondition, formatTime, withCondition } from '#src/api/object.ts';
 import type { Pod, PodCondition } from '#src/api/objects/pod.ts';
@@ -38,7 +38,7 @@ export interface PassSetup {
 export interface Decisions {
   bindings: Binding[];
   evictions: Eviction[];
-  /** Reasons why Pods wait, and nodes that claims were given. */
+  /** The writes that record why Pods are pending, and the nodes selected for claims. */
   notes: Write[];
 }
 
@@ -58,7 +58,7 @@ export class Outcomes {
     this.#isCurrent = isCurrent;
   }
 
-  /** Takes the decisions about a group, one for each of its Pods. `seconds`: how long one took. */
+  /** Applies the decisions for a group, one per Pod. `seconds` is the duration of one decision. */
   take({ pods, profile, needed }: PlacedGroup, decided: readonly Decision[] | undefined, seconds: number): void {
     const { queue, count } = this.#setup;
     const isPlaced = (info: PodInfo, index: number): boolean =>
@@ -68,8 +68,8 @@ export class Outcomes {
       isGang && pods.filter(isPlaced).length < needed && decided?.some(({ node }) => node !== undefined) === true;
     const isBindable = (info: PodInfo, index: number): boolean =>
       isPlaced(info, index) && this.#undecidedOf(info).length === 0;
-    // Pods that need not wait for volumes keep their places until there are enough of them; the others follow when their
-    // volumes are ready.
+    // Gang members that need not wait for volumes hold their nodes until there are enough of them. The others follow
+    // when their volumes are ready.
     const isHeld = isGang && pods.filter(isBindable).length < needed;
     for (const [index, info] of pods.entries()) {
       const { node, refused } = decided?.[index] ?? {};
@@ -95,7 +95,9 @@ export class Outcomes {
     return Math.max(0, (this.#setup.clock.wallMs() - createdMs) / 1000) || 0;
   }
 
-  /** A mistake about one Pod must not lose the rest of its batch: what was decided is undone, and all wait for another try. */
+  /**
+   * Undoes the batch's decisions and requeues all its Pods, so that an exception about one Pod does not lose the rest.
+   */
   undo(): void {
     const { watch, queue, isPending } = this.#setup;
     for (const { info } of this.decisions.bindings) watch.forgetAssumed(info.key);
@@ -112,7 +114,7 @@ export class Outcomes {
     return this.#attempts.get(key) ?? 0;
   }
 
-  /** Returns true if the Pod is still the one that was decided about; one that has changed is in the queue again. */
+  /** Returns true if the Pod is unchanged since the decision. A changed Pod has already been requeued. */
   #isSame({ key, uid, pod }: PodInfo): boolean {
     const now = this.#setup.watch.pod(key);
     return (
@@ -120,12 +122,15 @@ export class Outcomes {
     );
   }
 
-  /** The claims that get their volumes on the node that the Pod has found. */
+  /** Returns the Pod's claims whose volumes are yet to be provisioned or bound on the chosen node. */
   #undecidedOf({ pod, claims }: PodInfo): ReturnType<typeof volumeNeeds>['undecided'] {
     return claims.length === 0 ? [] : volumeNeeds(pod, this.#setup.watch.storage).undecided;
   }
 
-  /** `isHeld`: too many Pods of the group wait for volumes. */
+  /**
+   * Binds a Pod, or only nominates its node while it waits. `isHeld` is true if too many Pods of its group wait for
+   * volumes.
+   */
   #place(info: PodInfo, node: string, isHeld: boolean): void {
     const { watch, queue } = this.#setup;
     const undecided = this.#undecidedOf(info);
@@ -134,7 +139,7 @@ export class Outcomes {
       this.decisions.bindings.push({ info, node, attempts: this.#attemptsOf(info.key) });
       return;
     }
-    // The Pod's volumes come first; each volume that is bound brings the Pod back at once.
+    // The Pod's volumes must be bound first. Each volume that becomes bound requeues the Pod at once.
     this.decisions.notes.push(...watch.storage.choose(undecided, node));
     watch.snapshot.removePod(info.key);
     watch.snapshot.nominate(info, node);
@@ -147,7 +152,7 @@ export class Outcomes {
     const { evictions, notes } = this.decisions;
     const { message, nominated } = refused;
     const known = [...profile.filters, gangScheduling];
-    // A filter of a policy does not say which changes help, so any change may.
+    // A policy's filter does not declare which changes matter to it, so any change requeues the Pod.
     const plugins = refused.by.map((name) => known.find((one) => one.name === name) ?? { name });
     queue.park(info, this.#attemptsOf(info.key), plugins);
     storage.tryAgain(info.claims);
@@ -166,8 +171,8 @@ export class Outcomes {
   }
 
   /**
-   * Less important Pods lose their nomination for this node, and are scheduled again: the space may no longer be enough for
-   * them.
+   * Clears the nominations of lower-priority Pods for this node and requeues them, since there may no longer be room
+   * for them.
    */
   #displaceNominated(info: PodInfo, node: string): void {
     const { watch, queue } = this.#setup;
@@ -182,7 +187,7 @@ export class Outcomes {
     }
   }
 
-  /** Drops a Pod whose decision no longer holds: it is gone, or this node no longer leads. */
+  /** Discards a decision that is no longer valid, because the Pod is gone or this node is no longer the leader. */
   #drop(info: PodInfo, refused: Refused | undefined): void {
     const { watch, queue, deciding } = this.#setup;
     watch.restore(info.key);
@@ -197,7 +202,7 @@ export class Outcomes {
   }
 }
 
-/** After the evictions were written or given up: victims that are not ending may be chosen again. */
+/** Called after the evictions were written or abandoned. Victims that are not terminating may be chosen again. */
 export function releaseVictims({ watch, deciding }: PassSetup, evictions: readonly Eviction[]): void {
   const { snapshot } = watch;
   for (const { victim, node } of evictions) {
@@ -211,9 +216,8 @@ export function releaseVictims({ watch, deciding }: PassSetup, evictions: readon
 }
 
 /**
- * The scheduler's writes about Pods, as values. All writes of one kind in a pass go as one proposal.
- * The write that records why a Pod waits, and its nominated node ('' clears it); undefined if its status says so
- * already.
+ * Builds the write that records why a Pod is pending, and its nominated node ('' clears it). Returns undefined if the
+ * status shows that already. All such writes of a pass go into one proposal.
  */
 function waitingWrite(pod: Pod, message: string, nominated: string | undefined, nowMs: number): Write | undefined {
   const before = findCondition(pod.status?.conditions, 'PodScheduled');
@@ -232,6 +236,6 @@ function waitingWrite(pod: Pod, message: string, nominated: string | undefined, 
   const conditions = withCondition(pod.status?.conditions, condition, formatTime(nowMs));
   const status = { ...others, conditions, ...(node === undefined ? {} : { nominatedNodeName: node }) };
   const object: Pod = { ...pod, status };
-  // Conditional on what was seen: should the Pod change meanwhile, it is looked at again anyway.
+  // The update is conditional on the resourceVersion. If the Pod changes meanwhile, it is scheduled again anyway.
   return { verb: 'update', resource: PODS, subresource: 'status', object };
 }

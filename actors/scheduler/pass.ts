@@ -1,6 +1,7 @@
 /**
- * One pass over the Pods that are ready: gets a decision for each, and hands the decisions over in batches.
- * Read next: placer.ts (decides).
+ * One scheduling pass over the ready Pods of the queue: it gets a decision for each, and writes the decisions in
+ * batches.
+ * Read next: placer.ts (makes the decisions).
  */
 import { Slices } from '#src/base/slices.ts';
 import type { Binding } from './binder.ts';
@@ -14,11 +15,14 @@ import { groupsOf } from './waiting-groups.ts';
 
 /** The most nodes checked in one slice. It alone bounds the slice where the clock does not advance (virtual time). */
 export const NODE_CHECKS_PER_SLICE = 20_000;
-/** Bindings that go as one proposal; each copy of the store applies them in one turn of its event loop. */
+/** The maximum number of bindings in one proposal. Each replica of the store applies them in one event-loop turn. */
 export const BINDINGS_PER_BATCH = 256;
 
 export interface Pass {
-  /** Ends when nothing is ready, or when `isCurrent` returns false. Bindings in doubt may continue after it. */
+  /**
+   * Schedules until no Pod is ready, or until `isCurrent` returns false. Bindings with an unknown outcome may still be
+   * in progress afterwards.
+   */
   run(term: number, isCurrent: () => boolean): Promise<void>;
 }
 
@@ -26,7 +30,7 @@ export function createPass(setup: PassSetup): Pass {
   const { watch, queue, binder, count } = setup;
   const inFlight = new InFlight(setup.log);
   const pauses = createPauses(setup);
-  /** Whether the leadership whose bindings are in flight still lasts. */
+  /** Returns true while the leader term of the bindings in flight is still current. */
   let isSameOffice = (): boolean => true;
 
   const decideAll = async (waiters: readonly Waiter[], isCurrent: () => boolean): Promise<Decisions> => {
@@ -49,9 +53,9 @@ export function createPass(setup: PassSetup): Pass {
   const send = (bindings: readonly Binding[], errand: Omit<Errand, 'doubted'>) => {
     const failed = ({ info, node, attempts }: Binding) => {
       count(info.pod.spec?.schedulerName ?? DEFAULT_PROFILE, 'error');
-      // Another Pod may have the name by now, and a place of its own.
+      // Check the uid: a new Pod of the same name may have its own placement by now.
       if (watch.snapshot.podAt(info.key)?.info.uid === info.uid) watch.forgetAssumed(info.key);
-      // Other Pods were refused because of this one.
+      // Other Pods may have been rejected because of the capacity that this Pod held.
       queue.changed({ type: 'podGone', pod: info, node });
       if (errand.isCurrent() && watch.pod(info.key)?.metadata.uid === info.uid) queue.backOff(info, attempts);
     };
@@ -63,7 +67,7 @@ export function createPass(setup: PassSetup): Pass {
 
   return {
     async run(term, isCurrent) {
-      // Bindings of an earlier leadership that are still in doubt would conflict with new decisions about the same Pods.
+      // Wait for unresolved bindings of an earlier term, which would conflict with new decisions about the same Pods.
       if (!isSameOffice()) await inFlight.ended();
       isSameOffice = isCurrent;
       while (isCurrent() && queue.hasReady) {
@@ -73,7 +77,7 @@ export function createPass(setup: PassSetup): Pass {
         await binder.report(notes, term);
         if (evictions.length > 0) {
           await binder.evict(evictions, term);
-          // From here on the copies say that the victims are ending.
+          // From here on the cache shows the victims as terminating.
           releaseVictims(setup, evictions);
         }
         await inFlight.room();
@@ -83,7 +87,7 @@ export function createPass(setup: PassSetup): Pass {
   };
 }
 
-/** Releases the event loop when placement has held it for one slice. */
+/** Creates the function that yields to the event loop once scheduling has used up a time slice. */
 function createPauses({ clock, deciding }: PassSetup): { begin: () => void; between: Pause } {
   const { search } = deciding;
   const slice = new Slices(clock, Infinity);
@@ -100,7 +104,9 @@ function createPauses({ clock, deciding }: PassSetup): { begin: () => void; betw
   };
 }
 
-/** The allocation is on record before the Pod is bound: its kubelet asks for it. */
+/**
+ * Writes the device allocations and then binds the Pods. The order matters, because the kubelet reads the allocation.
+ */
 async function bindWithClaims(
   { claims, binder }: PassSetup,
   bindings: readonly Binding[],

@@ -1,6 +1,7 @@
 /**
- * Chooses a node for a Pod: filters say which nodes can take it and why others cannot, scores rank those that can. Pure and
- * deterministic: among equal scores the node with fewer Pods wins, then the first in the order of the search (Snapshot.nodes).
+ * Chooses a node for a Pod: filters find the feasible nodes and the reasons against the others, and scores rank the
+ * feasible ones. Pure and deterministic: among equal scores the node with fewer Pods wins, then the first in search
+ * order (Snapshot.nodes).
  */
 import type { Pod } from '#src/api/objects/pod.ts';
 import { fitError, preemptionError, type Unfit } from './fit-error.ts';
@@ -16,17 +17,26 @@ export type Placement = { node: string; message?: undefined } | { node?: undefin
 
 export type Outcome = { node: NodeInfo; unfit?: undefined } | { node?: undefined; unfit: Unfit };
 
-/** Clusters below this are searched to the end; in larger ones the search ends when enough nodes fit (Kubernetes). */
+/**
+ * In clusters with fewer nodes than this, all nodes are checked. In larger ones the search ends when enough nodes fit,
+ * as in Kubernetes.
+ */
 const FITTING_NODES_MIN = 100;
 
-/** `percentage` is `percentageOfNodesToScore` as in Kubernetes; 0: fewer per cent, the larger the cluster is. */
+/**
+ * Returns the number of feasible nodes after which the search ends. `percentage` is Kubernetes'
+ * `percentageOfNodesToScore`; with 0 it shrinks as the cluster grows.
+ */
 export function fittingNodesWanted(nodes: number, percentage = 0): number {
   if (nodes < FITTING_NODES_MIN || percentage >= 100) return nodes;
   const wanted = percentage === 0 ? Math.max(5, 50 - Math.floor(nodes / 125)) : percentage;
   return Math.max(FITTING_NODES_MIN, Math.floor((nodes * wanted) / 100));
 }
 
-/** Places a Pod on one of a few given nodes. The scheduler keeps a snapshot instead. */
+/**
+ * Chooses one of the given nodes for a Pod, using a temporary snapshot. The scheduler itself keeps a long-lived
+ * snapshot.
+ */
 export function place(pod: Pod, nodes: readonly NodeInfo[], storage?: Storage): Placement {
   const profile = profileOf(undefined);
   if (profile === undefined) throw new Error('there is no default profile');
@@ -49,11 +59,11 @@ export function findNode(pod: PodInfo, snapshot: Snapshot, profile: Profile, sea
     refusalOf: (node) => refused.get(node) ?? (only === undefined ? answers.refusalAt(node.slot) : undefined),
   });
   if (obstacle !== undefined) return { unfit: unfit(new Map()) };
-  // Its volumes were made for this node, even if other nodes can reach them too.
+  // Prefer the node for which the Pod's volumes were provisioned, even if other nodes can access them too.
   const forVolumes = pod.claims.length > 0 ? snapshot.nominationOf(pod.key) : undefined;
   const expected = snapshot.node(pod.pod.status?.nominatedNodeName ?? forVolumes ?? '');
   if (expected !== undefined && (only === undefined || only.includes(expected.name))) {
-    // Room was made on this node for the Pod, or the node was made for it.
+    // Try the nominated node first: Pods were preempted there for this Pod, or the node was created for it.
     const refusal = checks.refuse(expected) ?? refuseForNominated(expected, pod, snapshot, checks);
     if (refusal === undefined) return { node: expected };
   }
@@ -76,7 +86,7 @@ export function findNode(pod: PodInfo, snapshot: Snapshot, profile: Profile, sea
   }
   const wanted = fittingNodesWanted(nodes.length, profile.percentageOfNodesToScore ?? search.percentageOfNodesToScore);
   const from = wanted < nodes.length ? search.next % nodes.length : 0;
-  // Most Pods are simple: the rules about single nodes alone decide.
+  // Fast path: for most Pods, only the cached per-node filters apply.
   const isSimple = checks.isLocal && !snapshot.hasNominated;
   const { asked, counts } = answers.scan(snapshot, from, (node) => {
     if (isSimple) fits.push(node);
@@ -107,18 +117,18 @@ const ELSEWHERE: Refusal = { reasons: ["node(s) didn't match Pod's node affinity
 export interface Checks {
   readonly obstacle?: string;
   readonly only: readonly string[] | undefined;
-  /** Plugins that refused so far. */
+  /** The plugins that have rejected a node so far. */
   readonly by: ReadonlySet<string>;
   readonly answers: NodeAnswers;
-  /** No change on other nodes can affect this Pod. */
+  /** True if a node's result for this Pod cannot be affected by changes on other nodes. */
   readonly isLocal: boolean;
-  /** The refusal by rules that look beyond one node. `answers` has those of the other rules. */
+  /** Runs the filters that depend on more than one node. `answers` has the results of the other filters. */
   refuseBeyond(node: NodeInfo): Refusal | undefined;
   /** Adds a plugin to `by`. */
   refusedBy(plugin: string): void;
-  /** `isWhatIf`: the node is not what it was when it was last asked, and will be again. */
+  /** Runs all filters on a node. `isWhatIf` bypasses the cache, for a node that is temporarily modified. */
   refuse(node: NodeInfo, isWhatIf?: boolean): Refusal | undefined;
-  /** The plugin that gave the last refusal. */
+  /** Returns the plugin that gave the last rejection. */
   lastBy(): string | undefined;
 }
 
@@ -177,7 +187,7 @@ export function prepare(pod: PodInfo, snapshot: Snapshot, profile: Profile, sear
   };
 }
 
-/** Room that was made for another Pod, which is as important or more, is not free. */
+/** Checks whether the Pod still fits once the node's nominated Pods of equal or higher priority are counted. */
 export function refuseForNominated(
   node: NodeInfo,
   pod: PodInfo,
@@ -203,7 +213,7 @@ export function refuseForNominated(
 export interface Ranked {
   readonly node: NodeInfo;
   readonly score: number;
-  /** Points by plugin, weighted. */
+  /** The weighted score of each plugin. */
   readonly parts: Record<string, number>;
 }
 
@@ -241,7 +251,7 @@ function best(choice: Choice, { answers }: Checks): NodeInfo {
   return chosen;
 }
 
-/** All nodes that fit, the best first, for display. */
+/** Scores and sorts the feasible nodes, best first, for display. */
 export function rank(pod: PodInfo, snapshot: Snapshot, profile: Profile, fits: readonly NodeInfo[]): Ranked[] {
   const ranked = fits.map((node) => ({ node, score: 0, parts: {} as Record<string, number> }));
   eachScore({ pod, snapshot, profile, fits }, 'all', (name, scores, weight) => {

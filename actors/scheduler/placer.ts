@@ -1,6 +1,6 @@
 /**
- * Decides about a batch: by the policy of the settings, or by the built-in rules where there is none, where it fails, and
- * where its answer cannot be carried out. The shadow policy is asked the same.
+ * Makes the decisions for a batch of Pods. It uses the configured policy, and falls back to the built-in plugins if
+ * there is none, if it fails, or if its decision cannot be carried out. The shadow policy receives the same Pods.
  */
 import { messageOf } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -28,9 +28,12 @@ export interface PolicyFiles {
 }
 
 export interface SchedulerSettings {
-  /** As in Kubernetes: a search ends when this part of the nodes fits; 0: by the size of the cluster. */
+  /**
+   * As in Kubernetes, a search ends when this percentage of the nodes is feasible; with 0 it depends on the cluster's
+   * size.
+   */
   percentageOfNodesToScore?: number;
-  /** How much each resource counts for `bin-packing-scheduler`; absent: CPU and memory equally. */
+  /** The weight of each resource for `bin-packing-scheduler`. By default CPU and memory count equally. */
   binPackingWeights?: ResourceWeights;
 }
 
@@ -38,13 +41,16 @@ export interface PolicyReport extends PolicyStatus {
   comparison?: Comparison;
 }
 
-/** Lets other things run when it is time for that; undefined if it is not. */
+/** Yields to the event loop if the time slice is used up; otherwise returns undefined. */
 export type Pause = () => Promise<void> | undefined;
 
 export interface Placer {
-  /** A decision for each Pod of each group; Pods that have found a node are added to the snapshot. */
+  /** Returns a decision for each Pod of each group. Placed Pods are added to the snapshot. */
   decide(groups: readonly PlacedGroup[], between: Pause): Promise<Decision[][]>;
-  /** The built-in rules for Pods of this scheduler, which a policy may have named; undefined if they are not ours. */
+  /**
+   * Returns the built-in profile for a scheduler name, which may be a policy's; undefined if the name belongs to
+   * another scheduler.
+   */
   profileOf(schedulerName: string | undefined): Profile | undefined;
   start(): void;
   stop(): void;
@@ -59,7 +65,7 @@ export function createPlacer(setup: {
   policies?: Policies | undefined;
   files?: PolicyFiles | undefined;
   settings?: SchedulerSettings | undefined;
-  /** Pods of this scheduler have other rules now. */
+  /** Called when the policy for this scheduler name has changed. */
   onPolicy: (schedulerName: string) => void;
 }): Placer {
   const { watch, deciding, policies, files = {}, onPolicy } = setup;
@@ -102,7 +108,7 @@ export function createPlacer(setup: {
 
   return {
     async decide(groups, between) {
-      // A new leader's first Pods, too, are the policy's.
+      // Wait for the policy to load, so that it also decides a new leader's first Pods.
       if (live !== undefined) await live.settled();
       const compare = shadow?.ask(groups.filter(({ profile }) => shadowSlot?.isFor(profile.name)).map(asked));
       const policed = live === undefined ? [] : groups.filter(({ profile }) => live.isFor(profile.name));
@@ -116,7 +122,8 @@ export function createPlacer(setup: {
         const pause = between();
         if (pause !== undefined) await pause;
         const isAlone = group.pods.length === 1;
-        // A promise for each of thousands of Pods would cost as much as its placement.
+        // Decide single Pods synchronously: a promise for each of thousands of Pods would cost as much as the
+        // placement.
         try {
           decided.set(
             group,
@@ -150,7 +157,10 @@ export function createPlacer(setup: {
   };
 }
 
-/** An error about one group must not fail its batch: the same Pods would meet in the next one. */
+/**
+ * Marks a group unschedulable after an exception. Failing the whole batch would not help, since the same Pods would be
+ * in the next one.
+ */
 function refuseAfterError(
   { pods }: PlacedGroup,
   error: unknown,
@@ -203,8 +213,8 @@ const asked = ({ pods, needed, name }: PodGroup) => ({
 });
 
 /**
- * The reason why a policy's decision cannot be carried out. A policy is free in its preferences, but here a kubelet would
- * refuse the Pod.
+ * Returns the reason why a policy's decision cannot be carried out. A policy may prefer any node, except one whose
+ * kubelet would reject the Pod.
  */
 function objectionTo(pod: PodInfo, { node: name, refused }: Decision, watch: ClusterWatch): string | undefined {
   const { snapshot } = watch;
@@ -224,13 +234,13 @@ function objectionTo(pod: PodInfo, { node: name, refused }: Decision, watch: Clu
   return undefined;
 }
 
-/** Differences that are kept; the oldest go first. */
+/** The maximum number of retained differences. The oldest are dropped first. */
 const DIFFERENCES_MAX = 200;
 
 interface Difference {
-  /** `namespace/name`. */
+  /** The Pod's `namespace/name`. */
   pod: string;
-  /** The node, or why there was none. */
+  /** The live decision: the node's name, or the reason why there was none. */
   live: string;
   shadow: string;
 }
@@ -238,7 +248,7 @@ interface Difference {
 interface Comparison {
   same: number;
   different: number;
-  /** Batches that were not compared, since the shadow was still at an earlier one. */
+  /** The number of batches that were not compared, because the shadow policy was still busy with an earlier one. */
   skipped: number;
   differences: readonly Difference[];
 }
@@ -259,8 +269,8 @@ class Shadow {
   }
 
   /**
-   * Asks the second policy before the live decision is made, since both must see the same cluster. It never rejects, and the
-   * live decision does not wait for it.
+   * Sends the groups to the shadow policy before the live decision is made, since both must see the same cluster. It
+   * never rejects, and the live decision does not wait for it.
    */
   ask(groups: readonly AskedGroup[]): (live: readonly (readonly Decision[])[]) => void {
     if (this.#isBusy) {

@@ -1,6 +1,6 @@
 /**
- * Pods that name a PodGroup (spec.schedulingGroup, KEP-4671): with the policy `gang` none of them is placed before
- * `minCount` of them can be.
+ * Gang scheduling for Pods that name a PodGroup (spec.schedulingGroup, KEP-4671). With the policy `gang`, none of them
+ * is placed until `minCount` of them can be.
  */
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PodGroup as PodGroupObject } from '#src/api/objects/policy.ts';
@@ -14,11 +14,11 @@ export const gangScheduling: Plugin = {
 
 export type Membership =
   | { is: 'alone' }
-  /** The group lacks Pods, or facts about them, so nothing is decided yet. */
+  /** The group does not have enough Pods yet, or information about them is missing, so no decision is made. */
   | { is: 'held'; pending: readonly Pod[]; why: string }
   | { is: 'gang'; pending: readonly Pod[]; needed: number; name: string };
 
-/** `namespace/name`; undefined if it is in none. */
+/** Returns `namespace/name` of the Pod's PodGroup; undefined if it has none. */
 export function groupKeyOf({ metadata, spec }: Pod): string | undefined {
   const name = spec?.schedulingGroup?.podGroupName;
   return name === undefined || name === '' ? undefined : `${metadata.namespace ?? ''}/${name}`;
@@ -37,7 +37,7 @@ export class PodGroups {
     else this.#members.delete(group);
   }
 
-  /** `isPlaced`: has a node, or is about to. */
+  /** Returns a Pod's group membership. `isPlaced` is true for a Pod that is bound or about to be. */
   membershipOf(
     pod: Pod,
     look: {

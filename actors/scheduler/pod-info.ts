@@ -1,4 +1,4 @@
-/** A Pod as placement sees it: what its fields come to, computed once. */
+/** The scheduler's view of a Pod: values derived from its fields, computed once. */
 import { deviceClaimsOf } from '#src/api/device-claims.ts';
 import { hostPortsOf } from '#src/api/host-ports.ts';
 import { controllerOf } from '#src/api/object.ts';
@@ -11,13 +11,13 @@ import { type AffinityTerm, affinityTerm, type Labels, type Selectable } from '.
 
 export interface WeightedTerm {
   readonly term: AffinityTerm;
-  /** The weight of the term; below 0 it keeps Pods apart. */
+  /** The weight of the term; negative for anti-affinity. */
   readonly weight: number;
 }
 
 export interface PodInfo extends Selectable {
   readonly pod: Pod;
-  /** `namespace/name`. */
+  /** The Pod's `namespace/name`. */
   readonly key: string;
   readonly uid: string;
   readonly namespace: string;
@@ -26,16 +26,17 @@ export interface PodInfo extends Selectable {
   readonly ownerUid: string | undefined;
   readonly priority: number;
   readonly requests: Amounts;
-  /** The requests that are more than nothing. */
+  /** The resource requests that are greater than zero. */
   readonly wants: readonly (readonly [name: string, amount: number])[];
-  /** Requests as the scores count them. */
+  /** The requests as used for scoring, with defaults for containers that have none. */
   readonly scored: { readonly cpu: number; readonly memory: number };
-  /** `TCP/0.0.0.0/80`. */
+  /** The Pod's host ports, in the form `TCP/0.0.0.0/80`. */
   readonly hostPorts: readonly string[];
-  /** `namespace/name` of its claims. */
+  /** `namespace/name` of the Pod's PersistentVolumeClaims. */
   readonly claims: readonly string[];
   /**
-   * The claims of devices (resource.k8s.io) that its containers use. `claim` is `namespace/name`, once made from its template.
+   * The ResourceClaims that the Pod's containers use. `claim` is `namespace/name`, or undefined until the claim is
+   * created from its template.
    */
   readonly devices: readonly { readonly name: string; readonly claim: string | undefined }[];
   readonly near: readonly AffinityTerm[];
@@ -82,11 +83,15 @@ export function podInfo(pod: Pod): PodInfo {
 }
 
 /**
- * The kind of the last Pod asked about, which is asked for repeatedly. Keeping it with each of 100,000 Pods would take memory.
+ * Caches the equivalence key of the last Pod, which is requested repeatedly. Storing it with each of 100,000 Pods would
+ * take too much memory.
  */
 const newest: { of: PodInfo | undefined; kind: string } = { of: undefined, kind: '' };
 
-/** A key that is equal for Pods with the same demands on a node itself: resources, ports, labels, taints. */
+/**
+ * Returns an equivalence key, which is equal for Pods with the same demands on a single node: resources, ports, labels
+ * and taints.
+ */
 export function kindOf(pod: PodInfo): string {
   if (newest.of !== pod) {
     newest.kind = kindTextOf(pod);
@@ -109,16 +114,19 @@ function kindTextOf({ pod: { spec }, requests, scored, hostPorts }: PodInfo): st
   ]);
 }
 
-// The parts of the scheduler import them from here.
+// Re-exported for the other modules of the scheduler.
 export { add, allocatable, podRequests, subtract, type Amounts } from '#src/api/pod-requests.ts';
 
-/** A container without requests is taken to need something, so that such Pods spread too (Kubernetes). */
+/**
+ * The default requests used in scoring for a container that has none, so that such Pods are spread too, as in
+ * Kubernetes.
+ */
 const DEFAULT_CPU_MILLIS = 100;
 const DEFAULT_MEMORY_BYTES = 200 * 1024 * 1024;
 
 /**
- * The resources that a Pod is assumed to need when nodes are scored. Its requests are in src/api/pod-requests.ts.
- * The requests for the scores: as podRequests, but a container without requests counts with a default.
+ * Returns the requests used for scoring. They equal `podRequests` (src/api/pod-requests.ts), except that a container
+ * without requests counts with a default.
  */
 function scoredRequests(spec: PodSpec | undefined, requests: Amounts): { cpu: number; memory: number } {
   const without = (name: string) =>

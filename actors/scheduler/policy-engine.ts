@@ -1,6 +1,7 @@
 /**
- * Runs a policy outside the node's main thread: a copy of the cluster that follows by changes, and the scheduler's own code
- * with the policy's rules. Questions and answers are values, since they go to another thread.
+ * Runs a scheduling policy outside the node's main thread. It keeps an incrementally updated copy of the cluster, and
+ * runs the scheduler's own code with the policy's plugins. Requests and responses are plain data, since they cross
+ * threads.
  */
 import type { KubeObject } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
@@ -24,12 +25,12 @@ import type { Going } from './preemption.ts';
 import { Snapshot } from './snapshot.ts';
 import type { StorageLists } from './storage.ts';
 
-/** The changes of the cluster since the last question. An object that is `undefined` was deleted. */
+/** The changes of the cluster since the last request. An object that is `undefined` was deleted. */
 export interface ClusterChanges {
   nodes: readonly (readonly [name: string, node: Node | undefined])[];
   pods: readonly (readonly [key: string, placed: { pod: Pod; node: string } | undefined])[];
   namespaces: readonly (readonly [name: string, labels: Readonly<Record<string, string>> | undefined])[];
-  /** Whole lists, when something in them has changed. */
+  /** The complete storage and device lists, sent only if something in them has changed. */
   storage?: StorageLists & { devices: DeviceLists };
 }
 
@@ -44,12 +45,12 @@ export interface PolicyQuestion {
   budgets: readonly PodDisruptionBudget[];
   /** The scheduler's setting, for a policy that does not score all nodes. */
   percentageOfNodesToScore?: number;
-  /** Room that was made for these is not free. */
+  /** The nominated Pods, whose capacity on their nodes is reserved. */
   nominated?: readonly { pod: Pod; node: string }[];
   groups: readonly AskedGroup[];
 }
 
-/** The answer of a policy: for each group a decision for each Pod, or the policy's error. */
+/** The response of a policy: for each group, a decision per Pod or the policy's error. */
 export interface PolicyAnswer {
   groups: readonly ({ decisions: readonly Decision[] } | { error: string })[];
 }
@@ -117,7 +118,7 @@ export function createEngine(exported: unknown): PolicyEngine {
           return { error: messageOf(error) };
         }
       });
-      // The nominations were only tried: the real ones come with the next question.
+      // Discard the nominations, which were only tentative. The real ones arrive with the next request.
       for (const { pod } of snapshot.nominations) snapshot.denominate(pod.key);
       for (const { pods } of groups) {
         for (const { metadata } of pods) {

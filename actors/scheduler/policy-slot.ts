@@ -1,6 +1,6 @@
 /**
- * Runs one policy that the settings name: loads its file, reloads it when it changes, asks it within a deadline, and reports
- * its errors. Callers always get an answer: undefined means that the default decides.
+ * Runs one configured scheduling policy: loads its file, reloads it on change, calls it with a deadline, and reports
+ * its errors. A call always returns; undefined means that the default plugins decide.
  */
 import type { PodDisruptionBudget } from '#src/api/objects/policy.ts';
 import { Backoff } from '#src/base/backoff.ts';
@@ -26,11 +26,14 @@ const POLICY_FAILS: ProblemKind = {
   afterMs: 0,
 };
 
-/** A question is answered within this, or the policy counts as hanging. */
+/** The deadline for a policy's response, after which the policy counts as hung. */
 export const POLICY_ANSWER_MS = 2_000;
-/** Loading the file. */
+/** The deadline for loading a policy's file. */
 export const POLICY_LOAD_MS = 20_000;
-/** Nodes, and Pods, of the first copy of the cluster that go at once: all of a large one would hold up the event loop. */
+/**
+ * The maximum number of nodes, and of Pods, sent to a policy in one message. Sending a large cluster at once would
+ * block the event loop.
+ */
 export const COPY_OBJECTS_A_SLICE = 500;
 /** The interval at which the policy's file is checked for changes. */
 export const POLICY_LOOK_MS = 2_000;
@@ -44,9 +47,9 @@ export interface PolicyStatus {
   file: string;
   mode: 'live' | 'shadow';
   state: 'loading' | 'ready' | 'failed' | 'stopped';
-  /** spec.schedulerName of the Pods it is for. */
+  /** The spec.schedulerName of the Pods that the policy places. */
   schedulerName?: string;
-  /** The last thing it did wrong. */
+  /** The policy's most recent error. */
   error?: string;
   errors: number;
 }
@@ -63,7 +66,7 @@ export interface PolicySlotSetup {
   onDevices?: (handler: () => void) => void;
   budgets: () => readonly PodDisruptionBudget[];
   percentageOfNodesToScore?: number;
-  /** The file, or another version of it, is in force. */
+  /** Called when the policy, or a new version of its file, becomes active. */
   onReady?: (schedulerName: string) => void;
 }
 
@@ -85,7 +88,7 @@ export class PolicySlot {
   #notBeforeMs = 0;
   #look: Timer | undefined;
   #isStarted = false;
-  /** Counts starts and stops: what an earlier one began ends when it notices. */
+  /** Incremented on every start and stop. Asynchronous work from an earlier round stops when it sees the change. */
   #round = 0;
   /** The first read of the file since the start. */
   #first: Promise<unknown> = Promise.resolve();
@@ -114,7 +117,7 @@ export class PolicySlot {
     this.#first = this.#within(POLICY_ANSWER_MS, this.#check(this.#round)).catch(() => undefined);
   }
 
-  /** Resolves when the policy is loaded, or cannot be, or takes longer than an answer may. */
+  /** Resolves when the policy has loaded or failed to load, or when the response deadline has passed. */
   async settled(): Promise<void> {
     await this.#first;
   }
@@ -160,7 +163,7 @@ export class PolicySlot {
     this.report(messageOf(error));
   }
 
-  /** Sends the changes in pieces, until the rest is small enough for the next question. */
+  /** Sends the cluster's changes in chunks, until the rest is small enough to go with the next request. */
   async #catchUp(running: Running, round: number): Promise<void> {
     const { nodes, pods } = running.follower;
     while (round === this.#round && Math.max(nodes.size, pods.size) > COPY_OBJECTS_A_SLICE) {
@@ -199,7 +202,7 @@ export class PolicySlot {
       if (this.#running === undefined) this.#status = { ...this.#status, state: 'failed' };
       if (this.#status.error !== messageOf(error)) this.report(messageOf(error));
     }
-    // A policy that is seldom asked gets the changes here, so that they do not pile up.
+    // Send the changes periodically, so that they do not pile up for a policy that is seldom called.
     const running = this.#running;
     if (running !== undefined)
       await this.#catchUp(running, round).catch((error: unknown) => this.#fail(running, error));

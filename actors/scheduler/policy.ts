@@ -1,6 +1,6 @@
 /**
- * A policy: rules of placement that a user wrote, added to the built-in ones or in their place. docs/runtimes.md.
- * `compilePolicy` checks what the module exports and makes a Profile of it.
+ * Scheduling policies: user-written placement rules that extend or replace the built-in ones. See docs/runtimes.md.
+ * `compilePolicy` validates a module's export and turns it into a scheduler profile.
  */
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -16,7 +16,7 @@ export interface PolicyNode {
   readonly node: Node;
   readonly labels: Readonly<Record<string, string>>;
   readonly allocatable: Readonly<Record<string, number>>;
-  /** Sum of what its Pods request. */
+  /** The sum of the requests of the node's Pods. */
   readonly used: Readonly<Record<string, number>>;
   readonly pods: readonly { readonly pod: Pod; readonly requests: Readonly<Record<string, number>> }[];
 }
@@ -28,33 +28,41 @@ export interface PolicyPod {
 
 export interface PolicyFilter {
   name: string;
-  /** The reason why the node cannot take the Pod, which completes "3 …"; undefined if it can. */
+  /**
+   * Returns the reason why the node cannot run the Pod, or undefined if it can. The text follows a node count in the
+   * FailedScheduling message.
+   */
   refuse(pod: PolicyPod, node: PolicyNode): string | undefined;
 }
 
 export interface PolicyScore {
   name: string;
-  /** The factor of the score; 1 when absent. Built-in scores have 1 to 3. */
+  /** The weight of the score; 1 if absent. Built-in scores have weights of 1 to 3. */
   weight?: number;
-  /** 0 to 100, more is better. */
+  /** Returns a score from 0 to 100; higher is better. */
   score(pod: PolicyPod, node: PolicyNode): number;
   /**
-   * The points depend on this node and on what the Pod asks of nodes alone. Then they are asked for again only when the node has
-   * changed, which makes thousands of nodes quick.
+   * Set this if the score depends only on the node and on the Pod's node requirements. The score is then cached until
+   * the node changes, which makes scoring thousands of nodes fast.
    */
   remembered?: boolean;
 }
 
 export interface SchedulingPolicy {
   name: string;
-  /** spec.schedulerName of the Pods it is for; `default-scheduler` when absent. */
+  /** The spec.schedulerName of the Pods that the policy places; `default-scheduler` if absent. */
   schedulerName?: string;
   /** The policy's own filters. A filter with the name of a built-in one replaces it. */
   filters?: readonly PolicyFilter[];
   scores?: readonly PolicyScore[];
-  /** Names of built-in filters and scores to leave out; 'scores' for all scores, '*' for all of both. */
+  /**
+   * The names of built-in filters and scores to disable. 'scores' disables all scores, and '*' all filters and scores.
+   */
   without?: readonly string[];
-  /** Instead of all scores: which of the nodes that fit. It sees all of them, however large the cluster is. */
+  /**
+   * Chooses one of the feasible nodes by name, replacing all scores. It receives all feasible nodes, however large the
+   * cluster is.
+   */
   choose?(pod: PolicyPod, fits: readonly PolicyNode[]): string;
 }
 
@@ -62,13 +70,16 @@ const MEMBERS = ['name', 'schedulerName', 'filters', 'scores', 'without', 'choos
 const WEIGHT_MAX = 100;
 
 function wrong(where: string, value: unknown, want: string): Fault {
-  // The result of this promise is not used, so neither is its error.
+  // Suppress the rejection of this unused promise.
   if (value instanceof Promise) value.catch(() => undefined);
   const actual = value === undefined ? 'missing' : shown(value);
   return new Fault('POLICY_INVALID', `the policy's '${where}' is ${actual}; it must be ${want}`, 'never');
 }
 
-/** @throws Fault POLICY_INVALID that names the member, the value and what would be right. */
+/**
+ * Validates a policy module's export and builds a profile from it.
+ * @throws Fault POLICY_INVALID, naming the member, its value and the expected value.
+ */
 export function compilePolicy(exported: unknown): Profile {
   if (typeof exported !== 'object' || exported === null) throw wrong('default export', exported, 'an object');
   const given = exported as Record<string, unknown>;
@@ -130,10 +141,11 @@ function memberOf(value: unknown, where: string, method: string): Record<string,
 }
 
 /**
- * The error of a rule, with the rule's name and its place in the file. The Pod is left out: thousands may get the same error.
+ * Wraps the exception of a rule in a Fault with the rule's name and source location. The Pod is left out, because
+ * thousands may get the same error.
  */
 function thrown(where: string, name: string, error: unknown): Fault {
-  // A module that was read more than once has a query in its address.
+  // The URL of a reloaded module has a query string, which is dropped.
   const place =
     error instanceof Error ? /([^\s(/\\]+\.[cm]?[jt]s)(?:\?\S*?)?(:\d+:\d+)/.exec(error.stack ?? '') : undefined;
   const at = place ? ` at ${place[1]}${place[2]}` : '';

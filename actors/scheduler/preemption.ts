@@ -1,6 +1,6 @@
 /**
- * Finds the less important Pods that would have to be evicted so that a Pod fits, and the node where that costs least. Pure: it
- * tries on the snapshot and restores it.
+ * Finds the lower-priority Pods whose eviction would let a Pod fit, and the node where that costs least. Pure: it
+ * modifies the snapshot for trials and restores it.
  * Source: Kubernetes 1.36 pkg/scheduler/framework/preemption.
  */
 import { selectsPod } from '#src/api/disruptions.ts';
@@ -14,14 +14,14 @@ import { prepare, refuseForNominated, type Checks } from './place.ts';
 import type { PodInfo } from './pod-info.ts';
 import type { Snapshot } from './snapshot.ts';
 
-/** Nodes on which eviction is tried; in large clusters a tenth of them (Kubernetes). */
+/** The number of nodes on which preemption is tried. In large clusters it is a tenth of the nodes, as in Kubernetes. */
 const CANDIDATES_MIN = 100;
 const CANDIDATES_PERCENT = 10;
 
-/** A Pod that was chosen to go. */
+/** A Pod that was chosen as a preemption victim. */
 export interface Going {
   readonly info: PodInfo;
-  /** The store's revision with which it was ending; absent if it is not yet. */
+  /** The store revision at which the Pod was seen terminating; absent until then. */
   readonly revision?: number;
 }
 
@@ -32,7 +32,9 @@ export interface PreemptionRequest {
   readonly profile: Profile;
   readonly budgets: readonly PodDisruptionBudget[];
   readonly going: ReadonlyMap<string, Going>;
-  /** The search state, which determines at which node to begin, so that not always the same nodes are emptied. */
+  /**
+   * The search state, which determines the first node to try, so that victims are not always taken from the same nodes.
+   */
   readonly search: Search;
 }
 
@@ -45,14 +47,14 @@ export interface Preemption {
 export function notEligible(pod: PodInfo, unfit: Unfit, snapshot: Snapshot): string | undefined {
   if (pod.pod.spec?.preemptionPolicy === 'Never') return 'not eligible due to preemptionPolicy=Never.';
   const node = snapshot.node(roomUnderWay(pod, snapshot) ?? '');
-  // A node that was closed meanwhile is of no use to the Pod, whichever Pods end there.
+  // Do not wait for a nominated node that can no longer run the Pod, whichever Pods terminate there.
   const isMakingRoom = node !== undefined && unfit.refusalOf(node)?.unresolvable !== true;
   return isMakingRoom ? 'not eligible due to a terminating pod on the nominated node.' : undefined;
 }
 
 /**
- * The node on which Pods were preempted for this one and are ending. Pods that end for another reason do not count: they may
- * take long, and free too little.
+ * Returns the nominated node if Pods preempted for this Pod are still terminating there. Pods that terminate for
+ * another reason do not count, since they may take long and free too little.
  */
 export function roomUnderWay(pod: PodInfo, snapshot: Snapshot): string | undefined {
   const nominated = snapshot.node(pod.pod.status?.nominatedNodeName ?? '');
@@ -70,7 +72,8 @@ export function findVictims(request: PreemptionRequest): Preemption | undefined 
   const { nodes, slots } = snapshot;
   const checks = prepare(pod, snapshot, profile, search);
   const { answers } = checks;
-  // A candidate found for a Pod of the same kind holds until the node changes, unless budgets or other nodes matter.
+  // A candidate found for an equivalent Pod stays valid until the node changes, unless budgets or other nodes affect
+  // it.
   const allowances = allowancesOf(budgets, request.going);
   const remembers = checks.isLocal && budgets.length === 0 && checks.only === undefined;
   const most = Math.max(CANDIDATES_MIN, Math.floor((nodes.length * CANDIDATES_PERCENT) / 100));
@@ -109,16 +112,16 @@ function tryNode(
   const fits = () => (checks.refuse(node, true) ?? refuseForNominated(node, pod, snapshot, checks)) === undefined;
   const out = new Set(lower);
   for (const other of lower) snapshot.withdraw(node, other);
-  // A rule of a policy may throw: then, too, all are put back.
+  // A policy's rule may throw, and the removed Pods must be restored in that case too.
   try {
     if (!fits()) return undefined;
     const victims: PodInfo[] = [];
     let violations = 0;
-    // A Pod that is ending already costs nothing.
+    // Evicting a Pod that is already terminating costs nothing.
     const staying = lower.filter((other) => !other.isEnding && !going.has(other.uid)).toSorted(byImportance);
     const { violating, others } = splitByBudgets(staying, allowances);
-    // The Pods go back one by one, and stay if the new Pod still fits: first those that a budget protects, then the more
-    // important.
+    // Add the Pods back one by one, and keep each if the new Pod still fits. Pods protected by a budget come first,
+    // then the more important ones.
     for (const [index, other] of [...violating, ...others].entries()) {
       snapshot.restore(node, other);
       out.delete(other);
@@ -135,7 +138,7 @@ function tryNode(
   }
 }
 
-/** The more important first: higher priority, then the longer running. */
+/** Orders the more important Pod first: higher priority, then earlier start. */
 function byImportance(a: PodInfo, b: PodInfo): number {
   return b.priority - a.priority || compareTexts(startOf(a), startOf(b));
 }
@@ -146,7 +149,10 @@ const compareTexts = (a: string, b: string) => (a < b ? -1 : a > b ? 1 : 0);
 /** The number of further evictions that each budget allows. */
 type Allowances = ReadonlyMap<PodDisruptionBudget, number>;
 
-/** The status of a budget does not yet count Pods that were chosen a moment ago for other Pods. */
+/**
+ * Computes the remaining evictions of each budget. Its status does not yet count the victims just chosen for other
+ * Pods.
+ */
 function allowancesOf(budgets: readonly PodDisruptionBudget[], going: ReadonlyMap<string, Going>): Allowances {
   const left = new Map(budgets.map((budget) => [budget, budget.status?.disruptionsAllowed ?? 0]));
   for (const { info, revision = Infinity } of going.values())
@@ -156,7 +162,9 @@ function allowancesOf(budgets: readonly PodDisruptionBudget[], going: ReadonlyMa
   return left;
 }
 
-/** The budgets with their allowances reduced by the evictions in `going`, for callers that do not know these. */
+/**
+ * Returns the budgets with disruptionsAllowed reduced by the evictions in `going`, for callers that do not track those.
+ */
 export function budgetsNow(
   budgets: readonly PodDisruptionBudget[],
   going: ReadonlyMap<string, Going>,
@@ -204,7 +212,7 @@ function candidate(node: NodeInfo, victims: readonly PodInfo[], violations: numb
   return { node, victims, violations, highest, sum, oldest };
 }
 
-/** Compares the costs of two candidates. Below 0: `a` costs less. */
+/** Compares the costs of two candidates. The result is negative if `a` costs less. */
 function compare(a: Candidate, b: Candidate): number {
   if (a.violations !== b.violations) return a.violations - b.violations;
   // A node on which no Pod has to be evicted comes first.
@@ -213,7 +221,7 @@ function compare(a: Candidate, b: Candidate): number {
     a.highest - b.highest ||
     a.sum - b.sum ||
     a.victims.length - b.victims.length ||
-    // The youngest of the most important: less work is lost.
+    // Prefer the node whose highest-priority victims started latest, since less work is lost.
     compareTexts(b.oldest, a.oldest)
   );
 }

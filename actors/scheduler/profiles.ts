@@ -1,5 +1,6 @@
 /**
- * The profiles: the rules that place a Pod, chosen by its spec.schedulerName. Order, names and weights are kube-scheduler's.
+ * The scheduler profiles: the plugins that place a Pod, chosen by its spec.schedulerName. Order, names and weights are
+ * kube-scheduler's.
  */
 import type { Plugin, Profile } from './framework.ts';
 import { dynamicResources } from './plugins/dynamic-resources.ts';
@@ -22,7 +23,7 @@ import { volumeZone } from './plugins/volume-zone.ts';
 export const DEFAULT_PROFILE = 'default-scheduler';
 export const BIN_PACKING_PROFILE = 'bin-packing-scheduler';
 
-/** The first that refuses a node speaks. */
+/** The filter plugins, in order. The first that rejects a node gives the reason. */
 const FILTERS: readonly Plugin[] = [
   nodeUnschedulable,
   nodeName,
@@ -49,7 +50,7 @@ const COMMON_SCORES: Profile['scores'] = [
   { plugin: volumeCopies, weight: 3 },
 ];
 
-/** `binPackingWeights` says how much each resource counts for `bin-packing-scheduler`. */
+/** Builds the profiles. `binPackingWeights` sets the weight of each resource for `bin-packing-scheduler`. */
 export const profilesWith = (binPackingWeights?: ResourceWeights): readonly Profile[] => [
   {
     name: DEFAULT_PROFILE,
@@ -61,7 +62,7 @@ export const profilesWith = (binPackingWeights?: ResourceWeights): readonly Prof
     ],
   },
   {
-    // Fills nodes one after the other, so that others stay empty and can be given back.
+    // This profile fills one node after another, so that other nodes stay empty and can be removed.
     name: BIN_PACKING_PROFILE,
     filters: FILTERS,
     scores: [
@@ -78,7 +79,8 @@ export function profileOf(name: string | undefined, profiles: readonly Profile[]
 }
 
 /**
- * The filters that no policy overrules: without them a kubelet would refuse the Pod, or it would wait for its volumes forever.
+ * The filters that no policy can override. Without them a kubelet would reject the Pod, or the Pod would wait for its
+ * volumes forever.
  */
 export const SAFETY: Profile = {
   name: 'safety',

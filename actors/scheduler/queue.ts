@@ -1,18 +1,18 @@
 /**
- * The queue of Pods that wait for a node: ready (the more important first), backing off, or unschedulable until a change may
- * help. The rules that refused a Pod say which changes may help (Plugin.mayHelp).
+ * The queue of Pods that wait for a node. A Pod is ready (higher priority first), backing off, or unschedulable until a
+ * relevant change. The plugins that rejected a Pod decide which changes are relevant (`mayHelp`).
  */
 import { backoffMs } from '#src/base/backoff.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Change, Plugin } from './framework.ts';
 import type { PodInfo } from './pod-info.ts';
 
-/** Back-off of a Pod that found no node. */
+/** The bounds of the back-off of a Pod that found no node. */
 export const BACKOFF_MIN_MS = 1_000;
 export const BACKOFF_MAX_MS = 10_000;
-/** Even without a change an unschedulable Pod is looked at again (Kubernetes: 5 minutes). */
+/** The time after which an unschedulable Pod is retried even without a change (Kubernetes: 5 minutes). */
 export const UNSCHEDULABLE_MAX_MS = 300_000;
-/** Changes that are looked at one by one; more at once count as "anything may have changed". */
+/** The maximum number of changes that are evaluated individually. More at once count as "anything may have changed". */
 const CHANGES_MAX = 64;
 
 export interface Waiter {
@@ -23,11 +23,11 @@ export interface Waiter {
 
 interface Parked extends Waiter {
   pod: PodInfo;
-  /** The plugins that refused the Pod. */
+  /** The plugins that rejected the Pod. */
   by: readonly Plugin[];
-  /** Monotonic; before it a change of the cluster does not bring it back. */
+  /** The end of the back-off, in monotonic time. Before it, no cluster change requeues the Pod. */
   notBeforeMs: number;
-  /** A change that may help has happened, or there is nothing to wait for. */
+  /** True if a relevant change has happened or none is needed, so that only the back-off remains. */
   isWanted: boolean;
   timer: Timer | undefined;
 }
@@ -38,10 +38,10 @@ export class SchedulingQueue {
   /** The ready Pods by priority, in the order of their arrival. */
   readonly #ready = new Map<number, Map<string, Waiter>>();
   readonly #parked = new Map<string, Parked>();
-  /** By priority: the parked Pods that a change may have helped, and that wait only for the end of their back-off. */
+  /** The parked Pods that wait only for the end of their back-off, keyed by priority. */
   readonly #backingOff = new Map<number, Set<Parked>>();
   #changes: Change[] = [];
-  /** The changes since the last `take`: a Pod that was being decided about may have missed them. */
+  /** The changes since the last `take`, which a Pod that was being scheduled may have missed. */
   #missed: Change[] = [];
   #isLooking = false;
 
@@ -99,12 +99,12 @@ export class SchedulingQueue {
     return this.#ready.size > 0;
   }
 
-  /** Parks a Pod that found no node; `by` are the plugins that refused it. */
+  /** Parks a Pod that found no node. `by` are the plugins that rejected it. */
   park(pod: PodInfo, attempts: number, by: readonly Plugin[]): void {
     this.#wait(pod, attempts, by, false);
   }
 
-  /** Retries the Pod after its back-off: an error happened, or something is still under way. */
+  /** Retries the Pod after its back-off, because of an error or an operation that is still in progress. */
   backOff(pod: PodInfo, attempts: number): void {
     this.#wait(pod, attempts, [], true);
   }
@@ -116,7 +116,7 @@ export class SchedulingQueue {
     }
   }
 
-  /** Looked at when this turn is over, together with all that happens in it. */
+  /** Records a cluster change. All changes of one event-loop turn are evaluated together at its end. */
   changed(change: Change): void {
     this.#missed = withOneMore(this.#missed, change);
     if (this.#parked.size === 0) return;
@@ -176,7 +176,10 @@ export class SchedulingQueue {
     this.#backingOff.set(parked.priority, waiters.add(parked));
   }
 
-  /** More important Pods end their back-off with it. Otherwise it would take their place, only to be preempted a moment later. */
+  /**
+   * Ends a Pod's back-off, and that of all higher-priority Pods. Otherwise this Pod would take their capacity, only to
+   * be preempted a moment later.
+   */
   #release(parked: Parked): void {
     const before = [...this.#backingOff].flatMap(([priority, waiters]) =>
       priority > parked.priority ? [...waiters] : [],

@@ -1,9 +1,10 @@
 /**
- * Gives every Pod without a node one: a queue, rules that filter and rank the nodes, bindings in batches.
- * Owns: the queue, the snapshot of the cluster, the assumed Pods. Runs on the leader only, fenced by its term; its copies
- * are warm on every voter.
+ * The scheduler, which assigns a node to every unscheduled Pod, using a queue, filter and score plugins, and batched
+ * bindings.
+ * Owns: the queue, the snapshot of the cluster, the assumed Pods. It runs on the leader only, fenced by its term; its
+ * informers are warm on every voter.
  * Imports: std, ports, api, registry's Client. Never: controllers, kubelet.
- * Read next: framework.ts (what a rule is), profiles.ts (which there are), place.ts, preemption.ts, queue.ts.
+ * Read next: framework.ts (the plugin interface), profiles.ts (the plugins in use), place.ts, preemption.ts, queue.ts.
  */
 import type { Pod } from '#src/api/objects/pod.ts';
 import { hasEnded } from '#src/api/pod-state.ts';
@@ -46,22 +47,22 @@ export { nodeInfo, withPod, type NodeInfo } from './snapshot.ts';
 export { BACKOFF_MAX_MS, BACKOFF_MIN_MS, UNSCHEDULABLE_MAX_MS } from './queue.ts';
 export { BINDINGS_PER_BATCH, NODE_CHECKS_PER_SLICE } from './pass.ts';
 
-/** Writes that have waited for this leader go first. */
+/** The delay before a new leader starts scheduling, so that client writes that waited for the election go first. */
 const BEGIN_LATER_MS = 100;
 export { BEGIN_LATER_MS as TAKE_OFFICE_MS };
 
 export interface SchedulerSetup {
-  /** Identity system:kube-scheduler. */
+  /** An API client with the identity system:kube-scheduler. */
   client: Client;
   clock: Clock;
   log: Log;
   random: Random;
-  /** The node's cache; absent: the scheduler makes one of its own. */
+  /** The node's shared informer cache. If absent, the scheduler creates its own. */
   cache?: Cache;
   metrics?: Metrics | undefined;
-  /** The nodes with a whole copy of a replicated volume; undefined if it is none. */
+  /** Returns the nodes with an in-sync copy of a replicated volume; undefined for other volumes. */
   wholeCopies?: Storage['wholeCopies'];
-  /** The policies of the settings; absent if there are only the built-in rules. */
+  /** The loader for configured policies; absent if only the built-in plugins are used. */
   policies?: Policies | undefined;
   /** The files of the settings `scheduler.policy` and `scheduler.shadow`. */
   files?: PolicyFiles | undefined;
@@ -69,21 +70,27 @@ export interface SchedulerSetup {
 }
 
 export interface Scheduler {
-  /** Lists and watches, on every voter. Idempotent. */
+  /** Starts the informers. Every voter calls it. Idempotent. */
   warm(): void;
-  /** Resolves when the copies have everything that the store has now. */
+  /** Resolves when the informers have seen everything that is in the store now. */
   caughtUp(): Promise<unknown>;
-  /** Placing begins, not before the copies have all that the store has now. Call when the term's no-op is applied. */
+  /**
+   * Starts scheduling once the informers have seen everything that is in the store now. Call it after the term's no-op
+   * entry is applied.
+   */
   start(term: number): void;
   stop(): void;
   close(): void;
   /** Explains which node could take the Pod now and why others cannot. It works on every voter. */
   explain(pod: { namespace: string; name: string }): Explanation | undefined;
-  /** Reports the policies of the settings: whether they are in force, their errors, and where the shadow decided otherwise. */
+  /**
+   * Reports on the configured policies: whether they are active, their errors, and where the shadow policy decided
+   * differently.
+   */
   policies(): PolicyReport[];
 }
 
-/** Brings Pods into the queue, and takes them out, as the copies of the cluster change. */
+/** Returns the watch handlers that add Pods to the queue and remove them as the cluster changes. */
 function queueFeed(setup: {
   queue: SchedulingQueue;
   snapshot: () => Snapshot;
@@ -98,12 +105,12 @@ function queueFeed(setup: {
       const { nominatedNodeName } = pod.status ?? {};
       if (nominatedNodeName !== undefined) snapshot().nominate(info, nominatedNodeName);
       if (!isWanted(pod)) queue.remove(info.key);
-      // Our own note about it is not a reason to try again; another spec is.
+      // The scheduler's own status update is no reason to retry the Pod, but a changed spec is.
       else if (isNews || !queue.isParked(info.key)) queue.add(info.key, info.priority);
     },
     onSettled(key) {
       const kept = snapshot().denominate(key);
-      // The capacity that the Pod does not take is free for others.
+      // The capacity reserved on the nominated node is now free for other Pods.
       if (kept !== undefined && kept !== snapshot().nodeOf(key)) queue.changed({ type: 'anything' });
       queue.remove(key);
     },
@@ -131,7 +138,8 @@ export function createScheduler(setup: SchedulerSetup): Scheduler {
   const wake = () => {
     if (isBusy || term === 0 || !queue.hasReady) return;
     isBusy = true;
-    // The pass begins at the end of this turn: the Pods of a ReplicaSet arrive together and are bound together.
+    // Start the pass at the end of this event-loop turn, so that the Pods of a ReplicaSet, which arrive together, are
+    // bound together.
     clock.endOfTurn(() => {
       const thisRun = run;
       const work = term === 0 ? Promise.resolve() : pass.run(term, () => thisRun === run);
@@ -151,7 +159,10 @@ export function createScheduler(setup: SchedulerSetup): Scheduler {
     setup.wholeCopies,
   );
   const deciding = { snapshot: watch.snapshot, search: new Search(setup.settings), going };
-  /** Returns true if the Pod waits for this scheduler: one of its profiles, no node, no gates, and not ending. */
+  /**
+   * Returns true if the Pod waits for this scheduler: it names one of its profiles, has no node and no scheduling
+   * gates, and is not terminating.
+   */
   const isPending = (pod: Pod): boolean =>
     (pod.spec?.nodeName ?? '') === '' &&
     pod.metadata.deletionTimestamp === undefined &&
@@ -196,7 +207,7 @@ export function createScheduler(setup: SchedulerSetup): Scheduler {
       watch.start();
       const thisRun = run;
       office = clock.after(BEGIN_LATER_MS, () => {
-        // The copies must be current: otherwise Pods that the last leader has bound would be placed again.
+        // Wait for the informers, or Pods that the previous leader has bound would be placed again.
         void watch.caughtUp().then(() => {
           if (thisRun !== run) return;
           term = newTerm;

@@ -1,6 +1,6 @@
 /**
- * The Pods that an affinity term selects, by namespaces and labels, compiled once for all Pods with the same term. Equal
- * selections have equal keys, so that their Pods can be counted once (domain-counts.ts).
+ * Compiles the namespace and label selectors of an affinity term, once for all Pods with the same term. Equal
+ * selections have equal keys, so that their Pods need to be counted only once (domain-counts.ts).
  */
 import type { PodAffinityTerm } from '#src/api/objects/placement.ts';
 import type { LabelSelector } from '#src/api/objects/reference.ts';
@@ -28,12 +28,12 @@ export interface AffinityTerm extends PodSelection {
   readonly topologyKey: string;
 }
 
-/** The terms of all Pods of one template are one. */
+/** The cache of compiled terms, so that all Pods of one template share them. */
 const compiled = new BoundedCache<string, AffinityTerm>({ bytesMax: 16 * MIB });
-/** A compiled term keeps its selectors and their matchers. */
+/** The estimated memory of a compiled term, with its selectors and matchers, per character of its key. */
 const BYTES_PER_CHARACTER = 12;
 
-/** A term of a Pod of this namespace, which is meant where the term names none. */
+/** Compiles an affinity term. `namespace` is that of the term's Pod, which applies if the term names none. */
 export function affinityTerm(term: PodAffinityTerm, namespace: string): AffinityTerm {
   const { labelSelector, namespaceSelector, topologyKey } = term;
   const named = term.namespaces ?? [];
@@ -54,7 +54,7 @@ export function affinityTerm(term: PodAffinityTerm, namespace: string): Affinity
   return made;
 }
 
-/** Pods to spread among: of one namespace, and not about to go. */
+/** Returns the selection for a spread constraint: the matching Pods of one namespace that are not terminating. */
 export function spreadSelection(selector: LabelSelector | undefined, namespace: string): PodSelection {
   const matcher = labelSelectorMatcher(selector);
   return {

@@ -1,7 +1,7 @@
 /**
- * The cluster as placement sees it, changed in place as nodes and Pods come and go; nothing is recomputed.
- * A what-if (preemption, groups) takes Pods out or puts them in, asks, and puts all back before any other code reads it.
- * Owns: NodeInfos, counts by domain, terms that placed Pods hold.
+ * The scheduler's model of the cluster, updated in place as nodes and Pods change. A trial (for preemption or a group)
+ * removes or adds Pods, evaluates the plugins, and restores everything before any other code reads the snapshot.
+ * Owns: the NodeInfos, the counts by domain, the affinity terms of placed Pods.
  */
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -25,7 +25,7 @@ const NO_STORAGE: Storage = {
   storageClass: () => undefined,
 };
 
-/** Collects the names of what changed for good; changes that are only tried do not count. */
+/** Collects the names of the objects that have changed. Trial changes are not recorded. */
 export interface SnapshotFollower {
   nodes: Set<string>;
   pods: Set<string>;
@@ -44,7 +44,7 @@ interface Placed {
 
 export class Snapshot {
   readonly storage: Storage;
-  /** The account of devices; absent: none are allocated here. */
+  /** The device tracker; absent if this snapshot allocates no devices. */
   readonly devices: Devices | undefined;
   readonly followers = new Set<SnapshotFollower>();
   readonly board = new NodeBoard();
@@ -79,7 +79,7 @@ export class Snapshot {
     return snapshot;
   }
 
-  /** The nodes by name, taking turns between zones, so that a search that ends early has seen all zones. */
+  /** The nodes in name order, interleaved by zone, so that a search that ends early has seen all zones. */
   get nodes(): readonly NodeInfo[] {
     return this.#ordered().nodes;
   }
@@ -150,7 +150,7 @@ export class Snapshot {
     this.#shapeChanged();
   }
 
-  /** Puts a Pod on a node, where it is or is assumed to be. It replaces an earlier copy of the Pod. */
+  /** Puts a Pod on the node to which it is bound or assumed to be. It replaces an earlier version of the Pod. */
   setPod(pod: Pod, node: string): PodInfo {
     const key = `${pod.metadata.namespace ?? ''}/${pod.metadata.name ?? ''}`;
     const there = this.#pods.get(key);
@@ -195,7 +195,10 @@ export class Snapshot {
     return there;
   }
 
-  /** Removes the Pod from the node for a trial. The same caller restores it, and the node's `version`, in the same turn. */
+  /**
+   * Removes the Pod from the node for a trial. The caller must restore it, and the node's `version`, in the same
+   * event-loop turn.
+   */
   withdraw(node: NodeInfo, pod: PodInfo): void {
     this.#detach(node, pod);
   }
@@ -204,7 +207,7 @@ export class Snapshot {
     this.#attach(node, pod);
   }
 
-  /** Adds a follower, which gets all further changes. At first it has all existing objects. */
+  /** Adds a follower, which records all further changes. Initially it lists all existing objects. */
   follow(): SnapshotFollower {
     const nodes = new Set(this.#nodes.keys());
     const follower = { nodes, pods: new Set(this.#pods.keys()), namespaces: new Set(this.#namespaces.keys()) };
@@ -225,29 +228,29 @@ export class Snapshot {
     for (const { namespaces } of this.followers) namespaces.add(name);
     if (labels === undefined) this.#namespaces.delete(name);
     else this.#namespaces.set(name, labels);
-    // A new one has no Pods yet.
+    // Only a relabelled namespace invalidates the counts, since a new namespace has no Pods yet.
     if (before !== undefined && !deepEqual(before, labels)) this.#counts.clear();
   }
 
   readonly namespaceLabels: NamespaceLabels = (name) => this.#namespaces.get(name);
 
-  /** The counts of a selection by domain. They are kept current, so read them when asked about a node, not before. */
+  /** Returns the counts of a selection by domain. They are live, so read them when a node is evaluated, not earlier. */
   counts(counted: Counted): DomainCounts {
     return this.#counts.get(counted, this.#nodes.values(), this.namespaceLabels);
   }
 
-  /** The places of this controller's Pods; undefined if it has none. */
+  /** Returns the number of this controller's Pods per host and zone; undefined if it has none. */
   siblings(ownerUid: string): Spread | undefined {
     return this.#siblings.of(ownerUid);
   }
 
-  /** Zones that nodes are in. */
+  /** The number of distinct zones among the nodes. */
   get zones(): number {
     this.#zones ??= new Set(this.nodes.flatMap(({ zoneKey }) => zoneKey ?? [])).size;
     return this.#zones;
   }
 
-  /** Required anti-affinity of placed Pods that keeps this one away. */
+  /** Returns the required anti-affinity terms of placed Pods that select this Pod. */
   repelling(pod: PodInfo): HeldTerm[] {
     return this.#repelling.about(pod, this.namespaceLabels);
   }
@@ -257,17 +260,20 @@ export class Snapshot {
     return this.#preferring.about(pod, this.namespaceLabels);
   }
 
-  /** Pods that use the claim `namespace/name`. */
+  /** Returns the number of Pods that use the claim `namespace/name`. */
   usersOfClaim(claim: string): number {
     return this.#claims.get(claim) ?? 0;
   }
 
-  /** Nodes that have the image. */
+  /** Returns the number of nodes that have the image. */
   nodesWithImage(name: string): number {
     return this.#images.get(name) ?? 0;
   }
 
-  /** Room was made for it there, by eviction or with its volumes: Pods that are not more important leave it alone. */
+  /**
+   * Reserves a node for a Pod that preempted others there or has its volumes there. Pods of equal or lower priority
+   * cannot use that capacity.
+   */
   nominate(pod: PodInfo, node: string): void {
     this.denominate(pod.key);
     const pods = this.#nominated.get(node) ?? new Map<string, PodInfo>();
@@ -288,7 +294,7 @@ export class Snapshot {
     return kept;
   }
 
-  /** Pods that others were preempted for, with their nominated node. */
+  /** The nominated Pods, each with its nominated node. */
   get nominations(): { pod: PodInfo; node: string }[] {
     return [...this.#nominated].flatMap(([node, pods]) => [...pods.values()].map((pod) => ({ pod, node })));
   }
@@ -358,7 +364,10 @@ export class Snapshot {
   }
 }
 
-/** Returns true if the change does not matter for placement. In the status only the end of a resize matters. */
+/**
+ * Returns true if a Pod update does not matter for placement. The only status change that matters is the completion of
+ * a resize.
+ */
 function isSamePlacement({ pod, requests }: PodInfo, now: Pod): boolean {
   const before = pod.metadata;
   const after = now.metadata;
@@ -390,7 +399,7 @@ function interleaved(nodes: readonly NodeInfo[]): readonly NodeInfo[] {
   return order;
 }
 
-/** Pods of one controller by `host` and `zoneKey` of their nodes. */
+/** The number of Pods of one controller, keyed by the `host` and by the `zoneKey` of their nodes. */
 type Spread = ReadonlyMap<string, number>;
 
 /**
@@ -400,7 +409,7 @@ type Spread = ReadonlyMap<string, number>;
 class Siblings {
   readonly #owners = new Map<string, Map<string, number>>();
 
-  /** The places of a controller's Pods; undefined: none is on a node. */
+  /** Returns the number of a controller's Pods per host and zone; undefined if none is on a node. */
   of(ownerUid: string): Spread | undefined {
     return this.#owners.get(ownerUid);
   }
@@ -419,11 +428,11 @@ class Siblings {
   }
 }
 
-/** Counts kept current. Each costs time whenever a Pod changes. */
+/** The maximum number of domain counts that are kept up to date. Each costs time whenever a Pod changes. */
 const COUNTS_MAX = 1024;
 const DOMAIN_BYTES = 64;
 
-/** The counts by domain that some Pod has asked for lately. */
+/** A cache of the domain counts that were recently requested. */
 class KeptCounts {
   readonly #kept = new BoundedCache<string, DomainCounts>({ bytesMax: 256 * MIB, entriesMax: COUNTS_MAX });
 

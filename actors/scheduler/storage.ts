@@ -1,4 +1,7 @@
-/** The scheduler's copies of claims, volumes and classes, and the writes that annotate a claim with the node of its Pod. */
+/**
+ * The scheduler's informers for claims, volumes and storage classes, and the writes that annotate a claim with the node
+ * selected for its Pod.
+ */
 import { deepEqual } from '#src/api/object.ts';
 import type {
   CSINode,
@@ -33,11 +36,14 @@ export interface StorageLists {
 export interface StorageCopies extends Storage {
   /** All storage objects, for callers that keep a copy elsewhere. */
   lists(): StorageLists;
-  /** Writes for those that do not know the node yet. */
+  /** Builds the writes that set the selected node on the claims that do not have it yet. */
   choose(claims: readonly PersistentVolumeClaim[], node: string): Write[];
   /** Nodes that had no capacity for volumes of these claims (`namespace/name`) may be tried again. */
   tryAgain(claims: readonly string[]): void;
-  /** Registers a handler for changes. It gets the claim whose Pods may find a place now, or undefined if any Pod may. */
+  /**
+   * Registers a change handler. It receives the claim whose Pods may be schedulable now, or undefined if any Pod may
+   * be.
+   */
   onChange(handler: (claim: PersistentVolumeClaim | undefined) => void): void;
   start(): void;
   caughtUp(): Promise<unknown>;
@@ -53,7 +59,7 @@ export function createStorage(cache: Cache, wholeCopies?: Storage['wholeCopies']
     indices: { [NODE]: ({ spec }) => [spec.nodeName] },
   });
   const all = [claims, volumes, classes, csiNodes, attachments];
-  /** The nodes by claim on which its provisioner has failed to make the volume. */
+  /** The nodes on which provisioning has failed, keyed by claim. */
   const full = new Map<string, Set<string>>();
   return {
     ...(wholeCopies === undefined ? {} : { wholeCopies }),
@@ -69,7 +75,8 @@ export function createStorage(cache: Cache, wholeCopies?: Storage['wholeCopies']
     }),
     storageClass: (name) => classes.get(undefined, name),
     csiNode: (name) => csiNodes.get(undefined, name),
-    // The driver of replicated volumes comes with the first claim, on the nodes that can carry them.
+    // The driver for replicated volumes always counts as present: it starts with the first claim, on the nodes that can
+    // store them.
     hasDriver: (name) =>
       name === REPLICATED || csiNodes.list().some(({ spec }) => spec.drivers.some((driver) => driver.name === name)),
     attachments: (node) => attachments.byIndex(NODE, node),
@@ -81,7 +88,8 @@ export function createStorage(cache: Cache, wholeCopies?: Storage['wholeCopies']
       undecided
         .filter(({ metadata }) => metadata.annotations?.[SELECTED_NODE] === undefined)
         .map(({ metadata: { namespace = '', name = '', resourceVersion } }): Write => {
-          // An old copy may not show an earlier choice, for which a volume is already being made.
+          // Require the resourceVersion, because a stale cache may not show an earlier choice for which a volume is
+          // already being provisioned.
           const body = { metadata: { resourceVersion, annotations: { [SELECTED_NODE]: node } } };
           return { verb: 'patch', resource: VOLUME_CLAIMS, namespace, name, patch: { type: 'merge', body } };
         }),
@@ -97,7 +105,7 @@ export function createStorage(cache: Cache, wholeCopies?: Storage['wholeCopies']
       });
       volumes.onChange((type, volume, previous) => {
         if (type === 'DELETED') full.clear();
-        // The last piece of a bound claim, or capacity for another.
+        // A new volume or phase may complete a claim's binding, or provide capacity for another claim.
         if (type !== 'DELETED' && (previous === undefined || volume.status?.phase !== previous.status?.phase))
           handler(undefined);
       });
@@ -108,7 +116,7 @@ export function createStorage(cache: Cache, wholeCopies?: Storage['wholeCopies']
         if (!deepEqual(spec, previous?.spec)) handler(undefined);
       });
       attachments.onChange((type) => {
-        // Room for another.
+        // A deleted attachment frees an attachment slot on its node.
         if (type === 'DELETED') handler(undefined);
       });
     },

@@ -1,23 +1,27 @@
-/** Writes of the scheduler whose outcome must be known: the capacity or the devices that they take stay reserved until then. */
+/**
+ * Retries the scheduler's writes until their outcome is known. The capacity or devices that they take stay reserved
+ * until then.
+ */
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { isFault } from '#src/base/fault.ts';
 
-/** The time between attempts while it is unknown whether something was written. */
+/** The retry interval while the outcome of a write is unknown. */
 export const DOUBT_MS = 1_000;
 
 /** The leadership term under which a batch is written. */
 export interface Errand {
   readonly term: number;
-  /** This node still leads in this term. */
+  /** Returns true while this node is still the leader in this term. */
   readonly isCurrent: () => boolean;
   /** Called when it is unknown whether something was written. The writer retries until that is clear, which may take long. */
   readonly doubted: () => void;
 }
 
 /**
- * Repeats a write until it has an answer. Throws the error if the write has certainly not happened, or if the term or
- * `mostMs` is over. `onDoubt` is called once, with the error that leaves it open whether the first attempt was written.
+ * Retries a write until its outcome is known. Throws the error if the write has certainly not happened, or if the term
+ * has ended or `mostMs` has passed. `onDoubt` is called once, with the error that made the first attempt's outcome
+ * unknown.
  */
 export async function writeSurely<T>(
   write: (isInDoubt: boolean) => Promise<T>,

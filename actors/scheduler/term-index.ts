@@ -1,4 +1,7 @@
-/** Terms about other Pods that Pods already placed hold, counted by domain: a new Pod asks each distinct term once. */
+/**
+ * Indexes the affinity terms of placed Pods, with counts by domain, so that a new Pod is matched against each distinct
+ * term only once.
+ */
 import type { NodeInfo } from './node-info.ts';
 import type { PodInfo } from './pod-info.ts';
 import type { AffinityTerm, NamespaceLabels } from './selection.ts';
@@ -32,7 +35,8 @@ export class TermIndex {
   }
 
   /**
-   * The terms that select the Pod. Terms that no Pod has any more are dropped only here: the end of a trial may restore them.
+   * Returns the terms that select the Pod. Unused terms are dropped only here, because the end of a trial may restore
+   * them.
    */
   about(pod: PodInfo, namespaces: NamespaceLabels): HeldTerm[] {
     const found: HeldTerm[] = [];

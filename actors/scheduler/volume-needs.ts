@@ -1,4 +1,6 @@
-/** The demands of a Pod's claims on its node: where their volumes are, or could be made. Pure. */
+/**
+ * Computes the constraints that a Pod's claims put on its node: where their volumes exist or can be provisioned. Pure.
+ */
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type {
@@ -33,20 +35,20 @@ export interface Storage {
   hasDriver?(name: string): boolean;
   /** The volumes that are attached to a node, or are to be. */
   attachments?(node: string): readonly VolumeAttachment[];
-  /** The nodes with a whole copy of a replicated volume; undefined if it is none. */
+  /** Returns the nodes with an in-sync copy of a replicated volume; undefined for other volumes. */
   wholeCopies?(volume: PersistentVolume): readonly string[] | undefined;
-  /** The claim was to have its volume on this node, and its provisioner has given that up. */
+  /** Returns true if this node was selected for the claim before, and the provisioner gave up there. */
   hadNoRoom?(claim: PersistentVolumeClaim, node: string): boolean;
 }
 
 export interface VolumeNeeds {
-  /** The reason why no node will do for now. */
+  /** The reason why no node is suitable for now. */
   readonly obstacle?: string;
-  /** The reason why this node will not do; undefined if it will. */
+  /** Returns the reason why this node is unsuitable; undefined if it is suitable. */
   refuse(node: Node): string | undefined;
-  /** Claims that get their volume once the Pod has a node; the Pod is bound after them. */
+  /** The claims that get their volume once the Pod has a node. The Pod is bound after they are. */
   readonly undecided: readonly PersistentVolumeClaim[];
-  /** Claims that one Pod at a time may use. */
+  /** The claims that only one Pod at a time may use (ReadWriteOncePod). */
   readonly exclusive: readonly string[];
 }
 

@@ -1,4 +1,4 @@
-/** The Pods that are decided about together: most are alone, members of a gang come with all others of it. */
+/** Groups queued Pods for scheduling. Most Pods form a group of one; the members of a gang are scheduled together. */
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { ClusterWatch } from './cluster-watch.ts';
 import type { PlacedGroup, Placer } from './placer.ts';
@@ -13,7 +13,10 @@ interface WaitingPods {
   isPending: (pod: Pod) => boolean;
 }
 
-/** All members of a gang leave the queue with the first of them. Members of an incomplete gang are parked. */
+/**
+ * Builds the groups for a batch of queued Pods. All members of a gang leave the queue with the first of them, and
+ * members of an incomplete gang are parked.
+ */
 export function groupsOf(waiters: readonly Waiter[], { watch, queue, placer, isPending }: WaitingPods): PlacedGroup[] {
   const groups: PlacedGroup[] = [];
   const taken = new Set<string>();

@@ -1,6 +1,6 @@
 /**
- * The older Endpoints object of a Service, which `kubectl get endpoints` and older clients read: one object with
- * everything in it, so it is cut off at 1,000 addresses. Pure. After kubernetes/pkg/controller/endpoint, 1.36.
+ * Plans the legacy Endpoints object of a Service, which `kubectl get endpoints` and older clients read. It holds all
+ * addresses in one object, so it is truncated at 1,000. Pure. After kubernetes/pkg/controller/endpoint, 1.36.
  */
 import { controllerOf, deepEqual } from '#src/api/object.ts';
 import type { EndpointAddress, Endpoints, EndpointSlice, EndpointSubset, Service } from '#src/api/objects/service.ts';
@@ -11,8 +11,8 @@ export const OVER_CAPACITY = 'endpoints.kubernetes.io/over-capacity';
 const MANAGED_BY = 'endpoints.kubernetes.io/managed-by';
 
 /**
- * The object to write, undefined when the stored one says the same. `slices` are as they are wanted; an ending Pod
- * is neither ready nor not ready here.
+ * Returns the Endpoints to write; undefined if the stored object is the same. `slices` are the desired EndpointSlices.
+ * A terminating Pod is listed neither as ready nor as not ready.
  */
 export function planEndpoints(
   service: Service,
@@ -24,7 +24,7 @@ export function planEndpoints(
   let cut = false;
   const hasPorts = (service.spec?.ports ?? []).length > 0;
   for (const slice of slices) {
-    // Pods that have none of the Service's ports are behind it in the newer form only.
+    // Pods that have none of the Service's ports appear only in EndpointSlices.
     if (hasPorts && (slice.ports ?? []).length === 0) continue;
     const ready: EndpointAddress[] = [];
     const notReady: EndpointAddress[] = [];
@@ -86,7 +86,7 @@ export function planEndpoints(
   return same ? undefined : wanted;
 }
 
-/** Slices of the same ports are one subset. */
+/** Merges the subsets that have the same ports. */
 function merged(subsets: readonly EndpointSubset[]): EndpointSubset[] {
   const byPorts = new Map<string, EndpointSubset>();
   for (const subset of subsets) {

@@ -1,4 +1,4 @@
-/** The facts from which a Service's machine (life.ts) decides. Pure. */
+/** Computes the observation from which a Service's machine (life.ts) decides. Pure. */
 import { type AddressRange, isInPool } from '#src/api/address-pool.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import type { Observation } from '../plan.ts';
@@ -11,15 +11,18 @@ export interface ObservedService extends ServiceInput {
 
 export interface ServiceFacts extends Observation {
   readonly service: Service;
-  /** The writes after which its EndpointSlices and Endpoints list its Pods. */
+  /** The writes that bring the Service's EndpointSlices and Endpoints in line with its Pods. */
   readonly changes: Omit<SlicesPlan, 'notes'>;
-  /** The endpoints in its stored slices, whoever manages them. A Pod counts once for each IP family. */
+  /**
+   * The number of ready endpoints in the Service's stored slices, whoever manages them. A Pod counts once for each IP
+   * family.
+   */
   readonly ready: number;
-  /** Those that are terminating and still serve. They get traffic while none is ready. */
+  /** The number of endpoints that are terminating but still serving. They get traffic while no endpoint is ready. */
   readonly terminating: number;
-  /** A load balancer has given it an address or a host name. */
+  /** True if a load balancer has assigned the Service an address or a host name. */
   readonly hasAddress: boolean;
-  /** It is being deleted, and has an address of the built-in load balancer. */
+  /** True if the Service is being deleted and still has an address of the built-in load balancer. */
   readonly keepsPoolAddress: boolean;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Deletes the ownerless Endpoints of a Service that a server of an earlier release has deleted, during an upgrade. Newer servers
- * delete both together (src/server/registry/service-endpoints.ts).
+ * Deletes the ownerless Endpoints of a Service that an API server of an earlier release deleted during an upgrade.
+ * Newer servers delete both together (src/server/registry/service-endpoints.ts).
  */
 import { ENDPOINTS } from '#src/api/resources.ts';
 import type { ControllerContext } from '#actors/controllers/context.ts';
@@ -10,7 +10,7 @@ export function deleteLeftEndpoints(context: ControllerContext): ControlLoop {
   const { services, endpoints } = context.informers;
   const loop = keyedLoop(context, {
     name: 'left-endpoints',
-    // Endpoints without a Service may be waiting for it, so only a deletion that was seen counts.
+    // Start with no keys: Endpoints without a Service may be waiting for one, so only an observed deletion counts.
     keys: () => [],
     async handle(key, term) {
       const [namespace = '', name = '', uid = ''] = key.split('/');

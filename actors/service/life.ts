@@ -1,6 +1,6 @@
 /**
- * The machine of a Service: its EndpointSlices follow its Pods. An address is free only if no Service has it, so addresses are
- * given out for all Services together (load-balancers.ts), as nodes are for Pods.
+ * The state machine of a Service, which keeps its EndpointSlices in line with its Pods. Load balancer addresses are
+ * assigned for all Services together (load-balancers.ts), since an address is free only if no Service has it.
  */
 import { setupLifecycle } from '../machine.ts';
 import type { ServiceFacts } from './facts.ts';
@@ -25,7 +25,7 @@ export const serviceMachine = setupLifecycle<ServiceFacts, ServiceIntent>()({
   },
   actions: {
     writeSlices: ({ event }) => ({ kind: 'writeSlices', ...event.facts.changes }),
-    // The pool gives the address of a deleted Service to the next one. Another load balancer releases its own.
+    // Return the address of a deleted Service to the built-in pool. Other load balancers release their own addresses.
     releaseAddress: ({ event }) => (event.facts.keepsPoolAddress ? { kind: 'releaseAddress' } : undefined),
   },
   states: {

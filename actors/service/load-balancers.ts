@@ -1,4 +1,4 @@
-/** Services of type LoadBalancer get addresses of the pool that the settings name. Decided in actors/service/load-balancers.ts. */
+/** Assigns addresses from the configured pool to Services of type LoadBalancer. `planBalancers` makes the decisions. */
 import { createExpectations } from '#actors/controllers/expectations.ts';
 import { type AddressRange, freeAddress, isInPool, parseAddressRange } from '#src/api/address-pool.ts';
 import { isApiError } from '#src/api/api-error.ts';
@@ -18,11 +18,11 @@ export function giveAddresses(context: ControllerContext): ControlLoop {
   const subject = ({ metadata }: Service) => ({ apiVersion: 'v1', kind: 'Service', metadata });
   /** The last Event about each Service without an address. */
   let reported = new Map<string, string>();
-  /** An address that is written and not seen yet would be given again. */
+  /** Tracks this loop's writes, because an address that is written but not yet in the cache would be assigned twice. */
   const written = createExpectations(informers.metadata);
 
   const handle = async (_: string, term: number): Promise<void> => {
-    // The missing object is on its way, and its change wakes this loop.
+    // The watch event of the pending write will wake this loop again.
     if (!written.caughtUp()) return;
     const pool = config.balancerAddresses.flatMap((text) => parseAddressRange(text) ?? []);
     const { writes, unserved } = planBalancers(informers.services.list(), pool);
@@ -34,7 +34,7 @@ export function giveAddresses(context: ControllerContext): ControlLoop {
         if (address !== undefined)
           recorder.record(subject(service), { type: 'Normal', reason: 'IPAllocated', message });
       } catch (error) {
-        // Changed or gone meanwhile, which a watch event will report.
+        // The Service was changed or deleted meanwhile, which a watch event will report.
         if (!isFenced(error) && !isApiError(error, 'NotFound') && !isApiError(error, 'Conflict')) throw error;
       }
     }
@@ -47,7 +47,7 @@ export function giveAddresses(context: ControllerContext): ControlLoop {
 
   const loop = keyedLoop(context, {
     name: 'load-balancers',
-    // Without a pool of addresses, the user installs a load balancer.
+    // Without an address pool this loop does nothing, and the user installs a load balancer.
     keys: () => (config.balancerAddresses.length === 0 ? [] : [ALL]),
     handle,
   });
@@ -69,7 +69,7 @@ interface BalancerPlan {
 const isOurs = ({ metadata, spec }: Service): boolean =>
   spec?.type === 'LoadBalancer' && !spec.loadBalancerClass && metadata.deletionTimestamp === undefined;
 
-/** Older ones come first, so that of two with one address the same one keeps it wherever this is asked. */
+/** Orders older Services first, so that of two Services with the same address, the same one always keeps it. */
 const byAge = (a: Service, b: Service): number => {
   const [one, other] = [a, b].map(({ metadata }) => `${metadata.creationTimestamp} ${metadata.uid}`) as [
     string,
@@ -94,7 +94,8 @@ export function planBalancers(services: readonly Service[], pool: readonly Addre
       const wanted = service.spec?.loadBalancerIP;
       const isRight = has !== undefined && !taken.has(has) && (!wanted || wanted === has);
       if (isRight) taken.add(has);
-      // A Service without an address, or with one of the pool, waits for an address. Others belong to another program.
+      // Assign an address if the Service has none, or has a wrong one from the pool. Other addresses belong to another
+      // load balancer.
       else if (ingress.length === 0 || mine.length > 0) waiting.push(service);
     } else if (mine.length > 0 && !service.spec?.loadBalancerClass && service.spec?.type !== 'LoadBalancer')
       plan.writes.push({ service, status: statusOf(service, undefined), address: undefined });

@@ -1,6 +1,6 @@
 /**
- * The EndpointSlices of a Service: which Pods back it, in slices of at most 100, changing as few slices as
- * possible. Pure. After kubernetes/staging/src/k8s.io/endpointslice (reconciler.go, utils.go), 1.36.
+ * Plans the EndpointSlices of a Service: its backing Pods in slices of at most 100, changing as few slices as possible.
+ * Pure. After kubernetes/staging/src/k8s.io/endpointslice (reconciler.go, utils.go), 1.36.
  */
 import { labelMapMatcher } from '#src/api/selectors.ts';
 import type { Node } from '#src/api/objects/node.ts';
@@ -22,17 +22,17 @@ import type {
 import { HEADLESS_LABEL, SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
 import { isIpv4, isIpv6 } from '#src/api/names.ts';
 
-/** Endpoints of one slice: small enough that one Pod's change is a small write. */
+/** The maximum number of endpoints per slice, which keeps the write for one Pod's change small. */
 export const ENDPOINTS_PER_SLICE = 100;
 export const MANAGED_BY = 'endpointslice.kubernetes.io/managed-by';
 export const MANAGER = 'endpointslice-controller.k8s.io';
 
 export interface SlicesPlan {
   readonly create: readonly EndpointSlice[];
-  /** Whole objects with the resourceVersion they were computed from. */
+  /** The slices to update, as complete objects with the resourceVersion from which they were computed. */
   readonly update: readonly EndpointSlice[];
   readonly remove: readonly EndpointSlice[];
-  /** The older form of the same, to be created or, with a resourceVersion, updated. */
+  /** The legacy Endpoints object to create or, if it has a resourceVersion, to update. */
   readonly endpoints: Endpoints | undefined;
   readonly notes?: readonly Note[];
 }
@@ -54,8 +54,8 @@ export function planSlices(input: ServiceInput): SlicesPlan {
   const plan = planWanted(input);
   const { deletionTimestamp, uid } = input.service.metadata;
   if (deletionTimestamp === undefined) return plan;
-  // A Service that a finalizer holds still gets traffic, so its endpoints follow its Pods. Nothing is created or taken back: the garbage
-  // collector may be deleting or orphaning what the Service owns.
+  // A terminating Service that a finalizer holds still gets traffic, so its endpoints are still updated. Nothing is
+  // created or re-adopted, because the garbage collector may be deleting or orphaning the Service's dependents.
   const isOwn = (object: EndpointSlice | Endpoints | undefined): boolean =>
     object !== undefined && controllerOf(object)?.uid === uid;
   const isUpdate = (slice: EndpointSlice): boolean =>
@@ -76,8 +76,8 @@ function planWanted({ service, pods, slices, endpoints, zoneOf, nodes = [] }: Se
   const notes = wantsZoneHints(service) ? familiesOf(service).map((family) => addZoneHints(groups, family, nodes)) : [];
   const isOwn = (slice: EndpointSlice): boolean => controllerOf(slice)?.uid === (service.metadata.uid ?? '');
   for (const slice of existing) {
-    // No group has the family and ports of this slice any more. A Service without Pods keeps one empty slice a family. A slice
-    // of an earlier Service with this name is deleted with that Service.
+    // Remove slices whose family and ports no group has any more, and those of an earlier Service with this name. A
+    // Service without Pods keeps one empty slice per family.
     if (!groups.has(sliceKey(slice)) || !isOwn(slice)) remove.push(slice);
   }
   for (const [key, group] of groups) {
@@ -88,7 +88,7 @@ function planWanted({ service, pods, slices, endpoints, zoneOf, nodes = [] }: Se
   const changed = new Map(update.map((slice) => [slice.metadata.name, slice]));
   const kept = existing.filter((slice) => !remove.includes(slice));
   const wanted = [...kept.map((slice) => changed.get(slice.metadata.name) ?? slice), ...create];
-  // The older form knows one family.
+  // The legacy Endpoints object supports only one IP family.
   const [primary] = familiesOf(service);
   const first = wanted.filter(({ addressType }) => addressType === primary);
   const older = planEndpoints(service, first, endpoints);
@@ -104,11 +104,11 @@ function planWanted({ service, pods, slices, endpoints, zoneOf, nodes = [] }: Se
   };
 }
 
-/** Replaces the hints of the endpoints of one family, and says whether there are any. */
+/** Replaces the zone hints of one family's endpoints, and returns an Event that reports whether hints are in use. */
 function addZoneHints(groups: ReadonlyMap<string, Group>, family: Family, nodes: readonly Node[]): Note {
   const all = [...groups.values()].flatMap(({ addressType, endpoints }) => (addressType === family ? endpoints : []));
   for (const endpoint of all) delete endpoint.hints;
-  // In a fixed order, so that the same endpoints always get the same hints.
+  // Sort the endpoints, so that the same endpoints always get the same hints.
   const hints = zoneHints(
     all.toSorted((a, b) => (endpointKey(a) < endpointKey(b) ? -1 : 1)),
     nodes,
@@ -122,7 +122,10 @@ function addZoneHints(groups: ReadonlyMap<string, Group>, family: Family, nodes:
 
 const NOTHING: SlicesPlan = { create: [], update: [], remove: [], endpoints: undefined };
 
-/** A Service without a selector has endpoints of the user's making; one of type ExternalName has none. */
+/**
+ * Returns true if this controller manages the Service's endpoints. A Service without a selector has user-managed
+ * endpoints, and one of type ExternalName has none.
+ */
 export function hasEndpoints(service: Service): boolean {
   return service.spec?.type !== 'ExternalName' && Object.keys(service.spec?.selector ?? {}).length > 0;
 }
@@ -133,7 +136,7 @@ const familiesOf = ({ spec }: Service): Family[] => (spec?.ipFamilies as Family[
 
 function addressOf({ status }: Pod, family: Family): string | undefined {
   const all = status?.podIPs?.map(({ ip }) => ip ?? '') ?? [status?.podIP ?? ''];
-  // An address that is none would have the whole slice refused, with the healthy Pods in it.
+  // Skip invalid addresses, or the API server would reject the whole slice, including its healthy Pods.
   return all.find(family === 'IPv6' ? isIpv6 : isIpv4);
 }
 
@@ -143,7 +146,10 @@ interface Group {
   endpoints: Endpoint[];
 }
 
-/** Pods may resolve a port's name to different numbers; a slice has one set of ports. */
+/**
+ * Groups the endpoints by port numbers. Pods may resolve a named port to different numbers, and a slice has only one
+ * set of ports.
+ */
 function groupByPorts(service: Service, pods: readonly Pod[], zoneOf: ServiceInput['zoneOf']): Map<string, Group> {
   const matcher = labelMapMatcher(service.spec?.selector ?? {});
   const chosen = pods.filter((pod) => matcher.matches(pod.metadata.labels) && !hasEnded(pod));
@@ -206,7 +212,7 @@ function endpointOf(
   const serving = isReady(pod);
   const ready = service.spec?.publishNotReadyAddresses === true || (serving && !terminating);
   const { hostname, subdomain, nodeName } = pod.spec ?? {};
-  // A Pod has a name of its own in DNS only behind the Service its subdomain names.
+  // A Pod gets its own DNS name only under the Service that its subdomain names.
   const named = hostname !== undefined && hostname !== '' && subdomain === service.metadata.name;
   return {
     addresses: [address],
@@ -225,8 +231,8 @@ function endpointOf(
 }
 
 /**
- * The clients that should prefer an endpoint (KEP-4444, KEP-3015). The node where the traffic begins decides if it follows the
- * hint.
+ * Returns the hints about which clients should prefer an endpoint (KEP-4444, KEP-3015). The node where the traffic
+ * originates decides whether to follow them.
  */
 function hintsOf(
   distribution: string | undefined,
@@ -250,7 +256,10 @@ function portsKey(ports: readonly EndpointPort[]): string {
 const sliceKey = ({ addressType, ports }: Pick<EndpointSlice, 'addressType' | 'ports'>): string =>
   `${addressType} ${portsKey(ports ?? [])}`;
 
-/** Endpoints stay in the slice they are in; new ones fill the fullest slice that has space; the rest gets new slices. */
+/**
+ * Distributes a group's endpoints over slices. Existing endpoints stay in their slice, new ones fill the fullest slice
+ * that has space, and the rest go into new slices.
+ */
 function fill(
   service: Service,
   group: Group,
@@ -287,10 +296,7 @@ function fill(
   }
 }
 
-/**
- * A slice that would be deleted takes the content of one that would be created: the first Pod of a Service changes its empty
- * slice.
- */
+/** Turns a deletion and a creation into one update. For example, the first Pod of a Service updates its empty slice. */
 function reuse(plan: { create: EndpointSlice[]; update: EndpointSlice[]; remove: EndpointSlice[] }): void {
   for (const made of plan.create.splice(0)) {
     const at = plan.remove.findIndex(({ addressType }) => addressType === made.addressType);
@@ -325,7 +331,7 @@ function sliceOf(service: Service, { addressType, ports }: Group, endpoints: End
   return newSlice(owner, { labels: labelsOf(service) }, { addressType, endpoints, ports });
 }
 
-/** A slice that belongs to another object and is deleted with it. */
+/** Builds an EndpointSlice that is owned by another object and is deleted with it. */
 export function newSlice(
   owner: { apiVersion: string; kind: string; metadata: ObjectMeta },
   metadata: Pick<ObjectMeta, 'labels' | 'annotations'>,

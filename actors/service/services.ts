@@ -1,4 +1,7 @@
-/** Services: the EndpointSlices of their Pods. plan.ts computes the slices, and life.ts decides. */
+/**
+ * The Service controller, which maintains the EndpointSlices of each Service's Pods. plan.ts computes the slices, and
+ * life.ts decides.
+ */
 import { named, type Wake } from '#actors/controllers/wakes.ts';
 import { type ObservedService, serviceFacts } from '#actors/service/facts.ts';
 import { type ServiceIntent, serviceMachine } from '#actors/service/life.ts';
@@ -20,7 +23,7 @@ import { objectKey } from '#src/client/object-copy.ts';
 import { planOf } from '../machine-step.ts';
 import type { Plan } from '../plan.ts';
 
-/** What the machine decides for a Service, for callers without a controller. Pure. */
+/** Returns the decisions of a Service's machine as a plain value, for callers that have no controller. Pure. */
 export function planService(input: ObservedService): Plan<ServiceIntent> {
   return planOf(serviceMachine, serviceFacts(input));
 }
@@ -81,7 +84,7 @@ function serviceOf({ metadata }: KubeObject): string | undefined {
   return name === undefined ? undefined : `${metadata?.namespace ?? ''}/${name}`;
 }
 
-/** A Pod wakes the Services that select it, or did, when something changes that an endpoint shows. */
+/** Wakes the Services that select or selected a Pod when a field that affects its endpoint changes. */
 function selectedPods(): Wake {
   return (informers, wake) => {
     informers.pods.onChange((type, pod, previous) => {
@@ -107,12 +110,14 @@ function servicesOf({ metadata: { namespace = '', labels = {} } }: Pod, { servic
 
 const zoneOf = (node: Node | undefined): string | undefined => node?.metadata.labels?.[ZONE_LABEL];
 
-/** A node with another zone wakes the Services of its Pods, whose slices still name the previous one. */
+/**
+ * Wakes the Services of a node's Pods when the node's zone changes, since their slices still name the previous zone.
+ */
 function movedNodes(): Wake {
   return (informers, wake) => {
     const { nodes, pods } = informers;
     nodes.onChange((type, node, previous) => {
-      // During the first list of all nodes this node does not lead yet.
+      // Skip the informer's initial list, during which this node is not the leader yet.
       const isFirstList = previous === undefined && !nodes.isSynced();
       if (type === 'DELETED' || zoneOf(node) === zoneOf(previous) || isFirstList) return;
       const ofPods = pods.byIndex(NODE, node.metadata.name ?? '').flatMap((pod) => servicesOf(pod, informers));
@@ -122,7 +127,7 @@ function movedNodes(): Wake {
   };
 }
 
-/** A change of the CPU in a zone wakes the Services whose hints depend on it. */
+/** Wakes the Services that use zone hints when the CPU capacity of a zone changes. */
 function zoneCapacities(): Wake {
   return ({ nodes, services: all }, wake) => {
     const hinted = new Set<string>();
@@ -138,7 +143,9 @@ function zoneCapacities(): Wake {
   };
 }
 
-/** The facts of a Pod that endpoints depend on. Other changes of its status do not wake the Services. */
+/**
+ * Returns a fingerprint of the Pod fields that endpoints depend on. Other changes of a Pod do not wake its Services.
+ */
 function endpointFacts(pod: Pod): string {
   const ready = pod.status?.conditions?.find(({ type }) => type === 'Ready')?.status;
   const { labels, deletionTimestamp } = pod.metadata;

@@ -7,8 +7,8 @@ import { isReady } from '#src/api/pod-state.ts';
 export const TRIGGER_TIME = 'endpoints.kubernetes.io/last-change-trigger-time';
 
 /**
- * The creation of a Service that has no slices yet, or else the earliest change of readiness that the slices do not show. Undefined:
- * the cause has no known time, as the deletion of a Pod.
+ * Returns the trigger time: the creation of a Service that has no slices yet, or else the earliest readiness change
+ * that the slices do not show. Undefined if the cause has no known time, such as a Pod's deletion.
  */
 export function triggerTimeOf(
   service: Service,
@@ -29,7 +29,9 @@ export function triggerTimeOf(
     .toSorted()[0];
 }
 
-/** The time for Endpoints that are behind their slices, as when a leader has stopped between the two writes. */
+/**
+ * Returns the trigger time for Endpoints that lag behind their slices, as when a leader stopped between the two writes.
+ */
 export function laggingTriggerTime(
   slices: readonly EndpointSlice[],
   endpoints: Endpoints | undefined,

@@ -5,7 +5,7 @@ import type { Endpoint, Service } from '#src/api/objects/service.ts';
 import { parseQuantity, quantityMilliValue } from '#src/api/quantity.ts';
 import { ZONE_LABEL } from '#src/api/well-known.ts';
 
-/** The endpoints of a zone may get this much more traffic than an even share. */
+/** The maximum traffic of a zone's endpoints, as a multiple of an even share. */
 const OVERLOAD_MAX = 1.2;
 const CONTROL_PLANE_LABELS = ['node-role.kubernetes.io/control-plane', 'node-role.kubernetes.io/master'];
 
@@ -15,7 +15,7 @@ export function wantsZoneHints({ metadata: { annotations = {} } }: Service): boo
   return mode === 'Auto' || mode === 'auto';
 }
 
-/** What a node adds to its zone; undefined if it is not counted. */
+/** Returns a node's zone and allocatable CPU; undefined if the node does not count. */
 export function capacityOf({
   metadata: { labels = {} },
   status,
@@ -28,7 +28,9 @@ export function capacityOf({
   };
 }
 
-/** The zone whose clients each ready endpoint serves, or the reason why the Service gets no hints. */
+/**
+ * Assigns each ready endpoint the zone whose clients it serves, or returns the reason why the Service gets no hints.
+ */
 export function zoneHints(endpoints: readonly Endpoint[], nodes: readonly Node[]): Map<Endpoint, string> | string {
   const capacities = nodes.flatMap((node) => capacityOf(node) ?? []);
   if (capacities.some(({ zone, milliCpu }) => zone === '' || milliCpu === 0))
@@ -51,7 +53,7 @@ export function zoneHints(endpoints: readonly Endpoint[], nodes: readonly Node[]
   const spare = ready.filter(({ zone }) => !zones.some(({ name }) => name === zone));
   const poorest = () => zones.reduce((a, b) => (surplusOf(b) < surplusOf(a) ? b : a));
   for (const endpoint of spare) poorest().members.push(endpoint);
-  // Endpoints serve another zone only as far as that one would be overloaded otherwise.
+  // Move endpoints to another zone only as far as needed to keep that zone from being overloaded.
   for (const zone of zones) {
     while (zone.members.length < zone.least) {
       const givers = zones.filter(({ members, least }) => members.length > least);

@@ -1,4 +1,7 @@
-/** CertificateSigningRequests: approved for kubelets, signed, and removed after their time. Decided in actors/signing-request/. */
+/**
+ * The CertificateSigningRequest controller, which approves kubelets' requests, signs approved ones, and deletes expired
+ * ones.
+ */
 import type { Act } from '#actors/controllers/acts.ts';
 import { formatTime, findCondition, isConditionTrue } from '#src/api/object.ts';
 import type { CertificateSigningRequest, SubjectAccessReview } from '#src/api/objects/access.ts';
@@ -88,14 +91,14 @@ async function approve(
 }
 
 const HOUR_MS = 3_600_000;
-/** An answered request is kept this long, so that users can inspect it. */
+/** The retention time of an issued, denied or failed request, so that users can inspect it. */
 const ANSWERED_MS = HOUR_MS;
 const PENDING_MS = 24 * HOUR_MS;
 /** The validity of a certificate whose request names none (--cluster-signing-duration). */
 const VALIDITY_MS = 365 * 24 * HOUR_MS;
 
 type SigningRequestIntent =
-  /** Checks the rights of the requester: `selfnodeclient` for the node's own name, else `nodeclient`. */
+  /** Checks the requester's permission: `selfnodeclient` for the node's own name, otherwise `nodeclient`. */
   | { readonly kind: 'review'; readonly subresource: 'selfnodeclient' | 'nodeclient' }
   | { readonly kind: 'sign'; readonly validityMs: number }
   | { readonly kind: 'remove' };
@@ -103,8 +106,8 @@ type SigningRequestIntent =
 type SigningRequestPlan = Plan<SigningRequestIntent, SigningRequestState>;
 
 /**
- * Plans a CertificateSigningRequest: approves it if a kubelet asks for itself, signs it once approved, and deletes it after its
- * time. Pure.
+ * Plans a CertificateSigningRequest: approves it if a kubelet requests its own certificate, signs it once approved, and
+ * deletes it when it expires. Pure.
  * After kubernetes/pkg/controller/certificates (approver, signer, cleaner), 1.36.
  */
 function planSigningRequest(request: CertificateSigningRequest, reading: WatchedNow): SigningRequestPlan {
@@ -138,7 +141,10 @@ function planSigningRequest(request: CertificateSigningRequest, reading: Watched
   return { ...waiting, state: 'signing', intents: [{ kind: 'sign', validityMs }] };
 }
 
-/** An hour after the verdict, with what followed from it; with the certificate at the latest; a day without any. */
+/**
+ * Returns the time until a request is deleted: an hour after it was issued, denied or failed, but no later than its
+ * certificate's expiry. A pending request is deleted after a day.
+ */
 function untilRemovalMs({ metadata, status }: CertificateSigningRequest, now: WatchedNow): number {
   const after = (time: string | undefined, ms: number): number => untilExpiredMs(Date.parse(time ?? '') || 0, ms, now);
   const certificate = status?.certificate ?? '';
@@ -165,7 +171,7 @@ const CLIENT = 'kubernetes.io/kube-apiserver-client';
 
 type Rule = (names: RequestedNames, usages: readonly string[]) => string | undefined;
 
-/** The rules by signer, which return the reason of a refusal. Other signers are not served here. */
+/** The validation rule of each signer, which returns the reason for a rejection. Other signers are not supported. */
 const SIGNERS: Readonly<Record<string, Rule>> = {
   [KUBELET_CLIENT]: (names, usages) => {
     if (!isOfNodes(names)) return 'subject organization is not system:nodes';
@@ -197,7 +203,7 @@ function nodeName({ commonName }: RequestedNames): string | undefined {
   return commonName.startsWith('system:node:') ? undefined : 'subject common name does not begin with system:node:';
 }
 
-/** Encipherment is for keys of RSA. */
+/** Checks the requested key usages. 'key encipherment' is optional, since only RSA keys use it. */
 function usagesOf(usages: readonly string[], purpose: string): string | undefined {
   const needed = ['digital signature', purpose];
   const others = usages.filter((usage) => !needed.includes(usage) && usage !== 'key encipherment');
@@ -205,7 +211,7 @@ function usagesOf(usages: readonly string[], purpose: string): string | undefine
   return `usages did not match [${['key encipherment', ...needed].toSorted().join(' ')}]`;
 }
 
-/** The life of a CertificateSigningRequest: a verdict is final. */
+/** The states of a CertificateSigningRequest. An approval or denial is final. */
 export const SIGNING_REQUEST_STATES = {
   pending: {
     waitsFor: 'an administrator to approve or deny it',

@@ -1,4 +1,4 @@
-/** The facts that a StatefulSet's plan is made from, and the steps that it may contain. */
+/** The input of a StatefulSet's plan, and the intents that the plan may contain. */
 import type { OwnerReference } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
@@ -9,13 +9,13 @@ import type { StatefulSetState } from './life.ts';
 
 export interface StatefulSetFacts extends Pick<RevisionsInput, 'revisions' | 'isTaken'> {
   readonly set: StatefulSet;
-  /** Owned by it, or without an owner in its namespace. */
+  /** The Pods that the StatefulSet owns, and the Pods of its namespace that have no owner. */
   readonly pods: readonly Pod[];
   /** Finds a claim of the namespace by its name. */
   readonly claimOf: (name: string) => PersistentVolumeClaim | undefined;
 }
 
-/** A new Pod, and those of its claims that there are not yet. */
+/** A Pod to create, with those of its claims that do not exist yet. */
 export interface NewPod {
   readonly pod: Pod;
   readonly claims: readonly PersistentVolumeClaim[];
@@ -25,7 +25,7 @@ export type StatefulSetIntent =
   | RevisionIntent
   | { readonly kind: 'claimPods'; readonly adopt: readonly Pod[]; readonly disown: readonly Pod[] }
   | { readonly kind: 'createPods'; readonly pods: readonly NewPod[] }
-  /** `ended`: they finished, and are made again. */
+  /** `ended` is true if the Pods have terminated and will be recreated. */
   | { readonly kind: 'deletePods'; readonly pods: readonly Pod[]; readonly ended: boolean }
   | { readonly kind: 'labelPods'; readonly pods: readonly { pod: Pod; labels: Record<string, string> }[] }
   | { readonly kind: 'createClaims'; readonly missing: readonly { pod: Pod; claim: PersistentVolumeClaim }[] }
@@ -35,6 +35,6 @@ export type StatefulSetIntent =
     };
 
 export interface StatefulSetPlan extends Plan<StatefulSetIntent, StatefulSetState> {
-  /** Completes "waits for …". */
+  /** The text that completes "waits for …" in the displayed state. */
   readonly waitsFor?: string | undefined;
 }

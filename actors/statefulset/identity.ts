@@ -14,7 +14,9 @@ export const POD_INDEX = 'apps.kubernetes.io/pod-index';
 
 export const ownerOf = (set: StatefulSet) => ({ ...set, apiVersion: 'apps/v1', kind: 'StatefulSet' });
 
-/** `web-3` of `web` is 3; undefined for a name that is not of this set. */
+/**
+ * Returns a Pod's ordinal, such as 3 for `web-3` of the set `web`; undefined if the name does not belong to this set.
+ */
 export function ordinalOf(set: StatefulSet, { metadata }: Pod): number | undefined {
   const name = metadata.name ?? '';
   const prefix = `${set.metadata.name ?? ''}-`;
@@ -50,7 +52,7 @@ export function podAt(
       name: volume,
       persistentVolumeClaim: { claimName: claimName(set, volume, ordinal) },
     })),
-    // A claim takes the place of a volume of that name.
+    // A claim template replaces a Pod template volume of the same name.
     ...(pod.spec.volumes ?? []).filter((volume) => !claims.includes(volume.name)),
   ];
   return pod;
@@ -86,8 +88,8 @@ export function claimsAt(set: StatefulSet, ordinal: number): PersistentVolumeCla
 }
 
 /**
- * The owners of a claim by persistentVolumeClaimRetentionPolicy: its Pod if that is surplus, the set, or neither. Undefined
- * when the claim has these owners already, or belongs to another object.
+ * Returns the ownerReferences that persistentVolumeClaimRetentionPolicy requires for a claim: its Pod if that is
+ * surplus, the set, or neither. Undefined if the claim has these owners already, or belongs to another object.
  */
 export function claimOwners(
   set: StatefulSet,
@@ -117,7 +119,9 @@ export function hasOtherController(set: StatefulSet, claim: PersistentVolumeClai
   return controller !== undefined && !isOfSet(controller, set, pod);
 }
 
-/** Returns true if the claim is being deleted, alone or with a surplus Pod: the Pod's successor must not use it. */
+/**
+ * Returns true if the claim is being deleted, by itself or with a surplus Pod. The Pod's replacement must not use it.
+ */
 export function isLeaving(claim: PersistentVolumeClaim, podName: string): boolean {
   const { deletionTimestamp, ownerReferences = [] } = claim.metadata;
   return (

@@ -1,4 +1,4 @@
-/** The lives of a StatefulSet and of the Pod at one of its ordinals. */
+/** The lifecycles of a StatefulSet and of the Pod at one of its ordinals. */
 import type { Pod } from '#src/api/objects/pod.ts';
 import { hasEnded, isEnding } from '#src/api/pod-state.ts';
 import type { StateTable } from '../life.ts';
@@ -15,7 +15,10 @@ export const STATEFUL_SET_STATES = {
 
 export type StatefulSetState = keyof typeof STATEFUL_SET_STATES;
 
-/** A Pod never comes back from its end: its ordinal gets another one, with a life of its own. */
+/**
+ * The states of the Pod at one ordinal. A terminated Pod never recovers; it is replaced by a new Pod with its own
+ * lifecycle.
+ */
 export const ORDINAL_STATES = {
   present: { next: ['ended', 'ending'] },
   ended: { next: ['ending'] },

@@ -1,5 +1,5 @@
 /**
- * Plans a StatefulSet: Pods to make or to end, in their order, and its status. Pure.
+ * Plans a StatefulSet: the Pods to create or delete, in order, and its status. Pure.
  * After kubernetes/pkg/controller/statefulset (stateful_set_control.go), 1.36.
  * Read next: identity.ts, ../revisions.ts (the history of its template).
  */
@@ -97,7 +97,7 @@ function claimsOf(set: StatefulSet, pods: readonly Pod[]): { owned: Pod[]; adopt
   return claims;
 }
 
-/** The part of the status that must be stored before Pods are made or deleted because of it. */
+/** Returns the part of the status that must be stored before Pods are created or deleted because of it. */
 function essence(status: StatefulSetStatus | undefined): unknown {
   return [status?.currentRevision, status?.updateRevision, status?.collisionCount];
 }
@@ -129,7 +129,7 @@ function statusOf(
     ...(updated > 0 ? { updatedReplicas: updated } : {}),
     currentRevision,
     updateRevision,
-    // Always there, unlike that of a Deployment.
+    // collisionCount is always set, unlike in a Deployment's status.
     collisionCount: set.status?.collisionCount ?? 0,
     ...(conditions === undefined ? {} : { conditions }),
     availableReplicas: available,

@@ -1,4 +1,7 @@
-/** StatefulSets: Pods with names and claims of their own. actors/statefulset/plan.ts plans each of them. */
+/**
+ * The StatefulSet controller, whose Pods have stable names and their own claims. The decisions are in
+ * actors/statefulset/plan.ts.
+ */
 import type { Act } from '#actors/controllers/acts.ts';
 import { owned, type Wake } from '#actors/controllers/wakes.ts';
 import type { NewPod, StatefulSetFacts, StatefulSetIntent, StatefulSetPlan } from '#actors/statefulset/facts.ts';
@@ -57,7 +60,7 @@ export const statefulSets = defineController<StatefulSet, StatefulSetFacts, Stat
       await all(missing, ({ pod, claim }) => createClaim(act, pod, claim));
     },
     async ownClaims({ claims }, act) {
-      // The list is replaced as a whole, so it must be the one that was read.
+      // A merge patch replaces the whole ownerReferences list, so require the resourceVersion that was read.
       await act.write(
         claims.map(({ claim, ownerReferences }): Write => {
           const { resourceVersion = '' } = claim.metadata;
@@ -68,7 +71,10 @@ export const statefulSets = defineController<StatefulSet, StatefulSetFacts, Stat
   },
 });
 
-/** Creates all Pods at once; after a refusal in doubling lots, so that a quota is not asked 500 times. */
+/**
+ * Creates all Pods at once. After a failure it uses doubling batches (slow start), so that a quota does not reject 500
+ * requests.
+ */
 async function createPods(act: Act<StatefulSet>, pods: readonly NewPod[]): Promise<void> {
   let lot = act.failures > 0 ? 1 : pods.length;
   for (let made = 0; made < pods.length; made += lot, lot *= 2) {
@@ -115,13 +121,13 @@ function noteEnded({ object, note }: Act<StatefulSet>, { metadata, status }: Pod
     note({ type: 'Normal', reason: 'RecreatingTerminatedPod', message: `${set} is recreating terminated Pod ${name}` });
 }
 
-/** Each is tried; then the first refusal counts. */
+/** Runs `act` for all items, and then throws the first error, if any. */
 async function all<T>(items: readonly T[], act: (item: T) => Promise<void>): Promise<void> {
   const results = await Promise.allSettled(items.map(act));
   for (const result of results) if (result.status === 'rejected') throw result.reason;
 }
 
-/** The uid makes it a no-op for another object of that name. */
+/** Builds a metadata patch. The uid makes it a no-op for another object of the same name. */
 function patch(
   resource: ResourceRef,
   { metadata }: KubeObject,
@@ -137,7 +143,10 @@ function deletion({ metadata }: Pod): Write {
   return { verb: 'delete', resource: PODS, namespace, name, options: { preconditions: { uid } } };
 }
 
-/** A claim that comes, goes or changes hands; whether it is bound is the scheduler's concern. */
+/**
+ * Wakes a StatefulSet when one of its claims is created, is deleted or changes owners. Binding is the scheduler's
+ * concern.
+ */
 function ownClaims(): Wake {
   return (informers, wake) => {
     informers.whole<PersistentVolumeClaim>(VOLUME_CLAIMS).onChange((type, claim, previous) => {

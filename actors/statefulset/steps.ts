@@ -1,7 +1,7 @@
 /**
- * Chooses the Pods of a StatefulSet that come and go next: missing Pods from the lowest ordinal, then surplus Pods from the
- * highest, then Pods of an older template. With OrderedReady it is one Pod at a time, and only while all Pods before it are
- * available.
+ * Chooses the next Pods of a StatefulSet to create or delete: missing Pods from the lowest ordinal, then surplus Pods
+ * from the highest, then Pods of an older template. With OrderedReady it handles one Pod at a time, and only while all
+ * Pods before it are available.
  */
 import { resolvePercent } from '#src/api/int-or-string.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -23,12 +23,12 @@ type Steps = Pick<StatefulSetPlan, 'state' | 'intents' | 'waitsFor'>;
 
 const IDLE: Steps = { state: 'idle', intents: [] };
 
-/** The Pods by ordinal; `kept` are those within the wanted range. */
+/** The Pods by ordinal. `kept` are those within the desired range. */
 interface Ranks {
   first: number;
   end: number;
   kept: ReadonlyMap<number, Pod>;
-  /** The highest first. */
+  /** The Pods outside the desired range, highest ordinal first. */
   surplus: readonly Pod[];
 }
 
@@ -56,7 +56,7 @@ function ranksOf({ set, pods }: Scene): Ranks {
   return { first, end, kept, surplus: surplus.map(({ pod }) => pod) };
 }
 
-/** Labels and claims as they should be, for the Pods that there are. */
+/** Returns the intents that repair the labels and claims of the existing Pods. */
 function mend({ set, pods, claimOf }: Scene, { kept }: Ranks): StatefulSetIntent[] {
   const labelled: { pod: Pod; labels: Record<string, string> }[] = [];
   const owners: Extract<StatefulSetIntent, { kind: 'ownClaims' }>['claims'][number][] = [];
@@ -76,7 +76,7 @@ function mend({ set, pods, claimOf }: Scene, { kept }: Ranks): StatefulSetIntent
         lacksClaim = true;
         continue;
       }
-      // A surplus Pod that ends takes its claim along, even if its ordinal is wanted again by now.
+      // A terminating surplus Pod is deleted together with its claim, even if its ordinal is in range again by now.
       const isItsOwn = claim.metadata.ownerReferences?.some(({ uid }) => uid === pod.metadata.uid) === true;
       const ownerReferences = claimOwners(set, claim, { pod, isSurplus: isSurplus || (isEnding(pod) && isItsOwn) });
       if (ownerReferences !== undefined) owners.push({ claim, ownerReferences });
@@ -118,13 +118,16 @@ function fill(scene: Scene, { first, end, kept }: Ranks): Steps {
   return waitsFor === undefined ? IDLE : { state: 'waiting', intents, waitsFor };
 }
 
-/** As in Kubernetes, a Pod of a bad template is not replaced by a better one until someone deletes it. */
+/**
+ * Describes the state that a Pod must reach. As in Kubernetes, a Pod stuck on a bad template is not replaced until a
+ * user deletes it.
+ */
 function healthOf({ newest }: Scene, { metadata }: Pod): string {
   const isOld = metadata.labels?.[REVISION_HASH_LABEL] !== newest.metadata.name;
   return isOld ? 'available, or deleted by you: its template is not the newest' : 'available';
 }
 
-/** A text that says what has to happen before the Pod can be made. */
+/** Builds the Pod and claims for an ordinal, or returns a text that describes what must happen first. */
 function newPod(scene: Scene, ordinal: number): NewPod | string {
   const { set, claimOf, current, newest } = scene;
   const revision = isBeforeRollout(scene, ordinal) ? current : newest;
@@ -139,8 +142,9 @@ function newPod(scene: Scene, ordinal: number): NewPod | string {
 }
 
 /**
- * Whether a missing Pod comes back with the template from before the rollout. With a partition that alone decides. Without one the
- * rollout has come down to the Pods that still have the old template, and a stuck rollout must not spread to a Pod that is lost.
+ * Returns true if a missing Pod is recreated with the template from before the rollout. With a partition, that alone
+ * decides. Without one, the Pods that still have the old template show how far the rollout has got, and a stuck rollout
+ * must not spread to a lost Pod.
  */
 function isBeforeRollout(scene: Scene, ordinal: number): boolean {
   const { set, pods, current, newest } = scene;
@@ -153,7 +157,7 @@ function isBeforeRollout(scene: Scene, ordinal: number): boolean {
     pod.metadata.labels?.[REVISION_HASH_LABEL] === metadata.name;
   const above = pods.filter((pod) => (ordinalOf(set, pod) ?? -1) > ordinal);
   if (pods.some((pod) => (ordinalOf(set, pod) ?? Infinity) < ordinal && has(pod, newest))) return false;
-  // In parallel a Pod that is not ready is replaced out of turn, as long as the new template works.
+  // With the Parallel policy, an unready Pod is replaced out of order, as long as the new template works.
   const isOrdered = set.spec?.podManagementPolicy !== 'Parallel';
   return above.some((pod) => (has(pod, newest) ? !isAvailable(scene, pod) : isOrdered && has(pod, current)));
 }
@@ -171,7 +175,7 @@ function shrink(scene: Scene, { surplus }: Ranks): Steps {
     waitsFor: `${pod.metadata.name ?? ''} to be ${until}`,
   });
   if (isEnding(highest)) return wait(highest, 'gone');
-  // The Pods before it must become healthy first, unless it is the only unhealthy one.
+  // Delete an unavailable Pod only if no lower surplus Pod is unavailable too; otherwise wait for that Pod.
   const lowestUnavailable = surplus.findLast((pod) => !isAvailable(scene, pod));
   if (!isAvailable(scene, highest) && lowestUnavailable !== undefined && lowestUnavailable !== highest)
     return wait(lowestUnavailable, 'available');

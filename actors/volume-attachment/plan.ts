@@ -1,20 +1,20 @@
-/** A volume on its way to a node and away from it, where Kontiki asks the driver itself. Pure. */
+/** Plans the attaching and detaching of a volume, for drivers that Kontiki calls itself. Pure. */
 import type { VolumeAttachment } from '#src/api/objects/storage.ts';
 import { formatTime } from '#src/api/object.ts';
 import type { Now, Plan } from '../plan.ts';
 import type { StateTable } from '../life.ts';
 
-/** Keeps it until the driver has detached the volume. */
+/** The finalizer that keeps a VolumeAttachment until the driver has detached the volume. */
 export const ATTACHMENT_FINALIZER = 'csi.kontiki/attachment';
 
 export interface AttachmentFacts {
   readonly attachment: VolumeAttachment;
   /**
-   * The attacher of the volume. `cluster`: a program in the cluster. `driver`: the driver on this node. `nobody`: such volumes
-   * need no attaching.
+   * The party that attaches the volume. `cluster`: a sidecar in the cluster. `driver`: the driver on the given node.
+   * `nobody`: such volumes need no attaching.
    */
   readonly by: { readonly is: 'cluster' | 'nobody' } | { readonly is: 'driver'; readonly node: string };
-  /** The driver runs on the node that the volume is for. */
+  /** True if the driver is registered on the attachment's target node. */
   readonly isRegistered: boolean;
 }
 
@@ -50,7 +50,7 @@ export function planAttachment(
 
 const registered = 'its driver to be registered on a node';
 
-/** The life of a VolumeAttachment: a volume on its way to a node and, once it is deleted, away from it. */
+/** The states of a VolumeAttachment: the volume is attached to a node, and detached once the object is deleted. */
 export const ATTACHMENT_STATES = {
   waiting: { waitsFor: registered, next: ['attaching', 'detaching'] },
   attaching: { waitsFor: 'its driver to attach the volume', next: ['settled', 'waiting', 'detaching'] },

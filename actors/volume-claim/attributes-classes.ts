@@ -5,7 +5,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import { ATTRIBUTES_CLASSES, PERSISTENT_VOLUMES, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import { ATTRIBUTES_CLASS_PROTECTION } from '#src/api/volume-binding.ts';
 
-/** A claim or a volume. */
+/** A PersistentVolumeClaim or PersistentVolume, either of which may name a VolumeAttributesClass. */
 interface User extends KubeObject {
   spec?: { volumeAttributesClassName?: string };
   status?: {

@@ -1,4 +1,7 @@
-/** Volumes that a Pod describes whole, with the claim (`ephemeral`): each gets a claim that is the Pod's and goes with it. */
+/**
+ * The controller for generic ephemeral volumes. Each such volume gets a claim that its Pod owns and that is deleted
+ * with the Pod.
+ */
 import type { ControllerContext } from '#actors/controllers/context.ts';
 import { type ControlLoop, keyedLoop } from '#actors/controllers/control-loop.ts';
 import { NAMESPACE } from '#actors/controllers/informers.ts';
@@ -19,7 +22,7 @@ export function makeEphemeralClaims(context: ControllerContext): ControlLoop {
   const claimOf = (pod: Pod, volume: Volume): PersistentVolumeClaim | undefined =>
     claims.get(pod.metadata.namespace, ephemeralClaimName(pod, volume));
 
-  /** The Pod's volumes that have no claim, or one that is not the Pod's. */
+  /** Returns the Pod's ephemeral volumes whose claim is missing or is not owned by the Pod. */
   const lackingOf = (pod: Pod): Volume[] => {
     if (pod.metadata.deletionTimestamp !== undefined || hasEnded(pod)) return [];
     return (pod.spec?.volumes ?? []).filter((volume) => {
@@ -55,7 +58,7 @@ export function makeEphemeralClaims(context: ControllerContext): ControlLoop {
         .filter((pod) => lackingOf(pod).length > 0)
         .map(objectKey),
     handle,
-    // A claim that already exists will be seen in a moment.
+    // AlreadyExists only means that the informer has not seen the claim yet.
     outdated: ['Conflict', 'NotFound', 'AlreadyExists'],
   });
   informers.pods.onChange((type, pod) => {
@@ -63,7 +66,7 @@ export function makeEphemeralClaims(context: ControllerContext): ControlLoop {
   });
   claims.onChange((type, { metadata }) => {
     if (type !== 'DELETED') return;
-    // The deleted claim may have taken the name that a Pod's claim needs.
+    // The deleted claim may have been blocking the name that a Pod's claim needs.
     for (const pod of informers.pods.byIndex(NAMESPACE, metadata.namespace ?? ''))
       if (lackingOf(pod).length > 0) loop.look(objectKey(pod));
   });

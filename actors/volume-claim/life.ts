@@ -1,4 +1,4 @@
-/** The life of a PersistentVolumeClaim: once it has been bound it never asks for another volume. */
+/** The lifecycle of a PersistentVolumeClaim. Once bound, it never gets another volume. */
 import type { StateTable } from '../life.ts';
 
 export const CLAIM_STATES = {

@@ -1,4 +1,7 @@
-/** Volumes that are directories of one node. The node makes the directory when the first Pod mounts it. Pure. */
+/**
+ * The local-path provisioner, whose volumes are directories on one node. The node creates the directory when the first
+ * Pod mounts it. Pure.
+ */
 import type { Node } from '#src/api/objects/node.ts';
 import type { PersistentVolume, PersistentVolumeClaim, StorageClass } from '#src/api/objects/storage.ts';
 import { DIRECTORY_FINALIZER, LOCAL_PATH, NODE_ATTRIBUTE, VOLUME_PROTECTION } from '#src/api/volume-binding.ts';
@@ -6,7 +9,7 @@ import { HOSTNAME_LABEL, PROVISIONED_BY_ANNOTATION } from '#src/api/well-known.t
 
 const MODES = ['ReadWriteOnce', 'ReadWriteOncePod'];
 
-/** The reason why no volume can be made; undefined if it can. */
+/** Returns the reason why no local-path volume can be provisioned for the claim; undefined if one can. */
 export function refusalOf({ spec = {} }: PersistentVolumeClaim, node: Node | undefined): string | undefined {
   const wrong = (spec.accessModes ?? []).find((mode) => !MODES.includes(mode));
   if (wrong !== undefined)

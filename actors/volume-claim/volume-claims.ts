@@ -1,4 +1,7 @@
-/** PersistentVolumeClaims: each gets a volume. actors/volume-claim/volume-claims.ts plans each of them. */
+/**
+ * The PersistentVolumeClaim controller, which finds or provisions a volume for each claim. `planClaim` makes the
+ * decisions.
+ */
 import type { Wake } from '#actors/controllers/wakes.ts';
 import { BOUND_BY_CONTROLLER } from '#actors/persistent-volume/plan.ts';
 import { CLAIM_STATES, type ClaimState } from '#actors/volume-claim/life.ts';
@@ -45,7 +48,7 @@ import { defaultClassOf, namesNoClass } from '#src/api/default-class.ts';
 import { keyOf, objectKey } from '#src/client/object-copy.ts';
 
 /**
- * Plans a PersistentVolumeClaim: finds a volume or has a new one made, and binds the two to each other. Pure.
+ * Plans a PersistentVolumeClaim: finds or provisions a volume, and binds the two to each other. Pure.
  * After kubernetes/pkg/controller/volume/persistentvolume, 1.36.
  */
 const BIND_COMPLETED = 'pv.kubernetes.io/bind-completed';
@@ -53,7 +56,7 @@ const PROVISIONER = 'volume.kubernetes.io/storage-provisioner';
 
 export interface ClaimFacts {
   claim: PersistentVolumeClaim;
-  /** All volumes of the cluster, while the claim has none. */
+  /** All PersistentVolumes of the cluster. They are needed only while the claim is unbound. */
   volumes: readonly PersistentVolume[];
   /** The volume that the claim names. */
   volume: PersistentVolume | undefined;
@@ -63,11 +66,11 @@ export interface ClaimFacts {
   /** The node that the scheduler chose. */
   node: Node | undefined;
   /**
-   * The nodes whose driver makes and expands volumes, as no program in the cluster does; undefined: another provisioner is
-   * responsible, or none.
+   * The nodes through which the driver creates and expands volumes when no sidecar does. Undefined if another
+   * provisioner is responsible, or none.
    */
   maker?: { readonly create?: string | undefined; readonly expand?: string | undefined };
-  /** Scheduled Pods use the claim. This matters when the claim is being deleted. */
+  /** True if scheduled Pods use the claim. This matters when the claim is being deleted. */
   isUsed: boolean;
   /** The name of a Pod that uses the claim and has no node yet. */
   waitingPod?: (() => string | undefined) | undefined;
@@ -78,14 +81,14 @@ type ClaimIntent =
   | { readonly kind: 'releaseClaim' }
   | { readonly kind: 'assignClass'; readonly name: string }
   | { readonly kind: 'bindClaim'; readonly volume: PersistentVolume }
-  /** The volume arrives bound to the claim. */
+  /** Creates a local-path volume that is already bound to the claim. */
   | { readonly kind: 'provision'; readonly node: Node; readonly storageClass: StorageClass }
-  /** The same by a CSI driver, which a node asks. */
+  /** Creates a volume, already bound to the claim, by calling the CSI driver through a node. */
   | { readonly kind: 'createVolume'; readonly node: string; readonly storageClass: StorageClass }
   | { readonly kind: 'growVolume'; readonly node: string; readonly volume: PersistentVolume }
-  /** Sets the annotation by which an external provisioner sees that it is asked. */
+  /** Sets the annotation that asks an external provisioner to create the volume. */
   | { readonly kind: 'askProvisioner'; readonly provisioner: string }
-  /** The scheduler chooses again. */
+  /** Removes the selected node, so that the scheduler chooses again. */
   | { readonly kind: 'forgetNode' };
 
 type ClaimPlan = Plan<ClaimIntent, ClaimState>;
@@ -100,7 +103,7 @@ export function planClaim(facts: ClaimFacts): ClaimPlan {
   const state = isComplete ? 'bound' : 'binding';
   if (!isProtected) return { state, intents: [{ kind: 'protectClaim' }] };
   if ((spec.volumeName ?? '') === '') {
-    // The copy of a claim of another cluster has the annotations of that one, and a volume of its own.
+    // A claim propagated from another cluster carries that cluster's annotations, but needs its own volume.
     if (!isComplete || metadata.labels?.[HOME_LABEL] !== undefined) return planUnbound(facts);
     const message = `Bound claim has lost reference to PersistentVolume. Set spec.volumeName, or remove the annotation ${BIND_COMPLETED} to get a new, empty volume.`;
     return lost(claim, 'ClaimLost', message);
@@ -120,7 +123,7 @@ export function planClaim(facts: ClaimFacts): ClaimPlan {
     return pending(warning('VolumeMismatch', `Cannot bind to requested volume "${spec.volumeName}": ${why}`));
   }
   const { accessModes = [], capacity = {} } = volume.spec ?? {};
-  // A volume that has grown is larger than the file system on it, until its node says otherwise.
+  // Keep the claim's capacity: an expanded volume is larger than its file system until the node reports the resize.
   const status = { ...claim.status, phase: 'Bound', accessModes, capacity: claim.status?.capacity ?? capacity };
   const { expand } = facts.maker ?? {};
   if (expand !== undefined && wantsMore(claim, volume) && facts.storageClass?.allowVolumeExpansion === true)
@@ -156,10 +159,10 @@ function planUnbound({ claim, volumes, storageClass, defaultClass, node, maker, 
     return pending(normal('FailedBinding', message));
   }
   const { provisioner } = storageClass;
-  // VolSync and others fill a volume of their own and then give it to the claim: an empty one must not be in their way.
+  // Populators such as VolSync fill their own volume and then bind it to the claim, so do not provision an empty one.
   if (claimSourceOf(claim)?.kind === 'other')
     return pending(normal('Provisioning', 'Assuming an external populator will provision the volume'));
-  // The volume that the scheduler had found is taken by now.
+  // The volume that the scheduler found has been taken meanwhile.
   if (provisioner === NO_PROVISIONER && chosen !== undefined)
     return { state: 'pending', intents: [{ kind: 'forgetNode' }] };
   if (provisioner === NO_PROVISIONER)
@@ -181,7 +184,7 @@ function wantsMore(claim: PersistentVolumeClaim, volume: PersistentVolume): bool
   return compareQuantity(parseQuantity(wanted ?? '0'), parseQuantity(there ?? '0')) > 0;
 }
 
-/** A program in the cluster makes the volume. */
+/** Plans a claim whose volume an external provisioner creates. */
 function planForeign({ metadata }: PersistentVolumeClaim, provisioner: string): ClaimPlan {
   if (metadata.annotations?.[PROVISIONER] !== provisioner)
     return { state: 'pending', intents: [{ kind: 'askProvisioner', provisioner }] };
@@ -278,7 +281,7 @@ export const volumeClaims = defineController<PersistentVolumeClaim, ClaimFacts, 
         const chosen = object.metadata.annotations?.[SELECTED_NODE];
         const isTied =
           chosen !== undefined && Object.keys(topologyOf(context, storageClass.provisioner, chosen)).length > 0;
-        // Another node may have capacity: the scheduler chooses again.
+        // Another node may have capacity, so let the scheduler choose again.
         if (isExhausted(error) && isTied)
           await write([patch(object, { metadata: { annotations: { [SELECTED_NODE]: null } } })]);
         throw error;
@@ -302,7 +305,8 @@ export const volumeClaims = defineController<PersistentVolumeClaim, ClaimFacts, 
         const changed = nodeExpansionRequired
           ? { ...status, conditions: withCondition(status.conditions, pending, now) }
           : { ...status, capacity: { ...status.capacity, storage: size } };
-        // The claim is written first: as long as the volume is smaller than that, the driver is asked again.
+        // Write the claim first. As long as the PersistentVolume is smaller than the request, the driver call is
+        // repeated.
         const claim: PersistentVolumeClaim = { ...object, status: changed };
         await write([{ verb: 'update', resource: VOLUME_CLAIMS, subresource: 'status', object: claim }]);
         const capacity = { ...volume.spec?.capacity, storage: size };
@@ -315,7 +319,8 @@ export const volumeClaims = defineController<PersistentVolumeClaim, ClaimFacts, 
       }
     },
     async bindClaim({ volume }, { object, write }) {
-      // First the volume, as it was seen: should another claim have taken it, this is refused and replanned.
+      // Update the volume first, conditionally. If another claim has taken it, the update is rejected and this claim is
+      // replanned.
       if (volume.spec?.claimRef?.uid !== object.metadata.uid)
         await write([{ verb: 'update', resource: PERSISTENT_VOLUMES, object: claimed(volume, object) }]);
       const isOurChoice = (object.spec?.volumeName ?? '') === '';
@@ -340,7 +345,7 @@ function claimed(volume: PersistentVolume, claim: PersistentVolumeClaim): Persis
   return { ...volume, metadata: { ...volume.metadata, annotations }, spec: { ...volume.spec, claimRef } };
 }
 
-/** The uid makes it a no-op for another claim of that name. */
+/** Builds a patch of a claim. The uid makes it a no-op for another claim of the same name. */
 function patch({ metadata }: PersistentVolumeClaim, change: { metadata: object; spec?: object }): Write {
   const { namespace = '', name = '', uid = '' } = metadata;
   const body = { ...change, metadata: { uid, ...change.metadata } };
@@ -363,7 +368,7 @@ function makersFor(claim: PersistentVolumeClaim, informers: Informers): NonNulla
   return { expand: makerOf(informers, { driver, ability: 'expand', sidecar: 'csi-resizer', volume }) };
 }
 
-/** A driver that comes may make what was waited for. */
+/** Wakes the unbound claims when a CSI driver appears, since they may have been waiting for it. */
 function byDrivers(): Wake {
   return (informers, wake) => {
     followDrivers(informers, () => wakeUnbound(informers, wake));
@@ -375,7 +380,7 @@ function wakeUnbound(informers: Informers, wake: (key: string) => void): void {
     if (claim.status?.phase !== 'Bound') wake(objectKey(claim));
 }
 
-/** A volume that is free concerns all claims without one. */
+/** Wakes claims when a volume changes. An available volume wakes all unbound claims. */
 function byVolumes(): Wake {
   return (informers, wake) => {
     informers.whole<PersistentVolume>(PERSISTENT_VOLUMES).onChange((_, volume, previous) => {
@@ -392,7 +397,10 @@ function byClasses(): Wake {
   };
 }
 
-/** A claim waits until its data source exists, and a deleted one until others have been made from it. */
+/**
+ * Wakes claims when data sources change. A claim waits until its data source exists, and a deleted claim waits until
+ * its clones are created.
+ */
 function bySources(): Wake {
   return (informers, wake) => {
     const claims = informers.whole<PersistentVolumeClaim>(VOLUME_CLAIMS);
@@ -415,12 +423,15 @@ function bySources(): Wake {
   };
 }
 
-/** The last Pod that goes frees a claim that is being deleted. A claim that waits for its Pod says which one that is. */
+/**
+ * Wakes a Pod's claims. The deletion of the last Pod releases a terminating claim, and a claim that waits for its Pod
+ * reports that Pod's name.
+ */
 function byPods(): Wake {
   const isUnschedulable = ({ status }: Pod) => findCondition(status?.conditions, 'PodScheduled')?.status === 'False';
   return (informers, wake) => {
     informers.pods.onChange((type, pod, previous) => {
-      // Only once the scheduler has found no node: most Pods get one at once.
+      // Wake the claims only once the scheduler has found no node, since most Pods get one at once.
       const isRefused = isUnschedulable(pod) && (previous === undefined || !isUnschedulable(previous));
       if (type === 'DELETED' || isRefused) for (const name of claimsOf(pod)) wake(keyOf(pod.metadata.namespace, name));
     });

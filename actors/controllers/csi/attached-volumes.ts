@@ -1,4 +1,7 @@
-/** Reports attached volumes: in `status.volumesAttached` of their Node, which tools wait on during a drain, and as Events of their Pods. */
+/**
+ * Reports attached volumes in `status.volumesAttached` of their Node, which tools wait on during a drain, and as Events
+ * of their Pods.
+ */
 import { volumeInUse } from '#src/api/csi-volumes.ts';
 import { deepEqual } from '#src/api/object.ts';
 import type { PersistentVolume, VolumeAttachment } from '#src/api/objects/storage.ts';
@@ -15,7 +18,7 @@ export function reportAttachedVolumes(context: ControllerContext): ControlLoop {
   const attachments = informers.whole<VolumeAttachment>(VOLUME_ATTACHMENTS);
   const volumes = informers.whole<PersistentVolume>(PERSISTENT_VOLUMES);
 
-  /** The volumes that are attached to a node, by their names in its status. */
+  /** Returns the volumes attached to a node, keyed by the name that they have in the Node's status. */
   const attachedTo = (node: string): Map<string, PersistentVolume> => {
     const attached = new Map<string, PersistentVolume>();
     for (const { spec, status } of attachments.list()) {

@@ -1,6 +1,6 @@
 /**
- * Decides which volumes are attached to which node: those that a Pod there uses, for as long as the kubelet has them. The
- * attachment itself is made by calls.ts, or by the driver's csi-attacher.
+ * The attach/detach controller. A volume is attached to a node while a Pod there uses it, and until the kubelet has
+ * released it. The attach call itself is made by calls.ts, or by the driver's csi-attacher.
  */
 import { isApiError } from '#src/api/api-error.ts';
 import { attachmentName, volumeInUse } from '#src/api/csi-volumes.ts';
@@ -18,17 +18,19 @@ import type { Informer } from '#src/client/informer.ts';
 import { CSI_DRIVERS, PERSISTENT_VOLUMES, split, VOLUME_ATTACHMENTS, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import { isFromHere } from './calls.ts';
 
-/** The time after which a silent node is believed to write no more to its volumes (Kubernetes: 6 minutes). */
+/**
+ * The time after which an unresponsive node is assumed to have stopped writing to its volumes (Kubernetes: 6 minutes).
+ */
 export const FORCE_DETACH_MS = 360_000;
 
-/** The copies of the objects that decide about attachments. */
+/** The informers from which attachments are decided. */
 interface Copies {
   informers: ControllerContext['informers'];
   attachments: Informer<VolumeAttachment>;
   volumes: Informer<PersistentVolume>;
   claims: Informer<PersistentVolumeClaim>;
   drivers: Informer<CSIDriver>;
-  /** Nodes by volume: attachments that are written and not seen yet. */
+  /** Attachments that have been created but not yet seen by the informer: the node, keyed by volume. */
   given: Map<string, string>;
 }
 
@@ -56,7 +58,7 @@ export function keepAttachments(context: ControllerContext): ControlLoop {
       clock.wallMs(),
       spec.attacher === REPLICATED ? 0 : FORCE_DETACH_MS,
     );
-    // With an infinite time, a change of the node's status signals when it has released the volume.
+    // If `leftMs` is infinite, no timer is needed: the Node's status changes when it releases the volume.
     if (leftMs === 0) {
       const options = { preconditions: { uid: metadata.uid ?? '' } };
       await write(term, { verb: 'delete', resource: VOLUME_ATTACHMENTS, name: metadata.name ?? '', options });
@@ -92,7 +94,7 @@ export function keepAttachments(context: ControllerContext): ControlLoop {
   return loop;
 }
 
-/** `node/volume` for each volume of the Pod that may have to be attached. */
+/** Returns a `node/volume` key for each volume of the Pod that may have to be attached. */
 function pairsOf({ claims, volumes }: Copies, pod: Pod): string[] {
   const node = pod.spec?.nodeName ?? '';
   if (node === '') return [];
@@ -103,7 +105,7 @@ function pairsOf({ claims, volumes }: Copies, pod: Pod): string[] {
   });
 }
 
-/** A Pod on the node that uses the volume. */
+/** Finds a Pod on the node that uses the volume and has not terminated. */
 const userOf = (copies: Copies, node: string, volume: string): Pod | undefined =>
   copies.informers.pods
     .byIndex(NODE, node)
@@ -121,7 +123,7 @@ async function attach(
     (given.get(name) ?? node) !== node ||
     attachments.list().some(({ spec }) => spec.source.persistentVolumeName === name && spec.nodeName !== node);
   if (isForOneNode(accessModes) && isElsewhere) {
-    // The end of the other attachment brings this Pod back.
+    // The deletion of the other attachment requeues this Pod's volume.
     const why = "Volume is already exclusively attached to one node and can't be attached to another";
     const message = `Multi-Attach error for volume "${name}" ${why}`;
     const note = { type: 'Warning', reason: 'FailedAttachVolume', message } as const;
@@ -142,8 +144,9 @@ async function attach(
 }
 
 /**
- * The time for which a volume must stay attached; 0: the node no longer uses it. `used`: its name in the node's status. `silentMs`: the
- * time that a silent node has; the copies of a replicated volume refuse its writes by themselves.
+ * Returns how long a volume must stay attached; 0 if the node no longer uses it. `used` is the volume's name in the
+ * Node's status. `silentMs` is the grace period for an unresponsive node; a replicated volume needs none, because its
+ * copies reject that node's writes.
  */
 function inUseForMs(node: Node | undefined, used: string, wallMs: number, silentMs: number): number {
   if (node?.status?.volumesInUse?.includes(used) !== true || isOutOfService(node)) return 0;
@@ -152,7 +155,9 @@ function inUseForMs(node: Node | undefined, used: string, wallMs: number, silent
   return Math.max(0, Date.parse(ready.lastTransitionTime ?? '') + silentMs - wallMs);
 }
 
-/** Returns true if the volume of an attachment exists, of which the copies do not know: they may be behind. */
+/**
+ * Returns true if the attachment's PersistentVolume exists. It asks the API server, because the informer may be behind.
+ */
 async function isStored({ client }: ControllerContext, { spec }: VolumeAttachment): Promise<boolean> {
   try {
     await client.get(PERSISTENT_VOLUMES, spec.source.persistentVolumeName ?? '');
@@ -163,7 +168,7 @@ async function isStored({ client }: ControllerContext, { spec }: VolumeAttachmen
   }
 }
 
-/** The driver's handle of a volume that is gone, as far as its node still uses it. */
+/** Returns the CSI volume handle for a deleted PersistentVolume if the node still reports it in use, otherwise ''. */
 function handleOf({ metadata, spec }: VolumeAttachment, node: Node | undefined): string {
   const { attacher: driver, nodeName } = spec;
   const prefix = volumeInUse(driver, '');
@@ -205,7 +210,7 @@ function follow(copies: Copies, look: (key: string) => void): void {
     given.delete(volume);
     if (type !== 'DELETED') return;
     look(keyOf(attachment));
-    // Pods that wait for the volume on another node.
+    // Requeue the Pods that wait for this volume on another node.
     lookAtUsers(volumes.get(undefined, volume)?.spec?.claimRef ?? {});
   });
 }

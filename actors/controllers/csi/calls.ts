@@ -1,6 +1,7 @@
 /**
- * The controller's part of CSI drivers. In Kubernetes, the driver's sidecars do it (csi-provisioner, csi-attacher,
- * csi-resizer, csi-snapshotter). For a driver without them (sidecars.ts), the leader has a node with the driver do it. docs/volumes.md.
+ * Calls the controller service of CSI drivers. In Kubernetes the driver's sidecars do this (csi-provisioner,
+ * csi-attacher, csi-resizer, csi-snapshotter). For a driver without them (sidecars.ts), the leader makes the calls
+ * through a node that runs the driver. See docs/volumes.md.
  */
 import { ATTACHMENT_FINALIZER } from '#actors/volume-attachment/plan.ts';
 import {
@@ -29,9 +30,10 @@ import type { Informers } from '../informers.ts';
 import { followSidecars, isLeftToSidecar, type Sidecar } from './sidecars.ts';
 
 /**
- * A node whose driver does this part; undefined: none, or a program in the cluster does it (`sidecar`; absent if it was begun here,
- * and no program would end it). `preferred` goes first, then one where the class has its volumes: many drivers make them where
- * they are asked.
+ * Chooses the node through which to call the driver. Returns undefined if no node is able, or if the given `sidecar`
+ * runs in the cluster and does the work. Omit `sidecar` for an operation that began here, which no sidecar would
+ * finish. `preferred` is chosen first, then a node in the class's allowed topologies, because many drivers create a
+ * volume on the node that receives the call.
  */
 export function makerOf(
   informers: Informers,
@@ -41,7 +43,7 @@ export function makerOf(
     sidecar?: Sidecar | undefined;
     preferred?: string | undefined;
     allowed?: readonly TopologySelectorTerm[] | undefined;
-    /** The existing volume that the call is about. Only a node that reaches it is asked. */
+    /** The existing volume that the call is about. Only a node that can access it is chosen. */
     volume?: PersistentVolume | undefined;
   },
 ): string | undefined {
@@ -59,7 +61,8 @@ export function makerOf(
     const node = informers.nodes.get(undefined, name);
     return node !== undefined && isAllowed(of.allowed, node);
   };
-  // The cluster's own volumes are made and deleted by servers: agents may do that only where no server can (src/volumes/records/records.ts).
+  // Prefer a server for replicated volumes: agents may create and delete them only if no server can
+  // (src/volumes/records/records.ts).
   const isServer = (name: string): boolean =>
     informers.nodes.get(undefined, name)?.metadata.labels?.[SERVER_LABEL] !== undefined;
   const server = of.driver === REPLICATED ? able.find((name) => isServer(name)) : undefined;
@@ -67,9 +70,9 @@ export function makerOf(
 }
 
 /**
- * The nodes that reach a volume, ready or not; undefined: any node may be asked. A driver that keeps its volumes on their nodes reports
- * success when it is asked elsewhere to delete one, so the call has to wait for one of these. If none is left in the cluster, another
- * node can still delete what is not local, such as a disk in a zone.
+ * Returns the nodes, ready or not, that can access a volume; undefined if any node will do. A driver with node-local
+ * volumes reports success when asked on another node to delete one, so the call must wait for one of these nodes. If
+ * none is left in the cluster, another node can still delete a volume that is not local, such as a zonal disk.
  */
 function holdersOf({ nodes }: Informers, volume: PersistentVolume | undefined): Set<string> | undefined {
   if (volume?.spec?.nodeAffinity === undefined) return undefined;
@@ -77,7 +80,10 @@ function holdersOf({ nodes }: Informers, volume: PersistentVolume | undefined): 
   return names.length === 0 ? undefined : new Set(names);
 }
 
-/** Calls `changed` when `makerOf` may have another answer: a driver or its sidecars come or go, or a node is ready again or gone. */
+/**
+ * Calls `changed` when the result of `makerOf` may have changed: a driver or its sidecars appeared or disappeared, or a
+ * node became ready or unavailable.
+ */
 export function followDrivers(informers: Informers, changed: () => void): void {
   informers.whole<CSINode>(CSI_NODES).onChange(changed);
   const isUp = (node: Node | undefined): boolean => isConditionTrue(node?.status?.conditions, 'Ready');
@@ -90,7 +96,7 @@ export function followDrivers(informers: Informers, changed: () => void): void {
 const isReady = ({ nodes }: Informers, name: string): boolean =>
   isConditionTrue(nodes.get(undefined, name)?.status?.conditions, 'Ready');
 
-/** A capability as the driver on this node knows it. */
+/** Adapts a volume capability to what the driver on this node supports. */
 export function capabilityOnNode(
   informers: Informers,
   { node, driver }: { node: string; driver: string },
@@ -108,7 +114,10 @@ export async function callDriver(
   return await context.callDriver(call);
 }
 
-/** Attachments that another program made are left alone, and hold up no volume. */
+/**
+ * Returns true if this controller created the VolumeAttachment. Attachments of other programs are left alone and block
+ * no volume.
+ */
 export function isFromHere({ metadata: { name = '', finalizers = [] } }: VolumeAttachment): boolean {
   return isAttachmentName(name) || finalizers.includes(ATTACHMENT_FINALIZER);
 }

@@ -1,6 +1,6 @@
 /**
- * What a new volume begins with: the content of a snapshot or of another claim, in the same namespace. Checked as
- * external-provisioner does it, since a driver knows neither sizes of claims nor namespaces.
+ * Resolves the data source of a new volume: a snapshot or another claim in the same namespace. It makes the same checks
+ * as external-provisioner, since a driver knows neither claim sizes nor namespaces.
  */
 import { abilitiesOf } from '#src/api/csi-volumes.ts';
 import type { CSINode, PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
@@ -27,11 +27,13 @@ type ContentSource = { snapshot: { snapshotId: string } } | { volume: { volumeId
 interface Wanted {
   claim: PersistentVolumeClaim;
   driver: string;
-  /** The node that is asked. */
+  /** The node through which the driver is called. */
   node: string;
 }
 
-/** Undefined: the volume begins empty. Throws while the source cannot be used. */
+/**
+ * Returns the content source for a claim; undefined if the volume starts empty. Throws while the source cannot be used.
+ */
 export async function contentSourceOf(context: ControllerContext, wanted: Wanted): Promise<ContentSource | undefined> {
   const source = claimSourceOf(wanted.claim);
   if (source === undefined) return undefined;

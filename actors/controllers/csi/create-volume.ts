@@ -1,4 +1,7 @@
-/** A new volume from a CSI driver, for a claim: what external-provisioner asks for, and the object that it makes. */
+/**
+ * Provisions a volume for a claim through a CSI driver, with the same request and the same PersistentVolume as
+ * external-provisioner.
+ */
 import { abilitiesOf, capabilitiesOf, CSI_FINALIZER } from '#src/api/csi-volumes.ts';
 import type {
   CSINode,
@@ -19,7 +22,10 @@ import { contentSourceOf } from './content-source.ts';
 
 const PREFIX = 'csi.storage.k8s.io/';
 export const DELETION_SECRET = 'volume.kubernetes.io/provisioner-deletion-secret';
-/** A term of a class expands to each combination of its values. */
+/**
+ * The maximum number of topologies. Each term of a StorageClass's allowedTopologies expands to every combination of its
+ * values.
+ */
 const PLACES_MAX = 1000;
 
 interface Made {
@@ -39,7 +45,7 @@ export async function createVolume(
   const { namespace = '', name = '', uid = '', resourceVersion = '', annotations } = claim.metadata;
   const chosen = annotations?.[SELECTED_NODE];
   const driver = storageClass.provisioner;
-  // The volume's name, by which a driver recognises a second attempt.
+  // The volume's name is derived from the claim's uid, so that the driver recognises a retry.
   const isScratch = driver === REPLICATED && annotations?.[SCRATCH_ANNOTATION] === 'true';
   const volumeName = `${isScratch ? SCRATCH_VOLUME : 'pvc-'}${uid}`;
   const parameters = storageClass.parameters ?? {};
@@ -72,7 +78,7 @@ export async function createVolume(
       parameters: Object.fromEntries(Object.entries(parameters).filter(([key]) => !key.startsWith(PREFIX))),
       secrets,
       ...(source === undefined ? {} : { volumeContentSource: source }),
-      // The node that is asked need not be the one that the Pod gets.
+      // The node that receives the call need not be the node chosen for the Pod.
       ...(chosen === undefined ? placesOf(context, storageClass, node) : topologyOf(context, driver, chosen)),
     },
   })) as Made;
@@ -126,10 +132,13 @@ export async function createVolume(
   };
 }
 
-/** `1Gi`. */
+/** Formats bytes as a binary quantity such as `1Gi`. */
 const binaryText = (bytes: number): string => formatQuantity({ ...parseQuantity(bytes), format: 'BinarySI' });
 
-/** The topology of the Pod's node, for a driver whose volumes cannot be reached from everywhere; {}: any place will do. */
+/**
+ * Returns the accessibility requirements for the Pod's node, if the driver has topology constraints; {} if any location
+ * will do.
+ */
 export function topologyOf({ informers }: ControllerContext, driver: string, node: string): object {
   const csiNode = informers.whole<CSINode>(CSI_NODES).get(undefined, node);
   if (csiNode === undefined || !abilitiesOf(csiNode, driver).includes('topology')) return {};
@@ -142,8 +151,8 @@ export function topologyOf({ informers }: ControllerContext, driver: string, nod
 }
 
 /**
- * The topologies that the class allows, for a claim that waits for no Pod. The topologies of the node that is asked are
- * preferred.
+ * Returns the topologies that the StorageClass allows, for a claim that does not wait for a Pod. The topologies of the
+ * node that receives the call are preferred.
  */
 function placesOf(context: ControllerContext, storageClass: StorageClass, node: string): object {
   const { informers } = context;

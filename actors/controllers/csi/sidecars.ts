@@ -8,7 +8,7 @@ import { SNAPSHOT_GROUP } from '#src/api/snapshots.ts';
 import { REPLICATED } from '#src/api/volume-binding.ts';
 import type { Informers } from '../informers.ts';
 
-/** The annotation that lists the sidecars which run, separated by commas. It takes precedence over Leases. */
+/** The annotation that lists the running sidecars, separated by commas. It takes precedence over Leases. */
 const SIDECARS_ANNOTATION = 'csi.kontiki/sidecars';
 const LEASE_NAMESPACE = 'kube-system';
 
@@ -22,7 +22,7 @@ const LEASE_PREFIXES = {
 
 export type Sidecar = keyof typeof LEASE_PREFIXES;
 
-/** Returns true if a sidecar does this part for the driver. The built-in driver has none. */
+/** Returns true if the given sidecar runs for the driver and does this work. The built-in driver has no sidecars. */
 export function isLeftToSidecar(informers: Informers, driver: string, sidecar: Sidecar): boolean {
   if (driver === REPLICATED) return false;
   const listed = listedIn(informers.whole(CSI_DRIVERS).get(undefined, driver));
@@ -31,7 +31,7 @@ export function isLeftToSidecar(informers: Informers, driver: string, sidecar: S
   return informers.leases.get(LEASE_NAMESPACE, lease) !== undefined;
 }
 
-/** Calls `changed` when `isLeftToSidecar` may have another answer. */
+/** Calls `changed` when the result of `isLeftToSidecar` may have changed. */
 export function followSidecars(informers: Informers, changed: () => void): void {
   informers.whole(CSI_DRIVERS).onChange(changed);
   informers.leases.onChange((type, { metadata }) => {
@@ -39,12 +39,16 @@ export function followSidecars(informers: Informers, changed: () => void): void 
   });
 }
 
-/** Four times the duration of that controller's Lease. */
+/**
+ * The time without a Lease renewal after which an external snapshot-controller counts as stopped: four times the
+ * Lease's duration.
+ */
 const SILENT_MS = 60_000;
 
 /**
- * Returns for how long a snapshot-controller in the cluster can be taken to do its work; 0: none runs. It serves all drivers, the
- * built-in one too, so the Lease that stays when it is uninstalled counts only while it is renewed.
+ * Returns how much longer an external snapshot-controller can be assumed to be running; 0 if none runs. It serves all
+ * drivers, including the built-in one, and its Lease remains after it is uninstalled, so the Lease counts only while it
+ * is renewed.
  */
 export function otherSnapshotControllerMs(informers: Informers, nowMs: number): number {
   const definition = informers.whole(CUSTOM_RESOURCE_DEFINITIONS).get(undefined, `volumesnapshots.${SNAPSHOT_GROUP}`);

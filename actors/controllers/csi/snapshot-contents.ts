@@ -1,6 +1,6 @@
 /**
- * What the driver is asked for a VolumeSnapshotContent: to take the snapshot, whether it is ready, to delete it. In
- * Kubernetes the driver's csi-snapshotter sidecar asks; where it runs, this is left to it. After
+ * Makes the CSI calls for a VolumeSnapshotContent: creating the snapshot, polling its readiness, and deleting it. In
+ * Kubernetes the driver's csi-snapshotter sidecar does this, and where that sidecar runs the work is left to it. After
  * external-snapshotter/pkg/sidecar-controller, 8.
  */
 import { writeAlways } from '#src/api/always-written.ts';
@@ -31,19 +31,25 @@ import { callDriver, makerOf, secretOf } from './calls.ts';
 import { isLeftToSidecar } from './sidecars.ts';
 
 const PREFIX = 'csi.storage.k8s.io/';
-/** An annotation of a content: the node affinity of its volume as JSON. A snapshot often outlives its volume. */
+/**
+ * The annotation of a VolumeSnapshotContent that holds its volume's node affinity as JSON, because a snapshot often
+ * outlives its volume.
+ */
 const NODE_AFFINITY = 'csi.kontiki/node-affinity';
-/** A driver that hangs holds up its own snapshots, and not those of others. */
+/** The maximum number of concurrent calls per driver, so that a hanging driver blocks only its own snapshots. */
 const DRIVER_CALLS_MAX = 8;
 const BUSY_MS = 1_000;
-/** A call that failed is repeated after this, and after twice as long each time. */
+/** The first retry delay after a failed call. It doubles with each failure. */
 const RETRY_MIN_MS = 500;
 const RETRY_MAX_MS = 60_000;
-/** A driver that is still at work is asked again after a tenth of the snapshot's age, within these. */
+/**
+ * The bounds of the polling interval for a snapshot that is not ready yet. The interval is a tenth of the snapshot's
+ * age.
+ */
 const READY_MIN_MS = 1_000;
 const READY_MAX_MS = 60_000;
 
-/** What a step needs: the context, and the term under which it writes. */
+/** The controller context and the leader term under which a snapshot step writes. */
 export interface Duty {
   readonly context: ControllerContext;
   readonly term: number;
@@ -58,7 +64,10 @@ interface Snapshot {
 
 export interface ContentDuty {
   serve(duty: Duty, content: VolumeSnapshotContent): Promise<void>;
-  /** Contents that a driver would have to be asked for, which is on no node now or has a program for that. */
+  /**
+   * The names of the contents that need a driver call which cannot be made now, because the driver is on no node or has
+   * its own sidecar.
+   */
   waiting(): Iterable<string>;
   forget(name: string): void;
 }
@@ -70,7 +79,10 @@ export function createContentDuty(
   const { clock, informers } = context;
   const waiting = new Set<string>();
   const calls = new Map<string, number>();
-  /** By name: until `untilMs` (monotonic) a content is not asked for again, unless it is deleted. Its own writes come back, too. */
+  /**
+   * Back-off state, keyed by content name. Until `untilMs` (monotonic) the driver is not called again unless the
+   * content is deleted. This is needed because the controller's own writes also requeue the content.
+   */
   const resting = new Map<string, { failures: number; untilMs: number; isEnding: boolean }>();
 
   const serve = async (duty: Duty, content: VolumeSnapshotContent): Promise<void> => {
@@ -82,12 +94,12 @@ export function createContentDuty(
     const affinity = volume?.spec?.nodeAffinity;
     const isNoted = content.metadata.annotations?.[NODE_AFFINITY] !== undefined;
     if (affinity !== undefined && !isNoted && !isEnding && driver !== REPLICATED) {
-      // The write brings the content back.
+      // The watch event of this write requeues the content.
       await patch(duty, content, { metadata: { annotations: { [NODE_AFFINITY]: JSON.stringify(affinity) } } });
       return;
     }
     if (!isWanted(content)) return;
-    // The driver may be long gone.
+    // A retained snapshot needs no driver call, and the driver may have been uninstalled long ago.
     if (isEnding && deletionPolicy === 'Retain' && !isLeftToSidecar(informers, driver, 'csi-snapshotter'))
       return await release(duty, content);
     const node = makerOf(informers, { driver, ability: 'snapshot', sidecar: 'csi-snapshotter', volume });
@@ -131,15 +143,15 @@ export function createContentDuty(
 /** Returns true if the driver has something to do for this content. */
 function isWanted({ metadata, spec, status }: VolumeSnapshotContent): boolean {
   const { deletionTimestamp, annotations = {}, finalizers = [] } = metadata;
-  // Nobody wants a snapshot any more that was deleted before it was taken.
+  // A snapshot that was deleted before it was taken no longer needs to be taken.
   const isVain = annotations[BEING_DELETED] !== undefined && spec.source.snapshotHandle === undefined;
   if (deletionTimestamp === undefined) return status?.readyToUse !== true && !isVain;
-  // A content that is deleted while its snapshot exists is kept for it.
+  // A deleted content is retained for as long as its VolumeSnapshot exists.
   const isUnbound = spec.source.snapshotHandle !== undefined && (spec.volumeSnapshotRef.uid ?? '') === '';
   return finalizers.includes(CONTENT_IS_BOUND) && (isUnbound || annotations[BEING_DELETED] !== undefined);
 }
 
-/** The volume of which the snapshot is taken; if that is gone, one with its node affinity. */
+/** Returns the snapshot's source volume. If that is deleted, returns a placeholder with the same node affinity. */
 function volumeOf(
   { informers }: ControllerContext,
   { metadata, spec }: VolumeSnapshotContent,
@@ -158,11 +170,14 @@ function volumeOf(
     writeAlways(typeName, object);
     return object as unknown as PersistentVolume;
   } catch {
-    return undefined; // The annotation was overwritten, and says nothing.
+    return undefined; // The annotation was overwritten with an invalid value.
   }
 }
 
-/** `atWork`: the driver has to be asked again. A failure is recorded in the content's status and its Events. */
+/**
+ * Makes the driver call that a content needs. `atWork` means that the driver must be polled again. A failure is
+ * recorded in the content's status and as an Event.
+ */
 async function ask(duty: Duty, content: VolumeSnapshotContent, node: string): Promise<'done' | 'atWork' | 'failed'> {
   const isEnding = content.metadata.deletionTimestamp !== undefined;
   try {
@@ -177,7 +192,7 @@ async function ask(duty: Duty, content: VolumeSnapshotContent, node: string): Pr
     const subject = { ...content, apiVersion: `${SNAPSHOT_GROUP}/v1`, kind: 'VolumeSnapshotContent' };
     duty.context.recorder('csi-snapshotter').record(subject, { type: 'Warning', reason, message });
     if (content.status?.error?.message !== message) {
-      // Writing has made it another object, so its status is set by a patch.
+      // Earlier writes have changed the content's resourceVersion, so set the status with a patch.
       const time = formatTime(duty.context.clock.wallMs());
       const status = { error: { message, time }, ...(isEnding ? {} : { readyToUse: false }) };
       await patch(duty, content, { status }, 'status');
@@ -193,7 +208,7 @@ function failureOf({ spec }: VolumeSnapshotContent, error: unknown): string {
     : `Failed to check and update snapshot content: failed to take snapshot of the volume ${volumeHandle}: ${messageOf(error)}`;
 }
 
-/** Returns true if the snapshot is ready. */
+/** Creates or looks up the snapshot in the driver, and returns true if it is ready. */
 async function take(duty: Duty, content: VolumeSnapshotContent, node: string): Promise<boolean> {
   const { context } = duty;
   const { snapshotHandle } = content.spec.source;
@@ -213,7 +228,7 @@ async function take(duty: Duty, content: VolumeSnapshotContent, node: string): P
   return found.readyToUse;
 }
 
-/** Has the snapshot taken. The driver knows a repetition by its name. */
+/** Calls CreateSnapshot. The driver recognises a retry by the snapshot's name. */
 async function create(duty: Duty, content: VolumeSnapshotContent, node: string): Promise<Snapshot> {
   const { context } = duty;
   const { driver, source, volumeSnapshotRef, volumeSnapshotClassName: name = '' } = content.spec;
@@ -226,7 +241,7 @@ async function create(duty: Duty, content: VolumeSnapshotContent, node: string):
     parameters: Object.fromEntries(parameters),
     secrets: await secretOf(context, snapshotClass && snapshotSecretOf(snapshotClass, content)),
   };
-  // A later deletion of the content then knows that the driver may hold a snapshot for it.
+  // Mark the content first, so that a later deletion knows that the driver may hold a snapshot for it.
   if (content.metadata.annotations?.[BEING_CREATED] === undefined)
     await patch(duty, content, { metadata: { annotations: { [BEING_CREATED]: 'yes' } } });
   const done = () => patch(duty, content, { metadata: { annotations: { [BEING_CREATED]: null } } });
@@ -242,11 +257,11 @@ async function create(duty: Duty, content: VolumeSnapshotContent, node: string):
   }
 }
 
-/** The driver has refused, and is no longer working on it. */
+/** Returns true for a final gRPC error, after which the driver is no longer working on the request. */
 const isRefusal = (error: unknown): boolean =>
   /rpc error: code = (?!ABORTED|CANCELLED|DEADLINE_EXCEEDED|UNAVAILABLE)/.test(messageOf(error));
 
-/** A snapshot that the driver has already. One that cannot list them is believed to have it. */
+/** Looks up an existing snapshot in the driver. A driver that cannot list snapshots is assumed to have it. */
 async function find(
   context: ControllerContext,
   { content, node, snapshotHandle }: { content: VolumeSnapshotContent; node: string; snapshotHandle: string },
@@ -268,12 +283,12 @@ async function find(
   return found;
 }
 
-/** Deletes the data, and lets the content go. */
+/** Deletes the snapshot in the driver, and removes the content's finalizer. */
 async function remove(duty: Duty, content: VolumeSnapshotContent, node: string): Promise<void> {
   const { context } = duty;
   const { metadata, spec, status } = content;
   let snapshotId = status?.snapshotHandle ?? spec.source.snapshotHandle;
-  // It was asked for, and the answer was lost: the driver gives its id again.
+  // The response to CreateSnapshot was lost. Repeat the call to learn the snapshot's id.
   if (snapshotId === undefined && metadata.annotations?.[BEING_CREATED] !== undefined)
     snapshotId = await create(duty, content, node).then(
       (one) => one.snapshotId,
@@ -318,7 +333,10 @@ async function patch(
   });
 }
 
-/** The Secret that a class names for its snapshots; the names may have variables. */
+/**
+ * Returns the Secret reference that a VolumeSnapshotClass specifies, with the variables in its name and namespace
+ * expanded.
+ */
 export function snapshotSecretOf(
   { parameters = {} }: VolumeSnapshotClass,
   { metadata, spec }: VolumeSnapshotContent,

@@ -1,10 +1,10 @@
 /**
- * Manages volume snapshots, as snapshot-controller does in Kubernetes: each VolumeSnapshot gets a content,
- * which represents the data at the driver, and then shows the content's status. If that program runs in the cluster, this loop
- * leaves its part to it. The kinds are custom resources, which a cluster may lack, so that only their names are held in memory:
- * the objects are read when something about them has changed.
+ * Manages volume snapshots, as snapshot-controller does in Kubernetes. Each VolumeSnapshot gets a
+ * VolumeSnapshotContent, which represents the data in the driver, and mirrors that content's status. If
+ * snapshot-controller runs in the cluster, this loop leaves that work to it. The kinds are custom resources, which a
+ * cluster may lack, so only their names are cached and an object is read when it changes.
  * After external-snapshotter/pkg/common-controller, 8.
- * Read next: snapshot-contents.ts (what the driver is asked).
+ * Read next: snapshot-contents.ts (the driver calls).
  */
 import { formatTime } from '#src/api/object.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
@@ -45,9 +45,15 @@ import { followDrivers } from './calls.ts';
 import { otherSnapshotControllerMs } from './sidecars.ts';
 import { createContentDuty, snapshotSecretOf, type Duty } from './snapshot-contents.ts';
 
-/** Most of them may wait for a driver; snapshot-contents.ts sees to it that one driver has not all. */
+/**
+ * The number of workers. Most may be waiting for a driver; snapshot-contents.ts keeps one driver from occupying all of
+ * them.
+ */
 const WORKERS = 64;
-/** What a snapshot is waiting for may appear without a watch event. */
+/**
+ * The bounds of the retry delay for a failed snapshot. Retries use a timer, because the cause may clear without a watch
+ * event.
+ */
 const RETRY_MIN_MS = 1_000;
 const RETRY_MAX_MS = 60_000;
 const API_VERSION = `${SNAPSHOT_GROUP}/v1`;
@@ -59,7 +65,7 @@ export function keepSnapshots(context: ControllerContext): ControlLoop {
   const { informers, client } = context;
   const claims = informers.whole<PersistentVolumeClaim>(VOLUME_CLAIMS);
   const names = new Map<Subject, Informer<MetadataOnly>>();
-  /** Snapshots by the names of their contents. */
+  /** The key of each VolumeSnapshot, keyed by the name of its content. */
   const bound = new Map<string, string>();
   const look = (subject: Subject, key: string): void => loop.look(keyFor(subject, key));
   const contents = createContentDuty(context, (name, delayMs) => loop.lookAfter(keyFor('content', name), delayMs));
@@ -71,7 +77,7 @@ export function keepSnapshots(context: ControllerContext): ControlLoop {
     const duty = { context, term };
     const otherMs = otherSnapshotControllerMs(informers, context.clock.wallMs());
     const isOurs = otherMs === 0;
-    // What the other controller leaves is ours once it has gone.
+    // Recheck later, to take over the work if the external snapshot-controller stops.
     if (!isOurs) loop.lookAfter(key, otherMs);
     if (subject === 'claim') {
       const claim = claims.get(namespace, name);
@@ -81,7 +87,7 @@ export function keepSnapshots(context: ControllerContext): ControlLoop {
       if (snapshot === undefined) return;
       const of = contentNameOf(snapshot);
       const content = await findStored<VolumeSnapshotContent>(client, SNAPSHOT_CONTENTS, { name: of });
-      // Forgotten when the content goes.
+      // The entry is removed when the content is deleted.
       if (content !== undefined) bound.set(of, objectKey(snapshot));
       const trouble = await keepSnapshot(duty, snapshot, content);
       if (trouble !== undefined) loop.lookAfter(key, retryAfterMs(context, trouble));
@@ -93,7 +99,7 @@ export function keepSnapshots(context: ControllerContext): ControlLoop {
       const isNext = isOurs && (await keepContent(duty, content));
       const { volumeSnapshotRef: of } = content.spec;
       if (isOurs) look('snapshot', `${of.namespace}/${of.name}`);
-      // A write of the content brings it back.
+      // If the content was just written, its watch event requeues it.
       if (!isNext) await contents.serve(duty, content);
     }
   };
@@ -128,7 +134,9 @@ export function keepSnapshots(context: ControllerContext): ControlLoop {
       end();
     };
   });
-  /** A snapshot that was taken away by force may have left its claim held. */
+  /**
+   * Requeues the protected claims of a namespace, since a force-deleted snapshot may have left its finalizer on one.
+   */
   const lookAtSources = (namespace: string): void => {
     for (const claim of claims.byIndex(NAMESPACE, namespace)) if (isHeld(claim)) look('claim', objectKey(claim));
   };
@@ -148,7 +156,7 @@ export function keepSnapshots(context: ControllerContext): ControlLoop {
 const isHeld = ({ metadata }: PersistentVolumeClaim): boolean =>
   metadata.finalizers?.includes(CLAIM_IS_SOURCE) === true;
 
-/** Lets a claim go of which no snapshot is being taken any more. */
+/** Removes the snapshot finalizer from a claim once no snapshot of it is being taken. */
 async function releaseClaim({ context, term }: Duty, claim: PersistentVolumeClaim): Promise<void> {
   if (!isHeld(claim)) return;
   const { namespace = '', name = '', uid = '' } = claim.metadata;
@@ -170,7 +178,7 @@ async function releaseClaim({ context, term }: Duty, claim: PersistentVolumeClai
   });
 }
 
-/** Returns the time since when it is in trouble; undefined: all is well. */
+/** Reconciles a VolumeSnapshot. Returns the time at which its current error began, or undefined if it has none. */
 async function keepSnapshot(
   duty: Duty,
   snapshot: VolumeSnapshot,
@@ -186,7 +194,7 @@ async function keepSnapshot(
   if (finalizers.size > (metadata.finalizers?.length ?? 0)) {
     const object = { ...snapshot, metadata: { ...metadata, finalizers: [...finalizers] } };
     await context.write(term, { verb: 'update', resource: SNAPSHOTS, object });
-    return undefined; // The change brings it back.
+    return undefined; // The watch event of this write requeues the snapshot.
   }
   try {
     const its = content === undefined ? await makeContent(duty, snapshot) : await bindContent(duty, snapshot, content);
@@ -198,7 +206,7 @@ async function keepSnapshot(
   }
 }
 
-/** After half of the time for which it is in trouble. */
+/** Returns the retry delay for a failing snapshot: half of the time since its error began, within the bounds. */
 function retryAfterMs({ clock }: ControllerContext, since: string): number {
   return Math.min(Math.max((clock.wallMs() - Date.parse(since)) / 2, RETRY_MIN_MS), RETRY_MAX_MS);
 }
@@ -214,7 +222,10 @@ class Trouble extends Fault {
 const failed = (why: string): Trouble =>
   new Trouble('SnapshotContentCreationFailed', `Failed to create snapshot content with error ${why}`);
 
-/** The content of a snapshot of a claim; undefined: its default class was written first, which brings it back. Faults: Trouble. */
+/**
+ * Creates the content for a snapshot of a claim. Returns undefined if the default class had to be written to the
+ * snapshot first, which requeues it. Faults: `Trouble`.
+ */
 async function makeContent(duty: Duty, snapshot: VolumeSnapshot): Promise<VolumeSnapshotContent | undefined> {
   const { context, term } = duty;
   const { metadata, spec, status } = snapshot;
@@ -265,7 +276,7 @@ async function makeContent(duty: Duty, snapshot: VolumeSnapshot): Promise<Volume
   return made as VolumeSnapshotContent;
 }
 
-/** The volume that a snapshot is to be taken of. Faults: Trouble. */
+/** Returns the claim and the volume that a snapshot is to be taken of. Faults: `Trouble`. */
 function sourceOf(
   { informers }: ControllerContext,
   { namespace, name }: { namespace: string; name: string },
@@ -284,7 +295,7 @@ function sourceOf(
   return { claim, volume };
 }
 
-/** The class that a snapshot names, or the default one of the driver. Faults: Trouble. */
+/** Returns the VolumeSnapshotClass that a snapshot names, or the driver's default class. Faults: `Trouble`. */
 async function classFor({ context }: Duty, { spec }: VolumeSnapshot, driver: string): Promise<VolumeSnapshotClass> {
   const { client } = context;
   const name = spec.volumeSnapshotClassName;
@@ -309,7 +320,7 @@ async function classFor({ context }: Duty, { spec }: VolumeSnapshot, driver: str
   throw failed(`${defaults.length} default snapshot classes were found for the driver ${driver}: ${all}`);
 }
 
-/** Gives a content that was made by hand to its snapshot. Faults: Trouble, when it is not for this one. */
+/** Binds a pre-provisioned content to its snapshot. Faults: `Trouble`, if the content refers to another snapshot. */
 async function bindContent(
   { context, term }: Duty,
   { metadata, spec }: VolumeSnapshot,
@@ -338,7 +349,7 @@ async function bindContent(
   })) as VolumeSnapshotContent;
 }
 
-/** The snapshot shows what is known of its content. */
+/** Copies the content's status into the snapshot's status. */
 async function showContent(duty: Duty, snapshot: VolumeSnapshot, content: VolumeSnapshotContent): Promise<void> {
   const { context } = duty;
   const { creationTime, readyToUse = false, restoreSize, error } = content.status ?? {};
@@ -363,7 +374,7 @@ async function showContent(duty: Duty, snapshot: VolumeSnapshot, content: Volume
 const binaryText = (bytes: number | bigint): string =>
   formatQuantity({ ...parseQuantity(String(bytes)), format: 'BinarySI' });
 
-/** Returns the time since when it is so. */
+/** Reports an error in the snapshot's status and as an Event. Returns the time at which that error began. */
 async function showTrouble(duty: Duty, snapshot: VolumeSnapshot, { reason, message }: Trouble): Promise<string> {
   recordEvent(duty.context, snapshot, { type: 'Warning', reason, message });
   const now = formatTime(duty.context.clock.wallMs());
@@ -373,7 +384,7 @@ async function showTrouble(duty: Duty, snapshot: VolumeSnapshot, { reason, messa
   return now;
 }
 
-/** Returns true if the status was another one. */
+/** Writes the snapshot's status if it differs, and returns true if it did. */
 async function writeStatus(
   { context, term }: Duty,
   snapshot: VolumeSnapshot,
@@ -388,7 +399,7 @@ async function writeStatus(
   return true;
 }
 
-/** A snapshot goes when its content has gone, if that goes with it. */
+/** Finalizes a deleted snapshot. With deletionPolicy Delete, the snapshot remains until its content is deleted. */
 async function endSnapshot(
   duty: Duty,
   snapshot: VolumeSnapshot,
@@ -405,7 +416,7 @@ async function endSnapshot(
   if (its !== undefined && isUsed && finalizers.includes(SNAPSHOT_IS_SOURCE)) {
     const message = 'Snapshot is being used to restore a PVC';
     recordEvent(context, snapshot, { type: 'Warning', reason: 'SnapshotDeletePending', message });
-    return; // The end of that work brings it back.
+    return; // The snapshot is requeued when the restore finishes.
   }
   if (its !== undefined) await markDeleted(duty, its);
   const goesAlong = its?.spec.deletionPolicy === 'Delete';
@@ -421,7 +432,7 @@ async function endSnapshot(
   await context.write(term, { verb: 'update', resource: SNAPSHOTS, object });
 }
 
-/** Says on a content that its data may go with it. Returns true if that is new. */
+/** Annotates a content to allow the deletion of its data. Returns true if the annotation is new. */
 async function markDeleted({ context, term }: Duty, { metadata }: VolumeSnapshotContent): Promise<boolean> {
   if (metadata.annotations?.[BEING_DELETED] !== undefined) return false;
   const { name = '', uid = '' } = metadata;
@@ -430,7 +441,7 @@ async function markDeleted({ context, term }: Duty, { metadata }: VolumeSnapshot
   return true;
 }
 
-/** What the controller of snapshots does with a content. Returns true if the content has changed by that. */
+/** Reconciles a content as snapshot-controller does. Returns true if that changed the content. */
 async function keepContent(duty: Duty, content: VolumeSnapshotContent): Promise<boolean> {
   const { context, term } = duty;
   const { metadata, spec } = content;
@@ -444,7 +455,7 @@ async function keepContent(duty: Duty, content: VolumeSnapshotContent): Promise<
   if (uid === '') return false;
   const snapshot = await findStored<VolumeSnapshot>(context.client, SNAPSHOTS, { namespace, name });
   if (snapshot?.metadata.uid === uid) return false;
-  // The content itself stays until a user deletes it: a snapshot that is missing may come back from a backup.
+  // The content itself remains until a user deletes it, because a missing snapshot may be restored from a backup.
   return await markDeleted(duty, content);
 }
 

@@ -1,4 +1,7 @@
-/** VolumeAttachments of drivers that have no csi-attacher. Decided in actors/volume-attachment/plan.ts. */
+/**
+ * The controller for VolumeAttachments of drivers that have no csi-attacher. The decisions are in
+ * actors/volume-attachment/plan.ts.
+ */
 import {
   ATTACHMENT_FINALIZER,
   type AttachmentFacts,
@@ -88,8 +91,9 @@ function attacherOf(informers: Informers, { metadata, spec }: VolumeAttachment):
     .whole<CSINode>(CSI_NODES)
     .list()
     .flatMap((one) => abilitiesOf(one, driver));
-  // Only the controller part of a driver can say that its volumes need no attaching. Where no node reaches that part, it runs
-  // with an attacher sidecar, now or later. A driver that attaches volumes and is temporarily unavailable is waited for, too.
+  // Only a driver's controller service can report that its volumes need no attaching. If no node can reach that
+  // service, the driver is assumed to have an attacher sidecar, now or later. The controller also waits for a driver
+  // that attaches volumes but is temporarily unavailable.
   const needsNone = abilities.length > 0 && !abilities.includes('attach');
   return { is: needsNone && !isLeftToSidecar(informers, driver, 'csi-attacher') ? 'nobody' : 'cluster' };
 }
@@ -110,7 +114,10 @@ async function requestOf(act: Act<VolumeAttachment>) {
   return { volume, driver, request: { volumeId: volumeHandle, nodeId, secrets } };
 }
 
-/** Never '': a driver that is asked to detach from no node detaches from all. */
+/**
+ * Returns the driver's id of the node. It throws rather than return '', because a detach call without a node id
+ * detaches from all nodes.
+ */
 function nodeIdOf({ spec: { attacher, nodeName } }: VolumeAttachment, informers: Informers): string {
   const { drivers = [] } = informers.whole<CSINode>(CSI_NODES).get(undefined, nodeName)?.spec ?? {};
   const id = drivers.find(({ name }) => name === attacher)?.nodeID;
@@ -118,7 +125,7 @@ function nodeIdOf({ spec: { attacher, nodeName } }: VolumeAttachment, informers:
   return id;
 }
 
-/** A driver that comes may do what was waited for. */
+/** Wakes the VolumeAttachments when a driver appears, since they may have been waiting for it. */
 function byCsiNodes(): Wake {
   return (informers, wake) => {
     followDrivers(informers, () => {

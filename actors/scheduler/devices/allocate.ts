@@ -1,7 +1,7 @@
 /**
- * Chooses devices of a node for the claims of a Pod by backtracking: takes the first devices that suit, and gives them back
- * when the remaining requests find none. Pure.
- * Source: KEP-4381, KEP-4816 (a list to choose from), KEP-4815 (counters), KEP-5055 (taints).
+ * Allocates a node's devices to the claims of a Pod by backtracking: it picks the first suitable devices, and undoes a
+ * pick if the remaining requests cannot be satisfied. Pure.
+ * Source: KEP-4381, KEP-4816 (prioritized alternatives), KEP-4815 (counters), KEP-5055 (taints).
  */
 import { compileSelector, selects, splitName } from '#src/api/cel/device-selector.ts';
 import { tolerates } from '#src/api/node-fit.ts';
@@ -19,24 +19,25 @@ import type { Node } from '#src/api/objects/node.ts';
 import { compareQuantity, parseQuantity } from '#src/api/quantity.ts';
 import { commonPlace, type DevicePools, type PooledDevice } from './pools.ts';
 
-/** Devices of one claim, as in Kubernetes. */
+/** The maximum number of devices per claim, as in Kubernetes. */
 export const CLAIM_DEVICES_MAX = 32;
 /**
- * Devices re-examined for one Pod on one node, after backtracking: a few milliseconds. Without the limit, a
- * claim that no combination fits would be tried for hours. A claim that gets the first suitable devices may examine any number.
+ * The maximum number of devices re-examined after backtracking for one Pod on one node, which takes a few milliseconds.
+ * Without the limit, an unsatisfiable claim could be searched for hours. The limit does not apply before the first
+ * backtrack.
  */
 export const TRIES_MAX = 10_000;
 
 export interface Stock {
   readonly pools: DevicePools;
   deviceClass(name: string): DeviceClass | undefined;
-  /** The device is allocated to a claim, or is about to be. */
+  /** Returns true if the device is allocated to a claim, or is about to be. */
   isTaken(id: string): boolean;
 }
 
 export type Allocated =
   | { readonly results: readonly AllocationResult[] }
-  /** `isGivenUp`: there were more combinations than are tried. */
+  /** `isGivenUp` is true if the search stopped at its limit before it had tried all combinations. */
   | { readonly why: string; readonly isGivenUp: boolean };
 
 type Wish = ExactDeviceRequest | DeviceSubRequest;
@@ -46,7 +47,7 @@ interface Option {
   /** The name of the request, with that of the alternative: `gpu`, `gpu/large`. */
   readonly name: string;
   readonly wish: Wish;
-  /** Looks at devices that others use, and takes none. */
+  /** True for admin access, which can use devices that are already allocated and does not reserve them. */
   readonly isAdmin: boolean;
   /** The constraints of the claim that apply to this request. */
   readonly constraints: readonly Constraint[];
@@ -58,7 +59,10 @@ interface Pick {
   readonly device: PooledDevice;
 }
 
-/** Returns one result for each claim, in the same order, or the reason why there is none (`why`, which completes "2 …"). */
+/**
+ * Allocates devices for the claims on a node. Returns one result per claim, in the same order, or the reason for the
+ * failure (`why`, which follows a node count in the FailedScheduling message).
+ */
 export function allocate(claims: readonly ResourceClaim[], node: Node, stock: Stock): Allocated {
   const search = new Search(claims, node, stock);
   return search.run() ? { results: search.results() } : { why: search.why, isGivenUp: search.isGivenUp };
@@ -74,7 +78,7 @@ class Search {
   readonly #suitable = new Map<Wish, readonly PooledDevice[]>();
   readonly #picks: Pick[] = [];
   readonly #taken = new Set<string>();
-  /** The amounts that are left of shared counters, by pool. */
+  /** The remaining amounts of the shared counters, keyed by pool. */
   readonly #left = new Map<string, Map<string, number>>();
   #tries = 0;
   #hasGivenBack = false;
@@ -131,7 +135,7 @@ class Search {
     if (this.#hasGivenBack) this.#tries += from.length;
     const has = this.#picks.reduce((sum, pick) => (pick.claim === claim ? sum + 1 : sum), 0);
     if (this.isGivenUp || has + count > CLAIM_DEVICES_MAX) return false;
-    // A device that cannot be taken now cannot be taken after more picks either, so too few devices end the search at once.
+    // A device that is unavailable now stays unavailable after more picks, so stop at once if too few remain.
     const left = from.filter((device) => this.#canTake(option, device));
     for (const [index, device] of left.entries()) {
       if (left.length - index < count || this.isGivenUp) return false;
@@ -228,7 +232,10 @@ function isTolerated({ tolerations = [] }: Wish, taints: PooledDevice['device'][
   );
 }
 
-/** The whole device is given, so what is asked for has to be no more than it has. */
+/**
+ * Returns true if the device has the requested capacity. Devices are allocated whole, so each request is compared with
+ * the total.
+ */
 function hasCapacity({ capacity }: Wish, offered: PooledDevice['device']['capacity'] = {}): boolean {
   return Object.entries(capacity?.requests ?? {}).every(([name, wanted]) => {
     const value = offered[name]?.value;
@@ -248,7 +255,9 @@ function resultOf({ option, device }: Pick): NonNullable<NonNullable<AllocationR
   };
 }
 
-/** The configuration of the classes comes first: that of the claim comes later and overrides it. */
+/**
+ * Returns the configuration of an allocation. That of the DeviceClasses comes first, so that the claim's overrides it.
+ */
 function configOf({ spec }: ResourceClaim, picks: readonly Pick[], stock: Stock): DeviceAllocationConfiguration[] {
   const options = new Map(picks.map(({ option }) => [option.name, option]));
   const fromClass = [...options.values()].flatMap(({ name, wish }) =>
@@ -274,9 +283,12 @@ class Constraint {
   readonly #requests: readonly string[];
   readonly #attribute: string;
   readonly #isMatch: boolean;
-  /** Values as text: thousands of devices are looked at for one claim. Undefined: the device does not have the attribute. */
+  /**
+   * Caches each device's attribute value as text, since thousands of devices are examined for one claim. Undefined
+   * means that the device lacks the attribute.
+   */
   readonly #values = new Map<PooledDevice, string | undefined>();
-  /** The attribute's values of the chosen devices, the last choice last. */
+  /** The attribute values of the chosen devices, in the order of choice. */
   readonly #chosen: (string | undefined)[] = [];
 
   constructor({ requests = [], matchAttribute, distinctAttribute = '' }: DeviceConstraint) {
@@ -285,7 +297,7 @@ class Constraint {
     this.#isMatch = matchAttribute !== undefined;
   }
 
-  /** `request`: `gpu`, or `gpu/large` where one of several was chosen. */
+  /** Returns true if the constraint applies to a request such as `gpu`, or to an alternative such as `gpu/large`. */
   concerns(request: string): boolean {
     const [whole = ''] = request.split('/');
     return this.#requests.length === 0 || this.#requests.includes(request) || this.#requests.includes(whole);

@@ -1,4 +1,4 @@
-/** Puts on record which devices the claims of Pods have, and for whom: before the Pods are bound. */
+/** Writes the allocations and reservations of the Pods' ResourceClaims before the Pods are bound. */
 import { isApiError } from '#src/api/api-error.ts';
 import { CLAIM_PROTECTION } from '#src/api/device-claims.ts';
 import { formatTime } from '#src/api/object.ts';
@@ -14,7 +14,9 @@ import { RESOURCE_CLAIMS } from './copies.ts';
 import { type Devices, PODS_OF_CLAIM_MAX } from './devices.ts';
 
 export interface ClaimWriter {
-  /** Returns those whose claims are all theirs; `failed` is called for the others. */
+  /**
+   * Reserves the claims, and returns the bindings whose claims were all reserved. `failed` is called for the others.
+   */
   reserve(
     bindings: readonly Binding[],
     errand: Errand,
@@ -22,7 +24,7 @@ export interface ClaimWriter {
   ): Promise<Binding[]>;
 }
 
-/** The Pods that are to get each claim, by the claim's `namespace/name`. */
+/** The Pods for which each claim is to be reserved, keyed by the claim's `namespace/name`. */
 type Users = ReadonlyMap<string, ReadonlySet<PodInfo>>;
 
 export function createClaimWriter(setup: { client: Client; clock: Clock; log: Log; devices: Devices }): ClaimWriter {
@@ -41,7 +43,10 @@ export function createClaimWriter(setup: { client: Client; clock: Clock; log: Lo
     return errors;
   };
 
-  /** Returns the Pods whose claims were refused, with the errors. Throws when it is unknown whether something was written. */
+  /**
+   * Returns the Pods whose claim writes were rejected, with the errors. Throws if it is unknown whether a write took
+   * effect.
+   */
   const writeClaims = async (users: Users, term: number): Promise<Map<PodInfo, Error>> => {
     const errors = await writeAll(protectionWrites(users, devices), term);
     const { writes, refused } = reservations({ users, devices, errors, wallMs: clock.wallMs() });
@@ -62,8 +67,8 @@ export function createClaimWriter(setup: { client: Client; clock: Clock; log: Lo
   };
 
   /**
-   * Each write is for one state of its claim, so that the answer to a later one shows that an earlier one has happened or never
-   * will. A new leader begins with all that the last one has written, and need not know.
+   * Each write is conditional on one version of its claim, so the response to a retry shows whether an earlier attempt
+   * took effect or never will. A new leader starts with all writes of the previous one, so it need not resolve them.
    */
   const write = async (users: Users, errand: Errand): Promise<Map<PodInfo, Error>> => {
     const onDoubt = (error: unknown): void =>
@@ -73,7 +78,7 @@ export function createClaimWriter(setup: { client: Client; clock: Clock; log: Lo
       });
     const attempt = async (isInDoubt: boolean): Promise<Map<PodInfo, Error>> => {
       const refused = await writeClaims(users, errand.term);
-      // The refusal may be due to the earlier write, which the copies need not have seen yet.
+      // The rejection may be caused by our own earlier write, which the cache may not have seen yet.
       if (isInDoubt && refused.size > 0) await Promise.all([...users.keys()].map(learn));
       return refused;
     };
@@ -107,7 +112,10 @@ export function createClaimWriter(setup: { client: Client; clock: Clock; log: Lo
 
 const refusal = (key: string, error: unknown): Error => new Error(`resourceclaim ${key}: ${messageOf(error)}`);
 
-/** The writes that keep claims from being deleted while Pods use them, for claims that lack the finalizer. */
+/**
+ * Builds the writes that add the protection finalizer to claims that lack it, so that they are not deleted while Pods
+ * use them.
+ */
 function protectionWrites(users: Users, devices: Devices): Map<string, Write> {
   const writes = new Map<string, Write>();
   for (const key of users.keys()) {
@@ -124,7 +132,7 @@ function protectionWrites(users: Users, devices: Devices): Map<string, Write> {
 /** The writes that reserve claims for their Pods. Claims that cannot be reserved are added to `errors`. */
 function reservations(options: { users: Users; devices: Devices; errors: Map<string, unknown>; wallMs: number }): {
   writes: Map<string, Write>;
-  /** Pods for which a claim has no reservation left. */
+  /** The Pods that cannot be added because a claim has reached its maximum number of consumers. */
   refused: Map<PodInfo, Error>;
 } {
   const { users, devices, errors, wallMs } = options;
@@ -148,7 +156,7 @@ function reservations(options: { users: Users; devices: Devices; errors: Map<str
   return { writes, refused };
 }
 
-/** The claim as it is reserved for these Pods, too; undefined if it is reserved for them already. */
+/** Returns the claim with these Pods added to `reservedFor`; undefined if they are all there already. */
 function reserved(
   claim: ResourceClaim,
   more: readonly PodInfo[],
@@ -162,8 +170,8 @@ function reserved(
 }
 
 /**
- * The writes that free the claims of a Pod that fits nowhere, so that they no longer tie it to a node. Claims that other Pods
- * use stay.
+ * Builds the writes that deallocate the claims of an unschedulable Pod, so that they no longer tie it to a node. Claims
+ * that other Pods use are left alone.
  */
 export function releaseWrites({ devices: own, uid }: PodInfo, devices: Devices): Write[] {
   return own.flatMap(({ claim: key }): Write[] => {

@@ -1,4 +1,4 @@
-/** Fills the account of devices from the node's cache, and reports changes that may let a pending Pod get its devices. */
+/** Feeds the device tracker from the node's cache, and reports changes that may let a pending Pod get its devices. */
 import type { KubeObject } from '#src/api/object.ts';
 import type { DeviceClass, ResourceClaim, ResourceSlice } from '#src/api/objects/devices.ts';
 import type { ResourceRef } from '#src/api/resources.ts';

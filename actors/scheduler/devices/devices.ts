@@ -1,7 +1,7 @@
 /**
- * Tracks which claim has which device: allocations on record, those just written that the watch has not delivered yet, and
- * those decided but not written.
- * Owns: the account of devices. Pure; copies.ts fills it.
+ * Tracks which device is allocated to which claim. It includes stored allocations, written ones that the watch has not
+ * delivered yet, and decided ones that are not written yet.
+ * Owns: the device accounting. Pure; copies.ts feeds it.
  * Read next: allocate.ts (the devices that exist, the choice of devices), claim-writes.ts (the writes).
  */
 import type { AllocationResult, DeviceClass, ResourceClaim, ResourceSlice } from '#src/api/objects/devices.ts';
@@ -10,7 +10,7 @@ import type { PodInfo } from '../pod-info.ts';
 import { allocate, type Stock } from './allocate.ts';
 import { deviceId, DevicePools } from './pools.ts';
 
-/** Pods that may have one claim at a time, as in Kubernetes. */
+/** The maximum number of Pods that may use one claim at a time, as in Kubernetes. */
 export const PODS_OF_CLAIM_MAX = 256;
 
 export interface DeviceLists {
@@ -19,7 +19,7 @@ export interface DeviceLists {
   slices: readonly ResourceSlice[];
 }
 
-/** Decided for Pods that are not bound yet. */
+/** An allocation that is decided for Pods that are not bound yet. */
 interface Planned {
   allocation: AllocationResult;
   /** The uids of the Pods that share the allocation. */
@@ -34,16 +34,16 @@ export class Devices implements Stock {
   readonly #classes = new Map<string, DeviceClass>();
   readonly #slices = new Map<string, ResourceSlice>();
   readonly #planned = new Map<string, Planned>();
-  /** Pods whose claims are being written. Their devices stay theirs until the outcome is known. */
+  /** The Pods whose claims are being written. Their devices stay reserved until the outcome is known. */
   readonly #sent = new Set<string>();
   #pools: DevicePools | undefined;
   #inUse: ReadonlySet<string> | undefined;
-  /** The devices of the allocations in `#planned`; undefined: to be computed. */
+  /** The ids of the devices in `#planned`; undefined if they must be recomputed. */
   #promised: ReadonlySet<string> | undefined;
 
   setClaim(claim: ResourceClaim): void {
     const known = this.#claims.get(keyOf(claim));
-    // The copy may be behind what we wrote.
+    // Ignore an older version: the informer may lag behind our own write.
     if (known?.metadata.uid === claim.metadata.uid && known !== undefined && revisionOf(known) > revisionOf(claim))
       return;
     this.#claims.set(keyOf(claim), claim);
@@ -122,7 +122,7 @@ export class Devices implements Stock {
     return this.#claims.get(key)?.status?.allocation === undefined ? idsOf(allocation) : [];
   }
 
-  /** The Pod goes there: what its claims get is taken from now on. */
+  /** Plans the allocation of a Pod's claims on the chosen node. The devices count as taken from now on. */
   plan(pod: PodInfo, node: Node): void {
     const keys = pod.devices.flatMap(({ claim }) => claim ?? []);
     const open = keys.filter((key) => this.allocationOf(key) === undefined);
@@ -135,7 +135,10 @@ export class Devices implements Stock {
     for (const key of keys) this.#planned.get(key)?.pods.add(pod.uid);
   }
 
-  /** Ends the plan of a Pod that does not go to the node after all. A Pod whose claims are being written keeps its plan. */
+  /**
+   * Cancels the planned allocation of a Pod that is not placed after all. A Pod whose claims are being written keeps
+   * its plan.
+   */
   drop(podUid: string): void {
     if (!this.#sent.has(podUid)) this.#forget(podUid);
   }

@@ -1,4 +1,4 @@
-/** The devices that drivers publish in ResourceSlices, by the node that can have them. Pure. */
+/** Indexes the devices that drivers publish in ResourceSlices by the nodes that can use them. Pure. */
 import { matchesTerm } from '#src/api/node-fit.ts';
 import type { Device, ResourceSlice } from '#src/api/objects/devices.ts';
 import type { Node } from '#src/api/objects/node.ts';
@@ -6,7 +6,7 @@ import type { NodeSelector } from '#src/api/objects/placement.ts';
 import { parseQuantity, quantityValue } from '#src/api/quantity.ts';
 
 export interface PooledDevice {
-  /** `driver/pool/name`. */
+  /** The device's id, as `driver/pool/name`. */
   readonly id: string;
   readonly driver: string;
   readonly pool: string;
@@ -25,7 +25,7 @@ interface Place {
 
 interface Pool {
   readonly devices: PooledDevice[];
-  /** All slices of the pool are present. A request for all devices cannot use half a pool. */
+  /** True if all slices of the pool are present. A request for all devices needs a complete pool. */
   readonly isComplete: boolean;
   /** The amounts that the devices of the pool share, by `set/counter`. */
   readonly counters: ReadonlyMap<string, number>;
@@ -43,7 +43,7 @@ export class DevicePools {
   constructor(slices: Iterable<ResourceSlice>) {
     const byPool = Map.groupBy(slices, ({ spec }) => poolKey(spec.driver, spec.pool.name));
     for (const [key, all] of byPool) {
-      // A driver that changes a pool republishes it with a higher generation; the older slices go later.
+      // A driver that changes a pool republishes it with a higher generation, and deletes the older slices later.
       const generation = Math.max(...all.map(({ spec }) => spec.pool.generation));
       const current = all.filter(({ spec }) => spec.pool.generation === generation);
       const devices = current.flatMap(devicesOf);
@@ -111,7 +111,10 @@ export function isSelected({ nodeSelectorTerms }: NodeSelector, node: Node): boo
   return nodeSelectorTerms.some((term) => matchesTerm(term, node));
 }
 
-/** The nodes on which all these devices can be used; undefined: all nodes. `node` is one of them. */
+/**
+ * Returns a selector for the nodes on which all these devices can be used; undefined means all nodes. `node` is one
+ * such node.
+ */
 export function commonPlace(devices: readonly PooledDevice[], node: Node): NodeSelector | undefined {
   if (devices.some(({ place }) => (place.nodeName ?? '') !== ''))
     return {

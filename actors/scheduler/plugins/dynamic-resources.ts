@@ -1,4 +1,7 @@
-/** Devices that a Pod's ResourceClaims ask for. Names and reasons are kube-scheduler's (Kubernetes 1.36 dynamicresources). */
+/**
+ * The plugin that checks whether a node has the devices that a Pod's ResourceClaims request. Names and reasons are
+ * kube-scheduler's (Kubernetes 1.36 dynamicresources).
+ */
 import type { ResourceClaim } from '#src/api/objects/devices.ts';
 import type { NodeSelector } from '#src/api/objects/placement.ts';
 import { allocate } from '../devices/allocate.ts';
@@ -9,7 +12,10 @@ import type { PodInfo } from '../pod-info.ts';
 
 export const ELSEWHERE = { reasons: ['node(s) had no available volume zone'], unresolvable: true };
 
-/** Nodes with too many combinations that are tried for one Pod: each holds the event loop for a few milliseconds. */
+/**
+ * The maximum number of nodes per Pod on which the device search may hit its limit. Each blocks the event loop for a
+ * few milliseconds.
+ */
 const GIVEN_UP_MAX = 3;
 const TOO_MANY: Refusal = { reasons: ['too many combinations of devices to try'], unresolvable: true };
 

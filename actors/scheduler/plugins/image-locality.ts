@@ -1,4 +1,6 @@
-/** Prefers nodes that have the images already, by their size, and less for those that only few nodes have. */
+/**
+ * Prefers nodes that already have the Pod's images. Large images count more, and images that few nodes have count less.
+ */
 import { type Plugin, SCORE_MAX } from '../framework.ts';
 import type { NodeInfo } from '../node-info.ts';
 
@@ -12,7 +14,8 @@ export const imageLocality: Plugin = {
     const containers = [...(spec?.initContainers ?? []), ...(spec?.containers ?? [])];
     const volumes = (spec?.volumes ?? []).flatMap(({ image }) => image ?? []);
     const images = [...containers.map(({ image = '' }) => image), ...volumes.map(({ reference = '' }) => reference)];
-    // An image that only one node has must not draw all Pods there: it counts more the more nodes have it.
+    // Weight each image by the share of nodes that have it, so that an image on a single node does not attract all Pods
+    // there.
     const shares = images
       .map((image) => [normalized(image), snapshot.nodesWithImage(normalized(image))] as const)
       .filter(([, nodes]) => nodes > 0)
@@ -30,7 +33,7 @@ export const imageLocality: Plugin = {
   },
 };
 
-/** `nginx` is `nginx:latest`. */
+/** Adds the default tag: `nginx` becomes `nginx:latest`. */
 function normalized(image: string): string {
   return image.lastIndexOf(':') <= image.lastIndexOf('/') ? `${image}:latest` : image;
 }

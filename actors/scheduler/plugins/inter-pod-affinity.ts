@@ -1,4 +1,7 @@
-/** Places a Pod near other Pods, or away from them: by its own terms, and by those of Pods that are placed already. */
+/**
+ * Places a Pod near other Pods or away from them, according to its own affinity terms and those of Pods that are
+ * already placed.
+ */
 import { type Plugin, SCORE_MAX } from '../framework.ts';
 import type { NodeInfo } from '../node-info.ts';
 import type { PodInfo } from '../pod-info.ts';
@@ -31,7 +34,7 @@ export const interPodAffinity: Plugin = {
         if (domain === undefined) return false;
         if (counts.in(domain) === 0) all = false;
       }
-      // The first of a group that wants to be together may go anywhere that has the labels.
+      // The first Pod of a group with affinity to itself may go to any node that has the topology labels.
       return all || (isOfItsGroup && group.every(({ total }) => total === 0));
     };
     return {
@@ -90,7 +93,7 @@ export const interPodAffinity: Plugin = {
       : 'add a node in another domain of the topologyKey, or relax the podAntiAffinity',
 };
 
-/** Pods that all terms speak of. */
+/** Returns the selection of the Pods that match all terms. */
 const allOf = (terms: PodInfo['near']): PodSelection => ({
   key: `all ${JSON.stringify(terms.map(({ key }) => key))}`,
   selects: (pod, namespaces) => terms.every((term) => term.selects(pod, namespaces)),

@@ -1,4 +1,7 @@
-/** Keeps Pods under Pod Security away from nodes whose Pods are plain processes: their kubelet would refuse them. */
+/**
+ * Keeps Pods that are subject to Pod Security away from nodes that run Pods as plain processes, because the kubelet
+ * there would reject them.
+ */
 import { isolatedLevelOf, runsProcesses } from '#src/api/isolation.ts';
 import type { Plugin } from '../framework.ts';
 

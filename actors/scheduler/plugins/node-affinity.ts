@@ -1,4 +1,4 @@
-/** spec.nodeSelector and node affinity: which nodes a Pod asks for, and which it would like. */
+/** The plugin for spec.nodeSelector and node affinity: the nodes that a Pod requires, and those that it prefers. */
 import { matchesNodeSelection, matchesTerm } from '#src/api/node-fit.ts';
 import type { NodeSelectorTerm } from '#src/api/objects/placement.ts';
 import { normalizeByMax, type Plugin } from '../framework.ts';
@@ -35,7 +35,10 @@ export const nodeAffinity: Plugin = {
       : 'give a node the labels that its nodeAffinity requires',
 };
 
-/** Nodes that every term names, as Pods of a DaemonSet do: then no other node need be looked at. */
+/**
+ * Returns the node names if every term selects nodes by name, as in DaemonSet Pods. No other node then needs to be
+ * checked.
+ */
 function namesOf(terms: readonly NodeSelectorTerm[]): string[] | undefined {
   const names: string[] = [];
   for (const { matchFields = [] } of terms) {
@@ -48,7 +51,7 @@ function namesOf(terms: readonly NodeSelectorTerm[]): string[] | undefined {
 
 const OTHER_NODE = { reasons: ["node(s) didn't match the requested node name"], unresolvable: true };
 
-/** A Pod that names its node. */
+/** The plugin that restricts a Pod with spec.nodeName to that node. */
 export const nodeName: Plugin = {
   name: 'NodeName',
   remembered: ['filter'],

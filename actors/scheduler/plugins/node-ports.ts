@@ -1,4 +1,4 @@
-/** Ports of the host can be taken once; 0.0.0.0 collides with every address. */
+/** Rejects nodes on which a requested host port is in use. 0.0.0.0 conflicts with every address. */
 import { isTaken } from '#src/api/host-ports.ts';
 import type { Plugin } from '../framework.ts';
 

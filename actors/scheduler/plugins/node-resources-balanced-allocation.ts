@@ -16,14 +16,15 @@ export const nodeResourcesBalancedAllocation: Plugin = {
         const memory = used['memory'] ?? 0;
         const before = evenness(cpu / cpuOffered, memory / memoryOffered);
         const after = evenness((cpu + moreCpu) / cpuOffered, (memory + moreMemory) / memoryOffered);
-        // The score is the improvement by the Pod: a node that was uneven before is not to blame (since 1.35).
+        // Score the change in balance that the Pod causes, so that a node is not penalized for being unbalanced before
+        // (since 1.35).
         return 50 + Math.floor((50 + after - before) / 2);
       },
     };
   },
 };
 
-/** 100 when both are equally full. */
+/** Returns a balance score, which is 100 when CPU and memory are equally full. */
 function evenness(cpu: number, memory: number): number {
   return Math.floor(100 * (1 - Math.abs(Math.min(cpu, 1) - Math.min(memory, 1)) / 2));
 }

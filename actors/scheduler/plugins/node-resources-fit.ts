@@ -10,14 +10,14 @@ import type { PodInfo } from '../pod-info.ts';
 
 const TOO_MANY = 'Too many pods';
 
-/** An amount as a manifest would have it: `64`, `500m`, `2Gi`. The scheduler counts CPU in millicores. */
+/** Formats an amount as in a manifest: `64`, `500m`, `2Gi`. The scheduler counts CPU in millicores. */
 function quantityText(name: string, amount: number): string {
   if (name === 'cpu') return canonicalQuantity(`${amount}m`);
   return amount % 2 ** 20 === 0 ? binaryQuantity(amount) : canonicalQuantity(amount);
 }
 
 function filter({ wants }: PodInfo): NodeFilter {
-  // Thousands of nodes lack the same.
+  // Share the rejection objects, since thousands of nodes lack the same resources.
   const refusals = new Map<string, Refusal>();
   const lacking = (node: NodeInfo): Refusal => {
     const reasons: string[] = [];
@@ -50,7 +50,7 @@ function isFull({ allocatable, pods }: NodeInfo): boolean {
   return most !== undefined && pods.length + 1 > most;
 }
 
-/** The mean over CPU and memory of what `of` makes of used and offered; a node that offers neither has 0. */
+/** Builds a score that is the mean of `of(used, offered)` over CPU and memory. A node that offers neither scores 0. */
 function scoreBy(of: (used: number, offered: number) => number): NonNullable<Plugin['score']> {
   return ({ scored }) => ({
     score({ allocatable, scored: used }) {
@@ -80,16 +80,16 @@ const common: Pick<Plugin, 'name' | 'remembered' | 'filter' | 'mayHelp' | 'remed
   },
 };
 
-/** LeastAllocated, kube-scheduler's default. */
+/** The NodeResourcesFit plugin with LeastAllocated scoring, kube-scheduler's default. */
 export const nodeResourcesFit: Plugin = {
   ...common,
   score: scoreBy((used, offered) => (used > offered ? 0 : Math.floor((100 * (offered - used)) / offered))),
 };
 
-/** How much each resource counts in a score, as `scoringStrategy.resources` of kube-scheduler; CPU is `cpu`. */
+/** The weight of each resource in a score, like `scoringStrategy.resources` of kube-scheduler. CPU is `cpu`. */
 export type ResourceWeights = Readonly<Record<string, number>>;
 
-/** MostAllocated: fills nodes before it begins new ones. */
+/** Creates the NodeResourcesFit plugin with MostAllocated scoring, which fills nodes before it uses empty ones. */
 export function mostAllocated(weights: ResourceWeights = { cpu: 1, memory: 1 }): Plugin {
   const counted = Object.entries(weights).filter(([, weight]) => weight > 0);
   return {
@@ -101,7 +101,7 @@ export function mostAllocated(weights: ResourceWeights = { cpu: 1, memory: 1 }):
         for (const [name, weight] of counted) {
           const offered = allocatable[name] ?? 0;
           const isBasic = name === 'cpu' || name === 'memory';
-          // A device that the Pod does not ask for says nothing about where it belongs (kube-scheduler).
+          // Skip extended resources that the Pod does not request, as kube-scheduler does.
           if (offered === 0 || (!isBasic && (requests[name] ?? 0) === 0)) continue;
           const taken = isBasic ? usedScored[name] + scored[name] : (used[name] ?? 0) + (requests[name] ?? 0);
           sum += weight * Math.floor((100 * Math.min(taken, offered)) / offered);

@@ -1,4 +1,4 @@
-/** Cordoned nodes take only Pods that tolerate it. */
+/** Rejects cordoned nodes, unless the Pod tolerates the unschedulable taint. */
 import { tolerates } from '#src/api/node-fit.ts';
 import { UNSCHEDULABLE_TAINT } from '#src/api/well-known.ts';
 import type { Plugin } from '../framework.ts';

@@ -11,13 +11,13 @@ import type { Storage } from '../volume-needs.ts';
 
 const FULL = { reasons: ['node(s) exceed max volume count'], unresolvable: false };
 /**
- * The refusal of nodes without the volume's driver, as by kube-scheduler for drivers with `preventPodSchedulingIfMissing`. Here
- * it applies to all drivers that some node has: no autoscaler simulates future nodes, and the Pod would only wait for its
- * volume there.
+ * The rejection of nodes that lack the volume's driver, as in kube-scheduler for drivers with
+ * `preventPodSchedulingIfMissing`. Here it applies to every driver that some node has, because no autoscaler simulates
+ * future nodes, and the Pod would only wait for its volume there.
  */
 const NO_DRIVER = { reasons: ['node(s) did not have the CSI driver of a volume'], unresolvable: true };
 
-/** Volumes by a name of their own, with the driver that each is of. */
+/** Maps a unique key of each volume to its driver. */
 type Volumes = Map<string, string>;
 
 export const nodeVolumeLimits: Plugin = {
@@ -61,7 +61,10 @@ function countOf(volumes: Volumes, driver: string): number {
   return count;
 }
 
-/** The volumes of the Pods that are on the node or on their way, and attached volumes that no Pod uses any more. */
+/**
+ * Returns the volumes of the Pods that are on the node or assumed to be, plus attached volumes that no Pod uses any
+ * more.
+ */
 function volumesOn({ name, pods }: NodeInfo, storage: Storage): Volumes {
   const volumes: Volumes = new Map();
   for (const { claims } of pods) for (const claim of claims) addVolume(volumes, claim, storage);
@@ -81,7 +84,7 @@ function addVolume(volumes: Volumes, key: string, storage: Storage): void {
     addBound(volumes, volume);
     return;
   }
-  // The volume is made once the Pod has a node.
+  // The claim's volume will be provisioned once the Pod has a node, so count it already.
   const provisioner = storage.storageClass(classOf(claim))?.provisioner;
   if (provisioner !== undefined) volumes.set(`claim ${key}`, provisioner);
 }

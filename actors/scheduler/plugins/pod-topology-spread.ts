@@ -1,4 +1,7 @@
-/** Even numbers of Pods in each domain: topologySpreadConstraints, and without them Pods of one owner by score. */
+/**
+ * Spreads Pods evenly over topology domains. It applies topologySpreadConstraints; without them it scores nodes to
+ * spread the Pods of one owner.
+ */
 import { matchesNodeSelection, toleratesAll } from '#src/api/node-fit.ts';
 import type { TopologySpreadConstraint } from '#src/api/objects/placement.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -82,7 +85,10 @@ const weightOf = (domains: number): number => Math.log(domains + 2);
 const HOST_SKEW_MAX = 3;
 const ZONE_SKEW_MAX = 5;
 
-/** Kubernetes' default constraints. It finds the siblings by Services and controllers; here the owner says it. */
+/**
+ * Scores nodes by Kubernetes' default spread constraints. Kubernetes finds a Pod's siblings through Services and
+ * controllers; here they are the Pods of the same owner.
+ */
 function siblingScore({ ownerUid }: PodInfo, snapshot: Snapshot, fits: readonly NodeInfo[]): NodeScore | undefined {
   if (ownerUid === undefined) return undefined;
   const there = snapshot.siblings(ownerUid);
@@ -103,7 +109,7 @@ function siblingScore({ ownerUid }: PodInfo, snapshot: Snapshot, fits: readonly 
   };
 }
 
-/** The fewest points become the most; nodes that do not count get none. */
+/** Inverts the scores, so that the lowest becomes the highest. Nodes for which `counts` is false get 0. */
 function normalize(scores: number[], counts?: (index: number) => boolean): void {
   let least = Infinity;
   let most = 0;
@@ -125,7 +131,10 @@ function constraintsOf({ pod }: PodInfo, action: 'DoNotSchedule' | 'ScheduleAnyw
   );
 }
 
-/** Nodes that the Pod cannot use do not count, as the constraint says; nor do those without all of the keys. */
+/**
+ * Returns the domain counts for a constraint. They exclude nodes that lack any of the topology keys, and, if the
+ * constraint says so, nodes that the Pod cannot use.
+ */
 function domainsOf(
   { pod }: PodInfo,
   constraint: TopologySpreadConstraint,

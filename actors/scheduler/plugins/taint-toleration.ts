@@ -1,4 +1,4 @@
-/** Taints keep Pods away that do not tolerate them; PreferNoSchedule only makes a node a worse choice. */
+/** Rejects nodes with taints that the Pod does not tolerate. PreferNoSchedule only lowers a node's score. */
 import { toleratesAll } from '#src/api/node-fit.ts';
 import { normalizeByMax, type Plugin } from '../framework.ts';
 

@@ -1,4 +1,4 @@
-/** Restricts a Pod to the nodes on which the volumes of its claims are, or could be made. */
+/** Restricts a Pod to the nodes on which the volumes of its claims exist or can be provisioned. */
 import type { Plugin, Refusal } from '../framework.ts';
 import { volumeNeeds } from '../volume-needs.ts';
 

@@ -1,4 +1,4 @@
-/** Prefers nodes that have a whole copy of the Pod's replicated volumes: they read from their own disk. */
+/** Prefers nodes that have an in-sync copy of the Pod's replicated volumes, because they read from their own disk. */
 import { type Plugin, SCORE_MAX } from '../framework.ts';
 
 export const volumeCopies: Plugin = {

@@ -1,4 +1,4 @@
-/** A claim with ReadWriteOncePod is for one Pod at a time, in the whole cluster. */
+/** Enforces that a ReadWriteOncePod claim is used by only one Pod at a time in the whole cluster. */
 import type { Plugin } from '../framework.ts';
 
 const TAKEN = {

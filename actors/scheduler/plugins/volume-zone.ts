@@ -1,10 +1,10 @@
-/** Volumes that carry labels of a zone or region are reached from there only. */
+/** Restricts a Pod to the zone or region that the labels of its volumes name. */
 import { BETA_REGION_LABEL, BETA_ZONE_LABEL, REGION_LABEL, ZONE_LABEL } from '#src/api/well-known.ts';
 import type { Plugin } from '../framework.ts';
 import { ELSEWHERE } from './dynamic-resources.ts';
 
 const KEYS = [ZONE_LABEL, REGION_LABEL, BETA_ZONE_LABEL, BETA_REGION_LABEL];
-/** The separator between the zones of a volume that several zones reach. */
+/** The separator in the zone label of a volume that is accessible from several zones. */
 const SEPARATOR = '__';
 
 export const volumeZone: Plugin = {
@@ -20,7 +20,7 @@ export const volumeZone: Plugin = {
     if (wanted.length === 0) return undefined;
     return {
       refuse: ({ labels }) =>
-        // A node of a cluster without zones is in all of them.
+        // A node without any zone or region label passes, as in a cluster without zones.
         KEYS.some((key) => labels[key] !== undefined) &&
         !wanted.every(([key, values]) => values.includes(labels[key] ?? ''))
           ? ELSEWHERE
