@@ -1,4 +1,7 @@
-/** Addresses that Services of type LoadBalancer get: `192.0.2.10`, `192.0.2.10-192.0.2.20` or `192.0.2.64/28`. IPv4. */
+/**
+ * The IPv4 address pool for Services of type LoadBalancer. A range is written as `192.0.2.10`, `192.0.2.10-192.0.2.20`
+ * or `192.0.2.64/28`.
+ */
 import { parseCidr, specialRangeOf } from './cidr.ts';
 
 export interface AddressRange {
@@ -14,7 +17,7 @@ const numberOf = (ip: string): number | undefined => {
 export const addressText = (value: number): string =>
   [24, 16, 8, 0].map((shift) => Math.floor(value / 2 ** shift) % 256).join('.');
 
-/** Undefined for a text that is no pool, and for addresses that nobody could reach. */
+/** Parses an address range. Returns undefined for invalid text, and for addresses that no client could reach. */
 export function parseAddressRange(text: string): AddressRange | undefined {
   const cidr = parseCidr(text);
   if (cidr?.family === 4) {

@@ -1,7 +1,7 @@
 /**
- * Adds the fields that Kubernetes always writes, even when they are empty. Typed clients refuse an Event without `eventTime`,
- * and read `status.replicas` without a check. The type facts say which fields these are. The rule applies to every write,
- * like the defaults; reads pass stored bytes through.
+ * Adds the fields that Kubernetes always serializes, even when they are empty. Typed clients reject an Event without
+ * `eventTime`, and read `status.replicas` without a check. The type schemas mark these fields. Like defaulting, this
+ * runs on every write; reads pass stored bytes through.
  */
 import { isRecord } from '#src/base/is-record.ts';
 import { type FieldFacts, fieldsOf, findType } from './facts/facts.ts';
@@ -14,17 +14,18 @@ interface Member {
   name: string;
   /** The value to write; undefined: the field may be absent, and only its content is completed. */
   empty: (() => unknown) | undefined;
-  /** What the field means when it is absent. */
+  /** The value that the field implies when it is absent. */
   implied: string | undefined;
   hasQuantities: boolean;
   shape: FieldFacts['shape'];
-  /** The full name of the struct below; undefined: a leaf. */
+  /** The full type name of the field's struct; undefined for a leaf field. */
   below: string | undefined;
 }
 
 /**
- * Values that earlier releases stored for absent fields, and Kubernetes does not. Stored objects keep them, so whatever compares two
- * specs must take both forms as equal: otherwise the next apply of an unchanged manifest would restart Pods, or be refused.
+ * Values that earlier releases stored for absent fields, although Kubernetes does not. Stored objects keep them, so any
+ * comparison of two specs must treat both forms as equal. Otherwise the next apply of an unchanged manifest would
+ * restart Pods, or be rejected.
  */
 const IMPLIED: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   'io.k8s.api.core.v1.TopologySpreadConstraint': { nodeAffinityPolicy: 'Honor', nodeTaintsPolicy: 'Ignore' },
@@ -34,7 +35,10 @@ const IMPLIED: Readonly<Record<string, Readonly<Record<string, string>>>> = {
 
 const PLANS = new Map<string, readonly Member[]>();
 
-/** Changes `object` in place and keeps what it has. `structs` adds only the structs that defaults look into, as in Go. */
+/**
+ * Adds the always-serialized fields to `object` in place, and keeps existing values. With `structs`, it adds only the
+ * structs that defaulting descends into, as in Go.
+ */
 export function writeAlways(typeName: string, object: unknown, only?: 'structs'): void {
   if (findType(typeName) !== undefined && isRecord(object)) write(planOf(typeName), object, only);
 }
@@ -49,7 +53,7 @@ export function withImplied<T>(typeName: string, object: T): T {
   return copy;
 }
 
-/** Returns true if both mean the same, although one of them leaves out empty fields or implied values. */
+/** Returns true if two objects are semantically equal, even if one of them omits empty fields or implied values. */
 export function equalAsWritten(typeName: string, a: unknown, b: unknown): boolean {
   if (deepEqual(a, b)) return true;
   const left = withImplied(typeName, a);
@@ -102,7 +106,7 @@ function planOf(typeName: string): readonly Member[] {
   return plan;
 }
 
-/** Lists and maps are empty where Go writes null, as in decode.ts. */
+/** Returns a factory for a field's empty value. Lists and maps are empty where Go writes null, as in decode.ts. */
 function emptyOf({ shape, type }: FieldFacts): (() => unknown) | undefined {
   if (shape === 'list') return () => [];
   if (shape !== 'single' || findType(type) !== undefined) return () => ({ __proto__: null });

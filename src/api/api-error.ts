@@ -1,6 +1,6 @@
 /**
- * A refusal in the words of the Kubernetes API, with everything that a Status carries, but without HTTP. `apiserver` writes it
- * as a Status object; clients in this process match `reason` and `code`.
+ * An error of the Kubernetes API, with all fields of a Status but independent of HTTP. `apiserver` writes it as a
+ * Status object; clients in this process match `reason` and `code`.
  */
 import { Fault } from '#src/base/fault.ts';
 
@@ -23,13 +23,13 @@ export type StatusReason =
   | 'TooManyRequests'
   | 'InternalError'
   | 'ServiceUnavailable'
-  /** Ours, with code 507: the store is at its quota. */
+  /** A Kontiki-specific reason, with code 507: the store has reached its quota. */
   | 'InsufficientStorage'
   | 'Timeout'
   | 'ServerTimeout';
 
 export interface StatusCause {
-  /** FieldValueInvalid, FieldValueRequired, … or one of ours such as FENCED. */
+  /** A Kubernetes reason such as FieldValueInvalid or FieldValueRequired, or a Kontiki-specific one such as FENCED. */
   reason: string;
   message: string;
   field?: string;
@@ -49,7 +49,7 @@ export class ApiError extends Fault {
   readonly status: number;
   readonly reason: StatusReason;
   readonly details: StatusDetails | undefined;
-  /** Added to metadata of the Status, e.g. `continue` of an inconsistent continuation. */
+  /** Fields added to the Status's metadata, such as the `continue` token for an inconsistent continuation. */
   readonly listMeta: { continue?: string } | undefined;
 
   constructor(

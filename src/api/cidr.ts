@@ -9,7 +9,7 @@ export interface Cidr {
   readonly prefix: number;
 }
 
-/** Undefined for a text that is no `ADDRESS/PREFIX`. */
+/** Parses `ADDRESS/PREFIX`; undefined if the text is invalid. */
 export function parseCidr(text: string): Cidr | undefined {
   const [address = '', prefixText, ...more] = text.split('/');
   if (more.length > 0 || prefixText === undefined || !/^(?:0|[1-9]\d{0,2})$/.test(prefixText)) return undefined;
@@ -30,7 +30,9 @@ export function isWithin(inner: Cidr, outer: Cidr): boolean {
   return inner.address >> hostBits === outer.address >> hostBits;
 }
 
-/** Ranges of one family without those inside of others: the kernel refuses overlapping ranges. */
+/**
+ * Returns the ranges of one family, without those contained in others, because the kernel rejects overlapping ranges.
+ */
 export function widestRanges(ranges: readonly string[], family: 4 | 6 = 4): string[] {
   const known = [...new Set(ranges)].flatMap((text) => {
     const cidr = parseCidr(text);

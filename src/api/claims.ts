@@ -1,6 +1,6 @@
 /**
- * Which policy of a federation decides about an object: the one that has it already, then those of its namespace, then those of the whole
- * cluster.
+ * Decides which federation PropagationPolicy governs an object. The policy that already governs it comes first, then
+ * policies of its namespace, then cluster-wide ones.
  */
 import { controllerOf, deepEqual, type KubeObject } from './object.ts';
 import type { LabelSelector } from './objects/reference.ts';
@@ -15,7 +15,10 @@ export interface ResourceSelector {
   labelSelector?: LabelSelector;
 }
 
-/** What counts here of a PropagationPolicy, or of a ClusterPropagationPolicy, which has no namespace. */
+/**
+ * The fields of a PropagationPolicy or ClusterPropagationPolicy that decide which objects it governs. The latter has no
+ * namespace.
+ */
 export interface Claimant extends KubeObject {
   spec: { resourceSelectors: ResourceSelector[]; priority?: number; preemption?: 'Always' | 'Never' } & Suspending;
 }
@@ -24,19 +27,22 @@ interface Suspending {
   suspension?: { dispatching?: boolean; dispatchingOnClusters?: { clusterNames?: string[] } };
 }
 
-/** What runs in the cluster stays as it is, and nothing new begins there. */
+/**
+ * Returns true if propagation to the cluster is suspended: existing objects there stay unchanged, and no new ones are
+ * created.
+ */
 export function isSuspendedIn({ suspension }: Suspending, cluster: string | undefined): boolean {
   const { dispatching, dispatchingOnClusters } = suspension ?? {};
   if (dispatching === true) return true;
   return cluster !== undefined && dispatchingOnClusters?.clusterNames?.includes(cluster) === true;
 }
 
-/** Namespaces whose objects stay in their cluster. */
+/** Matches the namespaces whose objects are never propagated. */
 const OWN_NAMESPACES = /^(kube-.*|karmada-system|karmada-cluster|karmada-es-.*)$/u;
-/** Groups whose objects describe the federation itself. */
+/** Matches the API groups whose objects describe the federation itself. */
 const OWN_GROUPS = /(^|\.)karmada\.io\//u;
 
-/** The ConfigMap with the certificate of the cluster's own authority. */
+/** The name of the ConfigMap that holds the cluster's own CA certificate. */
 const OWN_AUTHORITY = 'kube-root-ca.crt';
 
 export const mayTravel = (object: KubeObject): boolean => {
@@ -48,13 +54,16 @@ export const mayTravel = (object: KubeObject): boolean => {
   );
 };
 
-/** What each cluster makes by itself, such as the ReplicaSets of a Deployment. What an operator makes of its own kinds travels. */
+/**
+ * Returns true for objects that each cluster creates itself, such as a Deployment's ReplicaSets. Objects that an
+ * operator creates for its custom kinds are propagated.
+ */
 const isMadeHere = (object: KubeObject & { type?: string }): boolean =>
   controllerOf(object)?.apiVersion.includes('.') === false ||
   (object.kind === 'ConfigMap' && object.metadata?.name === OWN_AUTHORITY) ||
   (object.kind === 'Secret' && object.type === ACCOUNT_TOKEN_TYPE);
 
-/** How precisely a policy names an object: the higher, the more. */
+/** The precision with which a selector matches an object. A higher value is more precise. */
 const BY_NAME = 3;
 const BY_LABELS = 2;
 const BY_KIND = 1;
@@ -71,12 +80,15 @@ function precision(selector: ResourceSelector, object: KubeObject): number {
   return labelSelectorMatcher(selector.labelSelector).matches(metadata.labels) ? BY_LABELS : 0;
 }
 
-/** 0: the selectors do not name the object. */
+/** Returns the precision of the best selector that matches the object; 0 if none matches. */
 export function selects(selectors: ResourceSelector[], object: KubeObject): number {
   return Math.max(0, ...selectors.map((one) => precision(one, object)));
 }
 
-/** `holder`: the uid of the policy that decides today. It keeps the object unless another one may take it. */
+/**
+ * Returns the policy that governs an object. `holder` is the uid of the current policy, which keeps the object unless
+ * another may preempt it.
+ */
 export function decidingPolicy<P extends Claimant>(
   object: KubeObject,
   policies: readonly P[],
@@ -104,7 +116,7 @@ export function decidingPolicy<P extends Claimant>(
 
 const priorityOf = (policy: Claimant): number => policy.spec.priority ?? 0;
 
-/** A policy takes an object from another one only if it says so and is more important. */
+/** Returns true if a policy may preempt the current one: it must have `preemption: Always` and take precedence. */
 function mayTake(policy: Claimant, held: Claimant): boolean {
   if (policy === held || policy.spec.preemption !== 'Always') return false;
   if (isNamespaced(policy) !== isNamespaced(held)) return isNamespaced(policy);

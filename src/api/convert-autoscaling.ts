@@ -1,6 +1,6 @@
 /**
- * Converts HorizontalPodAutoscalers between autoscaling/v1 and v2, the stored version. Fields that v1 lacks travel in the
- * annotations that Kubernetes uses, so that a client of v1 can write back what it read without loss.
+ * Converts HorizontalPodAutoscalers between autoscaling/v1 and v2, the stored version. Fields that v1 lacks are carried
+ * in the same annotations as in Kubernetes, so that a v1 client can write back what it read without loss.
  * Source: Kubernetes 1.36 pkg/apis/autoscaling/v1/conversion.go.
  */
 import { isRecord } from '#src/base/is-record.ts';
@@ -115,7 +115,7 @@ function withAnnotations(metadata: KubeObject['metadata'], annotations: Record<s
   return Object.keys(annotations).length === 0 ? rest : { ...rest, annotations };
 }
 
-/** Users can write anything into these annotations: a text that is no JSON is ignored, as in Kubernetes. */
+/** Parses a JSON annotation. Users can write anything there, so invalid JSON is ignored, as in Kubernetes. */
 function readAnnotation(text: string | undefined): unknown {
   if (text === undefined) return undefined;
   try {
@@ -130,7 +130,7 @@ function list(value: unknown): unknown[] {
   return Array.isArray(value) ? value : [];
 }
 
-/** The value, if it can be decoded as that type. */
+/** Decodes a value as the given autoscaling/v2 type; undefined if that fails. */
 function typed<T>(type: string, value: unknown): T | undefined {
   if (typeof value !== 'object' || value === null) return undefined;
   try {
@@ -149,15 +149,21 @@ function part(value: unknown, key: string): Json | undefined {
   return isRecord(found) ? (found as Json) : undefined;
 }
 
-/** Without the members that are undefined. */
+/** Returns a copy of the object without its undefined members. */
 function withoutUndefined(object: Json): Json {
   return Object.fromEntries(Object.entries(object).filter(([, value]) => value !== undefined));
 }
 
-/** Converts a metric target or its current value: they differ in a name in v2, and in a prefix of the names in v1. */
+/**
+ * Selects a metric's target or its current value. The two differ by a field name in v2, and by a prefix of the field
+ * names in v1.
+ */
 type Side = 'target' | 'current';
 
-/** MetricSpec and MetricStatus of autoscaling/v1, which exist only in annotations: `targetAverageUtilization` and the like. */
+/**
+ * Converts a metric to the MetricSpec or MetricStatus of autoscaling/v1, which exist only in annotations and have
+ * fields such as `targetAverageUtilization`.
+ */
 function metricToV1(metric: MetricSpec | MetricStatus, side: Side): Json {
   const { type } = metric;
   const valueOf = (source: Json | undefined): Json => part(source, side) ?? {};

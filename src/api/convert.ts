@@ -24,7 +24,7 @@ export function convertTo(to: Kind, object: KubeObject): KubeObject {
   return object;
 }
 
-/** The other version may have fields of its own that are always written. */
+/** Adds the fields that the target version always serializes. */
 function whole({ typeName }: { typeName: string }, object: KubeObject): KubeObject {
   writeAlways(typeName, object);
   return object;
@@ -88,7 +88,7 @@ function toCoreV1(event: EventsV1Event): Event {
   });
 }
 
-/** Without the members that are undefined. */
+/** Returns a copy of the object without its undefined members. */
 function defined<T>(object: { [K in keyof T]: T[K] | undefined }): T {
   const result = { __proto__: null } as unknown as Record<string, unknown>;
   for (const [key, value] of Object.entries(object)) if (value !== undefined) result[key] = value;

@@ -1,6 +1,7 @@
 /**
- * What users change in the copy of an object that runs in several clusters is meant for all of them. It is recorded on the copy in the same
- * write, so that nothing is lost when the object changes elsewhere at that moment, or this cluster is cut off from the others.
+ * Records user edits to a propagated copy of an object, which are meant for all clusters. An edit is recorded on the
+ * copy in the same write, so that it is not lost if the object changes elsewhere at that moment, or if this cluster is
+ * cut off from the others.
  */
 import { typeNameOf } from './kinds.ts';
 import { deepEqual, type KubeObject } from './object.ts';
@@ -8,10 +9,16 @@ import { withEmptied } from './patch/emptied.ts';
 import { strategicDifference } from './patch/strategic-difference.ts';
 import { CHANGES_ANNOTATION, FEDERATION_MANAGER, HOME_LABEL } from './well-known.ts';
 
-/** A cluster that is cut off for long keeps at most this much on a copy. Older changes are merged into one change. */
+/**
+ * The maximum size of the edits recorded on a copy, which a long-disconnected cluster may reach. Older edits are then
+ * merged into one.
+ */
 const CHANGES_CHARS_MAX = 64 * 1024;
 
-/** Of other kinds a server adds more than the defaults, which is no change that anybody has asked for. */
+/**
+ * The kinds whose copies users can edit. For other kinds the server adds more than defaults, which would be mistaken
+ * for user edits.
+ */
 export const EDITABLE: ReadonlySet<string> = new Set([
   'Deployment',
   'StatefulSet',
@@ -23,13 +30,13 @@ export const EDITABLE: ReadonlySet<string> = new Set([
 ]);
 
 export interface CopyChange {
-  /** The resourceVersion of the copy before it. */
+  /** The resourceVersion of the copy before this edit. */
   id: string;
-  /** A strategic merge patch. Absent: the whole copy is as users want it. */
+  /** The edit as a strategic merge patch. If absent, the whole copy is the desired state. */
   patch?: Record<string, unknown>;
 }
 
-/** The changes that are noted on a copy, the oldest first. */
+/** Returns the edits recorded on a propagated copy, oldest first. */
 export function changesOf({ metadata }: KubeObject): CopyChange[] {
   const text = metadata?.annotations?.[CHANGES_ANNOTATION];
   if (text?.startsWith('[') !== true) return [];
@@ -40,12 +47,15 @@ export function changesOf({ metadata }: KubeObject): CopyChange[] {
   }
 }
 
-/** Those after the one with this id. */
+/** Returns the edits that follow the one with this id. */
 export function changesAfter(changes: CopyChange[], id: string | undefined): CopyChange[] {
   return changes.slice(changes.findIndex((one) => one.id === id) + 1);
 }
 
-/** Labels and all that is not metadata. Annotations are left out: programs note there what concerns one cluster. */
+/**
+ * Returns the user-editable part of an object: its labels and everything except metadata and status. Annotations are
+ * left out, because programs record cluster-specific data there.
+ */
 function spoken(object: KubeObject): Record<string, unknown> {
   const { metadata = {}, apiVersion: _version, kind: _kind, status: _own, ...fields } = object as KubeObject & Fields;
   const { [HOME_LABEL]: _home, ...labels } = metadata.labels ?? {};
@@ -59,8 +69,8 @@ interface Fields {
 }
 
 /**
- * The annotation that a copy has after a write; undefined: none. The federation itself writes the id up to which all clusters know the
- * changes, and what came later stays noted.
+ * Computes the edits annotation that a copy has after a write; undefined for none. The federation itself writes the id
+ * up to which all clusters have received the edits, and later edits stay recorded.
  */
 export function notedChanges(
   old: KubeObject,
@@ -70,7 +80,7 @@ export function notedChanges(
   const [before, sent] = [old, object].map(({ metadata }) => metadata?.annotations?.[CHANGES_ANNOTATION]);
   const changes = changesOf(old);
   if (manager === FEDERATION_MANAGER) {
-    // A write that was planned before a change was noted leaves the note.
+    // A federation write that was planned before an edit was recorded keeps the record.
     if (sent === undefined) return homeOf(object) === homeOf(old) ? before : undefined;
     if (sent === before || sent.startsWith('[')) return sent;
     const left = changesAfter(changes, sent);
@@ -78,7 +88,8 @@ export function notedChanges(
   }
   const from = spoken(old);
   const to = spoken(object);
-  // A copy can be scaled to the number that it has anyway: that number is meant for all clusters.
+  // Record a scale request even if it equals the copy's current replicas, because that number is meant for all
+  // clusters.
   const same = isScaled ? { spec: { replicas: (to['spec'] as { replicas?: number }).replicas } } : undefined;
   const patch = deepEqual(from, to)
     ? same

@@ -1,10 +1,15 @@
-/** The times of a schedule in its time zone. It follows robfig/cron v3, including when clocks change. */
+/**
+ * Computes the run times of a cron schedule in its time zone. It follows robfig/cron v3, including across daylight
+ * saving changes.
+ */
 import type { CronSchedule } from './cron.ts';
 
 const MINUTE_MS = 60_000;
 const HOUR_MS = 3_600_000;
 const DAY_MS = 86_400_000;
-/** A search for the next time gives up after this; a schedule for 30 February never has one. */
+/**
+ * The number of days after which the search for the next run time gives up. A schedule for 30 February never has one.
+ */
 const SEARCH_DAYS_MAX = 5 * 366;
 
 interface Local {
@@ -25,7 +30,7 @@ export function isTimeZone(zone: string): boolean {
   }
 }
 
-/** The first time after `afterMs`; undefined if there is none. `zone` is a name of the IANA database. */
+/** Returns the first scheduled time after `afterMs`; undefined if there is none. `zone` is an IANA time zone name. */
 export function nextCronTime(schedule: CronSchedule, afterMs: number, zone = 'UTC'): number | undefined {
   if (schedule.type === 'every') return Math.floor(afterMs / 1000) * 1000 + schedule.seconds * 1000;
   // Time zones differ by whole minutes.
@@ -33,7 +38,7 @@ export function nextCronTime(schedule: CronSchedule, afterMs: number, zone = 'UT
   const endMs = atMs + SEARCH_DAYS_MAX * DAY_MS;
   while (atMs < endMs) {
     const local = localTime(atMs, zone);
-    // Every month has at least this many days.
+    // Skip ahead to day 27, which every month has.
     if (!schedule.months.has(local.month) && local.day < 27) atMs += (27 - local.day) * DAY_MS;
     else if (!schedule.months.has(local.month) || !isDay(schedule, local)) atMs = nextMidnight(atMs, local, zone);
     else if (!schedule.hours.has(local.hour)) atMs += HOUR_MS - local.minute * MINUTE_MS;
@@ -43,7 +48,10 @@ export function nextCronTime(schedule: CronSchedule, afterMs: number, zone = 'UT
   return undefined;
 }
 
-/** Advances to the next of these minutes, or to the next hour: clocks change between hours. */
+/**
+ * Returns the minutes until the next of these minutes, or until the next full hour, when daylight saving time may
+ * change.
+ */
 function minutesUntil(minutes: ReadonlySet<number>, minute: number): number {
   let next = minute + 1;
   while (next < 60 && !minutes.has(next)) next += 1;
@@ -51,13 +59,13 @@ function minutesUntil(minutes: ReadonlySet<number>, minute: number): number {
 }
 
 /**
- * The latest time up to `nowMs`, when `fromMs` is a time of the schedule. It searches by halves: one by one, the hours of half
- * a year would take most of a second.
+ * Returns the latest scheduled time up to `nowMs`, given that `fromMs` is a scheduled time. It uses binary search,
+ * because stepping through the hours of half a year would take most of a second.
  */
 export function newestCronTime(schedule: CronSchedule, fromMs: number, nowMs: number, zone = 'UTC'): number {
   if (schedule.type === 'every') return nowMs - ((nowMs - fromMs) % (schedule.seconds * 1000));
   let newestMs = fromMs;
-  // The schedule has no time after this one.
+  // Invariant: no scheduled time lies between `endMs` and `nowMs`.
   let endMs = nowMs;
   while (endMs - newestMs >= MINUTE_MS) {
     const middleMs = newestMs + Math.floor((endMs - newestMs) / 2);
@@ -72,7 +80,7 @@ function isDay({ days, weekdays, anyDay }: CronSchedule & { type: 'fields' }, { 
   return anyDay ? days.has(day) || weekdays.has(weekday) : days.has(day) && weekdays.has(weekday);
 }
 
-/** A day may have 23 or 25 hours, and may begin at 1 o'clock. */
+/** Returns the start of the next local day. A day may have 23 or 25 hours, and may begin at 1 o'clock. */
 function nextMidnight(atMs: number, { hour, minute, day }: Local, zone: string): number {
   const nextMs = atMs + DAY_MS - hour * HOUR_MS - minute * MINUTE_MS;
   const next = localTime(nextMs, zone);
@@ -105,8 +113,8 @@ function localTime(atMs: number, zone: string): Local {
 }
 
 /**
- * The time that a clock in the zone shows, as if it were UTC. With Intl the first use of a zone blocks the event loop for so long that a
- * leader on a busy machine loses leadership.
+ * Returns the zone's local time as if it were UTC. It avoids Intl, whose first use of a zone blocks the event loop long
+ * enough for a leader on a busy machine to lose leadership.
  */
 function asUtc(atMs: number, zone: string): number {
   const { offsetNanoseconds } = Temporal.Instant.fromEpochMilliseconds(atMs).toZonedDateTimeISO(zone);

@@ -1,6 +1,6 @@
 /**
- * Schedules of CronJobs: five fields, `@hourly` and the like, `@every 1h30m`. It accepts what the parser of Kubernetes accepts,
- * and refuses the rest in its words (robfig/cron v3, ParseStandard).
+ * Parses CronJob schedules: five fields, descriptors such as `@hourly`, and `@every 1h30m`. It accepts the same syntax
+ * as Kubernetes, and rejects the rest with the same messages (robfig/cron v3, ParseStandard).
  */
 import { Fault } from '#src/base/fault.ts';
 
@@ -13,7 +13,7 @@ export type CronSchedule =
       readonly months: ReadonlySet<number>;
       /** Weekdays; 0 is Sunday. */
       readonly weekdays: ReadonlySet<number>;
-      /** Both days and weekdays are restricted: it is enough that one of them matches. */
+      /** True if both days and weekdays are restricted, in which case a match of either is enough. */
       readonly anyDay: boolean;
     }
   | { readonly type: 'every'; readonly seconds: number };
@@ -42,14 +42,14 @@ const DESCRIPTORS: Record<string, string> = {
   '@hourly': '0 * * * *',
 };
 
-/** Length of the longest schedule that is parsed. */
+/** The maximum length of a schedule. */
 const SCHEDULE_LENGTH_MAX = 1024;
 
 function refuse(message: string): never {
   throw new Fault('CRON_SYNTAX', message, 'never');
 }
 
-/** Fault CRON_SYNTAX with the text that Kubernetes gives. */
+/** Parses a cron schedule. Throws Fault CRON_SYNTAX with the same message as Kubernetes. */
 export function parseCron(text: string): CronSchedule {
   if (text === '') refuse('empty spec string');
   if (text.length > SCHEDULE_LENGTH_MAX) refuse(`a schedule of ${text.length} characters is too long`);

@@ -7,7 +7,7 @@ export const CONTROLLER_ANNOTATION = 'csi.kontiki/controller';
 /** This finalizer keeps a volume until its driver has deleted it. */
 export const CSI_FINALIZER = 'csi.kontiki/volume';
 
-/** Condition of a claim whose volume has grown, while its file system has not. */
+/** The condition of a claim whose volume has been expanded, while its file system has not. */
 export const RESIZE_PENDING = 'FileSystemResizePending';
 
 export type ControllerAbility =
@@ -18,7 +18,7 @@ export type ControllerAbility =
   | 'snapshot'
   | 'listSnapshots'
   | 'clone'
-  /** Distinguishes a volume for one Pod from one for the Pods of a node. */
+  /** The driver distinguishes single-Pod access from access by all Pods of one node. */
   | 'onePod';
 
 export function abilitiesOf({ metadata }: CSINode, driver: string): readonly ControllerAbility[] {
@@ -70,7 +70,10 @@ export function capabilitiesOf(of: {
   return accessModes.map((mode) => ({ ...access, accessMode: { mode: MODES[mode] ?? MODE.podsOfOneNode } }));
 }
 
-/** The same for a driver: one that does not distinguish a volume for one Pod from one for the Pods of a node gets the node mode. */
+/**
+ * Adapts a capability to a driver. A driver that does not distinguish single-Pod access from single-node access gets
+ * the single-node mode.
+ */
 export function capabilityForDriver(capability: VolumeCapability, supportsSinglePod: boolean): VolumeCapability {
   const isForOneNode = [MODE.onePod, MODE.podsOfOneNode].includes(capability.accessMode.mode);
   return isForOneNode && !supportsSinglePod ? { ...capability, accessMode: { mode: MODE.oneNode } } : capability;
@@ -78,7 +81,10 @@ export function capabilityForDriver(capability: VolumeCapability, supportsSingle
 
 export const isForOnePod = ({ accessMode }: VolumeCapability): boolean => accessMode.mode === MODE.onePod;
 
-/** A volume is mounted with the widest of its modes, and read-only only if no mode allows writes. */
+/**
+ * Returns the capability with which a volume is mounted: the widest of its access modes, read-only only if no mode
+ * allows writes.
+ */
 export function capabilityOf({ spec }: PersistentVolume): VolumeCapability {
   const all = capabilitiesOf({ ...spec, fsType: spec?.csi?.fsType });
   const found = [MODE.writers, MODE.podsOfOneNode, MODE.onePod, MODE.readers].flatMap((mode) =>
@@ -88,7 +94,10 @@ export function capabilityOf({ spec }: PersistentVolume): VolumeCapability {
   return widest ?? { mount: { fsType: '', mountFlags: [] }, accessMode: { mode: MODE.podsOfOneNode } };
 }
 
-/** What a volume is attached for: one node may write to it while others read. */
+/**
+ * Returns the capability with which a volume is attached. It may be the mode in which one node writes while others
+ * read.
+ */
 export function attachedFor(volume: PersistentVolume): VolumeCapability {
   const capability = capabilityOf(volume);
   const isRead = volume.spec?.accessModes?.includes('ReadOnlyMany') === true;

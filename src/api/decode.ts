@@ -1,7 +1,8 @@
 /**
- * Turns parsed JSON into an object of a known type. Unknown and duplicate fields are refused, reported or ignored. Wrong types
- * are refused in the words of Go's decoder, which users know from Kubernetes. Nulls and empty values are dropped, and zeros
- * written, as the JSON tags say. Members have the order of the type, so that equal objects have equal bytes.
+ * Decodes parsed JSON into an object of a known type. Unknown and duplicate fields are rejected, reported or ignored.
+ * Wrong types are rejected with the messages of Go's decoder, which users know from Kubernetes. Nulls and empty values
+ * are dropped, and zero values added, according to the Go JSON tags. Members follow the order of the type, so that
+ * equal objects serialize to equal bytes.
  */
 import { isRecord } from '#src/base/is-record.ts';
 import { ApiError } from './api-error.ts';
@@ -21,14 +22,21 @@ export interface DecodeOptions {
    */
   asGiven?: boolean;
   /**
-   * Makes the error when the refused object is not the body itself, e.g. the result of a patch. Default: 400, as for a body.
+   * Creates the error when the rejected object is not the request body itself, such as the result of a patch. The
+   * default is a 400, as for a body.
    */
   refuse?: (problem: string) => ApiError;
-  /** The value is the whole body of a request, so it has no part that an earlier release stored. */
+  /** True if the value is the whole body of a request, so that no part of it was stored by an earlier release. */
   isBody?: boolean;
-  /** The program whose words describe a wrong type: Go's JSON decoder (the default), or its converter for decoded values. */
+  /**
+   * Selects the wording of type errors: that of Go's JSON decoder (the default), or of its converter for decoded
+   * values.
+   */
   words?: 'decoder' | 'converter';
-  /** The stored object that the value was made from. A scalar that it has in the same place stays, even if it is refused today. */
+  /**
+   * The stored object from which the value was derived. A scalar that it has at the same path is accepted, even if it
+   * would be rejected today.
+   */
   stored?: unknown;
 }
 
@@ -41,10 +49,13 @@ export interface Decoded {
 
 const SCHEMA = 'io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1.JSONSchemaProps';
 
-/** Problems that one refusal names, or warnings in one answer. */
+/** The maximum number of field problems in one error, or of warnings in one response. */
 export const STRICT_PROBLEMS_MAX = 100;
 
-/** @throws ApiError 400 BadRequest for wrong types, and with Strict for unknown and duplicate fields. */
+/**
+ * Decodes parsed JSON as the named type.
+ * @throws ApiError 400 BadRequest for wrong types, and with Strict for unknown and duplicate fields.
+ */
 export function decodeObject(value: unknown, typeName: string, options: DecodeOptions): Decoded {
   const decoder = new Decoder(options);
   const refuse = options.refuse ?? ((problem: string) => cannotBeHandled(value, typeName, problem));
@@ -63,7 +74,7 @@ export function decodeObject(value: unknown, typeName: string, options: DecodeOp
   return { object, warnings: [] };
 }
 
-/** As decodeObject, for a type of the table or for a custom resource. */
+/** Like `decodeObject`, but for either a built-in type or a custom resource. */
 export function decodeKind(
   value: unknown,
   of: { typeName: string; custom?: { decode(value: unknown, options: DecodeOptions): Decoded } },
@@ -72,7 +83,7 @@ export function decodeKind(
   return of.custom === undefined ? decodeObject(value, of.typeName, options) : of.custom.decode(value, options);
 }
 
-/** `Deployment in version "v1" cannot be handled as a Deployment: …`. */
+/** Builds the error `Deployment in version "v1" cannot be handled as a Deployment: …`. */
 function cannotBeHandled(value: unknown, typeName: string, problem: string): ApiError {
   const given = typeof value === 'object' && value !== null ? (value as { kind?: unknown; apiVersion?: unknown }) : {};
   const wanted = shortName(typeName);
@@ -98,7 +109,9 @@ class Decoder {
   readonly #isConverter: boolean;
   readonly #isBody: boolean;
   readonly #stored: unknown;
-  /** Names of fields, positions in lists and keys of maps (each in an array of its own) from the root to this place. */
+  /**
+   * The path from the root to the current value: field names, list indexes, and map keys (each wrapped in an array).
+   */
   readonly #path: (string | number | [mapKey: string])[] = [];
   /** The struct whose field is being decoded, for the message. */
   #struct = '';
@@ -132,7 +145,10 @@ class Decoder {
     return result;
   }
 
-  /** Some keywords of a schema have two forms. Go decodes them by hand, and drops unknown keywords below them silently. */
+  /**
+   * Decodes a JSON schema keyword. Some keywords have two forms; Go decodes those by hand, and silently drops unknown
+   * keywords below them.
+   */
   #keyword(field: FieldFacts, value: unknown): unknown {
     const { name } = field;
     if (name !== 'items' && name !== 'additionalProperties' && name !== 'additionalItems')
@@ -144,7 +160,8 @@ class Decoder {
     try {
       return this.struct(typeOf(SCHEMA), value);
     } catch (error) {
-      // Earlier releases stored any value here, and such a definition must still take a patch. Validation refuses a new one.
+      // Earlier releases stored any value here, and such a definition must remain patchable. Validation rejects a new
+      // one.
       if (this.#isBody || name === 'items' || !(error instanceof ScalarProblem)) throw error;
       return value;
     } finally {
@@ -277,7 +294,7 @@ class Decoder {
 export function isOmitted(field: FieldFacts, value: unknown): boolean {
   if (!field.omitEmpty || field.pointer) return false;
   if (value === '' || value === false || value === 0) return field.type !== 'IntOrString';
-  // An empty list of managers is kept: it asks for the removal of managedFields.
+  // An empty managedFields list is kept, because it requests the removal of managedFields.
   if (Array.isArray(value)) return value.length === 0 && field.name !== 'managedFields';
   return field.shape !== 'single' && Object.keys(value as object).length === 0;
 }

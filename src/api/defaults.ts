@@ -20,7 +20,7 @@ import { NAMESPACE_NAME_LABEL } from './well-known.ts';
 
 type Writer<T> = (object: T) => void;
 
-/** Keys are apiVersion and kind, since other groups may have kinds of the same name. */
+/** The defaulting functions, keyed by apiVersion and kind, since other groups may have kinds of the same name. */
 const DEFAULTS: Record<string, Writer<never>> = {
   'v1 Pod': ((pod: Pod) => {
     if (pod.spec !== undefined) defaultPodSpec(pod.spec, 'pod');
@@ -63,7 +63,7 @@ const DEFAULTS: Record<string, Writer<never>> = {
   'resource.k8s.io/v1 ResourceClaimTemplate': devices.defaultResourceClaimTemplate,
 };
 
-/** Changes `object` in place. It never fails: validation reports what is wrong. */
+/** Applies a kind's defaults to `object` in place. It never fails; validation reports what is wrong. */
 export function applyDefaults(kind: Kind, object: KubeObject): void {
   if (kind.custom !== undefined) {
     kind.custom.applyDefaults(object);
@@ -137,7 +137,8 @@ function defaultNamespace(namespace: Namespace): void {
 
 function defaultNode(node: Node): void {
   const spec = (node.spec ??= {});
-  // podCIDR is the first of podCIDRs. Where they disagree, it comes from a client that knows only this field.
+  // podCIDR must be the first of podCIDRs. If they disagree, podCIDR wins, since it was set by a client that knows only
+  // that field.
   if (spec.podCIDR && spec.podCIDRs?.[0] !== spec.podCIDR) spec.podCIDRs = [spec.podCIDR];
   else if (spec.podCIDRs?.[0]) spec.podCIDR = spec.podCIDRs[0];
   node.status ??= {};

@@ -1,19 +1,22 @@
 /** Names and rules for the ResourceClaims of a Pod that scheduler, controllers and kubelet share. */
 import type { Pod } from './objects/pod.ts';
 
-/** On a claim that was made from a template: the entry in the Pod's `resourceClaims` that it serves. */
+/**
+ * The annotation on a claim generated from a template that names the entry of the Pod's `resourceClaims` that it
+ * serves.
+ */
 export const POD_CLAIM_NAME = 'resource.kubernetes.io/pod-claim-name';
-/** This finalizer keeps a claim until its devices are given back. */
+/** The finalizer that keeps a ResourceClaim until its devices are deallocated. */
 export const CLAIM_PROTECTION = 'resource.kubernetes.io/delete-protection';
 
 export interface PodDeviceClaim {
   /** The name of the entry in `spec.resourceClaims`. */
   readonly name: string;
-  /** `namespace/name` of the claim; undefined if it is still to be made from its template. */
+  /** `namespace/name` of the claim; undefined if it has yet to be created from its template. */
   readonly claim: string | undefined;
 }
 
-/** Entries that need no claim are left out. */
+/** Returns the ResourceClaims of a Pod. Entries that need no claim are left out. */
 export function deviceClaimsOf({ metadata, spec, status }: Pod): PodDeviceClaim[] {
   return (spec?.resourceClaims ?? []).flatMap(({ name, resourceClaimName }): PodDeviceClaim[] => {
     const made = status?.resourceClaimStatuses?.find((one) => one.name === name);

@@ -1,4 +1,7 @@
-/** Discovery: the groups, versions and resources that kubectl asks for first, all derived from the served kinds. */
+/**
+ * The discovery documents: the groups, versions and resources that kubectl requests first, all derived from the served
+ * kinds.
+ */
 import { joinApiVersion, KINDS, type Kind, type Subresource } from './kinds.ts';
 
 export type AggregatedVersion = 'v2' | 'v2beta1';
@@ -75,7 +78,7 @@ export function apiVersions(serverAddress: string): Record<string, unknown> {
   };
 }
 
-/** An APIGroup without its type. */
+/** Builds the fields of an APIGroup, without kind and apiVersion. */
 export function groupEntry(group: string, versions: readonly string[]): Record<string, unknown> {
   const entries = versions.map((version) => ({ groupVersion: joinApiVersion(group, version), version }));
   return { name: group, versions: entries, preferredVersion: entries[0] };
@@ -119,7 +122,7 @@ export function apiResourceList(
       name: `${kind.resource}/${subresource.name}`,
       singularName: '',
       namespaced: kind.namespaced,
-      // The version is named where it differs from the parent's: kubectl drain finds evictions by it.
+      // Name the group and version if they differ from the parent's; kubectl drain finds the eviction API by them.
       ...(subresource.group === undefined ? {} : { group: subresource.group, version: subresource.version }),
       kind: subresource.kind ?? kind.kind,
       verbs: subresource.verbs,

@@ -1,5 +1,5 @@
 /**
- * How many Pods a PodDisruptionBudget allows to be evicted now. Pure. Source: Kubernetes 1.36
+ * Computes how many Pods a PodDisruptionBudget allows to be evicted now. Pure. Source: Kubernetes 1.36
  * pkg/controller/disruption/disruption.go.
  */
 import { type IntOrString, percentOf, resolvePercent } from './int-or-string.ts';
@@ -9,7 +9,7 @@ import type { PodDisruptionBudget } from './objects/policy.ts';
 import { isEnding, isReady } from './pod-state.ts';
 import { storedSelectorMatcher } from './selectors.ts';
 
-/** Kinds that own Pods and say how many there should be: kind → apiVersion. */
+/** The apiVersion of each kind that owns Pods and has a replica count, keyed by kind. */
 export const SCALED: Readonly<Record<string, string>> = {
   ReplicaSet: 'apps/v1',
   StatefulSet: 'apps/v1',
@@ -17,10 +17,16 @@ export const SCALED: Readonly<Record<string, string>> = {
   ReplicationController: 'v1',
 };
 
-/** Time for which a budget remembers an evicted Pod; after that the Pod is gone or will never go. */
+/**
+ * The time for which a budget lists an evicted Pod in disruptedPods. By then the Pod has been deleted, or never will
+ * be.
+ */
 export const DISRUPTED_MS_MAX = 2 * 60_000;
 
-/** The topmost owner of Pods, since a ReplicaSet is scaled during a rollout. */
+/**
+ * The replica count of the topmost owner of a Pod. The direct owner would not do, since a ReplicaSet is scaled during a
+ * rollout.
+ */
 export interface Scale {
   uid: string;
   replicas: number;
@@ -31,18 +37,18 @@ export interface Disruptions {
   desiredHealthy: number;
   currentHealthy: number;
   disruptionsAllowed: number;
-  /** Pods without a scalable owner, where the budget needs its replicas. */
+  /** The names of Pods without a scalable owner, if the budget needs replica counts. */
   unmanaged: string[];
-  /** The reason why the number is unknown; no Pod may be evicted then. */
+  /** The reason why the expected number of Pods is unknown. No Pod may be evicted then. */
   failure: string | undefined;
 }
 
-/** An absent selector matches no Pod, an empty one every Pod. */
+/** Returns true if a budget selects the Pod. An absent selector matches no Pod, and an empty one matches every Pod. */
 export function selectsPod({ spec }: PodDisruptionBudget, pod: Pod): boolean {
   return spec?.selector !== undefined && storedSelectorMatcher(spec.selector).matches(pod.metadata.labels);
 }
 
-/** Returns true if the budget counts the wanted replicas, not the present Pods. */
+/** Returns true if the budget is computed from the owners' desired replicas rather than from the existing Pods. */
 export function isByScale({ minAvailable, maxUnavailable }: NonNullable<PodDisruptionBudget['spec']>): boolean {
   return maxUnavailable !== undefined || (minAvailable !== undefined && percentOf(minAvailable) !== undefined);
 }
@@ -51,7 +57,10 @@ export function isHealthy(pod: Pod): boolean {
   return !isEnding(pod) && isReady(pod);
 }
 
-/** `pods` are the Pods that the budget selects and counts. `scaleOf` returns undefined when the owner is not known. */
+/**
+ * Computes a budget's status. `pods` are the Pods that the budget selects and counts. `scaleOf` returns undefined if a
+ * Pod's owner is unknown.
+ */
 export function countDisruptions(
   { spec = {} }: PodDisruptionBudget,
   pods: readonly Pod[],
@@ -59,7 +68,7 @@ export function countDisruptions(
 ): Disruptions {
   const { minAvailable, maxUnavailable } = spec;
   const currentHealthy = pods.filter(isHealthy).length;
-  // A budget with neither field does not say how many Pods may go: none may.
+  // A budget with neither minAvailable nor maxUnavailable allows no eviction.
   if (minAvailable === undefined && maxUnavailable === undefined)
     return {
       expectedPods: 0,

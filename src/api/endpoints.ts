@@ -1,6 +1,6 @@
 /**
- * Which fields each endpoint of an object writes. The endpoint ignores all other fields of a body, and its manager does not own
- * them.
+ * Defines which fields each API endpoint (the object itself or a subresource) writes. The endpoint ignores all other
+ * fields of a body, and its field manager does not own them.
  * Source: Kubernetes 1.36, the strategies of pkg/registry and the fields that they reset.
  */
 import type { Kind } from './kind.ts';
@@ -11,8 +11,8 @@ const NOTHING: readonly MetadataPart[] = [];
 const EVERYTHING: readonly MetadataPart[] = ['labels', 'annotations', 'finalizers'];
 
 /**
- * Metadata that a write of `status` may change: in older kinds also labels, annotations and finalizers, in newer ones nothing.
- * It never changes the owners of an object.
+ * The metadata that a write of `status` may change, for the kinds that differ from the default. Older kinds allow
+ * labels, annotations and finalizers; newer ones allow nothing. It never changes ownerReferences.
  */
 const BESIDE_STATUS: Record<string, readonly MetadataPart[]> = {
   'v1 Pod': ['labels', 'annotations'],
@@ -43,7 +43,7 @@ const STATUS: Paths = [['status']];
 /** Fields that a write of the object itself does not change, apart from the metadata that belongs to the system. */
 export function resetPaths(kind: Kind): Paths {
   if (kind.group === '' && kind.resource === 'namespaces') return [...STATUS, ['spec', 'finalizers']];
-  // The spec of a request records its sender and never changes.
+  // The spec of a CertificateSigningRequest records the requester and is immutable.
   if (kind.group === 'certificates.k8s.io' && kind.resource === 'certificatesigningrequests')
     return [...STATUS, ['spec']];
   return kind.hasStatus ? STATUS : [];
@@ -59,7 +59,10 @@ const WRITTEN: Record<string, Paths> = {
   resize: CONTAINER_LISTS.flatMap((list) => RESIZED.map((field) => ['spec', list, '*', field])),
 };
 
-/** The fields that a write of a subresource can change. Undefined: the body of the subresource has no others. */
+/**
+ * Returns the fields that a write of a subresource can change; undefined if the subresource's body has no other fields
+ * anyway.
+ */
 export function writtenPaths(kind: Kind, subresource: string): Paths | undefined {
   const paths = WRITTEN[subresource];
   return paths && [...paths, ...metadataPartsOf(kind, subresource).map((part) => ['metadata', part])];

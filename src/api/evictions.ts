@@ -1,8 +1,10 @@
-/** Pods that their kubelet has evicted, and nodes that are short of a resource: the cause and the remedy, in words. Pure. */
+/**
+ * Describes the cause and remedy for Pods that their kubelet has evicted, and for nodes under resource pressure. Pure.
+ */
 import type { Node } from './objects/node.ts';
 import type { Pod } from './objects/pod.ts';
 
-/** By the type of a Node's condition. */
+/** The resource and remedy for each pressure condition, keyed by the Node condition's type. */
 const SHORTAGES: Readonly<Record<string, { resource: string; remedy: string }>> = {
   MemoryPressure: {
     resource: 'memory',
@@ -15,7 +17,10 @@ const SHORTAGES: Readonly<Record<string, { resource: string; remedy: string }>> 
   PIDPressure: { resource: 'process ids', remedy: 'end the program that starts so many processes there' },
 };
 
-/** The message of an evicted Pod names a resource, or the condition for which the Pod was not admitted. */
+/**
+ * Maps the message of an evicted Pod to a pressure condition. The message names a resource, or the condition for which
+ * the Pod was not admitted.
+ */
 const CONDITIONS: readonly [RegExp, string][] = [
   [/resource: memory|MemoryPressure/, 'MemoryPressure'],
   [/resource: (ephemeral-storage|inodes)|DiskPressure/, 'DiskPressure'],
@@ -29,7 +34,7 @@ export interface Cause {
   remedy: string;
 }
 
-/** Why an evicted Pod was evicted. */
+/** Returns the cause of a Pod's eviction, and a remedy. */
 export function evictionOf({ spec, status }: Pod): Cause {
   const message = (status?.message ?? '').trim().replace(/\.$/, '');
   const node = `node ${spec?.nodeName ?? '?'}`;
@@ -42,7 +47,7 @@ export function evictionOf({ spec, status }: Pod): Cause {
   };
 }
 
-/** The evicted Pods among these, by their cause; the most frequent cause first. */
+/** Groups the evicted Pods by cause, the most frequent cause first. */
 export function evictionsOf(pods: readonly Pod[]): (Cause & { pods: Pod[] })[] {
   const groups = Map.groupBy(pods.filter(isEvicted), (pod) => evictionOf(pod).cause);
   return [...groups.values()]
@@ -53,7 +58,10 @@ export function evictionsOf(pods: readonly Pod[]): (Cause & { pods: Pod[] })[] {
 export const evictedText = (count: number): string =>
   count === 1 ? '1 Pod was evicted' : `${count} Pods were evicted`;
 
-/** What the node's kubelet reports a shortage of. The condition lasts five minutes longer than the shortage. */
+/**
+ * Returns the resources for which the node's kubelet reports pressure. The condition lasts five minutes longer than the
+ * shortage.
+ */
 export function shortagesOf({ status }: Node): { resource: string; remedy: string }[] {
   return (status?.conditions ?? []).flatMap(({ type, status: holds }) => (holds === 'True' && SHORTAGES[type]) || []);
 }

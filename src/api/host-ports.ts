@@ -1,7 +1,10 @@
-/** Ports of its node that a Pod asks for, as `TCP/0.0.0.0/80`. Pure. */
+/** The host ports that a Pod requests, in the form `TCP/0.0.0.0/80`. Pure. */
 import type { Pod } from './objects/pod.ts';
 
-/** An init container has none: it is gone before others could ask for them. */
+/**
+ * Returns the host ports of a Pod's containers and sidecars. Other init containers do not count, since they exit before
+ * a conflict could matter.
+ */
 export function hostPortsOf({ spec }: Pod): string[] {
   const ports: string[] = [];
   const sidecars = (spec?.initContainers ?? []).filter(({ restartPolicy }) => restartPolicy === 'Always');
@@ -13,7 +16,7 @@ export function hostPortsOf({ spec }: Pod): string[] {
   return ports;
 }
 
-/** 0.0.0.0 collides with every address. */
+/** Returns true if a host port conflicts with one in use. 0.0.0.0 conflicts with every address. */
 export function isTaken(wanted: string, taken: ReadonlyMap<string, unknown>): boolean {
   if (taken.has(wanted)) return true;
   const [protocol, ip, port] = wanted.split('/');

@@ -6,7 +6,10 @@ const HOUR = 60 * MINUTE;
 const DAY = 24 * HOUR;
 const YEAR = 365 * DAY;
 
-/** `45s`, `5m30s`, `3h`, `2d`, `3y29d`: two units at most, and one for longer ages. */
+/**
+ * Formats an age as kubectl does: `45s`, `5m30s`, `3h`, `2d`, `3y29d`. It uses at most two units, and one for longer
+ * ages.
+ */
 export function humanDuration(ms: number): string {
   if (ms < -SECOND) return '<invalid>';
   if (ms < SECOND) return '0s';
@@ -26,7 +29,7 @@ export function humanDuration(ms: number): string {
   return `${years}y`;
 }
 
-/** As Go prints a time.Duration of whole milliseconds: `250ms`, `1.5s`, `1m20s`, `5m0s`. */
+/** Formats whole milliseconds as Go prints a time.Duration: `250ms`, `1.5s`, `1m20s`, `5m0s`. */
 export function goDuration(ms: number): string {
   const whole = Math.floor(ms);
   if (whole === 0) return '0s';

@@ -1,16 +1,19 @@
-/** Values that are a number or a text: ports by name, percentages. */
+/** Values that are either a number or a string, such as named ports and percentages. */
 
 export type IntOrString = number | string;
 
 const PERCENT = /^(\d{1,9})%$/;
 
-/** `25%` → 25; undefined for anything else. */
+/** Parses `25%` as 25; undefined for anything else. */
 export function percentOf(value: IntOrString): number | undefined {
   const match = typeof value === 'string' ? PERCENT.exec(value) : null;
   return match === null ? undefined : Number(match[1]);
 }
 
-/** The number itself, or `25%` of `total`, rounded. Undefined for any other text. */
+/**
+ * Returns a number unchanged, and resolves a percentage such as `25%` against `total`, rounded. Undefined for any other
+ * string.
+ */
 export function resolvePercent(value: IntOrString, total: number, round: 'up' | 'down'): number | undefined {
   if (typeof value === 'number') return value;
   const percent = percentOf(value);

@@ -1,14 +1,17 @@
 /**
- * Pods that need a container around them. The levels `baseline` and `restricted` promise to keep a Pod away from its machine, which a
- * runtime of plain processes cannot do. Admission marks such a Pod; the scheduler and the kubelet act on the mark.
+ * Identifies Pods that must run in a container. The Pod Security levels `baseline` and `restricted` promise to isolate
+ * a Pod from its machine, which a runtime of plain processes cannot do. Admission annotates such a Pod; the scheduler
+ * and the kubelet act on the annotation.
  */
 import type { Node } from './objects/node.ts';
 import type { Pod } from './objects/pod.ts';
 
-/** Its value is the level that was enforced when the Pod was created. It cannot be changed or removed. */
+/**
+ * The annotation that holds the Pod Security level enforced when the Pod was created. It cannot be changed or removed.
+ */
 export const ISOLATION_ANNOTATION = 'kontiki/pod-security';
 
-/** Undefined: the Pod may run as a process of the machine. */
+/** Returns the Pod Security level that requires isolation; undefined if the Pod may run as a host process. */
 export const isolatedLevelOf = ({ metadata }: Pod): string | undefined => metadata.annotations?.[ISOLATION_ANNOTATION];
 
 export const runsProcesses = ({ status }: Node): boolean =>

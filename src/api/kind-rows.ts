@@ -1,4 +1,4 @@
-/** The served kinds, a row each; kinds.ts fills in what a row leaves out. */
+/** The table of served kinds, one row each. kinds.ts fills in the defaults. */
 import type { KindRow, Subresource } from './kind.ts';
 import { NETWORKING_ROWS } from './rows/networking.ts';
 import { POLICY_ROWS } from './rows/policy.ts';
@@ -272,7 +272,9 @@ const FIRST_ROWS: readonly KindRow[] = [
   },
 ];
 
-/** In the order of Kubernetes' discovery: of two resources with the same name, clients take the first. */
+/**
+ * The API groups in the order of Kubernetes' discovery. Of two resources with the same name, clients take the first.
+ */
 const GROUP_ORDER: readonly string[] = [
   '',
   'apiregistration.k8s.io',

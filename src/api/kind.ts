@@ -7,10 +7,12 @@ import type { Causes } from './validation/causes.ts';
 export type Verb = 'create' | 'get' | 'list' | 'watch' | 'update' | 'patch' | 'delete' | 'deletecollection';
 
 export interface Subresource {
-  /** `status`, `scale`, `log`, … */
+  /** The subresource's name, such as `status`, `scale` or `log`. */
   readonly name: string;
   readonly verbs: readonly Verb[];
-  /** The kind of its body, where that is not the parent's (`autoscaling/v1 Scale`). */
+  /**
+   * The group, version and kind of the subresource's body, if they differ from the parent's (`autoscaling/v1 Scale`).
+   */
   readonly group?: string;
   readonly version?: string;
   readonly kind?: string;
@@ -20,17 +22,23 @@ export interface Subresource {
   readonly olderVersions?: readonly string[];
 }
 
-/** The functions of a custom resource, for which other kinds use the type table; made in src/api/custom. */
+/**
+ * The operations for a custom resource, for which built-in kinds use the type table. They are created in
+ * src/api/custom.
+ */
 export interface CustomType {
-  /** The uid and generation of its definition: equal values mean equal schemas. */
+  /** The uid and generation of the CustomResourceDefinition. Equal values mean equal schemas. */
   readonly definedBy: string;
-  /** Readers can get the stored bytes: there is one version, nothing to default, and the schema has not changed. */
+  /**
+   * True if reads can return the stored bytes unchanged, because there is one version, nothing to default, and the
+   * schema has not changed.
+   */
   readonly readsStored: boolean;
-  /** The definition is being deleted, so that no new object can be created. */
+  /** True if the definition is being deleted, so that no new object can be created. */
   readonly terminating: boolean;
-  /** A warning that comes with every answer: the version is deprecated. */
+  /** Warnings sent with every response, such as that the version is deprecated. */
   readonly warnings: readonly string[];
-  /** The places of the Scale's values, as members from the root. */
+  /** The paths of the scale subresource's values, as member names from the root. */
   readonly scale:
     | {
         readonly specReplicas: readonly string[];
@@ -54,16 +62,16 @@ export interface CustomType {
       }
     | undefined;
   decode(value: unknown, options: DecodeOptions): Decoded;
-  /** Changes the object in place. */
+  /** Applies the schema's defaults to the object in place. */
   applyDefaults(object: KubeObject): void;
   /** Converts a stored object of any version to this one, prunes and defaults it. It may change its argument. */
   fromStored(stored: KubeObject): KubeObject;
   /** As fromStored, for an object of another version that has not been stored; it does not change its argument. */
   fromWritten(object: KubeObject): KubeObject;
   toStored(object: KubeObject): KubeObject;
-  /** `current` undefined: a create. */
+  /** Validates an object. `current` is undefined for a create. */
   validate(causes: Causes, object: KubeObject, current: KubeObject | undefined): void;
-  /** One cell per column. */
+  /** Returns the object's table row, with one cell per column. */
   cells(object: KubeObject, nowMs: number): Cell[];
   /** The schemas of the kind and its list for OpenAPI. */
   openApi(): Record<string, Record<string, unknown>>;
@@ -73,10 +81,10 @@ export interface CustomType {
 export interface Column {
   readonly name: string;
   readonly type: 'string' | 'integer' | 'number' | 'boolean' | 'date';
-  /** The format `name` marks the column with the name. */
+  /** The column's format. The value `name` marks the column that holds the object's name. */
   readonly format: string;
   readonly description: string;
-  /** 0: always shown; 1: shown with `-o wide`. */
+  /** The column's priority: 0 is always shown, 1 only with `-o wide`. */
   readonly priority: number;
 }
 
@@ -85,7 +93,7 @@ export type Cell = string | number | boolean | null;
 export interface Kind {
   readonly group: string;
   readonly version: string;
-  /** `v1` or `apps/v1`. */
+  /** The apiVersion, such as `v1` or `apps/v1`. */
   readonly apiVersion: string;
   readonly kind: string;
   readonly listKind: string;
@@ -98,18 +106,21 @@ export interface Kind {
   readonly subresources: readonly Subresource[];
   /** The full name in the type table. */
   readonly typeName: string;
-  /** `pods/`, `apps/deployments/`; kinds that share storage have the same prefix (both Events). */
+  /**
+   * The prefix of the kind's keys in the store, such as `pods/` or `apps/deployments/`. Kinds that share storage (both
+   * Events) have the same prefix.
+   */
   readonly storagePrefix: string;
   /** The kind in whose form objects are stored, when it is another (events.k8s.io/v1 Event is stored as v1). */
   readonly storedAs: { readonly apiVersion: string; readonly kind: string };
   /** Paths for field selectors, apart from metadata.name and metadata.namespace, which all kinds have. */
   readonly selectableFields: readonly string[];
   readonly hasStatus: boolean;
-  /** Top-level fields whose change increases metadata.generation; empty: the kind has no generation. */
+  /** The top-level fields whose change increments metadata.generation. If empty, the kind has no generation. */
   readonly generationFields: readonly string[];
-  /** A PUT without resourceVersion is accepted, and unconditional. */
+  /** True if a PUT without resourceVersion is accepted as an unconditional update. */
   readonly allowUnconditionalUpdate: boolean;
-  /** A PUT of a name that does not exist creates the object. */
+  /** True if a PUT of a name that does not exist creates the object. */
   readonly allowCreateOnUpdate: boolean;
   readonly columns: readonly Column[];
   /** The row of an object in a table: one cell per column. */
@@ -129,10 +140,10 @@ export interface KindRow {
   readonly cells: Kind['cells'];
   readonly shortNames?: readonly string[];
   readonly categories?: readonly string[];
-  /** Default: all of them. */
+  /** The supported verbs; by default all. */
   readonly verbs?: readonly Verb[];
   readonly subresources?: readonly Subresource[];
-  /** Default: no prefix for core, the group for others. */
+  /** The prefix of the storage keys. By default there is none for the core group, and the group's name for others. */
   readonly storagePrefix?: string;
   readonly storedAs?: Kind['storedAs'];
   readonly selectableFields?: readonly string[];

@@ -1,7 +1,8 @@
 /**
- * The entry of the object model of the API: its kinds, the meaning of their fields, defaults and validation.
- * This file has the served kinds. To add a kind is to add a row (kind-rows.ts).
- * Owns: the table of type facts and everything derived from it (decoding, protobuf, OpenAPI, discovery, patches, tables).
+ * The entry point of the API's object model: its kinds, the meaning of their fields, defaults and validation. This file
+ * has the served kinds. To add a kind, add a row to kind-rows.ts.
+ * Owns: the table of type schemas and everything derived from it (decoding, protobuf, OpenAPI, discovery, patches,
+ * tables).
  * Imports: std. Never: HTTP, the store, clocks, randomness; times and random bytes are arguments.
  * Read next: facts/facts.ts (the table), kind-rows.ts (the rows), objects/ (the shapes in TypeScript), decode.ts.
  */
@@ -22,7 +23,7 @@ export const ALL_VERBS: readonly Verb[] = [
   'watch',
 ];
 
-/** API group → the package that its types are named after. */
+/** The package prefix of each API group's type names. */
 const PACKAGES: Record<string, string> = {
   '': 'io.k8s.api.core',
   apps: 'io.k8s.api.apps',
@@ -67,7 +68,7 @@ export function typeNameOf(apiVersion: string, kind: string): string | undefined
   const { group, version } = splitApiVersion(apiVersion);
   if (!Object.hasOwn(PACKAGES, group)) return undefined;
   const name = `${PACKAGES[group]}.${version}.${kind}`;
-  // Other structs have fields called kind and apiVersion too: references and subjects.
+  // Require an inlined TypeMeta, because references and subjects also have fields called kind and apiVersion.
   return findType(name)?.declared.some((field) => field.inline && field.type === TYPE_META) === true ? name : undefined;
 }
 
@@ -110,7 +111,10 @@ export const KINDS: readonly Kind[] = ROWS.map(complete);
 const BY_RESOURCE: ReadonlyMap<string, readonly Kind[]> = Map.groupBy(KINDS, ({ resource }) => resource);
 const BY_KIND: ReadonlyMap<string, Kind> = new Map(KINDS.map((kind) => [`${kind.apiVersion} ${kind.kind}`, kind]));
 
-/** Finds a kind by the names in a URL. Each request asks several times, so no text is made for it. */
+/**
+ * Finds a kind by the group, version and resource in a URL. It runs several times per request, so it avoids building a
+ * key string.
+ */
 export function findKind(ref: { group: string; version: string; resource: string }): Kind | undefined {
   return BY_RESOURCE.get(ref.resource)?.find(({ group, version }) => group === ref.group && version === ref.version);
 }
@@ -120,15 +124,15 @@ export function kindOf(apiVersion: string, kind: string): Kind | undefined {
   return BY_KIND.get(`${apiVersion} ${kind}`);
 }
 
-/** The effects that an object does not have here, by resource and group. */
+/** For each resource that has no controller here, a text that names the missing effect. Keyed by `resource.group`. */
 export const UNATTENDED: Readonly<Record<string, string>> = {
   'servicecidrs.networking.k8s.io': 'Services get no addresses of it',
 };
 
 /**
- * Kinds that are stored and served, but have no controller here. A warning tells the user, who would otherwise wait forever.
- * When a kind gets a controller, its row goes: test/actors/controllers/unattended.test.ts fails until it does.
- * Warnings for a request that creates an object or changes its spec.
+ * Returns the warnings for a request that creates or changes an object of a kind that is stored but has no controller
+ * here. Without them the user would wait forever. When a kind gets a controller, its entry must be removed;
+ * test/actors/controllers/unattended.test.ts fails until it is.
  */
 export function unattendedWarnings({ group, resource, kind }: Pick<Kind, 'group' | 'resource' | 'kind'>): string[] {
   const effect = UNATTENDED[group === '' ? resource : `${resource}.${group}`];

@@ -1,16 +1,19 @@
 /**
- * Objects that a federation spreads over clusters. In the cluster where such an object was written, its spec and status speak of all
- * clusters together, and annotations say what is meant for this one. Controllers see only the latter, and write their status there.
+ * The local view of objects that a federation distributes over clusters. In the owner cluster, the spec and status of
+ * such an object describe all clusters together, and annotations hold this cluster's share. Controllers see only that
+ * share, and write their status into an annotation.
  */
 import type { KubeObject } from './object.ts';
 import { applyMergePatch } from './patch/merge-patch.ts';
 import { HERE_ANNOTATION, STATUS_HERE_ANNOTATION, TAKEN_ANNOTATION } from './well-known.ts';
 
 const known = new WeakMap<KubeObject, KubeObject>();
-/** What `asHere` has made. */
+/** The local views that `asHere` has created. */
 const shown = new WeakSet<KubeObject>();
 
-/** The object as it is meant for this cluster. Other objects are returned as they are. */
+/**
+ * Returns the view of a federated object that holds only this cluster's share. Other objects are returned unchanged.
+ */
 export function asHere<T extends KubeObject>(object: T): T {
   const {
     [HERE_ANNOTATION]: patch,
@@ -22,7 +25,7 @@ export function asHere<T extends KubeObject>(object: T): T {
   const found = known.get(object);
   if (found !== undefined) return found as T;
   const changed = applyMergePatch(object, parsed(patch)) as T;
-  // What its controller makes of it, such as a ReplicaSet, takes over the annotations.
+  // Remove the federation's annotations, because dependents such as a ReplicaSet would inherit them.
   const here = { ...changed, metadata: { ...changed.metadata, annotations }, status: parsed(status) };
   known.set(object, here);
   shown.add(here);
@@ -39,7 +42,7 @@ function parsed(text: string | undefined): unknown {
   }
 }
 
-/** What makes an object run nothing where it was written, while it runs elsewhere. */
+/** Returns the spec patch that makes a workload run no Pods in its owner cluster while it runs elsewhere. */
 export function nothingOfSpec({ kind }: { kind?: string }): Record<string, unknown> {
   if (kind === 'Deployment' || kind === 'ReplicaSet' || kind === 'StatefulSet') return { replicas: 0 };
   if (kind === 'Job' || kind === 'CronJob') return { suspend: true };
@@ -47,5 +50,5 @@ export function nothingOfSpec({ kind }: { kind?: string }): Record<string, unkno
   return {};
 }
 
-/** Returns true for what `asHere` has made of an object, and not for objects that are the same everywhere. */
+/** Returns true for a local view that `asHere` has created, and false for objects that it returned unchanged. */
 export const isAsHere = (object: KubeObject): boolean => shown.has(object);

@@ -12,7 +12,7 @@ interface Selecting {
   mismatchLabelKeys?: string[];
 }
 
-/** A key without a label on the Pod has no effect. */
+/** Adds a term's label keys to its selector. A key for which the Pod has no label has no effect. */
 function merge(term: Selecting, labels: Readonly<Record<string, string>>): void {
   const { labelSelector, matchLabelKeys = [], mismatchLabelKeys = [] } = term;
   if (labelSelector === undefined) return;
@@ -34,7 +34,7 @@ function termsOf({ spec }: Pod): PodAffinityTerm[] {
   ]);
 }
 
-/** Changes the Pod in place. */
+/** Merges matchLabelKeys and mismatchLabelKeys into the Pod's selectors, in place. */
 export function mergeMatchLabelKeys(pod: Pod): void {
   const labels = pod.metadata.labels ?? {};
   for (const term of [...termsOf(pod), ...(pod.spec?.topologySpreadConstraints ?? [])]) merge(term, labels);

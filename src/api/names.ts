@@ -1,4 +1,4 @@
-/** Which names are valid, and the texts of Kubernetes for those that are not. */
+/** Validates names, with the same error messages as Kubernetes. */
 
 const LABEL = '[a-z0-9]([-a-z0-9]*[a-z0-9])?';
 const LABEL_LENGTH_MAX = 63;
@@ -76,7 +76,7 @@ export function isDns1035Label(value: string): string[] {
   return wrong;
 }
 
-/** Keys of labels, annotations, resources and taints: `prefix/name`. */
+/** Validates a key of a label, annotation, resource or taint (`prefix/name`), and returns the problems. */
 export function isQualifiedName(value: string): string[] {
   const wrong: string[] = [];
   const parts = value.split('/');
@@ -109,13 +109,16 @@ export function isLabelValue(value: string): string[] {
   return wrong;
 }
 
-/** Names that can appear in the path of a URL: the rule for RBAC, and the minimum for every name. */
+/**
+ * Validates a name that must fit into a URL path, and returns the problems. This is the rule for RBAC, and the minimum
+ * for every name.
+ */
 export function isPathSegmentName(value: string): string[] {
   if (value === '.' || value === '..') return [`may not be '${value}'`];
   return ['/', '%'].filter((part) => value.includes(part)).map((part) => `may not contain '${part}'`);
 }
 
-/** Keys of ConfigMaps and Secrets, which become names of files. */
+/** Validates a key of a ConfigMap or Secret, which becomes a file name, and returns the problems. */
 export function isConfigMapKey(value: string): string[] {
   const wrong: string[] = [];
   if (value.length > SUBDOMAIN_LENGTH_MAX) wrong.push(maxLength(SUBDOMAIN_LENGTH_MAX));
@@ -128,7 +131,10 @@ export function isConfigMapKey(value: string): string[] {
   return wrong;
 }
 
-/** Names of environment variables. Since Kubernetes 1.34 any printable ASCII character but `=` is valid. */
+/**
+ * Validates the name of an environment variable, and returns the problems. Since Kubernetes 1.34 any printable ASCII
+ * character except `=` is valid.
+ */
 export function isEnvVarName(value: string): string[] {
   if (value.length === 0) return ['environment variable name must not be empty'];
   if (!/^[ -<>-~]+$/.test(value)) {
@@ -140,13 +146,13 @@ export function isEnvVarName(value: string): string[] {
 const SYSCTL_LENGTH_MAX = 253;
 const SYSCTL = /^([a-z0-9]([-_a-z0-9]*[a-z0-9])?[./])*[a-z0-9]([-_a-z0-9]*[a-z0-9])?$/;
 
-/** Names of kernel settings: `kernel.shm_rmid_forced`, `net/ipv4/tcp_syncookies`. */
+/** Validates a sysctl name such as `kernel.shm_rmid_forced` or `net/ipv4/tcp_syncookies`, and returns the problems. */
 export function isSysctlName(value: string): string[] {
   if (value.length <= SYSCTL_LENGTH_MAX && SYSCTL.test(value)) return [];
   return [`must have at most ${SYSCTL_LENGTH_MAX} characters and match regex ${SYSCTL.source}`];
 }
 
-/** Names of container ports: `http`, `dns-tcp`. */
+/** Validates a container port name such as `http` or `dns-tcp`, and returns the problems. */
 export function isPortName(value: string): string[] {
   const wrong: string[] = [];
   if (value.length > PORT_NAME_LENGTH_MAX) wrong.push(maxLength(PORT_NAME_LENGTH_MAX));
@@ -187,9 +193,11 @@ export function isIp(value: string): string[] {
 }
 
 export const GENERATED_SUFFIX_LENGTH = 5;
-/** Characters of a generated name before its suffix, so that the whole fits a DNS label. */
+/** The maximum length of a generated name before its suffix, so that the whole name fits a DNS label. */
 export const GENERATED_BASE_LENGTH_MAX = LABEL_LENGTH_MAX - GENERATED_SUFFIX_LENGTH;
-/** The characters of Kubernetes: without vowels, so that no words appear, and without characters that look alike. */
+/**
+ * Kubernetes' alphabet for name suffixes. It has no vowels, so that no words appear, and no characters that look alike.
+ */
 const SUFFIX_ALPHABET = 'bcdfghjklmnpqrstvwxz2456789';
 
 /** `generateName` plus five characters made from at least five random bytes. */
@@ -201,7 +209,7 @@ export function generatedName(generateName: string, random: Uint8Array): string 
   return generateName.slice(0, GENERATED_BASE_LENGTH_MAX) + suffix.join('');
 }
 
-/** The name of a controller, such as `acme.io/foo`. */
+/** Validates a controller name such as `acme.io/foo`, and returns the problems. */
 export function isPrefixedPath(name: string): string[] {
   const [, domain] = /^([^/]+)\/./s.exec(name) ?? [];
   return domain === undefined ? ['must be a domain-prefixed path (such as "acme.io/foo")'] : isDns1123Subdomain(domain);

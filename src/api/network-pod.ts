@@ -1,6 +1,6 @@
 /**
- * What every node may know of a Pod, wherever it runs: enough for packet rules and for the names of DNS. An agent gets its own Pods
- * whole and others in this form; code that uses this type needs no more.
+ * The part of a Pod that every node may see, wherever the Pod runs: enough for packet rules and DNS names. An agent
+ * receives its own Pods in full and all others in this form.
  */
 import type { ObjectMeta } from './object.ts';
 import type { Container } from './objects/container.ts';
@@ -22,7 +22,7 @@ export interface NetworkPod {
 
 const portsOf = ({ name, ports }: Ports): Ports => ({ name, ...(ports === undefined ? {} : { ports }) });
 
-/** The part of a Pod that every node may know. */
+/** Reduces a Pod to the part that every node may see. */
 export function networkPodOf({ apiVersion, kind, metadata, spec, status }: Pod): NetworkPod {
   const { name, namespace, uid, resourceVersion, creationTimestamp, deletionTimestamp, labels, annotations } = metadata;
   const mirror = annotations?.[MIRROR_ANNOTATION];

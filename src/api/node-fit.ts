@@ -16,7 +16,7 @@ export function tolerates(toleration: Toleration, taint: Taint): boolean {
   return operator === 'Exists' || (operator === 'Equal' && (toleration.value ?? '') === (taint.value ?? ''));
 }
 
-/** spec.nodeSelector and the required node affinity, whose terms are alternatives. */
+/** Returns true if the node matches the Pod's nodeSelector and at least one term of its required node affinity. */
 export function matchesNodeSelection(pod: Pod, node: Node): boolean {
   const labels = node.metadata.labels ?? {};
   for (const [key, value] of Object.entries(pod.spec?.nodeSelector ?? {})) if (labels[key] !== value) return false;
@@ -25,7 +25,7 @@ export function matchesNodeSelection(pod: Pod, node: Node): boolean {
   return required.nodeSelectorTerms.some((term) => matchesTerm(term, node));
 }
 
-/** A term without expressions and fields matches nothing. */
+/** Returns true if the node matches a node selector term. A term without expressions and fields matches nothing. */
 export function matchesTerm(term: NodeSelectorTerm, node: Node): boolean {
   const expressions = term.matchExpressions ?? [];
   const fields = term.matchFields ?? [];

@@ -1,20 +1,20 @@
-/** A node's problems as its Node object carries them, for everything that reads the cluster through the API. Pure. */
+/** A node's problems as stored in its Node object, for all clients that read the cluster through the API. Pure. */
 import { problemText, type Problem } from '#src/base/problems.ts';
 import { findCondition, isConditionTrue } from './object.ts';
 import type { Node } from './objects/node.ts';
 
-/** The list as JSON; absent while it is empty. */
+/** The Node annotation that lists the node's problems as JSON. It is absent while there are none. */
 export const PROBLEMS_ANNOTATION = 'kontiki/problems';
-/** True while the node has problems; absent otherwise. */
+/** The Node condition that is True while the node has problems, and absent otherwise. */
 export const PROBLEM_CONDITION = 'KontikiProblem';
 export const NETWORK_UNAVAILABLE = 'NetworkUnavailable';
-/** The reasons of that condition that are ours. Network plug-ins write it, too. */
+/** The reasons with which Kontiki sets NetworkUnavailable. Network plugins write that condition too. */
 export const OWN_NETWORK_REASONS = { True: 'KontikiPodsCannotWork', False: 'KontikiRecovered' } as const;
 const BLOCKS_TRAFFIC = 'BlocksTraffic';
 const PROBLEMS_MAX = 20;
 const TEXT_LENGTH_MAX = 1000;
 
-/** The list, short enough to be stored and sent: its last entry counts those that are left out. */
+/** Truncates a list of problems so that it can be stored and sent. The last entry counts those that were left out. */
 export function bounded(problems: readonly Problem[]): Problem[] {
   const [first, ...more] = problems.slice(PROBLEMS_MAX - 1);
   if (first === undefined || more.length === 0) return [...problems];
@@ -23,7 +23,7 @@ export function bounded(problems: readonly Problem[]): Problem[] {
   return [...problems.slice(0, PROBLEMS_MAX - 1), rest];
 }
 
-/** Reads a list that came from another process or from an object. Entries that are no problems are dropped. */
+/** Parses a list of problems from another process or from an object. Invalid entries are dropped. */
 export function problemsFrom(value: unknown): Problem[] {
   const isText = (text: unknown): text is string =>
     typeof text === 'string' && text.length <= TEXT_LENGTH_MAX && !/\p{Cc}/u.test(text);
@@ -37,13 +37,16 @@ export function problemsFrom(value: unknown): Problem[] {
   });
 }
 
-/** None for a node that is silent: its last report may be stale. */
+/**
+ * Returns the problems that a Node reports. For an unresponsive node it returns none, since its last report may be
+ * stale.
+ */
 export function problemsOf({ metadata, status }: Node): Problem[] {
   if (findCondition(status?.conditions, 'Ready')?.status === 'Unknown') return [];
   try {
     return problemsFrom(JSON.parse(metadata.annotations?.[PROBLEMS_ANNOTATION] ?? '[]'));
   } catch {
-    return []; // It was edited; the node writes it again.
+    return []; // The annotation was corrupted by an edit; the node will write it again.
   }
 }
 
@@ -53,12 +56,15 @@ export const problemCondition = (problems: readonly Problem[]): { reason: string
   message: problems.map(problemText).join(' '),
 });
 
-/** Whether load balancers should avoid the node. */
+/** Returns true if load balancers should avoid the node. */
 export const blocksTraffic = ({ status }: Node): boolean =>
   isConditionTrue(status?.conditions, NETWORK_UNAVAILABLE) ||
   findCondition(status?.conditions, PROBLEM_CONDITION)?.reason === BLOCKS_TRAFFIC;
 
-/** The nodes that should get traffic from outside. Where all are blocked they all stay: some of it may still pass. */
+/**
+ * Returns the nodes that should receive external traffic. If all are blocked it returns all, since some traffic may
+ * still pass.
+ */
 export function forTraffic(nodes: readonly Node[]): readonly Node[] {
   const sound = nodes.filter((node) => !blocksTraffic(node));
   return sound.length > 0 ? sound : nodes;

@@ -95,7 +95,7 @@ export function equalBut(a: object, b: object, ignored?: ReadonlySet<string>): b
 export function deepCopy<T>(value: T): T {
   if (typeof value !== 'object' || value === null) return value;
   if (Array.isArray(value)) return value.map(deepCopy) as T;
-  // The spread comes first: V8 copies all members at once, and makes `__proto__` an own member if the object has it.
+  // Start with a spread: V8 copies all members at once, and makes `__proto__` an own member if the object has it.
   const hasPrototype = Object.getPrototypeOf(value) !== null;
   const copy = (hasPrototype ? { ...value } : { __proto__: null, ...value }) as Record<string, unknown>;
   for (const key of Object.keys(copy)) {
@@ -117,8 +117,8 @@ export function isConditionTrue(conditions: readonly ConditionLike[] | undefined
 }
 
 /**
- * The list with this condition set: lastTransitionTime moves to `now` only when the status changes.
- * `now` is RFC 3339 text. The same list when nothing changed.
+ * Returns the list with this condition set, or the same list if nothing changed. lastTransitionTime is set to `now`
+ * (RFC 3339) only when the status changes.
  */
 export function withCondition<T extends ConditionLike>(
   conditions: readonly T[] | undefined,
@@ -141,7 +141,7 @@ export function controllerOf(object: KubeObject): OwnerReference | undefined {
   return object.metadata?.ownerReferences?.find((reference) => reference.controller === true);
 }
 
-/** The reference to its controller that a new object gets. */
+/** Builds the controller owner reference for an object that `owner` creates. */
 export function controllerReference(owner: KubeObject & { apiVersion: string; kind: string }): OwnerReference {
   return {
     apiVersion: owner.apiVersion,
@@ -157,7 +157,7 @@ const newest = { second: Number.NaN, text: '' };
 
 /** RFC 3339 in whole seconds, as creationTimestamp is written. */
 export function formatTime(ms: number): string {
-  // Thousands of objects are written in one second, so that the text of the last second is kept.
+  // Cache the text of the last second, because thousands of objects may be written within one second.
   const second = Math.floor(ms / 1000);
   if (second !== newest.second) {
     newest.text = `${new Date(ms).toISOString().slice(0, 19)}Z`;

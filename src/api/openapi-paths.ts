@@ -16,7 +16,7 @@ const PATCH_TYPES = [
 const CUSTOM_PATCH_TYPES = PATCH_TYPES.filter((type) => !type.includes('strategic'));
 const WATCH_TYPES = [JSON_TYPE, `${JSON_TYPE};stream=watch`];
 
-/** `root` is `/api/v1` or `/apis/apps/v1`. */
+/** Returns the OpenAPI paths of the kinds. `root` is a prefix such as `/api/v1` or `/apis/apps/v1`. */
 export function pathsOf(kinds: readonly Kind[], root: string): Json {
   return Object.fromEntries(pathItems(kinds, root));
 }
@@ -32,7 +32,7 @@ export function* pathItems(kinds: readonly Kind[], root: string): Generator<[pat
       yield [`${root}/${kind.resource}`, { get: { ...operation(kind, 'list'), operationId } }];
     }
     yield [base, collectionOperations(kind)];
-    // Reviews are answered at once, and there is no stored object to find by its name.
+    // Reviews have no path by name, since they are answered at once and never stored.
     if (kind.verbs.includes('get')) yield [`${base}/{name}`, objectOperations(kind, undefined)];
     for (const subresource of kind.subresources) {
       const path = `${base}/{name}/${subresource.name}`;
@@ -43,7 +43,7 @@ export function* pathItems(kinds: readonly Kind[], root: string): Generator<[pat
   for (const kind of kinds) if (kind.verbs.includes('watch')) yield* watchItems(kind, root);
 }
 
-/** The resources of the group, for clients that look for them. */
+/** Builds the path item for the group version's resource list, which discovery clients request. */
 function resourceListItem(kind: Kind): Json {
   const operationId = `get${tagId(kind)}APIResources`;
   return {
@@ -51,7 +51,7 @@ function resourceListItem(kind: Kind): Json {
   };
 }
 
-/** The old paths for watches, which generated clients know. */
+/** Yields the deprecated `/watch/` paths, which generated clients use. */
 function* watchItems(kind: Kind, root: string): Generator<[path: string, item: Json]> {
   const item = (suffix: string, isNamed: boolean, hasNamespace = kind.namespaced): Json => {
     const what = `${hasNamespace ? 'Namespaced' : ''}${kind.kind}`;
@@ -72,7 +72,10 @@ function* watchItems(kind: Kind, root: string): Generator<[path: string, item: J
   yield [`${base}/{name}`, item('', true)];
 }
 
-/** The same for an aggregated API, with the path of the other server. */
+/**
+ * Derives the `/proxy/{path}` variant of a proxy path item, which has an extra parameter for the path on the proxied
+ * server.
+ */
 function withPath(item: Json): Json {
   const result: Json = { ...item };
   for (const [method, operation] of Object.entries(item)) {
@@ -115,7 +118,7 @@ function objectOperations(kind: Kind, subresource: Subresource | undefined): Jso
   return item;
 }
 
-/** x-kubernetes-action for each verb; kubectl and generators depend on it. */
+/** The x-kubernetes-action of each verb. kubectl and client generators depend on it. */
 const ACTIONS: Record<Verb, string> = {
   create: 'post',
   get: 'get',
@@ -151,7 +154,10 @@ function operation(kind: Kind, verb: Verb, subresource?: Subresource): Json {
   return result;
 }
 
-/** Operations for logs and connections: the options are in the query, and the answer is the output of the other side. */
+/**
+ * Builds the operation for logs or a connection. The options are query parameters, and the response is the remote
+ * side's output.
+ */
 function streamOperation(kind: Kind, verb: Verb, subresource: Subresource): Json {
   const isLog = subresource.name === 'log';
   const options = subresource.typeName ?? 'io.k8s.api.core.v1.PodLogOptions';
@@ -180,11 +186,14 @@ const QUERY_TYPES: Record<string, 'string' | 'integer' | 'boolean'> = {
   boolean: 'boolean',
 };
 
-/** Generators name their functions after the operation id, as in the official clients. */
+/**
+ * The verbs that differ in operation ids. Generators name their functions after these ids, so they match the official
+ * clients.
+ */
 const ID_VERBS: Partial<Record<Verb, string>> = { get: 'read', update: 'replace', deletecollection: 'delete' };
 const CONNECTIONS: ReadonlySet<string> = new Set(['attach', 'exec', 'portforward', 'proxy']);
 
-/** `readAppsV1NamespacedDeploymentScale`. */
+/** Builds an operation id such as `readAppsV1NamespacedDeploymentScale`. */
 function operationIdOf(kind: Kind, verb: Verb, subresource: Subresource | undefined): string {
   const what = `${kind.namespaced ? 'Namespaced' : ''}${kind.kind}${capital(subresource?.name ?? '')}`;
   if (subresource !== undefined && CONNECTIONS.has(subresource.name))
@@ -192,18 +201,18 @@ function operationIdOf(kind: Kind, verb: Verb, subresource: Subresource | undefi
   return `${ID_VERBS[verb] ?? verb}${tagId(kind)}${verb === 'deletecollection' ? 'Collection' : ''}${what}`;
 }
 
-/** `connectCoreV1PostNamespacedPodExec`. */
+/** Builds the operation id of a connection, such as `connectCoreV1PostNamespacedPodExec`. */
 function connectionId(kind: Kind, method: string, { name }: Subresource): string {
   return `connect${tagId(kind)}${capital(method)}${kind.namespaced ? 'Namespaced' : ''}${kind.kind}${capital(name)}`;
 }
 
-/** `rbacAuthorization_v1`. */
+/** Builds the OpenAPI tag of a group version, such as `rbacAuthorization_v1`. */
 function tagOf({ group, version }: Kind): string {
   const [first = '', ...rest] = group.replace(/\.k8s\.io$/, '').split('.');
   return `${group === '' ? 'core' : first}${rest.map(capital).join('')}_${version}`;
 }
 
-/** `CoreV1`: makes operation ids unique. */
+/** Returns the part of an operation id that makes it unique per group version, such as `CoreV1`. */
 function tagId(kind: Kind): string {
   return tagOf(kind).split('_').map(capital).join('');
 }

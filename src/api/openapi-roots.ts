@@ -1,4 +1,7 @@
-/** Documents of paths that are no resources: lists of groups, the version, and the keys of tokens. Each has its own, as in Kubernetes. */
+/**
+ * The OpenAPI documents for non-resource paths: the group lists, the version, and the token signing keys. Each has its
+ * own document, as in Kubernetes.
+ */
 import type { Kind } from './kinds.ts';
 import { type Describe, schemasOfTypes } from './openapi-schemas.ts';
 
@@ -14,7 +17,7 @@ interface Root {
   tag: string;
   operationId: string;
   description: string;
-  /** The type of the answer; undefined: text. */
+  /** The type of the response; undefined for plain text. */
   typeName?: string;
 }
 
@@ -49,7 +52,7 @@ const ROOTS: Record<string, Root> = {
   },
 };
 
-/** Names of the documents: `api`, `apis`, `apis/apps`, `version`. */
+/** Returns the names of the non-resource documents, such as `api`, `apis`, `apis/apps` and `version`. */
 export function openApiRootPaths(kinds: readonly Kind[]): string[] {
   const groups = new Set(kinds.map(({ group }) => group).filter((group) => group !== ''));
   return [...Object.keys(ROOTS), ...[...groups].map((group) => `apis/${group}`)];

@@ -101,7 +101,10 @@ function componentName(type: string): string | undefined {
   return NAMED_SCALARS[type]?.name ?? (findType(type) === undefined ? undefined : type);
 }
 
-/** In a schema of custom resources such a field has any value: a default may be a number. */
+/**
+ * Returns a field's component. In a custom resource schema a RawExtension field may hold any JSON value; a default may
+ * be a number, for example.
+ */
 function componentOf(field: FieldFacts, { name }: Pick<TypeFacts, 'name'>): string | undefined {
   return field.type === 'RawExtension' && name === CUSTOM_SCHEMA ? ANY_JSON : componentName(field.type);
 }
@@ -127,8 +130,9 @@ function structSchema(type: TypeFacts, describe: Describe): Schema {
 }
 
 /**
- * Beside an `allOf`, `kubectl explain` prints the text of the field and then that of the type, which are the same here. Beside
- * a plain reference it prints only the text of the type, but lists the field with its own.
+ * Replaces an `allOf` wrapper by a plain reference. With `allOf`, `kubectl explain` prints both the field's and the
+ * type's description, which are the same here. With a plain reference it prints only the type's, but still lists the
+ * field with its own.
  */
 function plainReference(schema: Schema): Schema {
   const { allOf, ...rest } = schema as { allOf?: Schema[] };
@@ -137,7 +141,10 @@ function plainReference(schema: Schema): Schema {
 
 const API_VERSIONS: ReadonlySet<string> = new Set(KINDS.map(({ apiVersion }) => apiVersion));
 const packageOf = (typeName: string): string => typeName.slice(0, typeName.lastIndexOf('.'));
-/** By package. To try all for each type takes a quarter of the time of the documents. */
+/**
+ * The API versions of each type package. Trying all versions for each type would take a quarter of the documents'
+ * generation time.
+ */
 const API_VERSIONS_OF: ReadonlyMap<string, ReadonlySet<string>> = new Map([
   ...KINDS.map(({ typeName, apiVersion }) => [packageOf(typeName), new Set([apiVersion])] as const),
   [META, API_VERSIONS],

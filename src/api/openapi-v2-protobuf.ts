@@ -7,7 +7,10 @@ import type { Json, SwaggerDocument } from './openapi-v2.ts';
 
 type Write = (writer: ProtobufWriter) => void;
 
-/** Yields the document in parts, each small enough not to hold the event loop. The whole document is their bytes in a row. */
+/**
+ * Yields the encoded document in parts, each small enough not to block the event loop. Concatenated, the parts form the
+ * whole document.
+ */
 export function* swaggerProtobufParts(document: SwaggerDocument): Generator<Uint8Array> {
   const head = new ProtobufWriter();
   text(head, 1, document.swagger);
@@ -16,7 +19,8 @@ export function* swaggerProtobufParts(document: SwaggerDocument): Generator<Uint
     text(head, 2, document.info.version);
   });
   yield head.done();
-  // A message that is written again only adds to its lists: so each path and each definition can be written on its own.
+  // In protobuf, a repeated message is merged by appending to its lists, so each path and each definition can be
+  // encoded separately.
   for (const [path, item] of Object.entries(document.paths))
     yield part(8, (paths) => named(paths, 2, path, () => pathItem(paths, item)));
   for (const [name, definition] of Object.entries(document.definitions))
@@ -46,14 +50,14 @@ function flag(writer: ProtobufWriter, number: number, value: unknown): void {
   if (value === true) writer.varint(number, 1);
 }
 
-/** NamedSchema, NamedPathItem and the like: {1 name, 2 value}. */
+/** Writes a named entry such as NamedSchema or NamedPathItem: {1 name, 2 value}. */
 const named = (writer: ProtobufWriter, number: number, name: string, write: () => void): void =>
   void writer.message(number, () => {
     text(writer, 1, name);
     writer.message(2, write);
   });
 
-/** Any {2 yaml}; JSON is YAML. */
+/** Writes an Any message {2 yaml}. JSON is valid YAML. */
 const any = (writer: ProtobufWriter, value: unknown): void => text(writer, 2, JSON.stringify(value));
 
 function extensions(writer: ProtobufWriter, number: number, object: Json): void {
@@ -101,7 +105,10 @@ function operation(writer: ProtobufWriter, from: Json): void {
   extensions(writer, 13, from);
 }
 
-/** ParametersItem {1 Parameter {1 BodyParameter, 2 NonBodyParameter {3 query, 4 path}}}. */
+/**
+ * Writes a parameter, with the layout ParametersItem {1 Parameter {1 BodyParameter, 2 NonBodyParameter {3 query, 4
+ * path}}}.
+ */
 function parameter(writer: ProtobufWriter, from: Json): void {
   const isBody = from['in'] === 'body';
   const isQuery = from['in'] === 'query';
@@ -117,7 +124,7 @@ function parameter(writer: ProtobufWriter, from: Json): void {
     text(writer, 2, from['in']);
     text(writer, 3, from['description']);
     text(writer, 4, from['name']);
-    // A query parameter has the further field allow_empty_value with the number 5, so that the later numbers are higher.
+    // A query parameter has the extra field allow_empty_value (number 5), so its later field numbers are one higher.
     text(writer, isQuery ? 6 : 5, from['type']);
     flag(writer, isQuery ? 20 : 19, from['uniqueItems']);
   };

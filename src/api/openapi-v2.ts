@@ -1,6 +1,6 @@
 /**
- * Makes the OpenAPI v2 document (Swagger 2.0) of all groups from the v3 documents. kubectl before 1.29 and generators of
- * clients read it.
+ * Builds the OpenAPI v2 document (Swagger 2.0) of all groups from the v3 documents. kubectl before 1.29 and client
+ * generators read it.
  */
 
 export type Json = Record<string, unknown>;
@@ -29,8 +29,8 @@ export function emptySwagger(): SwaggerDocument {
 }
 
 /**
- * Adds a v3 document. Types that several groups use are the same in each of them. It yields after each path and type, since the
- * whole core group would hold the event loop too long.
+ * Merges a v3 document into the v2 document. Types that several groups use are the same in each. It yields after each
+ * path and type, since the whole core group would block the event loop too long.
  */
 export function* swaggerSteps(swagger: SwaggerDocument, v3: Json): Generator<void> {
   for (const [path, item] of Object.entries(v3['paths'] as Record<string, Json>)) {
@@ -55,7 +55,7 @@ function pathItemOf(item: Json): Json {
   return result;
 }
 
-/** In v2 the schema of a parameter is next to its name. */
+/** Converts a parameter. In v2 its schema keywords are inlined next to its name. */
 function parameterOf(parameter: Json): Json {
   const { schema, ...rest } = parameter;
   return { ...(schema as Json), ...rest };
@@ -93,15 +93,16 @@ function responseOf(response: Json): Json {
 }
 
 /**
- * At the root of a definition these keywords would make kubectl refuse all unnamed fields. Source: apiextensions
- * openapi/builder, 1.36.
+ * The extension that marks the root schema of a kind. If such a root preserves unknown fields, its other keywords are
+ * dropped, since they would make kubectl reject all undeclared fields. Source: apiextensions openapi/builder, 1.36.
  */
 const GVK = 'x-kubernetes-group-version-kind';
 const KEEPS_UNKNOWN = 'x-kubernetes-preserve-unknown-fields';
 
 /**
- * In v2 a reference stands alone, and a field that is a number or a text is a text. v2 has no choices and no null: kubectl
- * accepts any value where a type is missing, unless there are members or items (apiextensions openapi/v2, 1.36).
+ * Converts a v3 schema to v2. In v2 a reference has no sibling keywords, and int-or-string is a string. v2 has no
+ * oneOf, anyOf or null; kubectl accepts any value where the type is missing, unless there are properties or items
+ * (apiextensions openapi/v2, 1.36).
  */
 export function schemaOf(schema: Json): Json {
   const { allOf, anyOf: _any, oneOf, not: _not, nullable, ...rest } = schema;
@@ -138,7 +139,10 @@ export function schemaOf(schema: Json): Json {
   return result;
 }
 
-/** Returns true if the choice represents a quantity or a port; other choices are rules of a custom resource. */
+/**
+ * Returns true if a oneOf represents a quantity or a port. Other uses of oneOf are validation rules of a custom
+ * resource.
+ */
 function isNumberOrText(oneOf: unknown): boolean {
   if (!Array.isArray(oneOf) || oneOf.length === 0) return false;
   return (oneOf as Json[]).every(({ type }) => type === 'integer' || type === 'number' || type === 'string');

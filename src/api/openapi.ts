@@ -30,8 +30,8 @@ const SECURITY_SCHEMES = {
 };
 
 /**
- * The text of one document, in pieces of some KB that are made on demand; undefined for other paths. The document of the core
- * group takes long the first time, and must not hold the event loop.
+ * Returns the text of one document in lazily generated chunks of a few KB; undefined for an unknown path. The core
+ * group's document is slow to generate the first time, and must not block the event loop.
  */
 export function openApiV3Parts(
   path: string,
@@ -60,7 +60,7 @@ function* membersOf(items: Iterable<[string, unknown]>): Generator<string> {
   }
 }
 
-/** The document of one of those paths, undefined for others. */
+/** Returns the OpenAPI v3 document for a path; undefined for an unknown path. */
 export function openApiV3(
   path: string,
   describe: Describe = () => undefined,

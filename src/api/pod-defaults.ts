@@ -8,8 +8,8 @@ import { formatQuantity, parseQuantity } from './quantity.ts';
 const DEFAULT_MODE = 0o644;
 
 /**
- * Changes `spec` in place. Requests are copied from limits only in Pods: a template stays as the user wrote it, so that its
- * hash does not depend on this.
+ * Applies a PodSpec's defaults in place. Requests are copied from limits only in Pods: a template stays as the user
+ * wrote it, so that its hash is unaffected.
  */
 export function defaultPodSpec(spec: PodSpec, where: 'pod' | 'template'): void {
   spec.restartPolicy ??= 'Always';
@@ -35,10 +35,11 @@ export function defaultPodSpec(spec: PodSpec, where: 'pod' | 'template'): void {
 function defaultPodResources(spec: Partial<PodSpec>): void {
   const resources = spec.resources;
   if (resources?.limits === undefined) return;
-  // What the containers request comes first: the Pod's limit would reserve more than they need.
+  // Default the Pod-level requests to the containers' total first, because the Pod's limit would reserve more than they
+  // need.
   const { containers = [], initContainers = [] } = spec;
   const together = podRequests({ metadata: {}, spec: { containers, initContainers } });
-  // A stored Pod has requests already, and must not gain one: its spec cannot change.
+  // A stored Pod already has its requests and must not gain another, because its spec is immutable.
   const mayGain = resources.requests === undefined;
   for (const name of ['cpu', 'memory']) {
     const sample = [...containers, ...initContainers].map((one) => one.resources?.requests?.[name]).find(Boolean);
@@ -77,7 +78,7 @@ function defaultContainer(container: Container | EphemeralContainer, spec: PodSp
   }
 }
 
-/** `latest` when the reference has neither tag nor digest. */
+/** Returns the tag of an image reference; `latest` if it has neither tag nor digest. */
 export function imageTag(image: string): string {
   if (image.includes('@')) return '';
   const name = image.slice(image.lastIndexOf('/') + 1);

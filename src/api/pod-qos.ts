@@ -7,7 +7,7 @@ const COUNTED = ['cpu', 'memory'];
 
 export type QosClass = 'Guaranteed' | 'Burstable' | 'BestEffort';
 
-/** Resources of the whole Pod (KEP-2837) replace those of its containers. */
+/** Returns a Pod's QoS class. Pod-level resources (KEP-2837) take precedence over those of its containers. */
 export function qosClassOf({ spec }: Pod): QosClass {
   const parts: (ResourceRequirements | undefined)[] = spec?.resources
     ? [spec.resources]
@@ -25,7 +25,7 @@ export function qosClassOf({ spec }: Pod): QosClass {
   return isGuaranteed ? 'Guaranteed' : 'Burstable';
 }
 
-/** An amount of 0 counts as absent. */
+/** Returns a request or limit. An amount of 0 counts as absent. */
 function amount(part: ResourceRequirements | undefined, sort: 'limits' | 'requests', name: string): string | undefined {
   const text = part?.[sort]?.[name];
   return text === undefined || isSame(text, '0') ? undefined : text;

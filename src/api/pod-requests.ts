@@ -1,6 +1,6 @@
 /**
- * How much a Pod asks for and a Node offers: CPU in millis, memory in bytes, Pods by number, others as written. The
- * scheduler places Pods by these numbers, and the kubelet admits them by the same.
+ * The resources that a Pod requests and a Node offers: CPU in millicores, memory in bytes, Pods by number, others as
+ * written. The scheduler places Pods by these numbers, and the kubelet admits them by the same.
  */
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { findCondition } from './object.ts';
@@ -9,7 +9,7 @@ import type { Node } from './objects/node.ts';
 import type { ContainerStatus, Pod } from './objects/pod.ts';
 import { parseQuantity, quantityMilliValue, quantityValue } from './quantity.ts';
 
-/** CPU in millicores, everything else in whole units. */
+/** Amounts keyed by resource name: CPU in millicores, everything else in whole units. */
 export type Amounts = Record<string, number>;
 
 export function amountsOf(quantities: Record<string, string> | undefined): Amounts {
@@ -20,7 +20,7 @@ export function amountsOf(quantities: Record<string, string> | undefined): Amoun
   return amounts;
 }
 
-/** Texts that were read already: thousands of Pods ask for the same `100m`. */
+/** Caches parsed quantities, since thousands of Pods request the same `100m`. */
 const known = {
   cpu: new BoundedCache<string, number>({ bytesMax: MIB }),
   other: new BoundedCache<string, number>({ bytesMax: MIB }),
@@ -36,7 +36,10 @@ function amountOf(isCpu: boolean, text: string): number {
   return amount;
 }
 
-/** The sum of the containers, or the largest init container with the sidecars before it, whichever is more (KEP-753). */
+/**
+ * Returns a Pod's effective requests: the sum of its containers, or the largest init container plus the sidecars before
+ * it, whichever is greater (KEP-753).
+ */
 export function podRequests(pod: Pod): Amounts {
   const { spec, status } = pod;
   const total: Amounts = {};
@@ -60,8 +63,8 @@ export function podRequests(pod: Pod): Amounts {
 }
 
 /**
- * While a container is resized, its node reserves the larger of the present and the wanted resources. A request that the node can
- * never fulfil takes no capacity from other Pods (KEP-1287).
+ * Returns a container's requests. During a resize, the node reserves the larger of the current and the desired
+ * resources. An infeasible request takes no capacity from other Pods (KEP-1287).
  */
 function requestsOf(
   { name, resources }: Container,

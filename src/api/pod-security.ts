@@ -1,7 +1,7 @@
 /**
- * The Pod Security Standards: what a Pod may do to its node. The checks are in the order in which Kubernetes reports them: first those of
- * baseline, then those of restricted, each sorted by id. A restricted check replaces the baseline check that it sharpens. Facts and wording
- * are those of Kubernetes 1.36.
+ * The Pod Security Standards, which limit what a Pod may do to its node. The checks are in the order in which
+ * Kubernetes reports them: first baseline, then restricted, each sorted by id. A restricted check replaces the baseline
+ * check that it tightens. Rules and wording are those of Kubernetes 1.36.
  */
 import type { Container, SecurityContext } from './objects/container.ts';
 import type { Pod, PodSecurityContext, PodSpec } from './objects/pod.ts';
@@ -9,7 +9,7 @@ import { SAFE_SYSCTLS } from './scalars.ts';
 
 export interface Violation {
   reason: string;
-  /** '' when the reason needs no detail. */
+  /** The details of the violation; '' if the reason needs none. */
   detail: string;
 }
 
@@ -36,7 +36,7 @@ export interface Policy {
 }
 
 export interface PodSecuritySettings {
-  /** For namespaces without the label. */
+  /** The policies for namespaces that lack the Pod Security label. */
   defaults: Record<Mode, Policy>;
   exemptions: { usernames: readonly string[]; runtimeClasses: readonly string[]; namespaces: readonly string[] };
 }
@@ -45,7 +45,7 @@ interface Check {
   level: 'baseline' | 'restricted';
   /** The first minor version of the policy that has this check. */
   since: number;
-  /** At the level `restricted` this other check replaces it, from the version of that check on. */
+  /** The minor version from which a stricter check replaces this one at the level `restricted`. */
   sharpenedSince?: number;
   run: (subject: Subject) => Violation | undefined;
 }
@@ -106,7 +106,7 @@ const BASELINE_CAPABILITIES = new Set(
 const RESTRICTED_VOLUMES = new Set(
   'configMap downwardAPI emptyDir projected secret csi persistentVolumeClaim ephemeral image'.split(' '),
 );
-/** From these minor versions on, Pods in a user namespace and Pods of Windows have milder rules. */
+/** The minor versions from which Windows Pods and Pods in a user namespace have relaxed rules. */
 const WINDOWS_EXEMPT_SINCE = 25;
 const USER_NAMESPACE_EXEMPT_SINCE = 35;
 
@@ -118,7 +118,7 @@ function plural(count: number, one: string, many = `${one}s`): string {
   return count === 1 ? one : many;
 }
 
-/** `container "a"`, `containers "a", "b"`. */
+/** Formats container names as `container "a"` or `containers "a", "b"`. */
 function containersNamed(names: readonly string[]): string {
   return `${plural(names.length, 'container')} ${quoted(names)}`;
 }

@@ -1,22 +1,22 @@
 /**
- * Common questions about a Pod: has it ended, is it ready, since when. Pure. Taints are in node-fit.ts, and controllers in
- * object.ts.
+ * Common predicates on a Pod: whether it has terminated, whether it is ready, and since when. Pure. Taints are in
+ * node-fit.ts, and controllers in object.ts.
  */
 import { findCondition, isConditionTrue } from './object.ts';
 import type { Pod } from './objects/pod.ts';
 import { untilDueMs } from '#src/base/stored-time.ts';
 
-/** Its containers have ended, and none will start again. */
+/** Returns true if the Pod's phase is Succeeded or Failed, so that none of its containers will start again. */
 export function hasEnded({ status }: Pick<Pod, 'status'>): boolean {
   return status?.phase === 'Succeeded' || status?.phase === 'Failed';
 }
 
-/** The Pod is being deleted; its containers may still run. */
+/** Returns true if the Pod is being deleted. Its containers may still run. */
 export function isEnding({ metadata }: Pod): boolean {
   return metadata.deletionTimestamp !== undefined;
 }
 
-/** The Pod counts as a replica: it has not ended and is not being deleted. */
+/** Returns true if the Pod counts as a replica: it has not terminated and is not being deleted. */
 export function isActive(pod: Pod): boolean {
   return !hasEnded(pod) && !isEnding(pod);
 }
@@ -30,7 +30,7 @@ export function readySinceMs({ status }: Pod): number {
   return Date.parse(findCondition(status?.conditions, 'Ready')?.lastTransitionTime ?? '') || 0;
 }
 
-/** The Pod has been ready for at least `minReadySeconds`. */
+/** Returns true if the Pod has been ready for at least `minReadySeconds`. */
 export function isAvailable(pod: Pod, minReadySeconds: number | undefined, nowMs: number): boolean {
   return availability([pod], minReadySeconds ?? 0, nowMs).available > 0;
 }
@@ -52,7 +52,10 @@ export function availability(
   return { available, wakeAfterMs };
 }
 
-/** For a condition that is written about the Pod as it is now. Pods that earlier releases stored may have no generation. */
+/**
+ * Returns the observedGeneration field for a new condition of the Pod. Pods stored by earlier releases may have no
+ * generation.
+ */
 export function observedGenerationOf({ metadata: { generation } }: Pod): { observedGeneration?: number } {
   return generation === undefined ? {} : { observedGeneration: generation };
 }

@@ -4,7 +4,7 @@ import type { Pod, PodTemplateSpec } from './objects/pod.ts';
 
 const NAME_LENGTH_MAX = 253;
 
-/** The name starts with that of the owner; the registry adds a suffix. */
+/** Builds a Pod from a template. Its name starts with the owner's, and the API server adds a suffix. */
 export function podFromTemplate(
   owner: KubeObject & { apiVersion: string; kind: string },
   template: PodTemplateSpec | undefined,

@@ -4,16 +4,19 @@ import { typeOf, type FieldFacts } from './facts/facts.ts';
 import { typeNameOf } from './kinds.ts';
 
 /**
- * Types of this group have unions, which are one value in JSON and several fields in protobuf. The table does not describe
- * them.
+ * The API group without protobuf support. Its types have unions, which are one value in JSON and several fields in
+ * protobuf, and the type table does not describe them.
  */
 const WITHOUT_PROTOBUF = 'apiextensions.k8s.io/';
-/** An object comes inside `k8s\0` and runtime.Unknown {1 typeMeta {1 apiVersion, 2 kind}, 2 raw}. */
+/**
+ * The magic prefix `k8s\0`. It is followed by runtime.Unknown {1 typeMeta {1 apiVersion, 2 kind}, 2 raw}, which wraps
+ * the object.
+ */
 const MAGIC = Uint8Array.of(0x6b, 0x38, 0x73, 0);
 const LIST_META = 'io.k8s.apimachinery.pkg.apis.meta.v1.ListMeta';
 const NANOSECONDS: Record<string, number> = { ns: 1, us: 1e3, µs: 1e3, ms: 1e6, s: 1e9, m: 60e9, h: 3600e9 };
 
-/** The object inside `k8s\0` and runtime.Unknown; undefined: the kind has no protobuf form. */
+/** Encodes an object inside `k8s\0` and runtime.Unknown; undefined if the kind has no protobuf form. */
 export function encodeProtobufObject(object: Record<string, unknown>): Uint8Array | undefined {
   const { apiVersion, kind } = object;
   if (typeof apiVersion !== 'string' || typeof kind !== 'string') return undefined;
@@ -143,14 +146,14 @@ function message(writer: ProtobufWriter, type: string, value: unknown): void {
   }
 }
 
-/** RFC 3339 with up to nine decimals. */
+/** Parses an RFC 3339 time with up to nine decimals. */
 function unixTime(text: string): { seconds: number; nanos: number } {
   const fraction = /\.(\d{1,9})/.exec(text)?.[1] ?? '';
   const whole = fraction === '' ? text : text.replace(`.${fraction}`, '');
   return { seconds: Math.floor(Date.parse(whole) / 1000), nanos: Number(fraction.padEnd(9, '0')) };
 }
 
-/** A time.Duration as Go prints it: `1m30s`, `1.5s`. */
+/** Parses a Go duration such as `1m30s` or `1.5s` into nanoseconds. */
 function nanosecondsOf(text: string): number {
   let nanos = 0;
   for (const [, count = '0', unit = 's'] of text.matchAll(/([\d.]+)(ns|us|µs|ms|s|m|h)/g)) {

@@ -1,6 +1,6 @@
 /**
- * Decodes request bodies of `application/vnd.kubernetes.protobuf` by the type table; protobuf-encode.ts encodes the answers.
- * kubectl since 1.32 sends typed writes in this form and does not fall back to JSON.
+ * Decodes request bodies of `application/vnd.kubernetes.protobuf` by the type table; protobuf-encode.ts encodes the
+ * responses. kubectl since 1.32 sends typed writes in this form and does not fall back to JSON.
  */
 import { ApiError } from './api-error.ts';
 import { decodeObject } from './decode.ts';
@@ -26,7 +26,7 @@ export interface ExpectedType {
   olderApiVersions?: readonly string[];
 }
 
-/** Levels of nested messages. */
+/** The maximum nesting depth of protobuf messages. */
 export const PROTOBUF_DEPTH_MAX = 100;
 
 const MAGIC = [0x6b, 0x38, 0x73, 0x00];
@@ -37,8 +37,8 @@ export function isProtobufEnvelope(bytes: Uint8Array): boolean {
 }
 
 /**
- * @throws ApiError 400 for anything malformed or of an unknown type. `fallback` is the type of a body whose envelope names no
- * kind.
+ * Decodes a protobuf request body. `fallback` is the type of a body whose envelope names no kind. @throws ApiError 400
+ * for anything malformed or of an unknown type.
  */
 export function decodeProtobuf(bytes: Uint8Array, fallback?: ExpectedType): DecodedProtobuf {
   try {
@@ -54,7 +54,7 @@ export function decodeProtobuf(bytes: Uint8Array, fallback?: ExpectedType): Deco
   }
 }
 
-/** runtime.Unknown: 1 typeMeta {1 apiVersion, 2 kind}, 2 raw, 3 contentEncoding, 4 contentType. */
+/** Decodes the envelope runtime.Unknown: 1 typeMeta {1 apiVersion, 2 kind}, 2 raw, 3 contentEncoding, 4 contentType. */
 function decodeEnvelope(bytes: Uint8Array, fallback?: ExpectedType): DecodedProtobuf {
   if (!isProtobufEnvelope(bytes)) throw new ScalarProblem('it does not start with the magic number "k8s\\0"');
   let apiVersion = '';
@@ -115,7 +115,7 @@ function readField(field: FieldFacts, wire: ProtobufReader, into: Message, depth
   if (field.inline) {
     Object.assign(into, message(typeOf(field.type), wire.bytes(), depth + 1));
   } else if (field.shape === 'single') {
-    // An absent field stays absent: an empty Time would mean that there is none.
+    // Leave the field absent if it decodes to nothing, as an empty Time does.
     const value = single(field.type, wire, depth);
     if (value !== undefined) into[field.name] = value;
   } else if (field.shape === 'list') {
@@ -159,7 +159,7 @@ function element(packed: ProtobufReader, type: string): unknown {
   return type === 'boolean' ? value !== 0 : value;
 }
 
-/** JSON has no other numbers. */
+/** Rejects NaN and infinities, which JSON cannot represent. */
 function finite(value: number): number {
   if (!Number.isFinite(value)) throw new ScalarProblem(`${value} is no finite number`);
   return value;
@@ -195,7 +195,7 @@ function single(type: string, wire: ProtobufReader, depth: number): unknown {
   }
 }
 
-/** Timestamp {1 seconds, 2 nanos}; an empty message is the zero time, which JSON omits. */
+/** Decodes a Timestamp {1 seconds, 2 nanos}. An empty message is the zero time, which JSON omits. */
 function time(bytes: Uint8Array, type: 'Time' | 'MicroTime'): string | undefined {
   if (bytes.length === 0) return undefined;
   let seconds = 0;
@@ -210,7 +210,7 @@ function time(bytes: Uint8Array, type: 'Time' | 'MicroTime'): string | undefined
   return timeFromUnix(seconds, Math.floor(nanos / 1000), type === 'Time' ? 0 : 6);
 }
 
-/** {1 type (0 int, 1 string), 2 intVal, 3 strVal}. */
+/** Decodes an IntOrString {1 type (0 int, 1 string), 2 intVal, 3 strVal}. */
 function intOrString(bytes: Uint8Array): number | string {
   let isString = false;
   let number = 0;

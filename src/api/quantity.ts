@@ -6,16 +6,16 @@ export type QuantityFormat = 'DecimalSI' | 'BinarySI' | 'DecimalExponent';
 export interface Quantity {
   /** The value in billionths of a unit; a finer one is rounded up, away from zero. */
   readonly nano: bigint;
-  /** The format in which it was written, and is written again. */
+  /** The format in which the quantity was written, which formatting preserves. */
   readonly format: QuantityFormat;
 }
 
-/** The pattern that the refusal quotes. */
+/** The pattern that the error message for an invalid quantity quotes. */
 export const QUANTITY_PATTERN = '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$';
 
 const NANO = 1_000_000_000n;
 const QUANTITY = /^([+-]?)(?:(\d+)(?:\.(\d*))?|\.(\d+))(n|u|m|k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei|[eE][+-]?\d{1,9})?$/;
-/** Larger values are capped, as in Kubernetes. */
+/** The largest value of a quantity. Larger ones are capped, as in Kubernetes. */
 const NANO_MAX = (2n ** 63n - 1n) * NANO;
 /** Beyond this exponent the value is zero or the cap, and computing it would only cost time. */
 const EXPONENT_MAX = 40;
@@ -24,7 +24,7 @@ const DIGITS_MAX = 100;
 const DECIMAL_EXPONENTS: Record<string, number> = { n: -9, u: -6, m: -3, '': 0, k: 3, M: 6, G: 9, T: 12, P: 15, E: 18 };
 const BINARY_SHIFTS: Record<string, number> = { Ki: 10, Mi: 20, Gi: 30, Ti: 40, Pi: 50, Ei: 60 };
 
-/** Fault QUANTITY_SYNTAX. */
+/** Parses a quantity. Throws Fault QUANTITY_SYNTAX. */
 export function parseQuantity(value: string | number): Quantity {
   const text = String(value);
   const match = QUANTITY.exec(text);
@@ -90,12 +90,12 @@ export function keepsSpelling(text: string): boolean {
   return isExact && scale % 3 === 0 && !digits.endsWith('000');
 }
 
-/** Negative, zero or positive. */
+/** Compares two quantities. The result is negative, zero or positive. */
 export function compareQuantity(a: Quantity, b: Quantity): number {
   return a.nano < b.nano ? -1 : a.nano > b.nano ? 1 : 0;
 }
 
-/** Keeps the format of `a`, or of `b` when `a` is zero. */
+/** Adds two quantities. The sum has the format of `a`, or of `b` if `a` is zero. */
 export function addQuantity(a: Quantity, b: Quantity): Quantity {
   return { nano: a.nano + b.nano, format: a.nano === 0n ? b.format : a.format };
 }
@@ -138,12 +138,12 @@ function formatBinary(units: bigint): string {
   return `${mantissa}${suffix}`;
 }
 
-/** Whole units, rounded up (bytes of memory). Exact up to 2^53. */
+/** Returns a quantity in whole units, rounded up (such as bytes of memory). Exact up to 2^53. */
 export function quantityValue(quantity: Quantity): number {
   return Number(roundUp(quantity.nano, NANO));
 }
 
-/** Thousandths, rounded up (CPU). Exact up to 2^53. */
+/** Returns a quantity in thousandths, rounded up (such as millicores). Exact up to 2^53. */
 export function quantityMilliValue(quantity: Quantity): number {
   return Number(roundUp(quantity.nano, 1_000_000n));
 }
@@ -152,7 +152,7 @@ function roundUp(nano: bigint, unit: bigint): bigint {
   return nano < 0n ? -divideUp(-nano, unit) : divideUp(nano, unit);
 }
 
-/** Writes a quantity in the largest unit that leaves no rest. */
+/** Formats bytes in the largest binary unit that leaves no remainder. */
 export function binaryQuantity(bytes: number): string {
   let value = Math.floor(bytes / 1024);
   let unit = 0;

@@ -1,4 +1,4 @@
-/** The resources that the parts of the program read and write. */
+/** References to the API resources that Kontiki's components read and write. */
 
 /** Names a resource as a path of the API does. The group '' is the core group. */
 export interface ResourceRef {
@@ -81,7 +81,7 @@ export function resourceName(resource: ResourceRef): string {
   return resource.group === '' ? resource.resource : `${resource.resource}.${resource.group}`;
 }
 
-/** `namespace/name` as the two arguments of an informer's get. */
+/** Splits a `namespace/name` key into the two arguments of an informer's `get`. */
 export function split(key: string): [string | undefined, string] {
   const slash = key.indexOf('/');
   return slash < 0 ? [undefined, key] : [key.slice(0, slash), key.slice(slash + 1)];

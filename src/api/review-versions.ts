@@ -3,7 +3,9 @@
 export const REVIEW_VERSIONS = ['v1', 'v1beta1'] as const;
 export type ReviewVersion = (typeof REVIEW_VERSIONS)[number];
 
-/** The first version in a webhook's list that we know. Many webhooks put the only one that they can read first. */
+/**
+ * Returns the first supported version in a webhook's list. Many webhooks list the only one that they can read first.
+ */
 export function reviewVersionOf(versions: readonly string[] | undefined): ReviewVersion {
   for (const version of versions ?? []) {
     const known = REVIEW_VERSIONS.find((one) => one === version);

@@ -12,7 +12,8 @@ const SECONDS_LAYOUT = '2006-01-02T15:04:05Z07:00';
 const MICROS_LAYOUT = '2006-01-02T15:04:05.000000Z07:00';
 
 /**
- * Converts RFC 3339 with any offset to UTC, in whole seconds or with six decimals. @throws ScalarProblem in the words of Go.
+ * Converts RFC 3339 with any offset to UTC, in whole seconds or with six decimals. @throws `ScalarProblem` with Go's
+ * message.
  */
 export function canonicalTime(text: string, digits: 0 | 6): string {
   const match = RFC3339.exec(text);
@@ -29,7 +30,10 @@ export function canonicalTime(text: string, digits: 0 | 6): string {
   return timeFromUnix(ms / 1000, Number(fraction), digits);
 }
 
-/** What Go names when the parts of a time have the right form. Date.parse takes 30 February for 2 March. */
+/**
+ * Returns the name of the out-of-range part of a well-formed time, as Go reports it. Date.parse would accept 30
+ * February as 2 March.
+ */
 function outOfRange([, year, month, day, hour, minute, second]: readonly string[]): string | undefined {
   if (Number(month) < 1 || Number(month) > 12) return 'month';
   const days = new Date(Date.UTC(Number(year), Number(month), 0)).getUTCDate();
@@ -58,11 +62,11 @@ export function canonicalQuantity(value: string | number | bigint): string {
   return keepsSpelling(text) ? text : formatQuantity(parseQuantity(text));
 }
 
-/** Standard base64 with padding; line breaks are removed. @throws ScalarProblem in the words of Go. */
+/** Returns standard padded base64 with line breaks removed. @throws `ScalarProblem` with Go's message. */
 export function canonicalBase64(text: string): string {
   const joined = text.includes('\n') || text.includes('\r') ? text.replaceAll(/[\r\n]/g, '') : text;
   if (isPaddedBase64(joined)) return joined;
-  // One search for an invalid character. A pattern of groups would need memory for every group.
+  // Search once for an invalid character. A pattern with repeated groups would need memory for every group.
   const wrong = joined.search(/[^A-Za-z0-9+/]/);
   throw new ScalarProblem(`illegal base64 data at input byte ${wrong < 0 ? joined.length : wrong}`);
 }
@@ -78,7 +82,7 @@ function isPaddedBase64(text: string): boolean {
   }
 }
 
-/** An int64 past 2^53 is a bigint (strict-json.ts). */
+/** Returns true if the value is an integer of the given width. An int64 beyond 2^53 is a bigint (strict-json.ts). */
 export function isInteger(value: number | bigint, bits: 32 | 64): boolean {
   if (bits === 32) return Number.isInteger(value) && value >= -2147483648 && value <= 2147483647;
   return isInt64(value);
@@ -86,7 +90,7 @@ export function isInteger(value: number | bigint, bits: 32 | 64): boolean {
 
 const DURATION = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:ns|us|µs|ms|s|m|h)/;
 
-/** `1h30m`, kept as it was written. */
+/** Returns true for a Go duration such as `1h30m`. Durations are stored as written. */
 export function isDuration(text: string): boolean {
   let rest = text.replace(/^[+-]/, '');
   if (rest === '0') return true;

@@ -7,7 +7,7 @@
 import { formatIpv6 } from '#src/base/ip-numbers.ts';
 import { type Cidr, isWithin, parseCidr, specialRangeOf } from './cidr.ts';
 
-/** The prefix is the same on every node. */
+/** The cluster's IPv6 ranges, which are the same on every node. */
 export interface Ipv6Ranges {
   pods: string;
   services: string;
@@ -15,9 +15,9 @@ export interface Ipv6Ranges {
 
 const IPV4_BITS = 32n;
 const ALL_BITS = 128;
-/** Bits that hold the IPv4 address. */
+/** The longest prefix of the Pod range, which leaves 32 bits for the IPv4 address. */
 const PODS_PREFIX_MAX = 96;
-/** Bits that a small cluster needs for its Services. */
+/** The longest prefix of the Service range, which leaves enough addresses for a small cluster. */
 const SERVICES_PREFIX_MAX = 120;
 
 /** The first address of a range. */
@@ -26,7 +26,7 @@ export function baseOf({ address, prefix, family }: Cidr): bigint {
   return (address >> hostBits) << hostBits;
 }
 
-/** `range` must be one that `ipv6RangesFault` accepts. */
+/** Derives the IPv6 address that corresponds to an IPv4 address. `range` must be one that `ipv6RangeFault` accepts. */
 export function secondAddress(range: string, ipv4: string): string {
   const outer = parseCidr(range);
   const inner = parseCidr(`${ipv4}/32`);
@@ -39,7 +39,7 @@ export function secondRange(range: string, ipv4Range: string): string {
   return `${secondAddress(range, ip)}/${ALL_BITS - Number(IPV4_BITS) + Number(bits)}`;
 }
 
-/** The problem with a range, in the words of a setting's message; undefined when there is none. */
+/** Returns the error message for an invalid IPv6 range setting; undefined if it is valid. */
 export function ipv6RangeFault(name: keyof Ipv6Ranges, text: unknown): string | undefined {
   const max = name === 'pods' ? PODS_PREFIX_MAX : SERVICES_PREFIX_MAX;
   const want = `an IPv6 range such as ${name === 'pods' ? 'fd00:10:64::/64' : 'fd00:10:65::/112'}, from /32 to /${max}`;

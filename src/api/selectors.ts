@@ -1,4 +1,4 @@
-/** Label and field selectors: turns a text or an object into a matcher. */
+/** Label and field selectors: compiles a selector string or object into a matcher. */
 import { ApiError } from './api-error.ts';
 import type { Kind } from './kind.ts';
 import { isLabelValue, isQualifiedName } from './names.ts';
@@ -21,13 +21,14 @@ export interface LabelMatcher {
 export interface FieldMatcher {
   readonly everything: boolean;
   readonly terms: readonly FieldTerm[];
-  /** The value that a path must have, e.g. to answer `metadata.name=x` with one get. */
+  /** Returns the value that the selector requires at a path, so that `metadata.name=x` can be answered with one get. */
   exact(path: string): string | undefined;
   matches(object: KubeObject): boolean;
 }
 
 /**
- * The length of a selector, as much as a URL can hold. Programs that look for many objects at once name thousands of values.
+ * The maximum length of a selector, as much as a URL can hold. Programs that look up many objects at once list
+ * thousands of values.
  */
 export const SELECTOR_LENGTH_MAX = 1024 * 1024;
 
@@ -40,7 +41,7 @@ function labelMatcher(requirements: Requirement[]): LabelMatcher {
   };
 }
 
-/** A Set finds a value at once, however many there are. */
+/** A requirement with its values in a Set, for constant-time lookup. */
 type Sought = Omit<Requirement, 'values'> & { values: ReadonlySet<string> };
 
 const NOTHING: LabelMatcher = { requirements: [], everything: false, matches: () => false };
@@ -68,7 +69,7 @@ function meets({ key, operator, values }: Sought, labels: Record<string, string>
 
 const TOKEN = /\s*(,|\(|\)|!=|==|=|!|<|>|[^\s,()!=<>]+)/y;
 
-/** Parses `a=b,c in (d,e),!f`. @throws ApiError 400 in the words of Kubernetes. */
+/** Parses a label selector such as `a=b,c in (d,e),!f`. @throws ApiError 400 with Kubernetes' message. */
 export function parseLabelSelector(text: string | undefined): LabelMatcher {
   if (text === undefined || text.trim() === '') return labelMatcher([]);
   const parser = new LabelParser(text);
@@ -235,7 +236,7 @@ export function formatLabelSelector(selector: LabelSelector | undefined): string
   return all.map(([, text]) => text).join(',');
 }
 
-/** `a=b,c=d`; empty for no labels. */
+/** Formats labels as `a=b,c=d`; empty if there are none. */
 export function formatLabels(labels: Record<string, string> | undefined): string {
   return formatLabelSelector({ matchLabels: labels ?? {} });
 }
@@ -257,14 +258,14 @@ export function parseFieldSelector(kind: Kind, text: string | undefined): FieldM
   };
 }
 
-/** Whether the text is a field selector of some kind. */
+/** Returns true if the text has the syntax of a field selector, for any kind. */
 export function isFieldSelector(text: string): boolean {
   return splitTerms(text).every((term) => FIELD_TERM.test(term));
 }
 
 const FIELD_TERM = /^((?:\\.|[^=!\\])*)(==|!=|=)(.*)$/s;
 
-/** Splits at commas; a backslash protects the next character. */
+/** Splits a selector at commas. A backslash escapes the next character. */
 function splitTerms(text: string): string[] {
   if (text.length > SELECTOR_LENGTH_MAX)
     throw new ApiError(400, 'BadRequest', `a field selector of ${text.length} characters is too long`);
@@ -286,8 +287,8 @@ function parseFieldTerm(kind: Kind, term: string, text: string): FieldTerm {
 }
 
 /**
- * The members that `fieldValue` reads for this path, as steps from the root. An object with only these members has the same
- * value.
+ * Returns the members that `fieldValue` reads for this path, as steps from the root. An object reduced to these members
+ * yields the same value.
  */
 export function fieldPaths(path: string): string[][] {
   if (path === 'source') return [['source', 'component'], ['reportingComponent']];
@@ -300,9 +301,12 @@ export function absentFieldValue(path: string): string {
   return ZERO_TEXTS[path] ?? '';
 }
 
-/** The text that a selector compares. An absent member is an empty text, unless the zero value of the kind has a text. */
+/**
+ * Returns the string that a field selector compares. An absent member yields '', or the text of its zero value if it
+ * has one.
+ */
 export function fieldValue(object: KubeObject, path: string): string {
-  // `source` of an Event selects by its component, or by the reporting controller of newer reporters.
+  // For an Event, `source` is the source's component, or the reporting controller in newer Events.
   if (path === 'source') {
     const { source, reportingComponent } = object as { source?: { component?: string }; reportingComponent?: string };
     return source?.component || reportingComponent || '';
@@ -312,7 +316,7 @@ export function fieldValue(object: KubeObject, path: string): string {
     return (status?.podIPs ?? []).map(({ ip }) => ip ?? '').join(',');
   }
   let value: unknown = object;
-  // The status of a Job has this number under another name.
+  // Resolve aliases first: a Job's `status.successful` is stored as `status.succeeded`.
   for (const step of fieldPaths(path)[0] ?? []) {
     if (typeof value !== 'object' || value === null || !Object.hasOwn(value, step)) {
       value = undefined;
@@ -332,8 +336,8 @@ const ZERO_TEXTS: Record<string, string> = {
 };
 
 /**
- * As `labelSelectorMatcher`, but an invalid selector matches nothing. For code that goes through many stored objects: earlier releases
- * did not validate all selectors, and one such object must not stop the work on the others.
+ * Like `labelSelectorMatcher`, but an invalid selector matches nothing. It is for code that iterates over stored
+ * objects: earlier releases did not validate all selectors, and one such object must not block the others.
  */
 export function storedSelectorMatcher(selector: LabelSelector | undefined): LabelMatcher {
   try {

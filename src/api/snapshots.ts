@@ -1,6 +1,6 @@
 /**
- * Snapshots of volumes in Kubernetes' own words (`snapshot.storage.k8s.io/v1`): the kinds, and the names by which their programs
- * know each other. The definitions are custom resources: a cluster may have its own, or none.
+ * The Kubernetes volume snapshot API (`snapshot.storage.k8s.io/v1`): its kinds, and the finalizers and annotations that
+ * its controllers share. The kinds are custom resources, so a cluster may have its own definitions, or none.
  * Source: external-snapshotter 8.
  */
 import type { KubeObject, ObjectMeta } from './object.ts';
@@ -15,23 +15,29 @@ export const SNAPSHOT_CONTENTS = snapshot('volumesnapshotcontents');
 export const SNAPSHOT_CLASSES = snapshot('volumesnapshotclasses');
 
 const PREFIX = 'snapshot.storage.kubernetes.io/';
-/** Keeps a snapshot that claims may be made from. */
+/** The finalizer that keeps a VolumeSnapshot while claims may be restored from it. */
 export const SNAPSHOT_IS_SOURCE = `${PREFIX}volumesnapshot-as-source-protection`;
-/** Keeps a snapshot until its content is gone, if that goes with it. */
+/**
+ * The finalizer that keeps a VolumeSnapshot until its content is deleted, if the deletion policy deletes the content
+ * too.
+ */
 export const SNAPSHOT_IS_BOUND = `${PREFIX}volumesnapshot-bound-protection`;
-/** Keeps a content until the driver has deleted what it represents. */
+/** The finalizer that keeps a VolumeSnapshotContent until the driver has deleted the snapshot. */
 export const CONTENT_IS_BOUND = `${PREFIX}volumesnapshotcontent-bound-protection`;
-/** Keeps a claim of which a snapshot is being taken. */
+/** The finalizer that keeps a claim while a snapshot of it is being taken. */
 export const CLAIM_IS_SOURCE = `${PREFIX}pvc-as-source-protection`;
 
 export const DEFAULT_SNAPSHOT_CLASS = `${PREFIX}is-default-class`;
-/** On a content: the driver was asked for it, and its answer is not stored yet. */
+/** The content annotation that means that CreateSnapshot was called and its result is not stored yet. */
 export const BEING_CREATED = `${PREFIX}volumesnapshot-being-created`;
-/** On a content: its snapshot is gone or going, so that the data may be deleted with the content. */
+/**
+ * The content annotation that means that its VolumeSnapshot is deleted or terminating, so that the data may be deleted
+ * with the content.
+ */
 export const BEING_DELETED = `${PREFIX}volumesnapshot-being-deleted`;
-/** On a content, with `-name` and `-namespace`: the Secret for its deletion. */
+/** The prefix of the content annotations (`-name` and `-namespace`) that name the Secret for its deletion. */
 export const SNAPSHOT_DELETION_SECRET = `${PREFIX}deletion-secret`;
-/** On a content: a claim of the other volumeMode may be made from it. */
+/** The content annotation that allows restoring it to a claim with a different volumeMode. */
 export const MAY_CHANGE_MODE = `${PREFIX}allow-volume-mode-change`;
 
 export interface SnapshotError {
@@ -42,7 +48,7 @@ export interface SnapshotError {
 export interface VolumeSnapshot extends KubeObject {
   metadata: ObjectMeta;
   spec: {
-    /** Exactly one of the two. */
+    /** The source of the snapshot. Exactly one of the two fields is set. */
     source: { persistentVolumeClaimName?: string; volumeSnapshotContentName?: string };
     volumeSnapshotClassName?: string;
   };
@@ -63,15 +69,15 @@ export interface VolumeSnapshotContent extends KubeObject {
     volumeSnapshotRef: ObjectReference;
     volumeSnapshotClassName?: string;
     sourceVolumeMode?: string;
-    /** Exactly one of the two: what a snapshot is to be taken of, or one that the driver has. */
+    /** Exactly one is set: the volume to take a snapshot of, or a snapshot that the driver already has. */
     source: { volumeHandle?: string; snapshotHandle?: string };
   };
   status?: {
     snapshotHandle?: string;
-    /** Nanoseconds since 1970; a bigint where a number is not exact. */
+    /** The creation time in nanoseconds since 1970; a bigint if a number would not be exact. */
     creationTime?: number | bigint;
     readyToUse?: boolean;
-    /** Bytes. */
+    /** The minimum size of a restored volume, in bytes. */
     restoreSize?: number | bigint;
     error?: SnapshotError;
   };
@@ -84,26 +90,32 @@ export interface VolumeSnapshotClass extends KubeObject {
   parameters?: Record<string, string>;
 }
 
-/** The content that is made for a snapshot of a claim. */
+/** Returns the name of the content that is created for a snapshot of a claim. */
 export const contentNameFor = ({ metadata }: VolumeSnapshot): string => `snapcontent-${metadata.uid}`;
 
 /** The name of the content that a snapshot has, or is to have. */
 export const contentNameOf = (one: VolumeSnapshot): string =>
   one.status?.boundVolumeSnapshotContentName ?? one.spec.source.volumeSnapshotContentName ?? contentNameFor(one);
 
-/** The two name each other. A content that was made by hand may know its snapshot by name alone. */
+/**
+ * Returns true if the content refers to this snapshot. A pre-provisioned content may refer to it by name alone, without
+ * a uid.
+ */
 export function belongTogether(one: VolumeSnapshot, content: VolumeSnapshotContent): boolean {
   const { name, namespace, uid = '' } = content.spec.volumeSnapshotRef;
   const { metadata } = one;
   return name === metadata.name && namespace === metadata.namespace && (uid === '' || uid === metadata.uid);
 }
 
-/** A snapshot that is being deleted waits for the claims that were to be made from it before, and for no others. */
+/**
+ * Returns true if the claim was created no later than the snapshot's deletion. A terminating snapshot waits only for
+ * such claims.
+ */
 export function isOlder({ metadata }: PersistentVolumeClaim, deletionTimestamp: string | undefined): boolean {
   return deletionTimestamp === undefined || (metadata.creationTimestamp ?? '') <= deletionTimestamp;
 }
 
-/** What a claim's volume begins with; undefined: nothing. `other`: a populator of the cluster fills it. */
+/** Returns the data source of a claim; undefined if it has none. `other` means that a volume populator fills it. */
 export function claimSourceOf({
   spec,
 }: PersistentVolumeClaim): { kind: 'snapshot' | 'claim'; name: string } | { kind: 'other'; name: string } | undefined {

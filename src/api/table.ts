@@ -12,7 +12,7 @@ export interface TableOptions {
   includeObject: 'None' | 'Metadata' | 'Object';
   /** The requested version of meta.k8s.io. Default: v1. */
   version?: 'v1' | 'v1beta1';
-  /** False: the columns are left out, as from the second event of a watch on. Default: true. */
+  /** If false, the column definitions are omitted, as in all events of a watch after the first. The default is true. */
   withColumns?: boolean;
   listMeta?: { resourceVersion?: string; continue?: string; remainingItemCount?: number };
 }

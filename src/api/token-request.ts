@@ -1,7 +1,7 @@
 /** The body of POST serviceaccounts/NAME/token. */
 import type { KubeObject, ObjectMeta } from './object.ts';
 
-/** authentication.k8s.io/v1 */
+/** An authentication.k8s.io/v1 TokenRequest. */
 export interface TokenRequest extends KubeObject {
   metadata?: ObjectMeta;
   spec?: {

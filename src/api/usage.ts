@@ -10,12 +10,12 @@ import type { Pod } from './objects/pod.ts';
 import { formatQuantity } from './quantity.ts';
 
 export interface Usage {
-  /** Billionths of a processor, averaged over the window. */
+  /** The CPU usage in nanocores, averaged over the window. */
   cpuNanos: number;
   memoryBytes: number;
 }
 
-/** The answer of a node to `kubelet.usage`. */
+/** A node's response to the `kubelet.usage` request. */
 export interface UsageReport {
   /** The wall time at the end of the window. */
   atMs: number;
@@ -24,7 +24,7 @@ export interface UsageReport {
   pods: { uid: string; containers: ({ name: string } & Usage)[] }[];
 }
 
-/** Asks a node for its usage and that of its Pods; undefined if it has not answered. Never rejects. */
+/** Requests the resource usage of a node and its Pods; undefined if the node does not respond. Never rejects. */
 export type MeasureNode = (node: string) => Promise<UsageReport | undefined>;
 
 const PODS_MAX = 10_000;
@@ -41,20 +41,20 @@ const REPORT = {
   pods: isListOf(isShaped(POD), PODS_MAX),
 };
 
-/** @throws Fault USAGE_REPORT. */
+/** Validates a usage report received from a node. @throws Fault USAGE_REPORT. */
 export function checkedReport(value: unknown): UsageReport {
   const wrong = misfit(value, REPORT);
   if (wrong !== undefined) throw new Fault('USAGE_REPORT', `a report of usage has no good ${wrong}`, 'never');
   return value as UsageReport;
 }
 
-/** Undefined: the node has not been measured. */
+/** Builds a NodeMetrics object; undefined if the node has not been measured. */
 export function nodeMetrics(node: KubeObject, report: UsageReport | undefined): KubeObject | undefined {
   if (report?.node === undefined) return undefined;
   return { kind: 'NodeMetrics', ...measured(node, report), usage: quantities(report.node) } as KubeObject;
 }
 
-/** Undefined: the Pod does not run, or has not been measured. */
+/** Builds a PodMetrics object; undefined if the Pod is not running or has not been measured. */
 export function podMetrics(pod: Pod, report: UsageReport | undefined): KubeObject | undefined {
   const found = report?.pods.find(({ uid }) => uid === pod.metadata.uid);
   if (report === undefined || found === undefined || pod.status?.phase !== 'Running') return undefined;
@@ -75,7 +75,7 @@ function measured(object: KubeObject, { atMs, windowMs }: UsageReport): object {
 }
 
 function quantities({ cpuNanos, memoryBytes }: Usage): Record<string, string> {
-  // Whole KiB, the unit that the kernel counts in.
+  // Round to whole KiB, the unit that the kernel counts in.
   const bytes = BigInt(Math.round(memoryBytes / 1024) * 1024);
   return {
     cpu: formatQuantity({ nano: BigInt(cpuNanos), format: 'DecimalSI' }),

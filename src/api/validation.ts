@@ -38,7 +38,7 @@ export function validateCreate(kind: Kind, object: KubeObject): StatusCause[] {
   return causes.list;
 }
 
-/** The same for an object whose other members are known to be valid. */
+/** Validates only the metadata of a new object whose other members are known to be valid. */
 export function validateNewMetadata(kind: Kind, object: KubeObject): StatusCause[] {
   const causes = new Causes();
   validateMetadata(causes, kind, object.metadata ?? {});
@@ -46,8 +46,8 @@ export function validateNewMetadata(kind: Kind, object: KubeObject): StatusCause
 }
 
 /**
- * The problems by the tables of validation/fields/, without those that are in `known` already. `current` is undefined for a new
- * object; a value that it has may stay.
+ * Validates an object against the tables of validation/fields/, omitting causes that are in `known` already. `current`
+ * is undefined for a new object; values that it already has are accepted.
  */
 export function validateFields(
   kind: Kind,
@@ -75,7 +75,10 @@ export function validateFields(
   );
 }
 
-/** Autoscalers read these two fields of a custom resource, also where its schema says nothing about them. */
+/**
+ * Validates the replica counts of a custom resource with a scale subresource. Autoscalers read them even if the schema
+ * does not constrain them.
+ */
 function checkReplicas(
   causes: Causes,
   scale: NonNullable<Kind['custom']>['scale'],
@@ -93,14 +96,15 @@ function checkReplicas(
 const CHANGE_THE_SPEC = new Set(['', 'scale', 'ephemeralcontainers', 'resize']);
 
 /**
- * The problems of a change. `subresource` is '', 'status', 'scale' …: status and the like cannot change the spec, so that only
- * the metadata is compared, and the status by the rules of the kind.
+ * Validates an update. `subresource` is '', 'status', 'scale' and so on. Subresources such as status cannot change the
+ * spec, so for them only the metadata is compared, and the status is checked by the kind's rules.
  */
 export function validateUpdate(kind: Kind, updated: KubeObject, current: KubeObject, subresource = ''): StatusCause[] {
   const causes = causesOfUpdate(kind, updated, current, subresource);
   if (causes.length === 0 || kind.custom !== undefined) return causes;
-  // Empty and absent are equal, as for Kubernetes' Semantic.DeepEqual. A request has lost its empty fields when it was decoded, but an
-  // object that a controller wrote may have kept them. So are an absent field and its implied value. Only a refusal pays for this.
+  // Treat empty and absent fields as equal, as Kubernetes' Semantic.DeepEqual does, and likewise an absent field and
+  // its implied value. Decoding drops a request's empty fields, but an object that a controller wrote may still have
+  // them. Only a failed validation pays for this second pass.
   const again = causesOfUpdate(kind, decoded(kind, updated), decoded(kind, current), subresource);
   return causes.filter(({ field }) => again.some((cause) => cause.field === field));
 }
@@ -109,7 +113,7 @@ function decoded({ typeName }: Kind, object: KubeObject): KubeObject {
   try {
     return withImplied(typeName, decodeObject(object, typeName, { fieldValidation: 'Ignore' }).object);
   } catch {
-    return object; // It is validated as it is.
+    return object; // Validate an undecodable object as it is.
   }
 }
 
@@ -132,8 +136,8 @@ function causesOfUpdate(kind: Kind, updated: KubeObject, current: KubeObject, su
 }
 
 /**
- * A stored value that an earlier release accepted may stay, even if it is refused today: otherwise the object could not be
- * changed at all.
+ * Adds only the causes that are new in this update. A stored value that an earlier release accepted may remain even if
+ * it is invalid today, or the object could not be changed at all.
  */
 function addNews(
   causes: Causes,
@@ -144,7 +148,7 @@ function addNews(
   const found = new Causes();
   rule(found, updated);
   if (found.list.length === 0) return;
-  // The list of problems is cut here, so that new ones may be missing from it.
+  // The list of causes is truncated, so new ones may be missing from it. Report all of them.
   if (found.list.length >= CAUSES_MAX) {
     causes.list.push(...found.list);
     return;
@@ -158,15 +162,18 @@ function addNews(
 }
 
 /**
- * Matches the object with a path such as `spec.containers[0].image` or `data[a.b]`; without one, everything but metadata and
- * status.
+ * Returns the value at a path such as `spec.containers[0].image` or `data[a.b]`. Without a path it returns everything
+ * except metadata and status.
  */
 function valueAt(object: KubeObject, field = ''): unknown {
   const { metadata: _metadata, status: _status, ...content } = object as KubeObject & { status?: unknown };
   return field === '' ? content : valueAtPath(object, field);
 }
 
-/** The 422 that kubectl prints: `Deployment.apps "x" is invalid: spec.selector: Required value`. `object` is the refused one. */
+/**
+ * Builds the 422 error that kubectl prints: `Deployment.apps "x" is invalid: spec.selector: Required value`. `object`
+ * is the rejected object.
+ */
 export function invalid(
   kind: { group: string; kind: string; custom?: unknown },
   name: string,

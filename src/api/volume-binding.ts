@@ -11,28 +11,37 @@ import { compareQuantity, parseQuantity } from './quantity.ts';
 import { labelSelectorMatcher } from './selectors.ts';
 import { BETA_CLASS_ANNOTATION, HOSTNAME_LABEL } from './well-known.ts';
 
-/** The provisioner for directories on the node of the first Pod. The volumes name it as their driver, too. */
+/**
+ * The provisioner for directories on the node of a claim's first Pod. Its volumes also use this as their driver name.
+ */
 export const LOCAL_PATH = 'local-path.kontiki';
 /** The driver of volumes with copies on several nodes (src/volumes). */
 export const REPLICATED = 'replicated.kontiki';
 /** This finalizer keeps a volume until its node has removed the directory. */
 export const DIRECTORY_FINALIZER = `${LOCAL_PATH}/directory`;
-/** Marks a volume whose directory has existed: if it is missing later, the data is lost. */
+/**
+ * The marker for a local-path volume whose directory has existed. If the directory is missing later, the data is lost.
+ */
 export const DIRECTORY_USED = `${LOCAL_PATH}/used`;
-/** An annotation of a volume whose data the restore of the cluster has yet to bring back. No Pod gets it until then. */
+/**
+ * The annotation on a volume whose data a cluster restore has yet to bring back. No Pod can use the volume until then.
+ */
 export const AWAITS_RESTORE = 'kontiki/awaits-restore';
-/** The path of the directory, in `csi.volumeAttributes`. */
+/** The key in `csi.volumeAttributes` that names the node with a local-path volume's directory. */
 export const NODE_ATTRIBUTE = 'node';
-/** The handle of a local-path volume: never the uid of a Pod, and never a path. */
+/** Matches the handle of a local-path volume, which can never be a Pod's uid or a path. */
 export const CLAIM_HANDLE = /^pvc-[a-z0-9-]{1,200}$/;
-/** The name of its directory, below a folder with the name of the handle. */
+/** The name of a local-path volume's data directory, inside a folder named after its handle. */
 export const CLAIM_DIRECTORY = 'data';
 export const VOLUME_PROTECTION = 'kubernetes.io/pv-protection';
 export const ATTRIBUTES_CLASS_PROTECTION = 'kubernetes.io/vac-protection';
 export const CLAIM_PROTECTION = 'kubernetes.io/pvc-protection';
-/** The scheduler sets this on a claim that waits for its first Pod. */
+/** The annotation in which the scheduler records the chosen node on a claim that waits for its first Pod. */
 export const SELECTED_NODE = 'volume.kubernetes.io/selected-node';
-/** On a claim whose data nobody will want back: the copies of its replicated volume are not kept after its deletion. */
+/**
+ * The annotation that marks a claim's data as disposable, so that the copies of its replicated volume are not retained
+ * after its deletion.
+ */
 export const SCRATCH_ANNOTATION = 'kontiki/scratch';
 export const NO_PROVISIONER = 'kubernetes.io/no-provisioner';
 
@@ -44,18 +53,21 @@ export function waitsForPod(storageClass: StorageClass | undefined): boolean {
   return storageClass?.volumeBindingMode === 'WaitForFirstConsumer';
 }
 
-/** The claim names its volume, and the binder has completed the binding. */
+/** Returns true if the claim names its volume and the binder has completed the binding. */
 export function isBound(claim: PersistentVolumeClaim): boolean {
   return claim.status?.phase === 'Bound' && (claim.spec?.volumeName ?? '') !== '';
 }
 
-/** The volume belongs to this claim, or is reserved for a claim of this name. */
+/** Returns true if the volume's claimRef refers to this claim, or reserves the volume for a claim of this name. */
 export function isFor({ spec }: PersistentVolume, { metadata }: PersistentVolumeClaim): boolean {
   const { namespace, name, uid = '' } = spec?.claimRef ?? {};
   return name === metadata.name && namespace === metadata.namespace && (uid === '' || uid === metadata.uid);
 }
 
-/** The volume was reserved or created for this claim, so that its class and access modes need not match. */
+/**
+ * Returns true if the volume was reserved or created for this claim and is large enough. Its class and access modes
+ * then need not match.
+ */
 export function isKeptFor(volume: PersistentVolume, claim: PersistentVolumeClaim): boolean {
   if (volume.metadata.deletionTimestamp !== undefined || !isFor(volume, claim)) return false;
   const isSameMode = (volume.spec?.volumeMode ?? 'Filesystem') === (claim.spec?.volumeMode ?? 'Filesystem');
@@ -65,7 +77,10 @@ export function isKeptFor(volume: PersistentVolume, claim: PersistentVolumeClaim
 const sizeOf = ({ spec }: PersistentVolume) => parseQuantity(spec?.capacity?.['storage'] ?? '0');
 const requestOf = ({ spec }: PersistentVolumeClaim) => parseQuantity(spec?.resources?.requests?.['storage'] ?? '0');
 
-/** The reason why the volume does not fit the claim, as the end of a sentence about the volume. */
+/**
+ * Returns the reason why the volume does not fit the claim, phrased as the end of a sentence about the volume;
+ * undefined if it fits.
+ */
 export function mismatch(claim: PersistentVolumeClaim, volume: PersistentVolume): string | undefined {
   const [wanted = {}, offered = {}] = [claim.spec, volume.spec];
   if (compareQuantity(sizeOf(volume), requestOf(claim)) < 0) return 'requested PV is too small';
@@ -80,7 +95,7 @@ export function reaches({ spec }: PersistentVolume, node: Node): boolean {
   const required = spec?.nodeAffinity?.required;
   if (required === undefined) return true;
   const { metadata } = node;
-  // A node without the host name label is known by its own name.
+  // For a node without the hostname label, use its name.
   const labels = { [HOSTNAME_LABEL]: metadata.name ?? '', ...metadata.labels };
   return required.nodeSelectorTerms.some((term) => matchesTerm(term, { ...node, metadata: { ...metadata, labels } }));
 }
@@ -97,8 +112,8 @@ export function isAllowed(terms: readonly TopologySelectorTerm[] = [], { metadat
 }
 
 /**
- * The smallest free volume that fits the claim; with `node`, one that this node can reach. Without `node`, volumes with fewer access
- * modes come first, so that those with more remain for the claims that need them.
+ * Finds the smallest available volume that fits the claim and, if `node` is given, is accessible from it. Without
+ * `node`, volumes with fewer access modes come first, so that those with more remain for the claims that need them.
  */
 export function findVolume(
   claim: PersistentVolumeClaim,
@@ -119,21 +134,23 @@ export function findVolume(
   return best;
 }
 
-/** The claims that a Pod names, and those that are created for it. */
+/** Returns the names of the claims that a Pod references, including those of its ephemeral volumes. */
 export function claimsOf(pod: Pod): string[] {
   const names = (pod.spec?.volumes ?? []).flatMap((volume) => claimNameOf(pod, volume) ?? []);
   return [...new Set(names)];
 }
 
-/** Undefined: the volume comes from no claim. */
+/** Returns the name of a Pod volume's claim; undefined if the volume is not backed by a claim. */
 export function claimNameOf(pod: Pod, volume: Volume): string | undefined {
   return volume.ephemeral === undefined ? volume.persistentVolumeClaim?.claimName : ephemeralClaimName(pod, volume);
 }
 
-/** Ephemeral volumes (KEP-1698). */
+/** Returns the name of the claim for a generic ephemeral volume (KEP-1698). */
 export const ephemeralClaimName = ({ metadata }: Pod, { name }: Volume): string => `${metadata.name ?? ''}-${name}`;
 
-/** The reason why a claim is not the Pod's own, although it has the name of one that is created for it. */
+/**
+ * Returns an error message if a claim has the name of one of the Pod's ephemeral claims but is not owned by the Pod.
+ */
 export function strangerTo(pod: Pod, claim: PersistentVolumeClaim): string | undefined {
   const { name = '', namespace = '', ownerReferences = [] } = claim.metadata;
   const isMade = (pod.spec?.volumes ?? []).some((one) => one.ephemeral && ephemeralClaimName(pod, one) === name);

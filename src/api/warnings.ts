@@ -14,7 +14,7 @@ import type { CronJob, Job } from './objects/jobs.ts';
 import type { StatefulSet } from './objects/workloads.ts';
 import { INGRESS_CLASS_ANNOTATION } from './well-known.ts';
 
-/** Warnings of one answer. */
+/** The maximum number of warnings in one response. */
 const WARNINGS_MAX = 20;
 const INDEXED_COMPLETIONS = 100_000;
 const INDEXED_PARALLELISM = 10_000;
@@ -26,7 +26,7 @@ interface Templated extends KubeObject {
   spec?: { template?: PodTemplateSpec };
 }
 
-/** Pods of these kinds take their names and hostnames from the workload. */
+/** The warning for workloads whose name is used in their Pods' names and host names. */
 const POD_NAMES =
   'metadata.name: this is used in Pod names and hostnames, which can result in surprising behavior; a DNS label is recommended';
 const HOSTNAME =
@@ -91,12 +91,12 @@ const DEPRECATED: Readonly<Record<string, string>> = {
   'v1 Endpoints': 'v1 Endpoints is deprecated in v1.33+; use discovery.k8s.io/v1 EndpointSlice',
 };
 
-/** For every answer about a deprecated kind. */
+/** Returns the warning that is sent with every response about a deprecated kind. */
 export function deprecationOf({ apiVersion, kind }: Kind): string | undefined {
   return DEPRECATED[`${apiVersion} ${kind}`];
 }
 
-/** For a new object, or one whose spec has changed. */
+/** Returns the warnings for a new object, or one whose spec has changed. */
 export function warningsOf(kind: Kind, object: KubeObject): string[] {
   const look = LOOKERS[`${kind.apiVersion} ${kind.kind}`] as ((object: KubeObject, warn: Warn) => void) | undefined;
   const warnings: string[] = [];
@@ -128,7 +128,7 @@ function aboutPodSpec(field: string, spec: PodSpec | undefined, warn: Warn): voi
   }
 }
 
-/** These resources have no milli-units: a user who writes `100m` mostly means `100Mi`. */
+/** Resources for which milli-units make no sense. A user who writes `100m` usually means `100Mi`. */
 const WHOLE = ['memory', 'ephemeral-storage'];
 
 function aboutContainer(field: string, container: Container, warn: Warn): void {

@@ -8,48 +8,60 @@ export const REGION_LABEL = 'topology.kubernetes.io/region';
 export const BETA_ZONE_LABEL = 'failure-domain.beta.kubernetes.io/zone';
 export const BETA_REGION_LABEL = 'failure-domain.beta.kubernetes.io/region';
 export const HOSTNAME_LABEL = 'kubernetes.io/hostname';
-/** On the nodes that are servers. */
+/** The label of the nodes that are servers. */
 export const SERVER_LABEL = 'node-role.kubernetes.io/control-plane';
-/** On the Node of a server: where Pods find its API. */
+/** The annotation on a server's Node with the address at which Pods reach its API. */
 export const API_ADDRESS_ANNOTATION = 'kontiki/api-address';
-/** On a Node: the seconds for which its kubelet may use a cached Secret or ConfigMap. */
+/** The Node annotation with the seconds for which its kubelet may use a cached Secret or ConfigMap. */
 export const CACHE_TTL_ANNOTATION = 'node.alpha.kubernetes.io/ttl';
 export const NAMESPACE_NAME_LABEL = 'kubernetes.io/metadata.name';
-/** On Endpoints and EndpointSlices of a Service without an address. */
+/** The label on the Endpoints and EndpointSlices of a headless Service. */
 export const HEADLESS_LABEL = 'service.kubernetes.io/headless';
-/** On Endpoints that already have EndpointSlices. */
+/** The label on Endpoints that need no mirroring, because they already have EndpointSlices. */
 export const SKIP_MIRROR_LABEL = 'endpointslice.kubernetes.io/skip-mirror';
 export const JOB_UID_LABEL = 'batch.kubernetes.io/controller-uid';
 export const JOB_NAME_LABEL = 'batch.kubernetes.io/job-name';
-/** On a Pod of a StatefulSet or DaemonSet: the ControllerRevision that it was made from. */
+/** The label on a Pod of a StatefulSet or DaemonSet that names the ControllerRevision from which it was created. */
 export const REVISION_HASH_LABEL = 'controller-revision-hash';
 
-/** On the copy of a Pod that a kubelet runs by itself: to delete the copy deletes nothing. */
+/**
+ * The annotation of a mirror Pod, which represents a Pod that a kubelet runs by itself. Deleting the mirror does not
+ * stop that Pod.
+ */
 export const MIRROR_ANNOTATION = 'kubernetes.io/config.mirror';
 export const INGRESS_CLASS_ANNOTATION = 'kubernetes.io/ingress.class';
 export const ACCOUNT_NAME_ANNOTATION = 'kubernetes.io/service-account.name';
 export const LAST_APPLIED_ANNOTATION = 'kubectl.kubernetes.io/last-applied-configuration';
-/** On a ReplicaSet: which template of its Deployment it has, counted from 1. */
+/** The ReplicaSet annotation with the revision of its Deployment's template, counted from 1. */
 export const REVISION_ANNOTATION = 'deployment.kubernetes.io/revision';
 export const PROVISIONED_BY_ANNOTATION = 'pv.kubernetes.io/provisioned-by';
-/** The class of a claim, before spec.storageClassName was there. */
+/** The legacy annotation for a claim's class, which predates spec.storageClassName. */
 export const BETA_CLASS_ANNOTATION = 'volume.beta.kubernetes.io/storage-class';
-/** On an object that runs in several clusters, where it was written: how it differs in this cluster, as a merge patch in JSON. */
+/** The annotation on a federated object in its owner cluster that holds this cluster's share, as a JSON merge patch. */
 export const HERE_ANNOTATION = 'kontiki/here';
-/** On such an object: the status of what runs in this cluster, in JSON. `status` is that of all clusters. */
+/**
+ * The annotation on a federated object that holds the status of this cluster's share, as JSON. `status` itself covers
+ * all clusters.
+ */
 export const STATUS_HERE_ANNOTATION = 'kontiki/status-here';
 /**
- * A condition of a binding, only while it is False: the federation has no majority, and what other clusters have reported about
- * the object is old.
+ * A condition of a federation binding that is present only while False. It means that the federation has no majority,
+ * so other clusters' reports about the object are stale.
  */
 export const BINDING_CURRENT = 'Current';
-/** On a copy of such an object: the cluster in which it was written. */
+/** The label on a propagated copy that names the owner cluster, in which the original object was written. */
 export const HOME_LABEL = 'kontiki/home';
-/** On such a copy: what users have changed in it, until all clusters know (`src/api/claims.ts`). */
+/**
+ * The annotation on a propagated copy that records user edits until all clusters have received them
+ * (`src/api/copy-changes.ts`).
+ */
 export const CHANGES_ANNOTATION = 'kontiki/changes';
-/** On an object at home: the last change of each cluster's copy that it has taken (`src/federation/workloads/edit-log.ts`). */
+/**
+ * The annotation on an object in its owner cluster that records the last edit accepted from each cluster's copy
+ * (`src/federation/workloads/edit-log.ts`).
+ */
 export const TAKEN_ANNOTATION = 'kontiki/taken';
-/** The field manager of what a federation writes. */
+/** The field manager name of the federation's writes. */
 export const FEDERATION_MANAGER = 'kontiki-federation';
 export const DEFAULT_CLASS_ANNOTATION = 'storageclass.kubernetes.io/is-default-class';
 export const BETA_DEFAULT_CLASS_ANNOTATION = 'storageclass.beta.kubernetes.io/is-default-class';
@@ -57,7 +69,7 @@ export const BETA_DEFAULT_CLASS_ANNOTATION = 'storageclass.beta.kubernetes.io/is
 export const NOT_READY_TAINT = 'node.kubernetes.io/not-ready';
 export const UNREACHABLE_TAINT = 'node.kubernetes.io/unreachable';
 export const UNSCHEDULABLE_TAINT = 'node.kubernetes.io/unschedulable';
-/** Set by an operator on a node that is off for certain. */
+/** The taint that an operator sets on a node that is known to be shut down. */
 export const OUT_OF_SERVICE_TAINT = 'node.kubernetes.io/out-of-service';
 
 /** The type of a Secret that holds the token of a ServiceAccount. */
@@ -66,14 +78,17 @@ export const ACCOUNT_TOKEN_TYPE = 'kubernetes.io/service-account-token';
 export const CLUSTER_DOMAIN = 'cluster.local';
 
 /**
- * The Service at whose address Pods find the name server.
- * Every DNS add-on gives its Service this name.
+ * Returns true for the cluster DNS Service, at whose address Pods find the name server. Every DNS add-on gives its
+ * Service this name.
  */
 export function isClusterDns({ metadata }: KubeObject): boolean {
   return metadata?.namespace === 'kube-system' && metadata.name === 'kube-dns';
 }
 
-/** Each node answers at this address itself, unless the Service has servers of its own. */
+/**
+ * Returns true if each node itself answers DNS queries at this Service's address, which it does unless the Service has
+ * its own backends.
+ */
 export function isAnsweredByNodes(service: Service, slices: readonly EndpointSlice[]): boolean {
   const { selector, type, clusterIP } = service.spec ?? {};
   const isPlain = Object.keys(selector ?? {}).length === 0 && type !== 'ExternalName' && clusterIP !== 'None';
@@ -93,7 +108,10 @@ const KUBELET_LABELS = [
   ]),
 ];
 
-/** Whether a node may give itself this label. The others under kubernetes.io and k8s.io, such as roles, are for administrators. */
+/**
+ * Returns true if a node may set this label on itself. Other labels under kubernetes.io and k8s.io, such as roles, are
+ * reserved for administrators.
+ */
 export const isNodesOwnLabel = (label: string): boolean =>
   !RESERVED_LABEL.test(label) || KUBELET_LABEL.test(label) || KUBELET_LABELS.includes(label);
 

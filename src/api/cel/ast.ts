@@ -1,4 +1,4 @@
-/** The syntax tree of an expression. The parser has already replaced macros by comprehensions. */
+/** The syntax tree of a CEL expression. The parser has already expanded macros into comprehensions. */
 import type { CelValue } from './values.ts';
 
 /** `at` is an index into the source in UTF-16 units. */
@@ -21,7 +21,7 @@ export type Expr = Base &
     | { readonly op: 'const'; readonly value: CelValue }
     | { readonly op: 'ident'; readonly name: string }
     | { readonly op: 'select'; readonly operand: Expr; readonly field: string; readonly optional: boolean }
-    /** `has(operand.field)` */
+    /** The presence test `has(operand.field)`. */
     | { readonly op: 'has'; readonly operand: Expr; readonly field: string; readonly optional: boolean }
     | { readonly op: 'index'; readonly operand: Expr; readonly index: Expr; readonly optional: boolean }
     | { readonly op: 'call'; readonly name: string; readonly target: Expr | undefined; readonly args: readonly Expr[] }
@@ -41,14 +41,14 @@ export type Expr = Base &
         readonly op: 'comprehension';
         readonly kind: ComprehensionKind;
         readonly range: Expr;
-        /** One variable, or two: index or key, then value. */
+        /** The loop variables: either one, or two (the index or key, then the value). */
         readonly names: readonly [string] | readonly [string, string];
         readonly filter: Expr | undefined;
         readonly step: Expr;
       }
-    /** cel.bind */
+    /** The `cel.bind` macro. */
     | { readonly op: 'bind'; readonly name: string; readonly value: Expr; readonly body: Expr }
-    /** optMap and optFlatMap */
+    /** The `optMap` and `optFlatMap` macros. */
     | {
         readonly op: 'optMap';
         readonly operand: Expr;

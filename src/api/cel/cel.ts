@@ -1,14 +1,15 @@
 /**
- * The Common Expression Language with the libraries of Kubernetes, in an interpreter of our own.
+ * An interpreter for the Common Expression Language (CEL), with Kubernetes' libraries.
  * Owns: parsing, checking, evaluation within a budget. Length, nesting, tokens, cost and results are all bounded.
- * Imports: std, api (quantities). Never: clocks, randomness, I/O. Nothing here throws: errors are values with a position.
+ * Imports: std, api (quantities). Never: clocks, randomness, I/O. Nothing here throws: errors are values with a
+ * position.
  * Read next: values.ts (the values), json.ts (conversion from and to JSON), check.ts and functions/ (the functions).
  *
- *   const compiled = compile('self.replicas <= self.maxReplicas', { variables: { self: 'dyn' }, result: 'bool' });
- *   if (!compiled.ok) return compiled.errors;      // CompileError[]
- *   const outcome = compiled.program.evaluate({ self: fromJson(object) }, { costLimit: PER_CALL_COST_LIMIT });
- *   if (!outcome.ok) return outcome.error.message; // also when the budget was spent: outcome.error.kind === 'budget'
- *   outcome.value; outcome.cost;                   // a CelValue (toJson makes JSON of it) and the units spent
+ *   const compiled = compileCel('self.replicas <= self.maxReplicas', { variables: { self: 'dyn' }, result: 'bool' });
+ *   if (!compiled.ok) return compiled.errors;      // CelError[]
+ *   const outcome = compiled.program.evaluate({ self: celFromJson(object) }, { costLimit: PER_CALL_COST_LIMIT });
+ *   if (!outcome.ok) return outcome.error.message; // also if the budget is spent: outcome.error.kind === 'budget'
+ *   outcome.value; outcome.cost;                   // a CelValue (celToJson converts it) and the units spent
  */
 import { messageOf } from '#src/base/fault.ts';
 import type { Expr } from './ast.ts';
@@ -40,8 +41,8 @@ export interface CompileOptions {
   /** Message types that `Name{field: …}` may build, e.g. `JSONPatch` or `Object.spec`. Default: none. */
   readonly isStruct?: (typeName: string) => boolean;
   /**
-   * Also refuses operands of different types in `==`, `in` and `?:`, as Kubernetes does. It is for new expressions: stored ones may
-   * have them, and must go on working.
+   * Also rejects operands of different types in `==`, `in` and `?:`, as Kubernetes does. Use it for new expressions
+   * only: stored ones may have such operands and must keep working.
    */
   readonly isStrict?: boolean;
 }
@@ -77,11 +78,11 @@ export interface Program {
   readonly resultType: CelType;
   /** The declared variables that the expression names. */
   readonly uses: ReadonlySet<string>;
-  /** A missing variable is an error only where the evaluation reads it. */
+  /** Evaluates the expression. A missing variable is an error only if the evaluation reads it. */
   evaluate(bindings: Readonly<Record<string, CelValue>>, options: { readonly costLimit: number }): Outcome;
 }
 
-/** Never throws. It returns at most ERRORS_MAX errors. */
+/** Compiles a CEL expression. It never throws, and returns at most `ERRORS_MAX` errors. */
 export function compile(expression: string, options: CompileOptions): Compiled {
   let expr: Expr;
   try {
@@ -134,7 +135,7 @@ function evaluate(
   try {
     return { ok: true, value: run(frame), cost: frame.cost };
   } catch (error) {
-    // Other errors, such as a stack overflow, are mistakes in our code, but no expression may stop the server.
+    // Other errors, such as a stack overflow, are bugs in the interpreter, but no expression may crash the server.
     const failure = error instanceof CelFailure ? error : new CelFailure(`internal error: ${messageOf(error)}`);
     const place = errorAt(expression, failure.at ?? 0, failure.message);
     return { ok: false, error: { ...place, kind: failure.kind }, cost: frame.cost };
@@ -150,7 +151,7 @@ function errorAt(expression: string, at: number, message: string): CelError {
   return { message, offset: at, line, column, text };
 }
 
-/** A map whose values are evaluated at first use: `variables` of an admission policy. */
+/** Creates a map whose values are evaluated at first use, for the `variables` of an admission policy. */
 export function lazyMap(names: readonly string[], resolve: (name: string) => Outcome): CelValue {
   return new LazyMap(names, (name) => {
     const outcome = resolve(name);

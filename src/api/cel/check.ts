@@ -1,4 +1,7 @@
-/** Type checks before evaluation: unknown names, functions without a fitting overload, the type of the result. */
+/**
+ * Type-checks a CEL expression before evaluation: unknown names, calls without a matching overload, and the result
+ * type.
+ */
 import type { Expr } from './ast.ts';
 import type { Library, Overload } from './library.ts';
 import { qualifiedName } from './parser.ts';
@@ -217,7 +220,9 @@ class Checker {
     );
   }
 
-  /** Values of different known types are never equal, so that the comparison is a mistake. */
+  /**
+   * Type-checks `==`, `!=` or `in`. Values of different known types are never equal, so such a comparison is an error.
+   */
   #relation(expr: Expr & { op: 'call' }, [a = 'dyn', b = 'dyn']: readonly CelType[]): CelType {
     if (expr.name === '_in_') {
       const kind = outerKind(b);
@@ -287,7 +292,7 @@ function fits(given: CelType, wanted: CelType): boolean {
 
 const NUMBERS: ReadonlySet<string> = new Set(['int', 'uint', 'double']);
 
-/** The type parameter `A` gets the type of the argument in its place. */
+/** Resolves type parameters such as `A` in a result type from the types of the corresponding arguments. */
 function substitute(result: CelType, params: readonly CelType[], args: readonly CelType[]): CelType {
   const bound = new Map<string, CelType>();
   params.forEach((param, i) => bindParameters(param, args[i] as CelType, bound));

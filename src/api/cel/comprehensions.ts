@@ -1,4 +1,4 @@
-/** The loops all, exists, exists_one, map, filter and the transforms, over lists and maps. */
+/** The comprehensions over lists and maps: all, exists, exists_one, map, filter and the transforms. */
 import type { Expr } from './ast.ts';
 import { CelFailure, noSuchOverload } from './failure.ts';
 import { type Eval, type Frame, type Scope, withLocal } from './frame.ts';
@@ -53,7 +53,7 @@ function isTrue(value: CelValue): boolean {
   return value;
 }
 
-/** One element that decides the result has precedence over elements that fail. */
+/** Builds `all` or `exists`. An element that decides the result takes precedence over errors in other elements. */
 function quantifier({ each, step }: Loop, deciding: boolean): Eval {
   return (frame) => {
     let failure: unknown;

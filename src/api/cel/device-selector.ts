@@ -1,6 +1,7 @@
 /**
- * Device selectors of resource.k8s.io: whether a device fits a class or a request (KEP-4381). An expression can read
- * `device.driver`, `device.attributes["domain"].name` and `device.capacity["domain"].name`.
+ * Evaluates the device selectors of resource.k8s.io, which decide whether a device matches a class or a request
+ * (KEP-4381). An expression can read `device.driver`, `device.attributes["domain"].name` and
+ * `device.capacity["domain"].name`.
  */
 import type { Device, DeviceAttribute } from '#src/api/objects/devices.ts';
 import { parseQuantity } from '#src/api/quantity.ts';
@@ -10,11 +11,11 @@ import { quantityValue, semverValue } from './functions/kubernetes.ts';
 import type { CelType } from './types.ts';
 import { CelMap, type CelValue, EntryMap } from './values.ts';
 
-/** The limit of Kubernetes, checked when the selector is written. */
+/** The maximum length of a selector expression, as in Kubernetes. It is checked when the selector is written. */
 export const SELECTOR_LENGTH_MAX = 10 * 1024;
-/** Cost units for one device. */
+/** The cost limit for evaluating a selector on one device. */
 const COST_MAX = 1_000_000;
-/** Results that are kept for one device. */
+/** The maximum number of selector results cached per device. */
 const ANSWERS_MAX = 128;
 
 const byDomain = (type: CelType): CelType => ({ map: ['string', { map: ['string', type] }] });
@@ -38,13 +39,16 @@ export function compileSelector(expression: string): Compiled {
   return compiled;
 }
 
-/** `error`: the device lacks something that the expression reads. */
+/** The result of a device selector. `error` is set if the device lacks something that the expression reads. */
 export type Selected = { readonly matches: boolean; readonly error?: undefined } | { readonly error: string };
 
-/** Results for published devices, which never change: every Pod asks the same about the devices of thousands of nodes. */
+/**
+ * Caches selector results per published device, which is immutable. Every Pod evaluates the same selectors on the
+ * devices of thousands of nodes.
+ */
 const answers = new WeakMap<Device, BoundedCache<Program, Selected>>();
 
-/** A device belongs to one driver. */
+/** Evaluates a selector on a device. The result is cached by device alone, since a device belongs to one driver. */
 export function selects(program: Program, device: Device, driver: string): Selected {
   const own =
     answers.get(device) ?? new BoundedCache<Program, Selected>({ bytesMax: MIB / 16, entriesMax: ANSWERS_MAX });
@@ -77,7 +81,7 @@ function domains<T>(named: Record<string, T>, driver: string, valueFor: (value: 
   return new Domains(new Map([...found].map(([domain, entries]) => [domain, new EntryMap(entries)])));
 }
 
-/** A name without a domain belongs to the domain of the driver. */
+/** Splits an attribute name into domain and id. A name without a domain belongs to the driver's domain. */
 export function splitName(name: string, driver: string): { domain: string; id: string } {
   const slash = name.indexOf('/');
   return slash < 0 ? { domain: driver, id: name } : { domain: name.slice(0, slash), id: name.slice(slash + 1) };
@@ -85,7 +89,10 @@ export function splitName(name: string, driver: string): { domain: string; id: s
 
 const EMPTY = new EntryMap([]);
 
-/** An unknown domain is empty, so that `has(device.attributes["domain"].name)` works with every device. */
+/**
+ * A map of attribute domains in which an unknown domain is empty, so that `has(device.attributes["domain"].name)` works
+ * with every device.
+ */
 class Domains extends CelMap {
   readonly #domains: ReadonlyMap<string, CelValue>;
 

@@ -1,17 +1,18 @@
 /**
- * The cost of an expression in its worst case, from the largest values that its variables can have. The units are those of
- * Kubernetes. A size that is not known counts as 0, where Kubernetes takes it as unlimited, so this estimate is never the higher one.
- * Source: the limits at which kube-apiserver 1.34 refuses a rule (test/kubernetes/requests/cases/schemas.ts).
+ * Estimates the worst-case cost of a CEL expression from the largest values that its variables can have, in Kubernetes'
+ * units. An unknown size counts as 0 where Kubernetes treats it as unlimited, so this estimate never exceeds that of
+ * Kubernetes.
+ * Source: the limits at which kube-apiserver 1.34 rejects a rule (test/kubernetes/requests/cases/schemas.ts).
  */
 import { childrenOf, type ComprehensionKind, type Expr } from './ast.ts';
 import { parse } from './parser.ts';
 
-/** The largest value that an expression can have. */
+/** An upper bound on the size of an expression's value. */
 export interface Extent {
   readonly kind: 'text' | 'list' | 'map' | 'object' | 'scalar' | 'unknown';
-  /** Bytes of a text, or items of a list or map. */
+  /** The maximum number of bytes of a string, or of items of a list or map. */
   readonly size: number;
-  /** The extent of a field, or without a name that of each item or value. */
+  /** Returns the bound for a field or, without a name, for each item or map value. */
   readonly part?: (name?: string) => Extent | undefined;
 }
 
@@ -27,7 +28,7 @@ export const UNKNOWN: Extent = { kind: 'unknown', size: 0 };
 const LIST_COST = 10;
 const MAP_COST = 30;
 
-/** The cost of a comprehension itself: once, and for each item beside its step. */
+/** The overhead of each comprehension: a fixed cost, and a cost per item in addition to the body. */
 const LOOPS: Record<ComprehensionKind, readonly [once: number, each: number]> = {
   all: [1, 3],
   exists: [1, 4],
@@ -39,7 +40,7 @@ const LOOPS: Record<ComprehensionKind, readonly [once: number, each: number]> = 
   transformMapEntry: [31, 2],
 };
 
-/** Reading a text costs a unit for ten bytes. */
+/** Returns the cost of scanning a string: one unit per ten bytes. */
 const scan = (size: number): number => Math.ceil(size / 10);
 
 type CallCost = (first: Extent, second: Extent) => number;
@@ -50,7 +51,10 @@ const eachItem: CallCost = ({ kind, size, part }) => {
   return kind === 'text' ? scan(size) : size * (1 + (item.kind === 'text' ? scan(item.size) : 0));
 };
 
-/** By the names of functions; any other costs 1. The receiver of a method is its first argument. */
+/**
+ * The cost formulas, keyed by function name. Any other function costs 1. The receiver of a method is its first
+ * argument.
+ */
 const CALLS: ReadonlyMap<string, CallCost> = new Map(
   Object.entries<CallCost>({
     '_==_ _!=_': (a, b) => scan(Math.min(a.size, b.size)),
@@ -72,7 +76,7 @@ const CALLS: ReadonlyMap<string, CallCost> = new Map(
 const KEEPS_SIZE: ReadonlySet<string> = new Set(['lowerAscii', 'upperAscii', 'trim', 'substring']);
 const GIVES_SCALAR = /^(?:_(?:==|!=|<=?|>=?|in)_|!_|size|matches|contains|startsWith|endsWith|int|double)$/;
 
-/** The expression must compile. */
+/** Estimates the worst-case cost of an expression, which must be known to compile. */
 export function estimateCost(expression: string, variables: Readonly<Record<string, Extent>>): number {
   return estimate(parse(expression), new Map(Object.entries(variables))).cost;
 }
@@ -122,7 +126,7 @@ function ofCall(expr: Expr & { op: 'call' }, variables: Variables): Estimate {
   const name = space === undefined ? expr.name : `${space}.${expr.name}`;
   const parts = (space === undefined ? childrenOf(expr) : expr.args).map((child) => estimate(child, variables));
   const [first = UNKNOWN, second = UNKNOWN] = parts.map(({ extent }) => extent);
-  // Kubernetes does not count the text of `matches` in the form of a function.
+  // Kubernetes does not charge for the string when `matches` is called as a function rather than as a method.
   const own = name === 'matches' && target === undefined ? undefined : CALLS.get(name)?.(first, second);
   const cost = sumOf(parts) + (own ?? 1);
   if (KEEPS_SIZE.has(name)) return { cost, extent: first };

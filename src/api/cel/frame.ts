@@ -29,12 +29,12 @@ export class Frame implements CallContext {
 
 export type Eval = (frame: Frame) => CelValue;
 
-/** The names that are visible at a place in the expression. */
+/** The names that are visible at a position in the expression. */
 export interface Scope {
   readonly library: Library;
   readonly isVariable: (name: string) => boolean;
   readonly isStruct: (typeName: string) => boolean;
-  /** Variables of macros, with their places in Frame.slots. */
+  /** The variables of macros, each with its index in the frame's `slots`. */
   readonly locals: ReadonlyMap<string, number>;
 }
 

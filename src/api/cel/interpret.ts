@@ -148,7 +148,7 @@ function fieldOf(value: CelValue, field: string): CelValue {
   return found;
 }
 
-/** An absent field gives none, and so does every access inside of none. */
+/** Reads an optional field. An absent field yields `optional.none()`, and so does any access on none. */
 function optionalField(given: CelValue, key: CelValue): Optional {
   const value = given instanceof Optional ? given.value : given;
   if (value === undefined) return NONE;
@@ -225,7 +225,7 @@ function equality(wanted: boolean, [left, right]: [Eval, Eval]): Eval {
   };
 }
 
-/** Levels of nested collections that count for the cost of a comparison. */
+/** The number of levels of nested collections that count towards the cost of a comparison. */
 const DEEP_LEVELS = 4;
 
 function deepSize(value: CelValue, levels = DEEP_LEVELS): number {
@@ -253,7 +253,9 @@ function membership([left, right]: [Eval, Eval]): Eval {
   };
 }
 
-/** A term that decides the result has precedence over one that fails, in either order. */
+/**
+ * Builds `&&` or `||`. A term that decides the result takes precedence over an error in another term, in either order.
+ */
 function logical(deciding: boolean, terms: readonly Eval[]): Eval {
   return (frame) => {
     let failure: unknown;
@@ -276,7 +278,7 @@ const LIST_COST = 10;
 const MAP_COST = 30;
 const STRUCT_COST = 40;
 
-/** An entry after `?` is left out when its value is none. */
+/** Unwraps an entry marked with `?`. The result is undefined, and the entry is omitted, if its value is none. */
 function optionalPart(value: CelValue): CelValue | undefined {
   if (!(value instanceof Optional)) throw new CelFailure(`cannot initialize optional entry from non-optional value`);
   return value.value;

@@ -1,4 +1,4 @@
-/** Converts JSON to values and back. Objects are wrapped, not copied, so that unread members cost nothing. */
+/** Converts between JSON and CEL values. Objects are wrapped, not copied, so that unread members cost nothing. */
 import { exactInteger } from '#src/base/exact-integers.ts';
 import { CelFailure } from './failure.ts';
 import type { CallContext } from './library.ts';
@@ -43,7 +43,7 @@ function typedString(value: string, type: CelType): CelValue {
   return value;
 }
 
-/** A JSON object with any keys. */
+/** A CEL map view of a JSON object with arbitrary keys. */
 class RecordMap extends CelMap {
   readonly #record: Json;
   readonly #items: CelType;
@@ -79,7 +79,7 @@ class RecordMap extends CelMap {
   }
 }
 
-/** A JSON object with known fields, by their names in expressions. */
+/** A CEL view of a JSON object with declared fields, accessed by their names in expressions. */
 class ObjectMap extends CelMap {
   readonly #record: Json;
   readonly #type: ObjectType;
@@ -153,7 +153,10 @@ function guarded<T>(pattern: string, use: (regexp: Regexp) => T): T {
   }
 }
 
-/** Regular expressions in RE2 syntax. The cost depends on the length of the text and the pattern. */
+/**
+ * Tests a string against a regular expression in RE2 syntax. The cost depends on the lengths of the string and the
+ * pattern.
+ */
 export function matchesPattern(text: string, pattern: string, context: CallContext): boolean {
   charge(text, pattern, context);
   return guarded(pattern, (regexp) => regexp.test(text));

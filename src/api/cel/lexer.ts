@@ -1,4 +1,4 @@
-/** Splits the text into tokens. A problem is thrown as SyntaxProblem, which cel.ts turns into a value. */
+/** The CEL lexer. A syntax error is thrown as `SyntaxProblem`, which cel.ts turns into a value. */
 
 export class SyntaxProblem extends Error {
   override readonly name = 'SyntaxProblem';

@@ -1,4 +1,4 @@
-/** The table of functions. Each overload has a signature, which the checker and the interpreter use. */
+/** The table of CEL functions. Each overload has a signature, which the checker and the interpreter use. */
 import { CelFailure, noSuchOverload } from './failure.ts';
 import { type CelType, outerKind, parseType, parseTypes } from './types.ts';
 import { type CelValue, kindOf } from './values.ts';
@@ -11,10 +11,10 @@ export interface CallContext {
 
 export interface Overload {
   readonly member: boolean;
-  /** The arguments; for a method the receiver comes first. */
+  /** The parameter types. For a method, the receiver comes first. */
   readonly params: readonly CelType[];
   readonly result: CelType;
-  /** The outerKind of each parameter. */
+  /** The `outerKind` of each parameter. */
   readonly kinds: readonly string[];
   readonly call: (args: readonly CelValue[], context: CallContext) => CelValue;
 }
@@ -73,13 +73,13 @@ export function callFunction(
   return overload.call(args, context);
 }
 
-/** Narrows the type, which the dispatch has already checked. */
+/** Narrows an argument to an int, which overload dispatch has already checked. */
 export function int(value: CelValue | undefined): bigint {
   if (typeof value !== 'bigint') throw new CelFailure('no such overload: an int is wanted');
   return value;
 }
 
-/** An index or a count. Larger values are capped, since they have the same effect. */
+/** Converts an int argument to an index or count. Very large values are clamped, since they have the same effect. */
 export function count(value: CelValue | undefined): number {
   const given = int(value);
   return given > 2n ** 31n ? 2 ** 31 : given < -(2n ** 31n) ? -(2 ** 31) : Number(given);

@@ -1,11 +1,14 @@
-/** Mistakes in the constants of an expression, which Kubernetes refuses when it compiles one and evaluation would meet much later. */
+/**
+ * Finds errors in the constants of a CEL expression. Kubernetes rejects them at compile time; otherwise they would only
+ * surface during evaluation.
+ */
 import { tryRegexp } from '#src/base/re2.ts';
 import { childrenOf, type Expr } from './ast.ts';
 import { parse } from './parser.ts';
 import { readDuration } from './time.ts';
 import { kindOf } from './values.ts';
 
-/** The first mistake of an expression that compiles. */
+/** Returns the first error in the constants of an expression that compiles. */
 export function literalProblem(expression: string): string | undefined {
   const waiting = [parse(expression)];
   for (let expr = waiting.pop(); expr !== undefined; expr = waiting.pop()) {

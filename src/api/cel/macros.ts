@@ -1,4 +1,4 @@
-/** Macros, which look like calls: has, all, exists, map, filter, cel.bind, optMap and others. */
+/** Expands CEL macros, which look like calls: has, all, exists, map, filter, cel.bind, optMap and others. */
 import type { ComprehensionKind, Expr } from './ast.ts';
 import { SyntaxProblem } from './lexer.ts';
 
@@ -17,7 +17,7 @@ const ONE_OR_TWO: Record<string, ComprehensionKind> = {
 };
 const TRANSFORMS: ReadonlySet<string> = new Set(['transformList', 'transformMap', 'transformMapEntry']);
 
-/** Undefined: the call is an ordinary one. @throws SyntaxProblem. */
+/** Expands a macro call; returns undefined for an ordinary call. @throws `SyntaxProblem`. */
 export function expandMacro(call: Call): Expr | undefined {
   const { name, target, args, at } = call;
   if (target === undefined) return name === 'has' && args.length === 1 ? has(args[0] as Expr) : undefined;

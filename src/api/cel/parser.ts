@@ -4,10 +4,10 @@ import { SyntaxProblem, tokenize, type Token } from './lexer.ts';
 import { expandMacro } from './macros.ts';
 import { INT_MAX, INT_MIN, Uint, UINT_MAX } from './values.ts';
 
-/** The length in UTF-16 units; cel-go counts code points. */
+/** The maximum length of an expression in UTF-16 units (cel-go counts code points). */
 export const EXPRESSION_LENGTH_MAX = 100_000;
 export const TOKENS_MAX = 50_000;
-/** Levels of nesting, in which each operator of a chain also counts. */
+/** The maximum nesting depth. Each operator of a chain also counts as a level. */
 export const PARSE_DEPTH_MAX = 250;
 
 const RESERVED: ReadonlySet<string> = new Set(
@@ -21,12 +21,12 @@ const LITERALS = new Map<string, true | false | null>([
 const RELATIONS: ReadonlySet<string> = new Set(['<', '<=', '>', '>=', '==', '!=', 'in']);
 
 /**
- * Levels of the syntax tree, over which the evaluation recurses. The limit is larger than that for nesting, since chains nest
- * without brackets.
+ * The maximum depth of the syntax tree, over which evaluation recurses. It is larger than the nesting limit, since
+ * chains nest without brackets.
  */
 const TREE_DEPTH_MAX = 400;
 
-/** @throws SyntaxProblem. */
+/** Parses a CEL expression into a syntax tree. @throws `SyntaxProblem`. */
 export function parse(source: string): Expr {
   if (source.length > EXPRESSION_LENGTH_MAX) {
     const text = `expression code point size exceeds limit: size: ${source.length}, limit ${EXPRESSION_LENGTH_MAX}`;
@@ -173,14 +173,14 @@ class Parser {
       let count = 1;
       while (this.#accept(symbol) !== undefined) count++;
       const operand = this.#member();
-      // Two operators cancel each other; the grammar is `"!" {"!"}`.
+      // An even number of unary operators cancels out. The grammar is `"!" {"!"}`.
       if (count % 2 === 0) return operand;
       return { op: 'call', name: `${symbol}_`, target: undefined, args: [operand], at: first.at };
     }
     return this.#member();
   }
 
-  /** -9223372036854775808 has no positive counterpart, so that the sign belongs to the literal. */
+  /** Parses the sign as part of the literal, because -9223372036854775808 has no positive counterpart. */
   #negativeLiteral(at: number): Expr | undefined {
     const token = this.#peek();
     if (token.type !== 'int' && token.type !== 'double') return undefined;

@@ -31,7 +31,7 @@ export function timestamp(nanos: bigint): Timestamp {
   return new Timestamp(nanos);
 }
 
-/** Undefined when the text is no timestamp. */
+/** Parses a Go duration into nanoseconds; undefined if the text is invalid. */
 export function readDuration(text: string): bigint | undefined {
   const sign = /^[+-]/.exec(text)?.[0] ?? '';
   const rest = text.slice(sign.length);
@@ -57,7 +57,7 @@ export function parseDuration(text: string): Duration {
   return new Duration(nanos);
 }
 
-/** Seconds with a fraction: `5400s`, `0.5s`. */
+/** Formats a duration as seconds with an optional fraction: `5400s`, `0.5s`. */
 export function textOfDuration(value: Duration): string {
   const magnitude = value.nanos < 0n ? -value.nanos : value.nanos;
   return `${value.nanos < 0n ? '-' : ''}${magnitude / SECOND}${fractionText(magnitude % SECOND)}s`;
@@ -69,7 +69,7 @@ function fractionText(nanos: bigint): string {
 
 const RFC3339 = /^(\d{4})-(\d\d)-(\d\d)[Tt](\d\d):(\d\d):(\d\d)(?:\.(\d{1,9})\d*)?([Zz]|[+-]\d\d:\d\d)$/;
 
-/** Undefined when the text is no duration. */
+/** Parses an RFC 3339 timestamp into nanoseconds since 1970; undefined if the text is invalid. */
 export function readTimestamp(text: string): bigint | undefined {
   const match = RFC3339.exec(text);
   if (match === null) return undefined;
@@ -116,7 +116,7 @@ export interface CivilTime {
   day: number;
   /** The day of the year, from 0. */
   dayOfYear: number;
-  /** Sunday is 0. */
+  /** The day of the week; Sunday is 0. */
   dayOfWeek: number;
   hours: number;
   minutes: number;
@@ -143,8 +143,8 @@ export function civilTime(value: Timestamp, offset: number): CivilTime {
 }
 
 /**
- * Seconds east of UTC, for `UTC`, `+02:00` or `-8:30`. Zones with names of places need a table of rules, which pure code cannot
- * read.
+ * Returns the seconds east of UTC for `UTC`, `+02:00` or `-8:30`. Named zones are not supported, since they need a rule
+ * table that pure code cannot read.
  */
 export function zoneOffset(zone: string): number {
   if (zone === '' || zone === 'UTC' || zone === 'Z') return 0;

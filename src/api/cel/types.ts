@@ -20,7 +20,7 @@ export type CelType =
   | { readonly named: string }
   | ObjectType;
 
-/** A map with known fields; expressions can name no others. */
+/** An object type with declared fields. Expressions cannot access any other field. */
 export interface ObjectType {
   readonly typeName: string;
   /** The fields by their names in expressions; `property` is the name in JSON. */
@@ -41,14 +41,14 @@ const SHORT: Record<string, CelType> = {
   timestamp: 'google.protobuf.Timestamp',
 };
 
-/** Parses the notation. Only our own code uses it, so that a mistake throws. */
+/** Parses a type in the short notation. Only Kontiki's own code uses that notation, so invalid text throws. */
 export function parseType(text: string): CelType {
   const { type, rest } = readType(text.trim());
   if (rest !== '') throw new Error(`${text} is no type`);
   return type;
 }
 
-/** Parses a list separated by commas. */
+/** Parses a comma-separated list of types. */
 export function parseTypes(text: string): CelType[] {
   const types: CelType[] = [];
   for (let rest = text.trim(); rest !== '';) {
@@ -78,7 +78,7 @@ function readType(text: string): { type: CelType; rest: string } {
   return { type: { optional: first }, rest };
 }
 
-/** The name of the type's outer kind (see kindOf); `dyn` for any type. */
+/** Returns the name of a type's outer kind (see `kindOf`); `dyn` for any type. */
 export function outerKind(type: CelType): string {
   if (typeof type === 'string') return type;
   if ('list' in type) return 'list';

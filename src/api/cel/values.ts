@@ -31,7 +31,7 @@ export class Uint {
   }
 }
 
-/** The length in nanoseconds, within 64 bits. */
+/** A CEL duration, in nanoseconds within 64 bits. */
 export class Duration {
   readonly nanos: bigint;
   constructor(nanos: bigint) {
@@ -39,7 +39,7 @@ export class Duration {
   }
 }
 
-/** Nanoseconds since 1970 in UTC, for the years 1 to 9999. */
+/** A CEL timestamp, in nanoseconds since 1970 in UTC, for the years 1 to 9999. */
 export class Timestamp {
   readonly nanos: bigint;
   constructor(nanos: bigint) {
@@ -55,7 +55,7 @@ export class TypeValue {
 }
 
 export class Optional {
-  /** Undefined means none. */
+  /** The wrapped value; undefined for `optional.none()`. */
   readonly value: CelValue | undefined;
   constructor(value: CelValue | undefined) {
     this.value = value;
@@ -67,15 +67,15 @@ export const NONE = new Optional(undefined);
 export abstract class Opaque {
   abstract readonly typeName: string;
   abstract equals(other: Opaque): boolean;
-  /** The value of a variable below this one, e.g. `authorizer.requestResource`. */
+  /** Returns a field of this value, such as `authorizer.requestResource`. */
   field(_name: string): CelValue | undefined {
     return undefined;
   }
 }
 
-/** A map or an object; its values may be made on demand. */
+/** A CEL map or object. Its values may be created on demand. */
 export abstract class CelMap {
-  /** The name of the message type that it was built as. */
+  /** The name of the message type as which the map was constructed. */
   readonly typeName: string = 'map';
   abstract readonly size: number;
   abstract get(key: CelValue): CelValue | undefined;
@@ -85,7 +85,10 @@ export abstract class CelMap {
   }
 }
 
-/** Equal numbers are one key; undefined for a value that cannot be a key. */
+/**
+ * Returns the internal key for a CEL map key, or undefined if the value cannot be a key. Equal numbers of different
+ * types give the same key.
+ */
 export function keyOf(key: CelValue): string | undefined {
   if (typeof key === 'string') return `s${key}`;
   if (typeof key === 'bigint') return `n${key}`;
@@ -95,7 +98,7 @@ export function keyOf(key: CelValue): string | undefined {
   return undefined;
 }
 
-/** The entries in the order in which they were written. */
+/** A CEL map that keeps its entries in insertion order. */
 export class EntryMap extends CelMap {
   readonly #entries = new Map<string, { key: CelValue; value: CelValue }>();
   override readonly typeName: string;
@@ -125,7 +128,7 @@ export class EntryMap extends CelMap {
   }
 }
 
-/** A map whose values are made at first use: `variables` of an admission policy. */
+/** A map whose values are computed at first use, for the `variables` of an admission policy. */
 export class LazyMap extends CelMap {
   readonly #names: readonly string[];
   readonly #resolve: (name: string) => CelValue;
@@ -190,7 +193,9 @@ function isNumeric(value: CelValue): value is bigint | number | Uint {
 
 const plain = (value: bigint | number | Uint): bigint | number => (value instanceof Uint ? value.value : value);
 
-/** Values of different types are unequal, except that numbers compare by their value. */
+/**
+ * Compares two CEL values for equality. Values of different types are unequal, except that numbers compare by value.
+ */
 export function equals(a: CelValue, b: CelValue): boolean {
   if (isNumeric(a)) return compare(a, b) === 0;
   if (a === null || b === null || typeof a !== 'object' || typeof b !== 'object') return a === b;
@@ -233,13 +238,16 @@ export function compareStrings(a: string, b: string): number {
   return a.length - b.length;
 }
 
-/** Below, at or above zero; NaN where neither is less; undefined where the two values have no order. */
+/**
+ * Orders two CEL values. The result is negative, zero or positive; NaN if a value is NaN; undefined if the values
+ * cannot be ordered.
+ */
 export function compare(a: CelValue, b: CelValue): number | undefined {
   if (isNumeric(a)) {
     if (!isNumeric(b)) return undefined;
     const x = plain(a);
     const y = plain(b);
-    // JavaScript orders a bigint and a double exactly. Only with NaN nothing of this is true.
+    // JavaScript compares a bigint with a double exactly. All three comparisons are false only for NaN.
     return x < y ? -1 : x > y ? 1 : x >= y ? 0 : Number.NaN;
   }
   if (typeof a === 'string') return typeof b === 'string' ? compareStrings(a, b) : undefined;

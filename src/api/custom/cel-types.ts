@@ -1,8 +1,8 @@
-/** The types that CEL sees for values of a schema (apiserver pkg/cel/common/schemas.go 1.36). */
+/** Derives the CEL types of the values of a custom resource schema (apiserver pkg/cel/common/schemas.go 1.36). */
 import type { CelType, ObjectType } from '#src/api/cel/cel.ts';
 import { additionalOf, isEmbedded, type JsonSchema, keepsUnknown, OBJECT_FIELDS } from './schema.ts';
 
-/** Reserved words of the language, which cannot name a field. */
+/** The reserved words of CEL, which cannot be used as field names. */
 export const KEYWORDS: ReadonlySet<string> = new Set(
   'true false null in as break const continue else for function if import let loop package namespace return var void while'.split(
     ' ',
@@ -28,7 +28,7 @@ const METADATA: ObjectType = {
   ]),
 };
 
-/** Undefined for a part that expressions may not read. */
+/** Returns the CEL type of a schema; undefined for a part that expressions may not read. */
 export function celTypeOf(schema: JsonSchema, isObject = false): CelType | undefined {
   if (schema['x-kubernetes-int-or-string'] === true) return 'dyn';
   switch (schema.type) {

@@ -1,4 +1,4 @@
-/** Rules for definitions, in the words of Kubernetes (apiextensions validation.go 1.36). */
+/** Validates CustomResourceDefinitions, with the same messages as Kubernetes (apiextensions validation.go 1.36). */
 import { deepEqual } from '#src/api/object.ts';
 import { isDns1035Label, isDns1123Subdomain } from '#src/api/names.ts';
 import type { Causes } from '#src/api/validation/causes.ts';
@@ -100,7 +100,8 @@ function checkVersions(causes: Causes, { spec }: Definition): void {
     causes.invalid('spec.versions', names, 'must contain unique version names');
   }
   versions.forEach((version, i) => {
-    // Often all versions have one schema, and its rules take long to compile.
+    // Skip a schema that an earlier version has too: versions often share one schema, and its rules are slow to
+    // compile.
     const isKnown = versions
       .slice(0, i)
       .some((before) => causes.list.length === 0 && deepEqual(before.schema, version.schema));
@@ -108,7 +109,7 @@ function checkVersions(causes: Causes, { spec }: Definition): void {
   });
 }
 
-/** `isKnown`: its schema has been found to be right. */
+/** Validates one version of a definition. `isKnown` is true if its schema has already passed validation. */
 function checkVersion(
   causes: Causes,
   { version, path, isKnown }: { version: DefinitionVersion; path: string; isKnown: boolean },
@@ -136,7 +137,8 @@ function checkColumns(causes: Causes, version: DefinitionVersion, path: string):
     else if (!COLUMN_TYPES.includes(column.type))
       causes.invalid(`${at}.type`, column.type, `must be one of ${COLUMN_TYPES.join(',')}`);
     if (column.jsonPath === '') causes.required(`${at}.jsonPath`);
-    // As in Kubernetes, a path that cannot be read gives an empty column: it must not keep a program from being installed.
+    // As in Kubernetes, an unparsable path only gives an empty column, so that it does not block the installation of a
+    // program.
     else if (!column.jsonPath.startsWith('.') && parseJsonPath(column.jsonPath) === undefined)
       causes.invalid(`${at}.jsonPath`, column.jsonPath, 'must be a simple json path starting with .');
     if (column.format && !COLUMN_FORMATS.includes(column.format))

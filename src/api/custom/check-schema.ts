@@ -11,7 +11,7 @@ import { compileRules } from './rules.ts';
 import { isEmbedded, type JsonSchema, keepsUnknown } from './schema.ts';
 
 const TYPES = ['array', 'boolean', 'integer', 'number', 'object', 'string'];
-/** Levels of nesting; deeper schemas are refused. */
+/** The maximum nesting depth of a schema. */
 const DEPTH_MAX = 64;
 
 interface Here {
@@ -19,9 +19,9 @@ interface Here {
   path: string;
   depth: number;
   isRoot: boolean;
-  /** Below allOf, anyOf, oneOf or not, where a schema may only validate and not define structure. */
+  /** True below allOf, anyOf, oneOf or not, where a schema may only validate and not define structure. */
   isValue: boolean;
-  /** One of the two parts of `anyOf: [{type: integer}, {type: string}]`, the long form of int-or-string. */
+  /** True in the two parts of `anyOf: [{type: integer}, {type: string}]`, the long form of int-or-string. */
   mayHaveType?: boolean;
 }
 
@@ -46,7 +46,10 @@ const judgementsOf = ({ allOf = [], anyOf = [], oneOf = [], not }: JsonSchema): 
   ...(not ? [not] : []),
 ];
 
-/** A field that is only judged would be pruned first. As in Kubernetes, this is checked for the judgements of the root alone. */
+/**
+ * Checks that fields named under allOf, anyOf, oneOf or not are also defined structurally, since they would otherwise
+ * be pruned first. As in Kubernetes, this is checked only at the root.
+ */
 function checkDefined(
   causes: Causes,
   path: string,
@@ -109,7 +112,7 @@ function checkMetadata(here: Here, schema: JsonSchema): void {
   }
 }
 
-/** The root, or an embedded resource. */
+/** Checks the schema of the root or of an embedded resource. */
 function checkObject({ causes, path, isRoot }: Here, { properties, additionalProperties }: JsonSchema): void {
   for (const [name, type] of Object.entries({ apiVersion: 'string', kind: 'string', metadata: 'object' })) {
     const part = properties?.[name];
@@ -123,7 +126,7 @@ function checkObject({ causes, path, isRoot }: Here, { properties, additionalPro
     );
 }
 
-/** An extension that only one type can have. */
+/** Checks that a schema has the one type that an x-kubernetes extension requires. */
 function needsType({ causes, path }: Here, { type }: JsonSchema, wanted: string, extension: string): void {
   const why = `must be ${wanted} if ${extension} is specified`;
   if (type === undefined) causes.required(`${path}.type`, why);
@@ -133,7 +136,7 @@ function needsType({ causes, path }: Here, { type }: JsonSchema, wanted: string,
 function checkStructure(here: Here, schema: JsonSchema): void {
   const { causes, path } = here;
   const intOrString = schema['x-kubernetes-int-or-string'] === true;
-  // With int-or-string a type says nothing; the definitions of volume snapshots have one.
+  // With int-or-string the type is ignored, but allowed: the VolumeSnapshot definitions specify one.
   if (schema.type !== undefined) causes.oneOf(`${path}.type`, schema.type, TYPES);
   else if (!intOrString && !keepsUnknown(schema) && !here.isRoot && !('$ref' in schema)) {
     causes.required(`${path}.type`, 'must not be empty for specified object fields');
@@ -227,7 +230,7 @@ function checkDefault({ causes, path }: Here, schema: JsonSchema): void {
   }
 }
 
-/** Keywords that define structure are not allowed there. */
+/** Checks that a schema below allOf, anyOf, oneOf or not has no keywords that define structure. */
 function checkJudgement({ causes, path, mayHaveType }: Here, schema: JsonSchema): void {
   if (schema.properties?.['metadata'] !== undefined)
     causes.forbidden(`${path}.properties[metadata]`, 'must not be specified in a nested context');

@@ -1,6 +1,6 @@
 /**
- * Checks values against their schema, in the words of Kubernetes (kube-openapi's validator, field errors of apimachinery). An
- * unchanged part of an update is not refused (KEP-4008, ratcheting).
+ * Validates values against their schema, with the same messages as Kubernetes (kube-openapi's validator, field errors
+ * of apimachinery). An unchanged part of an update is not rejected (KEP-4008, ratcheting).
  */
 import { deepEqual } from '#src/api/object.ts';
 import { Causes } from '#src/api/validation/causes.ts';
@@ -26,11 +26,14 @@ interface Here {
   causes: Causes;
   patterns: Patterns;
   path: string;
-  /** At the root, whose apiVersion, kind and metadata are checked elsewhere. */
+  /** True at the root, whose apiVersion, kind and metadata are validated elsewhere. */
   isRoot: boolean;
 }
 
-/** `old` is undefined for a new value. `path` names a part, '' the whole object. */
+/**
+ * Validates a value against a schema. `old` is undefined for a new value. `path` names a part of the object, or is ''
+ * for all of it.
+ */
 export function checkValue(
   at: { causes: Causes; patterns: Patterns; path?: string },
   schema: JsonSchema,
@@ -40,7 +43,7 @@ export function checkValue(
   checkAt({ ...at, path: at.path ?? '', isRoot: at.path === undefined }, schema, value, old);
 }
 
-/** The names of JSON types in OpenAPI. */
+/** Returns the OpenAPI name of a JSON value's type. */
 function typeOf(value: unknown): string {
   if (value === null) return 'null';
   if (Array.isArray(value)) return 'array';
@@ -108,7 +111,7 @@ function checkNumber(schema: JsonSchema, value: number | bigint, wrong: (text: s
   }
 }
 
-/** 0.3 / 0.1 is not exactly 3 in binary. */
+/** Returns true if a ratio is an integer up to rounding error: 0.3 / 0.1 is not exactly 3 in binary. */
 const isNearlyWhole = (ratio: number): boolean =>
   Math.abs(ratio - Math.round(ratio)) <= Math.abs(ratio) * 4 * Number.EPSILON;
 
@@ -129,7 +132,10 @@ function checkItems(here: Here, schema: JsonSchema, value: readonly unknown[], o
   });
 }
 
-/** The old item with the same keys, in a map-like list; items of other lists have none. */
+/**
+ * Returns a function that finds the old item with the same keys in a list of type `map`. Items of other lists have no
+ * old counterpart.
+ */
 export function correlateItems(schema: JsonSchema, old: unknown): (item: unknown) => unknown {
   if (!Array.isArray(old) || schema['x-kubernetes-list-type'] !== 'map') return () => undefined;
   const byKey = new Map(old.map((item: unknown) => [itemKey(schema, item), item]));
@@ -181,7 +187,7 @@ function checkEmbedded({ causes, path }: Here, value: Json): void {
     else if (typeof given !== 'string') causes.invalid(childPath(path, field), given, 'must be a string');
   }
   if (value['metadata'] === undefined) return;
-  // Go clients decode it as ObjectMeta, and one object that they cannot decode fails their whole list.
+  // Embedded metadata must decode as ObjectMeta, because one undecodable object fails a Go client's whole list.
   try {
     decodeObject(value['metadata'], OBJECT_META, { fieldValidation: 'Ignore' });
   } catch (error) {
@@ -194,7 +200,7 @@ function checkEmbedded({ causes, path }: Here, value: Json): void {
   }
 }
 
-/** Checks a value against a part of a schema that defines no structure. */
+/** Returns true if a value satisfies a subschema of allOf, anyOf, oneOf or not. */
 function fits(here: Here, schema: JsonSchema, value: unknown): boolean {
   const causes = new Causes();
   checkAt({ ...here, causes }, schema, value, undefined);

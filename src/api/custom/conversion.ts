@@ -1,10 +1,13 @@
-/** Conversion of custom resources by a webhook: the question, the checks of its answer, and the results that are kept. */
+/** Webhook conversion of custom resources: the request, the validation of the response, and the cache of results. */
 import type { KubeObject } from '#src/api/object.ts';
 import type { ReviewVersion } from '#src/api/review-versions.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { WebhookConversion } from './definition.ts';
 
-/** An object has another version and is not converted yet. The registry catches this and calls the webhook. */
+/**
+ * Thrown when an object has another version and has not been converted yet. The registry catches it and calls the
+ * webhook.
+ */
 export class ConversionNeeded extends Error {
   override readonly name = 'ConversionNeeded';
   readonly stored: KubeObject;
@@ -20,12 +23,18 @@ export class ConversionNeeded extends Error {
   }
 }
 
-/** Conversions that are kept for writes that are planned again. Each may be large, and one write may need a few. */
+/**
+ * The maximum number of conversion results cached for writes that are replanned. Each may be large, and one write may
+ * need several.
+ */
 export const CONVERTED_MAX = 128;
-/** Half of it must hold the few largest objects of one write, which cannot end while one of them is missing. */
+/**
+ * The size limit of the conversion cache. Half of it must hold all the largest objects of one write, which cannot
+ * finish while one is missing.
+ */
 const CONVERTED_BYTES_MAX = 128 * MIB;
 
-/** The results of the webhook for one version of one definition. */
+/** Caches the conversion webhook's results for one version of one definition. */
 export class Conversion {
   readonly webhook: WebhookConversion;
   /** The target version of the conversion. */
@@ -42,18 +51,21 @@ export class Conversion {
     this.storedVersion = of.storedVersion;
   }
 
-  /** @throws ConversionNeeded */
+  /** Returns a stored object in the target version. @throws `ConversionNeeded` */
   of(stored: KubeObject): KubeObject {
     if (stored.apiVersion === this.apiVersion) return stored;
     return this.#known(stored, keyOf(stored));
   }
 
-  /** For an object that will be written: only its content identifies it. @throws ConversionNeeded */
+  /**
+   * Returns an object that is about to be written in the target version. It is looked up by content alone. @throws
+   * `ConversionNeeded`
+   */
   ofWritten(object: KubeObject): KubeObject {
     if (object.apiVersion === this.apiVersion) return object;
     const { labels, annotations } = object.metadata ?? {};
     const known = this.#known(object, JSON.stringify({ ...object, metadata: { labels, annotations } }));
-    // A write that is planned again has another uid, and maybe another name.
+    // Keep the object's own metadata, because a replanned write has another uid, and maybe another name.
     const { labels: _labels, annotations: _annotations, ...own } = object.metadata ?? {};
     const { labels: newLabels, annotations: newAnnotations } = known.metadata ?? {};
     const metadata = {
@@ -79,7 +91,7 @@ function keyOf({ metadata }: KubeObject): string {
   return `${metadata?.uid ?? ''}/${metadata?.resourceVersion ?? ''}`;
 }
 
-/** A ConversionReview, the question. */
+/** Builds the ConversionReview request for a webhook. */
 export function conversionReview(asked: Question): unknown {
   const { uid, apiVersion: desiredAPIVersion, objects } = asked;
   const head = { apiVersion: `apiextensions.k8s.io/${asked.version}`, kind: 'ConversionReview' };
@@ -87,7 +99,7 @@ export function conversionReview(asked: Question): unknown {
 }
 
 export interface Question {
-  /** The uid of the review. */
+  /** The API version of the ConversionReview. */
   version: ReviewVersion;
   uid: string;
   /** The version that the objects are to have. */
@@ -101,14 +113,14 @@ interface Review {
   response?: { uid?: unknown; convertedObjects?: unknown; result?: { status?: unknown; message?: unknown } };
 }
 
-/** The converted objects of an answer, or the problem with it. */
+/** Returns the converted objects of a webhook's response, or a description of what is wrong with it. */
 export function readConversionReview(
   answer: unknown,
   asked: Question,
 ): { objects: KubeObject[] } | { problem: string } {
   const review = (typeof answer === 'object' && answer !== null ? answer : {}) as Review;
   const { response } = review;
-  // An answer in v1beta1 never had to contain these fields, and some leave them out.
+  // A v1beta1 response never had to contain these fields, and some webhooks omit them.
   const isStrict = asked.version !== 'v1beta1';
   if (isStrict && (review.kind !== 'ConversionReview' || review.apiVersion !== 'apiextensions.k8s.io/v1')) {
     return { problem: `expected webhook response of apiextensions.k8s.io/v1, Kind=ConversionReview` };
@@ -135,7 +147,7 @@ export function readConversionReview(
   return { objects };
 }
 
-/** A webhook may change only the labels and annotations of the metadata. */
+/** Validates one converted object. Of the metadata, a webhook may change only the labels and annotations. */
 function judgeConverted(
   given: unknown,
   before: KubeObject,

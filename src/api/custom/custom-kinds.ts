@@ -1,7 +1,8 @@
 /**
- * Custom resources: makes kinds from CustomResourceDefinitions, which the server serves like its own.
- * Owns: structural schemas (checking, pruning, defaulting), validation rules, printer columns, the definitions themselves.
- * Imports: std, api, cel. Never: the store, HTTP, clocks. Everything here is values in, values out.
+ * Custom resources: builds kinds from CustomResourceDefinitions, which the server then serves like built-in kinds.
+ * Owns: structural schemas (checking, pruning, defaulting), validation rules, printer columns, the definitions
+ * themselves.
+ * Imports: std, api, cel. Never: the store, HTTP, clocks. All functions here are pure.
  * Read next: definition.ts (the object), check-definition.ts, rules.ts (CEL).
  */
 import { ALL_VERBS, type Kind, type Subresource } from '#src/api/kinds.ts';
@@ -23,7 +24,7 @@ const SCALE: Subresource = {
 export function kindsOfDefinition(definition: Definition): Kind[] {
   if (!isEstablished(definition)) return [];
   const isGoing = definition.metadata.deletionTimestamp !== undefined;
-  // The objects must stay reachable until all of them are removed.
+  // A terminating definition also serves its storage version, so that its objects stay reachable until all are removed.
   const served = definition.spec.versions.filter((version) => version.served || (isGoing && version.storage));
   return served
     .toSorted((a, b) => compareVersions(a.name, b.name))
@@ -85,7 +86,10 @@ function columnsOfKind(version: DefinitionVersion): Column[] {
 
 const VERSION = /^v(\d+)(?:(alpha|beta)(\d+))?$/;
 
-/** v10, v2, v1, v11beta2, v10beta3, v3beta1, v12alpha1, foo1, foo10: stable first, newest first. */
+/**
+ * Orders API versions by Kubernetes priority, stable first and newest first: v10, v2, v1, v11beta2, v10beta3, v3beta1,
+ * v12alpha1, foo1, foo10.
+ */
 export function compareVersions(a: string, b: string): number {
   const x = rankOf(a);
   const y = rankOf(b);

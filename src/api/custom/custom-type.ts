@@ -39,7 +39,7 @@ export function customTypeOf({ definition, version, typeName }: Setup): CustomTy
   const columns = columnsOf(version.additionalPrinterColumns);
   const scale = version.subresources?.scale;
   const warning = version.deprecationWarning ?? `${apiVersion} ${spec.names.kind} is deprecated`;
-  // Compiled at first use, since most kinds are read far more often than written.
+  // The rules are compiled at first use, since most kinds are read far more often than written.
   let rules: { node: RuleTree | undefined } | undefined;
   const fitted = (object: KubeObject): KubeObject => {
     prune(object, schema);
@@ -69,11 +69,11 @@ export function customTypeOf({ definition, version, typeName }: Setup): CustomTy
     },
     fromWritten: (object) =>
       fitted(deepCopy(conversion === undefined ? { ...object, apiVersion } : conversion.ofWritten(object))),
-    // The webhook can only be asked later: an object that it must convert stays as it is.
+    // An object that needs webhook conversion is left unchanged here, because the webhook can only be called later.
     toStored: (object) => (conversion === undefined ? { ...object, apiVersion: storedVersion } : object),
     validate(causes, object, current) {
       checkValue({ causes, patterns }, schema, object, current);
-      // Rules rely on the types that the schema guarantees.
+      // Skip the CEL rules after schema errors, since they rely on the types that the schema guarantees.
       if (causes.list.length > 0) return;
       rules ??= compileRules(schema);
       if (rules.node !== undefined) checkRules(causes, rules.node, object, current);
@@ -88,7 +88,7 @@ function decode(value: unknown, options: DecodeOptions, schema: JsonSchema): Dec
   const { apiVersion, kind, metadata, ...rest } = value;
   const given = metadata ?? {};
   const meta = decodeObject(given, OBJECT_META, { ...options, fieldValidation: 'Warn', duplicates: [] });
-  // A copy, since a patched object may share parts with the old one.
+  // Copy the value, since a patched object may share parts with the old one.
   const object = { __proto__: null, apiVersion, kind, metadata: meta.object, ...deepCopy(rest) } as unknown as Json;
   const cannotBeHandled = (problem: string): ApiError => {
     const version = String(apiVersion).split('/').at(-1);
@@ -102,7 +102,7 @@ function decode(value: unknown, options: DecodeOptions, schema: JsonSchema): Dec
   const unknown = prune(object, schema, options.isBody === true ? decodeEmbedded : undefined).map(
     (path) => `unknown field "${path}"`,
   );
-  // A manager owns the fields that its configuration names, whatever their values.
+  // Keep nulls in an apply configuration: a manager owns the fields that it names, whatever their values.
   if (options.asGiven !== true) dropNulls(object, schema);
   const inMeta = meta.warnings.map((text) => text.replace('unknown field "', 'unknown field "metadata.'));
   const duplicates = (options.duplicates ?? []).map((path) => `duplicate field "${path}"`);
@@ -136,7 +136,7 @@ function managedSchemaOf(schema: JsonSchema, isRoot = false): Schema {
   return { shape: 'members', fields: memberSchemas(schema), rest: unnamed, always: new Set() };
 }
 
-/** Without a schema, objects have parts with owners of their own, and lists are atomic. */
+/** The merge schema for untyped data: each member of an object is owned separately, and lists are atomic. */
 const UNTYPED: Schema = { shape: 'untyped' };
 
 function memberSchemas(schema: JsonSchema): Map<string, Schema> {
@@ -159,7 +159,7 @@ function listSchemaOf(schema: JsonSchema): Schema {
   return { shape: 'list', keys, defaults, element: managedSchemaOf(items) };
 }
 
-/** A kind without columns of its own shows its age. */
+/** The default printer column for a kind that defines none. */
 const AGE: PrinterColumn = { name: 'Age', type: 'date', jsonPath: '.metadata.creationTimestamp' };
 
 export function printerColumns(columns: readonly PrinterColumn[] | undefined): readonly PrinterColumn[] {
@@ -173,7 +173,7 @@ function columnsOf(given: readonly PrinterColumn[] | undefined): ((object: KubeO
   });
 }
 
-/** The length of a cell with an object or a list. */
+/** The maximum length of a table cell that shows an object or a list. */
 const CELL_LENGTH_MAX = 1024;
 
 function cellOf(type: string, path: JsonPath, object: KubeObject, nowMs: number): Cell {

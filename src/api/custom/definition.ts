@@ -73,7 +73,10 @@ export function isDefinitionKind(kind: { group: string; resource: string }): boo
   return kind.group === 'apiextensions.k8s.io' && kind.resource === 'customresourcedefinitions';
 }
 
-/** Changes the definition in place. It adds the fields that are plain structs in Go, even if the user left them out. */
+/**
+ * Applies a definition's defaults in place. It adds the fields that are plain structs in Go, even if the user left them
+ * out.
+ */
 export function defaultDefinition(definition: Definition): void {
   const given = definition as Partial<Definition>;
   given.spec ??= {} as Definition['spec'];
@@ -105,7 +108,7 @@ function conditionOf(conditions: readonly DefinitionCondition[] | undefined, typ
   return conditions?.find((condition) => condition.type === type)?.status;
 }
 
-/** Sets the status that the server gives a definition. `taken` has the names of the other definitions in its group. */
+/** Sets the status that the server gives a definition. `others` has the names of the other definitions in its group. */
 export function acceptDefinition(definition: Definition, others: readonly TakenNames[], now: string): void {
   const { spec } = definition;
   const status = { ...definition.status };
@@ -142,7 +145,7 @@ export function acceptDefinition(definition: Definition, others: readonly TakenN
   definition.status = status;
 }
 
-/** The finalizer and the condition that a deleted definition has while its objects go. */
+/** Adds the cleanup finalizer and the Terminating condition to a deleted definition. */
 export function withTerminating(definition: Definition, now: string): void {
   const { finalizers = [] } = definition.metadata;
   if (!finalizers.includes(CLEANUP_FINALIZER)) definition.metadata.finalizers = [...finalizers, CLEANUP_FINALIZER];
@@ -164,7 +167,10 @@ export interface TakenNames {
   listKind: string;
 }
 
-/** A name must be unique in its group. Plural, singular and short names share one set, kinds and list kinds another. */
+/**
+ * Finds a name conflict within the group. Plural, singular and short names share one namespace; kinds and list kinds
+ * share another.
+ */
 function conflictOf(
   names: DefinitionNames,
   others: readonly TakenNames[],

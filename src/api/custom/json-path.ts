@@ -12,19 +12,19 @@ type Step =
   | { type: 'slice'; from: number | undefined; to: number | undefined; stride: number }
   | { type: 'all' }
   | { type: 'descent' }
-  /** Without an operator the item must have the path. */
+  /** Without an operator, the filter matches items in which the path exists. */
   | { type: 'filter'; path: JsonPath; operator: string | undefined; value: Literal };
 
 export type JsonPath = readonly Step[];
 
 const PATH_LENGTH_MAX = 1024;
-/** Each descent multiplies the work by the depth of the object. */
+/** The maximum number of recursive descents (`..`) in a path. Each multiplies the work by the depth of the object. */
 const DESCENTS_MAX = 2;
 
 const unescaped = (name = ''): string => name.replaceAll(/\\(.)/g, '$1');
 const numberOf = (text: string | undefined): number | undefined => (text ? Number(text) : undefined);
 
-/** The first pattern that matches makes the step. */
+/** The parsers for one step of a path. The first pattern that matches is used. */
 const READERS: readonly (readonly [RegExp, (match: RegExpExecArray) => Step | undefined])[] = [
   [/\[\*\]|\.\*/y, () => ({ type: 'all' })],
   [/\.\.(?=\[)|\.(?=\.)/y, () => ({ type: 'descent' })],
@@ -50,7 +50,7 @@ const READERS: readonly (readonly [RegExp, (match: RegExpExecArray) => Step | un
   ],
 ];
 
-/** Undefined when the text is no such path. */
+/** Parses a JSONPath; undefined if the text is invalid. */
 export function parseJsonPath(text: string): JsonPath | undefined {
   if (text.length > PATH_LENGTH_MAX) return undefined;
   const inner = text.startsWith('{') && text.endsWith('}') ? text.slice(1, -1) : text;
@@ -101,7 +101,7 @@ function follow(value: unknown, step: Step): Iterable<unknown> {
   if (step.type === 'descent') return descend(value);
   if (!Array.isArray(value)) return [];
   const items = value as unknown[];
-  // A position that is named twice leads to nothing new.
+  // Deduplicate, since an index that is listed twice yields nothing new.
   if (step.type === 'positions') return new Set(step.at.map((at) => items.at(at)));
   if (step.type === 'slice') return items.slice(step.from, step.to).filter((_, at) => at % step.stride === 0);
   return items.filter((item) => holds(firstAtPath(item, step.path), step.operator, step.value));
@@ -116,7 +116,7 @@ function holds(given: unknown, operator: string | undefined, value: Literal): bo
   return (given as Literal) < value === operator.startsWith('<');
 }
 
-/** The members in `.spec.replicas`; undefined for a path with anything else in it. */
+/** Returns the member names of a simple path such as `.spec.replicas`; undefined for any other path. */
 export function plainPath(text: string): string[] | undefined {
   const path = parseJsonPath(text);
   const names = path?.flatMap((step) => (step.type === 'member' ? step.name : []));

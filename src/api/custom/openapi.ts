@@ -13,7 +13,7 @@ interface Identity {
   names: DefinitionNames;
 }
 
-/** The schemas of the kind and its list, by the name of the component. */
+/** Returns the OpenAPI schemas of a custom kind and its list, keyed by component name. */
 export function openApiOf(schema: JsonSchema, identity: Identity): Record<string, Record<string, unknown>> {
   const { group, version, names, typeName } = identity;
   const typed = {

@@ -1,7 +1,7 @@
 /** The `pattern` of a schema: a Go regular expression, which may match anywhere in the text unless it has anchors. */
 import { type Regexp, RegexpProblem, tryRegexp } from '#src/base/re2.ts';
 
-/** Each pattern of a schema is compiled once. */
+/** Caches the compiled regular expressions of a schema's `pattern` keywords. */
 export class Patterns {
   readonly #compiled = new Map<string, Regexp | undefined>();
 

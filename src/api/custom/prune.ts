@@ -12,10 +12,13 @@ import {
   OBJECT_FIELDS,
 } from './schema.ts';
 
-/** Paths of removed fields that are remembered. */
+/** The maximum number of pruned field paths that are reported. */
 const UNKNOWN_MAX = 100;
 
-/** The paths of the removed fields, for fieldValidation. `onMetadata` gets the metadata of each embedded resource. */
+/**
+ * Removes unknown fields and returns their paths, for fieldValidation. `onMetadata` is called with the metadata of each
+ * embedded resource.
+ */
 export function prune(value: unknown, schema: JsonSchema, onMetadata?: Here['onMetadata']): string[] {
   const unknown: string[] = [];
   pruneAt(value, schema, { path: '', isObject: true, kept: false, onMetadata }, unknown);
@@ -24,9 +27,9 @@ export function prune(value: unknown, schema: JsonSchema, onMetadata?: Here['onM
 
 interface Here {
   path: string;
-  /** At the root or in an embedded resource, which also has apiVersion, kind and metadata. */
+  /** True at the root and in an embedded resource, which also have apiVersion, kind and metadata. */
   isObject: boolean;
-  /** Unknown fields stay, since a parent schema preserves them. */
+  /** True if a parent schema preserves unknown fields. */
   kept: boolean;
   onMetadata: ((metadata: unknown, path: string) => void) | undefined;
 }
@@ -41,7 +44,7 @@ function pruneAt(value: unknown, schema: JsonSchema, here: Here, unknown: string
     return;
   }
   if (!isRecord(value)) return;
-  // With `false` a member is refused later, not dropped.
+  // With `additionalProperties: false`, an unknown member is rejected by validation rather than pruned.
   const kept = keepsUnknown(schema) || typeof schema.additionalProperties === 'boolean';
   for (const key of Object.keys(value)) {
     if (here.isObject && here.path !== '' && key === 'metadata') {
@@ -60,7 +63,7 @@ function pruneAt(value: unknown, schema: JsonSchema, here: Here, unknown: string
   }
 }
 
-/** The metadata of an embedded resource has the fields of ObjectMeta, whatever the schema says. */
+/** Prunes the metadata of an embedded resource to the fields of ObjectMeta, whatever the schema says. */
 function pruneMetadata(metadata: unknown, path: string, unknown: string[]): void {
   if (!isRecord(metadata)) return;
   const { byName } = typeOf('io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta');
@@ -71,8 +74,8 @@ function pruneMetadata(metadata: unknown, path: string, unknown: string[]): void
 }
 
 /**
- * A null member counts as absent if its schema allows no null and has no default: an empty `key:` in YAML. Items of lists stay,
- * and the schema validates them.
+ * Removes null members (such as an empty `key:` in YAML) whose schema is not nullable and has no default. Null list
+ * items are kept, and validation handles them.
  */
 export function dropNulls(value: unknown, schema: JsonSchema): void {
   if (Array.isArray(value)) {
@@ -95,7 +98,7 @@ export function hasDefaults(schema: JsonSchema): boolean {
   return parts.some((part) => part !== undefined && hasDefaults(part));
 }
 
-/** A null counts as absent if the schema allows none and has a default. */
+/** Fills in a schema's defaults. A null counts as absent if the schema is not nullable and has a default. */
 export function fillDefaults(value: unknown, schema: JsonSchema): void {
   if (Array.isArray(value)) {
     const { items } = schema;

@@ -1,6 +1,7 @@
 /**
- * Refuses a schema whose rules could cost too much (KEP-2876). Its author learns that at once, and not the user whose large object
- * is refused later. A value without a limit in the schema is as large as a request allows.
+ * Rejects a schema whose CEL rules could cost too much (KEP-2876). That way its author finds out at once, rather than a
+ * user whose large object is rejected later. A value without a limit in the schema is assumed to be as large as a
+ * request allows.
  */
 import { estimateCost, UNKNOWN, type Extent } from '#src/api/cel/estimate.ts';
 import type { Causes } from '#src/api/validation/causes.ts';
@@ -12,7 +13,7 @@ import { type JsonSchema } from './schema.ts';
 const REQUEST_BYTES = 3 * 1024 * 1024;
 const RULE_COST_MAX = 10_000_000;
 const SCHEMA_COST_MAX = 100_000_000;
-/** Rules that are named when their sum is too high. */
+/** The maximum number of rules that are named when their total cost is too high. */
 const NAMED_MAX = 4;
 const ADVICE = 'simplify it, or add maxItems, maxProperties and maxLength to the schema';
 
@@ -24,7 +25,7 @@ interface Cost {
 
 export function checkRuleCosts(causes: Causes, root: RuleTree, path: string): void {
   const costs = [...costsOf(root, path, 1)];
-  // The messages have no figures, so that a stored rule has the same cause after a change elsewhere (ratchet.ts).
+  // The messages contain no numbers, so that a stored rule yields the same cause after a change elsewhere (ratchet.ts).
   for (const { field, what, units } of costs)
     if (units > RULE_COST_MAX) causes.forbidden(field, `estimated ${what} cost exceeds budget; ${ADVICE}`);
   if (costs.reduce((sum, { units }) => sum + units, 0) <= SCHEMA_COST_MAX) return;
@@ -34,7 +35,10 @@ export function checkRuleCosts(causes: Causes, root: RuleTree, path: string): vo
   causes.forbidden(`${path}.x-kubernetes-validations`, 'estimated cost of all rules of the schema exceeds budget');
 }
 
-/** `count`: how many values an object can have at this place; undefined below a list or map without a limit. */
+/**
+ * Yields the estimated cost of each rule. `count` is the maximum number of values that an object can have at this path;
+ * undefined below an unbounded list or map.
+ */
 function* costsOf(node: RuleTree, path: string, count: number | undefined): Generator<Cost> {
   const { schema } = node;
   for (const { rule, message } of node.rules) {
@@ -57,19 +61,19 @@ function* costsOf(node: RuleTree, path: string, count: number | undefined): Gene
   if (node.items) yield* costsOf(node.items, `${path}.items`, below(schema.maxItems));
 }
 
-/** The shortest JSON of strings that expressions see as a time or a duration. */
+/** The minimum JSON length, by format, of strings that expressions see as a time or a duration. */
 const TIME_BYTES: ReadonlyMap<string | undefined, number> = new Map([
   ['duration', 3],
   ['date', 12],
   ['date-time', 21],
 ]);
 
-/** Comparing a number or a time of an object costs nothing. */
+/** The size bound of a fixed-size field, such as a number or a time, whose comparison costs nothing. */
 const FIXED: Extent = { kind: 'scalar', size: 0 };
 
 function extentOf(schema: JsonSchema): Extent {
   const { type, items, additionalProperties: rest } = schema;
-  /** How many fit between two brackets. */
+  /** Returns how many items of this size fit into the largest request, between two brackets. */
   const fitting = (bytes: number): number => Math.floor((REQUEST_BYTES - 2) / bytes);
   if (type === undefined || schema['x-kubernetes-int-or-string'] === true) return UNKNOWN;
   if (type === 'string') {

@@ -21,7 +21,7 @@ interface CompiledRule {
   rule: ValidationRule;
   program: Program;
   message: Program | undefined;
-  /** The rule uses oldSelf: it applies only to changes, unless it has optionalOldSelf. */
+  /** True if the rule uses oldSelf. Such a rule applies only to updates, unless it has optionalOldSelf. */
   isTransition: boolean;
 }
 
@@ -47,8 +47,9 @@ interface Compilation {
 }
 
 /**
- * The rules of a schema; undefined where there are none. A rule that does not compile is reported once and left out. `isStrict` is
- * for a definition that is being written: it adds checks that the rules of earlier releases need not pass.
+ * Compiles the CEL rules of a schema; `node` is undefined if there are none. A rule that does not compile is reported
+ * once and left out. `isStrict` is for a definition that is being written: it adds checks that rules stored by earlier
+ * releases need not pass.
  */
 export function compileRules(
   schema: JsonSchema,
@@ -128,7 +129,7 @@ interface Run {
   budget: Budget;
 }
 
-/** `old` is undefined for a create. */
+/** Evaluates the CEL rules on an object. `old` is undefined for a create. */
 export function checkRules(causes: Causes, root: Node, value: unknown, old: unknown): void {
   checkNode({ causes, budget: { left: RUNTIME_COST_BUDGET } }, root, { value, old, path: '' });
 }
@@ -163,7 +164,10 @@ function checkNode(run: Run, node: Node, place: Place): void {
   }
 }
 
-/** Properties without rules are left out of the tree. */
+/**
+ * Returns true if the schema declares this property. The rule tree cannot tell, since it omits properties without
+ * rules.
+ */
 function isNamed(schema: JsonSchema, key: string): boolean {
   return schema.properties !== undefined && Object.hasOwn(schema.properties, key);
 }
@@ -197,7 +201,10 @@ function checkRule(run: Run, node: Node, compiled: CompiledRule, { value, old, p
   run.causes.invalid(where, type, `rule evaluation error: ${outcome.error.message} evaluating rule: ${rule.rule}`);
 }
 
-/** The result of messageExpression if it is a valid text, else the message, else the rule. */
+/**
+ * Returns the message for a failed rule: the result of messageExpression if it is a valid string, else `message`, else
+ * the rule's text.
+ */
 function messageOf(run: Run, { rule, message }: CompiledRule, bindings: Record<string, CelValue>): string {
   const fallback = (rule.message ?? '') === '' ? `failed rule: ${rule.rule.trim()}` : (rule.message ?? '');
   if (message === undefined) return fallback;

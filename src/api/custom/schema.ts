@@ -1,4 +1,4 @@
-/** The schema of a custom resource as its definition has it, and common questions about it. */
+/** The types for a custom resource's schema, and helpers that inspect it. */
 import { isRecord } from '#src/base/is-record.ts';
 
 export interface ValidationRule {
@@ -76,7 +76,9 @@ export function isEmbedded(schema: JsonSchema): boolean {
 /** Fields that every object has, even if its schema does not name them. */
 export const OBJECT_FIELDS: ReadonlySet<string> = new Set(['apiVersion', 'kind', 'metadata']);
 
-/** The keys of an item in a map-like list, as a text; undefined when a key without a default is missing. */
+/**
+ * Returns the keys of an item in a list of type `map`, as a string; undefined if a key without a default is missing.
+ */
 export function itemKey(schema: JsonSchema, item: unknown): string | undefined {
   if (!isRecord(item)) return undefined;
   const keys: Json = {};
@@ -87,7 +89,7 @@ export function itemKey(schema: JsonSchema, item: unknown): string | undefined {
   return JSON.stringify(keys);
 }
 
-/** `spec.a`, `spec.list[0]`; '' is the root. */
+/** Appends a key or index to a field path, giving `spec.a` or `spec.list[0]`. The root is ''. */
 export function childPath(path: string, key: string | number): string {
   if (typeof key === 'number') return `${path}[${key}]`;
   return path === '' ? key : `${path}.${key}`;

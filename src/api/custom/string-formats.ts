@@ -1,4 +1,4 @@
-/** The `format` of a string: those that Kubernetes knows are checked, the others have no effect. */
+/** Validates the `format` of a string. The formats that Kubernetes knows are checked; others are ignored. */
 import { isDuration } from '../scalars.ts';
 
 const DATE = /^(\d{4})-(\d\d)-(\d\d)$/;
@@ -6,7 +6,7 @@ const DATE_TIME = /^(\d{4})-(\d\d)-(\d\d)[Tt]([01]\d|2[0-3]):(\d\d):(\d\d)(?:\.\
 const BASE64 = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/;
 const UUID = /^[0-9a-f]{8}-?[0-9a-f]{4}-?[0-9a-f]{4}-?[0-9a-f]{4}-?[0-9a-f]{12}$/i;
 const IPV4 = /^(?:(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)\.){3}(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)$/;
-/** Beside those of Go: `2d`, `1 week`, `3 hours`. */
+/** Matches the duration forms that are accepted in addition to Go's: `2d`, `1 week`, `3 hours`. */
 const WORDY_DURATION = /\d\s*(?:(?:ns|us|µs|ms|s|m|h|hr|d|w|wk)(?![a-z])|nano|micro|milli|sec|min|hour|day|week)/i;
 const HOSTNAME =
   /^(?=.{1,253}$)[a-zA-Z0-9](?:[a-zA-Z0-9-]{0,61}[a-zA-Z0-9])?(?:\.[a-zA-Z0-9](?:[a-zA-Z0-9-]{0,61}[a-zA-Z0-9])?)*\.?$/;
@@ -34,7 +34,7 @@ function isCidr(text: string): boolean {
 
 const isUuid = (text: string, version: RegExp): boolean => UUID.test(text) && version.test(text.replaceAll('-', ''));
 
-/** The sum of the digits, each weighed by its position from the left; X is ten. */
+/** Returns the sum of the digits, each weighted by its position from the left. X counts as ten. */
 const checksumOf = (digits: string, weigh: (digit: number, at: number) => number): number =>
   Array.from(digits).reduce((sum, digit, at) => sum + weigh(digit === 'X' ? 10 : Number(digit), at), 0);
 
@@ -61,7 +61,7 @@ function isRgbColor(text: string): boolean {
   return parts.length === 3 && parts.every((part) => /^(?:0|[1-9]\d*)$/.test(part.trim()) && Number(part) <= 255);
 }
 
-/** 6, 8 or 20 bytes, as `02:00:5e…`, `02-00-5e…` or `0200.5e…`. */
+/** Returns true for a MAC address of 6, 8 or 20 bytes, written as `02:00:5e…`, `02-00-5e…` or `0200.5e…`. */
 function isHardwareAddress(text: string): boolean {
   if (![12, 16, 40].includes(text.replaceAll(/[:.-]/g, '').length)) return false;
   return /^(?:\w\w([:-])(?:\w\w\1)+\w\w|(?:\w{4}\.)+\w{4})$/.test(text) && /^[0-9a-f:.-]+$/i.test(text);
@@ -94,7 +94,7 @@ const FORMATS: Record<string, (text: string) => boolean> = {
   hexcolor: (text) => /^#?(?:[0-9a-fA-F]{3}|[0-9a-fA-F]{6})$/.test(text),
 };
 
-/** Returns true if the text breaks its format. */
+/** Returns true if the string violates its format. */
 export function formatProblem(format: string | undefined, text: string): boolean {
   if (format === undefined || !Object.hasOwn(FORMATS, format)) return false;
   return FORMATS[format]?.(text) === false;

@@ -136,7 +136,7 @@ export function defaultAdmissionPolicy(policy: ValidatingAdmissionPolicy | Mutat
   defaultMatch(policy.spec.matchConstraints);
 }
 
-/** RoleBindings and ClusterRoleBindings have the same defaults. */
+/** Applies the defaults of an admission policy binding. Validating and mutating bindings have the same defaults. */
 export function defaultPolicyBinding(binding: ValidatingAdmissionPolicyBinding): void {
   defaultMatch(binding.spec?.matchResources);
 }

@@ -6,7 +6,10 @@ import type { CronJob, Job } from '../objects/jobs.ts';
 import type { DaemonSet, PodTemplate, ReplicationController, StatefulSet } from '../objects/workloads.ts';
 import { defaultPodSpec } from '../pod-defaults.ts';
 
-/** The default of Kubernetes; a Job with a limit for each index has no limit for the whole Job. */
+/**
+ * The backoffLimit that Kubernetes sets for a Job with backoffLimitPerIndex, which means no limit for the Job as a
+ * whole.
+ */
 const BACKOFF_LIMIT_NONE = 2_147_483_647;
 const METRICS_ANNOTATION = 'autoscaling.alpha.kubernetes.io/metrics';
 
@@ -37,7 +40,8 @@ export function defaultStatefulSet(object: StatefulSet): void {
   if (spec === undefined) return;
   spec.podManagementPolicy ??= 'OrderedReady';
   spec.updateStrategy ??= {};
-  // The type alone, as most charts write it, gets no partition. That decides which template a lost Pod gets during a rollout.
+  // A strategy that specifies only its type, as in most charts, gets no partition. This affects which template a lost
+  // Pod gets during a rollout.
   if (spec.updateStrategy.type === undefined) spec.updateStrategy.rollingUpdate ??= {};
   spec.updateStrategy.type ??= 'RollingUpdate';
   if (spec.updateStrategy.type === 'RollingUpdate' && spec.updateStrategy.rollingUpdate !== undefined)
@@ -118,7 +122,7 @@ export function defaultAutoscalerV1(object: AutoscalerV1): void {
   const spec = object.spec;
   if (spec === undefined) return;
   spec.minReplicas ??= 1;
-  // The default of v2. An object of v1 has it only if its annotations hold no other metrics.
+  // This is the default of v2. A v1 object gets it only if its annotations hold no other metrics.
   if (object.metadata?.annotations?.[METRICS_ANNOTATION] === undefined) spec.targetCPUUtilizationPercentage ??= 80;
 }
 

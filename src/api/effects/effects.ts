@@ -1,8 +1,8 @@
 /**
- * The effect of each field of a Pod and of a Service: one row for each field of the types that they are made of. The kubelet
- * refuses by this table (src/kubelet/spec/security.ts), its section in docs/reference/fields.md is made from it (`npx node test/scripts/fields.ts`), and
- * test/api/effects.test.ts fails when a field of the type facts has no row. Other kinds get a file of their own next to pod.ts,
- * and a line in TABLES.
+ * The support status of each field of a Pod and of a Service, with one row for each field of their constituent types.
+ * The kubelet rejects Pods according to this table (src/kubelet/spec/security.ts), a section of
+ * docs/reference/fields.md is generated from it (`npx node test/scripts/fields.ts`), and test/api/effects.test.ts fails
+ * if a field of the type schemas has no row. Other kinds get their own file next to pod.ts, and a line in `TABLES`.
  */
 import {
   placementEffects,
@@ -42,7 +42,7 @@ const container: Effects[string] = {
   ...all('stdin stdinOnce tty', works()),
 };
 
-/** The fields of containers of each sort, and of their probes, hooks and environment. */
+/** The support status of the fields of all kinds of containers, and of their probes, hooks and environment. */
 const containerEffects: Effects = {
   Container: container,
   EphemeralContainer: { ...container, targetContainerName: works() },
@@ -107,7 +107,7 @@ export type { Effect, FieldEffect } from './pod.ts';
 
 export interface EffectTable {
   title: string;
-  /** The type where the fields begin. */
+  /** The root type of the table, such as PodSpec. */
   root: string;
   types: Effects;
 }
@@ -121,7 +121,7 @@ export const TABLES: readonly EffectTable[] = [
   { title: 'Services', root: 'ServiceSpec', types: serviceEffects },
 ];
 
-/** Returns undefined for a type or a field that is in no table. */
+/** Returns the support status of a field under a runtime; undefined for a type or field that is in no table. */
 export function effectOf(type: string, field: string, runtime: 'docker' | 'process'): Effect | undefined {
   for (const { types } of TABLES) {
     const found = types[type]?.[field];

@@ -1,4 +1,4 @@
-/** Writes the tables of effects as a section of docs/reference/fields.md. Pure. */
+/** Renders the field support tables as a section of docs/reference/fields.md. Pure. */
 import { TABLES, type Effect, type EffectTable, type FieldEffect } from './effects.ts';
 
 const HEAD = `## Fields
@@ -34,11 +34,14 @@ function cellsOf(effect: FieldEffect): [string, string] {
 
 const names = (list: readonly string[]): string => list.map((name) => `\`${name}\``).join(', ');
 
-/** Fields with a remark get a row; fields with the same cells share one. Undefined: no field of the type has a remark. */
+/**
+ * Renders the section of one type; undefined if none of its fields has a remark. Fields with a remark get a row, and
+ * fields with the same cells share one.
+ */
 function typeSection(
   type: string,
   fields: EffectTable['types'][string],
-  /** The types by their tables: a table that comes again is not repeated. */
+  /** Maps each rendered table to its type, so that an identical table is not repeated. */
   shown: Map<string, string>,
 ): string | undefined {
   const plain: string[] = [];
@@ -72,7 +75,7 @@ function tableSection({ title, types }: EffectTable): string {
   ].join('\n');
 }
 
-/** The width of the project's pages. */
+/** The line width of the project's documentation. */
 const WIDTH = 130;
 
 export function wrapped(text: string): string {
@@ -85,7 +88,7 @@ export function wrapped(text: string): string {
   return lines.join('\n');
 }
 
-/** Writes a table as the project's formatter does, which then leaves the page alone. */
+/** Formats a Markdown table as the project's formatter does, so that the formatter leaves the page unchanged. */
 function aligned(rows: string[][]): string {
   const widths = (rows[0] ?? []).map((_, column) => Math.max(3, ...rows.map((row) => row[column]?.length ?? 0)));
   const line = (cells: string[]): string =>

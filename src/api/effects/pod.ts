@@ -1,6 +1,6 @@
-/** The fields of PodSpec, and of the small types that only PodSpec uses. */
+/** The support status of the fields of PodSpec, and of the small types that only PodSpec uses. */
 
-/** The words in which the tables of this folder are written. */
+/** The support status of a field, as used by all tables in this folder. */
 export type Effect =
   /** The field works as in Kubernetes, or as `note` says. */
   | { is: 'works'; note: string }
@@ -11,9 +11,9 @@ export type Effect =
   /** The field is accepted and has no effect. This is never a security setting. */
   | { is: 'ignored'; note: string };
 
-/** One effect for every runtime, or one for containers and one for processes of the host. */
+/** A field's support status: either one for all runtimes, or one for containers and one for host processes. */
 export type FieldEffect = Effect | { docker: Effect; process: Effect };
-/** The effects by type, then by field. */
+/** The support status of fields, keyed by type and then by field. */
 export type Effects = Readonly<Record<string, Readonly<Record<string, FieldEffect>>>>;
 
 export const works = (note = ''): Effect => ({ is: 'works', note });
@@ -22,7 +22,7 @@ export const meaningless = (note: string): Effect => ({ is: 'meaningless', note 
 export const ignored = (note = ''): Effect => ({ is: 'ignored', note });
 export const byRuntime = (docker: Effect, process: Effect): FieldEffect => ({ docker, process });
 
-/** Gives several fields the same effect. */
+/** Assigns the same support status to several fields, whose names are separated by spaces. */
 export const all = (names: string, effect: FieldEffect): Record<string, FieldEffect> =>
   Object.fromEntries(names.split(' ').map((name) => [name, effect]));
 
@@ -108,7 +108,9 @@ export const placementEffects: Effects = {
 
 const NO_PROFILES = refused('the process runtime has no profiles', { type: 'Unconfined' });
 
-/** The data directory of a node holds keys. */
+/**
+ * The support status of user and group fields. A node's data directory is closed to other users because it holds keys.
+ */
 const WHO = byRuntime(
   works(),
   works(
@@ -169,7 +171,7 @@ export const securityEffects: Effects = {
 
 const NOT_HERE = 'this kind of volume is not supported here';
 
-/** The fields of volumes and of their sources. */
+/** The support status of the fields of volumes and their sources. */
 export const volumeEffects: Effects = {
   Volume: {
     ...all('name emptyDir hostPath persistentVolumeClaim configMap secret downwardAPI projected', works()),
@@ -230,8 +232,8 @@ export const volumeEffects: Effects = {
 };
 
 /**
- * The fields of Services. Their data plane is src/network/service-rules.ts; where it is a userspace proxy, docs/runtimes.md says
- * what it lacks.
+ * The support status of the fields of Services. Their data plane is src/network/service-rules.ts; docs/runtimes.md
+ * lists what the userspace proxy lacks.
  */
 export const serviceEffects: Effects = {
   ServiceSpec: {

@@ -55,34 +55,39 @@ export type ScalarType =
   | 'FieldsV1';
 
 export interface FieldFacts {
-  /** JSON name; '' for an inlined struct. */
+  /** The field's JSON name; '' for an inlined struct. */
   readonly name: string;
   /** Protobuf number; 0 when the field is not in protobuf (TypeMeta). */
   readonly number: number;
   /** A ScalarType or the full name of a struct. */
   readonly type: string;
   readonly shape: 'single' | 'list' | 'map' | 'mapOfLists';
-  /** In JSON its fields belong to the parent; in protobuf it is a message of its own. */
+  /**
+   * True for an inlined struct: in JSON its fields belong to the parent, while in protobuf it is a separate message.
+   */
   readonly inline: boolean;
-  /** Omitted from JSON when empty: zero for a plain value, absent for a pointer. */
+  /** True if the field is omitted from JSON when empty, meaning zero for a plain value and absent for a pointer. */
   readonly omitEmpty: boolean;
-  /** A pointer in Go: zero and absent are different values. */
+  /** True if the field is a pointer in Go, so that zero and absent are different values. */
   readonly pointer: boolean;
-  /** Written even when it is empty: fields without `omitempty`, and plain structs and times, which Go never omits. */
+  /**
+   * True if the field is serialized even when empty. This holds for fields without `omitempty`, and for plain structs
+   * and times, which Go never omits.
+   */
   readonly always: boolean;
   readonly required: boolean;
   readonly listType: 'atomic' | 'set' | 'map' | undefined;
   readonly mapKeys: readonly string[];
   readonly mapType: 'atomic' | 'granular' | undefined;
   readonly mergeKey: string | undefined;
-  /** 'merge', 'replace', 'retainKeys' or both joined by a comma. */
+  /** The strategic merge patch strategy: 'merge', 'replace', 'retainKeys', or several joined by a comma. */
   readonly patchStrategy: string | undefined;
   readonly enum: readonly string[] | undefined;
   readonly default: unknown;
 }
 
 export interface TypeFacts {
-  /** Full name, `io.k8s.api.core.v1.Pod`. */
+  /** The full type name, such as `io.k8s.api.core.v1.Pod`. */
   readonly name: string;
   /** The fields as declared, for protobuf: an inlined struct is one entry. */
   readonly declared: readonly FieldFacts[];
@@ -155,7 +160,7 @@ function fullName(type: string, group: string): string {
   return `${GROUPS[type.slice(0, dot)]?.[0]}.${type.slice(dot + 1)}`;
 }
 
-/** Structs and times without the mark `&` are pointers. */
+/** Returns true for the primitive types. Structs and times are pointers unless they have the mark `&`. */
 function isPlain(type: string): boolean {
   return ['string', 'boolean', 'int32', 'int64', 'double'].includes(type);
 }
@@ -187,7 +192,7 @@ function parseField(text: string, group: string): FieldFacts {
   };
 }
 
-/** A type that nobody has asked for yet. */
+/** A type whose line in the table has not been parsed yet. */
 interface Unread {
   line: string;
   group: string;
@@ -200,7 +205,7 @@ function linesOfTypes(): Map<string, Unread | TypeFacts> {
   return lines;
 }
 
-/** All struct types by full name. Each is read when it is first asked for: a cluster uses a part of them. */
+/** All struct types, keyed by full name. Each is parsed on first use, since a cluster uses only some of them. */
 class Types {
   readonly #types = linesOfTypes();
 
@@ -221,7 +226,7 @@ class Types {
     return type;
   }
 
-  /** The fields of inlined structs take the place of these. */
+  /** Replaces inlined structs by their fields. */
   #melt(fields: readonly FieldFacts[]): FieldFacts[] {
     return fields.flatMap((field) => (field.inline ? (this.get(field.type)?.fields ?? []) : [field]));
   }
@@ -237,19 +242,19 @@ class Types {
 
 export const TYPES = new Types();
 
-/** Undefined for scalars and unknown names. */
+/** Returns the schema of a struct type; undefined for scalars and unknown names. */
 export function findType(name: string): TypeFacts | undefined {
   return TYPES.get(name);
 }
 
-/** The facts of a struct; an unknown name is a mistake in our code. */
+/** Returns the schema of a struct type. An unknown name is a bug, and throws. */
 export function typeOf(name: string): TypeFacts {
   const type = TYPES.get(name);
   if (type === undefined) throw new Error(`no facts about type ${name}`);
   return type;
 }
 
-/** The fields as JSON has them, those of inlined structs included. */
+/** Returns a type's JSON fields, including those of inlined structs. */
 export function fieldsOf(name: string): readonly FieldFacts[] {
   return typeOf(name).fields;
 }

@@ -10,17 +10,17 @@ export interface FieldSet {
   children: ReadonlyMap<string, FieldSet>;
 }
 
-/** A client may send its own tree; a deeper one is refused. */
+/** The maximum depth of a field set, since clients may send their own. */
 export const FIELD_DEPTH_MAX = 64;
 
-/** Most sets are leaves, and a Map for each would be the largest cost of a comparison. */
+/** A shared empty map. Most sets are leaves, and a Map for each would be the largest cost of a comparison. */
 const NO_CHILDREN: ReadonlyMap<string, FieldSet> = new Map();
 
 export function emptySet(): FieldSet {
   return { member: false, children: NO_CHILDREN };
 }
 
-/** The children of a set that the caller owns and may extend. */
+/** Returns the mutable children of a set that the caller owns. */
 function ownChildren(set: FieldSet): Map<string, FieldSet> {
   if (set.children === NO_CHILDREN) set.children = new Map();
   return set.children as Map<string, FieldSet>;
@@ -32,7 +32,7 @@ export function isEmptySet(set: FieldSet): boolean {
   return true;
 }
 
-/** A quick check that need not visit the children. */
+/** Returns true if a set is trivially empty, without visiting its children. */
 function isNothing(set: FieldSet): boolean {
   return !set.member && set.children.size === 0;
 }
@@ -85,7 +85,10 @@ export function intersection(a: FieldSet, b: FieldSet): FieldSet {
   return { member: a.member && b.member, children };
 }
 
-/** The members of `a` that are not in `b`. Members below a member of `b` stay, unless they are in `b` themselves. */
+/**
+ * Returns the members of `a` that are not in `b`. Members below a member of `b` remain, unless they are in `b`
+ * themselves.
+ */
 export function difference(a: FieldSet, b: FieldSet): FieldSet {
   if (isNothing(b)) return a;
   const children = new Map<string, FieldSet>();
@@ -109,7 +112,7 @@ export function without(set: FieldSet, cut: FieldSet): FieldSet {
   return { member: set.member, children };
 }
 
-/** The members at or below those of `kept`, with the path to them. `*` in `kept` matches any element. */
+/** Returns the members at or below those of `kept`, with the paths to them. `*` in `kept` matches any element. */
 export function within(set: FieldSet, kept: FieldSet): FieldSet {
   if (kept.member) return set;
   const children = new Map<string, FieldSet>();
@@ -139,7 +142,7 @@ export function pathsOf(set: FieldSet): string[][] {
   return paths;
 }
 
-/** The set in the form of FieldsV1. */
+/** A field set in the JSON form FieldsV1. */
 export type FieldsV1 = Record<string, unknown>;
 
 export function toFieldsV1(set: FieldSet): FieldsV1 {
@@ -156,7 +159,7 @@ export function toFieldsV1(set: FieldSet): FieldsV1 {
   return result;
 }
 
-/** Returns true if both sets have a common member. It does not need to build the intersection. */
+/** Returns true if both sets have a common member, without building the intersection. */
 export function sharesMember(fields: FieldsV1, set: FieldSet): boolean {
   for (const [element, child] of set.children) {
     const below = fields[element] as FieldsV1 | undefined;
@@ -167,7 +170,7 @@ export function sharesMember(fields: FieldsV1, set: FieldSet): boolean {
   return false;
 }
 
-/** Undefined when the JSON is no field set. */
+/** Parses FieldsV1 JSON; undefined if it is not a valid field set. */
 export function fromFieldsV1(value: unknown, depth = 0): FieldSet | undefined {
   if (!isRecord(value) || depth > FIELD_DEPTH_MAX) return undefined;
   const set = emptySet();

@@ -1,6 +1,8 @@
 /**
- * Which manager owns which field (KEP-555, KEP-2155): server-side apply, and the managedFields of all other writes.
- * Owns: metadata.managedFields. Imports: the table of type facts. Pure: time comes from the caller.
+ * Tracks which manager owns which field (KEP-555, KEP-2155): server-side apply, and the managedFields of all other
+ * writes.
+ * Owns: metadata.managedFields.
+ * Imports: the table of type schemas. Pure: time comes from the caller.
  * Read next: field-set.ts (sets of paths), schema.ts (which values are atomic), walk.ts (fields, difference, merge).
  */
 import { parseStrictJson } from '#src/base/strict-json.ts';
@@ -31,7 +33,7 @@ import { compare, fieldsOf, merge, removeFields, withNamedParents } from './walk
 import { LAST_APPLIED_ANNOTATION } from '../well-known.ts';
 import { ApiError, type StatusCause } from '../api-error.ts';
 
-/** Entries of updates that an object keeps; beyond this the oldest are joined into one, as in Kubernetes. */
+/** The maximum number of Update entries per object. Beyond it the oldest are merged into one, as in Kubernetes. */
 const UPDATE_MANAGERS_MAX = 10;
 const ANCIENT_MANAGER = 'ancient-changes';
 const BEFORE_FIRST_APPLY = 'before-first-apply';
@@ -39,9 +41,9 @@ export const MANAGER_LENGTH_MAX = 128;
 
 export interface Writer {
   manager: string;
-  /** '' for the object itself. */
+  /** The subresource that is written; '' for the object itself. */
   subresource: string;
-  /** RFC 3339, whole seconds. */
+  /** The time of the write, in RFC 3339 with whole seconds. */
   time: string;
 }
 
@@ -75,7 +77,7 @@ const SYSTEM_FIELDS = setOf(
 
 const METADATA = setOf(['f:metadata']);
 
-/** Ignored fields by kind and subresource, computed once for each. */
+/** Caches, per kind and subresource, the function that removes the fields that cannot be owned. */
 const OWNABLE = new WeakMap<Kind, Map<string, (set: FieldSet) => FieldSet>>();
 
 function setOf(...paths: string[][]): FieldSet {
@@ -85,9 +87,9 @@ function setOf(...paths: string[][]): FieldSet {
 }
 
 /**
- * The managedFields that a write other than an apply sends. kubectl, Argo CD and Flux use this to hand fields over to another
- * manager. An empty list, or one with an empty entry, removes them. Undefined: the write does not change them, as with clients
- * that do not know the field.
+ * Returns the managedFields that a write other than an apply sets explicitly. kubectl, Argo CD and Flux use this to
+ * hand fields over to another manager. An empty list, or one with an empty entry, removes them. Undefined if the write
+ * leaves them unchanged, as with clients that do not know the field.
  */
 export function managedAsSent(sent: ManagedFieldsEntry[] | undefined): ManagedFieldsEntry[] | undefined {
   if (sent === undefined) return undefined;
@@ -97,7 +99,7 @@ export function managedAsSent(sent: ManagedFieldsEntry[] | undefined): ManagedFi
   return isWhole && entries.length === sent.length ? written(entries) : undefined;
 }
 
-/** The entries of an object after a write that is not an apply. `live` undefined: a create. */
+/** Computes an object's managedFields after a write that is not an apply. `live` is undefined for a create. */
 export function managedAfterUpdate(
   kind: Kind,
   live: KubeObject | undefined,
@@ -107,7 +109,7 @@ export function managedAfterUpdate(
   return startManaged(kind, live, object, writer)();
 }
 
-/** The same in two stages of about equal length, between which other work may run. */
+/** Like `managedAfterUpdate`, but in two stages of about equal duration, between which other work may run. */
 export function startManaged(
   kind: Kind,
   live: KubeObject | undefined,
@@ -119,7 +121,7 @@ export function startManaged(
   const removed = changes.removed;
   return () => {
     const before = StoredEntry.allOf(live);
-    // managedFields were removed, and no entries are written until the next apply.
+    // The object's managedFields were removed, so no entries are written until the next apply.
     if (live !== undefined && before.length === 0) return [];
     const own = {
       manager: writer.manager,
@@ -187,7 +189,10 @@ export function applyConfiguration(
   return result;
 }
 
-/** The entries that own the field at this path, as they are for a view of the object in which it has the path `shown`. */
+/**
+ * Returns the entries that own the field at `path`, rewritten for a view of the object in which the field has the path
+ * `shown`.
+ */
 export function managersOfField(
   object: KubeObject,
   path: readonly string[],
@@ -197,7 +202,7 @@ export function managersOfField(
   return written(owners.map((entry) => ({ ...entry, apiVersion: shown.apiVersion, set: setOfNames([shown.path]) })));
 }
 
-/** The object without managedFields, which nobody owns. */
+/** Returns the object without its managedFields, which no manager owns. */
 function plain(object: KubeObject | undefined): Json | undefined {
   if (object === undefined) return undefined;
   const { managedFields: _ignored, ...metadata } = object.metadata ?? {};
@@ -225,7 +230,10 @@ function headOf({ manager, operation, apiVersion, subresource, time }: ManagedFi
   };
 }
 
-/** A stored entry. Its field set is parsed only when other fields are written, since parsing is most of its cost. */
+/**
+ * A stored managedFields entry. Its field set is parsed only when a write touches its fields, since parsing is most of
+ * the cost.
+ */
 class StoredEntry implements Managed {
   readonly manager: string;
   readonly operation: 'Apply' | 'Update';
@@ -271,7 +279,7 @@ function isEmptyEntry(entry: Managed): boolean {
   return entry instanceof StoredEntry ? Object.keys(entry.fieldsV1).length === 0 : isEmptySet(entry.set);
 }
 
-/** Applies come first, then entries by time and name, as in Kubernetes. */
+/** Serializes the entries, with applies first and then by time and name, as in Kubernetes. */
 function written(entries: readonly Managed[]): ManagedFieldsEntry[] {
   const order = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0);
   return entries
@@ -333,7 +341,7 @@ function setOfNames(paths: readonly (readonly string[])[]): FieldSet {
   return setOf(...paths.map((path) => path.map((name) => (name === '*' ? name : `f:${name}`))));
 }
 
-/** Joins the oldest updates into one entry, so that an object with many managers has a bounded size. */
+/** Merges the oldest Update entries into one, so that an object with many managers has a bounded size. */
 function capped(entries: Managed[]): Managed[] {
   const updates = entries.filter((entry) => entry.operation === 'Update' && entry.subresource === '');
   if (updates.length <= UPDATE_MANAGERS_MAX) return entries;
@@ -349,8 +357,8 @@ function capped(entries: Managed[]): Managed[] {
 }
 
 /**
- * The fields that client-side apply has set and nobody has changed since. kubectl may take them over, so that a user can change
- * from one kind of apply to the other without conflicts (KEP-2155).
+ * Returns the fields that client-side apply has set and that are unchanged since. kubectl may take them over, so that a
+ * user can switch to server-side apply without conflicts (KEP-2155).
  */
 function lastAppliedFields(kind: Kind, live: KubeObject | undefined, schema: Schema): FieldSet {
   const text = live?.metadata?.annotations?.[LAST_APPLIED_ANNOTATION];
@@ -362,13 +370,13 @@ function lastAppliedFields(kind: Kind, live: KubeObject | undefined, schema: Sch
       asGiven: true,
     }).object;
   } catch {
-    return emptySet(); // Anybody may write this annotation. It only gives fields away, so that an unreadable one gives none.
+    return emptySet(); // Any client may write this annotation. It can only release fields, so an unreadable one releases none.
   }
   const { added, removed, modified } = compare(applied, plain(live), schema);
   return difference(fieldsOf(applied, schema), union(added, union(removed, modified)));
 }
 
-/** The fields of an object that was written before managedFields were recorded. */
+/** Creates the entry that owns the fields of an object written before managedFields were recorded. */
 function beforeFirstApply(kind: Kind, live: KubeObject, schema: Schema, writer: Writer): Managed[] {
   const set = without(compare(undefined, plain(live), schema).added, SYSTEM_FIELDS);
   if (isEmptySet(set)) return [];
@@ -396,7 +404,7 @@ function prune(at: {
   const named = (set: FieldSet): FieldSet => withNamedParents(set, schema);
   const mergedSet = named(fieldsOf(merged, schema));
   const wanted = managers.reduce((set, entry) => union(set, entry.set), emptySet());
-  // A struct in which nobody owns anything any more goes with the defaults in it. The metadata always stay.
+  // A struct in which no field is owned any more is removed together with its defaults. The metadata is always kept.
   const rest = removeFields(merged, difference(named(last), METADATA), schema);
   const kept = union(named(fieldsOf(rest, schema)), named(wanted));
   const pruned = removeFields(merged, difference(mergedSet, kept), schema);
@@ -405,7 +413,7 @@ function prune(at: {
   return removeFields(merged, intersection(difference(mergedSet, prunedSet), named(last)), schema);
 }
 
-/** The error for an apply that wants fields of other managers, in Kubernetes' words. */
+/** Builds the conflict error for an apply that changes other managers' fields, with the same message as Kubernetes. */
 function conflictOf(conflicts: { entry: Managed; fields: FieldSet }[]): ApiError {
   const causes: StatusCause[] = conflicts.flatMap(({ entry, fields }) =>
     pathsOf(fields).map((path) => ({

@@ -6,8 +6,9 @@ import { schemaOfKind, schemaOfMember, type Schema } from './schema.ts';
 import { merge } from './walk.ts';
 
 /**
- * Returns a new object; fields that the configuration leaves out stay. @throws ApiError or Error for a value that does not fit
- * its type, and for atomic values, whose other content would be lost silently.
+ * Merges a configuration into an object and returns a new object. Fields that the configuration omits are kept. @throws
+ * ApiError or Error for a value that does not fit its type, and for atomic values, whose other content would be lost
+ * silently.
  */
 export function mergeConfiguration(
   type: { typeName: string; custom?: CustomType },

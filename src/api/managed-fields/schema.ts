@@ -1,4 +1,7 @@
-/** Which values of a type are atomic and which have parts with owners of their own, from the table of type facts. */
+/**
+ * The merge schemas for server-side apply, derived from the type table. They say which values are atomic and which have
+ * separately owned parts.
+ */
 import { findType, type FieldFacts, type TypeFacts } from '../facts/facts.ts';
 
 export type Schema =
@@ -14,7 +17,7 @@ export type Schema =
       rest: Schema | undefined;
       always: ReadonlySet<string>;
     }
-  /** A value of unknown type: an object has parts, any other value is atomic. */
+  /** A value of unknown type. An object's members are owned separately; any other value is atomic. */
   | { shape: 'untyped' }
   | { shape: 'map'; element: Schema }
   | { shape: 'set' }
@@ -79,7 +82,10 @@ export function schemaOfField(field: FieldFacts): Schema {
   }
 }
 
-/** Returns true if the field exists even when JSON omits it. The others are pointers: adding an empty one is a change. */
+/**
+ * Returns true if the field exists even when JSON omits it. The other fields are pointers, for which adding an empty
+ * value is a change.
+ */
 function isAlwaysThere(field: FieldFacts): boolean {
   return field.always && (field.shape !== 'single' || findType(field.type) !== undefined);
 }
@@ -109,7 +115,10 @@ export function membersOf(type: TypeFacts): readonly Member[] {
   return members;
 }
 
-/** A key that an item omits has its default: the `protocol` of a port is TCP. */
+/**
+ * Returns the defaults of a list's key fields, which apply if an item omits them. For example, a port's `protocol` is
+ * TCP.
+ */
 function keyDefaults(field: FieldFacts): Record<string, unknown> {
   const type = findType(field.type);
   const defaults: Record<string, unknown> = {};

@@ -1,6 +1,6 @@
 /**
- * Finds what does not fit the type in an apply configuration. Server-side apply checks this by the schema before it decodes
- * anything. So the messages are those of structured-merge-diff, whatever fieldValidation says. Pure.
+ * Finds the type errors in an apply configuration. Server-side apply checks the schema before it decodes anything, so
+ * the messages are those of structured-merge-diff, whatever fieldValidation says. Pure.
  */
 import { isRecord } from '#src/base/is-record.ts';
 import { findType, typeOf, type FieldFacts, type TypeFacts } from '../facts/facts.ts';
@@ -9,7 +9,7 @@ import { pathText } from './field-set.ts';
 import { schemaOfField, schemaOfMember, type Schema } from './schema.ts';
 import { itemElement } from './walk.ts';
 
-/** Problems that one refusal names. */
+/** The maximum number of problems in one error. */
 const PROBLEMS_MAX = 100;
 
 type Path = readonly string[];
@@ -56,7 +56,7 @@ function ofField(field: FieldFacts, value: unknown, path: Path, note: Note): voi
   for (const [key, member] of Object.entries(value)) ofSingle(field.type, member, [...path, `f:${key}`], note);
 }
 
-/** Finds items with the same key. */
+/** Reports list items that have the same key. */
 function ofItems(schema: Schema, items: readonly unknown[], path: Path, note: Note): void {
   if (schema.shape !== 'list' && schema.shape !== 'set') return;
   const seen = new Set<string>();
@@ -95,7 +95,7 @@ function goTypeOf(value: unknown): string {
   return Array.isArray(value) ? '[]interface {}' : 'map[string]interface {}';
 }
 
-/** The schema of the definition validates the values later. */
+/** Checks only the structure of a custom resource. The definition's schema validates the values later. */
 function ofCustom(schema: Schema, value: unknown, path: Path, note: Note): void {
   if (Array.isArray(value)) {
     ofItems(schema, value, path, note);

@@ -8,7 +8,10 @@ import { membersOf, schemaOfMember, type Schema } from './schema.ts';
 type Json = Record<string, unknown>;
 type Part = { element: string; schema: Schema; value: unknown; always: boolean };
 
-/** Items with the same key. They count as one atomic value, which only a client that does not apply can write. */
+/**
+ * The schema for list items with the same key. They count as one atomic value, which only a write other than an apply
+ * can create.
+ */
 const DUPLICATES: Schema = { shape: 'leaf' };
 
 /** The path element of an item; undefined for an item without its keys. */
@@ -28,7 +31,7 @@ export function itemElement(schema: Schema, item: unknown): string | undefined {
   return Object.keys(keys).length === 0 ? undefined : `k:${JSON.stringify(keys)}`;
 }
 
-/** The parts of a value by element; undefined for an atomic value. */
+/** Returns the parts of a value, keyed by path element; undefined for an atomic value. */
 function partsOf(schema: Schema, value: unknown): Map<string, Part> | undefined {
   const parts = new Map<string, Part>();
   switch (schema.shape) {
@@ -77,7 +80,7 @@ function isVacant(value: unknown): boolean {
   if (typeof value !== 'object') return value === undefined;
   if (value === null) return true;
   if (Array.isArray(value)) return value.length === 0;
-  // Counts the members without an array of their names.
+  // Check for members without allocating an array of their names.
   for (const key in value) if (Object.hasOwn(value, key)) return false;
   return true;
 }
@@ -110,8 +113,8 @@ const isDeclared = (schema: Schema, element: string): boolean =>
   schema.shape === 'struct' || (schema.shape === 'members' && schema.fields.has(element.slice(2)));
 
 /**
- * The set with every declared field that has members below it, since a struct exists when it has content. An item of a list or map
- * exists only while a manager owns the item itself.
+ * Extends a set by every declared field that has members below it, since a struct exists when it has content. An item
+ * of a list or map exists only while a manager owns the item itself.
  */
 export function withNamedParents(set: FieldSet, schema: Schema): FieldSet {
   const children = new Map<string, FieldSet>();
@@ -139,7 +142,7 @@ interface Pair {
   before: unknown;
   after: unknown;
   schema: Schema;
-  /** The whole walk shares this array: every push has its pop. */
+  /** The current path. The whole walk shares this array, so every push must be followed by a pop. */
   path: string[];
   always: boolean;
 }
@@ -162,7 +165,7 @@ function compareAt(pair: Pair, result: Comparison): void {
   if (!always && after === undefined) insert(result.removed, path);
 }
 
-/** The fields that come with a new value: for a new object, all of them. */
+/** Returns the fields that a new value adds; for a new object, all of them. */
 function newFields(value: unknown, schema: Schema, always: boolean): FieldSet | undefined {
   if (value === undefined) return undefined;
   const set: FieldSet = emptySet();
@@ -170,7 +173,7 @@ function newFields(value: unknown, schema: Schema, always: boolean): FieldSet | 
   if (isVacant(value)) return always ? undefined : set;
   const children = new Map<string, FieldSet>();
   const below = (element: string, inner: unknown, its: Schema, isAlways: boolean): void => {
-    // A struct is always there only if its parent is: in a new list item it is new too.
+    // A struct exists implicitly only if its parent does. In a new list item it is new too.
     const fresh = newFields(inner, its, always && isAlways);
     if (fresh !== undefined) children.set(element, fresh);
   };
@@ -190,9 +193,9 @@ function newFields(value: unknown, schema: Schema, always: boolean): FieldSet | 
   return set.member || children.size > 0 ? set : undefined;
 }
 
-/** False when one of the two values is atomic. */
+/** Compares two values part by part. Returns false if either is atomic. */
 function compareParts({ before, after, schema, path, always: isAlways }: Pair, result: Comparison): boolean {
-  // The structs of a removed value go with it.
+  // The implicit structs of a removed value are removed with it.
   const stays = isAlways || after !== undefined;
   const below = (element: string, mine: unknown, theirs: unknown, its: Schema, always: boolean): void => {
     if (mine === theirs) return;
@@ -238,14 +241,14 @@ function recordOf(value: unknown): Json {
   return isRecord(value) ? value : NO_MEMBERS;
 }
 
-/** `live` with the values of `config`. @throws ApiError 422 for items with the same key. */
+/** Merges the values of `config` into `live`. @throws ApiError 422 for items with the same key. */
 export function merge(live: unknown, config: unknown, schema: Schema): unknown {
   return mergeAt(live, config, schema, '');
 }
 
 function mergeAt(live: unknown, config: unknown, schema: Schema, at: string): unknown {
   if (config === undefined) return live;
-  // A null in place of a list or map names none of its parts, and those of other managers stay.
+  // A null in place of a list or map names none of its parts, so those of other managers are kept.
   const hasParts = Array.isArray(live) ? schema.shape === 'set' || schema.shape === 'list' : isRecord(live);
   if (config === null && schema.shape !== 'leaf' && hasParts && Object.keys(live as object).length > 0) return live;
   if (live === undefined || live === null || schema.shape === 'leaf') {
@@ -274,14 +277,15 @@ function mergeAt(live: unknown, config: unknown, schema: Schema, at: string): un
 }
 
 /**
- * The items in the order of the configuration. Items that only the live list has come before the new ones of the configuration.
+ * Merges two lists in the order of the configuration. Items that only the live list has come before the configuration's
+ * new items.
  */
 function mergeItems(live: unknown[], config: unknown[], schema: Schema, at: string): unknown[] {
   const inner: Schema = schema.shape === 'list' ? schema.element : { shape: 'leaf' };
   const wanted = new Map<string, unknown>();
   for (const item of config) wanted.set(itemElement(schema, item) ?? '', item);
   const lives = live.map((item) => itemElement(schema, item) ?? '');
-  // The configuration replaces duplicates that it names; the others all stay.
+  // The configuration replaces the duplicates that it names. All other duplicates are kept.
   const current = new Map<string, unknown>();
   for (const [i, element] of lives.entries()) current.set(element, current.has(element) ? undefined : live[i]);
   const common = [...wanted.keys()].filter((element) => current.has(element));
@@ -312,7 +316,7 @@ function mergeItems(live: unknown[], config: unknown[], schema: Schema, at: stri
   return result;
 }
 
-/** Checks every level, also below values that are new. @throws ApiError 500. */
+/** Checks for duplicate list keys at every level, also below new values. @throws ApiError 500. */
 function requireDistinct(value: unknown, schema: Schema, at: string): void {
   if (schema.shape === 'list' || schema.shape === 'set') {
     const seen = new Set<string>();

@@ -1,13 +1,18 @@
 /**
- * The server stores an empty map or list as no field at all. So the difference of two stored objects says "remove the map" where a user
- * has removed its last entry, and merged into a third object that would remove the entries of others, too.
+ * The server stores an empty map or list as an absent field. So where a user has removed the last entry, the difference
+ * of two stored objects says "remove the map", and merging that into a third object would also remove other users'
+ * entries. This module restores the empty collections before such a comparison.
  */
 import { isRecord } from '#src/base/is-record.ts';
 
-/** Maps in the kinds that a federation merges. An empty struct, unlike these, is not the same as none. */
+/**
+ * The map fields of the kinds that a federation merges. For these, empty equals absent, which is not true of structs.
+ */
 const MAPS = new Set(['data', 'binaryData', 'labels', 'annotations', 'nodeSelector', 'limits', 'requests']);
 
-/** `value` with an empty map or list wherever it has none and `other` has one. Items of lists are paired by their names. */
+/**
+ * Returns `value` with an empty map or list wherever it has none and `other` has one. List items are paired by name.
+ */
 export function withEmptied<T>(value: T, other: unknown): T {
   if (Array.isArray(value) && Array.isArray(other)) {
     const nameOf = (item: unknown): unknown => (isRecord(item) ? item['name'] : undefined);

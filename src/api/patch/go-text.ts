@@ -1,6 +1,6 @@
 /** Prints decoded JSON like Go's %+v, which Kubernetes uses to show a refused patch. Pure. */
 
-/** The part of a patch that a refusal shows. */
+/** The maximum length of the patch text that an error shows. */
 export const GO_TEXT_MAX = 16 * 1024;
 
 export function goText(value: unknown): string {
@@ -26,8 +26,8 @@ function kindOf(value: unknown): string {
 }
 
 /**
- * The message for a value that does not fit its field. Kubernetes converts a strategic merge patch instead of decoding it,
- * which has other messages.
+ * Returns the message for a value that does not fit its field in a strategic merge patch. Kubernetes converts such a
+ * patch instead of decoding it, which gives different messages.
  */
 export function conversionProblem(value: unknown, wanted: string): string {
   const kind = kindOf(value);

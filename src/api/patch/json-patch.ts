@@ -1,21 +1,27 @@
-/** JSON Patch (RFC 6902) with JSON pointers (RFC 6901), refused in the words of the library that Kubernetes uses. */
+/**
+ * JSON Patch (RFC 6902) with JSON pointers (RFC 6901). The error messages match those of the library that Kubernetes
+ * uses.
+ */
 import { JSON_DEPTH_MAX } from '#src/base/strict-json.ts';
 import { ApiError } from '../api-error.ts';
 import { deepCopy, deepEqual } from '../object.ts';
 
-/** A longer patch is refused at once, as in Kubernetes. */
+/** The maximum number of operations in a JSON patch, as in Kubernetes. */
 export const JSON_PATCH_OPERATIONS_MAX = 10_000;
 
-/** Characters that the copy operations of one patch may add: each copy of the root into itself doubles the object. */
+/**
+ * The maximum number of characters that the copy operations of one patch may add. Each copy of the root into itself
+ * doubles the object.
+ */
 export const JSON_PATCH_COPY_MAX = 3 * 1024 * 1024;
 
 /**
- * What a copied object or list counts for in addition to its text. An empty one has two characters and costs as much as a line of text: a
- * million of them, which twenty copies make, took a second.
+ * The extra cost, in characters, of each copied object or list. An empty one is only two characters but costs as much
+ * as a line of text: twenty copies can create a million of them, which takes a second.
  */
 const CONTAINER_CHARS = 32;
 
-/** A test operation failed. This is a 422 like the others, but some callers treat it as a result. */
+/** Thrown when a `test` operation fails. It is a 422 like the other errors, but some callers treat it as a result. */
 export class JsonPatchTestFailed extends ApiError {}
 
 interface Document {
@@ -28,8 +34,9 @@ const REJECTED = 'the server rejected our request due to an error in our request
 type Container = Record<string, unknown> | unknown[];
 
 /**
- * A new value; inputs stay unchanged. ApiError 400 when the patch itself is malformed, 413 when it is too long,
- * 422 Invalid when it does not fit the target (a missing path, a failed test) or copies too much.
+ * Applies a JSON patch and returns a new value; the inputs are unchanged. Throws ApiError 400 if the patch is
+ * malformed, 413 if it is too long, and 422 Invalid if it does not fit the target (a missing path, a failed test) or
+ * copies too much.
  */
 export function applyJsonPatch(target: unknown, patch: unknown): unknown {
   if (!Array.isArray(patch)) throw malformed('a JSON patch must be a list of operations');
@@ -113,7 +120,7 @@ function tokens(path: string): string[] {
     .map((token) => token.replaceAll('~1', '/').replaceAll('~0', '~'));
 }
 
-/** The object or list that the last token of a path names a member of. */
+/** Resolves a path to the object or list that contains its last token. */
 function parentOf(document: Document, path: string, op: string): { parent: Container; last: string } {
   const steps = tokens(path);
   const last = steps.pop() ?? '';
@@ -198,7 +205,7 @@ function missing(op: string, path: string): ApiError {
   return doc(`${op} operation does not apply: doc is missing path: ${JSON.stringify(path)}: missing value`);
 }
 
-/** The patch does not fit the object: 422, without causes as in Kubernetes. */
+/** Builds the error for a patch that does not fit the object: a 422 without causes, as in Kubernetes. */
 function doc(text: string): ApiError {
   return new ApiError(422, 'Invalid', `${REJECTED}: ${text}`);
 }

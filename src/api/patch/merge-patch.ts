@@ -1,8 +1,8 @@
-/** RFC 7386: members replace, null removes, lists are replaced whole. */
+/** JSON Merge Patch (RFC 7386): members are replaced, null removes a member, and lists are replaced as a whole. */
 import { isRecord } from '#src/base/is-record.ts';
 import { deepCopy, deepEqual } from '../object.ts';
 
-/** Returns a new value and changes neither argument. It cannot fail. */
+/** Applies a merge patch and returns a new value, without changing either argument. It cannot fail. */
 export function applyMergePatch(target: unknown, patch: unknown): unknown {
   if (!isRecord(patch)) return deepCopy(patch);
   const result = { __proto__: null } as unknown as Record<string, unknown>;
@@ -22,7 +22,7 @@ export function applyMergePatch(target: unknown, patch: unknown): unknown {
 
 type Fields = Record<string, unknown>;
 
-/** Undefined if they are equal. Lists are replaced whole. */
+/** Computes the merge patch that turns `from` into `to`; undefined if they are equal. Lists are replaced as a whole. */
 export function differenceOf(from: unknown, to: unknown): unknown {
   if (deepEqual(from, to)) return undefined;
   if (!isRecord(from) || !isRecord(to)) return to;

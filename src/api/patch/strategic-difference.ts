@@ -1,14 +1,20 @@
-/** The strategic merge patch that makes one value of another: lists are compared item by item where the type table names a key. */
+/**
+ * Computes the strategic merge patch that turns one value into another. Lists are compared item by item where the type
+ * table names a key.
+ */
 import { isRecord } from '#src/base/is-record.ts';
 import { findType, type FieldFacts, type TypeFacts } from '../facts/facts.ts';
 import { deepEqual } from '../object.ts';
 
 type JsonValue = Record<string, unknown>;
 
-/** A label may be called like something that every object inherits. */
+/** Reads an own property only, because a label may have the name of an inherited one such as `constructor`. */
 const own = (value: JsonValue, key: string): unknown => (Object.hasOwn(value, key) ? value[key] : undefined);
 
-/** Undefined if they are equal. `applyStrategicMerge` applies the result, also to a value that was changed elsewhere meanwhile. */
+/**
+ * Computes the strategic merge patch from `from` to `to`; undefined if they are equal. `applyStrategicMerge` can apply
+ * it even to a value that was changed elsewhere meanwhile.
+ */
 export function strategicDifference(from: JsonValue, to: JsonValue, typeName: string): JsonValue | undefined {
   return deepEqual(from, to) ? undefined : differenceOf(from, to, findType(typeName));
 }
@@ -45,7 +51,10 @@ function changeOf(key: string, { before, after, field }: Change): JsonValue {
   return { [key]: after, ...(removed.length === 0 ? {} : { [`$deleteFromPrimitiveList/${key}`]: removed }) };
 }
 
-/** Undefined if the key does not distinguish the items, for example a port listed for both TCP and UDP. */
+/**
+ * Returns the patch items for a keyed list; undefined if the key does not distinguish the items, as with a port listed
+ * for both TCP and UDP.
+ */
 function itemChanges(
   before: unknown[],
   after: unknown[],

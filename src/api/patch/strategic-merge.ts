@@ -17,8 +17,8 @@ const DELETE_FROM = '$deleteFromPrimitiveList/';
 const SET_ORDER = '$setElementOrder/';
 
 /**
- * Returns a new value and changes neither argument. @throws ApiError 400 for invalid directives. Values of a wrong type pass
- * through: decoding the result refuses them with their path.
+ * Applies a strategic merge patch and returns a new value, without changing either argument. @throws ApiError 400 for
+ * invalid directives. Values of a wrong type pass through; decoding the result rejects them with their path.
  */
 export function applyStrategicMerge(target: unknown, patch: unknown, typeName: string): unknown {
   if (!isRecord(patch)) throw malformed('the patch must be an object');
@@ -105,7 +105,7 @@ function mergeList(current: unknown[], change: unknown[], field: FieldFacts): un
   return merged;
 }
 
-/** The same text for the same keys. A Map by this text avoids quadratic time in long lists. */
+/** Returns a string that is equal for equal merge keys. A Map keyed by it avoids quadratic time in long lists. */
 function identityOf(value: unknown): string {
   return JSON.stringify(value) ?? '';
 }
@@ -130,7 +130,7 @@ function withoutValues(list: unknown[], values: unknown, directive: string): unk
   return list.filter((item) => !removed.has(identityOf(item)));
 }
 
-/** `$setElementOrder/F` without F in the patch: only the order changes. */
+/** Handles `$setElementOrder/F` without F in the patch, which changes only the order. */
 function orderOnly(result: Json, target: Json, patch: Json, type: TypeFacts | undefined): void {
   for (const directive of Object.keys(patch)) {
     if (!directive.startsWith(SET_ORDER)) continue;
@@ -144,8 +144,8 @@ function orderOnly(result: Json, target: Json, patch: Json, type: TypeFacts | un
 }
 
 /**
- * Items that the directive names, or else those of the patch, have its order. Items that only the server has stay
- * before the first named item that they preceded. So new items come first.
+ * Orders a merged list. Items follow the order of the directive, or else of the patch. Items that only the server has
+ * stay before the first named item that they preceded, so new items come first.
  */
 function ordered(
   merged: unknown[],

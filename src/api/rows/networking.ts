@@ -1,4 +1,4 @@
-/** networking.k8s.io. */
+/** The kind table rows of networking.k8s.io. */
 import type { KindRow } from '../kind.ts';
 import * as networking from '../tables/networking.ts';
 import { STATUS } from './subresources.ts';

@@ -1,4 +1,7 @@
-/** Limits of core, scheduling, node, flow control, certificates, rbac, admission and devices. */
+/**
+ * The kind table rows for the core group's limits, and for scheduling, node, flow control, certificates, RBAC,
+ * admission and devices.
+ */
 import type { KindRow } from '../kind.ts';
 import * as access from '../tables/access.ts';
 import * as admission from '../tables/admission.ts';

@@ -1,4 +1,4 @@
-/** Volumes of core, and storage.k8s.io. */
+/** The kind table rows for the core group's volumes and for storage.k8s.io. */
 import type { KindRow } from '../kind.ts';
 import * as storage from '../tables/storage.ts';
 import { STATUS } from './subresources.ts';

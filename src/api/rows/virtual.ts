@@ -1,4 +1,4 @@
-/** Kinds that are answered and never stored: reviews, Binding, metrics.k8s.io and ComponentStatus. */
+/** Kinds that are served but never stored: reviews, Binding, metrics.k8s.io and ComponentStatus. */
 import type { KindRow } from '../kind.ts';
 import type { KubeObject } from '../object.ts';
 import { addQuantity, formatQuantity, parseQuantity } from '../quantity.ts';
@@ -7,7 +7,7 @@ import { column, NAME, nameOf, plain, printer } from '../tables/printer.ts';
 const AUTHENTICATION = { group: 'authentication.k8s.io', version: 'v1', verbs: ['create'], ...plain } as const;
 const AUTHORIZATION = { group: 'authorization.k8s.io', version: 'v1', verbs: ['create'], ...plain } as const;
 
-/** Kinds that are answered and never stored: reviews of the caller's name and permissions, and Binding. */
+/** The rows for the authentication and authorization reviews and for Binding, none of which is stored. */
 export const VIRTUAL_ROWS: readonly KindRow[] = [
   { group: '', version: 'v1', verbs: ['create'], kind: 'Binding', resource: 'bindings', namespaced: true, ...plain },
   { ...AUTHENTICATION, kind: 'SelfSubjectReview', resource: 'selfsubjectreviews', namespaced: false },

@@ -1,4 +1,4 @@
-/** apps, batch, autoscaling, policy, and the workloads of core. */
+/** The kind table rows for apps, batch, autoscaling, policy, and the core group's workloads. */
 import type { KindRow } from '../kind.ts';
 import * as autoscaling from '../tables/autoscaling.ts';
 import * as policy from '../tables/policy.ts';

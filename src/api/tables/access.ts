@@ -1,9 +1,12 @@
-/** Tables of rbac and certificates. Source: Kubernetes 1.36 pkg/printers/internalversion/printers.go. */
+/**
+ * The `kubectl get` tables of RBAC and certificate kinds. Source: Kubernetes 1.36
+ * pkg/printers/internalversion/printers.go.
+ */
 import { humanDuration } from '../human-duration.ts';
 import type { CertificateSigningRequest, RoleBinding } from '../objects/access.ts';
 import { age, AGE, column, NAME, nameOf, printer, wide } from './printer.ts';
 
-/** RoleBindings and ClusterRoleBindings have the same columns. */
+/** The table of RoleBindings and ClusterRoleBindings, which have the same columns. */
 export const roleBinding = printer<RoleBinding>(
   [
     NAME,

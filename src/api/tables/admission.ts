@@ -11,7 +11,7 @@ import { age, AGE, column, NAME, nameOf, printer } from './printer.ts';
 
 const PARAM_KIND = column('ParamKind', 'Kind of the objects that hold its parameters.');
 
-/** Both kinds of webhook configurations have the same columns. */
+/** The table of both kinds of webhook configuration, which have the same columns. */
 export const webhooks = printer<KubeObject & { webhooks?: unknown[] }>(
   [NAME, column('Webhooks', 'Number of its webhooks.', 'integer'), AGE],
   (object, nowMs) => [nameOf(object), object.webhooks?.length ?? 0, age(object, nowMs)],
@@ -37,7 +37,7 @@ export const mutatingPolicy = printer<MutatingAdmissionPolicy>(
   ],
 );
 
-/** Both kinds of policy bindings have the same columns. */
+/** The table of both kinds of admission policy binding, which have the same columns. */
 export const policyBinding = printer<ValidatingAdmissionPolicyBinding>(
   [NAME, column('PolicyName', 'Policy that is put to work.'), column('ParamRef', 'Its parameters.'), AGE],
   (object, nowMs) => [

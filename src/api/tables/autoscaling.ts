@@ -5,7 +5,7 @@ import type { HorizontalPodAutoscaler, MetricSpec, MetricStatus } from '../objec
 import type { Scale } from '../objects/autoscaling-v1.ts';
 import { age, AGE, column, NAME, nameOf, printer } from './printer.ts';
 
-/** Metrics listed before `+ N more...`. */
+/** The maximum number of metrics listed before `+ N more...`. */
 const METRICS_SHOWN_MAX = 2;
 
 const COLUMNS = [
@@ -18,7 +18,7 @@ const COLUMNS = [
   AGE,
 ];
 
-/** An autoscaling/v1 Scale, of any kind. */
+/** The table of an autoscaling/v1 Scale, for any parent kind. */
 export const scale = printer<Scale>(
   [
     { ...NAME, format: '' },

@@ -1,4 +1,4 @@
-/** The table of Events, in both forms. Source: Kubernetes 1.36 pkg/printers/internalversion/printers.go. */
+/** The table of Events, in both API groups. Source: Kubernetes 1.36 pkg/printers/internalversion/printers.go. */
 import { ageOf } from '../human-duration.ts';
 import type { Event, EventsV1Event } from '../objects/event.ts';
 import { column, wide, nameOf, printer } from './printer.ts';

@@ -61,7 +61,7 @@ function restartsText({ restarts, lastRestartMs }: Progress, nowMs: number): str
   return `${restarts} (${ageOf(new Date(lastRestartMs).toISOString(), nowMs)} ago)`;
 }
 
-/** A sidecar: an init container that keeps running alongside the others. */
+/** Returns true for a sidecar: an init container that keeps running alongside the others. */
 function isSidecar(container: Container): boolean {
   return container.restartPolicy === 'Always';
 }
@@ -118,7 +118,7 @@ function mainProgress(pod: Pod, progress: Progress): void {
   for (const status of pod.status?.initContainerStatuses ?? [])
     if (init.includes(status.name)) noteRestarts(status, kept);
   let running = false;
-  // The loop begins with the last container, so that the first one that waits names the reason.
+  // Iterate in reverse, so that the first waiting container determines the reason.
   for (const status of (pod.status?.containerStatuses ?? []).toReversed()) {
     noteRestarts(status, kept);
     const { waiting, terminated, running: runs } = status.state ?? {};

@@ -12,7 +12,7 @@ export interface Printer {
   readonly cells: (object: KubeObject, nowMs: number) => Cell[];
 }
 
-/** Makes a table for a kind whose objects have the shape T. */
+/** Defines the table of a kind whose objects have the type T. */
 export function printer<T>(columns: readonly Column[], cells: (object: T, nowMs: number) => Cell[]): Printer {
   return { columns, cells: cells as Printer['cells'] };
 }
@@ -21,7 +21,7 @@ export function column(name: string, description: string, type: Column['type'] =
   return { name, type, format: '', description, priority: 0 };
 }
 
-/** The column is shown only with `-o wide`. */
+/** Defines a column that is shown only with `-o wide`. */
 export function wide(name: string, description: string, type: Column['type'] = 'string'): Column {
   return { name, type, format: '', description, priority: 1 };
 }
@@ -40,7 +40,7 @@ export function age(object: KubeObject, nowMs: number): string {
   return ageOf(object.metadata?.creationTimestamp, nowMs);
 }
 
-/** Kinds without columns of their own show name and age, as in Kubernetes. */
+/** The default table for kinds without their own columns: name and creation time, as in Kubernetes. */
 export const plain: Printer = printer<KubeObject>(
   [NAME, { ...column('Created At', 'When the object was created.', 'date') }],
   (object) => [nameOf(object), object.metadata?.creationTimestamp ?? '<unknown>'],
@@ -55,13 +55,13 @@ interface Template {
   spec?: Pick<PodSpec, 'containers'>;
 }
 
-/** Containers and images. */
+/** Returns the cells for a template's container names and images. */
 export function containerCells(template: Template | undefined): Cell[] {
   const containers = template?.spec?.containers ?? [];
   return [containers.map(({ name }) => name).join(','), containers.map(({ image }) => image ?? '').join(',')];
 }
 
-/** Containers, images and selector. */
+/** Returns the cells for a template's container names and images, and for the selector. */
 export function templateCells(template: Template | undefined, selector: LabelSelector | undefined): Cell[] {
   return [...containerCells(template), selectorCell(selector)];
 }
@@ -70,7 +70,7 @@ export function selectorCell(selector: LabelSelector | undefined): string {
   return formatLabelSelector(selector) || '<none>';
 }
 
-/** The first few names, and the number of the others. */
+/** Formats the first few names, followed by the number of the others. */
 export function firstOf(all: readonly string[], shownMax: number): string {
   const shown = all.slice(0, shownMax).join(',');
   return all.length > shownMax ? `${shown} + ${all.length - shownMax} more...` : shown;

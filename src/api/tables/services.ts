@@ -3,7 +3,7 @@ import { formatLabels } from '../selectors.ts';
 import type { Endpoints, EndpointSlice, Service } from '../objects/service.ts';
 import { age, AGE, column, NAME, SELECTOR, firstOf, nameOf, printer } from './printer.ts';
 
-/** Names listed before `+ N more...`. */
+/** The maximum number of names listed before `+ N more...`. */
 const LIST_SHOWN_MAX = 3;
 
 export const service = printer<Service>(

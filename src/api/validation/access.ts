@@ -1,4 +1,7 @@
-/** Rules of rbac and certificates. Source: Kubernetes 1.36 pkg/apis/{rbac,certificates}/validation/validation.go. */
+/**
+ * Validation rules for RBAC and certificate kinds. Source: Kubernetes 1.36
+ * pkg/apis/{rbac,certificates}/validation/validation.go.
+ */
 import { deepEqual } from '../object.ts';
 import { isDns1123Subdomain, isPathSegmentName } from '../names.ts';
 import type {
@@ -148,7 +151,7 @@ function isPemRequest(base64: string): boolean {
       /^\s*-----BEGIN CERTIFICATE REQUEST-----\s*([A-Za-z0-9+/=\s]+)-----END CERTIFICATE REQUEST-----\s*$/.exec(text);
     return match !== null && Uint8Array.fromBase64((match[1] ?? '').replaceAll(/\s/g, ''))[0] === 0x30;
   } catch {
-    return false; // The text is no base64, and so no certificate request.
+    return false; // The text is not base64, so it is not a certificate request.
   }
 }
 
@@ -191,7 +194,10 @@ function validateConditions(causes: Causes, request: CertificateSigningRequest):
   }
 }
 
-/** Only a write of `approval` may approve or deny. */
+/**
+ * Validates a status write of a CertificateSigningRequest. Only a write of the `approval` subresource may approve or
+ * deny.
+ */
 export function validateSigningStatus(
   causes: Causes,
   updated: CertificateSigningRequest,
@@ -205,7 +211,7 @@ export function validateSigningStatus(
   }
 }
 
-/** A verdict is final, in writes of `status` and of `approval`. */
+/** Checks that an approval or denial is not changed, in writes of `status` and of `approval`. */
 export function validateVerdict(
   causes: Causes,
   updated: CertificateSigningRequest,

@@ -1,5 +1,5 @@
 /**
- * Static rules for the kinds of admissionregistration.k8s.io. Source: Kubernetes 1.36
+ * Static validation rules for the kinds of admissionregistration.k8s.io. Source: Kubernetes 1.36
  * pkg/apis/admissionregistration/validation.
  */
 import { KEYWORDS } from '../custom/cel-types.ts';
@@ -229,7 +229,7 @@ export function validatePolicyBinding(causes: Causes, binding: ValidatingAdmissi
   }
 }
 
-/** A binding of a MutatingAdmissionPolicy has no further rules. */
+/** Validates a MutatingAdmissionPolicyBinding, which has only the rules common to all bindings. */
 export function validateMutatingBinding(
   causes: Causes,
   binding: { spec?: { policyName?: string; paramRef?: ParamRef; matchResources?: MatchResources } },

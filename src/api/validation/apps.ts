@@ -1,4 +1,4 @@
-/** Rules of Deployments and ReplicaSets. Source: Kubernetes 1.36 pkg/apis/apps/validation/validation.go. */
+/** Validation rules for Deployments and ReplicaSets. Source: Kubernetes 1.36 pkg/apis/apps/validation/validation.go. */
 import { type IntOrString, percentOf } from '../int-or-string.ts';
 import type { PodTemplateSpec } from '../objects/pod.ts';
 import type { LabelSelector } from '../objects/reference.ts';
@@ -31,7 +31,7 @@ export function validateReplicaSet(causes: Causes, replicaSet: ReplicaSet): void
   validateTemplate(causes, 'ReplicaSet', spec?.selector, spec?.template);
 }
 
-/** The selector of a workload never changes, since it finds the workload's objects. */
+/** Checks that a workload's selector is unchanged, since it identifies the workload's objects. */
 export function validateSelectorUpdate(
   causes: Causes,
   updated: { spec?: { selector?: LabelSelector } },
@@ -46,7 +46,7 @@ export function validateSelector(causes: Causes, owner: string, selector: LabelS
     causes.required('spec.selector');
     return;
   }
-  // Kubernetes has this further cause for all workloads but DaemonSets.
+  // Kubernetes reports an additional cause for an invalid selector in all workloads except DaemonSets.
   (owner === 'daemonset' ? validateLabelSelector : validateUsedSelector)(causes, 'spec.selector', selector);
   if (isEmpty(selector)) causes.invalid('spec.selector', selector, `empty selector is invalid for ${owner}`);
 }
@@ -55,7 +55,7 @@ function isEmpty(selector: LabelSelector): boolean {
   return Object.keys(selector.matchLabels ?? {}).length + (selector.matchExpressions?.length ?? 0) === 0;
 }
 
-/** The Pods of these workloads must restart their containers. */
+/** Validates the Pod template of a long-running workload, whose Pods must restart their containers. */
 export function validateTemplate(
   causes: Causes,
   owner: string,
@@ -71,7 +71,7 @@ export function validateTemplate(
   }
 }
 
-/** The selector must match the labels of the template. */
+/** Checks that the selector matches the labels of the template. */
 export function validateTemplateLabels(
   causes: Causes,
   field: string,
@@ -88,7 +88,7 @@ export function validateTemplateLabels(
     return;
   }
   if (isEmpty(selector)) return;
-  // A selector that is wrong in itself has its own cause.
+  // Skip the comparison for an invalid selector, which is reported separately.
   const own = new Causes();
   validateLabelSelector(own, 'spec.selector', selector);
   if (own.list.length === 0 && !labelSelectorMatcher(selector).matches(labels)) {
@@ -123,7 +123,7 @@ function validateStrategy(causes: Causes, spec: Partial<DeploymentSpec>): void {
   }
 }
 
-/** A text that is no percentage counts as 0, as in Kubernetes. */
+/** Returns true if a count or percentage is zero. A string that is not a percentage counts as 0, as in Kubernetes. */
 export function isZero(value: IntOrString | undefined): boolean {
   return value === 0 || (typeof value === 'string' && !(percentOf(value) ?? Number(value)));
 }

@@ -1,4 +1,6 @@
-/** Rules of HorizontalPodAutoscalers. Source: Kubernetes 1.36 pkg/apis/autoscaling/validation/validation.go. */
+/**
+ * Validation rules for HorizontalPodAutoscalers. Source: Kubernetes 1.36 pkg/apis/autoscaling/validation/validation.go.
+ */
 import { hpaToV2 } from '../convert-autoscaling.ts';
 import { isPathSegmentName } from '../names.ts';
 import type { HorizontalPodAutoscaler as AutoscalerV1 } from '../objects/autoscaling-v1.ts';
@@ -48,7 +50,7 @@ function validateReference(causes: Causes, field: string, reference: CrossVersio
   }
 }
 
-/** Of several sources in one metric, the first in this order is validated. */
+/** The source field of each metric type. If a metric has several sources, the first in this order is validated. */
 const SOURCES: Record<string, 'object' | 'pods' | 'resource' | 'containerResource' | 'external'> = {
   Object: 'object',
   External: 'external',

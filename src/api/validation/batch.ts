@@ -1,4 +1,4 @@
-/** Rules of Jobs and CronJobs. Source: Kubernetes 1.36 pkg/apis/batch/validation/validation.go. */
+/** Validation rules for Jobs and CronJobs. Source: Kubernetes 1.36 pkg/apis/batch/validation/validation.go. */
 import { isFault } from '#src/base/fault.ts';
 import { isTimeZone } from '../cron-times.ts';
 import { parseCron } from '../cron.ts';
@@ -35,7 +35,7 @@ export function validateJob(causes: Causes, job: Job): void {
   }
 }
 
-/** The name of each Pod of an indexed Job contains its index. */
+/** Checks that the Pod host names of an indexed Job, which contain the index, are valid DNS labels. */
 function validateHostnames(causes: Causes, { metadata, spec }: Job): void {
   const { completionMode, completions = 0 } = spec ?? ({} as Partial<JobSpec>);
   const name = metadata?.name ?? '';
@@ -44,7 +44,7 @@ function validateHostnames(causes: Causes, { metadata, spec }: Job): void {
   causes.invalid('metadata.name', name, `will not able to create pod with invalid DNS label: ${longest}`);
 }
 
-/** The generated selector must still match this Job only. */
+/** Checks that the generated selector still matches only this Job's Pods. */
 function validateGeneratedSelector(causes: Causes, job: Job): void {
   const uid = job.metadata?.uid ?? '';
   // Without a uid there is nothing to compare with.
@@ -75,7 +75,10 @@ export function validateOwnLabels(
   }
 }
 
-/** For a new Job, and for a changed one that had these labels. */
+/**
+ * Validates the prefixed controller-uid and job-name labels. It applies to a new Job, and to an updated one that had
+ * these labels.
+ */
 export function validatePrefixedLabels(causes: Causes, job: Job): void {
   if (job.spec?.manualSelector !== true && job.spec?.selector !== undefined && job.metadata?.uid)
     validateOwnLabels(causes, job, { uidKey: JOB_UID_LABEL, nameKey: JOB_NAME_LABEL });
@@ -129,7 +132,7 @@ function validateIndexed(causes: Causes, field: string, spec: Partial<JobSpec>):
     validateManyIndexes(causes, field, spec);
 }
 
-/** The status keeps a record of each failed index. */
+/** Limits the failed indexes of a very large Job, because the status records each of them. */
 function validateManyIndexes(causes: Causes, field: string, spec: Partial<JobSpec>): void {
   const many = `completions are above ${COMPLETIONS_MANY} and used with backoff limit per index`;
   if (spec.maxFailedIndexes === undefined) {
@@ -284,7 +287,7 @@ export function validateJobUpdate(causes: Causes, updated: Job, current: Job): v
   causes.unchanged('spec.template', after.template, wanted, null);
 }
 
-/** A suspended Job without Pods may still change the resources and the placement of its Pods. */
+/** Returns true for a suspended Job without Pods, whose Pod resources and scheduling fields may still be changed. */
 function isAtRest({ spec, status }: Job): boolean {
   if (spec?.suspend !== true || (status?.active ?? 0) > 0) return false;
   return status?.startTime === undefined || isConditionTrue(status.conditions, 'Suspended');
@@ -301,7 +304,7 @@ function withAdjustable(template: PodTemplateSpec, from: PodTemplateSpec | undef
   for (const key of ['nodeSelector', 'tolerations', 'schedulingGates'] as const) {
     Object.assign(mixed.spec, { [key]: from.spec[key] });
   }
-  // The Pods to avoid are fixed; the choice of nodes is not.
+  // Only the node affinity may change; Pod affinity and anti-affinity are immutable.
   if (from.spec.affinity !== undefined)
     mixed.spec.affinity = { ...mixed.spec.affinity, nodeAffinity: from.spec.affinity.nodeAffinity } as Affinity;
   else if (Object.keys(mixed.spec.affinity ?? {}).join() === 'nodeAffinity') delete mixed.spec.affinity;

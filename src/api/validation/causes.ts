@@ -6,17 +6,19 @@ import type { StatusCause } from '../api-error.ts';
 import { deepEqual } from '../object.ts';
 import { isQuantity, parseQuantity } from '../quantity.ts';
 
-/** Causes that one refusal names. */
+/** The maximum number of causes in one error. */
 export const CAUSES_MAX = 100;
 
-/** Replaces a value that must not be shown. */
+/** The placeholder for a secret value in a message. */
 export const REDACTED = '<secret contents redacted>';
 
 export class Causes {
   readonly list: StatusCause[] = [];
   readonly #silent = new Set<StatusCause>();
 
-  /** The message does not contain the value, so that two wrong values have the same message. */
+  /**
+   * Returns true if the cause's message omits the value, so that two different invalid values give the same message.
+   */
   isSilent(cause: StatusCause): boolean {
     return this.#silent.has(cause);
   }
@@ -30,12 +32,12 @@ export class Causes {
     this.#add('FieldValueInvalid', field, `Invalid value: ${shown(value)}: ${detail}`, isSilent);
   }
 
-  /** Several fields do not go together; the detail names them. */
+  /** Reports an invalid combination of fields, which the detail names. */
   invalidTogether(field: string, detail: string): void {
     this.#add('FieldValueInvalid', field, `Invalid value: ${detail}`, true);
   }
 
-  /** One cause for each text. */
+  /** Reports one invalid-value cause for each detail. */
   invalidEach(field: string, value: unknown, details: readonly string[]): void {
     for (const detail of details) this.invalid(field, value, detail);
   }
@@ -65,12 +67,12 @@ export class Causes {
     this.#add('FieldValueNotFound', field, `Not found: ${shown(value)}`);
   }
 
-  /** The value has another JSON type than the schema. */
+  /** Reports a value whose JSON type differs from the schema's. */
   typeInvalid(field: string, value: unknown, detail: string): void {
     this.#add('FieldValueTypeInvalid', field, `Invalid value: ${shown(value)}: ${detail}`);
   }
 
-  /** `supported` may have any type. */
+  /** Reports an unsupported value, where the `supported` values may have any type. */
   notSupportedValues(field: string, value: unknown, supported: readonly unknown[]): void {
     const values = supported.map((item) => JSON.stringify(typeof item === 'string' ? item : JSON.stringify(item)));
     this.#add(
@@ -80,7 +82,7 @@ export class Causes {
     );
   }
 
-  /** The result of a rule of a custom resource; without a reason it is an invalid value. */
+  /** Reports a failed rule of a custom resource with the rule's reason; by default as an invalid value. */
   forReason(reason: string | undefined, field: string, value: unknown, detail: string): void {
     if (reason === 'FieldValueRequired') this.required(field, detail);
     else if (reason === 'FieldValueForbidden') this.forbidden(field, detail);

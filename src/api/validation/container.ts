@@ -1,4 +1,4 @@
-/** Rules of a container. Source: Kubernetes 1.36 pkg/apis/core/validation/validation.go. */
+/** Validation rules for a container. Source: Kubernetes 1.36 pkg/apis/core/validation/validation.go. */
 import { isDns1123Label, isEnvVarName, isPortName, isPortNumber, isQualifiedName } from '../names.ts';
 import type {
   Container,
@@ -94,7 +94,7 @@ function validateDevices(
   }
 }
 
-/** KEP-3857. */
+/** Validates `recursiveReadOnly` of a volume mount (KEP-3857). */
 function validateRecursion(
   causes: Causes,
   field: string,

@@ -1,4 +1,7 @@
-/** Rules of the small kinds. Source: Kubernetes 1.36 pkg/apis/{core,coordination}/validation. */
+/**
+ * Validation rules for ConfigMaps, Secrets, Nodes, Leases and Events. Source: Kubernetes 1.36
+ * pkg/apis/{core,coordination}/validation.
+ */
 import { messageOf } from '#src/base/fault.ts';
 import { parseStrictJson } from '#src/base/strict-json.ts';
 import { deepEqual } from '../object.ts';
@@ -10,7 +13,7 @@ import { REDACTED, type Causes } from './causes.ts';
 import { utf8Length } from './metadata.ts';
 import { ACCOUNT_NAME_ANNOTATION, ACCOUNT_TOKEN_TYPE } from '../well-known.ts';
 
-/** The total size of the values in a ConfigMap or a Secret. */
+/** The maximum total size of the values in a ConfigMap or a Secret. */
 export const DATA_BYTES_MAX = 1_048_576;
 
 export function validateConfigMap(causes: Causes, configMap: ConfigMap): void {
@@ -33,7 +36,7 @@ export function validateConfigMapUpdate(causes: Causes, updated: ConfigMap, curr
   validateImmutable(causes, updated, current, ['data', 'binaryData']);
 }
 
-/** `immutable: true` cannot be taken back, and the data cannot change. */
+/** Checks that `immutable: true` is not unset, and that the data of an immutable object is unchanged. */
 function validateImmutable<T extends { immutable?: boolean }>(
   causes: Causes,
   updated: T,
@@ -52,7 +55,7 @@ function base64Bytes(text: string): number {
   return Math.floor((length * 3) / 4);
 }
 
-/** A Map, since the type is a text of the user and may be `__proto__`. */
+/** The keys that each Secret type requires. It is a Map, since the type is user input and may be `__proto__`. */
 const REQUIRED_KEYS: ReadonlyMap<string, readonly string[]> = new Map([
   ['kubernetes.io/dockercfg', ['.dockercfg']],
   ['kubernetes.io/dockerconfigjson', ['.dockerconfigjson']],
@@ -87,7 +90,7 @@ export function validateSecret(causes: Causes, secret: Secret): void {
   }
 }
 
-/** The message shows nothing of the content. */
+/** Checks that a Secret value is a JSON object. The message reveals nothing of the content. */
 function validateJsonObject(causes: Causes, field: string, base64: string): void {
   let problem: string | undefined;
   try {
@@ -120,8 +123,8 @@ export function validateNode(causes: Causes, node: Node): void {
 
 export function validateNodeUpdate(causes: Causes, updated: Node, current: Node): void {
   const before = current.spec?.podCIDR || current.spec?.podCIDRs?.[0];
-  // The range of the second IP family depends on a setting of the node and may change; the first address of a Pod does not
-  // depend on it.
+  // Only the first range is immutable. The range of the second IP family depends on a node setting and may change,
+  // since a Pod's primary address does not depend on it.
   if (before !== undefined && updated.spec?.podCIDRs?.[0] !== before) {
     causes.forbidden('spec.podCIDRs', 'node updates may not change podCIDR except from "" to valid');
   }

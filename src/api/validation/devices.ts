@@ -1,4 +1,7 @@
-/** Rules of resource.k8s.io/v1. Source: Kubernetes 1.36 pkg/apis/resource/validation. The registry checks the CEL selectors. */
+/**
+ * Validation rules for resource.k8s.io/v1. Source: Kubernetes 1.36 pkg/apis/resource/validation. The registry checks
+ * the CEL selectors.
+ */
 import { deepEqual } from '../object.ts';
 import { isDns1123Label, isDns1123Subdomain } from '../names.ts';
 import type {
@@ -214,7 +217,7 @@ function validateConfigs(causes: Causes, field: string, configs: readonly Device
   }
 }
 
-/** `gpu`, or `gpu/large` for one of several alternatives. */
+/** Returns the names of a claim's requests, such as `gpu`, and of their alternatives, such as `gpu/large`. */
 function namesOf({ requests = [] }: DeviceClaim): Set<string> {
   return new Set(
     requests.flatMap(({ name, firstAvailable = [] }) => [name, ...firstAvailable.map((one) => `${name}/${one.name}`)]),

@@ -1,20 +1,23 @@
-/** Rules of references from a Pod to its own fields. Source: Kubernetes 1.36 pkg/apis/core/validation/validation.go. */
+/**
+ * Validation rules for the downward API, a Pod's references to its own fields. Source: Kubernetes 1.36
+ * pkg/apis/core/validation/validation.go.
+ */
 import { isQualifiedName } from '../names.ts';
 import type { ObjectFieldSelector, ResourceFieldSelector } from '../objects/volume.ts';
 import type { Causes } from './causes.ts';
 
-/** Fields that variables may have. */
+/** The Pod fields that environment variables may reference. */
 export const ENV_FIELDS = [
   ...['metadata.name', 'metadata.namespace', 'metadata.uid', 'spec.nodeName', 'spec.serviceAccountName'],
   ...['status.hostIP', 'status.hostIPs', 'status.podIP', 'status.podIPs'],
 ];
-/** Fields that files may have. */
+/** The Pod fields that downward API volume files may reference. */
 export const FILE_FIELDS = [
   ...['metadata.annotations', 'metadata.labels', 'metadata.name', 'metadata.namespace', 'metadata.uid'],
 ];
-/** All that the API converts, whether it can be used or not. */
+/** All field paths that the API recognises, whether or not they can be used. */
 const KNOWN = new Set([...ENV_FIELDS, ...FILE_FIELDS, 'spec.restartPolicy', 'spec.schedulerName', 'status.phase']);
-/** The name of a field in old manifests. */
+/** Maps legacy field paths from old manifests to their current names. */
 const OLD_NAMES: Readonly<Record<string, string>> = { 'spec.host': 'spec.nodeName' };
 const WITH_KEYS = ['metadata.annotations', 'metadata.labels'];
 
@@ -50,7 +53,7 @@ export function validateFieldRef(
   }
 }
 
-/** `isFile`: a volume belongs to no container, so the reference must name one. */
+/** Validates a resourceFieldRef. With `isFile` it must name a container, since a volume belongs to none. */
 export function validateResourceFieldRef(
   causes: Causes,
   field: string,

@@ -1,4 +1,4 @@
-/** Rules of ephemeral containers. Source: Kubernetes 1.36 pkg/apis/core/validation/validation.go. */
+/** Validation rules for ephemeral containers. Source: Kubernetes 1.36 pkg/apis/core/validation/validation.go. */
 import { deepEqual } from '../object.ts';
 import type { EphemeralContainer } from '../objects/container.ts';
 import type { Pod, PodSpec } from '../objects/pod.ts';
@@ -31,7 +31,7 @@ export function validateEphemeralContainers(causes: Causes, field: string, spec:
   }
 }
 
-/** Defaulting leaves an empty `resources`, which does not count as a setting. */
+/** Returns true if a field is set. The empty `resources` that defaulting leaves does not count. */
 function isSet(container: EphemeralContainer, key: (typeof FORBIDDEN)[number]): boolean {
   const value: unknown = container[key];
   if (value === undefined || value === '') return false;

@@ -1,4 +1,4 @@
-/** Rules of flow control. Source: Kubernetes 1.36 pkg/apis/flowcontrol/validation/validation.go. */
+/** Validation rules for flow control. Source: Kubernetes 1.36 pkg/apis/flowcontrol/validation/validation.go. */
 import { isPathSegmentName } from '../names.ts';
 import type {
   FlowSchema,

@@ -1,17 +1,17 @@
-/** Rules of ObjectMeta. Source: apimachinery pkg/api/validation/objectmeta.go 1.36. */
+/** Validation rules for ObjectMeta. Source: apimachinery pkg/api/validation/objectmeta.go 1.36. */
 import type { Kind } from '../kind.ts';
 import { type ObjectMeta, type OwnerReference } from '../object.ts';
 import { isDns1123Label, isDns1123Subdomain, isLabelValue, isPathSegmentName, isQualifiedName } from '../names.ts';
 import type { LabelSelector } from '../objects/reference.ts';
 import type { Causes } from './causes.ts';
 
-/** The total size of all annotations, keys and values. */
+/** The maximum total size of an object's annotations, counting keys and values. */
 export const ANNOTATIONS_BYTES_MAX = 262_144;
 
 const STANDARD_FINALIZERS = ['kubernetes', 'orphan', 'foregroundDeletion'];
 
 type NameRule = (name: string) => string[];
-/** Rules for names by apiVersion and kind; other names are DNS subdomains. */
+/** The name rules, keyed by apiVersion and kind. Names of other kinds must be DNS subdomains. */
 const NAME_RULES: Record<string, NameRule> = {
   'v1 Namespace': isDns1123Label,
   'v1 Service': isDns1123Label,
@@ -21,7 +21,7 @@ const NAME_RULES: Record<string, NameRule> = {
   'rbac.authorization.k8s.io/v1 RoleBinding': isPathSegmentName,
   'rbac.authorization.k8s.io/v1 ClusterRole': isPathSegmentName,
   'rbac.authorization.k8s.io/v1 ClusterRoleBinding': isPathSegmentName,
-  // The name is an address, which has a rule of its own.
+  // The name is an IP address, which a separate rule validates.
   'networking.k8s.io/v1 IPAddress': () => [],
 };
 
@@ -71,7 +71,7 @@ export function validateAnnotations(
   if (bytes > ANNOTATIONS_BYTES_MAX) causes.tooLong(field, ANNOTATIONS_BYTES_MAX);
 }
 
-/** The size in UTF-8, without encoding the text. */
+/** Returns a string's length in UTF-8 bytes, without encoding it. */
 export function utf8Length(text: string): number {
   let bytes = text.length;
   for (let at = 0; at < text.length; at += 1) {
@@ -87,7 +87,9 @@ export function utf8Length(text: string): number {
   return bytes;
 }
 
-/** Only the kinds of Kubernetes itself require qualified names for finalizers. */
+/**
+ * The API group of CustomResourceDefinitions. Only Kubernetes' built-in kinds require qualified names for finalizers.
+ */
 const DEFINITIONS_GROUP = 'apiextensions.k8s.io';
 
 function validateFinalizers(causes: Causes, finalizers: readonly string[] | undefined, qualified: boolean): void {
@@ -123,7 +125,7 @@ function validateOwnerReferences(causes: Causes, references: readonly OwnerRefer
   }
 }
 
-/** Fields of the server, and fields that can be set only once. */
+/** Checks that an update leaves server-set and write-once metadata fields unchanged. */
 export function validateMetadataUpdate(causes: Causes, updated: ObjectMeta, current: ObjectMeta): void {
   for (const key of ['name', 'namespace', 'uid', 'creationTimestamp'] as const) {
     causes.unchanged(`metadata.${key}`, updated[key], current[key], '');
@@ -143,13 +145,16 @@ export function validateMetadataUpdate(causes: Causes, updated: ObjectMeta, curr
   }
 }
 
-/** Rules of label selectors. Source: apimachinery pkg/apis/meta/v1/validation 1.36. */
+/** Validates a label selector. Source: apimachinery pkg/apis/meta/v1/validation 1.36. */
 export function validateLabelSelector(causes: Causes, field: string, selector: LabelSelector): void {
   validateLabels(causes, `${field}.matchLabels`, selector.matchLabels);
   validateRequirements(causes, `${field}.matchExpressions`, selector.matchExpressions);
 }
 
-/** For a selector that a controller must be able to use: Kubernetes also refuses it as a whole. */
+/**
+ * Validates a selector that a controller must be able to use. Like Kubernetes, it adds a cause for the selector as a
+ * whole.
+ */
 export function validateUsedSelector(causes: Causes, field: string, selector: LabelSelector): void {
   const before = causes.list.length;
   validateLabelSelector(causes, field, selector);

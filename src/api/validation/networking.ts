@@ -1,4 +1,4 @@
-/** Rules of networking.k8s.io. Source: Kubernetes 1.36 pkg/apis/networking/validation/validation.go. */
+/** Validation rules for networking.k8s.io. Source: Kubernetes 1.36 pkg/apis/networking/validation/validation.go. */
 import { isCidr, isWithin, parseCidr } from '../cidr.ts';
 import {
   isDns1123Label,
@@ -53,7 +53,10 @@ export function validateIngress(causes: Causes, ingress: Ingress): void {
   }
 }
 
-/** This applies only to new objects: stored ones with both fields stay valid. */
+/**
+ * Checks that the ingress class annotation agrees with spec.ingressClassName. It applies only to new objects; stored
+ * ones with both stay valid.
+ */
 export function validateIngressClassAnnotation(causes: Causes, ingress: Ingress): void {
   const annotation = ingress.metadata?.annotations?.[INGRESS_CLASS_ANNOTATION];
   const { ingressClassName } = ingress.spec ?? {};

@@ -1,4 +1,7 @@
-/** Rules of PodSpec, in a Pod and in a template. Source: Kubernetes 1.36 pkg/apis/core/validation/validation.go. */
+/**
+ * Validation rules for PodSpec, in a Pod and in a template. Source: Kubernetes 1.36
+ * pkg/apis/core/validation/validation.go.
+ */
 import { deepCopy, deepEqual } from '../object.ts';
 import { isDns1123Label, isDns1123Subdomain, isLabelValue, isQualifiedName, isIp, isSysctlName } from '../names.ts';
 import type {
@@ -24,7 +27,10 @@ const UPDATABLE =
   '`spec.activeDeadlineSeconds`,`spec.tolerations` (only additions to existing tolerations),' +
   '`spec.terminationGracePeriodSeconds` (allow it to be set to 1 if it was previously negative)';
 
-/** A template may have a blank image, which a webhook or another controller replaces. */
+/**
+ * Validates a Pod. Its images are checked only here, because a template may have a blank image that a webhook or
+ * another controller replaces.
+ */
 export function validatePod(causes: Causes, { spec }: Pod): void {
   validatePodSpec(causes, 'spec', spec);
   for (const group of ['containers', 'initContainers', 'ephemeralContainers'] as const)
@@ -33,7 +39,7 @@ export function validatePod(causes: Causes, { spec }: Pod): void {
         causes.invalid(`spec.${group}[${index}].image`, image, 'must not have leading or trailing whitespace');
 }
 
-/** `claims` are names of volumes that the Pod gets without an entry in its spec. */
+/** Validates a PodSpec. `claims` names the volumes that the Pod gets without an entry in its spec. */
 export function validatePodSpec(
   causes: Causes,
   field: string,
@@ -126,7 +132,8 @@ export function validateToleration(causes: Causes, field: string, toleration: To
       'operator must be Exists when `key` is empty, which means "match all values and all keys"',
     );
   }
-  // Stored templates may have Gt and Lt, and their Pods must still be created. fields/pods.ts refuses new ones.
+  // Accept Gt and Lt here, since stored templates may have them and their Pods must still be created. fields/pods.ts
+  // rejects new ones.
   causes.oneOf(`${field}.operator`, operator, ['Equal', 'Exists', 'Gt', 'Lt']);
   if (operator === 'Equal') causes.invalidEach(`${field}.operator`, value, isLabelValue(value));
   if (operator === 'Exists' && value !== '') {
@@ -148,7 +155,7 @@ function validateSpread(causes: Causes, field: string, constraint: TopologySprea
   causes.oneOf(`${field}.whenUnsatisfiable`, constraint.whenUnsatisfiable ?? '', ['DoNotSchedule', 'ScheduleAnyway']);
 }
 
-/** Nearly all of a Pod's spec is immutable. */
+/** Validates a Pod update. Nearly all of a Pod's spec is immutable. */
 export function validatePodUpdate(causes: Causes, updated: Pod, current: Pod): void {
   if (updated.spec === undefined || current.spec === undefined) return;
   const before = current.spec;
@@ -186,7 +193,10 @@ export function validatePodUpdate(causes: Causes, updated: Pod, current: Pod): v
 
 const isGated = (spec: PodSpec): boolean => (spec.schedulingGates ?? []).length > 0;
 
-/** A Pod with scheduling gates has no node yet, so its choice of nodes may become narrower (KEP-3838). */
+/**
+ * Checks that an update only narrows the choice of nodes. That is allowed for a Pod with scheduling gates, which has no
+ * node yet (KEP-3838).
+ */
 function validateNarrowing(causes: Causes, after: PodSpec, before: PodSpec): void {
   if (Object.entries(before.nodeSelector ?? {}).some(([key, value]) => after.nodeSelector?.[key] !== value)) {
     const text = 'only additions to spec.nodeSelector are allowed (no mutations or deletions)';
@@ -196,7 +206,7 @@ function validateNarrowing(causes: Causes, after: PodSpec, before: PodSpec): voi
   const terms = termsOf(after);
   const oldTerms = termsOf(before);
   const field = `spec.affinity.nodeAffinity.${REQUIRED}.nodeSelectorTerms`;
-  // Terms are alternatives: one more would allow more nodes.
+  // Terms are alternatives, so adding one would allow more nodes.
   if (oldTerms.length > 0 && terms.length !== oldTerms.length) {
     causes.invalid(field, terms, 'no additions/deletions to non-empty NodeSelectorTerms list are allowed');
     return;
@@ -209,12 +219,12 @@ function validateNarrowing(causes: Causes, after: PodSpec, before: PodSpec): voi
   }
 }
 
-/** A toleration without its seconds, which may change. */
+/** Returns a key for a toleration that ignores tolerationSeconds, which may change. */
 function tolerationIdentity({ key, operator, value, effect }: Toleration): string {
   return JSON.stringify([key, operator, value, effect]);
 }
 
-/** `spec` with the mutable fields of `before`. */
+/** Returns `spec` with its mutable fields reset to those of `before`. */
 function fixedPart(spec: PodSpec, before: PodSpec): PodSpec {
   const part = deepCopy(spec);
   for (const group of ['containers', 'initContainers'] as const) {
@@ -238,7 +248,10 @@ function fixedPart(spec: PodSpec, before: PodSpec): PodSpec {
 const NAMESERVERS_MAX = 3;
 const SEARCHES_MAX = 32;
 
-/** Names in the spec of a Pod that no object can have. The user learns of the mistake at once, not when the Pod starts. */
+/**
+ * Rejects names in a Pod's spec that can never be valid, so that the user finds out at once rather than when the Pod
+ * starts.
+ */
 function validatePodNames(causes: Causes, field: string, pod: Partial<PodSpec>): void {
   validateSysctls(causes, `${field}.securityContext.sysctls`, pod.securityContext?.sysctls ?? []);
   validateDnsConfig(causes, `${field}.dnsConfig`, pod.dnsConfig ?? {});
@@ -282,7 +295,8 @@ function validateDnsConfig(causes: Causes, field: string, config: NonNullable<Po
     causes.invalid(`${field}.searches`, searches, `must not have more than ${SEARCHES_MAX} search paths`);
   }
   for (const [index, search] of searches.entries()) {
-    // Underscores and the root are in use, although no host name has them (allowed since Kubernetes 1.34).
+    // Search domains may contain underscores or be the root, although host names may not (allowed since Kubernetes
+    // 1.34).
     const name = search.replace(/\.$/, '').replaceAll('_', 'x');
     if (search !== '.') causes.invalidEach(`${field}.searches[${index}]`, search, isDns1123Subdomain(name));
   }
@@ -294,7 +308,10 @@ const MODE = 'must be a number between 0 and 0777 (octal), both inclusive';
 const TOKEN_SECONDS_MIN = 600;
 const TOKEN_SECONDS_MAX = 2 ** 32;
 
-/** Rules of volumes that are made of objects and fields. Source: Kubernetes 1.36 pkg/apis/core/validation/validation.go. */
+/**
+ * Validates volumes that project objects and fields into files. Source: Kubernetes 1.36
+ * pkg/apis/core/validation/validation.go.
+ */
 function validateVolumeFiles(causes: Causes, field: string, volume: Volume): void {
   for (const key of ['secret', 'configMap', 'downwardAPI', 'projected'] as const) {
     validateMode(causes, `${field}.${key}.defaultMode`, volume[key]?.defaultMode);
@@ -332,7 +349,7 @@ function validateItems(causes: Causes, field: string, items: readonly KeyToPath[
   }
 }
 
-/** Kubernetes' messages do not say which item it is. */
+/** Validates a downward API item. As in Kubernetes, the messages do not give the item's index. */
 function validateField(causes: Causes, field: string, item: DownwardAPIVolumeFile): void {
   validatePath(causes, `${field}.path`, item.path);
   const { fieldRef, resourceFieldRef, mode } = item;
@@ -349,7 +366,7 @@ function validateMode(causes: Causes, field: string, mode: number | undefined): 
   if (mode !== undefined && (mode < 0 || mode > 0o777)) causes.invalid(field, mode, MODE);
 }
 
-/** A file is inside its volume, and names that begin with two dots are the kubelet's. */
+/** Checks that a file path stays inside its volume and does not begin with two dots, which the kubelet reserves. */
 function validatePath(causes: Causes, field: string, path: string | undefined): void {
   if (!path) {
     causes.required(field);
@@ -363,7 +380,9 @@ function validatePath(causes: Causes, field: string, path: string | undefined): 
 const REQUIRED = 'requiredDuringSchedulingIgnoredDuringExecution';
 const PREFERRED = 'preferredDuringSchedulingIgnoredDuringExecution';
 
-/** Rules of affinity, which the scheduler relies on. Source: Kubernetes 1.36 pkg/apis/core/validation/validation.go. */
+/**
+ * Validates affinity, which the scheduler relies on. Source: Kubernetes 1.36 pkg/apis/core/validation/validation.go.
+ */
 function validateAffinity(causes: Causes, field: string, affinity: Affinity | undefined): void {
   const node = affinity?.nodeAffinity;
   const required = node?.requiredDuringSchedulingIgnoredDuringExecution;

@@ -1,4 +1,7 @@
-/** Rules of budgets, quotas, limits and classes. Source: Kubernetes 1.36 pkg/apis/{policy,core,scheduling,node}/validation. */
+/**
+ * Validation rules for disruption budgets, quotas, limit ranges and classes. Source: Kubernetes 1.36
+ * pkg/apis/{policy,core,scheduling,node}/validation.
+ */
 import { deepEqual } from '../object.ts';
 import { isDns1123Label, isQualifiedName } from '../names.ts';
 import type {
@@ -27,7 +30,7 @@ export function validateDisruptionBudget(causes: Causes, object: PodDisruptionBu
   if (spec.selector !== undefined) validateLabelSelector(causes, 'spec.selector', spec.selector);
 }
 
-/** Names without a prefix that a quota may use. */
+/** The unprefixed resource names that a ResourceQuota may use. */
 const QUOTA_RESOURCES: ReadonlySet<string> = new Set([
   'cpu',
   'memory',

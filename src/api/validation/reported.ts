@@ -1,18 +1,21 @@
 /**
- * Turns the causes that the rules found into those that Kubernetes reports, since programs match on `field` and `reason`. The rules
- * name a field as the request has it. Kubernetes often names a parent, or a field of its internal types, some with typing errors;
- * the message then ends with `(at PATH)`. Source: the answers of kube-apiserver 1.34.
+ * Rewrites validation causes into those that Kubernetes reports, since programs match on `field` and `reason`. The
+ * rules name a field as it appears in the request. Kubernetes often names a parent, or a field of its internal types,
+ * sometimes misspelled; the message then ends with `(at PATH)`. Source: the responses of kube-apiserver 1.34.
  */
 import type { StatusCause } from '../api-error.ts';
 import type { Definition } from '../custom/definition.ts';
 import { deepEqual } from '../object.ts';
 
-/** In a path, `[]` matches a position in a list. `only` is tried on the message, which starts with the reason. */
+/**
+ * A rewrite of a field path. In `path`, `[]` matches any list index. `only` restricts it to matching messages, which
+ * start with the reason.
+ */
 type Rename = readonly [path: string, reported: string, only?: RegExp];
 
 const IMMUTABLE = /field is immutable/;
 
-/** Pods and their volumes occur in many kinds. */
+/** The path rewrites that apply to every kind, because Pods and their volumes occur in many kinds. */
 const IN_ANY_KIND: readonly Rename[] = [
   ['(DuringExecution[](?:.podAffinityTerm)?).namespaces[]$', '$1.namespace'],
   ['.httpHeaders[].name$', '.httpHeaders'],
@@ -43,7 +46,7 @@ const IN_ANY_KIND: readonly Rename[] = [
   ['(.devices.requests[]).exactly.adminAccess$', '$1.adminAccess'],
 ];
 
-/** By group and kind. */
+/** The path rewrites for individual kinds, keyed by group and kind. */
 const BY_KIND: Readonly<Record<string, readonly Rename[]>> = {
   '/Namespace': [
     ['^spec.finalizers[]$', 'spec.finalizers'],
@@ -91,7 +94,10 @@ const BY_KIND: Readonly<Record<string, readonly Rename[]>> = {
   'storage.k8s.io/StorageClass': [['^(allowedTopologies[])$', '$1.matchLabelExpressions']],
 };
 
-/** By group and kind: while a cause matches the first (as `field: message`), other causes whose field matches the second are left out. */
+/**
+ * Causes that suppress others, keyed by group and kind. If a cause matches the first pattern (as `field: message`),
+ * other causes whose field matches the second are omitted.
+ */
 const HIDES: Readonly<Record<string, readonly (readonly [cause: RegExp, hidden: RegExp])[]>> = {
   '/Service': [
     [/^spec\.clusterIPs: Forbidden/, /^spec\.clusterIPs/],
@@ -111,10 +117,13 @@ const HIDES: Readonly<Record<string, readonly (readonly [cause: RegExp, hidden: 
   'scheduling.k8s.io/PriorityClass': [[/^preemptionPolicy: .*immutable/, /^preemptionPolicy$/]],
 };
 
-/** A part that must be removed as a whole: what is wrong inside it does not matter. */
+/** Matches the error for a part that must be removed entirely, so that errors inside that part are irrelevant. */
 const SURPLUS = /^Forbidden: may not (?:specify more than 1 \w+ type|be specified in the context of inline volumes)$/;
 
-/** `kind` is the group and kind of a built-in kind. `object` is needed for definitions only. */
+/**
+ * Rewrites causes as Kubernetes reports them. `kind` is the group and kind of a built-in kind. `object` is needed only
+ * for CustomResourceDefinitions.
+ */
 export function asReported(kind: string, causes: readonly StatusCause[], object?: object): StatusCause[] {
   const renames = [...sharedByVersions(kind, object), ...(BY_KIND[kind] ?? []), ...IN_ANY_KIND];
   return withoutHidden(kind, causes).map((cause) => {
@@ -154,7 +163,10 @@ const SHARED = {
   selectableFields: 'selectableFields',
 } as const;
 
-/** What is equal in all versions of a definition is reported as a field of its spec. */
+/**
+ * Returns the rewrites for settings that are equal in all versions of a definition, which Kubernetes reports as fields
+ * of its spec.
+ */
 function sharedByVersions(kind: string, object: object | undefined): Rename[] {
   if (kind !== 'apiextensions.k8s.io/CustomResourceDefinition') return [];
   const versions = (object as Partial<Definition> | undefined)?.spec?.versions ?? [];

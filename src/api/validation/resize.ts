@@ -1,4 +1,7 @@
-/** Rules of pods/resize: cpu and memory of containers may change, nothing else. Source: Kubernetes 1.36 validation.go, ValidatePodResize. */
+/**
+ * Validation rules for pods/resize: only the cpu and memory of containers may change. Source: Kubernetes 1.36
+ * validation.go, ValidatePodResize.
+ */
 import { deepEqual } from '../object.ts';
 import type { Container } from '../objects/container.ts';
 import type { Pod } from '../objects/pod.ts';
@@ -45,13 +48,15 @@ function judgeContainer(
   }
 }
 
-/** A kubelet that supports resizing reports the resources of its running containers. */
+/**
+ * Returns true if the Pod's kubelet supports resizing, which it shows by reporting the resources of running containers.
+ */
 function isSupported({ status }: Pod): boolean {
   const running = (status?.containerStatuses ?? []).find(({ state }) => state?.running !== undefined);
   return running === undefined || running.resources !== undefined;
 }
 
-/** The stored spec with only the resources and resize policies of the sent one, container by container. */
+/** Returns the stored spec with each container's resources and resize policies taken from the requested spec. */
 export function resizedSpec(current: Pod['spec'], wanted: Pod['spec']): Pod['spec'] {
   const spec = { containers: [], ...current };
   for (const group of GROUPS) {

@@ -1,4 +1,4 @@
-/** Assigns the rules to kinds. For a kind without rules only the metadata is checked. */
+/** Assigns the validation rules to kinds. For a kind without rules only the metadata is checked. */
 import type { Kind } from '../kind.ts';
 import type { KubeObject } from '../object.ts';
 import type { Ingress } from '../objects/networking.ts';
@@ -25,7 +25,7 @@ export interface KindRules {
   readonly always?: (causes: Causes, object: never) => void;
   readonly create?: (causes: Causes, object: never) => void;
   readonly update?: (causes: Causes, updated: never, current: never) => void;
-  /** Subresources whose writes are checked; for others only the metadata is. */
+  /** The validators for subresource writes. For other subresources only the metadata is checked. */
   readonly status?: (causes: Causes, updated: never, current: never) => void;
   readonly approval?: (causes: Causes, updated: never, current: never) => void;
 }
@@ -148,7 +148,7 @@ export const KIND_RULES: Record<string, KindRules> = {
   },
 };
 
-/** The rules with a type that fits any object: the kind decides which rules an object meets. */
+/** `KindRules` typed to accept any object, since the lookup by kind guarantees the right type. */
 interface RulesOfKind {
   readonly always?: (causes: Causes, object: KubeObject) => void;
   readonly create?: (causes: Causes, object: KubeObject) => void;

@@ -1,4 +1,7 @@
-/** Rules of Services, Endpoints and EndpointSlices. Source: Kubernetes 1.36 pkg/apis/{core,discovery}/validation. */
+/**
+ * Validation rules for Services, Endpoints and EndpointSlices. Source: Kubernetes 1.36
+ * pkg/apis/{core,discovery}/validation.
+ */
 import { isCidr, specialRangeOf } from '../cidr.ts';
 import { isDns1123Label, isDns1123Subdomain, isIp, isIpv4, isIpv6, isPortName, isPortNumber } from '../names.ts';
 import { deepEqual } from '../object.ts';
@@ -69,7 +72,7 @@ export function validateService(causes: Causes, service: Service): void {
   for (const [index, ip] of (spec.externalIPs ?? []).entries()) {
     const special = specialRangeOf(ip);
     causes.invalidEach(`spec.externalIPs[${index}]`, ip, isIp(ip));
-    // Such an address would redirect packets of programs on every node.
+    // A special address such as loopback would redirect the packets of programs on every node.
     if (special !== undefined) causes.invalid(`spec.externalIPs[${index}]`, ip, `may not be ${special}`);
   }
   for (const [index, range] of (spec.loadBalancerSourceRanges ?? []).entries()) {
@@ -125,7 +128,7 @@ function validateServicePorts(causes: Causes, ports: readonly ServicePort[], typ
   }
 }
 
-/** A ClusterIP cannot change while the type of the Service needs one. */
+/** Validates a Service update. A ClusterIP cannot change while the Service's type needs one. */
 export function validateServiceUpdate(causes: Causes, updated: Service, current: Service): void {
   const areBalancers = [updated, current].every(({ spec }) => spec?.type === 'LoadBalancer');
   if (areBalancers && updated.spec?.loadBalancerClass !== current.spec?.loadBalancerClass)
@@ -143,7 +146,7 @@ export function validateServiceUpdate(causes: Causes, updated: Service, current:
     causes.invalid('spec.clusterIPs[1]', updated.spec?.clusterIPs, 'may not change once set');
 }
 
-/** The status of a load balancer becomes packet rules on every node. */
+/** Validates a Service's load balancer status, which becomes packet rules on every node. */
 export function validateServiceStatus(causes: Causes, updated: Service, current: Service): void {
   const ingress = updated.status?.loadBalancer?.ingress ?? [];
   if (ingress.length === 0 || deepEqual(ingress, current.status?.loadBalancer?.ingress)) return;

@@ -1,4 +1,7 @@
-/** Rules of volumes and storage.k8s.io. Source: Kubernetes 1.36 pkg/apis/{core,storage}/validation/validation.go. */
+/**
+ * Validation rules for volumes and storage.k8s.io. Source: Kubernetes 1.36
+ * pkg/apis/{core,storage}/validation/validation.go.
+ */
 import { deepCopy, deepEqual } from '../object.ts';
 import { isDns1123Subdomain, isQualifiedName } from '../names.ts';
 import type { PersistentVolumeClaimSpec } from '../objects/volume.ts';
@@ -71,7 +74,8 @@ export function validateClaimUpdate(
   const before = current.spec ?? {};
   const kept: Partial<PersistentVolumeClaimSpec> = { ...after };
   const was: Partial<PersistentVolumeClaimSpec> = { ...before };
-  // Binding sets the name of the volume, and a claim from before there was a default class may get one later.
+  // Both fields may be set once: binding sets volumeName, and a claim created before there was a default class may get
+  // one later.
   if (before.volumeName === undefined) delete kept.volumeName;
   if (before.storageClassName === undefined) delete kept.storageClassName;
   if (current.status?.phase === 'Bound') {
@@ -151,7 +155,10 @@ const SUCCESSORS = new Map([
   ['beta.kubernetes.io/os', 'kubernetes.io/os'],
 ]);
 
-/** A deprecated label may be replaced by its successor. */
+/**
+ * Returns true if a volume's node affinity is unchanged. Replacing a deprecated label by its successor does not count
+ * as a change.
+ */
 function isSameAffinity(
   { nodeAffinity: after }: PersistentVolumeSpec,
   { nodeAffinity }: PersistentVolumeSpec,

@@ -1,4 +1,4 @@
-/** Values and small tests that the rules of several kinds share. */
+/** Constants and small predicates that the validation rules of several kinds share. */
 import { isQuantity, parseQuantity } from '../quantity.ts';
 
 export const PROTOCOLS = ['SCTP', 'TCP', 'UDP'];
@@ -8,11 +8,11 @@ export const CONTAINER_RESOURCE = /^(?:cpu|memory|ephemeral-storage|hugepages-.+
 
 export const isSelectorOperator = (operator: string): boolean => /^(?:In|NotIn|Exists|DoesNotExist)$/.test(operator);
 
-/** A resource of a device plug-in or a driver. */
+/** Returns true for an extended resource, which a device plugin or a driver provides. */
 export const isExtendedResource = (name: string): boolean => name.includes('/') && !name.includes('kubernetes.io/');
 
 export const hasFraction = (amount: string): boolean =>
   isQuantity(amount) && parseQuantity(amount).nano % 1_000_000_000n !== 0n;
 
-/** The path stays below the folder that it starts from. */
+/** Returns true for a relative path that stays below its starting folder. */
 export const isLocalPath = (path: string): boolean => !path.startsWith('/') && !path.split('/').includes('..');

@@ -1,4 +1,7 @@
-/** A volume has exactly one source. Of several, the first in these orders counts, as in Kubernetes. */
+/**
+ * The volume source fields, in Kubernetes' order of precedence. A volume must have exactly one source; of several, the
+ * first counts.
+ */
 import type { Causes } from './causes.ts';
 
 export const POD_SOURCES =
@@ -11,7 +14,7 @@ export const PERSISTENT_SOURCES =
     ' ',
   );
 
-/** Returns the source that counts. */
+/** Checks that a volume has exactly one source, and returns the source that counts. */
 export function validateOneSource(
   causes: Causes,
   field: string,

@@ -1,5 +1,5 @@
 /**
- * The address and the review versions of webhooks, for admission and conversion. Source: Kubernetes 1.36
+ * Validation rules for the address and review versions of admission and conversion webhooks. Source: Kubernetes 1.36
  * apiserver/pkg/util/webhook.
  */
 import { isDns1035Label, isDns1123Subdomain } from '../names.ts';
@@ -36,7 +36,7 @@ export function validateClientConfig(causes: Causes, field: string, config: Webh
   validatePath(causes, `${field}.service.path`, service.path ?? '');
 }
 
-/** An empty path means the root: Go clients send it for an omitted path. */
+/** Validates a webhook's service path. An empty path means the root, since Go clients send it for an omitted path. */
 function validatePath(causes: Causes, field: string, path: string): void {
   if (path === '' || path === '/') return;
   if (!path.startsWith('/')) {

@@ -1,4 +1,7 @@
-/** Rules of StatefulSets, DaemonSets and core's workloads. Source: Kubernetes 1.36 pkg/apis/{apps,core}/validation. */
+/**
+ * Validation rules for StatefulSets, DaemonSets and the core group's workloads. Source: Kubernetes 1.36
+ * pkg/apis/{apps,core}/validation.
+ */
 import { deepEqual } from '../object.ts';
 import { isDns1123Label } from '../names.ts';
 import type {

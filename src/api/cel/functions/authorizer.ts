@@ -1,8 +1,11 @@
-/** `authorizer.group('apps').resource('deployments').check('create').allowed()`: builds the question; the caller answers it. */
+/**
+ * The CEL authorizer library, as in `authorizer.group('apps').resource('deployments').check('create').allowed()`. It
+ * builds the authorization request, and the caller decides it.
+ */
 import type { Definitions } from '../library.ts';
 import { Opaque, type CelValue } from '../values.ts';
 
-/** The question of a check. `path` is for paths that are no resources. */
+/** The attributes of an authorization check. `path` is set for non-resource URLs. */
 export interface AuthorizationQuestion {
   readonly user?: { readonly serviceAccount: { readonly namespace: string; readonly name: string } };
   readonly verb: string;
@@ -16,7 +19,7 @@ export interface AuthorizationQuestion {
   readonly labelSelector?: string;
 }
 
-/** Answers synchronously, from the local state. */
+/** Decides authorization checks synchronously, from local state. */
 export interface Authorizer {
   decide(question: AuthorizationQuestion): {
     readonly allowed: boolean;
@@ -69,7 +72,7 @@ const PATH = 'kubernetes.authorization.PathCheck';
 const GROUP = 'kubernetes.authorization.GroupCheck';
 const RESOURCE = 'kubernetes.authorization.ResourceCheck';
 const DECISION = 'kubernetes.authorization.Decision';
-/** The cost in Kubernetes, since a check may read all bindings. */
+/** The cost of one check, as in Kubernetes. It is high because a check may read all role bindings. */
 const CHECK_COST = 350_000;
 
 /**

@@ -1,4 +1,4 @@
-/** `'%s is %d'.format([…])` of the strings extension. */
+/** Implements `'%s is %d'.format([…])` from the CEL strings extension. */
 import { CelFailure } from '../failure.ts';
 import { textOfDuration, textOfTimestamp } from '../time.ts';
 import { CelMap, type CelValue, compareStrings, Duration, kindOf, Timestamp, TypeValue, Uint } from '../values.ts';

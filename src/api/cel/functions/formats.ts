@@ -1,4 +1,4 @@
-/** The named formats of Kubernetes' `format` library; each function returns the problems of a text. */
+/** The named formats of Kubernetes' CEL `format` library. Each function returns the validation errors of a string. */
 import { isDns1035Label, isDns1123Label, isDns1123Subdomain, isLabelValue, isQualifiedName } from '../../names.ts';
 import { readTimestamp } from '../time.ts';
 

@@ -1,4 +1,4 @@
-/** The list of all functions. */
+/** Assembles the library of all CEL functions. */
 import { CelFailure, noSuchOverload } from '../failure.ts';
 import { type CallContext, count, defineLibrary, type Definitions, type Library } from '../library.ts';
 import { authorizers } from './authorizer.ts';
@@ -11,7 +11,7 @@ import { civilTime, SECOND, zoneOffset, type CivilTime, duration } from '../time
 
 type Items = readonly CelValue[];
 
-/** Items that a range, a flatten or a slice may create. */
+/** The maximum number of items that `range`, `flatten` or `slice` may create. */
 const ITEMS_MAX = 100_000;
 
 const items = (value: CelValue | undefined): Items => value as Items;

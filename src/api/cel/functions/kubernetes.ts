@@ -1,4 +1,4 @@
-/** Libraries of Kubernetes: regular expressions, URLs, quantities, semantic versions, named formats. */
+/** Kubernetes' CEL libraries: regular expressions, URLs, quantities, semantic versions and named formats. */
 import {
   addQuantity,
   compareQuantity,
@@ -45,7 +45,7 @@ class SemverValue extends Opaque {
 
 export const quantityValue = (quantity: Quantity): CelValue => new QuantityValue(quantity);
 
-/** A text that is no version is passed on as it is. */
+/** Wraps a version string as a CEL value. A string that is not a valid version is returned unchanged. */
 export function semverValue(text: string): CelValue {
   const parsed = parseSemver(text, false);
   return parsed === undefined ? text : new SemverValue(parsed);

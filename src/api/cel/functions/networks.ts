@@ -1,4 +1,4 @@
-/** IP addresses and CIDRs: ip(), cidr() and their methods. */
+/** The CEL library for IP addresses and CIDRs: ip(), cidr() and their methods. */
 import { CelFailure } from '../failure.ts';
 import type { Definitions } from '../library.ts';
 import { type CelValue, Opaque } from '../values.ts';
@@ -42,7 +42,7 @@ function same(a: Address, b: Address): boolean {
 
 const width = (family: 4 | 6): number => (family === 4 ? 32 : 128);
 
-/** Undefined for a text that is no address; zones and IPv4-mapped addresses are refused, as in Kubernetes. */
+/** Parses an IP address; undefined if it is invalid. Zones and IPv4-mapped addresses are rejected, as in Kubernetes. */
 export function parseAddress(text: string): Address | undefined {
   if (text.includes(':')) return parseV6(text);
   const parts = text.split('.');
@@ -73,7 +73,7 @@ function parseV6(text: string): Address | undefined {
   return bits >> 32n === 0xffffn ? undefined : { family: 6, bits };
 }
 
-/** The canonical form: RFC 5952 for IPv6. */
+/** Formats an IP address in canonical form (RFC 5952 for IPv6). */
 export function addressText({ family, bits }: Address): string {
   if (family === 4) return [24n, 16n, 8n, 0n].map((shift) => String((bits >> shift) & 0xffn)).join('.');
   const groups = Array.from({ length: 8 }, (_, i) => Number((bits >> BigInt(112 - 16 * i)) & 0xffffn));
@@ -128,7 +128,7 @@ function isCanonical(text: string): boolean {
   return addressText(needAddress(text)) === text;
 }
 
-/** Returns true if the address begins with these bits. */
+/** Returns true if the address is in any of these CIDR ranges. */
 function within(address: Address, ...ranges: readonly string[]): boolean {
   return ranges.some((range) => contains(parseCidr(range) as CidrValue, address));
 }
@@ -149,7 +149,7 @@ const IPS: Definitions = {
 };
 
 function linkLocalMulticast(given: Address): boolean {
-  // Any flags with scope 2 (RFC 4291 §2.7).
+  // An IPv6 multicast address is link-local if its scope is 2, whatever its flags (RFC 4291 §2.7).
   return within(given, '224.0.0.0/24') || (within(given, 'ff00::/8') && ((given.bits >> 112n) & 0xfn) === 2n);
 }
 

@@ -1,4 +1,4 @@
-/** Semantic versions 2.0.0 (semver.org). */
+/** Parses and compares versions according to Semantic Versioning 2.0.0 (semver.org). */
 import { compareStrings, INT_MAX } from '../values.ts';
 
 export interface Semver {

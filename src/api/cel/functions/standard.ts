@@ -1,4 +1,4 @@
-/** The operators and conversions of the language itself. */
+/** The built-in operators and type conversions of CEL. */
 import { CelFailure, noSuchOverload } from '../failure.ts';
 import type { Definitions } from '../library.ts';
 import {

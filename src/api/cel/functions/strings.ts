@@ -1,16 +1,21 @@
-/** Functions for strings: those of the language and the strings extension. Positions count code points. */
+/** The CEL string functions, built-in and from the strings extension. Positions count code points. */
 import { CelFailure } from '../failure.ts';
 import { matchesPattern } from '../json.ts';
 import { type CallContext, count, type Definitions } from '../library.ts';
 import type { CelMap, CelValue } from '../values.ts';
 import { formatText } from './format.ts';
 
-/** Characters that one call may create, since a join or a replacement could multiply the text. */
+/**
+ * The maximum number of characters that one call may produce, since a join or a replacement could multiply the text.
+ */
 const RESULT_LENGTH_MAX = 8 * 1024 * 1024;
 
 const SURROGATE = /[\ud800-\udfff]/;
 
-/** The length in code points, without counting where each is one unit. */
+/**
+ * Returns a string in a form that is indexed by code point: the string itself if it has no surrogates, otherwise an
+ * array.
+ */
 function points(text: string): string | readonly string[] {
   return SURROGATE.test(text) ? Array.from(text) : text;
 }
@@ -19,7 +24,7 @@ function joined(part: string | readonly string[]): string {
   return typeof part === 'string' ? part : part.join('');
 }
 
-/** The cost of reading each character. */
+/** Charges the cost of scanning the given strings. */
 function traverse(context: CallContext, ...texts: readonly CelValue[]): void {
   let length = 0;
   for (const text of texts) if (typeof text === 'string') length += text.length;
@@ -93,7 +98,7 @@ function join(items: readonly CelValue[], separator: string): string {
   return texts.join(separator);
 }
 
-/** Only ASCII letters change, as the names of the functions say. */
+/** Only ASCII letters are converted, as `lowerAscii` and `upperAscii` specify. */
 const lower = (text: string): string => text.replaceAll(/[A-Z]+/g, (part) => part.toLowerCase());
 const upper = (text: string): string => text.replaceAll(/[a-z]+/g, (part) => part.toUpperCase());
 

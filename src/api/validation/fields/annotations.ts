@@ -1,4 +1,4 @@
-/** Rules of the annotations that Kubernetes itself reads from Pods, templates and Services. */
+/** Validation rules for the annotations that Kubernetes itself reads from Pods, templates and Services. */
 import { isCidr } from '../../cidr.ts';
 import type { Pod, PodTemplateSpec } from '../../objects/pod.ts';
 import type { Service } from '../../objects/service.ts';
@@ -61,7 +61,10 @@ const TYPES: ReadonlyMap<string, string> = new Map(
   }),
 );
 
-/** The field counts, so an annotation that says something else would mislead. */
+/**
+ * Checks that AppArmor and seccomp annotations agree with the fields. The field takes precedence, so a differing
+ * annotation would mislead.
+ */
 function sameProfiles(causes: Causes, _root: string, { metadata, spec }: Pod): void {
   if (metadata?.annotations === undefined || spec === undefined) return;
   for (const [path, { name, securityContext }] of containersIn('spec', spec))
@@ -77,7 +80,7 @@ function isJsonList(text: string): boolean {
   try {
     return Array.isArray(JSON.parse(text) ?? []);
   } catch {
-    return false; // It is no JSON at all.
+    return false; // The text is not valid JSON.
   }
 }
 
@@ -86,7 +89,7 @@ const SOURCE_RANGES = 'service.beta.kubernetes.io/load-balancer-source-ranges';
 function sourceRanges(causes: Causes, _root: string, { metadata, spec }: Service): void {
   const field = `metadata.annotations[${SOURCE_RANGES}]`;
   const value = metadata?.annotations?.[SOURCE_RANGES];
-  // The field takes its place.
+  // The field spec.loadBalancerSourceRanges takes precedence over the annotation.
   if (value === undefined || spec?.loadBalancerSourceRanges?.length) return;
   if (spec?.type !== 'LoadBalancer') causes.forbidden(field, "may only be used when `type` is 'LoadBalancer'");
   if (value.trim() !== '' && !value.split(',').every((range) => isCidr(range.trim())))

@@ -4,7 +4,7 @@ import type { Causes } from '../causes.ts';
 import { valueAtPath } from '../field-path.ts';
 import type { CSINode } from '../../objects/storage.ts';
 
-/** Paths from the root, by apiVersion and kind. With `?`, only a change from one value to another is refused. */
+/** The immutable paths, keyed by apiVersion and kind. With `?`, only a change from one value to another is rejected. */
 const IMMUTABLE: Readonly<Record<string, readonly string[]>> = {
   'v1 Pod': ['status.qosClass?'],
   'events.k8s.io/v1 Event':
@@ -22,7 +22,10 @@ export function checkChanges(causes: Causes, kind: string, updated: object, curr
   }
 }
 
-/** Volumes are attached under these: a driver that has others must first be removed from the list. */
+/**
+ * Checks that a CSINode driver's nodeID and topologyKeys are unchanged, because volumes are attached under them. To
+ * change them, the driver must first be removed from the list.
+ */
 function checkDrivers(causes: Causes, updated: CSINode, current: CSINode): void {
   for (const driver of updated.spec?.drivers ?? []) {
     const before = current.spec?.drivers?.find(({ name }) => name === driver.name) ?? driver;

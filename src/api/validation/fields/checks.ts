@@ -11,19 +11,19 @@ export type Check = (causes: Causes, field: string, value: never, facts: FieldFa
 /** Validates a whole struct. `field` is '' at the root. */
 export type StructCheck = (causes: Causes, field: string, value: never) => void;
 
-/** The field must not be absent or empty. */
+/** Marks a field that must not be absent or empty. */
 export const REQUIRED = 'required';
 
-/** An absent or empty text is passed to the checks, instead of being skipped. */
+/** Marks a string field whose absent or empty value is passed to the checks instead of being skipped. */
 export const EVEN_EMPTY = 'even empty';
 
 export interface TypeRules {
-  /** A key may name several fields, with spaces between them. */
+  /** The checks of each field. A key may name several fields, separated by spaces. */
   readonly fields?: Readonly<Record<string, readonly (Check | typeof REQUIRED | typeof EVEN_EMPTY)[]>>;
   readonly whole?: readonly StructCheck[];
 }
 
-/** By the end of the type's name: `core.v1.Container`. */
+/** Validation rules, keyed by the end of the type's name, such as `core.v1.Container`. */
 export type RuleTable = Readonly<Record<string, TypeRules>>;
 
 export const text =
@@ -31,7 +31,7 @@ export const text =
   (causes, field, value: string) =>
     causes.invalidEach(field, value, problemsOf(value));
 
-/** With EVEN_EMPTY: an empty text is reported as missing, and the further checks validate it too. */
+/** Reports an empty string as missing. Use it with `EVEN_EMPTY`, so that the later checks validate the string too. */
 export const filled: Check = (causes, field, value: string) => {
   if (value === '') causes.required(field);
 };
@@ -40,7 +40,10 @@ export const label = text(isDns1123Label);
 export const subdomain = text(isDns1123Subdomain);
 export const qualified = text(isQualifiedName);
 export const labelValue = text(isLabelValue);
-/** Programs disagree on whether `::ffff:192.0.2.1` is an address of IPv4 (KEP-4858). */
+/**
+ * Checks an IP address. IPv4-mapped addresses such as `::ffff:192.0.2.1` are rejected, because programs disagree on
+ * their family (KEP-4858).
+ */
 export const ip = text((value) =>
   isIpv6(value) && ipv6Number(value) >> 32n === 0xffffn ? ['must not be an IPv4-mapped IPv6 address'] : isIp(value),
 );
@@ -83,7 +86,7 @@ export const oneOf =
   (causes, field, value: string) =>
     causes.oneOf(field, value, supported);
 
-/** One of the values that the type facts list. */
+/** Checks that a value is one of the enum values in the field's schema. */
 export const known: Check = (causes, field, value: string, facts) => causes.oneOf(field, value, facts.enum ?? []);
 
 export const each =
@@ -103,7 +106,7 @@ export const values =
     for (const [key, value] of Object.entries(map)) check(causes, `${field}[${key}]`, value, facts);
   };
 
-/** No two items are equal, or equal in the members that are named. */
+/** Checks that no two items are equal, or equal in the named members. */
 export const unique =
   (...members: string[]): Check =>
   (causes, field, items: Record<string, unknown>[]) => {
@@ -114,7 +117,7 @@ export const unique =
     }
   };
 
-/** No two items have the same `member`, which is the field that is reported. */
+/** Checks that no two items have the same `member`, and reports that member's field. */
 export const uniqueBy =
   (member: string): Check =>
   (causes, field, items: Record<string, unknown>[]) => {

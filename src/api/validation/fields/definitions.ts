@@ -1,4 +1,7 @@
-/** Rules of the fields of CustomResourceDefinitions. Those that make a schema structural are in src/api/custom/check-schema.ts. */
+/**
+ * Validation rules for the fields of CustomResourceDefinitions. Those that make a schema structural are in
+ * src/api/custom/check-schema.ts.
+ */
 import { isRecord } from '#src/base/is-record.ts';
 import { isApiError } from '../../api-error.ts';
 import { compile } from '../../cel/cel.ts';
@@ -26,7 +29,10 @@ export const DEFINITION_RULES: RuleTable = {
   },
 };
 
-/** Other keywords validate the object as a whole, while a write of the status subresource is validated by its part of the schema alone. */
+/**
+ * The keywords allowed at the root of a schema with a status subresource. Other keywords validate the object as a
+ * whole, whereas a status write is validated only by its part of the schema.
+ */
 const BESIDE_STATUS =
   'description type format title maximum exclusiveMaximum minimum exclusiveMinimum maxLength minLength pattern maxItems minItems uniqueItems multipleOf required items properties externalDocs example x-kubernetes-preserve-unknown-fields x-kubernetes-validations'.split(
     ' ',
@@ -45,7 +51,7 @@ function schemaRoot(causes: Causes, field: string, { schema, subresources }: Def
   checkParts(causes, { path, isCorrelated: true }, root);
 }
 
-/** Without a message, the rule itself is shown. */
+/** Requires a message for a multi-line rule, because without one the rule itself is shown. */
 function messageOfLongRule(causes: Causes, field: string, { rule = '', message }: Partial<ValidationRule>): void {
   if (!message && /[\r\n]/.test(rule.trim()))
     causes.required(`${field}.message`, 'must be specified if the rule has line breaks');
@@ -63,7 +69,10 @@ function approval(causes: Causes, _root: string, { metadata, spec }: Partial<Def
   else if (!/^(?:unapproved|[a-z][a-z0-9+.-]*:\/\/[^/\s])/.test(value)) causes.invalid(field, value, why);
 }
 
-/** `isCorrelated`: a value at this place can be paired with its old state, which those in a list without keys cannot. */
+/**
+ * Checks a schema and its children. `isCorrelated` is true if a value at this path can be paired with its old value,
+ * which is impossible in a list without keys.
+ */
 function checkParts(
   causes: Causes,
   { path, isCorrelated }: { path: string; isCorrelated: boolean },
@@ -108,7 +117,7 @@ function usesOldSelf(rule = ''): boolean {
   return compiled?.ok === true && compiled.program.uses.has('oldSelf');
 }
 
-/** A path is made of `.name` and `['name']`. */
+/** Returns true if the schema has the field at a path made of `.name` and `['name']` steps. */
 function hasField(schema: JsonSchema, fieldPath: string): boolean {
   const steps = [...fieldPath.matchAll(/\.([^.[\]]+)|\['((?:[^'\\]|\\.)*)'\]/g)];
   let part: JsonSchema | undefined = schema;
@@ -117,7 +126,7 @@ function hasField(schema: JsonSchema, fieldPath: string): boolean {
 }
 
 function checkDefault(causes: Causes, field: string, schema: JsonSchema): void {
-  // Below a root of its own, since the rules of a root also see apiVersion, kind and metadata.
+  // Wrap the schema in a new root, since the rules of a root also see apiVersion, kind and metadata.
   const root: JsonSchema = { type: 'object', properties: { value: schema } };
   const object = {};
   const found = new Causes();
@@ -128,7 +137,10 @@ function checkDefault(causes: Causes, field: string, schema: JsonSchema): void {
     causes.invalid(field, schema.default, message.replace(/^Invalid value: .*?: /, ''));
 }
 
-/** The type facts have raw JSON here. One definition that a Go client cannot decode would fail its list of all definitions. */
+/**
+ * Checks that a value is a schema or a boolean, since the type table treats it as raw JSON. One undecodable definition
+ * would fail a Go client's list of all definitions.
+ */
 function schemaOrBoolean(causes: Causes, field: string, value: unknown): void {
   if (typeof value === 'boolean') return;
   try {

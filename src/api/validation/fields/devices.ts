@@ -1,4 +1,4 @@
-/** Rules of the fields of resource.k8s.io. */
+/** Validation rules for the fields of resource.k8s.io. */
 import { isQualifiedName } from '../../names.ts';
 import type { ObjectMeta } from '../../object.ts';
 import type { Causes } from '../causes.ts';
@@ -59,7 +59,7 @@ export const DEVICE_RULES: RuleTable = {
   'resource.v1.DeviceCounterConsumption': { fields: { counterSet: [EVEN_EMPTY, filled, label], counters: [REQUIRED] } },
 };
 
-/** `domain/name`; the rules of the kind report a missing domain. */
+/** Validates the name part of an attribute `domain/name`. The kind's rules report a missing domain. */
 function attributeName(causes: Causes, field: string, attribute: string): void {
   const name = attribute.slice(attribute.indexOf('/') + 1);
   causes.atMostBytes(field, name, 32);
@@ -72,7 +72,10 @@ function oneTerm(causes: Causes, field: string, { nodeSelectorTerms = [] }: { no
     causes.invalid(`${field}.nodeSelectorTerms`, nodeSelectorTerms, 'must have exactly one node selector term');
 }
 
-/** The object that is made from a template gets only its labels and annotations. */
+/**
+ * Validates a template's metadata, which may have only labels and annotations, since the generated object gets nothing
+ * else.
+ */
 function templateMetadata(causes: Causes, field: string, { labels, annotations, ...others }: ObjectMeta): void {
   validateLabels(causes, `${field}.labels`, labels);
   validateAnnotations(causes, `${field}.annotations`, annotations);

@@ -1,4 +1,4 @@
-/** Rules of the fields of Services, endpoints, Ingresses and the ranges of nodes. */
+/** Validation rules for the fields of Services, endpoints, Ingresses and the address ranges of nodes. */
 import { formatIpv6, ipv6Number } from '#src/base/ip-numbers.ts';
 import { isCidr, parseCidr } from '../../cidr.ts';
 import { isIpv6 } from '../../names.ts';
@@ -25,7 +25,10 @@ import {
 
 const cidr = must(isCidr, 'must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)');
 
-/** Programs disagree on what `192.0.2.1/24` and `::ffff:192.0.2.0/120` mean (KEP-4858). */
+/**
+ * Rejects ambiguous CIDRs such as `192.0.2.1/24` and `::ffff:192.0.2.0/120`, on whose meaning programs disagree
+ * (KEP-4858).
+ */
 const network = text((value) => {
   const range = parseCidr(value.trim());
   if (range === undefined) return [];
@@ -34,7 +37,10 @@ const network = text((value) => {
   return range.address % size === 0n ? [] : ['must not have bits set beyond the prefix length'];
 });
 
-/** Of addresses or ranges, alone or in `ip`. */
+/**
+ * Checks that a list has at most one entry per IP family. Entries are addresses or ranges, as strings or in an `ip`
+ * field.
+ */
 export const onePerFamily = must((items: (string | { ip?: string })[]) => {
   const families = items.map((item) => (typeof item === 'string' ? item : (item.ip ?? '')).includes(':'));
   return new Set(families).size === families.length;

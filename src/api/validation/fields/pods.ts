@@ -1,4 +1,7 @@
-/** Rules of the fields of Pods and their containers. Those of users and profiles are in security.ts, those of volumes in storage.ts. */
+/**
+ * Validation rules for the fields of Pods and their containers. Those for users and profiles are in security.ts, and
+ * those for volumes in storage.ts.
+ */
 import { isConfigMapKey, isDns1123Subdomain, isEnvVarName, isLabelValue } from '../../names.ts';
 import type { Container, Probe, VolumeMount } from '../../objects/container.ts';
 import type { NodeSelectorTerm, PodAffinityTerm, TopologySpreadConstraint } from '../../objects/placement.ts';
@@ -130,7 +133,7 @@ export const POD_RULES: RuleTable = {
   },
 };
 
-/** All containers of a Pod, each with its field. */
+/** Returns all containers of a Pod, each with its field path. */
 export function containersIn(field: string, spec: PodSpec): [field: string, container: Container][] {
   return (['initContainers', 'containers', 'ephemeralContainers'] as const).flatMap((group) =>
     (spec[group] ?? []).map((one, index): [string, Container] => [`${field}.${group}[${index}]`, one]),
@@ -148,7 +151,7 @@ function hostPorts(causes: Causes, field: string, spec: PodSpec): void {
   const taken = new Set<string>();
   for (const group of ['containers', 'initContainers'] as const)
     for (const [index, { ports = [] }] of (spec[group] ?? []).entries()) {
-      // Init containers run one after another.
+      // Init containers run one after another, so their host ports cannot conflict.
       if (group === 'initContainers') taken.clear();
       for (const [at, { hostPort = 0, containerPort, protocol, hostIP = '' }] of ports.entries()) {
         if (hostPort === 0) continue;
@@ -166,7 +169,10 @@ function gatesBeforeNode(causes: Causes, _root: string, { spec }: Pod): void {
     causes.forbidden('spec.nodeName', 'cannot be set until all schedulingGates have been cleared');
 }
 
-/** The claim of an ephemeral volume is named after its Pod, and is deleted with it. */
+/**
+ * Checks that no volume references the claim of one of the Pod's own ephemeral volumes. That claim is named after the
+ * Pod, and is deleted with it.
+ */
 function ownClaims(causes: Causes, _root: string, { metadata, spec }: Pod): void {
   const volumes = spec?.volumes ?? [];
   for (const [index, { persistentVolumeClaim: claim }] of volumes.entries())
@@ -178,7 +184,7 @@ function ownClaims(causes: Causes, _root: string, { metadata, spec }: Pod): void
       );
 }
 
-/** A template may leave it to a webhook. */
+/** Requires the reference of an image volume. This applies only to Pods, since a template may leave it to a webhook. */
 function imagesOfVolumes(causes: Causes, _root: string, { spec }: Pod): void {
   for (const [index, { image }] of (spec?.volumes ?? []).entries())
     if (image !== undefined && !image.reference) causes.required(`spec.volumes[${index}].image.reference`);
@@ -205,7 +211,7 @@ function noEphemeralContainers(causes: Causes, field: string, { spec }: PodTempl
     causes.forbidden(`${field}.spec.ephemeralContainers`, 'ephemeral containers not allowed in pod template');
 }
 
-/** What containers name must be in their Pod. */
+/** Checks that the resource claims and volumes that containers reference exist in their Pod. */
 function references(causes: Causes, field: string, spec: PodSpec): void {
   const volumeNamed = (name: string) => spec.volumes?.find((volume) => volume.name === name);
   for (const [path, { resources, env = [], volumeDevices = [] }] of containersIn(field, spec)) {
@@ -262,7 +268,7 @@ function oneSubPath(causes: Causes, field: string, { subPath, subPathExpr }: Vol
     causes.invalid(`${field}.subPathExpr`, subPathExpr, 'subPathExpr and subPath are mutually exclusive');
 }
 
-/** A required term with a value that no label can have would never match. */
+/** Rejects values in a required node selector term that no label can have, since the term would never match. */
 function requiredValues(
   causes: Causes,
   field: string,
@@ -290,7 +296,10 @@ function keysNeedSelector(causes: Causes, field: string, term: Record<string, un
       causes.forbidden(`${field}.${list}`, 'must not be specified when labelSelector is not set');
 }
 
-/** A new Pod has its keys in the selector once already (match-label-keys.ts). */
+/**
+ * Checks that no matchLabelKeys key is also in the selector. One use is allowed, since a new Pod's keys are already
+ * merged into it (match-label-keys.ts).
+ */
 function keysOnce(causes: Causes, field: string, term: Partial<PodAffinityTerm>): void {
   const { labelSelector: { matchLabels = {}, matchExpressions = [] } = {}, matchLabelKeys = [] } = term;
   for (const [index, key] of matchLabelKeys.entries()) {
@@ -304,7 +313,7 @@ function keysOnce(causes: Causes, field: string, term: Partial<PodAffinityTerm>)
   }
 }
 
-/** Of two equal constraints Kubernetes names the earlier one. */
+/** Rejects duplicate topology spread constraints. Like Kubernetes, it reports the earlier of the two. */
 function spreadOnce(causes: Causes, field: string, constraints: TopologySpreadConstraint[]): void {
   const pairs = constraints.map(({ topologyKey, whenUnsatisfiable }) => `{${topologyKey}, ${whenUnsatisfiable}}`);
   const last = new Map(pairs.map((pair, index) => [pair, index]));

@@ -1,4 +1,6 @@
-/** Rules of the fields of limits, flow control, admission policies, access reviews, namespaces and Events. */
+/**
+ * Validation rules for the fields of limits, flow control, admission policies, access reviews, namespaces and Events.
+ */
 import { isDns1035Label, isDns1123Label, isQualifiedName } from '../../names.ts';
 import type { LimitRangeItem } from '../../objects/policy.ts';
 import type { LabelSelector } from '../../objects/reference.ts';
@@ -39,7 +41,10 @@ const limitType = text((type) =>
     ? []
     : ['must be a standard limit type or fully qualified'],
 );
-/** An operator that a later release may know is no error in a review. */
+/**
+ * Validates the selector requirements of an access review. An unknown operator is accepted, since a later release may
+ * support it.
+ */
 const requirements: Check = (causes, field, all: NonNullable<LabelSelector['matchExpressions']>) => {
   const matchExpressions = all.map((one) =>
     isSelectorOperator(one.operator) ? one : { key: one.key, operator: 'Exists' },

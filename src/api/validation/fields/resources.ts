@@ -1,4 +1,4 @@
-/** Rules that relate the requests and limits of containers, Pods, LimitRanges and ResourceQuotas. */
+/** Validation rules that relate the requests and limits of containers, Pods, LimitRanges and ResourceQuotas. */
 import type { ResourceRequirements } from '../../objects/container.ts';
 import type { PodSpec } from '../../objects/pod.ts';
 import type { LimitRangeItem, ResourceQuota } from '../../objects/policy.ts';
@@ -24,11 +24,13 @@ export const RESOURCE_RULES: RuleTable = {
   'core.v1.ResourceQuota': { whole: [scopes] },
 };
 
-/** In billionths; undefined for a text that other rules refuse. */
+/** Parses a quantity into billionths; undefined for an invalid one, which other rules report. */
 const nanoOf = (text: string | undefined): bigint | undefined =>
   text !== undefined && isQuantity(text) ? parseQuantity(text).nano : undefined;
 
-/** Devices and huge pages cannot be shared, so a request for them equals its limit. */
+/**
+ * Returns true for devices and huge pages. They cannot be overcommitted, so a request for them must equal its limit.
+ */
 const isExclusive = (name: string): boolean => isExtendedResource(name) || name.startsWith(HUGE_PAGES);
 
 function notOvercommitted(causes: Causes, field: string, { requests = {}, limits = {} }: ResourceRequirements): void {
@@ -73,7 +75,10 @@ function ownResources(causes: Causes, field: string, { resources, os }: PodSpec)
         causes.notSupported(`${field}.resources.${sort}[${name}]`, name, ['cpu', 'hugepages-', 'memory']);
 }
 
-/** The scheduler reserves the Pod's own requests, so its containers must not count on more (KEP-2837). */
+/**
+ * Checks that the containers' resources fit into the Pod-level ones, which are all that the scheduler reserves
+ * (KEP-2837).
+ */
 function containersFit(
   causes: Causes,
   field: string,
@@ -116,7 +121,7 @@ function defaultsNotOvercommitted(causes: Causes, field: string, item: LimitRang
 }
 
 const OF_PODS = /^(?:pods|(?:requests\.|limits\.)?(?:cpu|memory))$/;
-/** The standard resources that a quota with the scope can count; any other scope has those of Pods. */
+/** The standard resources that a quota with the given scope can count. Any other scope allows the Pod resources. */
 const OF_SCOPE: ReadonlyMap<string, RegExp> = new Map([
   ['BestEffort', /^pods$/],
   ['VolumeAttributesClass', /^(?:persistentvolumeclaims|requests\.storage)$/],

@@ -1,4 +1,4 @@
-/** Rules of security contexts, and of what a Pod shares with its machine. */
+/** Validation rules for security contexts, and for the namespaces that a Pod shares with its host. */
 import type { Container, SeccompProfile, SecurityContext } from '../../objects/container.ts';
 import type { PodSpec } from '../../objects/pod.ts';
 import type { Causes } from '../causes.ts';
@@ -78,7 +78,7 @@ function operatingSystem(causes: Causes, field: string, spec: PodSpec): void {
         causes.forbidden(`${path}.securityContext.${name}`, `cannot be set for a ${system} pod`);
 }
 
-/** A Windows Pod runs either in containers or as processes of its machine. */
+/** Checks that either all or none of a Windows Pod's containers are host processes. */
 function hostProcesses(causes: Causes, field: string, spec: PodSpec): void {
   const ofPod = spec.securityContext?.windowsOptions?.hostProcess;
   const all = containersIn(field, spec).map(([path, { securityContext }]) => {
@@ -103,7 +103,7 @@ function userNamespace(causes: Causes, field: string, spec: PodSpec): void {
   }
 }
 
-/** In a namespace of the machine, a setting would be the machine's. */
+/** Rejects sysctls for a namespace that the Pod shares with the host, since they would change the host's settings. */
 function sharedSysctls(causes: Causes, field: string, spec: PodSpec): void {
   for (const [index, { name = '' }] of (spec.securityContext?.sysctls ?? []).entries()) {
     const shared = /^net[./]/.test(name)

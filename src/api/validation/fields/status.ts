@@ -1,4 +1,7 @@
-/** Rules of the fields of a status. Controllers and proxies act on what others write there. */
+/**
+ * Validation rules for status fields. They matter because controllers and proxies act on what other clients write
+ * there.
+ */
 import { isDns1123Subdomain, isIp, isQualifiedName, isDns1035Label } from '../../names.ts';
 import type { ResourceClaim } from '../../objects/devices.ts';
 import type { Job } from '../../objects/jobs.ts';
@@ -40,7 +43,7 @@ const RESIZE_STATES = [
   'NodeResizePending',
 ];
 
-/** Each of the `parts` counts some of the Pods that `all` counts. */
+/** Creates a check that none of the counts in `parts` exceeds the count `all`. */
 const within =
   (all: string, ...parts: string[]): StructCheck =>
   (causes, field, status: Record<string, number | undefined>) => {
@@ -175,7 +178,7 @@ function namespacePhase(causes: Causes, _root: string, { metadata, status }: Nam
     causes.invalid('status.phase', status.phase, `must be ${phase}: it follows from deletionTimestamp`);
 }
 
-/** Discovery serves these names. */
+/** Validates a definition's acceptedNames, which discovery serves. */
 function acceptedNames(causes: Causes, field: string, names: Record<string, string | string[]>): void {
   for (const [sort, given] of Object.entries(names))
     for (const [index, name] of (given === '' ? [] : [given].flat()).entries())
@@ -228,7 +231,10 @@ function conditions(causes: Causes, field: string, all: Record<string, string | 
   }
 }
 
-/** Another controller may manage a Job (`spec.managedBy`); CronJobs and queues rely on these rules (KEP-4368). */
+/**
+ * Validates a Job's status. Another controller may write it (`spec.managedBy`), and CronJobs and queues rely on these
+ * rules (KEP-4368).
+ */
 function jobStatus(causes: Causes, _root: string, { spec, status = {} }: Job): void {
   const has = (type: string): boolean =>
     status.conditions?.some((one) => one.type === type && one.status === 'True') === true;
@@ -238,7 +244,7 @@ function jobStatus(causes: Causes, _root: string, { spec, status = {} }: Job): v
   ] as const)
     if (has(end) && !has(before))
       causes.invalid('status.conditions', end, `cannot set ${end}=True condition without the ${before}=true condition`);
-  // A suspended Job without completions is complete before it has started.
+  // A suspended Job with zero completions is complete without ever having started.
   const needsStart = (has('Complete') || has('Failed')) && !(spec?.suspend === true && spec.completions === 0);
   if (needsStart && status.startTime === undefined)
     causes.required('status.startTime', 'startTime is required for finished job');

@@ -1,4 +1,4 @@
-/** Rules of the fields of volumes, in Pods and as objects of their own. */
+/** Validation rules for the fields of volumes, both in Pods and as separate objects. */
 import { isDns1123Subdomain } from '../../names.ts';
 import type { PersistentVolume, PersistentVolumeSpec } from '../../objects/storage.ts';
 import type { PersistentVolumeClaimSpec, ProjectedVolumeSource } from '../../objects/volume.ts';

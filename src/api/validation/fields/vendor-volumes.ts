@@ -1,4 +1,6 @@
-/** Rules of the volume sources of vendors. Kontiki mounts none of them, but stores them as Kubernetes does. */
+/**
+ * Validation rules for vendor-specific volume sources. Kontiki mounts none of them, but stores them as Kubernetes does.
+ */
 import type { Causes } from '../causes.ts';
 import { isLocalPath } from '../vocabulary.ts';
 import { between, keys, known, label, must, REQUIRED, type RuleTable, type TypeRules } from './checks.ts';
@@ -10,7 +12,7 @@ const needs = (names: string, fields: TypeRules['fields'] = {}): TypeRules => ({
 });
 const partition = [between(0, 255)];
 
-/** These have a second type for PersistentVolumes. */
+/** The rules for volume sources that have a second type for PersistentVolumes. */
 const TWICE: Record<string, TypeRules> = {
   AzureFile: needs('secretName shareName'),
   CephFS: needs('monitors'),

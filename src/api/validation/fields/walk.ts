@@ -1,7 +1,9 @@
 /**
- * Rules by type and field, as tables. A rule holds wherever its type occurs: that of a container in a Pod, in a Deployment and in a
- * CronJob. Source: Kubernetes 1.36, compared with the answers of kube-apiserver.
- * Owns: the walk through an object. Read next: checks.ts (the words of the tables), then a table for each area.
+ * Applies validation rules that are tabulated by type and field. A rule holds wherever its type occurs: a container's
+ * rule applies in a Pod, a Deployment and a CronJob. Source: Kubernetes 1.36, compared with the responses of
+ * kube-apiserver.
+ * Owns: the walk through an object.
+ * Read next: checks.ts (the check combinators), then the table of each area.
  */
 import { findType, typeOf, type FieldFacts } from '../../facts/facts.ts';
 import type { Causes } from '../causes.ts';
@@ -32,17 +34,23 @@ interface Member {
   below: Plan | undefined;
 }
 
-/** The fields of a type that have rules, or lead to some. */
+/** The fields of a type that have rules, or contain fields that do. */
 interface Plan {
   members: Member[];
   whole: StructCheck[];
-  /** False while it is being made: a type that contains itself meets it in that state. */
+  /**
+   * True if the type has nothing to check. It is false while the plan is being built, which is the state in which a
+   * recursive type sees it.
+   */
   isEmpty: boolean;
 }
 
 const PLANS = new Map<string, Plan>();
 
-/** `only`: the one member of the root that the write can have changed. */
+/**
+ * Validates an object against the rule tables. `only` restricts this to the one top-level member that the write can
+ * have changed.
+ */
 export function checkFields(causes: Causes, typeName: string, object: object, only?: string): void {
   if (findType(typeName) === undefined) return;
   const plan = planOf(typeName);

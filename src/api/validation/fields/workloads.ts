@@ -1,4 +1,4 @@
-/** Rules of the fields of workloads and their autoscalers, apart from those of their Pods. */
+/** Validation rules for the fields of workloads and their autoscalers, apart from those of their Pods. */
 import { isTimeZone } from '../../cron-times.ts';
 import { isDns1123Label } from '../../names.ts';
 import type { CrossVersionObjectReference } from '../../objects/autoscaling-v2.ts';
@@ -35,7 +35,7 @@ export const WORKLOAD_RULES: RuleTable = {
   'autoscaling.v2.ContainerResourceMetricSource': { fields: { container: [label], name: [containerResource] } },
 };
 
-/** The name of the set becomes the hostname of its Pods, and that of a claim template the name of a volume. */
+/** Validates the names of a StatefulSet and its claim templates, which become Pod host names and volume names. */
 function memberNames(causes: Causes, _root: string, { metadata, spec }: StatefulSet): void {
   if (metadata.name?.includes('.') === true) causes.invalid('metadata.name', metadata.name, 'must not contain dots');
   for (const [index, template] of (spec?.volumeClaimTemplates ?? []).entries()) {
@@ -44,7 +44,7 @@ function memberNames(causes: Causes, _root: string, { metadata, spec }: Stateful
   }
 }
 
-/** Any other label could select the Pods of another Job. */
+/** Checks that a Job's selector is the generated one, since any other label could select the Pods of another Job. */
 function generatedSelector(causes: Causes, _root: string, job: Job): void {
   const { metadata, spec } = job;
   if (spec?.manualSelector !== true && spec?.selector !== undefined && metadata.uid)
@@ -60,9 +60,12 @@ function generatedSelector(causes: Causes, _root: string, job: Job): void {
     );
 }
 
-/** Intl ignores the case of a zone's name, and the files of the IANA database, which Go reads, do not. */
+/**
+ * Returns true if a time zone name has the exact case. Intl ignores case, but the IANA database files that Go reads do
+ * not.
+ */
 function hasExactCase(zone: string): boolean {
-  if (!isTimeZone(zone)) return true; // The rules of the kind report it.
+  if (!isTimeZone(zone)) return true; // The kind's own rules report an unknown zone.
   const { timeZone: known } = new Intl.DateTimeFormat('en', { timeZone: zone }).resolvedOptions();
   return known.toLowerCase() === zone.toLowerCase() ? known === zone : !/(?:^|\/)[a-z]/.test(zone);
 }
