@@ -1,6 +1,7 @@
 /**
- * The key of a backup. A backup has Secrets and private keys encrypted, as the store has them. The cluster key decrypts them,
- * and is kept separately: in a file beside the backup, and in pki.json of each data directory.
+ * The encryption key of a backup. A backup contains Secrets and private keys in encrypted form, as the store does. The
+ * cluster key decrypts them, and is kept separately: in a file beside the backup, and in pki.json of each data
+ * directory.
  */
 import { allKeys, keyIdOf } from '#src/cluster/own-key.ts';
 import { Fault } from '#src/base/fault.ts';
@@ -22,7 +23,7 @@ export function readBackupKey(text: string, name: string, keyId?: string): strin
   try {
     keys = allKeys(JSON.parse(text) as OwnKeys).filter(isKey);
   } catch {
-    // The parser's message would quote the file.
+    // Discard the parser's error, because its message would quote the file.
   }
   const [first] = keys;
   if (first !== undefined) return keys.find((key) => keyIdOf(key) === keyId) ?? first;

@@ -1,10 +1,11 @@
 /**
- * A backup of the whole state as one file, to be restored with `kontiki snapshot restore`:
+ * A backup of the whole cluster state as one file, to be restored with `kontiki snapshot restore`:
  *
  *   one line of JSON (BackupHeader) · the store's snapshot · SHA-256 of all before, 64 hex digits and a line end
  *
- * Secrets and private keys are in it as the store has them: encrypted with keys that only the cluster key decrypts, which is
- * not in the file (backup-key.ts). Version 1, of earlier releases, has that key in its header, and unencrypted Secrets.
+ * Secrets and private keys are included as the store has them: encrypted with keys that only the cluster key decrypts.
+ * That key is not in the file (backup-key.ts). Version 1, written by earlier releases, has that key in its header, and
+ * unencrypted Secrets.
  */
 import { keysAt } from '#src/cluster/own-key.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
@@ -25,9 +26,9 @@ export interface BackupHeader {
   index: number;
   revision: number;
   voters: string[];
-  /** In version 1 only: the cluster's key. */
+  /** The cluster key; only in version 1. */
   clusterKey?: string;
-  /** In version 2: identifies the key that decrypts it (`backupKeyId`). */
+  /** The id of the key that decrypts the backup (`backupKeyId`); only in version 2. */
   keyId?: string;
 }
 
@@ -35,7 +36,7 @@ const TRAILER_BYTES = 65;
 const HEADER_BYTES_MAX = 64 * 1024;
 const BACKUP_STALL_MS = 60_000;
 
-/** The file in chunks of at most 1 MiB. */
+/** Yields the backup file in chunks of at most 1 MiB. */
 export async function* backupChunks(
   store: Store,
   facts: Omit<BackupHeader, 'format' | 'version' | 'clusterKey' | 'keyId' | 'index' | 'revision'> & {
@@ -87,7 +88,7 @@ export async function sendBackup(
     for await (const chunk of chunks) {
       if (response.closed) return 'the client went away';
       if (response.write(chunk)) continue;
-      // `drained` alone is not enough: a connection that is stuck may not even report that it was cut.
+      // Use a timer as well as `drained`, because a stuck connection may not even report that it was closed.
       let timer: Timer | undefined;
       const stalled = new Promise<true>((resolve) => (timer = clock.after(BACKUP_STALL_MS, () => resolve(true))));
       const isStalled = await Promise.race([response.drained(), stalled]);
@@ -95,7 +96,7 @@ export async function sendBackup(
       if (isStalled === true) return abort(`the client read nothing of its backup for ${BACKUP_STALL_MS} ms`);
     }
   } catch (error) {
-    // A corrupt value. The file is left without its trailer, so reading it fails.
+    // The store has a corrupt value. The file is left without its trailer, so reading it fails.
     return abort(messageOf(error));
   }
   response.end();
@@ -116,7 +117,7 @@ export interface BackupSource {
 
 const READ_BYTES = 1024 * 1024;
 
-/** Reads only the first line; what follows may be damaged. Undefined if it is no backup. */
+/** Reads only the header line of a backup; the rest may be damaged. Undefined if the file is not a backup. */
 export async function headerOf(source: BackupSource): Promise<{ header: BackupHeader; lineEnd: number } | undefined> {
   const head = await source.read(0, Math.min(HEADER_BYTES_MAX, source.size));
   const lineEnd = head.indexOf(10);
@@ -153,7 +154,7 @@ function parse(line: Uint8Array): BackupHeader | undefined {
     const header = JSON.parse(new TextDecoder().decode(line)) as BackupHeader;
     return header.format === 'kontiki-snapshot' ? header : undefined;
   } catch {
-    return undefined; // The file is no backup.
+    return undefined; // The file is not a backup.
   }
 }
 

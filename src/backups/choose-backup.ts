@@ -1,4 +1,4 @@
-/** Which backup of a destination is restored when the user names none. */
+/** Chooses which backup at a destination is restored when the user names none. */
 import { Fault } from '#src/base/fault.ts';
 import { isInFuture } from '#src/base/stored-time.ts';
 import { backupKeyId } from './backup-key.ts';
@@ -7,23 +7,23 @@ import type { BackupTarget } from './target.ts';
 import { takenAt, timeText } from './write-and-prune.ts';
 
 const BACKUP = /^kontiki-(\w+)-(\d{8}T\d{6}Z)\.backup$/;
-/** Of each cluster, the headers of this many backups with the latest names are compared. */
+/** The number of backups per cluster, latest names first, whose headers are compared. */
 const COMPARED_MAX = 100;
 
-/** The time under which the volumes of a backup are stored. */
+/** Returns the timestamp under which a backup's volumes are stored. */
 export const volumeTimeOf = (name: string, { takenAtMs }: Pick<BackupHeader, 'takenAtMs'>): string =>
   BACKUP.exec(name)?.[2] ?? timeText(takenAtMs);
 
 interface Candidate {
   name: string;
-  /** Absent: the file is damaged, which its reader will report. */
+  /** The backup's header; undefined if the file is damaged, which opening it will report. */
   header: BackupHeader | undefined;
 }
 
 /**
- * The last backup of each cluster that may be meant, the most likely first: those that `keys` decrypt, or else that of the asking
- * cluster and those that its own keys decrypt. A restored cluster has the key of its predecessor. Faults: BACKUP_ABSENT,
- * BACKUP_KEY, RESTORE_UNCLEAR.
+ * Returns the latest backup of each cluster that the user may mean, most likely first. These are the backups that
+ * `keys` decrypt, or else those of the requesting cluster and those that its own keys decrypt, since a restored cluster
+ * has its predecessor's key. Faults: BACKUP_ABSENT, BACKUP_KEY, RESTORE_UNCLEAR.
  */
 export async function lastBackups(
   target: Pick<BackupTarget, 'place' | 'list' | 'open'>,
@@ -56,7 +56,10 @@ export async function lastBackups(
   throw new Fault('RESTORE_UNCLEAR', `${message}: ${remedy}`, 'never');
 }
 
-/** By the index of the log, since the time in a name is only what a clock showed. `names`: of one cluster, sorted. */
+/**
+ * Finds the latest backup by Raft log index, since the time in a name may come from a wrong clock. `names` are the
+ * sorted backup names of one cluster.
+ */
 async function lastWritten(target: Pick<BackupTarget, 'open'>, names: readonly string[]): Promise<Candidate> {
   const read = async (name: string): Promise<Candidate> => ({
     name,
@@ -64,7 +67,7 @@ async function lastWritten(target: Pick<BackupTarget, 'open'>, names: readonly s
   });
   let last = await read(names.at(-1)!);
   for (const name of names.slice(-COMPARED_MAX, -1).toReversed()) {
-    // An older backup must not silently take the place of a damaged one.
+    // Stop at a damaged backup, so that an older one is not silently restored in its place.
     if (last.header === undefined) break;
     const other = await read(name);
     if ((other.header?.index ?? 0) > last.header.index) last = other;
@@ -72,15 +75,16 @@ async function lastWritten(target: Pick<BackupTarget, 'open'>, names: readonly s
   return last;
 }
 
-/** Which of the wanted volumes have content in a backup, by the names of their PersistentVolumes. */
+/** The requested volumes whose content a backup has and lacks, by PersistentVolume name. */
 export interface VolumesHeld {
   has: readonly string[];
   lacks: readonly string[];
 }
 
 /**
- * Loads the first backup of `names`, unless it lacks volumes that another one has in addition to all of its own. That is the case
- * when a restored cluster has written a backup before its volumes were back. `note` then says what was passed over.
+ * Chooses the first backup of `names`, unless another has all of its volumes and some that it lacks. That happens when
+ * a restored cluster has written a backup before its volumes were restored. `note` then names the backup that was
+ * skipped.
  */
 export async function firstWithVolumes<T extends VolumesHeld>(
   names: readonly string[],

@@ -13,13 +13,13 @@ const PACK = 'backups.files.pack';
 const UNPACK = 'backups.files.unpack';
 const CHUNK_BYTES = 64 * 1024;
 
-/** The directory of a PersistentVolume. */
+/** The directory of a local-path PersistentVolume: the volume's id and its node. */
 export interface Directory {
   id: string;
   node: string;
 }
 
-/** Every node answers for its own directories. */
+/** Registers the handlers with which every node packs and unpacks its own local-path directories. */
 export function offerClaimFiles(peers: Peers, { volumes, archives }: { volumes: Volumes; archives: Archives }): void {
   async function pathOf(id: unknown, mustExist: boolean): Promise<string> {
     if (typeof id !== 'string' || !CLAIM_HANDLE.test(id))
@@ -68,7 +68,7 @@ export async function saveFiles(
   });
 }
 
-/** Resolves when the node has all files on its disk. */
+/** Restores the files of a local-path volume. Resolves when the node has all files on its disk. */
 export async function restoreFiles(
   store: VolumeStore,
   of: { peers: Peers; index: VolumeIndex; directory: Directory; onRead?: ((bytes: number) => void) | undefined },
@@ -77,7 +77,7 @@ export async function restoreFiles(
   const stream = await peers.openStream(directory.node, UNPACK, directory.id);
   const zeros = new Uint8Array(CHUNK_BYTES);
   let at = 0;
-  // Pages of zeros are not stored.
+  // Writes zeros up to the offset, because pages of zeros are not stored in the backup.
   const skipTo = async (offset: number): Promise<void> => {
     for (; at < offset; at += Math.min(CHUNK_BYTES, offset - at)) await stream.write(zeros.subarray(0, offset - at));
   };
@@ -95,7 +95,7 @@ export async function restoreFiles(
   });
 }
 
-/** Otherwise the other node, and its `tar`, would wait forever. */
+/** Runs `work` and closes the stream if it fails. Otherwise the other node and its `tar` would wait forever. */
 async function closing<T>(stream: ByteStream, work: () => Promise<T>): Promise<T> {
   try {
     return await work();

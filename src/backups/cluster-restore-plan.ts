@@ -1,7 +1,7 @@
 /**
- * Plans the restore of a whole cluster whose machines are all lost: what becomes of each volume, and the changes to the backup's
- * state with which one new node starts. Objects keep their uids and addresses. The lost Nodes are removed, and Pods are scheduled
- * again. Writes nothing.
+ * Plans the restore of a whole cluster whose machines are all lost: what happens to each volume, and the changes to the
+ * backup's state with which one new node starts. Objects keep their uids and addresses. The lost Nodes are removed, and
+ * Pods are scheduled again. It writes nothing.
  * Read next: cluster-restore.ts (fills the volumes once the node runs), cluster-restore-record.ts.
  */
 import { KINDS, type Kind } from '#src/api/kinds.ts';
@@ -45,7 +45,7 @@ const OWN_LABEL =
 export interface ClusterFacts {
   store: Store;
   open: Open;
-  /** The name of the backup's file, and what the backup has of a volume. */
+  /** The name of the backup file. `find` returns the backup's content of a volume. */
   backup: string;
   find: (id: string) => Promise<Content | undefined>;
   /** The name of the new node. */
@@ -56,11 +56,11 @@ export interface ClusterFacts {
 
 export type VolumeFate = { volume: string; claim: string } & (
   | { fate: 'filled'; content: Content }
-  /** It had no data, or none that anybody wanted backed up. */
+  /** The volume starts empty, because it had no data or was excluded from backups. */
   | { fate: 'empty'; why: string }
-  /** Its data is not in the backup. The volume stays as it is, so that no Pod starts without the data. */
+  /** The volume's data is not in the backup. The volume is left unchanged, so that no Pod starts without the data. */
   | { fate: 'lost'; why: string }
-  /** Not the business of a backup. */
+  /** The volume is not managed by backups, and is left unchanged. */
   | { fate: 'untouched'; why: string }
 );
 
@@ -69,7 +69,7 @@ export interface ClusterPlan extends VolumesHeld {
   objectCount: number;
   volumes: VolumeFate[];
   notes: string[];
-  /** To be applied to the store before the node's data directory is built from it. */
+  /** The operations to apply to the store before the node's data directory is built from it. */
   operations: Operation[];
 }
 
@@ -98,10 +98,11 @@ export async function planClusterRestore(facts: ClusterFacts): Promise<ClusterPl
       ...volumes.operations,
       ...nodes.operations,
       ...pods.operations,
-      // It describes the backups of the lost cluster. Without it the first one is due as soon as the restore has finished.
+      // Remove the backup status of the lost cluster, so that the first backup is due as soon as the restore has
+      // finished.
       remove('ConfigMap', { metadata: { name: STATUS_NAME, namespace: SETTINGS_NAMESPACE } }),
       put('ConfigMap', record),
-      // To delete an absent key would fail the whole transaction.
+      // Deleting an absent key would fail the whole transaction.
     ].filter((one) => one.type !== 'delete' || store.get(one.key) !== undefined),
   };
 }
@@ -141,7 +142,8 @@ async function planVolumes(facts: ClusterFacts): Promise<Part & { fates: VolumeF
       usedBytes: content?.usedBytes ?? 0,
     };
     if (csi?.driver === REPLICATED) {
-      // With a new id, a copy on a disk that turns up later is a volume of its own, and is never overwritten.
+      // Give the volume a new id, so that an old copy on a disk that turns up later counts as a separate volume and is
+      // never overwritten.
       const id = `pvc-${facts.uuid()}`;
       next.spec!.csi!.volumeHandle = id;
       obsolete.add(from);
@@ -211,7 +213,10 @@ function moveDirectory({ metadata, spec }: PersistentVolume, to: { node: string;
   if (to.isEmpty) delete metadata.annotations?.[DIRECTORY_USED];
 }
 
-/** A lost Node would count as ready for a while, and get Pods. The new node keeps the labels and taints of its namesake. */
+/**
+ * Removes the lost Nodes, which would otherwise count as ready for a while and get Pods. The new node keeps the labels
+ * and taints of the old Node with its name.
+ */
 function planNodes(facts: ClusterFacts): Part {
   const all = listed<Node>(facts, 'Node');
   const before = all.find((one) => nameOf(one) === facts.node);
@@ -248,7 +253,10 @@ const userTaints = ({ spec }: Node): string[] =>
     .filter(({ key }) => !key.startsWith('node.kubernetes.io/'))
     .map(({ key, value, effect }) => `${key}${value ? `=${value}` : ''}:${effect}`);
 
-/** Left on a lost node, a Pod would be deleted, and one without a controller would never come back. */
+/**
+ * Unbinds the Pods from lost nodes. Left there, a Pod would be deleted, and one without a controller would never be
+ * recreated.
+ */
 function planPods(facts: ClusterFacts): Part {
   const operations: Operation[] = [];
   const stranded: string[] = [];
@@ -266,7 +274,7 @@ function planPods(facts: ClusterFacts): Part {
   return { operations, notes: stranded.length === 0 ? [] : [note] };
 }
 
-/** The Pod was created with its node, and not bound by a scheduler. */
+/** Returns true if the Pod was created with spec.nodeName set, rather than bound by a scheduler. */
 const hasChosenNode = ({ metadata }: Pod): boolean =>
   (metadata.managedFields ?? []).some(
     ({ fieldsV1, subresource }) =>

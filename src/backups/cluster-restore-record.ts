@@ -1,6 +1,7 @@
 /**
- * The restore of a whole cluster, as that cluster records it: the ConfigMap `cluster-restore` in kube-system. It is part of the
- * state with which the first node starts, so no backup can be written before it. Until it is finished, none is written or pruned.
+ * The record of a whole-cluster restore: the ConfigMap `cluster-restore` in kube-system. It is part of the state with
+ * which the first node starts, so no backup can be written before it exists. Until the restore has finished, no backup
+ * is written or pruned.
  */
 import type { ConfigMap } from '#src/api/objects/namespace.ts';
 import { CONFIG_MAPS } from '#src/api/resources.ts';
@@ -10,7 +11,10 @@ import { SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
 import type { FillStep } from './restore-steps.ts';
 
 export const RESTORE_RECORD = 'cluster-restore';
-/** Keeps Pods off the first node while volumes are filled, so that Jobs do not use up their retries without their databases. */
+/**
+ * The taint that keeps Pods off the first node while volumes are filled, so that Jobs do not use up their retries
+ * without their databases.
+ */
 export const RESTORING_TAINT = 'kontiki/restoring';
 const HERE = { namespace: SETTINGS_NAMESPACE };
 
@@ -18,7 +22,7 @@ export interface VolumeFill {
   /** The name of the PersistentVolume, and NAMESPACE/NAME of its claim. */
   volume: string;
   claim: string;
-  /** The id of the volume in the backup; absent: it starts empty. */
+  /** The id of the volume in the backup. If absent, the volume starts empty. */
   from?: string;
   to: FillStep['to'];
   usedBytes: number;
@@ -34,7 +38,7 @@ export interface ClusterRestore {
   version: 1;
   /** The name of the backup's file. */
   backup: string;
-  /** The first node. */
+  /** The name of the restored cluster's first node. */
   node: string;
   fills: VolumeFill[];
   /** Volumes whose data the backup does not have. */
@@ -52,7 +56,7 @@ const readMap = async (client: Pick<Client, 'get'>): Promise<ConfigMap | undefin
 export const isRestoreRunning = async (client: Pick<Client, 'get'>): Promise<boolean> =>
   (await readMap(client))?.data?.['state'] === 'running';
 
-/** Faults: RESTORE_UNKNOWN. */
+/** Reads the plan of the cluster restore from its ConfigMap. Faults: RESTORE_UNKNOWN. */
 export async function readClusterRestore(client: Client): Promise<ClusterRestore> {
   const text = (await readMap(client))?.data?.['plan.json'];
   const restore = text === undefined ? undefined : (JSON.parse(text) as ClusterRestore);

@@ -1,7 +1,8 @@
 /**
- * The second half of `kontiki restore --cluster`, on the restored node: fills the volumes, lets Pods and backups go on, and checks
- * the result. A volume awaits its data while its PersistentVolume has the annotation AWAITS_RESTORE, and no kubelet mounts it until
- * then. So a run may end anywhere, and the next one does the rest.
+ * The second half of `kontiki restore --cluster`, which runs on the restored node: it fills the volumes, unblocks Pods
+ * and backups, and checks the result. A volume awaits its data while its PersistentVolume has the annotation
+ * `AWAITS_RESTORE`, and no kubelet mounts it until then. So a run may be interrupted anywhere, and the next one does
+ * the rest.
  * Read next: cluster-restore-plan.ts (the first half).
  */
 import { isApiError } from '#src/api/api-error.ts';
@@ -33,23 +34,23 @@ const LOOK_MS = 1000;
 const CONFLICTS_MAX = 20;
 
 export interface ClusterProgress {
-  /** What has been done, as lines for the user. */
+  /** The completed steps, as lines for the user. */
   steps: string[];
   /** The volume that is being filled. */
   filling?: { claim: string; doneBytes: number; usedBytes: number } | undefined;
   end?: ClusterOutcome;
-  /** Why it has ended early. */
+  /** The error that ended the restore early. */
   error?: string;
 }
 
 export interface ClusterOutcome {
-  /** The number of volumes that have their data back. */
+  /** The number of volumes whose data was restored. */
   restored: number;
   /** Volumes that could not be filled. The restore is not finished, and the next run tries them again. */
   failed: string[];
   /** Volumes whose data the backup does not have. */
   lost: string[];
-  /** Claims that have fewer copies than they had. */
+  /** The claims whose volumes have fewer copies than before. */
   exposed: string[];
   unready: string[];
 }
@@ -68,7 +69,7 @@ export interface ClusterRestoreOptions {
 export async function runClusterRestore(options: ClusterRestoreOptions): Promise<ClusterOutcome> {
   const { client, restore, progress } = options;
   const errors = await fillVolumes(options);
-  // The other applications need not wait for a volume that has failed.
+  // Remove the taint even after errors, so that other applications need not wait for a failed volume.
   await removeTaint(client, restore.node);
   if (errors.size === 0) await finishClusterRestore(client);
 
@@ -98,7 +99,7 @@ async function volumesByName(client: Client): Promise<Map<string, PersistentVolu
   return new Map(items.map((volume) => [volume.metadata.name ?? '', volume]));
 }
 
-/** Returns the errors by claim. */
+/** Fills the volumes that await their data, and returns the errors keyed by claim. */
 async function fillVolumes(options: ClusterRestoreOptions): Promise<Map<string, string>> {
   const { client, restore, progress } = options;
   const volumes = await volumesByName(client);
@@ -116,7 +117,8 @@ async function fillVolumes(options: ClusterRestoreOptions): Promise<Map<string, 
       const work =
         from === undefined ? options.createEmpty(to) : contents.fill(from, to, (bytes) => (filling.doneBytes += bytes));
       await work.catch((error: unknown) => {
-        // An earlier run has ended between the last byte and the annotation.
+        // VOLUME_FILLED means that an earlier run was interrupted after the last byte but before it removed the
+        // annotation.
         if (!isFault(error, 'VOLUME_FILLED')) throw error;
       });
       const body = { metadata: { annotations: { [AWAITS_RESTORE]: null } } };
@@ -144,12 +146,14 @@ async function removeTaint(client: Client, name: string): Promise<void> {
   }
 }
 
-/** Returns what is not ready. `without`: the claims that have no data. */
+/**
+ * Waits for the workloads, and returns those that are still not ready. `without` lists the claims that have no data.
+ */
 async function untilSettled({ client, clock }: ClusterRestoreOptions, without: ReadonlySet<string>): Promise<string[]> {
   const beganMs = clock.monotonicMs();
   for (let busyMs = beganMs; ; await pause(clock, LOOK_MS)) {
     const pods = (await client.list<Pod>(PODS, { isLean: true })).items.filter(isAwaited);
-    // The status of a workload is that of the backup until its controller has seen the Pods, so these come first.
+    // Check the Pods first, because a workload's status is that of the backup until its controller has seen them.
     const unready = pods.length > 0 ? pods.map((pod) => describePod(pod, without)) : await unreadyWorkloads(client);
     const nowMs = clock.monotonicMs();
     if (pods.length === 0 || pods.some((pod) => obstacleOf(pod, without) === undefined)) busyMs = nowMs;
@@ -160,7 +164,7 @@ async function untilSettled({ client, clock }: ClusterRestoreOptions, without: R
 const isAwaited = (pod: Pod): boolean =>
   !hasEnded(pod) && pod.metadata.deletionTimestamp === undefined && !isConditionTrue(pod.status?.conditions, 'Ready');
 
-/** Why waiting does not help. */
+/** Returns the reason why a Pod will not become ready by waiting; undefined if it may. */
 function obstacleOf(pod: Pod, without: ReadonlySet<string>): string | undefined {
   const claim = claimsOf(pod).find((name) => without.has(`${pod.metadata.namespace}/${name}`));
   if (claim !== undefined) return `its claim ${claim} is not restored`;

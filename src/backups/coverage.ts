@@ -1,4 +1,7 @@
-/** Which claims have their content in backups: replicated ones, and `local-path` ones that ask for a copy of their files. Pure. */
+/**
+ * Determines which claims have their content in backups: replicated ones, and `local-path` ones that request a copy of
+ * their files. Pure.
+ */
 import { controllerOf } from '#src/api/object.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { DIRECTORY_USED, isBound, LOCAL_PATH, NODE_ATTRIBUTE, REPLICATED } from '#src/api/volume-binding.ts';
@@ -6,8 +9,8 @@ import type { Directory } from './claim-files.ts';
 import { REHEARSAL_NAMESPACE } from './write-and-prune.ts';
 
 /**
- * An annotation of a claim. `files`: backups copy the files of its directory. `none`: it needs no backup, and gives no
- * warning.
+ * The claim annotation that controls backups. `files`: backups copy the files of its directory. `none`: it needs no
+ * backup, and causes no warning.
  */
 export const BACKUP_ANNOTATION = 'kontiki/backup';
 
@@ -17,7 +20,7 @@ export const wantsFiles = ({ metadata }: PersistentVolumeClaim, { spec }: Persis
 export const isCovered = (claim: PersistentVolumeClaim, volume: PersistentVolume): boolean =>
   volume.spec?.csi?.driver === REPLICATED || wantsFiles(claim, volume);
 
-/** False for an ephemeral claim, and one with `kontiki/backup=none`. */
+/** Returns false for an ephemeral claim, and for one with `kontiki/backup=none`. */
 export const needsBackup = (claim: PersistentVolumeClaim): boolean =>
   claim.metadata.annotations?.[BACKUP_ANNOTATION] !== 'none' && controllerOf(claim)?.kind !== 'Pod';
 
@@ -30,13 +33,16 @@ export const whyNotCovered = ({ spec }: PersistentVolume): string =>
     : 'only replicated and local-path volumes can be in backups';
 
 export interface Coverage {
-  /** The directories whose files are copied. `claim`: NAMESPACE/NAME. */
+  /** The directories whose files are copied. `claim` is NAMESPACE/NAME. */
   directories: (Directory & { claim: string })[];
   replicated: string[];
   uncovered: string[];
 }
 
-/** Covers all claims that may have content, except ephemeral ones and those that need no backup. */
+/**
+ * Classifies all claims that may have content by their backup coverage, except ephemeral ones and those that need no
+ * backup.
+ */
 export function coverageOf(claims: readonly PersistentVolumeClaim[], volumes: readonly PersistentVolume[]): Coverage {
   const byName = new Map(volumes.map((volume) => [volume.metadata.name, volume]));
   const coverage: Coverage = { directories: [], replicated: [], uncovered: [] };

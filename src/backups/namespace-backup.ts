@@ -1,4 +1,4 @@
-/** One namespace in a backup: its objects, their volumes, and the cluster-scoped objects that they need. */
+/** Reads one namespace from a backup: its objects, their volumes, and the cluster-scoped objects that they need. */
 import { kindsOfDefinition } from '#src/api/custom/custom-kinds.ts';
 import type { Definition } from '#src/api/custom/definition.ts';
 import { KINDS, type Kind } from '#src/api/kinds.ts';
@@ -24,7 +24,7 @@ export interface NamespaceBackup {
   name: string;
   namespace: KubeObject | undefined;
   objects: Stored[];
-  /** Cluster-scoped objects that the others may need. */
+  /** The cluster-scoped objects that the namespace's objects may need. */
   around: Stored[];
   /** PersistentVolumes by name. */
   volumes: ReadonlyMap<string, PersistentVolume>;
@@ -44,8 +44,8 @@ const AROUND = [
 ];
 
 /**
- * Reads the entire backup, and keeps what concerns the namespace. Faults: RESTORE_NO_NAMESPACE lists the namespaces that it
- * has.
+ * Reads the entire backup, and keeps what concerns the namespace. Faults: RESTORE_NO_NAMESPACE, whose message lists the
+ * backup's namespaces.
  */
 export async function readNamespace(
   { header, body }: OpenBackup,
@@ -58,7 +58,7 @@ export async function readNamespace(
     (key) => key.includes(`/${name}/`) || prefixes.some((prefix) => key.startsWith(prefix)),
   );
   const open = openerOf(store, crypto, clusterKey);
-  // Without a limit: a restore in place removes every object that the list lacks.
+  // List without a limit, because an in-place restore deletes every object that the list lacks.
   const listed = (kind: Kind, namespace?: string): Stored[] =>
     store
       .range({ ...objectRange(kind, namespace), ...WHOLE_RANGE })

@@ -1,7 +1,7 @@
 /**
- * What a restore brings back of a namespace: which objects, in which form and order, and how they differ from the live ones.
- * Objects that a controller derives from others are left to it, and so are fields that belong to one instance of an object:
- * uid, addresses, a claim's volume. Velero does the same. Pure.
+ * Decides what a namespace restore brings back: which objects, in which form and order, and how they differ from the
+ * live ones. Objects that a controller derives from others are left to that controller, and so are fields that belong
+ * to one instance of an object: uid, addresses, a claim's volume. Velero does the same. Pure.
  * Read next: restore-plan.ts.
  */
 import type { Kind } from '#src/api/kinds.ts';
@@ -35,32 +35,32 @@ export interface Stored {
   object: KubeObject;
 }
 
-/** An object in the form in which it is created or compared. */
+/** An object of a restore, in the form in which it is created or compared. */
 export interface Item {
   kind: Kind;
-  /** `Deployment web`, `Certificate.cert-manager.io web`. */
+  /** The display name, such as `Deployment web` or `Certificate.cert-manager.io web`. */
   title: string;
   object: KubeObject & { metadata: ObjectMeta };
-  /** Its uid in the backup. */
+  /** The object's uid in the backup. */
   uid: string;
-  /** Their uids are also those of the backup; a restore finds owners by kind and name. */
+  /** The object's owners, with their uids from the backup. A restore finds owners by kind and name. */
   owners: readonly OwnerReference[];
-  /** Of a claim: the PersistentVolume that it names. */
+  /** For a claim, the name of its PersistentVolume. */
   volumeName?: string;
 }
 
 export interface Change {
   type: 'added' | 'changed' | 'removed';
   title: string;
-  /** What is different, in words: `spec.replicas: 3 → 2`. */
+  /** Descriptions of the differing fields, such as `spec.replicas: 3 → 2`. */
   fields?: string[];
-  /** It cannot be changed in place: it is deleted and created again. */
+  /** True if the object cannot be changed in place, and is deleted and recreated. */
   isRecreated?: boolean;
 }
 
-/** Kinds that their users rewrite constantly. */
+/** Resources that are not restored, because their writers constantly rewrite them. */
 const TRANSIENT = new Set(['events', 'leases', 'controllerrevisions', 'resourceclaims', 'pods.metrics.k8s.io']);
-/** What built-in controllers create from their objects. */
+/** Resources that built-in controllers generate from other objects. */
 const CONTROLLED = new Set(['pods', 'replicasets', 'jobs', 'endpoints', 'endpointslices']);
 const OWN_SLICES = /^endpointslice(mirroring)?-controller\.k8s\.io$/;
 const AUTHORITY = 'kube-root-ca.crt';
@@ -70,7 +70,10 @@ const INSTANCE_ANNOTATIONS =
 const ACCOUNT_UID = 'kubernetes.io/service-account.uid';
 const ACCOUNT_VOLUME = /^kube-api-access-/;
 
-/** Dependencies come first. Custom resources come before the workloads that their operators create. */
+/**
+ * The order in which resources are restored. Dependencies come first, and custom resources come before the workloads
+ * that their operators create.
+ */
 const ORDER = [
   'serviceaccounts',
   'limitranges',
@@ -95,7 +98,7 @@ const ORDER = [
   'cronjobs',
   'horizontalpodautoscalers',
   'ingresses',
-  // It would count the objects that are restored before it.
+  // ResourceQuotas come last, because they would otherwise count the objects that are being restored.
   'resourcequotas',
 ];
 const placeOf = ({ kind, owners }: Item): number => {
@@ -113,12 +116,15 @@ export const isPod = ({ kind }: { kind: Kind }): boolean => kind.group === '' &&
 export const isSnapshot = ({ kind }: { kind: Kind }): boolean =>
   kind.group === SNAPSHOT_GROUP && kind.resource === 'volumesnapshots';
 
-/** Identifies an owner across instances of the object and versions of its kind. */
+/** Returns a key that identifies an owner across instances of the object and versions of its kind. */
 export const ownerKey = ({ apiVersion, kind, name }: Pick<OwnerReference, 'apiVersion' | 'kind' | 'name'>): string =>
   `${apiVersion.includes('/') ? apiVersion.split('/')[0] : ''}/${kind}/${name}`;
 export const keyOf = ({ kind, object }: Stored): string => `${kind.group}/${kind.kind}/${object.metadata?.name}`;
 
-/** A custom kind may have the same name as another kind. */
+/**
+ * Returns an object's display name. It includes the group of a custom kind, which may have the same name as another
+ * kind.
+ */
 export const titleOf = ({ kind, group, custom }: Kind, name = ''): string =>
   `${kind}${custom === undefined ? '' : `.${group}`} ${name}`;
 
@@ -172,17 +178,17 @@ function isMadeByOthers({ kind, object }: Stored, withSelector: ReadonlySet<stri
   if (kind.resource === 'configmaps' && name === AUTHORITY) return true;
   if (kind.resource === 'endpoints' && withSelector.has(name)) return true;
   if (OWN_SLICES.test(labels['endpointslice.kubernetes.io/managed-by'] ?? '')) return true;
-  // The federation recreates copies of other clusters' objects, and a node its mirror Pods.
+  // Skip propagated copies and mirror Pods, which the federation and the node recreate.
   if (labels[HOME_LABEL] !== undefined || annotations[MIRROR_ANNOTATION] !== undefined) return true;
   const owner = controllerOf(object);
   if (owner === undefined) return false;
-  // A built-in controller would recreate a StatefulSet's claim empty, and would not recreate a Secret that a user gave a
-  // Deployment as owner.
+  // Restore other owned objects: a built-in controller would recreate a StatefulSet's claim empty, and would not
+  // recreate a Secret that a user gave a Deployment as owner.
   if (kind.custom !== undefined || !CONTROLLED.has(kind.resource)) return owner.kind === 'Pod';
   return /^(v1|apps\/.*|batch\/.*)$/.test(owner.apiVersion);
 }
 
-/** Whether it is being deleted, or has finished. */
+/** Returns true if the object is being deleted, or has finished. */
 function hasEnded({ kind, object }: Stored): boolean {
   if (object.metadata?.deletionTimestamp !== undefined) return true;
   const { status = {} } = object as { status?: { phase?: string; conditions?: ConditionLike[] } };
@@ -211,7 +217,7 @@ function cleaned({ kind, object }: Stored, to: string): Item['object'] {
   if (kind.resource === 'rolebindings')
     for (const subject of (rest['subjects'] ?? []) as { kind: string; namespace?: string }[])
       if (subject.kind === 'ServiceAccount' && subject.namespace === from) subject.namespace = to;
-  // The cluster signs another token for it.
+  // Drop a ServiceAccount token, since the cluster issues a new one.
   if (kind.resource === 'secrets' && (object as Secret).type === ACCOUNT_TOKEN_TYPE) delete rest['data'];
   return {
     ...rest,
@@ -246,7 +252,7 @@ function cleanPod(spec: Loose): void {
         container.volumeMounts = container.volumeMounts.filter((mount) => !isToken(mount));
 }
 
-/** The selector of a Job names its uid, unless its user has chosen one. */
+/** Removes a Job's generated selector and labels, which contain its uid. A manual selector is kept. */
 function cleanJob(spec: NonNullable<Rest['spec']>, own: Record<string, string>): void {
   if (spec['manualSelector'] === true) return;
   delete spec['selector'];
@@ -257,7 +263,7 @@ function cleanJob(spec: NonNullable<Rest['spec']>, own: Record<string, string>):
 const WORDS_MAX = 60;
 const FIELDS_MAX = 5;
 
-/** The first fields that differ, in words. Values of Secrets are not shown. */
+/** Describes the first fields that differ between two objects. Values of Secrets are not shown. */
 export function differencesOf({ kind, object: before, owners: had }: Item, { object: after, owners }: Item): string[] {
   const found: string[] = [];
   const isSecret = kind.resource === 'secrets';
@@ -287,10 +293,11 @@ export function differencesOf({ kind, object: before, owners: had }: Item, { obj
     : [...found.slice(0, FIELDS_MAX), `and ${found.length - FIELDS_MAX} more fields`];
 }
 
-/** The members of two objects, or of two lists, side by side; undefined if they are compared as a whole. */
+/** Pairs the members of two objects or lists; undefined if the values are compared as a whole. */
 function membersOf(a: unknown, b: unknown): [name: string, a: unknown, b: unknown][] | undefined {
   const isList = Array.isArray(a ?? b);
-  // What is absent has no members: an annotation may hold more than should be shown.
+  // Treat an absent value as empty, so that its members are compared one by one. Showing it whole could reveal too much
+  // of an annotation.
   const left = a ?? (isList ? [] : {});
   const right = b ?? (isList ? [] : {});
   if (typeof left !== 'object' || typeof right !== 'object' || Array.isArray(left) !== Array.isArray(right))
@@ -301,7 +308,7 @@ function membersOf(a: unknown, b: unknown): [name: string, a: unknown, b: unknow
     const names = new Set([...Object.keys(before), ...Object.keys(after)]);
     return [...names].map((name) => [name, before[name], after[name]]);
   }
-  // Containers, volumes and ports are known by their names.
+  // Containers, volumes and ports are matched by name.
   const nameOf = (one: unknown): string | undefined => (one as { name?: string } | null)?.name;
   const names = [...new Set([...left, ...right].map(nameOf))];
   if (names.includes(undefined)) return undefined;
@@ -313,7 +320,7 @@ const METADATA = new Set(['metadata']);
 
 type Port = { name?: string; port: number; nodePort?: number };
 
-/** The desired content applied to the live object. Owners stay unchanged, and so does the spec of a claim. */
+/** Applies the desired content to the live object. Its owners stay unchanged, and so does the spec of a claim. */
 export function updated(kind: Kind, wanted: Item['object'], live: KubeObject): KubeObject {
   const { labels, annotations, namespace = '' } = wanted.metadata;
   const { labels: _labels, annotations: before = {}, ...life } = live.metadata ?? {};
@@ -323,7 +330,7 @@ export function updated(kind: Kind, wanted: Item['object'], live: KubeObject): K
     ...(labels && { labels }),
     annotations: { ...annotations, ...Object.fromEntries(kept) },
   };
-  // The spec of a Pod or Job has generated fields that may not be changed.
+  // Keep the live spec if it is equivalent, because a Pod's or Job's spec has generated fields that may not be changed.
   const isSame = equalBut(cleaned({ kind, object: live }, namespace), wanted, METADATA);
   if (isSame || isClaim({ kind })) return { ...unpaused(live), metadata };
   const next = { ...wanted, metadata } as KubeObject & { spec?: Record<string, unknown>; status?: unknown };

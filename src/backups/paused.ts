@@ -1,18 +1,18 @@
 /**
- * How a restore stops a workload without deleting it: zero replicas, or a suspended Job. An annotation keeps the previous
- * values, so that an interrupted restore, and a backup taken meanwhile, still know them. Pure.
+ * Pauses a workload during a restore without deleting it, by scaling it to zero or suspending a Job. An annotation
+ * keeps the previous values, so that an interrupted restore, and a backup taken meanwhile, still have them. Pure.
  */
 import type { Kind } from '#src/api/kinds.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 
 export const PAUSED = 'kontiki/paused-by-restore';
 
-/** The fields of the spec while a workload is paused, by resource. */
+/** The spec fields that pause a workload, keyed by resource. */
 const FIELDS: Record<string, Record<string, unknown>> = {
   deployments: { replicas: 0 },
   replicasets: { replicas: 0 },
   replicationcontrollers: { replicas: 0 },
-  // With `whenScaled: Delete` its claims would be deleted with its Pods.
+  // Also set Retain, because with `whenScaled: Delete` its claims would be deleted with its Pods.
   statefulsets: { replicas: 0, persistentVolumeClaimRetentionPolicy: { whenDeleted: 'Retain', whenScaled: 'Retain' } },
   jobs: { suspend: true },
 };
@@ -30,13 +30,14 @@ export function paused(kind: Kind, live: KubeObject): KubeObject {
   return { ...object, metadata: { ...object.metadata, annotations }, spec: { ...object.spec, ...fields } } as Workload;
 }
 
-/** The object as it was before the pause; any other object is returned as it is. */
+/** Returns a paused workload as it was before the pause. Any other object is returned unchanged. */
 export function unpaused(object: KubeObject): KubeObject {
   const { [PAUSED]: text, ...annotations } = object.metadata?.annotations ?? {};
   if (text === undefined) return object;
   const { spec } = object as Workload;
   const metadata = { ...object.metadata, annotations };
-  // A field that somebody has set since then stays. Also, `kubectl rollout undo` brings the annotation back from a ReplicaSet.
+  // Restore only the fields that still have their paused value. A user may have set them since, and `kubectl rollout
+  // undo` may bring the annotation back from a ReplicaSet.
   const fields = Object.entries(fieldsIn(text)).filter(([name]) =>
     Object.values(FIELDS).some((set) => name in set && deepEqual(set[name], spec?.[name])),
   );
@@ -47,6 +48,6 @@ function fieldsIn(text: string): object {
   try {
     return { ...(JSON.parse(text) as object) };
   } catch {
-    return {}; // The annotation was overwritten: the spec is all that is known.
+    return {}; // The annotation was overwritten, so only the current spec is available.
   }
 }

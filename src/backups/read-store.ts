@@ -1,7 +1,7 @@
 /** Loads the state in a backup into a store for reading. */
 import { createStore, SnapshotReader, type Store } from '#src/consensus/store/store.ts';
 
-/** Loads a store's snapshot, or only some of its keys. A damaged stream has already been refused by its hash. */
+/** Loads a store's snapshot, or only some of its keys. A damaged backup has already been rejected by its hash. */
 export async function storeFrom(
   chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
   isWanted?: (key: string) => boolean,

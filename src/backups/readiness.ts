@@ -1,11 +1,11 @@
-/** Whether restored workloads have come up. */
+/** Checks whether restored workloads are ready. */
 import { isConditionTrue, type KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { DaemonSet, Deployment, StatefulSet } from '#src/api/objects/workloads.ts';
 import { DAEMON_SETS, DEPLOYMENTS, PODS, STATEFUL_SETS, type ResourceRef } from '#src/api/resources.ts';
 import type { Client } from '#src/client/client.ts';
 
-/** The workloads and Pods of a namespace that are not ready, with their numbers. */
+/** Lists the workloads and Pods of a namespace that are not ready, with their replica counts. */
 export async function unreadyIn(client: Client, namespace: string): Promise<string[]> {
   const listed = async <T extends KubeObject>(resource: ResourceRef): Promise<T[]> =>
     (await client.list<T>(resource, { namespace, isLean: true })).items;

@@ -9,38 +9,47 @@ export const STATUS_NAME = 'backups-status';
 
 /** Times are in ISO 8601. */
 export interface BackupRecord {
-  /** When the last backup was tried, and the text of the settings then. */
+  /** The time of the last backup attempt, and the text of the settings at that time. */
   triedAt?: string;
   settings?: string;
-  /** The last backup that was written and read back. */
+  /** The time of the last backup that was written and read back successfully. */
   goodAt?: string;
   place?: string;
   bytes?: string;
-  /** `data`: on the disk of the data; `other`: on another one. Absent in a bucket, and from earlier releases. */
+  /**
+   * Where the backup is: `data` for the same disk as the data, `other` for another disk. Absent for a bucket, and in
+   * records of earlier releases.
+   */
   disk?: string;
-  /** Why the last attempt failed; absent after a success. */
+  /** The error of the last attempt; absent after a success. */
   error?: string;
-  /** Why older backups were not removed after a good one. */
+  /** The error that prevented the removal of older backups after a successful one. */
   trouble?: string;
-  /** The next time of the schedule, for display. What is due is derived from `triedAt`. */
+  /** The next scheduled time, for display only. Whether a backup is due is derived from `triedAt`. */
   next?: string;
-  /** The node that has written the last good one. */
+  /** The node that wrote the last successful backup. */
   node?: string;
-  /** The number of volumes in the last good backup, the bytes of their content, and how many were new. Absent if it has none. */
+  /**
+   * The number of volumes in the last successful backup, the bytes of their content, and how many of those bytes were
+   * new. Absent if it has no volumes.
+   */
   volumes?: string;
   volumeBytes?: string;
   newBytes?: string;
-  /** Volumes that are missing in it, with the reasons. They are tried again. */
+  /** The volumes that are missing from the last backup, with the reasons. They are retried. */
   missing?: string;
   /** The claims that currently have no backup: their number, and the first names. */
   uncovered?: string;
   uncoveredClaims?: string;
   /**
-   * Set while `kontiki backup now` waits for a backup, so that every leader sees it. Each request increments it until one is
-   * written.
+   * A counter that is set while `kontiki backup now` waits for a backup, so that every leader sees the request. Each
+   * request increments it until a backup is written.
    */
   asked?: string;
-  /** The last rehearsal: when, which namespace, and the seconds until its Pods were ready, or why they were not. */
+  /**
+   * The last rehearsal: its time, its namespace, and the seconds until its Pods were ready or the reason why they were
+   * not.
+   */
   rehearsedAt?: string;
   rehearsed?: string;
   rehearsalSeconds?: string;
@@ -57,7 +66,7 @@ export async function readRecord(client: Client): Promise<BackupRecord> {
   }
 }
 
-/** Faults: Conflict if this node is no longer the leader. */
+/** Writes the backup status. Faults: Conflict if this node is no longer the leader. */
 export async function writeRecord(client: Client, record: BackupRecord, term: number): Promise<void> {
   const given = Object.entries(record).filter(([, value]) => value !== undefined);
   const object: ConfigMap = {

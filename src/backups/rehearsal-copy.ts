@@ -1,6 +1,6 @@
 /**
- * The copy of a namespace that a rehearsal runs. It shares no volume, device, port, permission or scheduling rule with the
- * original. What cannot be isolated is left out. Pure.
+ * Builds the copy of a namespace that a restore rehearsal runs. It shares no volume, device, port, permission or
+ * scheduling rule with the original. Objects that cannot be isolated are left out. Pure.
  * Read next: rehearsals.ts (its network isolation).
  */
 import { deepCopy, type KubeObject } from '#src/api/object.ts';
@@ -9,10 +9,10 @@ import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { BETA_CLASS_ANNOTATION } from '#src/api/well-known.ts';
 import { isClaim, isPod, type Item, type Loose, type Rest } from './namespace.ts';
 
-/** The PriorityClass of its Pods, and the StorageClass of its claims that start empty. */
+/** The name of the PriorityClass of a rehearsal's Pods, and of the StorageClass of its claims that start empty. */
 export const QUIET_CLASS = 'kontiki-rehearsal';
 
-/** Kinds that are reachable from outside, or that act by themselves. */
+/** Kinds left out of a rehearsal, because they are reachable from outside or act by themselves. */
 const EXCLUDED_KINDS = new Set([
   'ingresses',
   'cronjobs',
@@ -21,12 +21,15 @@ const EXCLUDED_KINDS = new Set([
   'horizontalpodautoscalers',
   'networkpolicies',
 ]);
-/** Any other volume type, including one that Kubernetes adds later, may hold the original's data. */
+/**
+ * The volume types that a rehearsal may use. Any other type, including one that Kubernetes adds later, may hold the
+ * original's data.
+ */
 const OWN_VOLUMES = new Set([
   ...['name', 'configMap', 'secret', 'downwardAPI', 'projected'],
   ...['emptyDir', 'image', 'persistentVolumeClaim', 'ephemeral'],
 ]);
-/** Each of them lets a container read or write the machine's files. */
+/** Matches the capabilities that let a container read or write the host's files. */
 const MACHINE_CAPABILITIES = /^(CAP_)?(ALL|SYS_ADMIN|SYS_MODULE|SYS_RAWIO|DAC_READ_SEARCH|BPF)$/i;
 
 export function quietCopyOf(all: readonly Item[]): { items: Item[]; notes: string[] } {
@@ -41,7 +44,7 @@ export function quietCopyOf(all: readonly Item[]): { items: Item[]; notes: strin
   };
 }
 
-/** With its own class, a claim cannot bind to an existing volume, and leaves none behind. */
+/** Gives a claim the rehearsal's StorageClass, so that it cannot bind to an existing volume and leaves none behind. */
 export function withOwnStorage(item: Item): Item {
   const object = deepCopy(item.object);
   separate(object);
@@ -75,7 +78,7 @@ function reachesOut(pod: PodSpec | undefined): boolean {
   );
 }
 
-/** One Pod per workload, at the lowest priority, and no access from outside. */
+/** Reduces a workload to one Pod at the lowest priority, with no access from outside. */
 function hushed(given: Item): Item {
   const item = { ...given, object: deepCopy(given.object) };
   const { spec = {} } = item.object as unknown as Rest;
@@ -91,7 +94,8 @@ function hushed(given: Item): Item {
     delete pod.priority;
     delete pod.preemptionPolicy;
     pod.priorityClassName = QUIET_CLASS;
-    // Anti-affinity works both ways: a term that names the original's namespace would keep its Pods off this node.
+    // Anti-affinity works both ways: a term that names the original's namespace would keep the original's Pods off this
+    // node.
     delete pod.affinity?.podAntiAffinity;
     for (const { ephemeral } of pod.volumes ?? [])
       if (ephemeral?.volumeClaimTemplate !== undefined) separate(ephemeral.volumeClaimTemplate);

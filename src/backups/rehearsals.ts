@@ -35,17 +35,17 @@ export const REHEARSAL_METHOD = 'backups.rehearse';
 const READY_MS = 600_000;
 const GONE_MS = 300_000;
 const LOOK_MS = 2000;
-/** Larger volumes are not rehearsed: they would take space from running workloads. */
+/** The size limit for volumes in a rehearsal. Larger ones would take space from running workloads. */
 const VOLUME_BYTES_MAX = 20 * 1024 ** 3;
 const PRIORITY_CLASSES: ResourceRef = { group: 'scheduling.k8s.io', version: 'v1', resource: 'priorityclasses' };
 const OWN = /^(kube-|kontiki-)/;
 
 export interface Rehearsal {
   namespace: string;
-  /** All its Pods have become ready. */
+  /** True if all Pods of the rehearsal became ready. */
   isGood: boolean;
   ms: number;
-  /** What did not become ready, or why nothing was rehearsed. */
+  /** The workloads that did not become ready, or the reason why nothing was rehearsed. */
   why?: string;
 }
 
@@ -64,7 +64,7 @@ export async function nextNamespace(
   return names.find((name) => name > last) ?? names[0];
 }
 
-/** Takes some minutes. Failures are part of the result. */
+/** Rehearses the restore of a namespace, which takes some minutes. Failures are reported in the result. */
 export async function rehearse(
   namespace: string,
   {
@@ -129,7 +129,7 @@ export async function rehearse(
   return await tryOut().catch((error: unknown) => resultOf(false, messageOf(error)));
 }
 
-/** A node that does not enforce NetworkPolicies, if there is one. */
+/** Returns the name of a node that does not enforce NetworkPolicies, if there is one. */
 async function nodeWithoutPolicies(
   client: Client,
   dataplane: Pick<Dataplane, 'capabilities'>,
@@ -139,7 +139,7 @@ async function nodeWithoutPolicies(
   return items.find(({ metadata }) => metadata.annotations?.[SUBNETS] === '')?.metadata.name;
 }
 
-/** Runs before the copy's first object is created. */
+/** Isolates the rehearsal namespace. It runs before the copy's first object is created. */
 async function shield(client: Client): Promise<void> {
   // Every node answers DNS at the address of this Service.
   const { items } = await client.list<Service>(SERVICES, { namespace: 'kube-system' });

@@ -1,4 +1,7 @@
-/** Which volume each claim has after a restore. A claim never gets the volume of another. Pure. Read next: restore-plan.ts. */
+/**
+ * Decides which volume each claim gets in a restore. A claim never gets another claim's volume. Pure.
+ * Read next: restore-plan.ts.
+ */
 import { CSI_FINALIZER } from '#src/api/csi-volumes.ts';
 import { deepCopy } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
@@ -32,10 +35,13 @@ export interface Content {
 
 export interface ClaimFacts {
   backup: Pick<NamespaceBackup, 'name' | 'volumes' | 'copies'>;
-  /** What the backup has of each volume, by its id. */
+  /** The backup's content of each volume, keyed by volume id. */
   contents: ReadonlyMap<string, Content>;
   to: string;
-  /** The cluster as it is now. `copies`: of replicated volumes, by id. `nodes`: those that are ready. */
+  /**
+   * The current state of the cluster. `copies` is the copy count of each replicated volume by id; `nodes` are the ready
+   * nodes.
+   */
   volumes: ReadonlyMap<string, PersistentVolume>;
   copies: ReadonlyMap<string, number>;
   classes: readonly StorageClass[];
@@ -43,17 +49,20 @@ export interface ClaimFacts {
   keepsVolumes: boolean;
   isUndo: boolean;
   isQuiet: boolean;
-  /** The same name for the same claim. */
+  /** Returns the name for a claim's new volume. The same claim always gets the same name. */
   newVolume: (claim: string) => string;
 }
 
 export type ClaimPlan =
   | { type: 'keep'; why: string }
-  /** `item`: the claim to create, which names its volume if it has one. */
+  /** `item` is the claim to create, which names its volume if it has one. */
   | { type: 'fill'; item: Item; step: FillStep }
   | { type: 'create'; item: Item; fate: ClaimFate };
 
-/** `present`: the claim of that name, unless it is being deleted; `isLeaving`: it is. */
+/**
+ * Plans the restore of one claim. `present` is the live claim of that name unless it is being deleted, in which case
+ * `isLeaving` is true.
+ */
 export function planClaim(
   wanted: Item,
   { present, isLeaving }: { present: Item | undefined; isLeaving: boolean },
@@ -74,7 +83,8 @@ export function planClaim(
     wanted.volumeName !== undefined && then?.metadata.annotations?.[PROVISIONED_BY_ANNOTATION] === undefined;
   const isFree = (name: string): boolean => isFreeFor(facts.volumes.get(name), { claim, isLeaving, to: facts.to });
   let volume = wanted.volumeName;
-  // A copy that named the original's volume would take it as soon as that is free.
+  // Rename the volume for a restore into another namespace, or the copy would take the original's volume as soon as
+  // that is free.
   if (volume !== undefined && isHandMade && facts.to !== facts.backup.name && !isFree(volume)) volume += `-${facts.to}`;
   if (volume !== undefined && isFree(volume))
     return {
@@ -93,8 +103,8 @@ export function planClaim(
 }
 
 /**
- * Why data that the user has asked for does not come back with this plan; undefined if it does, or there was none. The data of other
- * drivers is never in a backup, so their volumes count only when the claim starts empty.
+ * Returns the reason why this plan does not restore data that the user requested; undefined if it does, or if there was
+ * none. The data of other drivers is never in a backup, so their volumes count only when the claim starts empty.
  */
 export function whyMissing(wanted: Item, plan: ClaimPlan, facts: ClaimFacts): string | undefined {
   const claim = wanted.object as PersistentVolumeClaim;
@@ -108,7 +118,10 @@ export function whyMissing(wanted: Item, plan: ClaimPlan, facts: ClaimFacts): st
   return (plan.type === 'keep' ? plan.why : plan.fate.why) ?? whyNoContent(claim, then);
 }
 
-/** Only its node can see a local-path volume's directory, and the PersistentVolume outlives both. */
+/**
+ * Returns a caveat for a local-path volume, whose directory only its node can see. The PersistentVolume may have
+ * outlived both.
+ */
 function doubtAbout({ metadata, spec }: PersistentVolume, ready: readonly Node[]): Pick<ClaimFate, 'doubt'> {
   if (spec?.csi?.driver !== LOCAL_PATH) return {};
   const home = spec.csi.volumeAttributes?.[NODE_ATTRIBUTE] ?? '';
@@ -138,7 +151,10 @@ function naming(item: Item, volumeName: string): Item {
   return { ...item, object };
 }
 
-/** A claim with a pending expansion would not bind to its volume again, so it requests the volume's actual size. */
+/**
+ * Makes a claim name its old volume and request that volume's actual size. With a pending expansion it would not bind
+ * again.
+ */
 function attached(wanted: Item, { metadata, spec }: PersistentVolume): Item {
   const item = naming({ ...wanted, object: deepCopy(wanted.object) }, metadata.name ?? '');
   const { requests = {} } = (item.object as PersistentVolumeClaim).spec?.resources ?? {};
@@ -147,7 +163,7 @@ function attached(wanted: Item, { metadata, spec }: PersistentVolume): Item {
   return item;
 }
 
-/** The snapshot or claim that it was created from has different content by now, or is gone. */
+/** Removes a claim's data source, since that snapshot or claim has different content by now, or is deleted. */
 function withoutSource(item: Item): Item {
   const object = deepCopy(item.object) as PersistentVolumeClaim;
   if (claimSourceOf(object)?.kind === 'other') return item;
@@ -156,7 +172,7 @@ function withoutSource(item: Item): Item {
   return { ...item, object };
 }
 
-/** Returns a string with the reason if the claim cannot be filled. */
+/** Plans the filling of a claim's new volume, or returns a string with the reason why that is impossible. */
 function fillOf(
   wanted: Item,
   { then, present }: { then: PersistentVolume | undefined; present: Item | undefined },
@@ -180,7 +196,7 @@ function fillOf(
   // The claim may have grown between the snapshot of its volume and the backup of the objects.
   const asked = Number(quantityValue(parseQuantity(claim.spec?.resources?.requests?.['storage'] ?? '0')));
   const bytes = Math.max(driver === REPLICATED ? content.bytes : 0, Math.ceil(asked / MEBIBYTE) * MEBIBYTE);
-  // Protection that was added since the backup is kept.
+  // Keep a Retain policy and extra copies that were added since the backup.
   const isRetained = [then, now].some((one) => one !== undefined && policyOf(one) === 'Retain');
   const copies = Math.max(
     facts.backup.copies.get(from) ?? 2,
@@ -221,7 +237,10 @@ function fillOf(
   return { type: 'fill', claim: name, from, volume, to, cutAt: content.cutAt, usedBytes: content.usedBytes };
 }
 
-/** Where the directory is or was, so that a Pod with further directories finds them all; else the first node that takes Pods. */
+/**
+ * Chooses the node for a local-path volume: where its directory is or was, so that a Pod with several directories finds
+ * them all, or else the first schedulable node.
+ */
 function nodeFor(volumes: readonly (PersistentVolume | undefined)[], nodes: readonly Node[]): Node | undefined {
   const homes = volumes.map((volume) => volume?.spec?.csi?.volumeAttributes?.[NODE_ATTRIBUTE]);
   const [home] = homes.flatMap((name) => nodes.find(({ metadata }) => metadata.name === name) ?? []);

@@ -21,15 +21,15 @@ import { finishSaved, removeSaved } from './saved-states.ts';
 import { claimRefOf, FILLED_BY_RESTORE, isParked, isUnusedFill, parkedRef, policyOf, SET_ASIDE } from './set-aside.ts';
 
 const POLL_MS = 500;
-/** Pods have their grace period, and volumes are detached after them. */
+/** The timeout for deleted objects to disappear. Pods have their grace period, and volumes are detached after that. */
 const GONE_MS = 300_000;
 const SERVED_MS = 30_000;
-/** Controllers write the same objects meanwhile. */
+/** The maximum number of retries after conflicts with controllers that write the same objects. */
 const CONFLICTS_MAX = 20;
 
 /** The content of volumes in a backup (volume-work.ts). */
 export interface VolumeContents {
-  /** Undefined: the backup has nothing of this volume. */
+  /** Looks up a volume's content; undefined if the backup has none. */
   find(id: string): Promise<Content | undefined>;
   /** Creates the volume `to` with the content of `id`. `onRead` gets the size of each piece. */
   fill(id: string, to: FillStep['to'], onRead?: (bytes: number) => void): Promise<void>;
@@ -50,12 +50,15 @@ export interface Execution {
   say: (text: string) => void;
 }
 
-/** Returns the objects that could not be written. Any other failure ends the run, since later steps rely on it. */
+/**
+ * Executes the steps of a restore, and returns the objects that could not be written. Any other failure ends the run,
+ * since later steps depend on earlier ones.
+ */
 export async function execute(steps: readonly Step[], execution: Execution): Promise<string[]> {
   return await new Executor({ ...execution, client: restoring(execution.client) }).run(steps);
 }
 
-/** Its writes are not refused by rules that became stricter after the backup. */
+/** Wraps a client so that its writes are not rejected by validation rules that became stricter after the backup. */
 export function restoring(client: Client): Client {
   return {
     ...client,
@@ -64,7 +67,7 @@ export function restoring(client: Client): Client {
   };
 }
 
-/** The owner with its present uid; undefined if it does not exist. */
+/** Returns an owner reference with the owner's current uid; undefined if the owner does not exist. */
 export async function findOwner(
   client: Client,
   owner: OwnerReference,
@@ -82,7 +85,7 @@ export async function findOwner(
 class Executor {
   readonly #of: Execution;
   readonly #troubles: string[] = [];
-  /** Volumes that were filled, while the namespace is untouched. */
+  /** The volumes that have been filled while the namespace is still untouched. */
   #filled: FillStep[] = [];
 
   constructor(of: Execution) {
@@ -127,8 +130,8 @@ class Executor {
       case 'fill':
         say(`filling the volume of ${step.claim}: ${Math.ceil(step.usedBytes / 1024 / 1024)} MiB`);
         this.#filled.push(step);
-        // First, so that the nodes of a cluster without volumes start their volume processes, and so that the next restore
-        // finds the volume.
+        // Create the PersistentVolume first, so that the nodes of a cluster without volumes start their volume
+        // processes, and so that the next restore finds the volume.
         await client.create(PERSISTENT_VOLUMES, step.volume);
         return await this.#of.volumes.fill(step.from, step.to);
       case 'createNamespace':
@@ -191,7 +194,7 @@ class Executor {
         return await this.#editVolume(step.volume, (volume) => {
           if (!isParked(volume, 'saved', namespace)) throw changed(`the volume ${step.volume} is in use again`);
           giveBack(volume);
-          // With a uid that matches no claim it becomes Released, as after its claim's deletion.
+          // With a claimRef uid that matches no claim, the volume becomes Released, as after its claim's deletion.
           volume.spec!.claimRef = { ...volume.spec!.claimRef, uid: volume.metadata.uid ?? '' };
         });
     }
@@ -204,7 +207,7 @@ class Executor {
     });
   }
 
-  /** Reads, changes and writes an object. Returns it as it is then; undefined if it does not exist. */
+  /** Reads, changes and writes an object. Returns the resulting object; undefined if it does not exist. */
   async #edit<T extends KubeObject>(
     resource: ResourceRef,
     name: string,
@@ -245,12 +248,15 @@ class Executor {
       if (!isUnusedFill(one, namespace)) throw changed(`the volume ${name} is in use`);
       return { ...one, spec: { ...one.spec, persistentVolumeReclaimPolicy: 'Delete' } };
     });
-    // The PersistentVolume is deleted last: it lets the next restore find what a failure here has left.
+    // Delete the PersistentVolume last, so that the next restore can find whatever a failure here leaves behind.
     if (volume?.spec?.csi?.driver === REPLICATED) await volumes.drop(id);
     await found(client.delete(PERSISTENT_VOLUMES, name));
   }
 
-  /** Waits for a StatefulSet's controller: with a Pod left, or its former policy cached, it would still delete claims. */
+  /**
+   * Pauses a workload. For a StatefulSet it waits for the controller, which would still delete claims while a Pod is
+   * left or the former policy is cached.
+   */
   async #pause(target: Target): Promise<void> {
     const { client, namespace, say } = this.#of;
     say(`stops ${target.title}`);
@@ -266,7 +272,7 @@ class Executor {
     });
   }
 
-  /** Returns those that are still there. */
+  /** Deletes the matching Pods, and returns those that still exist. */
   async #endPods(isMeant: (pod: Pod) => boolean): Promise<string[]> {
     const { client, namespace } = this.#of;
     const pods = (await client.list<Pod>(PODS, { namespace, isLean: true })).items.filter(isMeant);
@@ -280,7 +286,10 @@ class Executor {
     return pods.map(({ metadata }) => `Pod ${metadata.name}`);
   }
 
-  /** A Pod that a controller creates meanwhile is not scheduled, since its claim is being deleted. */
+  /**
+   * Deletes the Pods that use these claims. A Pod that a controller creates meanwhile is not scheduled, since its claim
+   * is being deleted.
+   */
   async #stopPods(claims: readonly Target[]): Promise<void> {
     const names = new Set(claims.map(({ name }) => name));
     const uses = (pod: Pod): boolean => claimsOf(pod).some((name) => names.has(name));
@@ -334,7 +343,7 @@ class Executor {
   async #create(item: Item): Promise<void> {
     const { client, clock, namespace, say } = this.#of;
     const { kind, title } = item;
-    // A kind is served a moment after its definition was created.
+    // A custom kind is served only a moment after its definition was created.
     const untilMs = clock.monotonicMs() + SERVED_MS;
     const isServed = (): boolean =>
       client.kinds().some((one) => one.apiVersion === kind.apiVersion && one.kind === kind.kind);
@@ -343,7 +352,7 @@ class Executor {
     try {
       await client.create(kind, object, { namespace });
     } catch (error) {
-      // A controller may have been first: the account `default` comes with its namespace, and an operator creates its Pods.
+      // A controller may have created the object first, as with the ServiceAccount `default` or an operator's Pods.
       if (isApiError(error, 'AlreadyExists'))
         return isPod(item) && item.owners.length > 0 ? undefined : await this.#update(item);
       const { spec } = object as { spec?: { ports?: { nodePort?: number }[] } };

@@ -1,7 +1,8 @@
 /**
- * Only one restore, undo or forget of a namespace runs in the cluster: the one that created the Lease `restore.NAMESPACE` in
- * kube-system. It renews the Lease regularly and before each write, on condition of its uid. Others delete a Lease that they have seen
- * unchanged for its whole duration, so no clocks are compared, and a holder that was only slow fails at its next write.
+ * A lock that lets only one restore, undo or forget of a namespace run in the cluster: the one that created the Lease
+ * `restore.NAMESPACE` in kube-system. The holder renews the Lease regularly and before each write, conditional on its
+ * uid. Others delete a Lease that they have seen unchanged for its whole duration. So no clocks are compared, and a
+ * holder that was only slow fails at its next write.
  */
 import { isApiError } from '#src/api/api-error.ts';
 import { formatMicroTime } from '#src/api/object.ts';
@@ -16,9 +17,9 @@ import { SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
 const LEASE_MS = 30_000;
 const RENEW_MS = 2000;
 const LOOK_MS = 500;
-/** Longer than one renewal takes to be seen. */
+/** A wait that is longer than it takes to observe one renewal. */
 const QUIET_MS = 2 * RENEW_MS;
-/** The holder has done all its writes, and waits for the Pods. */
+/** The Lease annotation that means that the holder has done all its writes and waits for the Pods. */
 const WAITING = 'kontiki/restore-waits-for-pods';
 const HERE = { namespace: SETTINGS_NAMESPACE };
 
@@ -26,7 +27,10 @@ interface Request {
   client: Client;
   clock: Clock;
   namespace: string;
-  /** A forget also waits for a holder that has done its writes: if the Pods do not start, the saved state is needed. */
+  /**
+   * True for `--forget`, which also waits for a holder that has done its writes, because the saved state is needed if
+   * the Pods do not start.
+   */
   isForget: boolean;
   say: (text: string) => void;
   /** Runs after the work. Meanwhile another restore or undo may take the Lease. */
@@ -34,11 +38,17 @@ interface Request {
 }
 
 const nameOf = (namespace: string): string => `restore.${namespace}`;
-/** A patch with another uid is Invalid, and a deletion is a Conflict. */
+/**
+ * Returns true if an error means that the Lease is lost. With another uid, a patch fails as Invalid and a deletion as
+ * Conflict.
+ */
 const isLost = (error: unknown): boolean =>
   isApiError(error, 'NotFound') || isApiError(error, 'Conflict') || isApiError(error, 'Invalid');
 
-/** `work` must write with the client that it is given. Faults: RESTORE_RUNNING, RESTORE_REPLACED. */
+/**
+ * Runs `work` while holding the namespace's restore Lease. `work` must write with the client that it is given. Faults:
+ * RESTORE_RUNNING, RESTORE_REPLACED.
+ */
 export async function withRestoreLease<T>(request: Request, work: (client: Client) => Promise<T>): Promise<T> {
   const { client, clock, namespace, wait } = request;
   const name = nameOf(namespace);
@@ -51,7 +61,7 @@ export async function withRestoreLease<T>(request: Request, work: (client: Clien
       throw new Fault('RESTORE_REPLACED', message, 'later');
     });
   }
-  // A lasting failure is reported by the next write.
+  // Ignore renewal errors here; the next write reports a lasting failure.
   const renewals = createLoop({ clock, pauseMs: RENEW_MS, look: () => renew().catch(() => undefined) });
   renewals.start();
   try {
@@ -63,7 +73,7 @@ export async function withRestoreLease<T>(request: Request, work: (client: Clien
       delete: (...all) => renew().then(() => client.delete(...all)),
       batch: (...all) => renew().then(() => client.batch(...all)),
     });
-    // The work is done: without the mark others only have to wait longer.
+    // Ignore a failure to set the annotation: the work is done, and others only have to wait longer.
     if (wait !== undefined) await renew({ annotations: { [WAITING]: '' } }).then(wait, wait);
     return result;
   } finally {

@@ -1,9 +1,9 @@
 /**
- * Plans a restore: computes the steps from the live objects, the backup and the flags. Pure. An undo is the same plan, with a
- * saved state in place of the backup. The order of the steps keeps three rules:
- *   1. New volumes are filled before anything of the application is touched.
+ * Plans a restore: computes the steps from the live objects, the backup and the flags. Pure. An undo is the same plan,
+ * with a saved state in place of the backup. The order of the steps keeps three rules:
+ *   1. New volumes are filled before any part of the application is touched.
  *   2. Nothing is changed or deleted before the objects are saved and the volumes concerned are retained.
- *   3. After any step a new plan leads to the same end, or back to the saved state.
+ *   3. After any step, a new plan leads to the same end state, or back to the saved state.
  * Read next: restore-claims.ts (the volume of each claim), restore-steps.ts.
  */
 import { controllerOf, type KubeObject } from '#src/api/object.ts';
@@ -40,19 +40,22 @@ export interface RestoreFacts extends ClaimFacts {
   missing: readonly Stored[];
   /** The `ownerKey` of each existing cluster-scoped owner. */
   outsideOwners: ReadonlySet<string>;
-  /** Titles of the objects whose update the API refuses, because it changes an immutable field. */
+  /** The titles of the objects whose update the API rejects because it changes an immutable field. */
   immutable: ReadonlySet<string>;
   /** The number of the next saved state. */
   nextSave: number;
-  /** The same restore was interrupted: the numbers of its first and last saved state, and the objects of the first. */
+  /**
+   * Set if the same restore was interrupted earlier: the numbers of its first and last saved state, and the objects of
+   * the first.
+   */
   interrupted?: { first: number; last: number; objects: readonly Stored[] };
 }
 
-/** The change for one name in the namespace. Without `item` it is deleted; without `now` it is added. */
+/** The change for one object name in the namespace. Without `item` the object is deleted; without `now` it is added. */
 interface Move {
   item?: Item;
   now?: Stored;
-  /** How `item` differs from what is there. */
+  /** The fields in which `item` differs from the live object. */
   fields: string[];
   isRecreated: boolean;
   claim?: ClaimPlan;
@@ -71,7 +74,8 @@ export function planSteps(facts: RestoreFacts): Step[] {
     ...stop.pauses,
     ...deletions.disown,
     ...deletions.claims,
-    // Before the old claim is gone, so that a claim which a controller creates in its place gets this volume, too.
+    // Reserve the volumes before the old claim is gone, so that a claim that a controller creates in its place gets the
+    // volume too.
     ...volumes.reserve,
     ...deletions.others,
     ...stop.pods,
@@ -98,7 +102,7 @@ export function planSteps(facts: RestoreFacts): Step[] {
   ];
 }
 
-/** The objects of the backup that this restore brings. */
+/** Returns the objects of the backup that this restore creates or updates. */
 export function wantedOf(facts: Pick<RestoreFacts, 'backup' | 'to' | 'isQuiet'>): { items: Item[]; notes: string[] } {
   const items = itemsOf(facts.backup.objects, facts.to);
   return facts.isQuiet ? quietCopyOf(items) : { items, notes: [] };
@@ -121,7 +125,7 @@ const targetOf = (one: Stored): Target => ({
   uid: uidOf(one),
   title: titleOfStored(one),
 });
-/** The objects that are deleted, for good or to be created again. */
+/** Returns the objects that are deleted, either permanently or to be recreated. */
 const deletedOf = (moves: readonly Move[]): Stored[] =>
   moves.flatMap(({ item, now, isRecreated }) =>
     now !== undefined && (item === undefined || isRecreated) ? [now] : [],
@@ -181,7 +185,7 @@ function movesOf(wanted: readonly Item[], facts: RestoreFacts, notes: string[]):
     isClaim(one) && isLeaving(one) && heldIn(facts.volumes.get(volumeNameOf(one)), to);
   for (const [title, now] of stored)
     if (!staying.has(title) && (present.has(title) || isOurs(now))) moves.push({ now, fields: [], isRecreated: false });
-  // A Pod without a built-in controller is the only record of itself.
+  // Recreate the restored Pods that use a deleted claim, since no built-in controller would recreate them.
   const claims = new Set(deletedOf(moves).filter(isClaim).map(nameOf));
   for (const move of moves) if (move.item && move.now && usesAny(move.now, claims)) move.isRecreated = true;
   return moves;
@@ -227,7 +231,7 @@ function volumeStepsOf(moves: readonly Move[], { volumes, to, live = [] }: Resto
     const isLeftOver = heldIn(volume, to) && !named.has(name) && !isParked(volume, 'saved', to);
     const isTaken = volume.spec?.claimRef !== undefined && volume.spec.claimRef.namespace !== to;
     const claim = given.get(name) ?? (isLeftOver && !isTaken ? setAsideOf(volume)?.claim : undefined);
-    // Reserved by name alone, it would be bound to the next claim of that name.
+    // Park an unbound volume early. Reserved by name alone, it would be bound to the next claim of that name.
     const isBound = (volume.spec?.claimRef?.uid ?? '') !== '';
     if (claim !== undefined)
       (isBound ? steps.afterClaims : steps.reserve).unshift({ type: 'park', claim, volume: name });
@@ -239,10 +243,10 @@ function volumeStepsOf(moves: readonly Move[], { volumes, to, live = [] }: Resto
 
 interface Stop {
   pauses: Step[];
-  /** The keys of those workloads. */
+  /** The keys of the paused workloads. */
   paused: ReadonlySet<string>;
   pods: Step[];
-  /** The uids of the Pods that end. */
+  /** The uids of the Pods that will be terminated. */
   ending: string[];
 }
 
@@ -270,7 +274,7 @@ function stopsOf(moves: readonly Move[], { live = [] }: RestoreFacts): { stop: S
   }
   for (const { now, item } of moves)
     if (now && mayDeleteClaims(now, deleted.has(now) ? undefined : item)) paused.add(now);
-  // Includes one that has no Pod right now: with its next Pod it would create the claim itself.
+  // Also pause a StatefulSet that has no Pod right now, because it would create the claim itself with its next Pod.
   const coming = moves.flatMap(({ claim }) =>
     claim === undefined || claim.type === 'keep' ? [] : [nameOf(claim.item)],
   );
@@ -298,7 +302,7 @@ function createsClaim({ kind, object }: Stored, claim: string): boolean {
   );
 }
 
-/** Whether the retention policy of a StatefulSet would delete claims when it becomes `next`, or is deleted. */
+/** Returns true if a StatefulSet's retention policy would delete claims when it is updated to `next`, or deleted. */
 function mayDeleteClaims({ kind, object }: Stored, next: Item | undefined): boolean {
   if (kind.custom !== undefined || kind.resource !== 'statefulsets') return false;
   const before = (object as StatefulSet).spec;
@@ -306,7 +310,7 @@ function mayDeleteClaims({ kind, object }: Stored, next: Item | undefined): bool
   if (after === undefined) return before?.persistentVolumeClaimRetentionPolicy?.whenDeleted === 'Delete';
   const isSmaller =
     (after.replicas ?? 1) < (before?.replicas ?? 1) || after.ordinals?.start !== before?.ordinals?.start;
-  // Paused by an interrupted run, it may still have Pods.
+  // A StatefulSet that an interrupted run has paused may still have Pods.
   return (isSmaller || isPaused(object)) && after.persistentVolumeClaimRetentionPolicy?.whenScaled === 'Delete';
 }
 
@@ -319,7 +323,8 @@ function deletionsOf(moves: readonly Move[], { ending }: Stop, { live = [] }: Re
     live.flatMap((one) => ownersOf(one).map((owner) => ({ owner, one }))),
     ({ owner }) => owner,
   );
-  // Everything that the garbage collector would delete with it. A Set also visits what is added during iteration.
+  // Collect everything that the garbage collector would delete too. Iterating over a Set also visits the elements added
+  // meanwhile.
   const doomed = new Set([...deleted.map(uidOf), ...ending]);
   for (const uid of doomed)
     for (const { one } of dependents.get(uid) ?? []) if (!staying.has(one)) doomed.add(uidOf(one));
@@ -355,7 +360,7 @@ function writesOf(moves: readonly Move[], disowned: ReadonlySet<Stored>, paused:
     const fate = claim?.type === 'create' && { fate: claim.fate };
     if (isCreated) writes.push({ type: 'create', item, ...(isRecreated && { replaces: fields }), ...fate });
     else if (fields.length > 0) writes.push({ type: 'update', item, fields });
-    // A paused StatefulSet retains its claims, so its controller takes its references off them.
+    // A paused StatefulSet retains its claims, so its controller removes its owner references from them.
     const isLetGo = isClaim(item) && item.owners.some((owner) => paused.has(ownerKey(owner)));
     if (item.owners.length > 0 && (isCreated || fields.length > 0 || disowned.has(now) || isLetGo))
       owns.push({ type: 'own', item });
@@ -402,7 +407,7 @@ export function planForgetSteps(facts: {
     if (held === undefined || !isParked(volume, 'saved', facts.to)) return [];
     return [{ type: 'forgetVolume', claim: held.claim, volume: volume.metadata.name ?? '', policy: held.policy }];
   });
-  // The states are deleted first: one without its volumes could not be restored.
+  // Delete the saved states first, because a state without its volumes could not be restored.
   return facts.saved.length + volumes.length === 0
     ? []
     : [{ type: 'forgetSaved', numbers: [...facts.saved] }, ...volumes];

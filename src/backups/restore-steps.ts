@@ -1,6 +1,7 @@
 /**
- * The steps of a restore, and its preview. The preview is computed from the steps alone, and the executor gets nothing else to do: so
- * what happens is what was shown. Pure. Read next: restore-plan.ts (which steps), restore-executor.ts (what each does).
+ * The steps of a restore, and its preview. The preview is computed from the steps alone, and the executor does nothing
+ * else, so what happens is what was shown. Pure.
+ * Read next: restore-plan.ts (which steps), restore-executor.ts (what each does).
  */
 import type { Kind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
@@ -18,17 +19,18 @@ export interface Target {
 export interface ClaimFate {
   claim: string;
   /**
-   * `filled`: a new volume with the content of the backup. `kept`: stays as it is. `attached`: gets its own volume back, with what is on
-   * that now. `waiting`: stays Pending until somebody provides its volume. `empty`: is created without content.
+   * What happens to the claim. `filled`: it gets a new volume with the backup's content. `kept`: it is unchanged.
+   * `attached`: it gets its old volume back, with that volume's current content. `waiting`: it stays Pending until a
+   * user provides its volume. `empty`: it is created without content.
    */
   fate: 'filled' | 'kept' | 'attached' | 'waiting' | 'empty';
   cutAt?: string;
   usedBytes?: number;
   /** The PersistentVolume that is attached or waited for. */
   volume?: string;
-  /** Why the content does not come from the backup. */
+  /** The reason why the content does not come from the backup. */
   why?: string;
-  /** Of an attached local-path volume: what is known about its directory. */
+  /** For an attached local-path volume, a caveat about the state of its directory. */
   doubt?: string;
 }
 
@@ -38,67 +40,73 @@ export interface FillStep {
   /** The id of the volume in the backup. */
   from: string;
   volume: PersistentVolume;
-  /** `node`: the files go to a directory of this node. */
+  /** The new volume. If `node` is set, the files go to a directory on that node. */
   to: { id: string; bytes: number; copies: number; shared: boolean; node?: string };
   cutAt: string;
   usedBytes: number;
 }
 
 export type Step =
-  /** These change nothing, and only appear in the preview. */
+  /** The first three step types change nothing, and only appear in the preview. */
   | { type: 'note'; text: string }
   | { type: 'keepClaim'; claim: string; why: string }
   | { type: 'missingData'; claim: string; why: string }
-  /** A cluster-scoped object that the cluster lacks. */
+  /** Creates a needed cluster-scoped object that the cluster lacks. */
   | { type: 'createAround'; stored: Stored }
   /** Deletes a volume that an interrupted restore has filled. */
   | { type: 'dropUnused'; volume: string; id: string }
   | FillStep
   | { type: 'createNamespace'; object: KubeObject }
-  /** Saves the objects of the namespace. `claims`: uid and volume of each, which must be as the plan saw them. */
+  /**
+   * Saves the objects of the namespace. `claims` has each claim's uid and volume, which must still be as the plan saw
+   * them.
+   */
   | { type: 'save'; number: number; continues?: number; claims: string[] }
-  /** From now on the volume outlives its claim. */
+  /** Sets the volume's reclaim policy to Retain, so that it outlives its claim. */
   | { type: 'retain'; claim: string; volume: string }
   | { type: 'pause'; target: Target }
-  /** Keeps the garbage collector from deleting it with these owners. */
+  /** Removes these owners from an object, so that the garbage collector does not delete it with them. */
   | { type: 'disown'; target: Target; owners: string[] }
-  /** `orphans`: an operator may give it dependents at any time. `isReplaced`: a `create` follows. */
+  /**
+   * Deletes an object. `orphans` keeps its dependents, which an operator may add at any time. `isReplaced` means that a
+   * `create` follows.
+   */
   | { type: 'delete'; target: Target; isReplaced: boolean; orphans?: boolean; volumeName?: string }
-  /** Deletes the Pods that use these deleted claims. `stops`: their workloads. */
+  /** Deletes the Pods that use these deleted claims. `stops` names their workloads. */
   | { type: 'stopPods'; claims: Target[]; stops: string[] }
   | { type: 'awaitGone'; targets: Target[] }
   | { type: 'reserve'; claim: string; volume: string }
   | { type: 'park'; claim: string; volume: string }
-  /** `replaces`: how it differs from the object that was deleted for it. */
+  /** Creates an object. `replaces` lists how it differs from the object that was deleted for it. */
   | { type: 'create'; item: Item; replaces?: string[]; fate?: ClaimFate }
   | { type: 'update'; item: Item; fields: string[] }
-  /** Writes its owner references, when all owners are there. */
+  /** Writes an object's owner references, once all owners exist. */
   | { type: 'own'; item: Item }
-  /** The volume is in use again, with its own reclaim policy. */
+  /** Restores the original reclaim policy of a volume that is in use again. */
   | { type: 'release'; volume: string }
   | { type: 'resume'; target: Target }
   | { type: 'finish'; number: number }
-  /** The volume's own reclaim policy applies. */
+  /** Releases a volume that was set aside, so that its original reclaim policy applies. */
   | { type: 'forgetVolume'; claim: string; volume: string; policy: string }
   | { type: 'forgetSaved'; numbers: number[] };
 
 export interface Preview {
-  /** The namespace is not there yet. */
+  /** True if the namespace does not exist yet. */
   isNew: boolean;
   changes: Change[];
   volumes: ClaimFate[];
-  /** Workloads that stop meanwhile. */
+  /** The workloads that are stopped during the restore. */
   stopped: string[];
   notes: string[];
-  /** False: no step writes. This and the following are absent in the answer of an earlier release. */
+  /** False if no step writes anything. This and the following fields are absent in responses of earlier releases. */
   hasWork?: boolean;
-  /** The number under which the present state is saved first. */
+  /** The number under which the current state is saved before the restore. */
   savesAs?: number;
-  /** The claims whose present volumes are kept for `--undo`. */
+  /** The claims whose current volumes are retained for `--undo`. */
   setAside?: { claim: string; volume: string }[];
-  /** The claims whose data was asked for and is not restored. Absent if there are none. */
+  /** The claims whose data was requested but is not restored. Absent if there are none. */
   missing?: { claim: string; why: string }[];
-  /** Of `--forget`. */
+  /** For `--forget`, the saved states and volumes that are released. */
   forgets?: { saved: number[]; volumes: { claim: string; volume: string; isDeleted: boolean }[] };
 }
 
@@ -149,7 +157,7 @@ function changeOf(step: Step): Change[] {
   if (step.type !== 'create') return [];
   const { item, replaces: fields } = step;
   if (fields === undefined) return [{ type: 'added', title: item.title }];
-  // The table of volumes shows that a claim is replaced.
+  // Omit an otherwise unchanged claim, since the table of volumes already shows that it is replaced.
   return isClaim(item) && fields.length === 0
     ? []
     : [{ type: 'changed', title: item.title, fields, isRecreated: true }];

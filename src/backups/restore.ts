@@ -25,10 +25,13 @@ import { lastUndoable, listSaved, readSaved, SAVED_MAX, writeSaved, type SavedSt
 export { readNamespace } from './namespace-backup.ts';
 export type { VolumeContents };
 
-/** How the API refuses the change of an immutable field. An object that is invalid for another reason could not be created again. */
+/**
+ * Matches the API's errors for a change of an immutable field. An object that is invalid for another reason could not
+ * be recreated either.
+ */
 const IMMUTABLE = /immutable|Forbidden: (updates to|pod updates)|may not change|cannot change/;
 
-/** A controller may write the object between the read and the dry run. */
+/** The maximum number of dry-run attempts, since a controller may write the object between the read and the dry run. */
 const DRY_RUNS_MAX = 5;
 
 export interface Plan extends Preview {
@@ -47,11 +50,11 @@ export interface RestoreOptions {
   backup: NamespaceBackup;
   /** The name of the namespace in this cluster. */
   to: string;
-  /** Objects that are newer than the backup stay. */
+  /** If true, objects that are newer than the backup are kept. */
   keepsNew?: boolean;
-  /** Claims that are there keep their content. */
+  /** If true, existing claims keep their content. */
   keepsVolumes?: boolean;
-  /** For a rehearsal (rehearsal-copy.ts). */
+  /** True for a rehearsal, which restores an isolated copy (rehearsal-copy.ts). */
   isQuiet?: boolean;
   volumes: VolumeContents;
   /** Called once a new namespace exists, before anything is created in it. */
@@ -61,8 +64,9 @@ export interface RestoreOptions {
 export interface Restore {
   plan: Plan;
   /**
-   * Returns the failures; [] if there were none. `say` is called for each step. `wait` runs after the last step of a restore
-   * or undo, and no forget runs until it ends. Faults: RESTORE_CHANGED, RESTORE_STUCK, RESTORE_RUNNING, RESTORE_REPLACED.
+   * Runs the restore and returns the failures; [] if there were none. `say` is called with a progress message for each
+   * step. `wait` runs after the last step of a restore or undo, and no forget runs until it ends. Faults:
+   * RESTORE_CHANGED, RESTORE_STUCK, RESTORE_RUNNING, RESTORE_REPLACED.
    */
   run(say: (step: string) => void, wait?: () => Promise<void>): Promise<string[]>;
 }
@@ -77,12 +81,18 @@ const NO_CONTENTS: VolumeContents = {
   drop: () => Promise.resolve(),
 };
 
-/** Reads the cluster, and changes nothing. Faults: RESTORE_ENDING, RESTORE_SAVED, and those of the cluster. */
+/**
+ * Plans a restore. It reads the cluster and changes nothing. Faults: RESTORE_ENDING, RESTORE_SAVED, and those of the
+ * cluster.
+ */
 export async function planRestore(options: RestoreOptions): Promise<Restore> {
   return await planReturn(options);
 }
 
-/** `number` names a saved state; by default the one before the last restore. Faults: RESTORE_NOT_SAVED, and as `planRestore`. */
+/**
+ * Plans an undo. `number` names a saved state; by default the one before the last restore. Faults: RESTORE_NOT_SAVED,
+ * and as `planRestore`.
+ */
 export async function planUndo(options: Local & { number?: number | undefined }): Promise<Restore> {
   const { client, to, number } = options;
   const states = await listSaved(client, to);
@@ -129,7 +139,7 @@ export async function planForget(options: Local): Promise<Restore> {
     run: async (say) =>
       await withRestoreLease({ client, clock, namespace: to, isForget: true, say }, async (holder) => {
         const now = await look();
-        // After another forget the numbers start again at 1.
+        // Compare times rather than numbers, because after another forget the numbers start again at 1.
         if (!deepEqual(now.times, times))
           throw new Fault(
             'RESTORE_CHANGED',
@@ -159,7 +169,7 @@ async function planReturn(options: RestoreOptions, undo?: Undo): Promise<Restore
     const facts = await observe(options, { source, newVolume, isUndo: undo !== undefined });
     const steps = planSteps({ ...facts, immutable: await immutableIn(planSteps(facts), options) });
     const notes = (undo?.notes ?? []).map((text): Step => ({ type: 'note', text }));
-    // An undo is always possible: it may be the way out of the restore that reached the limit.
+    // The limit does not apply to an undo, which may be the way out of the restore that reached it.
     if (undo === undefined && facts.savedCount >= SAVED_MAX && steps.some(({ type }) => type === 'save')) {
       const message = `${to} has ${facts.savedCount} saved states, which is the limit`;
       throw new Fault('RESTORE_SAVED', `${message}: 'kontiki restore ${to} --forget' deletes them`, 'never');
@@ -167,7 +177,7 @@ async function planReturn(options: RestoreOptions, undo?: Undo): Promise<Restore
     return [...notes, ...steps];
   }
 
-  /** Filling volumes may have taken hours, so the namespace is read again. */
+  /** Saves the namespace's state. It reads the namespace again, because filling volumes may have taken hours. */
   async function save({ number, continues, claims }: Extract<Step, { type: 'save' }>, holder: Client): Promise<void> {
     const namespace = await client.get<Namespace>(NAMESPACES, to);
     const live = await objectsIn(client, to);
@@ -200,8 +210,8 @@ async function planReturn(options: RestoreOptions, undo?: Undo): Promise<Restore
 }
 
 /**
- * Time passes until the user confirms. Only the values of fields that are overwritten anyway may have changed. Faults:
- * RESTORE_CHANGED.
+ * Checks that the steps are still those that the user confirmed. Only the values of fields that are overwritten anyway
+ * may have changed. Faults: RESTORE_CHANGED.
  */
 function unchanged(shown: readonly Step[], now: Step[]): Step[] {
   const gist = (steps: readonly Step[]): object => {
@@ -285,7 +295,10 @@ async function outsideOwnersOf(client: Client, items: readonly Item[]): Promise<
   return existing;
 }
 
-/** Asks the API by a dry run, so that the plan can say which objects are deleted and created again. */
+/**
+ * Finds the objects whose update would change an immutable field, using a dry run, so that the plan can show that they
+ * are recreated.
+ */
 async function immutableIn(steps: readonly Step[], { client, to }: Local): Promise<Set<string>> {
   const titles = new Set<string>();
   for (const step of steps) {

@@ -49,28 +49,31 @@ const ASK_MS = 300_000;
 const NOW_MS = 30_000;
 const HELD_MAX = 16;
 const STEPS_MAX = 1000;
-/** Pods that are not ready by then are reported. Some never will be. */
+/** The time after which Pods that are still not ready are reported. Some never will be. */
 const READY_MS = 300_000;
 const LOOK_MS = 1000;
 const NAME = /^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$/;
 
 export interface RestoreRequest {
   namespace: string;
-  /** Its name in this cluster; by default the same. */
+  /** The namespace's name in this cluster; by default the same as in the backup. */
   to?: string;
-  /** Where the backups are, if not at this cluster's destination. A path is on the node that is asked. */
+  /**
+   * The location of the backups, if it is not this cluster's destination. A directory is on the node that receives the
+   * request.
+   */
   place?:
     | { directory: string }
     | { s3: { endpoint: string; bucket: string; prefix: string; region: string }; id: string; secret: string };
-  /** A file there; absent: the newest. */
+  /** The name of the backup file; by default the newest. */
   backup?: string;
   /** Keys of another cluster, in hex. */
   keys?: string[];
   keepsNew?: boolean;
   keepsVolumes?: boolean;
-  /** Instead of a backup: the state before the last restore, or the saved state of this number. */
+  /** Restores a saved state instead of a backup: the state before the last restore, or the one with this number. */
   undo?: true | number;
-  /** Nothing is restored: the saved states are deleted. */
+  /** Deletes the saved states instead of restoring anything. */
   forget?: true;
 }
 
@@ -82,9 +85,9 @@ export interface Planned {
 
 export interface Progress {
   steps: string[];
-  /** Absent if it continues. */
+  /** The result of the restore; absent while it is running. */
   end?: { troubles: string[]; unready: string[]; ms: number };
-  /** Why it has ended early. */
+  /** The error that ended the restore early. */
   error?: string;
 }
 
@@ -96,11 +99,11 @@ export interface Listed {
 export interface Restores {
   list(): Promise<unknown>;
   takeNow(): Promise<object>;
-  /** `body`: of the request, as the header describes it. */
+  /** Returns the progress of a restore. `body` is the request body, as described at the top of this file. */
   look(body: unknown): Promise<unknown>;
   planOrRun(body: unknown): Promise<unknown>;
   continueCluster(body: unknown): Promise<ClusterProgress>;
-  /** For a rehearsal, which also deletes what it has created. */
+  /** Plans a restore directly, for a rehearsal, which also deletes what it has created. */
   open(request: RestoreRequest, more: Partial<RestoreOptions>): Promise<{ backup: string; restore: Restore }>;
 }
 
@@ -141,7 +144,7 @@ export function createRestores(options: {
     throw new Fault('RESTORE_NO_PLACE', `this cluster has no backup schedule: ${remedy}`, 'never');
   }
 
-  /** The node that can reach this cluster's backups; undefined if any can. */
+  /** Returns the node that can access this cluster's backups; undefined if any node can. */
   async function nodeFor({ directory, node }: BackupSettings): Promise<string | undefined> {
     if (directory === undefined) return undefined;
     const writer = node ?? (await readRecord(client)).node;
@@ -220,7 +223,10 @@ export function createRestores(options: {
     return { name, backup, contents, has, lacks };
   }
 
-  /** With a place it starts a run, unless one is under way. */
+  /**
+   * Returns the progress of the cluster restore. If the body has `place`, it first starts a run unless one is in
+   * progress.
+   */
   async function continueCluster(body: unknown): Promise<ClusterProgress> {
     const { place } = (body ?? {}) as Pick<RestoreRequest, 'place'>;
     if (place === undefined) return clusterRun ?? { steps: [], error: 'the node has restarted' };
@@ -347,7 +353,7 @@ export function createRestores(options: {
     const { leader } = membership.status();
     if (leader === undefined)
       throw new Fault('CLUSTER_NO_LEADER', 'there is no leader at the moment; try again', 'later');
-    // A leader of an earlier release answers null.
+    // A leader of an earlier release responds with null.
     return ((await wire.request(leader, NOW_METHOD, null, { timeoutMs: NOW_MS })) as object | null) ?? {};
   }
 
@@ -370,7 +376,7 @@ function idIn(given: unknown, field: string): string {
   throw new Fault('CLUSTER_REQUEST', `${field}: the id of a plan is needed`, 'never');
 }
 
-/** Faults: CLUSTER_REQUEST names the field. */
+/** Validates a restore request. Faults: CLUSTER_REQUEST, which names the invalid field. */
 function checked(given: unknown): RestoreRequest {
   const request = (given ?? {}) as RestoreRequest;
   for (const field of ['namespace', 'to'] as const) {

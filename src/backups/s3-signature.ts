@@ -9,12 +9,12 @@ export interface S3Credentials {
 
 interface Unsigned {
   method: string;
-  /** With an encoded path and without a query. */
+  /** The URL, with an encoded path and without a query. */
   url: URL;
   query: Readonly<Record<string, string>>;
   body: Uint8Array;
   atMs: number;
-  /** More headers, with names in lower case. Servers refuse unsigned ones that begin with `x-amz-`. */
+  /** Additional headers, with lower-case names. Servers reject unsigned headers that begin with `x-amz-`. */
   headers?: Readonly<Record<string, string>>;
 }
 
@@ -23,7 +23,7 @@ export type Sha256 = (bytes: Uint8Array) => Uint8Array;
 const ENCODER = new TextEncoder();
 const BLOCK_BYTES = 64;
 
-/** The address with its query, and the headers that a request needs. */
+/** Signs a request, and returns its URL with the query, and its headers. */
 export function signed(
   { method, url, query, body, atMs, headers: more = {} }: Unsigned,
   { accessKeyId, secretAccessKey, region }: S3Credentials,
@@ -53,12 +53,12 @@ export function signed(
   };
 }
 
-/** Percent-encoding as the signature wants it: all but the unreserved characters of RFC 3986. */
+/** Percent-encodes all but the unreserved characters of RFC 3986, as the signature requires. */
 export function encoded(text: string): string {
   return encodeURIComponent(text).replace(/[!'()*]/g, (mark) => `%${mark.charCodeAt(0).toString(16).toUpperCase()}`);
 }
 
-/** RFC 2104. */
+/** Computes HMAC-SHA-256 (RFC 2104). */
 export function hmacSha256(key: Uint8Array, message: Uint8Array, sha256: Sha256): Uint8Array {
   const block = new Uint8Array(BLOCK_BYTES);
   block.set(key.length > BLOCK_BYTES ? sha256(key) : key);

@@ -12,7 +12,7 @@ import { type BackupTarget, readBack, absent } from './target.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Http, HttpFetchResult } from '#src/base/ports/http.ts';
 
-/** S3 takes at most 10,000 parts, so that a backup has at most 160 GB. */
+/** The size of one part of a multipart upload. S3 allows at most 10,000 parts, which limits a backup to 160 GB. */
 const PART_BYTES = 16 * 1024 * 1024;
 const PARTS_MAX = 10_000;
 const READ_BYTES = 8 * 1024 * 1024;
@@ -20,21 +20,21 @@ const REQUEST_MS = 120_000;
 const ANSWER_BYTES_MAX = READ_BYTES + 1024 * 1024;
 const TRIES = 3;
 const RETRY_MS = 1000;
-/** A server that is busy (SlowDown) has about two minutes to recover. */
+/** The status codes of a busy server (SlowDown), which gets about two minutes to recover. */
 const BUSY: ReadonlySet<number> = new Set([429, 503]);
 const BUSY_TRIES = 8;
 const BUSY_MS_MAX = 30_000;
-/** The server does not know the request. */
+/** The status with which a server rejects an operation that it does not support. */
 const NOT_IMPLEMENTED = 501;
-/** Pages of a list; each has up to 1000 names. A volume of 15 TiB has two million packs. */
+/** The maximum number of pages of a listing, each with up to 1000 names. A volume of 15 TiB has two million packs. */
 const PAGES_MAX = 2000;
-/** A longer response is not an error document. */
+/** The maximum size of an error document. A longer response is never one. */
 const ERROR_BYTES_MAX = 16 * 1024;
 const NOTHING: Uint8Array = new Uint8Array();
 
 interface Ask {
   method: string;
-  /** The name of an object; absent: the request is for the bucket. */
+  /** The name of an object. If absent, the request is for the bucket. */
   name?: string;
   query?: Record<string, string>;
   headers?: Record<string, string>;
@@ -42,8 +42,9 @@ interface Ask {
 }
 
 /**
- * Backups as objects of a bucket, by the S3 protocol. The bucket is the first part of the path, which AWS and most other servers
- * understand, or of the host. A backup is sent in parts: its name exists only when the server has put all of them together.
+ * Stores backups as objects of a bucket, using the S3 protocol. The bucket is the first part of the path, which AWS and
+ * most other servers support, or of the host name. A backup is sent as a multipart upload, so its name exists only once
+ * the server has assembled all parts.
  */
 export function s3Target(options: {
   settings: Omit<S3Settings, 'accessKeyId' | 'secretAccessKey'>;
@@ -57,7 +58,9 @@ export function s3Target(options: {
   const endpoint = virtualHost ? settings.endpoint.replace('://', `://${bucket}.`) : settings.endpoint;
   const inPath = virtualHost ? '' : `/${bucket}`;
   const place = `${endpoint.replace(/\/$/, '')}${inPath}/${prefix}`;
-  /** A bucket with Object Lock requires a checksum, and some other servers do not support one. */
+  /**
+   * Whether uploads carry a checksum. A bucket with Object Lock requires one, and some other servers do not support it.
+   */
   let isSummed = false;
 
   async function once({ method, name, query = {}, headers = {}, body = NOTHING }: Ask): Promise<HttpFetchResult> {
@@ -76,7 +79,7 @@ export function s3Target(options: {
     });
   }
 
-  /** All requests are idempotent. Faults: BACKUP_S3, and those of `fetch`. */
+  /** Sends a request with retries; all requests are idempotent. Faults: BACKUP_S3, and those of `fetch`. */
   async function ask(what: Ask): Promise<HttpFetchResult> {
     for (let attempt = 1; ; attempt += 1) {
       const answer = await once(what).catch((error: unknown) => {
@@ -153,7 +156,7 @@ export function s3Target(options: {
     throw new Fault('BACKUP_S3', `${message}; keep fewer backups, or use another prefix`, 'never');
   }
 
-  /** Names below this one, up to the next '/'. */
+  /** Lists the names below a prefix, up to the next '/'. */
   async function namesIn(below: string): Promise<string[]> {
     const names: string[] = [];
     const all = prefix + below;
@@ -181,7 +184,7 @@ export function s3Target(options: {
     },
     list: async () => await namesIn(''),
     names: async (folder) => await namesIn(`${folder}/`),
-    // The server compares the bytes with the checksum in the signature.
+    // No read-back is needed, because the server verifies the bytes against the checksum in the signature.
     async put(name, body) {
       const headers: Record<string, string> = isSummed
         ? { 'x-amz-checksum-sha256': crypto.sha256(body).toBase64() }
@@ -222,7 +225,10 @@ export function s3Target(options: {
 
 const textOf = ({ body }: HttpFetchResult): string => new TextDecoder().decode(body);
 
-/** The server may detect an error after it has sent status 200; the body is then an error document. */
+/**
+ * Returns the effective status of a response. The server may detect an error after it has sent status 200; the body is
+ * then an error document.
+ */
 function statusOf(answer: HttpFetchResult): number {
   const isError =
     answer.status === 200 &&
@@ -232,7 +238,7 @@ function statusOf(answer: HttpFetchResult): number {
   return ['SlowDown', 'ServiceUnavailable', 'InternalError'].includes(valuesIn(answer, 'Code')[0] ?? '') ? 503 : 400;
 }
 
-/** The texts of all elements of this name. Answers of S3 have no attributes or comments that matter here. */
+/** Returns the texts of all XML elements of this name. S3 responses have no attributes or comments that matter here. */
 function valuesIn(answer: HttpFetchResult, element: string): string[] {
   const found = textOf(answer).matchAll(new RegExp(`<${element}>([^<]*)</${element}>`, 'g'));
   return [...found].map(([, text = '']) =>
@@ -246,7 +252,7 @@ function refused({ method, name }: Ask, answer: HttpFetchResult, place: string):
   return new Fault('BACKUP_S3', `${method} ${place}${name ?? ''}: ${code}${why && `: ${why.slice(0, 300)}`}`, 'later');
 }
 
-/** Joins chunks to parts of this size; the last one is smaller. */
+/** Regroups chunks into parts of this size; the last part is smaller. */
 async function* inParts(chunks: AsyncIterable<Uint8Array>, bytes: number): AsyncGenerator<Uint8Array> {
   let part = new Uint8Array(bytes);
   let used = 0;
@@ -265,7 +271,7 @@ async function* inParts(chunks: AsyncIterable<Uint8Array>, bytes: number): Async
   if (used > 0) yield part.subarray(0, used);
 }
 
-/** Reads ahead, since each request takes a round trip. */
+/** Creates a reader that reads ahead, since each request costs a round trip. */
 function readerOf(
   size: number,
   get: (range: string) => Promise<HttpFetchResult>,

@@ -1,11 +1,11 @@
 /**
- * What a restore in place has replaced, kept for `kontiki restore --undo`. A state is stored in Secrets of kube-system, so
- * that it is encrypted and needs no backup destination:
+ * The states that in-place restores have replaced, kept for `kontiki restore --undo`. A state is stored in Secrets of
+ * kube-system, so that it is encrypted and needs no backup destination:
  *
  *   restore-saved.NAMESPACE.NUMBER        a SavedState, written last
  *   restore-saved.NAMESPACE.NUMBER.PART   the JSON of the objects, in parts
  *
- * The content of its claims stays on their volumes (set-aside.ts). Only `--forget` removes either.
+ * The content of its claims remains on their volumes (set-aside.ts). Only `--forget` removes either.
  */
 import { isApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
@@ -19,9 +19,9 @@ import { SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
 import type { NamespaceBackup } from './namespace-backup.ts';
 import { isSnapshot, itemsOf, type Stored } from './namespace.ts';
 
-/** For each namespace. */
+/** The maximum number of saved states per namespace. */
 export const SAVED_MAX = 20;
-/** A Secret holds 1 MiB. */
+/** The size of one part of a saved state, which must fit into a Secret's 1 MiB. */
 const PART_BYTES = 768 * 1024;
 const PARTS_MAX = 256;
 const NAMESPACE_LABEL = 'kontiki/saved-namespace';
@@ -33,13 +33,13 @@ export interface SavedState {
   number: number;
   atMs: number;
   namespaceUid: string;
-  /** Names the backup and the flags: the same restore, started again, has the same. */
+  /** Identifies the backup and the flags, so that a repeated run of the same restore has the same value. */
   source: string;
-  /** It was saved by an undo, which returned to the state of this number. */
+  /** Set if an undo saved this state: the number of the state to which that undo returned. */
   undoes?: number;
-  /** It was saved by a restore that was started again; the state before the first start has this number. */
+  /** Set if a restarted restore saved this state: the number of the state from before its first start. */
   continues?: number;
-  /** The restore that saved it has done all its steps. */
+  /** True if the restore that saved this state has completed all its steps. */
   isFinished: boolean;
   parts: number;
 }
@@ -60,7 +60,7 @@ function secretOf(namespace: string, numbers: number[], bytes: Uint8Array): Secr
   return { apiVersion: 'v1', kind: 'Secret', metadata, data: { json: bytes.toBase64() } };
 }
 
-/** The oldest first. Faults: RESTORE_SAVED for one of a later release. */
+/** Lists a namespace's saved states, oldest first. Faults: RESTORE_SAVED for a state of a later release. */
 export async function listSaved(client: Client, namespace: string): Promise<SavedState[]> {
   const labelSelector = `${NAMESPACE_LABEL}=${namespace},!${PART_LABEL}`;
   const { items } = await client.list<Secret>(SECRETS, { ...HERE, labelSelector });
@@ -84,7 +84,10 @@ export function lastUndoable(states: readonly SavedState[], namespaceUid: string
   );
 }
 
-/** Faults: RESTORE_SAVED when it is too large, or another restore has just saved this number. */
+/**
+ * Saves the state of a namespace. Faults: RESTORE_SAVED if it is too large, or if another restore has just used this
+ * number.
+ */
 export async function writeSaved(
   client: Client,
   state: Omit<SavedState, 'version' | 'parts' | 'isFinished'>,
@@ -119,7 +122,7 @@ export async function writeSaved(
       [state.number, part],
       bytes.subarray(part * PART_BYTES, (part + 1) * PART_BYTES),
     );
-    // An interrupted restore may have left it.
+    // An interrupted restore may have left a part of this name.
     await client.create(SECRETS, secret, HERE).catch(async (error: unknown) => {
       if (!isApiError(error, 'AlreadyExists')) throw error;
       await client.update(SECRETS, secret);
@@ -137,7 +140,10 @@ export async function finishSaved(client: Client, namespace: string, number: num
     await client.update(SECRETS, secretOf(namespace, [number], encode({ ...state, isFinished: true })));
 }
 
-/** The state in the form of a backup. `unserved`: objects whose kind the cluster no longer has. Faults: RESTORE_SAVED. */
+/**
+ * Reads a saved state in the form of a backup. `unserved` lists the objects whose kind the cluster no longer has.
+ * Faults: RESTORE_SAVED.
+ */
 export async function readSaved(
   client: Client,
   name: string,
@@ -173,7 +179,7 @@ export async function readSaved(
   };
 }
 
-/** Also the parts that interrupted restores have left. */
+/** Deletes these saved states, and any parts that interrupted restores have left. */
 export async function removeSaved(client: Client, namespace: string, numbers: readonly number[]): Promise<void> {
   for (const number of numbers) await found(client.delete(SECRETS, nameOf(namespace, number), HERE));
   const kept = (await listSaved(client, namespace)).map(({ number }) => `${nameOf(namespace, number)}.`);

@@ -65,11 +65,13 @@ const DATED_AHEAD: ProblemKind = {
 
 const LOOK_MS = 15_000;
 const RETRY_MS = 10 * 60_000;
-/** A backup to a slow destination takes long, but a leader that waited forever would never retry. */
+/**
+ * The timeout for writing a backup. A slow destination takes long, but a leader that waited forever would never retry.
+ */
 const WRITE_MS = 6 * 3_600_000;
 const ERROR_LENGTH_MAX = 1000;
 const UNCOVERED_NAMES_MAX = 20;
-/** A little less than a day, so that it stays near the same time. */
+/** The interval between rehearsals. It is a little less than a day, so that they stay near the same time of day. */
 const REHEARSED_MS = 23 * 3_600_000;
 const REHEARSAL_MS = 45 * 60_000;
 
@@ -102,7 +104,7 @@ export function createBackupSchedule(options: {
   let term: number | undefined;
   let record: BackupRecord | undefined;
   let isRehearsing = false;
-  /** The last write of the record. */
+  /** The most recent write of the backup record, after which the next one is queued. */
   let writing: Promise<unknown> = Promise.resolve();
 
   /** Changes the record, after all earlier changes. Faults: CLUSTER_NO_LEADER, and as `writeRecord`. */
@@ -155,7 +157,10 @@ export function createBackupSchedule(options: {
     }
   }
 
-  /** `isAsked`: a user wants a backup of this moment, not the rest of an unfinished one. */
+  /**
+   * Takes one backup. `isAsked` is true if a user requested a backup of this moment, rather than the completion of an
+   * unfinished one.
+   */
   async function takeOne(
     text: string,
     known: BackupRecord,
@@ -207,7 +212,7 @@ export function createBackupSchedule(options: {
     return { error: message };
   }
 
-  /** Takes some minutes, in which the schedule continues. */
+  /** Runs a rehearsal. It takes some minutes, during which the schedule continues. */
   async function runRehearsal(text: string, known: BackupRecord, now: number): Promise<void> {
     isRehearsing = true;
     let found: BackupRecord;
@@ -246,11 +251,14 @@ export function createBackupSchedule(options: {
     try {
       return checkBackupSettings(parse(text) ?? {}).volumes !== false;
     } catch {
-      return true; // The record has the error of the settings.
+      return true; // The backup record already reports the invalid settings.
     }
   }
 
-  /** New settings are tried at once, so that mistakes show while the user is still watching. */
+  /**
+   * Returns true if a backup is due. New settings are tried at once, so that errors show while the user is still
+   * watching.
+   */
   function isDue(text: string, known: BackupRecord): boolean {
     const { triedAt, settings, error, missing } = known;
     if (triedAt === undefined || settings !== text) return true;
@@ -258,7 +266,7 @@ export function createBackupSchedule(options: {
     try {
       return isScheduled(checkBackupSettings(parse(text) ?? {}), known, clock.wallMs());
     } catch {
-      return false; // The record has the error of the settings.
+      return false; // The backup record already reports the invalid settings.
     }
   }
 
@@ -288,7 +296,7 @@ export function createBackupSchedule(options: {
         const taken = await takeOne(set.text, last, { now, isAsked: asked !== undefined });
         if (term !== now) return;
         const uncovered = await uncoveredBy(set.text);
-        // Meanwhile a rehearsal may have ended, or somebody may have asked for a backup of a later moment.
+        // Meanwhile a rehearsal may have finished, or a user may have requested a newer backup.
         known = await amend(now, (meanwhile) => ({
           ...taken,
           ...uncovered,
@@ -336,7 +344,10 @@ export function createBackupSchedule(options: {
   };
 }
 
-/** The Settings object is as old as the cluster, but it records when its fields were set. */
+/**
+ * Returns the time at which the backup settings were set, from managedFields. The Settings object itself is as old as
+ * the cluster.
+ */
 function setMs({ metadata }: KubeObject): number {
   const entries = (metadata?.managedFields ?? []).filter(({ fieldsV1 }) => {
     const { 'f:spec': spec } = (fieldsV1 ?? {}) as { 'f:spec'?: Record<string, object> };
@@ -355,7 +366,7 @@ function volumeFields({ count, usedBytes, sentBytes, failed }: SavedVolumes): Pa
   };
 }
 
-/** Whether a time of the schedule has come since the last attempt. The record's `next` is only shown, never waited for. */
+/** Returns true if a scheduled time has passed since the last attempt. The record's `next` is only for display. */
 function isScheduled({ schedule, timeZone }: BackupSettings, { triedAt = '' }: BackupRecord, nowMs: number): boolean {
   const triedMs = Date.parse(triedAt);
   if (Number.isNaN(triedMs) || isInFuture(triedMs, nowMs)) return true;

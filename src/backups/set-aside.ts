@@ -5,15 +5,15 @@
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import { SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
 
-/** Its value is a `SetAside` as JSON. */
+/** The annotation of a volume that a restore has set aside. Its value is a `SetAside` as JSON. */
 export const SET_ASIDE = 'kontiki/set-aside-by-restore';
-/** On a volume that a restore has created for a claim which is still to come. */
+/** The annotation of a volume that a restore has created for a claim that does not exist yet. */
 export const FILLED_BY_RESTORE = 'kontiki/filled-by-restore';
 
 export interface SetAside {
   namespace: string;
   claim: string;
-  /** The reclaim policy of before. */
+  /** The volume's original reclaim policy. */
   policy: string;
 }
 
@@ -24,11 +24,11 @@ export function setAsideOf({ metadata }: PersistentVolume): SetAside | undefined
     const found = JSON.parse(metadata.annotations?.[SET_ASIDE] ?? 'null') as SetAside | null;
     return typeof found?.policy === 'string' ? found : undefined;
   } catch {
-    return undefined; // A user has overwritten it, so the volume is no longer ours.
+    return undefined; // A user has overwritten the annotation, so the volume no longer counts as set aside.
   }
 }
 
-/** The policy that its owner has chosen. */
+/** Returns the reclaim policy that the volume's owner has chosen, even while a restore overrides it. */
 export const policyOf = (volume: PersistentVolume): string =>
   setAsideOf(volume)?.policy ?? volume.spec?.persistentVolumeReclaimPolicy ?? 'Retain';
 
@@ -39,7 +39,10 @@ export const claimRefOf = (namespace: string, name: string): ClaimRef => ({
   name,
 });
 
-/** `kontiki volume` and `kubectl get pv` show this name. Names of namespaces have no dots. */
+/**
+ * Builds the placeholder claimRef that reserves a volume. `kontiki volume` and `kubectl get pv` show its name, which is
+ * unambiguous because namespace names have no dots.
+ */
 export const parkedRef = (why: 'saved' | 'filling', namespace: string, claim: string): ClaimRef =>
   claimRefOf(SETTINGS_NAMESPACE, `restore-${why}.${namespace}.${claim}`);
 
@@ -47,11 +50,11 @@ export const isParked = ({ spec }: PersistentVolume, why: 'saved' | 'filling', n
   spec?.claimRef?.namespace === SETTINGS_NAMESPACE &&
   spec.claimRef.name?.startsWith(`restore-${why}.${namespace}.`) === true;
 
-/** `claim`: NAMESPACE/NAME. */
+/** Returns true if `claim` (NAMESPACE/NAME) is the placeholder under which a restore reserves a volume. */
 export const isParkedClaim = (claim: string): boolean =>
   ['saved', 'filling'].some((why) => claim.startsWith(`${SETTINGS_NAMESPACE}/restore-${why}.`));
 
-/** An interrupted restore has filled it, and no claim was ever bound to it. */
+/** Returns true if an interrupted restore has filled the volume, and no claim was ever bound to it. */
 export function isUnusedFill(volume: PersistentVolume, namespace: string): boolean {
   const { metadata, spec: { claimRef } = {} } = volume;
   if (metadata.annotations?.[FILLED_BY_RESTORE] === undefined || metadata.annotations[SET_ASIDE] !== undefined)

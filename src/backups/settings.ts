@@ -1,4 +1,4 @@
-/** The settings of scheduled backups (docs/operations.md). Without them backups are made by hand. Pure. */
+/** The settings of scheduled backups (docs/operations.md). Without them, backups are made only manually. Pure. */
 import { isTimeZone, nextCronTime } from '#src/api/cron-times.ts';
 import { parseCron } from '#src/api/cron.ts';
 import { messageOf } from '#src/base/fault.ts';
@@ -10,7 +10,7 @@ import type { Client } from '#src/client/client.ts';
 import { SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
 import type { S3Credentials } from './s3-signature.ts';
 
-/** The number of backups that stay when the settings name neither a number nor an age. */
+/** The number of backups that are retained when the settings give neither a number nor an age. */
 const KEEP_DEFAULT = 14;
 const KEEP_MAX = 10_000;
 const KEEP_DAYS_MAX = 36_500;
@@ -23,12 +23,12 @@ export interface SecretKey {
 }
 
 export interface S3Settings {
-  /** http:// or https://, without the bucket. */
+  /** The server's http:// or https:// URL, without the bucket. */
   endpoint: string;
   bucket: string;
   prefix: string;
   region: string;
-  /** The bucket is the first part of the host, not of the path. */
+  /** True if the bucket is the first part of the host name rather than of the path. */
   virtualHost?: boolean;
   accessKeyId: SecretKey;
   secretAccessKey: SecretKey;
@@ -39,13 +39,13 @@ export interface S3Settings {
 export interface BackupSettings {
   schedule: string;
   timeZone: string;
-  /** The node that writes; absent: the leader does. */
+  /** The node that writes the backups; by default the leader. */
   node?: string;
   directory?: string;
   s3?: S3Settings;
   keep?: number;
   keepDays?: number;
-  /** false: the content of replicated volumes is left out. */
+  /** If false, the content of replicated volumes is left out. */
   volumes?: boolean;
   /** false disables rehearsals; a list limits them to these namespaces. */
   rehearse?: boolean | string[];
@@ -136,7 +136,10 @@ async function valueOf(client: Client, { secret, key }: SecretKey): Promise<stri
   return new TextDecoder().decode(Uint8Array.fromBase64(value)).trim();
 }
 
-/** Undefined: the backups go to a directory. @throws Error that names a Secret that is missing. */
+/**
+ * Reads the S3 credentials from their Secrets; undefined if the backups go to a directory. @throws Error that names a
+ * missing Secret.
+ */
 export async function credentialsOf(client: Client, { s3 }: BackupSettings): Promise<S3Credentials | undefined> {
   if (s3 === undefined) return undefined;
   const accessKeyId = await valueOf(client, s3.accessKeyId);
@@ -144,5 +147,5 @@ export async function credentialsOf(client: Client, { s3 }: BackupSettings): Pro
   return { accessKeyId, secretAccessKey, region: s3.region };
 }
 
-/** Asks the leader for a backup at once: within LOOK_MS. */
+/** The peer method that asks the leader for a backup now. The backup starts at the schedule's next poll. */
 export const NOW_METHOD = 'backups.now';

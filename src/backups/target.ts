@@ -2,17 +2,17 @@
 import { openBackup, type BackupSource } from './backup.ts';
 import { Fault } from '#src/base/fault.ts';
 
-/** Files of at most some megabytes, in folders. */
+/** Storage for files of at most a few megabytes, in folders. */
 export interface BackupPlace {
-  /** How users find it: a path or an address, without credentials. */
+  /** The location as shown to users: a path or a URL, without credentials. */
   readonly place: string;
   /** Writes a file atomically. */
   put(name: string, bytes: Uint8Array): Promise<void>;
-  /** Faults: BACKUP_ABSENT. */
+  /** Opens a file for reading. Faults: BACKUP_ABSENT. */
   open(name: string): Promise<BackupSource>;
-  /** The names in a folder, of files and of folders; [] when it does not exist. */
+  /** Lists the files and folders in a folder; [] if it does not exist. */
   names(folder: string): Promise<string[]>;
-  /** Nothing happens when it is absent. */
+  /** Deletes a file, if it exists. */
   remove(name: string): Promise<void>;
 }
 
@@ -22,13 +22,13 @@ export interface BackupTarget extends BackupPlace {
    * BACKUP_BROKEN if the bytes read differ from those written, and those of the destination.
    */
   write(name: string, chunks: AsyncIterable<Uint8Array>): Promise<number>;
-  /** The names of all files here, of whatever kind. */
+  /** Lists all files at the destination, not only backups. */
   list(): Promise<string[]>;
-  /** Removes what interrupted backups have left, whose names pass `isOurs`. */
+  /** Removes the leftovers of interrupted backups whose names pass `isOurs`. */
   sweep(isOurs: (name: string) => boolean): Promise<void>;
 }
 
-/** Reads a backup whole. Faults: BACKUP_BROKEN. */
+/** Reads a whole backup to verify it. Faults: BACKUP_BROKEN. */
 export async function readBack(source: BackupSource): Promise<void> {
   await openBackup(source);
 }

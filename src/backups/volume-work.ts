@@ -1,6 +1,7 @@
 /**
- * Backs up replicated volumes, and restores them as new ones. For a bucket, a server with a copy of the volume uploads the
- * data. For a directory, the node that has it does, and its volume process reads the content from the others.
+ * Backs up replicated volumes, and restores them as new ones. For a bucket, a server with a copy of the volume uploads
+ * the data. For a directory, the node with that directory writes it, and its volume process reads the content from
+ * other nodes.
  * Read next: volumes.ts (the format), src/volumes/records/volume-content.ts (snapshots of a volume).
  */
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
@@ -39,12 +40,12 @@ import type { VolumeSnapshot, VolumeView } from '#src/volumes/record.ts';
 import { isInFuture } from '#src/base/stored-time.ts';
 
 const CARRY_METHOD = 'backups.volume';
-/** As for a whole backup. */
+/** The timeout for uploading one volume, the same as for a whole backup. */
 const CARRY_MS = 6 * 3_600_000;
 const ID_LENGTH = 8;
 const CUTS_AT_ONCE = 8;
 
-/** Which server uploads a volume, and how it reaches the bucket. */
+/** A request that another server upload a volume, with the settings and credentials of the bucket. */
 interface CarryRequest extends Task {
   s3: S3Settings;
   credentials: S3Credentials;
@@ -52,10 +53,10 @@ interface CarryRequest extends Task {
 
 interface Task {
   volume: string;
-  /** In the place. */
+  /** The volume's folder at the destination. */
   folder: string;
   key: VolumeKey;
-  /** Of the backup to which it belongs. */
+  /** The timestamp of the backup to which the volume belongs. */
   time: string;
   snapshot: TakenSnapshot;
 }
@@ -68,17 +69,20 @@ interface TakenSnapshot {
 
 export interface TakenSnapshots {
   volumes: (VolumeView & { snapshot: TakenSnapshot })[];
-  /** These have no snapshot: their files are read when their turn comes. */
+  /** The local-path directories. They have no snapshot; their files are read when they are uploaded. */
   directories: Coverage['directories'];
   failed: string[];
-  /** Why snapshots of earlier backups still take space. */
+  /** The error that prevented the removal of earlier backups' snapshots. */
   trouble?: string | undefined;
 }
 
 export interface VolumeWork {
   /** Snapshots all volumes that a claim uses, at nearly the same moment. */
   takeSnapshots(): Promise<TakenSnapshots>;
-  /** Resumes where an earlier call was interrupted. `times` are those of the backups that are kept. */
+  /**
+   * Uploads the volumes, and resumes where an earlier call was interrupted. `times` are the timestamps of the retained
+   * backups.
+   */
   save(to: {
     place: BackupPlace;
     bucket?: { s3: S3Settings; credentials: S3Credentials } | undefined;
@@ -88,7 +92,7 @@ export interface VolumeWork {
   }): Promise<SavedVolumes>;
   /** Creates a replicated volume without content. */
   createEmpty(to: FillStep['to']): Promise<void>;
-  /** The volumes of a backup. `clusterId` and the key are of the cluster that has made it. */
+  /** Opens the volumes of a backup. `clusterId` and the key are those of the cluster that wrote it. */
   contents(of: { place: BackupPlace; clusterId: string; clusterKey: string; time: string }): VolumeContents;
 }
 
@@ -96,7 +100,7 @@ const isReadable = ({ nodes = [] }: VolumeSnapshot): boolean => nodes.length > 0
 
 const folderOf = (clusterId: string): string => `kontiki-${clusterId.slice(0, ID_LENGTH)}-volumes`;
 
-/** The index with the content of a volume in the backup of this cluster and time. Faults: BACKUP_BROKEN. */
+/** Finds the index of a volume's content in the backup of this cluster and time. Faults: BACKUP_BROKEN. */
 export async function findVolume(
   { place, clusterId, time }: { place: BackupPlace; clusterId: string; time: string },
   id: string,
@@ -108,7 +112,7 @@ export async function findVolume(
 
 export function createVolumeWork(options: {
   wire: Peers;
-  /** The same by the names of nodes. */
+  /** The same peer connections as `wire`, addressed by node name. */
   peers: Peers;
   coverage: () => Promise<Coverage>;
   membership: Membership;
@@ -130,7 +134,10 @@ export function createVolumeWork(options: {
     throw new Fault('BACKUP_NO_VOLUMES', `${wire.self} cannot host replicated volumes: name another node`, 'elsewhere');
   }
 
-  /** An interrupted upload is finished first, so that little is left however slow the link is. */
+  /**
+   * Uploads one volume. An interrupted upload is finished first, so that little remains to send however slow the link
+   * is.
+   */
   async function carry(place: BackupPlace, task: Task): Promise<Saved> {
     const { volume, folder, snapshot, time } = task;
     const names = await place.names(folder);
@@ -156,7 +163,8 @@ export function createVolumeWork(options: {
   async function uploadOne(place: BackupPlace, { volume, folder, key, time, snapshot }: Task): Promise<Saved> {
     const snapshots = await able().list(volume);
     const store: VolumeStore = { place, folder, key, crypto, compression };
-    // An index that a clock named while it was ahead stays the latest by name, long after its snapshot is gone.
+    // An index named while a clock was ahead stays the latest by name long after its snapshot is gone, so check for the
+    // snapshot.
     const latest = await indexAt(place, folder, '~');
     const { cut } = latest === undefined ? {} : await readHeader(store, latest);
     const newest = snapshots.some(({ id }) => id === cut) ? latest : await indexAt(place, folder, time);
@@ -174,7 +182,7 @@ export function createVolumeWork(options: {
       if (atMs === undefined || id === snapshot.name) return false;
       return atMs < (backupSnapshotMs(snapshot.name) ?? 0) || (isAhead(id) && !isAhead(snapshot.name));
     };
-    // Those of attempts of which nothing is left.
+    // Drop the snapshots of earlier attempts that left nothing usable.
     for (const { id } of snapshots.filter(isOlder)) if (id !== base?.cut) await able().drop(volume, id);
     const { index, sentBytes } = await saveVolume(store, {
       time,
@@ -189,7 +197,7 @@ export function createVolumeWork(options: {
   }
 
   async function carryFiles(store: VolumeStore, directory: Directory, time: string): Promise<Saved> {
-    // The backup is tried again because another volume was missing.
+    // Skip a directory that is already saved: the backup is being retried because another volume was missing.
     if ((await store.place.names(store.folder)).includes(`${time}.index`))
       return { usedBytes: (await readHeader(store, `${time}.index`)).usedBytes, sentBytes: 0 };
     const nowMs = clock.wallMs();
@@ -212,7 +220,7 @@ export function createVolumeWork(options: {
       if (backupSnapshotMs(id) !== undefined) await able().drop(volume, id);
   }
 
-  /** A server with a copy of the volume, first the one that writes it; else this one. */
+  /** Chooses the uploader: a server with an in-sync copy of the volume, preferably its writer, or else this node. */
   function uploaderOf({ writer = '', copies }: VolumeView): string {
     const there = copies.filter(({ state, isThere }) => state === 'whole' && isThere).map(({ node }) => node);
     const status = membership.status();
@@ -231,7 +239,8 @@ export function createVolumeWork(options: {
   return {
     async takeSnapshots() {
       const views = await options.list();
-      // A volume that was deleted during its backup waits for its last snapshot. The next backup retries what fails here.
+      // Drop the backup snapshots of unclaimed volumes, since a volume deleted during its backup waits for its last
+      // snapshot. The next backup retries failures.
       let trouble: string | undefined;
       for (const { id, claim, snapshots = 0 } of views) {
         if (snapshots === 0 || (claim !== undefined && !isParkedClaim(claim))) continue;
@@ -291,7 +300,7 @@ export function createVolumeWork(options: {
           directory.claim,
           carryFiles({ place, ...placeOf(directory.id), crypto, compression }, directory, time),
         );
-      // The backup counts even if nothing can be removed.
+      // The backup succeeds even if old data cannot be removed.
       const trouble = await removeOld(place, new Set([...times, time])).catch(messageOf);
       return { ...saved, ...(trouble !== undefined && { trouble }) };
     },

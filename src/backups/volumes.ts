@@ -1,13 +1,14 @@
 /**
- * The content of replicated volumes at a backup destination. Backups are incremental, and share the data of older ones. All
- * is compressed, and encrypted with a key derived from the cluster key.
+ * The format of replicated volumes' content at a backup destination. Backups are incremental, and share the data of
+ * older ones. Everything is compressed, and encrypted with a key derived from the cluster key.
  *
- *   kontiki-ID-volumes/VOLUME/TIME.index    of the backup of that time: where each part of the volume is found
+ *   kontiki-ID-volumes/VOLUME/TIME.index    the location of each part of the volume in that time's backup
  *   kontiki-ID-volumes/VOLUME/CUT-…-N.pack  up to 8 MiB of content
  *   kontiki-ID-volumes/VOLUME/CUT.partial   an index of what a running or interrupted upload has written
  *
- * An index is a line of JSON (IndexHeader), then the encrypted list of extents: four numbers each, in pages of 4096 bytes. It
- * names all packs that it needs, so that no backup depends on an older index.
+ * CUT is the name of a volume snapshot. An index is a line of JSON (IndexHeader), followed by the encrypted list of
+ * extents: four numbers each, in pages of 4096 bytes. It names all packs that it needs, so that no backup depends on an
+ * older index.
  * Read next: volume-work.ts (which node uploads the data).
  */
 import { Fault, messageOf } from '#src/base/fault.ts';
@@ -17,27 +18,30 @@ import type { BackupPlace } from './target.ts';
 
 export const PAGE_BYTES = 4096;
 const PACK_PAGES = 2048;
-/** Beyond this a volume is uploaded in full again, since its extent list would take too much memory. */
+/**
+ * The maximum number of extents in an index. Beyond it a volume is uploaded in full again, since the list would take
+ * too much memory.
+ */
 export const EXTENTS_MAX = 1_000_000;
 const NUMBERS = 4;
-/** In place of a pack: these pages are empty. */
+/** The pack number that marks an extent of empty pages. */
 const EMPTY = 0xffff_ffff;
 /** A pack with a smaller fraction still in use is rewritten, so that old content does not take space forever. */
 const USED_FRACTION_MIN = 1 / 4;
-/** What one backup replaces at most: half a gigabyte. */
+/** The maximum number of sparse packs that one backup rewrites: half a gigabyte. */
 const REPLACED_MAX = 64;
 /**
- * An upload's progress is checkpointed when the checkpoint is this many times smaller than the data written since the last
+ * An upload writes a checkpoint once the checkpoint's size is at most this fraction of the data written since the last
  * one.
  */
 const CHECKPOINT_RATIO = 1 / 16;
-/** Packs that no index names may belong to an upload that can still resume. */
+/** The age at which unreferenced packs are deleted. Until then they may belong to an upload that can still resume. */
 const ABANDONED_MS = 86_400_000;
 const INDEX_BYTES_MAX = 128 * 1024 * 1024;
 const READ_BYTES = 8 * 1024 * 1024;
 const ZEROS = new Uint8Array(PAGE_BYTES);
 
-/** Some content of a volume. Offset and length are multiples of 4096. */
+/** A contiguous range of a volume's content. Offset and length are multiples of 4096. */
 export interface Piece {
   offset: number;
   bytes: Uint8Array;
@@ -47,33 +51,36 @@ export interface IndexHeader {
   format: 'kontiki-volume';
   version: 1;
   volume: string;
-  /** The content is that of this moment, ISO 8601. */
+  /** The time of the volume snapshot, in ISO 8601. */
   cutAt: string;
   cut: string;
-  /** The size of the volume, and what of it has content. */
+  /** The size of the volume, and the number of bytes that have content. */
   bytes: number;
   usedBytes: number;
   /** Identifies the cluster key from which this volume's key is derived. */
   keyId: string;
-  /** The packs that are needed, with the pages that each has. */
+  /** The packs that the index needs, each with its number of pages. */
   packs: [name: string, pages: number][];
-  /** For a running upload: everything before this offset that differs from the older snapshot is written. */
+  /** For a running upload, the offset before which everything that differs from the older snapshot is written. */
   reached?: number;
   since?: string;
 }
 
 export interface VolumeIndex extends IndexHeader {
-  /** Sorted by the first of their numbers: offset in the volume, length, pack, offset in the pack. */
+  /**
+   * The extents, sorted by volume offset. Each is four numbers: offset in the volume, length, pack, and offset in the
+   * pack.
+   */
   extents: Uint32Array;
 }
 
 export interface VolumeKey {
   keyId: string;
-  /** Hex. */
+  /** The encryption key, in hex. */
   key: string;
 }
 
-/** The key of one volume. A node that uploads the data learns no other. */
+/** Derives the encryption key of one volume, so that a node that uploads its data learns no other key. */
 export function volumeKey(
   clusterKey: string,
   keyId: string,
@@ -108,20 +115,20 @@ export async function saveVolume(
     base,
     pieces,
   }: {
-    /** Of the backup to which it belongs. */
+    /** The timestamp of the backup to which the volume belongs. */
     time: string;
-    /** Unique for each attempt, so that none writes into another's packs. */
+    /** An id that is unique for each attempt, so that no attempt overwrites another's packs. */
     attempt: string;
     about: About;
     /** The index of an older snapshot; if absent, everything is written. */
     base?: VolumeIndex | undefined;
-    /** What differs from the older snapshot, by offset. */
+    /** The ranges that differ from the older snapshot, in order of offset. */
     pieces: AsyncIterable<Piece>;
   },
 ): Promise<{ index: VolumeIndex; sentBytes: number }> {
   const partial = `${about.cut}.partial`;
   const begun = await readIndex(store, partial).catch(() => undefined);
-  // A diff against another older snapshot has different gaps.
+  // Resume only if the base is the same, because a diff against another snapshot has different gaps.
   const isSame = begun?.keyId === store.key.keyId && begun.since === base?.cut;
   const packer = new Packer(store, { about, attempt, since: base?.cut, begun: isSame ? begun : undefined, partial });
   for await (const { offset, bytes } of pieces) await packer.add(offset, bytes);
@@ -134,7 +141,7 @@ export async function saveVolume(
     await packer.flush();
     index = merged(about, store.key.keyId, index, packer.written());
   }
-  // Another leader may have removed them as abandoned.
+  // Verify that all packs still exist, since another leader may have removed them as abandoned.
   const there = new Set(await store.place.names(store.folder));
   const lost = index.packs.find(([name]) => !there.has(`${name}.pack`));
   if (lost !== undefined) {
@@ -146,7 +153,7 @@ export async function saveVolume(
   return { index, sentBytes: packer.sentBytes };
 }
 
-/** Collects pieces to packs. */
+/** Collects ranges of content into packs. */
 class Packer {
   readonly #store: VolumeStore;
   readonly #about: About;
@@ -157,9 +164,9 @@ class Packer {
   #extents: number[];
   #content = new Uint8Array(PACK_PAGES * PAGE_BYTES);
   #pages = 0;
-  /** Where the next piece would begin. */
+  /** The offset at which the next range would begin. */
   #reached: number;
-  /** Everything before this was written by an interrupted upload. */
+  /** The offset before which an interrupted upload has already written everything. */
   readonly #from: number;
   #unnoted = 0;
   sentBytes = 0;
@@ -190,7 +197,7 @@ class Packer {
     this.#from = this.#reached = begun?.reached ?? 0;
   }
 
-  /** `isAgain`: it is content of an older pack. */
+  /** Adds content. `isAgain` is true for content that is rewritten from an older pack. */
   async add(offset: number, bytes: Uint8Array, isAgain = false): Promise<void> {
     for (let at = 0; at < bytes.length; at += PAGE_BYTES) {
       const place = offset + at;
@@ -246,7 +253,7 @@ class Packer {
     });
   }
 
-  /** All that was added, sorted. */
+  /** Returns the packs and the sorted extents of everything that was added. */
   written(): Pick<VolumeIndex, 'packs' | 'extents'> {
     return { packs: this.#packs, extents: sorted(Uint32Array.from(this.#extents), 0) };
   }
@@ -261,7 +268,7 @@ const headerOf = (about: About, keyId: string, packs: IndexHeader['packs'], used
   usedBytes,
 });
 
-/** A stable sort by one of their numbers. */
+/** Sorts extents stably by one of their four numbers. */
 function sorted(extents: Uint32Array, by: number): Uint32Array {
   const order = Array.from({ length: extents.length / NUMBERS }, (_, i) => i * NUMBERS);
   order.sort((a, b) => extents[a + by]! - extents[b + by]! || a - b);
@@ -270,7 +277,7 @@ function sorted(extents: Uint32Array, by: number): Uint32Array {
   return result;
 }
 
-/** The content of `base`, where `fresh` has nothing newer. Packs without content that is needed are left out. */
+/** Builds an index from `base` overlaid with `fresh`. Packs with no needed content are left out. */
 export function merged(
   about: About,
   keyId: string,
@@ -284,7 +291,7 @@ export function merged(
     return there ?? packs.push(pack) - 1;
   });
   const all = overlay(base?.extents ?? new Uint32Array(), fresh.extents, (pack) => numbers[pack]!);
-  // Without holes, and only with packs that are needed.
+  // Drop the empty extents, and keep only the packs that are needed.
   const used = new Map<number, number>();
   const kept: number[] = [];
   let pages = 0;
@@ -299,7 +306,10 @@ export function merged(
   return { ...headerOf(about, keyId, needed, pages * PAGE_BYTES), extents: Uint32Array.from(kept) };
 }
 
-/** Both are sorted, and have no overlaps. `packOf`: the number of an old pack among the new ones. */
+/**
+ * Overlays old extents with fresh ones. Both lists are sorted and free of overlaps. `packOf` maps an old pack's number
+ * to its new one.
+ */
 function overlay(old: Uint32Array, fresh: Uint32Array, packOf: (pack: number) => number): Uint32Array {
   const result = [...fresh];
   let first = 0;
@@ -319,7 +329,7 @@ function overlay(old: Uint32Array, fresh: Uint32Array, packOf: (pack: number) =>
   return sorted(Uint32Array.from(result), 0);
 }
 
-/** Packs of which little is needed, by their numbers. */
+/** Returns the numbers of the packs that are mostly unused. */
 function sparsePacks({ packs, extents, cut }: VolumeIndex): number[] {
   const needed = packs.map(() => 0);
   for (let i = 0; i < extents.length; i += NUMBERS) needed[extents[i + 2]!]! += extents[i + 1]!;
@@ -328,7 +338,7 @@ function sparsePacks({ packs, extents, cut }: VolumeIndex): number[] {
   return [...needed.keys()].filter((pack) => isSparse(pack) && isOld(pack)).slice(0, REPLACED_MAX);
 }
 
-/** The content in the order of the packs, each of which is read once. `only`: of these packs. */
+/** Yields a volume's content in the order of the packs, reading each pack once. `only` restricts it to these packs. */
 export async function* contentOf(
   store: VolumeStore,
   { packs, extents }: Pick<VolumeIndex, 'packs' | 'extents'>,
@@ -346,14 +356,14 @@ export async function* contentOf(
   }
 }
 
-/** The machine's compression; if absent, content is stored uncompressed. */
+/** The compression codec. If there is none, content is stored uncompressed. */
 export interface Compression {
   pack(bytes: Uint8Array): Promise<Uint8Array>;
-  /** Faults: an Error, even if there would be more than `bytesMax`. */
+  /** Decompresses bytes. Throws an Error for invalid data, and if the result would exceed `bytesMax`. */
   unpack(bytes: Uint8Array, bytesMax: number): Promise<Uint8Array>;
 }
 
-/** The first byte tells whether what follows is compressed. */
+/** The values of the first byte, which indicates whether the rest is compressed. */
 const PLAIN = 0;
 const PACKED = 1;
 
@@ -412,7 +422,7 @@ async function writeIndex(store: VolumeStore, name: string, { extents, ...header
   return bytes.length;
 }
 
-/** Faults: BACKUP_BROKEN, and those of the destination if there is no index. */
+/** Reads and decrypts a volume index. Faults: BACKUP_BROKEN, and those of the destination if there is no index. */
 export async function readIndex(store: VolumeStore, name: string): Promise<VolumeIndex> {
   const bytes = await readWhole(store, name);
   const header = headerIn(bytes, `${store.folder}/${name}`);
@@ -420,7 +430,7 @@ export async function readIndex(store: VolumeStore, name: string): Promise<Volum
   return { ...header, extents: new Uint32Array(Uint8Array.from(list).buffer) };
 }
 
-/** Without a key. */
+/** Reads only the header of a volume index, which needs no key. */
 export async function readHeader(of: Pick<VolumeStore, 'place' | 'folder'>, name: string): Promise<IndexHeader> {
   return headerIn(await readWhole(of, name), `${of.folder}/${name}`);
 }
@@ -448,8 +458,8 @@ export async function indexAt(place: BackupPlace, folder: string, time: string):
 }
 
 /**
- * Removes the indexes of backups that are gone, and then the packs that none needs any more. `isThere`: the cluster has the volume, so
- * that its newest content stays in any case.
+ * Removes the indexes of deleted backups, and then the packs that no index needs. If `isThere` is true, the cluster
+ * still has the volume, and its newest content is always retained.
  */
 export async function removeOldVolume(
   of: Pick<VolumeStore, 'place' | 'folder'>,

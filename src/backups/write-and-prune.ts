@@ -8,27 +8,27 @@ const DAY_MS = 86_400_000;
 const ID_LENGTH = 8;
 
 export interface Kept {
-  /** The file or object that was written. */
+  /** The location of the file or object that was written. */
   place: string;
   bytes: number;
   takenAtMs: number;
-  /** It is on the same disk as the data, and would be lost with it. */
+  /** True if the backup is on the same disk as the data, and would be lost with it. */
   isWithData?: boolean;
-  /** Why older backups, or leftovers, could not be removed. */
+  /** The error that prevented the removal of older backups or leftovers. */
   trouble?: string;
-  /** Absent: the settings leave them out, or the cluster has none. */
+  /** The result for the volumes; absent if the settings exclude them or the cluster has none. */
   volumes?: SavedVolumes;
 }
 
-/** `20260102T030405Z`, as in the names of backups. */
+/** Formats a time as in backup names: `20260102T030405Z`. */
 export const timeText = (atMs: number): string => new Date(atMs).toISOString().replace(/[-:]|\.\d+/g, '');
 
-/** Only files of this cluster count: others may keep theirs in the same place. */
+/** Returns the file name of a backup. It includes the cluster id, because several clusters may share a destination. */
 export function backupName(clusterId: string, atMs: number): string {
   return `kontiki-${clusterId.slice(0, ID_LENGTH)}-${timeText(atMs)}.backup`;
 }
 
-/** The time in the name; undefined if it is no backup of this cluster. */
+/** Parses the time in a backup's name; undefined if the name is not that of a backup of this cluster. */
 export function takenAt(clusterId: string, name: string): number | undefined {
   const [, id, ...parts] = /^kontiki-(\w+)-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z\.backup$/.exec(name) ?? [];
   if (id !== clusterId.slice(0, ID_LENGTH)) return undefined;
@@ -38,8 +38,8 @@ export function takenAt(clusterId: string, name: string): number | undefined {
 }
 
 /**
- * The names to delete once `newest` is known to be complete. That one is always kept. Backups dated in the future are counted
- * apart, so that they never take the places of good ones.
+ * Returns the backups to delete once `newest` is known to be complete. That one is always kept. Backups dated in the
+ * future are counted separately, so that they never displace good ones.
  */
 export function surplus(
   names: readonly string[],
@@ -71,7 +71,7 @@ export async function keepBackup(options: {
   const { target, settings, clusterId, now, chunks } = options;
   const { nowMs } = now;
   const name = backupName(clusterId, nowMs);
-  // First, since they may take the space that this one needs.
+  // Remove leftovers first, since they may occupy the space that this backup needs.
   const swept = await target.sweep((left) => takenAt(clusterId, left) !== undefined).catch(messageOf);
   const bytes = await target.write(name, chunks);
   const removed = await removeOld().catch(messageOf);
@@ -88,7 +88,7 @@ export async function keepBackup(options: {
   }
 }
 
-/** The copy lives here. Whatever is in it is removed. */
+/** The namespace in which a rehearsal runs its copy. Everything in it is deleted. */
 export const REHEARSAL_NAMESPACE = 'kontiki-rehearsal';
 
 export interface Saved {
@@ -96,11 +96,11 @@ export interface Saved {
   sentBytes: number;
 }
 
-/** What a backup has of the cluster's volumes. */
+/** The summary of the volumes in a backup. */
 export interface SavedVolumes extends Saved {
   count: number;
   /** Volumes that are missing in this backup, with the reason. */
   failed: string[];
-  /** Why content that no backup needs could not be removed. */
+  /** The error that prevented the removal of content that no backup needs. */
   trouble?: string;
 }

@@ -1,4 +1,4 @@
-/** The part of scheduled backups that each node has: it writes one when the leader asks for it. */
+/** The part of scheduled backups that runs on every node: it writes a backup when the leader requests one. */
 import type { Peers } from '#src/base/ports/peers.ts';
 import { nodeOf } from '#src/cluster/member-names.ts';
 import { pause } from '#src/base/loop.ts';
@@ -20,9 +20,9 @@ export const WRITE_METHOD = 'backups.write';
 export interface WriteRequest {
   settings: BackupSettings;
   credentials: S3Credentials | undefined;
-  /** The last good backup in this directory was on another disk than the data. */
+  /** True if the last successful backup in this directory was on another disk than the data. */
   wasApart?: boolean;
-  /** The time of a backup, ms, of which only volumes are missing. */
+  /** The time, in ms, of an earlier backup that lacks only some volumes. */
   unfinishedMs?: number;
 }
 
@@ -31,16 +31,16 @@ export function serveBackups(options: {
   clock: Clock;
   ports: Pick<Ports, 'http' | 'crypto'>;
   clusterId: string;
-  /** Opens a directory of the machine; absent: this node has no machine. */
+  /** Opens a directory on the host; undefined if this node has no host file system. */
   openDirectory: ((path: string) => Disk) | undefined;
-  /** The disk that a path is on, and any mount point above it at which nothing is mounted. */
+  /** Reports whether a path is on the data disk, and any mount point above it at which nothing is mounted. */
   placeOf: ((path: string) => Promise<{ isOnDataDisk: boolean; unmounted?: string }>) | undefined;
-  /** A new backup with everything that was acknowledged before. */
+  /** Streams a new backup that includes all writes acknowledged before the call. */
   chunks: () => AsyncIterable<Uint8Array>;
   volumes?: VolumeWork;
 }): (request: Pick<WriteRequest, 'settings' | 'credentials'>) => BackupTarget {
   const { wire, clock, ports, clusterId, openDirectory, chunks, placeOf, volumes } = options;
-  /** A new leader may ask while the backup of its predecessor is still being written. */
+  /** The backup in progress. A new leader may request one while its predecessor's is still being written. */
   let running: Promise<Kept> | undefined;
   let lastMs = -Infinity;
   const readClock = watchClock(clock);
@@ -53,7 +53,10 @@ export function serveBackups(options: {
     return directoryTarget(openDirectory(directory), directory);
   }
 
-  /** Faults: BACKUP_NOT_MOUNTED, before anything is written to the wrong disk. */
+  /**
+   * Returns true if the backup directory is on the data disk. Faults: BACKUP_NOT_MOUNTED, before anything is written to
+   * the wrong disk.
+   */
   async function isOnDataDisk({ settings: { directory }, wasApart }: WriteRequest): Promise<boolean> {
     if (directory === undefined || placeOf === undefined) return false;
     const { isOnDataDisk, unmounted } = await placeOf(directory);
@@ -71,9 +74,10 @@ export function serveBackups(options: {
     const { settings, credentials, unfinishedMs } = request;
     const isWithData = await isOnDataDisk(request);
     const target = targetOf(request);
-    // Backups are named by the second. Another one with that name would mistake the first one's volumes for its own.
+    // Backup names have a resolution of one second. A second backup with the same name would mistake the first one's
+    // volumes for its own.
     if (Math.floor(clock.wallMs() / 1000) === Math.floor(lastMs / 1000)) await pause(clock, 1000);
-    // Objects are saved after the volume snapshots, so that each of these has its claim.
+    // Take the volume snapshots before the objects are saved, so that the backup has the claim of each snapshot.
     const failed = (error: unknown): TakenSnapshots => ({ volumes: [], directories: [], failed: [messageOf(error)] });
     const taken = settings.volumes === false ? undefined : await volumes?.takeSnapshots().catch(failed);
     const name = unfinishedMs === undefined ? undefined : backupName(clusterId, unfinishedMs);
