@@ -1,16 +1,22 @@
-/** Asks many nodes the same question, a few at a time. */
+/** Sends the same request to many nodes, with limited concurrency. */
 
-/** The most requests in flight at a time. Their responses take memory in addition to those already received. */
+/** The maximum number of requests in flight. Their responses take memory in addition to those already received. */
 const AT_ONCE = 32;
 
-/** One question to many nodes. Those that do not answer delay the others no longer than the question's own time limit. */
+/**
+ * The results of sending one request to many nodes. Unresponsive nodes delay the others by no more than the request's
+ * timeout.
+ */
 export interface Answered<T> {
   answers: { node: string; answer: T }[];
-  /** Those without an answer, and the faults. */
+  /** The nodes that did not respond, with their errors. */
   away: { node: string; error: unknown }[];
 }
 
-/** Asks each of the nodes. `ask` has a limit of time. Both lists are in the order of `nodes`. It never rejects. */
+/**
+ * Calls `ask`, which must have a timeout, for each node. Both result lists are in the order of `nodes`. It never
+ * rejects.
+ */
 export async function askEach<T>(nodes: readonly string[], ask: (node: string) => Promise<T>): Promise<Answered<T>> {
   const outcomes = new Map<string, { answer: T } | { error: unknown }>();
   const waiting = [...nodes];

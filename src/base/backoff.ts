@@ -23,7 +23,7 @@ export function nextBackoffMs({ firstMs, maxMs }: BackoffPolicy, lastMs: number)
   return lastMs === 0 ? firstMs : Math.min(lastMs * 2, maxMs);
 }
 
-/** Counts the failures for a caller that has no count of its own. */
+/** A back-off that keeps its own failure count. */
 export class Backoff {
   readonly #policy: BackoffPolicy;
   readonly #jitter: JitterSource | undefined;

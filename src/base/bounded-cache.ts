@@ -1,10 +1,12 @@
 /**
- * The one cache. Its limit is in bytes, and it counts the memory that an entry keeps alive: a view of 100 bytes into a shared buffer
- * costs that whole buffer. A key that is an object is held weakly, so an entry goes with the object that it was derived from.
+ * The project's only cache implementation. Its limit is in bytes, and it counts the memory that an entry keeps alive: a
+ * view of 100 bytes into a shared buffer costs that whole buffer. Object keys are held weakly, so an entry is dropped
+ * with the object that it was derived from.
  *
- * Entries fill a young generation. When that has half of a limit, the generation before it is dropped whole, with every entry that
- * was not used meanwhile. So the most recently used entries that fit into half of the limits are always present, a hit moves nothing,
- * and eviction never depends on the garbage collector, which keeps simulations repeatable.
+ * Entries fill a young generation. When that reaches half of a limit, the previous generation is dropped, with every
+ * entry that was not used meanwhile. So the most recently used entries that fit into half of the limits are always
+ * present, a hit moves nothing, and eviction never depends on the garbage collector, which keeps simulations
+ * repeatable.
  */
 import type { Clock } from './ports/clock.ts';
 
@@ -12,7 +14,10 @@ export const MIB = 1024 * 1024;
 
 export interface CacheLimits {
   bytesMax: number;
-  /** For caches whose entries are seldom needed for long, so that small ones do not pile up to `bytesMax`. */
+  /**
+   * The maximum number of entries. Set it for caches whose entries are short-lived, so that small ones do not pile up
+   * to `bytesMax`.
+   */
   entriesMax?: number;
   /** An entry that was not used for `ms` may be dropped. The cache has no timer: it drops such entries when others are added. */
   idle?: { clock: Pick<Clock, 'monotonicMs'>; ms: number };
@@ -23,7 +28,7 @@ type CacheKey = string | number | bigint | object;
 interface Cost {
   /** The bytes that belong to this entry alone. */
   bytes: number;
-  /** The buffers behind its views. Entries may share one, so a generation counts each once. */
+  /** The buffers behind the entry's typed-array views. Entries may share a buffer, so a generation counts each once. */
   buffers: ArrayBufferLike[] | undefined;
 }
 
@@ -31,7 +36,7 @@ interface Entry<Value> extends Cost {
   value: Value;
 }
 
-/** What an entry costs beside its key and value: its record and its slot in the table. */
+/** The overhead of an entry besides its key and value: its record and its slot in the table. */
 const ENTRY_BYTES = 128;
 
 export class BoundedCache<Key extends CacheKey, Value> {
@@ -58,9 +63,9 @@ export class BoundedCache<Key extends CacheKey, Value> {
   }
 
   /**
-   * The value is measured as plain data. Pass `cost` where that would be wrong or slow: the parts of the value that it does not
-   * share with others, or a number of bytes for closures, promises, private fields and native memory. A value that grows later
-   * must be set again. An entry above half of `bytesMax` is not kept.
+   * Stores a value, whose size is measured as plain data. Pass `cost` where that would be wrong or slow: either the
+   * parts of the value that it does not share with others, or a number of bytes for closures, promises, private fields
+   * and native memory. A value that grows later must be set again. An entry above half of `bytesMax` is not kept.
    */
   set(key: Key, value: Value, cost?: number | object): void {
     this.delete(key);
@@ -140,7 +145,10 @@ class Generation<Value> {
   }
 }
 
-/** In V8 a part of a string points into the whole, such as a request's head or body. Joining and cutting again makes a copy. */
+/**
+ * Copies a string. In V8 a substring keeps its whole parent alive, such as a request's head or body; concatenating and
+ * slicing forces a copy.
+ */
 const detached = (text: string): string => ` ${text}`.slice(1);
 
 // Sizes in V8 on 64-bit machines, rounded up.
@@ -149,7 +157,7 @@ const SLOT_BYTES = 16;
 const VIEW_BYTES = 112;
 const stringBytes = (text: string): number => 24 + 2 * text.length;
 
-/** Stops above `bytesMax`, which also ends the walk of a cycle. */
+/** Estimates the memory of a value. It stops above `bytesMax`, which also ends the walk of a cycle. */
 function measure(root: unknown, bytesMax: number): Cost {
   const cost: Cost = { bytes: 0, buffers: undefined };
   const pending = [root];

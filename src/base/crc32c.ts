@@ -5,16 +5,16 @@
 
 /** The polynomial 0x1EDC6F41 with its bits reversed. */
 const polynomial = 0x82f63b78;
-/** Long inputs are read in words, if the machine stores the lowest byte of a word first. */
+/** The input length from which bytes are read as 32-bit words. That is done only on little-endian machines. */
 const wordsFromBytes = new Uint8Array(Int32Array.of(1).buffer)[0] === 1 ? 192 : Infinity;
 const tables = makeTables();
-/** The highest bytes in the first table are all different, so each of them identifies its entry. */
+/** Maps the highest byte of an entry of the first table back to its index. Those bytes are all different. */
 const byHighestByte = makeInverse();
 
 /**
- * The checksum of `bytes`, continued from `previous` (the result for the bytes before them), so that `crc32c(b, crc32c(a))`
- * equals `crc32c(a ‖ b)`. Unsigned 32-bit. `part` limits the sum to these bytes, `to` not included: for short parts a view of
- * their own would cost more than the sum.
+ * Returns the unsigned 32-bit checksum of `bytes`, continued from `previous` (the result for the bytes before them), so
+ * that `crc32c(b, crc32c(a))` equals `crc32c(a ‖ b)`. `part` limits the checksum to a range, with `to` excluded; for
+ * short ranges, creating a view would cost more than the checksum.
  */
 export function crc32c(bytes: Uint8Array, previous = 0, part?: { from: number; to: number }): number {
   let crc = ~previous;
@@ -46,9 +46,10 @@ export function crc32c(bytes: Uint8Array, previous = 0, part?: { from: number; t
 }
 
 /**
- * Finds the single byte whose change explains the difference between two checksums of `length` bytes: its place and the changed
- * bits. `difference` is the exclusive or of the checksums. A given place fits one in four billion differences by chance, so for
- * some 100,000 bytes the result needs another proof. Undefined when more than one byte has changed.
+ * Finds the single byte whose change explains the difference between two checksums of `length` bytes, and returns its
+ * offset and the changed bits. `difference` is the XOR of the checksums. A given offset matches one in four billion
+ * differences by chance, so for some 100,000 bytes the result needs independent confirmation. Undefined if more than
+ * one byte has changed.
  */
 export function wrongByte(length: number, difference: number): { at: number; bits: number } | undefined {
   let state = difference | 0;
@@ -62,8 +63,9 @@ export function wrongByte(length: number, difference: number): { at: number; bit
 }
 
 /**
- * Sixteen bytes a step; a multiple of four words. A start reads its whole log with it before V8 has compiled it well, and a pattern for the
- * four words would take most of that time. The order in which the sixteen are combined makes no difference.
+ * Continues a checksum over a multiple of four words, sixteen bytes per step. It avoids destructuring the four words:
+ * at startup a node reads its whole log with this function before V8 has optimized it, and destructuring would take
+ * most of that time. The order in which the sixteen lookups are combined does not matter.
  */
 function continued(previous: number, words: Int32Array): number {
   let crc = previous;
@@ -93,7 +95,7 @@ function continued(previous: number, words: Int32Array): number {
   return crc;
 }
 
-/** Sixteen tables of 256, one behind the other: table k holds the effect of a byte followed by k zero bytes. */
+/** Builds sixteen consecutive tables of 256 entries. Table k holds the effect of a byte followed by k zero bytes. */
 function makeTables(): Int32Array {
   const made = new Int32Array(16 * 256);
   for (let byte = 0; byte < 256; byte += 1) {

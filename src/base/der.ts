@@ -1,16 +1,19 @@
-/** The parts of DER (X.690) that certificates and requests for them are made of; everything else reads as bytes. */
+/**
+ * A parser for the subset of DER (X.690) that certificates and certificate requests use. Everything else is read as
+ * bytes.
+ */
 
 export interface Element {
   readonly tag: number;
   readonly content: Uint8Array;
-  /** The element with its tag and length. */
+  /** The element's complete encoding, including its tag and length. */
   readonly whole: Uint8Array;
 }
 
 export const SEQUENCE = 0x30;
 export const SET = 0x31;
 
-/** Splits bytes into their elements. @throws RangeError when they are no DER. */
+/** Splits bytes into DER elements. @throws RangeError if they are not valid DER. */
 export function elementsOf(bytes: Uint8Array): Element[] {
   const elements: Element[] = [];
   for (let at = 0; at < bytes.length;) {
@@ -18,7 +21,7 @@ export function elementsOf(bytes: Uint8Array): Element[] {
     const first = bytes[at + 1];
     if (first === undefined || (tag & 0x1f) === 0x1f) throw new RangeError(`no DER at byte ${at}`);
     const lengthBytes = first < 0x80 ? 0 : first & 0x7f;
-    // Four bytes are lengths past 2 GB; an indefinite length is BER.
+    // Reject the indefinite length, which is BER, and lengths of four or more bytes, which can exceed 2 GB.
     if (first === 0x80 || lengthBytes > 3) throw new RangeError(`no length of DER at byte ${at + 1}`);
     let length = lengthBytes === 0 ? first : 0;
     for (let i = 0; i < lengthBytes; i += 1) length = length * 256 + (bytes[at + 2 + i] ?? 0);
@@ -34,7 +37,7 @@ export function textOf(bytes: Uint8Array): string {
   return new TextDecoder().decode(bytes);
 }
 
-/** Compares an identifier with its bytes in hex, so no dotted numbers are needed. */
+/** Compares an object identifier with its encoding in hex, which avoids parsing dotted numbers. */
 export function isSame(bytes: Uint8Array, hex: string): boolean {
   return bytes.toHex() === hex;
 }

@@ -1,17 +1,19 @@
 /**
- * Integers past 2^53, which a number would round. JSON has them (an int64 of another client), so from parsing on they are
- * bigint; smaller ones stay numbers. `typeof` says which, comparisons work between both, arithmetic needs `Number(…)`.
+ * Handles integers beyond 2^53, which a number would round. JSON can contain them (another client's int64), so they are
+ * parsed as bigint, while smaller ones stay numbers. `typeof` distinguishes the two, comparisons work between them, and
+ * arithmetic needs `Number(…)`.
  */
 
 const INT64_MIN = -(2n ** 63n);
 const INT64_MAX = 2n ** 63n - 1n;
 
-/** No integer of fewer digits is past 2^53. */
+/** The smallest number of digits with which an integer can exceed 2^53. */
 const LONG_DIGITS = 16;
 const ZERO = 0x30;
 const NINE = 0x39;
 
-// Without this method JSON.stringify refuses bigint. It is set for the whole program, because every part writes objects.
+// Without this method JSON.stringify rejects bigint. It is installed globally, because every component serializes
+// objects.
 Object.defineProperty(BigInt.prototype, 'toJSON', {
   value(this: bigint): unknown {
     return (JSON as unknown as { rawJSON(text: string): unknown }).rawJSON(this.toString());
@@ -20,11 +22,11 @@ Object.defineProperty(BigInt.prototype, 'toJSON', {
   writable: true,
 });
 
-/** The exact integer within int64; beyond it the nearest double, as in Go. */
+/** Parses an integer exactly if it fits int64, and otherwise as the nearest double, as Go does. */
 export function exactInteger(digits: string): number | bigint {
   const value = Number(digits);
   if (Number.isSafeInteger(value)) return value === 0 ? 0 : value;
-  // Much longer numbers would only cost time.
+  // Skip BigInt for numbers that are too long for int64; it would only cost time.
   if (digits.length > 20) return value;
   const exact = BigInt(digits);
   return exact >= INT64_MIN && exact <= INT64_MAX ? exact : value;
@@ -37,8 +39,8 @@ export function isInt64(value: unknown): value is number | bigint {
 const decoder = new TextDecoder();
 
 /**
- * JSON that this program wrote, with exact integers. Costs JSON.parse and a check of every sixteenth byte. `without`: bytes to
- * leave out, a whole member with its comma.
+ * Parses JSON that this program wrote, with exact integers. It costs one JSON.parse and a check of every sixteenth
+ * byte. `without` is a byte range to skip: a whole member with its comma.
  */
 export function parseExactJson(bytes: Uint8Array, without?: { from: number; to: number }): unknown {
   const text =
@@ -54,7 +56,7 @@ function exactMember(_key: string, value: unknown, context?: { source?: string }
   return isLong && /^-?\d+$/.test(source) ? exactInteger(source) : value;
 }
 
-/** Returns true if the text has a long row of digits, also inside of a string. */
+/** Returns true if the text has a long run of digits, even inside a string. */
 function hasLongInteger(bytes: Uint8Array): boolean {
   const { length } = bytes;
   for (let at = LONG_DIGITS - 1; at < length; at += LONG_DIGITS) {

@@ -28,16 +28,17 @@ export function messageOf(error: unknown): string {
 }
 
 /**
- * Checks for our own mistakes, on in production too: stopping is better than diverging.
- * Bad input and broken networks are not asserted; they are faults.
+ * Thrown when an assertion detects a bug. Assertions stay on in production, because stopping is better than diverging.
+ * Bad input and network failures are not asserted; they are Faults.
  */
 export class AssertionFailure extends Error {
   override readonly name = 'AssertionFailure';
 }
 
 /**
- * Throw when a fact that must hold does not. State one fact, with its numbers. Code that runs for each byte or entry gives them apart, for each
- * `%` of the message: code that is not optimised yet, as in a start, would make a text with numbers at every call.
+ * Throws if an invariant does not hold. State one invariant, with its numbers. Hot code passes the numbers separately,
+ * one for each `%` in the message, because unoptimized code (as at startup) would otherwise build the string on every
+ * call.
  */
 export function assert(
   holds: unknown,
@@ -55,7 +56,7 @@ function filled(message: string, values: Detail[]): string {
   return message.replaceAll('%', () => String(values.shift()));
 }
 
-/** For the default branch of a switch over a closed union. */
+/** Throws for an unhandled case. Call it in the default branch of a switch over a closed union. */
 export function unreachable(value: never): never {
   throw new AssertionFailure(`unreachable value ${JSON.stringify(value)}`);
 }

@@ -1,4 +1,4 @@
-/** The names of images, taken apart as the distribution's reference grammar has it. */
+/** Parses image names according to the reference grammar of the distribution project. */
 
 /** Docker Hub, which appears under several names in users' configurations. */
 const DOCKER_HUB = 'docker.io';
@@ -9,7 +9,7 @@ const HUB_HOSTS = new Set([
   'registry.hub.docker.com',
   'registry.docker.io',
 ]);
-/** `:tag`, `@digest` or both. */
+/** Matches the `:tag`, `@digest` or both at the end of an image name. */
 const VERSION = /(?::\w[\w.-]*)?(?:@[^/@]+)?$/;
 
 export interface ImageReference {
@@ -17,13 +17,15 @@ export interface ImageReference {
   registry: string;
   /** The path in the registry: `library/nginx`. */
   path: string;
-  /** `:latest`, `@sha256:…` or both; '': neither. */
+  /** The tag and digest, such as `:latest`, `@sha256:…` or both; '' if there is neither. */
   version: string;
 }
 
 export const registryOf = (host: string): string => (HUB_HOSTS.has(host) ? DOCKER_HUB : host);
 
-/** `nginx` and `index.docker.io/library/nginx` are the same. */
+/**
+ * Parses an image name into normalized parts, so that `nginx` and `index.docker.io/library/nginx` give the same result.
+ */
 export function readImageReference(image: string): ImageReference {
   const slash = image.indexOf('/');
   const first = image.slice(0, Math.max(0, slash));
@@ -41,24 +43,24 @@ export function repositoryOf(image: string): string {
   return `${registry}/${path}`;
 }
 
-/** `app` and `docker.io/library/app:latest` are the same. */
+/** Returns the canonical image name: `app` becomes `docker.io/library/app:latest`. */
 export function fullImageName(image: string): string {
   const { registry, path, version } = readImageReference(image);
   return `${registry}/${path}${version || ':latest'}`;
 }
 
 const PATTERNS = {
-  /** The name of the registry leads nowhere, or its resolver fails. */
+  /** The registry's host name does not resolve, or the resolver fails. */
   name: /no such host|server misbehaving|failure in name resolution|lookup \S+( on \S+)?: /i,
-  /** Nothing answers at the registry's address. */
+  /** There is no response at the registry's address. */
   network:
     /dial tcp|connection refused|connection reset|i\/o timeout|Client\.Timeout|deadline exceeded|network is unreachable|no route to host|handshake timeout|does not answer|nothing was heard|no data was received|proxyconnect/i,
-  /** The registry, or a proxy before it, answers with an error of its own. */
+  /** The registry, or a proxy in front of it, responds with a server error. */
   server:
     /\b5\d\d (?:Internal Server Error|Bad Gateway|Service (?:Temporarily )?Unavailable|Gateway Time-?out)|(?:status|status code|HTTP):? 5\d\d\b/i,
-  /** The registry answers without TLS. */
+  /** The registry responds without TLS. */
   plain: /HTTP response to HTTPS client/i,
-  /** The registry answers, and its certificate is not trusted. */
+  /** The registry's certificate is not trusted. */
   trust: /x509:/i,
   /** The image exists, but not for this processor or system. */
   platform: /no matching manifest for|no match for platform|cannot be used on this platform/i,
@@ -70,10 +72,12 @@ const PATTERNS = {
   missing: /manifest unknown|name unknown|not found|HTTP 404/i,
 } as const;
 
-/** Finds out why an image could not be pulled, from the messages of container engines. */
+/** The cause of a failed image pull, as recognised from the messages of container engines. */
 export type RegistryFailure = keyof typeof PATTERNS;
 
-/** Undefined: the message is unknown. Words in the name of `image` do not count. */
+/**
+ * Classifies a pull error; undefined for an unknown message. Words that are part of the name of `image` are ignored.
+ */
 export function registryFailureOf(message: string, image?: string): RegistryFailure | undefined {
   const path = image === undefined ? '' : readImageReference(image).path.replace(/^library\//, '');
   const text = PATTERNS.login.test(path) || PATTERNS.often.test(path) ? message.replaceAll(path, 'IMAGE') : message;

@@ -1,4 +1,4 @@
-/** Work with the same key is done in sequence, in the order of asking. */
+/** Runs tasks with the same key one after another, in the order of submission. */
 
 export type InSequence = <T>(key: string, work: () => Promise<T>) => Promise<T>;
 

@@ -1,6 +1,6 @@
 /** Converts IP addresses to numbers and back. */
 
-/** The text must be a valid address. */
+/** Converts an IPv4 address to a number. The text must be a valid address. */
 export function ipv4Number(text: string): bigint {
   return text.split('.').reduce((number, part) => number * 256n + BigInt(part), 0n);
 }
@@ -21,7 +21,7 @@ export function ipv6Number(text: string): bigint {
   return [...left, ...zeros, ...right].reduce((number, group) => number * 65_536n + BigInt(`0x${group}`), 0n);
 }
 
-/** Formats by RFC 5952, which leaves out the longest row of zeros. */
+/** Formats an IPv6 address according to RFC 5952, which omits the longest run of zeros. */
 export function formatIpv6(address: bigint): string {
   const groups = Array.from({ length: 8 }, (_, i) => ((address >> BigInt(16 * (7 - i))) & 0xffffn).toString(16));
   const text = groups.join(':');

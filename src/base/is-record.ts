@@ -1,4 +1,4 @@
-/** Tells the objects of JSON and YAML from their other values. */
+/** Distinguishes JSON and YAML objects from other values. */
 
 /** True for an object that is not null and not an array. */
 export function isRecord(value: unknown): value is Record<string, unknown> {

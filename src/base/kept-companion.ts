@@ -1,4 +1,4 @@
-/** Keeps a companion process running: when it exits, it is restarted with backoff. */
+/** Supervises a child process: when it exits, it is restarted with back-off. */
 import { messageOf } from './fault.ts';
 import { createLoop } from './loop.ts';
 import type { Clock, Timer } from './ports/clock.ts';
@@ -8,42 +8,48 @@ import type { Connection } from './ports/http.ts';
 import type { ProblemKind } from './ports/problems.ts';
 import { createProblemReceiver, type ProblemMessage } from './problem-relay.ts';
 
-/** A process that ran this long did not die of a failed start, so that the next pause is short again. */
+/** The run time after which an exit no longer counts as a failed start, so that the back-off is reset. */
 const STEADY_MS = 60_000;
-/** A process is no longer a problem when it has run this long, and twice as long as the one that died before it. */
+/** A process is no longer reported as a problem once it has run this long, and twice as long as the previous one. */
 const RECOVERED_MS = 10_000;
 
 export interface KeptCompanion {
-  /** Starts the process after this time. Does nothing while it runs or waits for a start. */
+  /** Starts the process after this delay. Does nothing if it is running or a start is scheduled. */
   start(inMs?: number): void;
-  /** The same, and does not wait for that time any more. */
+  /** Starts the process at once, even if a later start is scheduled. */
   startNow(): void;
-  /** Asks the process to end; see `Companion.end`. */
+  /** Asks the process to exit; see `Companion.end`. */
   stop(): void;
-  /** A message while no process runs is lost, and so is its connection. */
+  /** Sends a message to the process. While no process runs, the message and its connection are dropped. */
   send(message: object, connection?: Connection): void;
-  /** 'ended': it waits for its next start after a failure. */
+  /** The supervisor's state. `ended` means that the process has failed and waits for its restart. */
   readonly state: 'stopped' | 'waiting' | 'running' | 'ended';
 }
 
-/** A companion process that is kept running. When it exits, it is restarted and gets all its configuration again. */
+/**
+ * Creates a supervisor for a child process. When the process exits, it is restarted and gets all its configuration
+ * again.
+ */
 export function keepCompanion(options: {
   companions: Companions;
   clock: Clock;
   log: Log;
-  /** Of this program. */
+  /** The Kontiki subcommand that the child process runs. */
   command: string;
   needs?: CompanionNeeds;
-  /** `the relay`, for the log. */
+  /** The process's name in the log, such as `the relay`. */
   what: string;
-  /** What it means for users when the process keeps dying. */
+  /** The problem that is reported when the process keeps exiting. */
   problem: ProblemKind;
-  /** The pause before it is started again; it doubles with each start that fails, up to the longest. */
+  /** The first restart delay. It doubles with each failed start, up to `retryMsMax`. */
   retryMs: number;
   retryMsMax: number;
-  /** The first messages to each new process. If there are none yet, it fails, and is asked again. */
+  /**
+   * Returns the initial messages for each new process. If they are not available yet, it throws and is called again
+   * later.
+   */
   first: () => object[] | Promise<object[]>;
-  /** Gets all messages but the process's problems, which go to the node's list. */
+  /** Receives all messages from the process except its problem reports, which go to the node's problem list. */
   message: (message: unknown) => void;
   ended?: (why: string) => void;
 }): KeptCompanion {
@@ -52,13 +58,13 @@ export function keepCompanion(options: {
   let recovery: Timer | undefined;
   let state: KeptCompanion['state'] = 'stopped';
   let companion: Companion | undefined;
-  /** Grows with each stop, which may come while the first messages are awaited. */
+  /** Incremented by each stop, which may happen while the initial messages are awaited. */
   let stops = 0;
-  /** How long the last process ran before it died. */
+  /** The run time of the previous process. */
   let lastRunMs = 0;
   let hasFailed = false;
 
-  /** Returns the pause after a long run, and fails after a short one. */
+  /** Runs the process once. Returns the restart delay after a long run, and throws after a short one. */
   async function run(): Promise<number> {
     const before = stops;
     state = 'waiting';

@@ -1,18 +1,18 @@
 /**
- * The one reader for YAML that describes Kubernetes objects or Helm values. It reads as kubectl does: with the words and numbers of
- * YAML 1.1 as Go's library has them (`no` is false, `0400` is octal), merge keys, and keys that are numbers. The parser returns text;
- * this file gives it a meaning. It also runs in browsers.
+ * The only reader for YAML that describes Kubernetes objects or Helm values. It reads as kubectl does: with the
+ * booleans and numbers of YAML 1.1 as Go's library interprets them (`no` is false, `0400` is octal), merge keys, and
+ * numeric keys. The parser returns strings, and this file assigns their types. It also runs in browsers.
  */
 import { Document, isAlias, isMap, isScalar, isSeq, parseAllDocuments, visit, type Node } from 'yaml';
 import { exactInteger } from './exact-integers.ts';
 import { JSON_DEPTH_MAX, JSON_DUPLICATES_MAX, type ParsedJson } from './strict-json.ts';
 
-/** The text cannot be read; the caller selects the answer. */
+/** Thrown for YAML that cannot be parsed. The caller decides how to report it. */
 export class YamlProblem extends Error {
   override readonly name = 'YamlProblem';
 }
 
-/** The number of values that aliases may create, and their share of all values, as in Go's library. */
+/** Limits on the number of values that aliases may create, and on their share of all values, as in Go's library. */
 const ALIASED_NODES_MAX = 400_000;
 const ALIASED_NODES_FREE = 1000;
 const ALIASED_PART_MAX = 0.99;
@@ -32,7 +32,7 @@ export function readDocuments(text: string): unknown[] {
   });
 }
 
-/** YAML that reads back as the same value: strings such as `no`, `0400` and `1_000` are quoted. */
+/** Serializes a value as YAML that reads back unchanged. Strings such as `no`, `0400` and `1_000` are quoted. */
 export function writeDocument(value: unknown): string {
   const document = new Document(value, { aliasDuplicateObjects: false });
   visit(document, {
@@ -43,12 +43,12 @@ export function writeDocument(value: unknown): string {
   return document.toString({ lineWidth: 0 });
 }
 
-/** Whether the text is still a string when it is written without quotes. */
+/** Returns true if the text is still read as a string when it is written without quotes. */
 export function isPlainString(text: string): boolean {
   try {
     return text !== '<<' && meaningOf(text) === text;
   } catch (error) {
-    // It is a number that JSON cannot hold.
+    // The text is a number that JSON cannot represent.
     if (error instanceof YamlProblem) return false;
     throw error;
   }
@@ -108,7 +108,7 @@ class Reader {
 
   #known: Map<string, unknown> | undefined;
 
-  /** The last entry with a key counts. */
+  /** Returns the document's anchors by name. Of several with the same name, the last one counts. */
   #anchors(): Map<string, unknown> {
     if (this.#known !== undefined) return this.#known;
     const known = new Map<string, unknown>();
@@ -166,7 +166,7 @@ class Reader {
     for (const [key, value] of Object.entries(this.#map(node.items))) if (!(key in into)) into[key] = value;
   }
 
-  /** A key that is a number or a word is written as JSON would write the value. */
+  /** Converts a map key to a string. A number or boolean is written as JSON would write it. */
   #key(node: unknown): string {
     const value = isAlias(node) ? this.#throughAlias(node.source, (target) => this.#value(target)) : this.#value(node);
     if (typeof value === 'string') return value;
@@ -224,7 +224,7 @@ function meaningOf(text: string): unknown {
   if (integer !== null) {
     const [, sign = '', hex, binary, octal, decimal = '0'] = integer;
     const whole = hex ? `0x${hex}` : binary ? `0b${binary}` : octal ? `0o${octal}` : decimal;
-    // A longer number is no integer, and is read as a double as in JSON.
+    // A longer number cannot be an int64, and is read as a double, as in JSON.
     if (whole.length <= 66) return exactInteger(`${sign === '-' ? '-' : ''}${BigInt(whole)}`);
   }
   if (!FLOAT.test(digits)) return text;

@@ -1,4 +1,4 @@
-/** Messages on a byte stream: each preceded by its length in four bytes, big-endian. */
+/** Frames messages on a byte stream. Each is preceded by its length in four bytes, big-endian. */
 import { Fault } from './fault.ts';
 
 const LENGTH_BYTES = 4;
@@ -10,7 +10,7 @@ export function encodeLengthFrame(message: Uint8Array): Uint8Array {
   return frame;
 }
 
-/** Chunks in, whole messages out. */
+/** Reassembles complete messages from chunks of the stream. */
 export class LengthFrameReader {
   readonly #messageBytesMax: number;
   #waiting: Uint8Array = new Uint8Array();
@@ -19,7 +19,10 @@ export class LengthFrameReader {
     this.#messageBytesMax = messageBytesMax;
   }
 
-  /** The messages this chunk completes. Faults: FRAME_TOO_LARGE; the stream cannot be read on after it. */
+  /**
+   * Adds a chunk, and returns the messages that it completes. Faults: FRAME_TOO_LARGE, after which the stream cannot be
+   * read further.
+   */
   push(chunk: Uint8Array): Uint8Array[] {
     const bytes = new Uint8Array(this.#waiting.length + chunk.length);
     bytes.set(this.#waiting);

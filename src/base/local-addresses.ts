@@ -1,6 +1,7 @@
 /**
- * The one rule for addresses that a user can name (docs/access.md lists the fields). Behind a local address are programs of the
- * machine or of its provider, which trust anyone who can reach them. Pure; `src/drivers/trust.ts` applies it to names.
+ * The single rule for which addresses a user may specify (docs/access.md lists the fields). Local addresses are
+ * rejected because they lead to programs of the machine or its cloud provider, which trust anyone who can reach them.
+ * Pure; `src/drivers/trust.ts` applies the rule to host names.
  */
 import { ipv4Number, ipv6Number } from './ip-numbers.ts';
 
@@ -22,7 +23,7 @@ const RANGES: readonly (readonly [first: string, prefix: number, what: string])[
 ];
 const IPV4_IN_IPV6 = 0xffffn << 32n;
 
-/** An IPv4 address gets the number of `::ffff:ADDRESS`, which leads to the same place. */
+/** Converts an address to a number. An IPv4 address gets that of `::ffff:ADDRESS`, which reaches the same host. */
 const numberOf = (ip: string): bigint => (ip.includes(':') ? ipv6Number(ip) : IPV4_IN_IPV6 | ipv4Number(ip));
 
 const LOCAL = RANGES.map(([first, prefix, what]) => {
@@ -30,7 +31,7 @@ const LOCAL = RANGES.map(([first, prefix, what]) => {
   return { network: numberOf(first) >> hostBits, hostBits, what };
 });
 
-/** Why a valid IP address is local, as in "in the loopback range"; undefined: users may name it. */
+/** Returns why a valid IP address is local, such as "in the loopback range"; undefined if users may specify it. */
 export function localRangeOf(ip: string): string | undefined {
   const address = numberOf(ip.replace(/%.*/, ''));
   return LOCAL.find(({ network, hostBits }) => address >> hostBits === network)?.what;

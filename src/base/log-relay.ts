@@ -1,4 +1,4 @@
-/** Carries the log of a companion process to the log of its node. */
+/** Forwards the log of a helper process to the log of its node. */
 import { logOf } from './log.ts';
 import type { Log, LogFields, LogLevel } from './ports/log.ts';
 import { createProblemSender, type ProblemMessage } from './problem-relay.ts';
@@ -13,7 +13,9 @@ export interface LogMessage {
 
 const RANKS: Record<LogLevel, number> = { debug: 0, info: 1, warn: 2, error: 3 };
 
-/** The companion's side. Lines below the level `least` are not sent. */
+/**
+ * Creates the log of a helper process, which sends its lines to the node. Lines below the level `least` are not sent.
+ */
 export function createLogSender(
   send: (message: LogMessage | ProblemMessage) => void,
   { least, subsystem: first }: { least: LogLevel; subsystem: string },
@@ -30,7 +32,7 @@ export function createLogSender(
   return scope(first);
 }
 
-/** The node's side. */
+/** Writes a line received from a helper process to the node's log. */
 export function writeRelayed(log: Log, { subsystem, level, message, fields }: LogMessage): void {
   log.scope(subsystem)[level](message, fields);
 }

@@ -1,4 +1,4 @@
-/** What all implementations of the port `Log` share. */
+/** The code that all implementations of the `Log` port share. */
 import type { Log, LogFields, LogLevel } from './ports/log.ts';
 import type { Problems } from './ports/problems.ts';
 
@@ -17,7 +17,10 @@ export function logOf(parts: {
   return { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error'), scope, problems };
 }
 
-/** `message (pod web): error`. The delay of the next attempt is left out, since it would change the text each time. */
+/**
+ * Formats a problem's cause as `message (pod web): error`. The retry delay is left out, since it would change the text
+ * each time.
+ */
 function causeOf(message: string, { error, why, inMs: _inMs, ...others }: LogFields = {}): string {
   const about = Object.entries(others).flatMap(([name, value]) => (value === undefined ? [] : `${name} ${value}`));
   const reason = error ?? why;

@@ -1,6 +1,7 @@
 /**
- * Periodic work on the clock port. A loop ends when it is stopped, never runs two rounds at a time, continues after a failure, and
- * reports a streak of failures as a problem. Drivers and companion programs, which have real timers, may use `setInterval` instead.
+ * Periodic work on the clock port. A loop runs until it is stopped, never runs two rounds at a time, continues after a
+ * failure, and reports a streak of failures as a problem. Drivers and helper processes, which have real timers, may use
+ * `setInterval` instead.
  */
 import { backoffMs } from './backoff.ts';
 import { messageOf } from './fault.ts';
@@ -10,15 +11,15 @@ import type { ProblemKind } from './ports/problems.ts';
 
 export interface Loop {
   /**
-   * Begins with a pause of this length, which is the usual one where none is named; with 0 the first round begins at once. Does
-   * nothing while the loop runs.
+   * Starts the loop. The first round begins after `firstMs`, by default the usual pause; with 0 it begins at once. Does
+   * nothing if the loop is running.
    */
   start(firstMs?: number): void;
-  /** No further round starts. A running one finishes, and its failure is not reported. */
+  /** Stops the loop. A round in progress finishes, and its failure is not reported. */
   stop(): void;
   /**
-   * The next round begins after this time, if it would not come earlier. Many calls thus cause one round, and cannot postpone
-   * it. A round that is under way is followed by another. Does nothing while the loop is stopped.
+   * Schedules the next round within this delay, unless it is due earlier. Many calls thus cause one round, and cannot
+   * postpone it. A round in progress is followed by another. Does nothing while the loop is stopped.
    */
   soon(delayMs?: number): void;
 }
@@ -27,28 +28,35 @@ export type LoopOptions = LoopTimes & (Fallible | Infallible);
 
 interface LoopTimes {
   clock: Pick<Clock, 'after' | 'monotonicMs' | 'shared'>;
-  /** One round. It may return the pause after it, where that is not the usual one. To be the last round it stops the loop. */
+  /**
+   * Runs one round. It may return the pause before the next round, to override the usual one. To be the last round, it
+   * stops the loop.
+   */
   look: () => Promise<number | void> | number | void;
   /**
-   * The usual time from one round to the next, which the clock may move to a moment at which other loops have theirs; Infinity: a round
-   * comes only when `soon` asks for it.
+   * The usual pause between rounds, which the clock may adjust to coincide with other loops. With Infinity, a round
+   * runs only when `soon` requests it.
    */
   pauseMs: number;
-  /** The pause after a failure; the usual one where none is named. It doubles with each further failure, up to `retryMsMax`. */
+  /**
+   * The pause after a failure; by default the usual pause. It doubles with each further failure, up to `retryMsMax`.
+   */
   retryMs?: number;
-  /** As long as `retryMs` where none is named. */
+  /** The longest pause after a failure; by default `retryMs`. */
   retryMsMax?: number;
 }
 
 interface Fallible {
   log: Log;
-  /** What it means for users when rounds keep failing. The first round that succeeds ends the problem, and so does `stop`. */
+  /** The problem that is reported when rounds keep failing. The first successful round ends it, and so does `stop`. */
   problem: ProblemKind;
-  /** Handles a failed round, and learns when the next one comes. Absent: the first failure of a streak is logged. */
+  /**
+   * Called for a failed round, with the delay until the next one. If absent, the first failure of a streak is logged.
+   */
   failed?: (error: unknown, inMs: number) => void;
 }
 
-/** A round cannot fail. If it does, that is a bug, which ends the program. */
+/** The options of a loop whose rounds cannot fail. A failure is then a bug, which terminates the program. */
 interface Infallible {
   log?: undefined;
   problem?: undefined;
@@ -59,12 +67,12 @@ export function createLoop(options: LoopOptions): Loop {
   const { clock, look, pauseMs, retryMs = pauseMs, retryMsMax = retryMs, failed, log, problem } = options;
   let state: 'stopped' | 'waiting' | 'looking' = 'stopped';
   let timer: Timer | undefined;
-  /** While it waits: when the next round begins. */
+  /** The time at which the next round begins, while the loop is waiting. */
   let dueMs = Infinity;
-  /** In a round: the pause that others have asked for meanwhile. */
+  /** The shortest delay that `soon` has requested during the current round. */
   let askedMs = Infinity;
   let failures = 0;
-  /** Grows with each stop, so that a round from before it does not continue after the next start. */
+  /** Incremented by each stop, so that a round from before it does not continue after the next start. */
   let run = 0;
 
   function wait(delayMs: number): void {
@@ -85,7 +93,8 @@ export function createLoop(options: LoopOptions): Loop {
     let restMs: number;
     try {
       const outcome = look();
-      // Most rounds of an idle node end at once, and to wait for them takes longer than they do.
+      // Avoid awaiting a synchronous result: most rounds of an idle node finish at once, and the await would cost more
+      // than the round.
       restMs = (outcome instanceof Promise ? await outcome : outcome) ?? clock.shared?.(pauseMs) ?? pauseMs;
       if (failures > 0 && ofRun === run) endStreak();
     } catch (error) {
@@ -119,6 +128,6 @@ export function createLoop(options: LoopOptions): Loop {
   };
 }
 
-/** Resolves after this time. */
+/** Returns a promise that resolves after this time. */
 export const pause = (clock: Pick<Clock, 'after'>, ms: number): Promise<void> =>
   new Promise((resolve) => void clock.after(ms, resolve));

@@ -1,10 +1,10 @@
 /**
- * Counters, gauges and histograms with labels, shown in Prometheus' text format 0.0.4.
- * Cardinality is bounded: past `seriesMax` series of one metric, further label values fall together into one series. So a metric
- * whose labels name objects must remove their series when they go (`Metric.remove`).
+ * Counters, gauges and histograms with labels, exposed in Prometheus' text format 0.0.4.
+ * Cardinality is bounded: beyond `seriesMax` series of one metric, further label values are merged into one series. So
+ * a metric whose labels name objects must remove their series when the objects are deleted (`Metric.remove`).
  */
 
-/** Series of one metric; kube-apiserver's largest histogram has a few thousand. */
+/** The default limit on the series of one metric. kube-apiserver's largest histogram has a few thousand. */
 export const SERIES_MAX_DEFAULT = 2_000;
 /** The label value for series beyond the limit. */
 const OTHER = 'other';
@@ -12,46 +12,49 @@ const OTHER = 'other';
 export type Labels = Readonly<Record<string, string>>;
 
 export interface Metric {
-  /** Add `by`, not below 0 for counters. */
+  /** Adds `by` to the series. For a counter it must not be negative. */
   add(labels: Labels, by?: number): void;
   set(labels: Labels, value: number): void;
-  /** Histograms only. */
+  /** Records an observation; for histograms only. */
   observe(labels: Labels, value: number): void;
   value(labels: Labels): number;
-  /** The same metric for these labels alone, which are looked up once. For callers that write a series again and again. */
+  /** Returns the series for these labels, looked up once. It is for callers that write the same series repeatedly. */
   of(labels: Labels): MetricSeries;
-  /** Removes the series of objects that have gone. What `of` returned for them no longer counts anywhere. */
+  /**
+   * Removes the series of deleted objects. Writes through handles that `of` returned for them are ignored from then on.
+   */
   remove(isGone: (labels: Labels) => boolean): void;
 }
 
 export interface MetricSeries {
-  /** Add `by`, not below 0 for counters. */
+  /** Adds `by` to the series. For a counter it must not be negative. */
   add(by?: number): void;
-  /** Histograms only. */
+  /** Records an observation; for histograms only. */
   observe(value: number): void;
 }
 
 export interface Metrics {
   counter(name: string, help: string, labels?: readonly string[]): Metric;
   gauge(name: string, help: string, labels?: readonly string[]): Metric;
-  /** `buckets`: upper bounds, ascending, without +Inf. */
+  /** Registers a histogram. `buckets` are the upper bounds in ascending order, without +Inf. */
   histogram(name: string, help: string, labels: readonly string[], buckets: readonly number[]): Metric;
-  /** Calls `collect` each time before the text is made, to set gauges for values that are counted elsewhere. */
+  /** Registers a function that runs before each scrape, to set gauges for values that are counted elsewhere. */
   onCollect(collect: () => void): void;
-  /** Sets the gauges of `onCollect` now. */
+  /** Runs the `onCollect` functions now. */
   collect(): void;
   text(): string;
   /**
-   * The same without text, for callers that ask often: each series keeps its place, and new ones come at the end. `from` is the first
-   * place whose name the caller does not know. When a series is removed, all others get new places, above those used before.
+   * Returns all samples as numbers instead of text, for frequent readers. Each sample keeps its index, and new ones are
+   * appended. `from` is the first index whose name the caller does not know. When a series is removed, all others get
+   * new indexes, above those used before.
    */
   figures(from: number): Figures;
   /**
-   * What was counted since the last call, for the metrics of another process. Gauges that `onCollect` sets are included only after
-   * `collect`.
+   * Returns the changes since the last call, to be added to the metrics of another process. Gauges that `onCollect`
+   * sets are included only after `collect`.
    */
   counted(): Counted[];
-  /** Adds what another process has counted. */
+  /** Adds the changes that another process has reported. */
   add(counted: readonly Counted[]): void;
 }
 
@@ -64,19 +67,19 @@ export interface Counted extends Pick<Family, 'name' | 'help' | 'type' | 'labelN
 }
 
 export interface Figures {
-  /** The place of the first value. When it changes, the caller forgets the names that it knows. */
+  /** The index of the first value. When it changes, the caller must discard the names that it knows. */
   first: number;
-  /** As in the text, up to the value. Of the places from `from` on. */
+  /** The sample names with their labels, as in the text format, for the indexes from `from` on. */
   names: string[];
-  /** Of the families that have new names. */
+  /** The metadata of the metric families that have new names. */
   families: { name: string; help: string; type: string }[];
-  /** Of all places. */
+  /** The values of all samples. */
   values: Float64Array;
 }
 
 interface Series {
   named: Labels;
-  /** The same as text. */
+  /** The labels in text format. */
   labels: string;
   value: number;
   buckets: number[] | undefined;
@@ -95,7 +98,7 @@ interface Family {
 
 interface Places {
   first: number;
-  /** All series of all families, in the order of their making. */
+  /** All series of all families, in order of creation. */
   order: { family: Family; series: Series }[];
 }
 
@@ -148,7 +151,10 @@ export function createMetrics(options: { seriesMax?: number } = {}): Metrics {
 
 const KEY_SEPARATOR = '\u0000';
 
-/** Series are looked up many times per request, so the text of their labels is made only once. */
+/**
+ * Finds or creates a series. Series are looked up many times per request, so the text of their labels is built only
+ * once.
+ */
 function seriesOf(family: Family, labels: Labels, seriesMax: number): Series {
   let key = '';
   for (const name of family.labelNames) key += `${labels[name] ?? ''}${KEY_SEPARATOR}`;
@@ -251,7 +257,7 @@ function textOf(family: Family): string {
   return `${lines.join('\n')}\n`;
 }
 
-/** A histogram has a place for each bucket, then +Inf, sum and count. */
+/** The number of a histogram's samples besides its buckets: +Inf, sum and count. */
 const MORE_THAN_BUCKETS = 3;
 
 const placesOf = ({ buckets }: Series): number => (buckets ? buckets.length + MORE_THAN_BUCKETS : 1);

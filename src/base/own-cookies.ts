@@ -1,11 +1,11 @@
 /**
- * The cookies of the dashboard. Browsers send a cookie to every port and path of its host, so whatever passes a request on to a Pod
- * takes them out, and lets no Pod set them.
+ * Protects the dashboard's cookies. Browsers send a cookie to every port and path of its host, so any code that
+ * forwards a request to a Pod removes them, and lets no Pod set them.
  */
 
 const OWN = /^\s*(?:kontiki-door-|__Host-kontiki-)/i;
 
-/** Returns true if a pair of `Cookie`, or the value of `Set-Cookie`, is one of the dashboard. */
+/** Returns true if a `Cookie` pair or a `Set-Cookie` value is one of the dashboard's cookies. */
 export const isOwnCookie = (text: string): boolean => OWN.test(text);
 
 /** The headers of a request without the dashboard's cookies. */

@@ -2,7 +2,7 @@
 
 const BLOCK = /-----BEGIN ([A-Z0-9 ]+)-----[\s\S]*?-----END \1-----\n*/g;
 
-/** Each block as it was written, with the line ends behind it. */
+/** Splits a text into its PEM blocks, each as written and with its trailing line breaks. */
 export const pemsIn = (text: string): string[] => text.match(BLOCK) ?? [];
 
 export const joinPems = (pems: readonly string[]): string =>

@@ -1,13 +1,16 @@
-/** Carries the problems of a companion process to the list of its node. */
+/** Relays the health problems of a helper process to its node's problem list. */
 import type { ProblemKind, Problems } from './ports/problems.ts';
 
 export type ProblemMessage =
   | { type: 'problem'; id: number; kind: ProblemKind; cause: string; key?: string | undefined }
   | { type: 'problem'; id: number; kind?: undefined; key?: string | undefined };
 
-/** The companion's side. Only the node has the list. */
+/** Creates the helper process's end of the relay. It only forwards reports; the node keeps the problem list. */
 export function createProblemSender(send: (message: ProblemMessage) => void): Problems {
-  /** The kinds that may be failing: loops report every success, and those must cost no message. */
+  /**
+   * The ids of the problem kinds that may currently be failing. Loops report every success, and a success of any other
+   * kind must not send a message.
+   */
   const ids = new WeakMap<ProblemKind, number>();
   let lastId = 0;
   return {
@@ -29,11 +32,11 @@ export function createProblemSender(send: (message: ProblemMessage) => void): Pr
 
 export interface ProblemReceiver {
   take(message: ProblemMessage): void;
-  /** The process has ended: the next one reports what still fails. */
+  /** Clears the relayed problems after the helper process has exited. Its successor reports whatever still fails. */
   clear(): void;
 }
 
-/** The node's side. */
+/** Creates the node's end of the relay, which adds received reports to `problems`. */
 export function createProblemReceiver(problems: Problems): ProblemReceiver {
   const kinds = new Map<number, ProblemKind>();
   return {

@@ -1,7 +1,8 @@
 /**
- * A node's one list of lasting failures. Loops, work queues, companion processes and self-tests write it; every view of health
- * shows it and adds no judgement of its own.
- * Read next: ports/problems.ts (the types), loop.ts (the main source), node/health/health.ts (where the list goes).
+ * A node's single list of persistent failures. Loops, work queues, helper processes and self-tests write to it. Every
+ * health view displays this list and makes no health decisions of its own.
+ * Read next: ports/problems.ts (the types), loop.ts (the main source), node/health/health.ts (where the list is
+ * published).
  */
 import { messageOf } from './fault.ts';
 import type { Clock } from './ports/clock.ts';
@@ -11,9 +12,9 @@ import type { Problem, ProblemKind, Problems } from './ports/problems.ts';
 export type { Problem } from './ports/problems.ts';
 
 const AFTER_MS = 5000;
-/** Failing keys that one kind tracks. Beyond it the count reads "at least". */
+/** The maximum number of failing keys tracked per problem kind. Above it, the count is shown as "at least". */
 const KEYS_MAX = 1000;
-/** The list is stored in the Node object. */
+/** The maximum length of a problem's cause. It is limited because the list is stored in the Node object. */
 const CAUSE_LENGTH_MAX = 600;
 
 interface Streak {
@@ -80,7 +81,10 @@ export function createProblems(clock: Pick<Clock, 'monotonicMs' | 'wallMs'>): Pr
 
 const severityOf = ({ blocks }: Problem): number => (blocks === 'new-pods' ? 2 : blocks === 'traffic' ? 1 : 0);
 
-/** Everybody who may read Nodes reads the cause, so URLs lose their login and query. */
+/**
+ * Shortens a cause to one line and strips credentials and query strings from URLs, because every user who can read
+ * Nodes can see the cause.
+ */
 function shown(cause: string): string {
   const line = cause
     .slice(0, 2 * CAUSE_LENGTH_MAX)
@@ -91,18 +95,20 @@ function shown(cause: string): string {
   return line.length > CAUSE_LENGTH_MAX ? `${line.slice(0, CAUSE_LENGTH_MAX)}…` : line;
 }
 
-/** For a state that is looked at again and again: reports `cause`, or ends the problem when there is none. */
+/**
+ * Records the result of a periodic check: reports `cause` as a problem, or clears the problem if `cause` is undefined.
+ */
 export function observe(problems: Problems, kind: ProblemKind, cause: string | undefined, key?: string): void {
   if (cause === undefined) problems.ended(kind, key);
   else problems.failed(kind, cause, key);
 }
 
-/** One problem as every text view prints it. */
+/** Formats a problem as all text output prints it. */
 export function problemText({ part, cause, effect, remedy }: Problem): string {
   return `${part}: ${cause.replace(/\.$/, '')}. ${effect}${remedy === undefined ? '' : ` ${remedy}`}`;
 }
 
-/** Does work whose failure is a problem of its own, and must not stop other work. */
+/** Runs `work` and records a failure as the given problem instead of throwing, so that other work continues. */
 export async function attempt(log: Log, problem: ProblemKind, work: () => Promise<unknown>): Promise<void> {
   try {
     await work();

@@ -1,5 +1,5 @@
 /**
- * Writes and reads the wire format of protobuf, by the numbers of fields. What the fields mean is known by those who use it.
+ * Writes and reads the protobuf wire format by field number, without a schema. The callers know what the fields mean.
  * Source: protobuf.dev/programming-guides/encoding.
  */
 import { Fault } from './fault.ts';
@@ -10,7 +10,7 @@ const BYTES = 2;
 const FIXED32 = 5;
 
 const BYTES_FIRST = 1024;
-/** A text up to this length has one byte for its length, if it is ASCII. */
+/** The longest ASCII string whose length prefix fits in one byte. */
 const SHORT_MAX = 127;
 const encoder = new TextEncoder();
 
@@ -23,7 +23,7 @@ export class ProtobufWriter {
     this.#bytes = new Uint8Array(bytesFirst);
   }
 
-  /** An integer or an enumeration; 0 or 1 for a boolean. A negative one has ten bytes, in two's complement. */
+  /** Writes an integer, an enum, or a boolean as 0 or 1. A negative number takes ten bytes, in two's complement. */
   varint(field: number, value: number | bigint): this {
     this.#varint(field * 8 + VARINT);
     this.#varint(value);
@@ -51,7 +51,7 @@ export class ProtobufWriter {
   text(field: number, value: string): this {
     const { length } = value;
     if (length <= SHORT_MAX) {
-      // Most texts are short and ASCII, and for them the encoder takes longer than this.
+      // Most strings are short and ASCII, and copying them directly is faster than using TextEncoder.
       this.#varint(field * 8 + BYTES);
       this.#reserve(length + 1);
       let at = this.#length;
@@ -73,10 +73,11 @@ export class ProtobufWriter {
     return this.bytes(field, encoder.encode(value));
   }
 
-  /** A message in a field: `write` writes its fields with this same writer. */
+  /** Writes a nested message. `write` writes the nested fields with this same writer. */
   message(field: number, write: (inner: this) => void): this {
     this.#varint(field * 8 + BYTES);
-    // The length is known at the end. Most messages are short, and have one byte for it; the others are moved.
+    // The length is known only afterwards. One byte is reserved for it, which suits most messages; a longer message is
+    // shifted to make space.
     const at = this.#length;
     this.#reserve(1);
     this.#length += 1;
@@ -96,7 +97,7 @@ export class ProtobufWriter {
     return this;
   }
 
-  /** Bytes that are fields already, or that are no part of the message. */
+  /** Appends bytes unchanged: already encoded fields, or bytes that are not part of the message. */
   raw(bytes: Uint8Array): this {
     this.#reserve(bytes.length);
     this.#bytes.set(bytes, this.#length);
@@ -139,19 +140,19 @@ export class ProtobufWriter {
 const problem = (message: string): Fault => new Fault('PROTOBUF', message, 'never');
 
 /**
- * Reads the fields of one message, one after the other: `next`, then the value by its kind, or `skip`. Every length is checked
- * against the bytes that are left. @throws Fault PROTOBUF.
+ * Reads the fields of one message in order: call `next`, then the method for the field's type or `skip`. Every length
+ * is checked against the remaining bytes. @throws Fault PROTOBUF.
  */
 export class ProtobufReader {
   field = 0;
   wireType = 0;
-  /** A Buffer makes short texts faster than a decoder does. */
+  /** The message as a Buffer, which decodes short strings faster than TextDecoder does. */
   readonly #bytes: Buffer<ArrayBuffer>;
   #at = 0;
 
   constructor(bytes: Uint8Array) {
     const { buffer, byteOffset, length } = bytes;
-    // Messages inside of others come as a Buffer, and there are many.
+    // Nested messages are frequent and already arrive as a Buffer, so they are not wrapped again.
     const isBuffer = bytes instanceof Buffer;
     this.#bytes = isBuffer ? (bytes as Buffer<ArrayBuffer>) : Buffer.from(buffer as ArrayBuffer, byteOffset, length);
   }
@@ -175,13 +176,13 @@ export class ProtobufReader {
     return this.#bytes.subarray(this.#at - length, this.#at);
   }
 
-  /** Bytes that are no UTF-8 become U+FFFD. */
+  /** Reads a string. Invalid UTF-8 bytes become U+FFFD. */
   text(): string {
     const length = this.#length();
     return this.#bytes.toString('utf8', this.#at - length, this.#at);
   }
 
-  /** The length of the content that was just passed. */
+  /** Advances past a length-delimited value and returns its length. */
   #length(): number {
     this.#expect(BYTES);
     const length = this.#varint();
@@ -191,13 +192,13 @@ export class ProtobufReader {
     return length;
   }
 
-  /** A signed number; past 2^53 a bigint. */
+  /** Reads a signed integer. Values beyond 2^53 are returned as a bigint. */
   integer(): number | bigint {
     this.#expect(VARINT);
     return this.#integer();
   }
 
-  /** A number that our code counts or measures with. @throws Fault PROTOBUF also past 2^53. */
+  /** Reads an integer that must fit in a JavaScript number. @throws Fault PROTOBUF, also for values beyond 2^53. */
   number(): number {
     const value = this.integer();
     if (typeof value === 'bigint') throw problem(`the number ${value} is out of range`);
@@ -209,12 +210,12 @@ export class ProtobufReader {
     return this.#view(8).getFloat64(0, true);
   }
 
-  /** An element of a packed list, which has no tag. */
+  /** Reads one element of a packed repeated field, which has no tag. */
   packed(type: 'integer' | 'double'): number | bigint {
     return type === 'double' ? this.#view(8).getFloat64(0, true) : this.#integer();
   }
 
-  /** The value of any field that is a number, as its bits without a sign. */
+  /** Reads any numeric field as its raw unsigned bits. */
   bits(): bigint {
     if (this.wireType === FIXED64) return this.#view(8).getBigUint64(0, true);
     if (this.wireType === FIXED32) return BigInt(this.#view(4).getUint32(0, true));
@@ -240,7 +241,7 @@ export class ProtobufReader {
       throw problem(`field ${this.field} has wire type ${this.wireType}, expected ${wireType}`);
   }
 
-  /** Exact up to 2^53. */
+  /** Reads a varint. The result is exact up to 2^53. */
   #varint(): number {
     let value = 0;
     let factor = 1;
@@ -269,15 +270,15 @@ export class ProtobufReader {
 
 export interface ProtobufField {
   number: number;
-  /** The bits of a number, else 0. */
+  /** The raw bits of a numeric field; 0 for other fields. */
   value: bigint;
-  /** The content of a text, bytes or a message, else empty. */
+  /** The content of a string, bytes or message field; empty for other fields. */
   bytes: Buffer;
 }
 
 const NOTHING = Buffer.alloc(0);
 
-/** All fields of a short message. @throws Fault PROTOBUF. */
+/** Iterates over all fields of a short message. @throws Fault PROTOBUF. */
 export function* protobufFields(message: Uint8Array): Generator<ProtobufField> {
   const reader = new ProtobufReader(message);
   while (reader.next()) {

@@ -1,20 +1,23 @@
 /**
- * Regular expressions in RE2's syntax and in time linear in the text: patterns and texts come from users, and one that
- * backtracks could block the event loop forever.
+ * Regular expressions with RE2 syntax that run in linear time. Patterns and input come from users, and a backtracking
+ * engine could block the event loop forever.
  */
 import { RE2JS, RE2JSException } from 're2js';
 
-/** Instructions of the pattern times characters of the text; about a tenth of a second each. */
+/**
+ * Limits on the work of one search, counted as pattern instructions times input characters. Each limit corresponds to
+ * about a tenth of a second.
+ */
 const TEST_STEPS_MAX = 10_000_000;
 const FIND_STEPS_MAX = 1_000_000;
-/** RE2's own limit, which re2js does not have: instructions of one pattern. */
+/** The maximum number of instructions in a compiled pattern. RE2 has this limit, but re2js does not. */
 const PROGRAM_SIZE_MAX = 100_000;
 
 /** The pattern is invalid, or the search would take too long. */
 export class RegexpProblem extends Error {}
 
 export interface Match {
-  /** In UTF-16 units. */
+  /** The start offset of the match, in UTF-16 code units. */
   readonly start: number;
   readonly end: number;
 }
@@ -23,7 +26,10 @@ export interface Regexp {
   readonly pattern: string;
   /** Returns true if the pattern matches anywhere in the text. @throws RegexpProblem when it would take too long. */
   test(text: string): boolean;
-  /** The leftmost match from an offset on; of several the one that Perl would take. @throws RegexpProblem as `test`. */
+  /**
+   * Returns the leftmost match at or after `from`, choosing among alternatives as Perl does. @throws RegexpProblem when
+   * it would take too long.
+   */
   find(text: string, from?: number): Match | undefined;
   /**
    * Matches at the beginning of the text. Returns the whole match, then its groups; a group that did not participate is ''.
@@ -32,7 +38,7 @@ export interface Regexp {
   groups(text: string): string[] | undefined;
 }
 
-/** @throws RegexpProblem */
+/** Compiles a pattern. @throws RegexpProblem if it is invalid or too large. */
 export function compileRegexp(pattern: string): Regexp {
   const compiled = compile(pattern);
   const size = compiled.programSize();

@@ -5,7 +5,8 @@
 export const ROTATED = '.1';
 
 export function rotateLog(path, { move, reopen, to = path + ROTATED }) {
-  // The writer still has the old file, which must stay where readers and the next rotation look for it.
+  // Moves the file back after a failure. The writer still has the old file open, so it must stay at the path that
+  // readers and the next rotation use.
   const undo = (error) =>
     after(move(to, path), () => {
       throw error;
@@ -19,5 +20,5 @@ export function rotateLog(path, { move, reopen, to = path + ROTATED }) {
   });
 }
 
-/** Stays synchronous when the step was, so that no line is written in between. */
+/** Runs `next` after `step`, synchronously if the step was synchronous, so that no log line is written in between. */
 const after = (step, next) => (step instanceof Promise ? step.then(next) : next());

@@ -1,6 +1,6 @@
 /**
- * SHA-256 (FIPS 180-4) over bytes that come in pieces, for places that have no Crypto port or
- * need a running hash: snapshot files and the simulator.
+ * Incremental SHA-256 (FIPS 180-4) for code that has no Crypto port or needs a running hash: snapshot files and the
+ * simulator.
  */
 import { assert } from './fault.ts';
 
@@ -8,7 +8,7 @@ const blockBytes = 64;
 
 export interface Sha256 {
   update(bytes: Uint8Array): void;
-  /** The 32 bytes; the hash takes no more input afterwards. */
+  /** Returns the 32-byte digest. The hash accepts no more input afterwards. */
   digest(): Uint8Array;
 }
 
@@ -64,14 +64,14 @@ export function createSha256(): Sha256 {
 
 const hexOfByte = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'));
 
-/** Lower-case hexadecimal. */
+/** Formats bytes as lower-case hexadecimal. */
 export function toHex(bytes: Uint8Array): string {
   let text = '';
   for (const byte of bytes) text += hexOfByte[byte]!;
   return text;
 }
 
-/** One block of 64 bytes at `at` (FIPS 180-4 §6.2.2). */
+/** Processes the 64-byte block at offset `at` (FIPS 180-4 §6.2.2). */
 function compress(state: Int32Array, w: Int32Array, bytes: Uint8Array, at: number): void {
   for (let i = 0, p = at; i < 16; i += 1, p += 4) {
     w[i] = (bytes[p]! << 24) | (bytes[p + 1]! << 16) | (bytes[p + 2]! << 8) | bytes[p + 3]!;
@@ -117,7 +117,10 @@ function compress(state: Int32Array, w: Int32Array, bytes: Uint8Array, at: numbe
 
 /** The first 32 bits of the fractional parts of the cube roots of the first 64 primes (FIPS 180-4 §4.2.2). */
 const constants = Int32Array.from(firstPrimes(64), (prime) => rootBits(prime, 3));
-/** The same of the square roots of the first 8 (FIPS 180-4 §5.3.3). */
+/**
+ * The initial hash value: the first 32 bits of the fractional parts of the square roots of the first 8 primes (FIPS
+ * 180-4 §5.3.3).
+ */
 const initial = Int32Array.from(firstPrimes(8), (prime) => rootBits(prime, 2));
 
 function firstPrimes(count: number): number[] {
@@ -126,7 +129,10 @@ function firstPrimes(count: number): number[] {
   return primes;
 }
 
-/** In whole numbers, because Math.cbrt may differ in its last bit between engines: the root of prime · 2^(32·degree). */
+/**
+ * Computes the root of prime · 2^(32·degree) with integer arithmetic, because the last bit of Math.cbrt may differ
+ * between JavaScript engines.
+ */
 function rootBits(prime: number, degree: 2 | 3): number {
   const target = BigInt(prime) << BigInt(32 * degree);
   let low = 0n;

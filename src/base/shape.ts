@@ -1,6 +1,6 @@
 /**
- * Checks data from another process: each field has a check, and the first field that fails is named. The caller makes the fault.
- * Unknown fields are ignored, because a newer release may send more.
+ * Validates data from another process. Each field has a check, and the name of the first failing field is returned so
+ * that the caller can create the fault. Unknown fields are ignored, because a newer release may send more fields.
  */
 import { isRecord } from './is-record.ts';
 
@@ -40,7 +40,10 @@ export function isShaped(shape: Shape): Check {
   return (value) => misfit(value, shape) === undefined;
 }
 
-/** The first field that is missing or not what it must be; `(all)` when there are no fields. */
+/**
+ * Returns the name of the first missing or invalid field, `(all)` if the value is not an object, or undefined if it is
+ * valid.
+ */
 export function misfit(value: unknown, shape: Shape): string | undefined {
   if (!isMapping(value)) return '(all)';
   for (const field in shape) if (!shape[field]?.(value[field])) return field;
@@ -61,13 +64,16 @@ export type Fields = Readonly<
 
 const GIVEN_CHARS_MAX = 200;
 
-/** `place` prefixes the field names. @throws Error that names the field, its value and what is right. */
+/**
+ * Validates user-written settings; `place` is the prefix of the field names in messages. @throws Error with the field,
+ * its value and the valid values.
+ */
 export function requireFields(place: string, value: unknown, fields: Fields): void {
   const known = Object.keys(fields).join(', ');
   if (!isMapping(value))
     throw new Error(`${place === '' ? 'the settings' : `'${place}'`} must be a mapping with ${known}`);
   const path = place === '' ? '' : `${place}.`;
-  // Where a name is misspelt, the field that is missing then is no help.
+  // Report unknown fields first: for a misspelt name, an error about the missing field would not help.
   for (const name of Object.keys(value))
     if (!Object.hasOwn(fields, name)) throw new Error(`'${path}${name}' is not known; known are ${known}`);
   for (const [name, [check, want, hidden]] of Object.entries(fields)) {
@@ -85,10 +91,7 @@ export function wrongField(field: string, given: unknown, want: string, hidden?:
 
 const CHARACTERS_MAX = 80;
 
-/**
- * Shows values from users' code in messages.
- * A short text for any value, also for those that JSON lacks or changes.
- */
+/** Formats any value from user code as a short text for a message, including values that JSON omits or alters. */
 export function shown(value: unknown): string {
   if (typeof value === 'function') return 'a function';
   if (typeof value !== 'string' && (typeof value !== 'object' || value === null)) return String(value);

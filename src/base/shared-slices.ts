@@ -1,13 +1,14 @@
 /**
- * Slices for work of which clients can start any amount, such as lists. With a slice each in every turn of the event loop, a hundred
- * lists would keep consensus waiting for half a second. So only a few go on in one turn, and the others wait in line.
+ * Time slicing for work that clients can start in any amount, such as list requests. If each got a slice in every
+ * event-loop turn, a hundred lists would delay Raft by half a second. So only a few slices run per turn, and the rest
+ * wait in a queue.
  */
 import type { Clock } from './ports/clock.ts';
 import { Slices } from './slices.ts';
 import { createTurnQueue } from './turns.ts';
 
 const SLICES_PER_TURN = 4;
-/** Work that has not waited in line gets this long. A small request ends within it. */
+/** The length of the first slice, which runs without queueing. A small request finishes within it. */
 const FIRST_SLICE_MS = 1;
 
 /** Resolves in a later turn of the event loop, for a few callers in each. The line is bounded by the requests that the API has admitted. */

@@ -17,7 +17,10 @@ const SUBJECT_ALTERNATIVE_NAME = '551d11';
 const UNIVERSAL_STRING = 0x1c;
 const BMP_STRING = 0x1e;
 
-/** Undefined when the text is no request. The signer checks its signature. */
+/**
+ * Parses the names in a PEM certificate signing request; returns undefined if the text is not one. The signer verifies
+ * the signature.
+ */
 export function readSigningRequest(pem: string): RequestedNames | undefined {
   try {
     const [request] = elementsOf(blockOf(pem, 'CERTIFICATE REQUEST'));
@@ -32,11 +35,11 @@ export function readSigningRequest(pem: string): RequestedNames | undefined {
       ...alternativeNames(attributes.flatMap(({ content }) => elementsOf(content))),
     };
   } catch {
-    return undefined; // The text is incomplete or in another order, so it is no request.
+    return undefined; // The DER data is truncated or has the wrong structure, so it is not a signing request.
   }
 }
 
-/** The expiry in milliseconds since 1970; undefined when the text is no certificate. */
+/** Returns a certificate's expiry in milliseconds since 1970, or undefined if the text is not a certificate. */
 export function expiryOf(certificatePem: string): number | undefined {
   try {
     const [certificate] = elementsOf(blockOf(certificatePem, 'CERTIFICATE'));
@@ -44,12 +47,12 @@ export function expiryOf(certificatePem: string): number | undefined {
     const [, , , , validity] = inside(body, SEQUENCE);
     const [, notAfter] = inside(validity, SEQUENCE);
     const text = textOf(notAfter!.content);
-    // UTCTime has two digits of the year, from 1950.
+    // UTCTime has a two-digit year, which covers 1950 to 2049.
     const full = notAfter!.tag === 0x17 ? `${Number(text.slice(0, 2)) < 50 ? '20' : '19'}${text}` : text;
     const ms = Date.parse(full.replace(/^(\d{4})(\d\d)(\d\d)(\d\d)(\d\d)(\d\d)Z$/, '$1-$2-$3T$4:$5:$6Z'));
     return Number.isNaN(ms) ? undefined : ms;
   } catch {
-    return undefined; // as above
+    return undefined; // The DER data is truncated or has the wrong structure, so it is not a certificate.
   }
 }
 
@@ -65,8 +68,8 @@ function inside(element: Element | undefined, tag: number): Element[] {
 }
 
 /**
- * Reads a name in the same way as TLS reads it in the certificate, so that a name in wide characters does not pass for another
- * one.
+ * Decodes a name the same way TLS will decode it in the certificate, so that a name in wide characters cannot be
+ * mistaken for a different name.
  */
 function nameIn({ tag, content }: Element): string {
   if (tag === BMP_STRING) return new TextDecoder('utf-16be').decode(content);

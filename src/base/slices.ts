@@ -19,8 +19,9 @@ interface SliceOptions {
 }
 
 /**
- * `if (slices.isOver(bytes)) await slices.next();` after each piece. Units limit a slice where the clock does not advance
- * (virtual time), milliseconds where pieces cost more than expected.
+ * Tracks the time slices of long-running work. Call `if (slices.isOver(bytes)) await slices.next();` after each piece
+ * of work. The unit limit ends a slice when the clock does not advance (virtual time); the time limit ends it when
+ * pieces take longer than expected.
  */
 export class Slices {
   readonly #clock: Clock;
@@ -50,7 +51,7 @@ export class Slices {
     this.restart();
   }
 
-  /** Begins a new slice after the loop was released in another way. */
+  /** Starts a new slice after the caller has yielded to the event loop by other means. */
   restart(): void {
     this.#units = 0;
     this.#lengthMs = this.#options?.lengthMs ?? SLICE_MS;
@@ -58,7 +59,7 @@ export class Slices {
   }
 }
 
-/** Does all steps of some work, with pauses between slices. */
+/** Runs an iterator to completion, yielding to the event loop between time slices. */
 export async function inSlices<T>(work: Iterator<unknown, T>, slices: Slices): Promise<T> {
   for (;;) {
     const step = work.next();
@@ -67,7 +68,7 @@ export async function inSlices<T>(work: Iterator<unknown, T>, slices: Slices): P
   }
 }
 
-/** Does all steps at once, for callers that cannot wait. */
+/** Runs an iterator to completion without yielding, for callers that cannot wait. */
 export function atOnce<T>(work: Iterator<unknown, T>): T {
   for (;;) {
     const step = work.next();

@@ -5,7 +5,7 @@
 
 type Texts = Readonly<Record<string, string>>;
 
-/** States that read the same for every kind that has them, unless the kind has a text of its own. */
+/** Descriptions of states that several kinds share. A kind's own description takes precedence. */
 const COMMON: Texts = {
   catchingUp: 'applying changes',
   backingOff: 'retrying a failed write',
@@ -24,7 +24,7 @@ const REPLICA_SET: Texts = {
 };
 const ENDPOINTS: Texts = { writing: 'updating endpoints' };
 
-/** The dashboard's charts have room for about 27 characters. */
+/** Descriptions of states by kind. The dashboard's state charts fit about 27 characters. */
 const STATES: Readonly<Record<string, Texts>> = {
   Pod: {
     new: 'accepted',
@@ -153,7 +153,10 @@ const STATES: Readonly<Record<string, Texts>> = {
   },
 };
 
-/** Events whose names are not plain words already. A controller's ordinary reconciliation needs no explanation. */
+/**
+ * Descriptions of events whose names are not self-explanatory. A controller's ordinary reconciliation has an empty
+ * description.
+ */
 const EVENTS: Texts = {
   OBSERVED: '',
   derive: 'seen by the kubelet',
@@ -170,36 +173,49 @@ const EVENTS: Texts = {
   REFUSED: 'a write failed',
 };
 
-/** States that `why` gives an object without asking its controller. */
+/** States that `kontiki why` assigns to an object itself, without querying its controller. */
 const STATES_OF_WHY = new Set(['settled', 'without Pods', 'without ready Pods']);
 
-/** `scalingUp` as `scaling up`. */
+/** Splits a camel-case name into words: `scalingUp` becomes `scaling up`. */
 const spaced = (name: string): string => name.replaceAll(/(?<=[a-z])[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`);
 
-/** Undefined if the table lacks the state. A kubelet reports its kind as `pod`. */
+/**
+ * Returns the description of a state, or undefined if the tables have none. A kubelet reports the kind Pod as `pod`.
+ */
 export const describedState = (kind: string, state: string): string | undefined =>
   STATES[kind === 'pod' ? 'Pod' : kind]?.[state] ?? COMMON[state];
 
-/** A state that only a node of another release has is shown by its name. */
+/**
+ * Returns the description of a state. An unknown state, reported by a node of another release, is shown by its name.
+ */
 export const stateText = (kind: string, state: string): string => describedState(kind, state) ?? spaced(state);
 
 export const eventText = (event: string): string =>
   EVENTS[event] ?? event.replaceAll(/[._]/g, ' ').toLowerCase().replace(/\bpod/, 'Pod');
 
-/** The guards that held in a machine's last decision and the actions that followed, by their names in the charts; '' if none. */
+/**
+ * Formats the guards that were true in a state machine's last decision and the resulting actions, by their state chart
+ * names. Returns '' if there are none.
+ */
 export function decisionText({ guards = [], actions = [] }: { guards?: string[]; actions?: string[] }): string {
   if (guards.length + actions.length === 0) return '';
   return `${guards.length === 0 ? 'no guard held' : guards.join(', ')} → ${actions.join(', ') || 'nothing to do'}`;
 }
 
-/** The state of a link in the answer of `why`. It is a sentence already, unless it begins with the state of a machine. */
+/**
+ * Formats the state of one link in the output of `kontiki why`. The text is already readable, except that a leading
+ * state machine state is replaced by its description.
+ */
 export function linkStateText(link: { kind: string; state: string; actor?: { state: string } | undefined }): string {
   return link.state.replace(/^[^;,]+/, (first) =>
     first === link.actor?.state || STATES_OF_WHY.has(first) ? stateText(link.kind, first) : first,
   );
 }
 
-/** A transition of an object of `kind`. Those of a Pod include its containers', with events such as `web.STARTED`. */
+/**
+ * Formats a state transition of an object of `kind`. A Pod's transitions include those of its containers, with events
+ * such as `web.STARTED`.
+ */
 export function transitionText(
   kind: string,
   transition: {
@@ -215,7 +231,7 @@ export function transitionText(
   const [, container, own = event] = /^([a-z\d-]+)\.(.+)$/.exec(event) ?? [];
   const states = [from, to].filter((state) => state !== '');
   const change = states.map((state) => stateText(container === undefined ? kind : 'Container', state)).join(' → ');
-  // "failed to start (failed)" would say it twice.
+  // Omit the reason if the result would be redundant, as in "failed to start (failed)".
   const reason = cause ?? (own === 'FAILED' && change.includes('failed') ? '' : eventText(own));
   return `${container === undefined ? '' : `container ${container}: `}${change}${reason === '' ? '' : `  (${reason})`}`;
 }

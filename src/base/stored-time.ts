@@ -1,33 +1,43 @@
 /**
- * How stored wall-clock times are read. The clock that wrote one may have been wrong: a bad NTP answer or a flat battery puts it
- * days ahead until it is corrected. No such jump may stop a schedule or delete data:
+ * Rules for interpreting stored wall-clock times. The clock that wrote a time may have been wrong: a bad NTP response
+ * or a flat battery can put it days ahead until it is corrected. Such a jump must never stop a schedule or delete data:
  *
- * - A part stores when something happened, derives what is due, and never waits for a time in the future (`isDueAgain`).
- * - Whatever is deleted by age asks `expiredBeforeMs`, with a reading from `watchClock`.
+ * - A component stores when something happened and derives what is due. It never waits for a stored time in the future
+ *   (`isDueAgain`).
+ * - Code that deletes by age calls `expiredBeforeMs` with a reading from `watchClock`.
  */
 import type { Clock } from './ports/clock.ts';
 
-/** Clocks of healthy machines differ by less than this. */
+/** The largest expected difference between the clocks of healthy machines. */
 export const CLOCK_SKEW_MS = 60_000;
 
-/** Whether something is said to have happened later than now: the clock was ahead then, or is behind now. */
+/** Whether a stored time lies in the future, which means that the clock was ahead then or is behind now. */
 export const isInFuture = (atMs: number, nowMs: number): boolean => atMs - nowMs > CLOCK_SKEW_MS;
 
-/** Whether work that was last done at `atMs` is due again. After a time in the future it is: to wait would stop the schedule. */
+/**
+ * Whether work that was last done at `atMs` is due again. If `atMs` lies in the future the work is due, because waiting
+ * for that time would stall the schedule.
+ */
 export const isDueAgain = (atMs: number, intervalMs: number, nowMs: number): boolean =>
   nowMs - atMs >= intervalMs || isInFuture(atMs, nowMs);
 
-/** The time until work that was last done at `atMs` is due again; never more than the interval and the skew of clocks. */
+/**
+ * Returns the time until work that was last done at `atMs` is due again. The result never exceeds the interval plus the
+ * allowed clock skew.
+ */
 export const untilDueMs = (atMs: number, intervalMs: number, nowMs: number): number =>
   isDueAgain(atMs, intervalMs, nowMs) ? 0 : atMs + intervalMs - nowMs;
 
-/** A clock that has run this long without a jump is believed, whatever it says. */
+/** After running this long without a jump, the wall clock is trusted, whatever time it shows. */
 export const CLOCK_TRUSTED_MS = 6 * 3_600_000;
 
-/** The wall clock, and how far it can be believed. */
+/** A wall-clock reading, with a measure of how far it can be trusted. */
 export interface ClockReading {
   readonly nowMs: number;
-  /** The time for which it has run without a jump. A start counts as one: the machine may have booted with a wrong clock. */
+  /**
+   * How long the clock has run without a jump. Process startup counts as a jump, because the machine may have booted
+   * with a wrong clock.
+   */
   readonly steadyMs: number;
 }
 
@@ -45,9 +55,10 @@ export function watchClock(clock: Pick<Clock, 'monotonicMs' | 'wallMs'>): () => 
 }
 
 /**
- * What was stored before the returned time has been kept for `keptMs`, and may be deleted; -Infinity while the clock cannot tell.
- * Once the clock has been steady for `keptMs`, the answer is right even if the clock is wrong: whatever it stamped since is dated by
- * the same clock, and everything earlier is really that old. Longer ages are believed after CLOCK_TRUSTED_MS.
+ * Returns the cutoff for deletion by age: anything stored before it has been retained for `keptMs`. Returns -Infinity
+ * while the clock is not trusted. Once the clock has been steady for `keptMs`, the result is right even if the clock is
+ * wrong: newer timestamps come from the same clock, and anything earlier really is that old. For longer retention
+ * times, the clock is trusted after CLOCK_TRUSTED_MS.
  */
 export const expiredBeforeMs = (keptMs: number, now: ClockReading): number =>
   untilTrustedMs(keptMs, now) > 0 ? -Infinity : now.nowMs - keptMs;
@@ -56,7 +67,10 @@ export const expiredBeforeMs = (keptMs: number, now: ClockReading): number =>
 export const untilExpiredMs = (atMs: number, keptMs: number, now: ClockReading): number =>
   Math.max(0, atMs + keptMs - now.nowMs, untilTrustedMs(keptMs, now));
 
-/** Whether a stored end, such as that of a certificate, has passed so surely that something may be deleted or replaced for it. */
+/**
+ * Whether a stored expiry time, such as a certificate's, has passed on a trusted clock, so that it is safe to delete or
+ * replace the expired item.
+ */
 export const hasSurelyPassed = (endMs: number, { nowMs, steadyMs }: ClockReading): boolean =>
   endMs <= nowMs && steadyMs >= CLOCK_TRUSTED_MS;
 

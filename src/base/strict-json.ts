@@ -6,18 +6,19 @@ import { exactInteger } from './exact-integers.ts';
 import { Fault, messageOf } from './fault.ts';
 
 export interface ParsedJson {
-  /** Objects have a null prototype. The last of repeated members wins. */
+  /** The parsed value. Objects have a null prototype, and the last of several duplicate keys wins. */
   value: unknown;
   /** Paths of repeated keys, each once: `spec.replicas`, `spec.containers[0].name`. At most JSON_DUPLICATES_MAX. */
   duplicates: string[];
 }
 
-/** Levels of nesting; no API object needs more than about thirty. */
+/** The maximum nesting depth. No API object needs more than about thirty levels. */
 export const JSON_DEPTH_MAX = 1000;
 export const JSON_DUPLICATES_MAX = 100;
 
 /**
- * Faults: JSON_SYNTAX, JSON_UTF8, JSON_DEPTH, and JSON_NUMBER_RANGE for a number that is no finite double.
+ * Parses JSON text or UTF-8 bytes. Faults: JSON_SYNTAX, JSON_UTF8, JSON_DEPTH, and JSON_NUMBER_RANGE for a number that
+ * is not a finite double.
  */
 export function parseStrictJson(input: Uint8Array | string): ParsedJson {
   const scanner = new Scanner(typeof input === 'string' ? input : decodeUtf8(input));
@@ -126,7 +127,7 @@ class Scanner {
     }
   }
 
-  /** After an item: true at the closing character, false at a comma. */
+  /** Reads the separator after an item. Returns true for the closing character and false for a comma. */
   #endOfItem(close: number, expected: string): boolean {
     this.#skipSpace();
     const code = this.#text.charCodeAt(this.#at);
@@ -173,7 +174,7 @@ class Scanner {
     try {
       value = JSON.parse(text.slice(start - 1, end + 1)) as string;
     } catch {
-      return this.#escapedSlowly(start, firstEscape); // The slow way reports what is wrong, and where.
+      return this.#escapedSlowly(start, firstEscape); // Parse again with the slow path, which reports the error and its position.
     }
     this.#at = end + 1;
     // A lone surrogate cannot be written as UTF-8 again; Go reads it as U+FFFD too.
@@ -267,7 +268,7 @@ class Scanner {
     return path;
   }
 
-  /** In the words of Go's decoder, which users know from Kubernetes. */
+  /** Creates a syntax error worded like those of Go's JSON decoder, which users know from Kubernetes. */
   #syntax(where: string): Fault {
     const found = String.fromCodePoint(this.#text.codePointAt(this.#at) ?? 0);
     const quoted = found === "'" ? String.raw`'\''` : found === '"' ? `'"'` : `'${JSON.stringify(found).slice(1, -1)}'`;

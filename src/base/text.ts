@@ -1,13 +1,13 @@
-/** Decodes text as editors save it, and recognizes numbers that countries read differently. */
+/** Decodes text files in the encodings that editors use, and detects numbers whose meaning depends on the locale. */
 
-/** The bytes are no text in a supported encoding. The message names the cause and the fix. */
+/** Thrown when bytes are not text in a supported encoding. The message names the cause and the fix. */
 export class EncodingError extends Error {
   override readonly name = 'EncodingError';
 }
 
 /**
- * UTF-8 or UTF-16, with or without a byte order mark. All line ends become LF.
- * @throws EncodingError for other encodings: which of the 8-bit ones was meant could only be guessed.
+ * Decodes UTF-8 or UTF-16, with or without a byte order mark, and converts all line endings to LF.
+ * @throws EncodingError for other encodings, because an 8-bit encoding could only be guessed.
  */
 export function decodeText(bytes: Uint8Array): string {
   const encoding = encodingOf(bytes);
@@ -22,7 +22,10 @@ export function decodeText(bytes: Uint8Array): string {
   }
 }
 
-/** The first character of such a file is ASCII, so that without a mark the zeros show the encoding (YAML 1.2 §5.2). */
+/**
+ * Detects the encoding. The file's first character is ASCII, so without a byte order mark the position of zero bytes
+ * reveals the encoding (YAML 1.2 §5.2).
+ */
 function encodingOf([a, b, c, d]: Uint8Array): 'utf-8' | 'utf-16le' | 'utf-16be' {
   const isWide = (a === 0 && b === 0) || (c === 0 && d === 0 && (b === 0 || (a === 0xff && b === 0xfe)));
   if (isWide) throw new EncodingError('the text is UTF-32; save it as UTF-8');
@@ -48,14 +51,15 @@ function lineOfDamage(bytes: Uint8Array): number {
 }
 
 /**
- * Both readings of a number such as `300.000` or `1.500`, whose dot separates thousands in much of the world; undefined for other
- * text. A decimal fraction has no need for the last zero, so `1.125` is not in doubt.
+ * Returns both interpretations of a number such as `300.000` or `1.500`, where the dot is a thousands separator in many
+ * locales; undefined for other text. Only a trailing zero, which a decimal fraction does not need, makes a number
+ * ambiguous, so `1.125` is not.
  */
 export function readingsOf(written: string): { decimal: number; grouped: number } | undefined {
   if (!/^[1-9]\d{0,2}\.\d\d0$/.test(written)) return undefined;
   return { decimal: Number(written), grouped: Number(written.replace('.', '')) };
 }
 
-/** Completes "… is" for a number with two readings. */
+/** Returns the end of an error message ("… is <result>") for an ambiguous number. */
 export const ambiguityOf = (written: string, unit = ''): string =>
   `${written}${unit}, which may mean ${written.replace('.', '')}${unit} or ${Number(written)}${unit}; write the one that you mean`;

@@ -3,14 +3,14 @@ import { FairTurns } from './fair-turns.ts';
 import type { Clock } from './ports/clock.ts';
 
 /**
- * Shares the turns of the event loop. When many callers wait, a limited number continues in each turn, and then
- * other work runs. The order is first come, first served, so that watches of one connection stay together and share its frames.
+ * A queue that limits how many waiting callers resume per event-loop turn, so that other work can run in between. The
+ * order is first come, first served, so that the watches of one connection stay together and share its frames.
  */
 export class Turns {
   readonly #clock: Clock;
   readonly #perTurn: number;
   #waiting: (() => void)[] = [];
-  /** The first entry of `waiting` that still waits. */
+  /** The index of the first entry in `waiting` that has not been resumed. */
   #next = 0;
   #taken = 0;
   #isScheduled = false;
@@ -20,7 +20,7 @@ export class Turns {
     this.#perTurn = perTurn;
   }
 
-  /** Calls `goOn` at once while this turn has budget left. */
+  /** Calls `goOn` immediately if this turn has budget left, and queues it otherwise. */
   take(goOn: () => void): void {
     this.#schedule();
     if (this.#taken < this.#perTurn && this.#next === this.#waiting.length) {
@@ -43,7 +43,8 @@ export class Turns {
       this.#taken += 1;
     }
     if (this.#next < this.#waiting.length) this.#schedule();
-    // The array is also cut while others wait: with thousands of watches and many events it is never empty.
+    // Trim resumed entries even while others still wait: with thousands of watches and many events, the queue is never
+    // empty.
     if (this.#next * 2 >= this.#waiting.length) {
       this.#waiting = this.#waiting.slice(this.#next);
       this.#next = 0;

@@ -8,7 +8,7 @@ export interface YamlDocument {
   errors: { offset: number; message: string }[];
 }
 
-/** Empty documents do not count, so a `---` at the end is allowed. */
+/** Parses a YAML text with a single document. Empty documents are ignored, so a trailing `---` is allowed. */
 export function parseOneDocument(text: string): YamlDocument {
   const lines = new LineCounter();
   const plain = text.replaceAll(/\r\n?/g, '\n');
@@ -26,7 +26,10 @@ export function parseOneDocument(text: string): YamlDocument {
   return { document, lines, errors };
 }
 
-/** What editors and copying from web pages bring in. The parser's messages about these name something else, in another line. */
+/**
+ * Stray characters that editors or copying from web pages introduce, each with an error message. The YAML parser's own
+ * errors for them name a different cause on a different line.
+ */
 const STRAY: readonly [RegExp, string][] = [
   [/^```/m, 'the line is the fence of a Markdown code block; remove it'],
   [/^ *\t\s*[^\s#]/m, 'the line is indented with a tab; YAML takes only spaces'],

@@ -1,5 +1,5 @@
 /**
- * The functions that all templates of Go have, and the type of a function.
+ * The built-in functions of Go templates, and the type of a template function.
  * Source: text/template and fmt of Go 1.25.
  */
 import { compileRegexp } from '#src/base/re2.ts';
@@ -16,7 +16,7 @@ import {
   type Value,
 } from './values.ts';
 
-/** An element of a query's result. */
+/** One sample in the result of a template's `query`. */
 export interface Found {
   labels: Readonly<Record<string, string>>;
   value: number;
@@ -28,16 +28,16 @@ export interface Surroundings {
   /** The external URL of Prometheus; '' if it is not set. */
   externalUrl: string;
   query: (text: string) => readonly Found[];
-  /** Runs the template that `define` gave a name. */
+  /** Runs a named template that `define` has declared. */
   run: (name: string, data: Value) => string;
 }
 
 export type Call = (around: Surroundings, ...values: Value[]) => Value;
 export type Functions = Readonly<Record<string, Call>>;
 
-/** `and` and `or` are not here: they do not evaluate all of their arguments. */
+/** Go's built-in template functions. `and` and `or` are implemented elsewhere, because they short-circuit. */
 export const GO: Functions = {
-  // Go puts a space between two values if neither is a text.
+  // Go puts a space between two values if neither is a string.
   print: (_, ...values) =>
     values
       .map(
@@ -74,7 +74,7 @@ export const GO: Functions = {
 
 const bytesOf = (text: string): Uint8Array => new TextEncoder().encode(text);
 
-/** Compares two numbers, or two texts. Go refuses to compare an int with a float; here that is allowed. */
+/** Compares two numbers or two strings. Unlike Go, it allows comparing an int with a float. */
 export function compared(a: Value, b: Value): number {
   const isNumber = [a, b].some((one) => typeof one === 'number' || typeof one === 'bigint');
   const [x, y] = isNumber ? [numberOf(a), numberOf(b)] : [printed(a), printed(b)];
@@ -97,7 +97,7 @@ function itemOf(container: Value, key: Value): Value {
   return items[at];
 }
 
-/** Escapes a text for a query, in which Go writes a space as `+`. */
+/** Escapes a string for a URL query. Like Go, it writes a space as `+`. */
 export const queryEscaped = (text: string): string =>
   new URLSearchParams([['', text]]).toString().slice(1).replaceAll('*', '%2A');
 
@@ -145,7 +145,7 @@ const QUOTED: Readonly<Record<string, string>> = {
   '\\': '\\',
 };
 
-/** As Go's `%q`. */
+/** Quotes a string like Go's `%q`. */
 export function quoted(text: string): string {
   const escaped = text.replaceAll(/["\\]|[^\p{L}\p{M}\p{N}\p{P}\p{S} ]/gu, (one) => {
     const code = one.codePointAt(0) ?? 0;
@@ -205,7 +205,7 @@ function floatVerb(verb: string, value: number, places: number | undefined): str
   return verb === 'e' || verb === 'E' ? twoDigits(value.toExponential(places ?? 6)) : value.toFixed(places ?? 6);
 }
 
-/** Replaces each match, with `$1`, `${1}` and `$$` as Go has them. */
+/** Replaces each match of a pattern, expanding `$1`, `${1}` and `$$` as Go does. */
 export function replaced(pattern: string, replacement: string, text: string): string {
   const regexp = compileRegexp(pattern);
   let result = '';
@@ -222,7 +222,7 @@ export function replaced(pattern: string, replacement: string, text: string): st
         return dollar ?? (/^\d+$/.test(name) ? (groups[Number(name)] ?? '') : '');
       },
     );
-    // After an empty match, the next letter is copied, so that the search moves on.
+    // After an empty match, copy the next character, so that the search advances.
     if (found.end === found.start) result += text.slice(found.end, found.end + 1);
     at = Math.max(found.end, found.start + 1);
   }

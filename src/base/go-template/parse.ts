@@ -1,6 +1,6 @@
 /**
- * Reads the templates of Go: a text with actions such as `{{ if .Labels.pod }}`. Variables and functions that do not exist are mistakes here
- * already, as in Go.
+ * Parses Go templates: text with actions such as `{{ if .Labels.pod }}`. As in Go, undefined variables and functions
+ * are parse errors.
  * Source: text/template/parse of Go 1.25.
  */
 import type { Functions } from './go.ts';
@@ -16,20 +16,23 @@ export type Node =
 
 export interface Parsed {
   nodes: Node[];
-  /** The templates with names. */
+  /** The named templates, keyed by name. */
   defined: ReadonlyMap<string, Node[]>;
   functions: Functions;
 }
 
 const DEPTH_MAX = 20;
 
-/** `variables` are those that exist outside of all blocks. @throws TemplateProblem for a text that cannot be read. */
+/**
+ * Parses a template. `variables` are those that are defined outside of all blocks. @throws `TemplateProblem` for a
+ * syntax error.
+ */
 export function parseTemplate(text: string, functions: Functions, variables: readonly string[] = []): Parsed {
   const reader = new Reader(partsOf(text), functions);
   return { nodes: reader.whole(variables), defined: reader.defined, functions };
 }
 
-/** In Go, a definition with only blanks and comments does not replace another one. */
+/** Returns true if a definition has only white space and comments. In Go such a definition does not replace another. */
 export const isBlank = (nodes: readonly Node[]): boolean =>
   nodes.every((node) => node.type === 'text' && node.text.trim() === '');
 
@@ -38,7 +41,7 @@ interface Part {
   text: string;
 }
 
-/** An action with its marks for trimming; braces in quotes do not end it. */
+/** Matches an action with its trim markers. Braces inside quotes do not end it. */
 const ACTION = /\{\{(-(?=\s))?((?:"(?:[^"\\\n]|\\.)*"|`[^`]*`|\/\*[^]*?\*\/|(?!\}\})[^])*?)(\s-)?\}\}/g;
 const BEGIN_BLANKS = /^[ \t\r\n]+/;
 const END_BLANKS = /[ \t\r\n]+$/;
@@ -68,7 +71,7 @@ function partsOf(text: string): Part[] {
 
 interface Place {
   depth: number;
-  /** The variables that exist here; blocks have their own. */
+  /** The variables in scope. Each block has its own set. */
   known: Set<string>;
   isInRange: boolean;
 }
@@ -158,10 +161,10 @@ export type Operand = (
   | { type: 'variable'; name: string }
   | { type: 'call'; name: string }
   | { type: 'pipeline'; pipeline: Pipeline }
-) & { /** The fields that are read of it, one after the other. */ fields: readonly string[] };
+) & { /** The chain of fields that are read from the operand. */ fields: readonly string[] };
 
 export interface Pipeline {
-  /** The variables that are set; of `range`, the second is the item. */
+  /** The variables that the pipeline assigns. In a `range`, the second is the item. */
   sets: readonly string[];
   /** False for `=`, which changes a variable of an outer block. */
   declares: boolean;
@@ -187,8 +190,8 @@ interface Token {
 const KINDS = ['text', 'letter', 'number', 'variable', 'set', 'word', 'field', 'mark'] as const;
 
 /**
- * Reads a pipeline, such as `$free := query "up" | first | value`: each command gets the result of the one before as its last argument.
- * Variables that it declares are added to `known`. @throws TemplateProblem.
+ * Parses a pipeline such as `$free := query "up" | first | value`, in which each command gets the previous result as
+ * its last argument. Variables that it declares are added to `known`. @throws `TemplateProblem`.
  */
 function readPipeline(text: string, reading: Reading): Pipeline {
   const reader = new PipelineReader(tokensOf(text), text, reading);
@@ -305,7 +308,7 @@ class PipelineReader {
     return { type: 'call', name: text, fields: [] };
   }
 
-  /** The fields that follow without a blank: after one, a dot begins the next operand. */
+  /** Reads the fields that follow without white space. After white space, a dot begins the next operand. */
   #fields(): string[] {
     const fields: string[] = [];
     for (

@@ -1,4 +1,4 @@
-/** Runs templates that were read. Source: text/template of Go 1.25. */
+/** Executes parsed templates. Source: text/template of Go 1.25. */
 import type { Surroundings } from './go.ts';
 import type { Node, Parsed, Operand, Pipeline } from './parse.ts';
 import {
@@ -13,20 +13,20 @@ import {
   type Value,
 } from './values.ts';
 
-/** Texts of rules are short; a text longer than this is cut. */
+/** The length at which the output of an alert rule's template is truncated. */
 export const TEXT_CHARACTERS_MAX = 16_384;
 
 export interface Manner {
   charactersMax: number;
-  /** Templates that run each other. */
+  /** The maximum depth of templates that call each other. */
   depthMax: number;
-  /** The most actions of one text: ranges inside each other would take too long. */
+  /** The maximum number of actions executed for one template, since nested ranges could take too long. */
   stepsMax: number;
-  /** The value of a field that a map lacks. */
+  /** Returns the value for a key that a map lacks. */
   lacking: (map: object) => Value;
-  /** What is written for an action without a value. */
+  /** The text printed for an action that has no value. */
   nothing: string;
-  /** A reached limit is an error, and so are arguments for a field that is not a method. */
+  /** If true, reaching a limit is an error, and so is passing arguments to a field that is not a method. */
   isStrict?: boolean;
 }
 
@@ -46,11 +46,11 @@ interface Variable {
 
 interface Scope {
   dot: Value;
-  /** The innermost last. A block removes its own at its end. */
+  /** The variables in scope, innermost last. A block removes its own when it ends. */
   variables: Variable[];
 }
 
-/** @throws TemplateProblem for a text that cannot be computed, and what `query` throws. */
+/** Executes a template. @throws `TemplateProblem` for an evaluation error, and whatever `query` throws. */
 export function runTemplate(
   parsed: Parsed,
   around: Run,
@@ -69,7 +69,7 @@ class Runner {
   readonly #manner: Manner;
   #depth = 0;
   #steps = 0;
-  /** The loop is left, or its next round begins. */
+  /** A pending `break` or `continue` of the enclosing range. */
   #jump: 'break' | 'continue' | undefined;
 
   constructor(parsed: Parsed, around: Run, manner: Manner) {
@@ -180,7 +180,7 @@ class Runner {
     const given = (): Value[] => [...rest.map((one) => this.#operand(one, scope)), ...(before ? [before.value] : [])];
     if (first.type !== 'call') return this.#operand(first, scope, given);
     if (first.name === 'and' || first.name === 'or') {
-      // The first argument that decides is the last that is evaluated.
+      // Evaluation stops at the first argument that decides the result.
       let value: Value;
       for (const one of [
         ...rest.map((own) => () => this.#operand(own, scope)),
@@ -208,7 +208,7 @@ class Runner {
     else if (operand.type === 'variable') value = scope.variables.findLast(({ name }) => name === operand.name)?.value;
     else if (operand.type === 'pipeline') value = this.#value(operand.pipeline, { ...scope });
     else value = this.#command([operand], scope, undefined);
-    // `(.Values.none).x` is nothing, while `.Values.none.x` is an error.
+    // `(.Values.none).x` has no value, whereas `.Values.none.x` is an error.
     if (value === undefined) return undefined;
     for (const [i, field] of operand.fields.entries())
       value = this.#field(value, field, i === operand.fields.length - 1 ? given : () => []);
@@ -234,7 +234,7 @@ class Runner {
 function itemsOf(value: Value, most: number): [Value, Value][] {
   const over = contentOf(value);
   if (isList(over)) return over.map((value, i) => [BigInt(i), value]);
-  // As in Go, the keys of a map are in order.
+  // As in Go, a map is iterated in key order.
   if (isMap(over))
     return Object.keys(over)
       .toSorted()

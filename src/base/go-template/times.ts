@@ -1,4 +1,7 @@
-/** Times of Go, as `toTime` gives them: printed whole, or by a layout such as `2006-01-02 15:04`. Always UTC. */
+/**
+ * Go time values, as `toTime` returns them. They print in the default format or with a layout such as `2006-01-02
+ * 15:04`, always in UTC.
+ */
 import { printed, Struct, TemplateProblem, type Value } from './values.ts';
 
 const MS_MAX = 8.64e15;
@@ -12,7 +15,7 @@ const PART =
 
 const two = (value: number): string => String(value).padStart(2, '0');
 
-/** @throws TemplateProblem for a number that is no time. */
+/** Converts Unix seconds to a Go time value. @throws `TemplateProblem` for a number that is out of range. */
 export function timeOf(seconds: number): Struct {
   const ms = Math.round(seconds * 1000);
   if (!(Math.abs(ms) <= MS_MAX)) throw new TemplateProblem(`${printed(seconds)} is no time`);

@@ -5,14 +5,14 @@
 
 export class TemplateProblem extends Error {}
 
-/** A value of Go with named fields and methods. Unlike a map, it has no others. */
+/** A Go struct with named fields and methods. Unlike a map, it has no other keys. */
 export class Struct {
   readonly fields: Readonly<Record<string, Value | Method>>;
   readonly text: string;
-  /** A type of Go that is a list or a map, and has methods. */
+  /** The underlying list or map, for a named Go collection type that has methods. */
   readonly content: Value;
 
-  /** `text` is what is printed for it. */
+  /** `text` is the struct's printed form. */
   constructor(fields: Readonly<Record<string, Value | Method>>, text = '', content?: Value) {
     this.fields = fields;
     this.text = text;
@@ -20,7 +20,7 @@ export class Struct {
   }
 }
 
-/** The list or map that a value is. */
+/** Unwraps a named collection type to its list or map. Other values are returned unchanged. */
 export const contentOf = (value: Value): Value =>
   value instanceof Struct && value.content !== undefined ? value.content : value;
 
@@ -72,14 +72,17 @@ export function floatText(value: number, precision?: number): string {
   return twoDigits(scientific);
 }
 
-/** Exponents have two digits at least. */
+/** Pads an exponent to at least two digits, as Go does. */
 export const twoDigits = (text: string): string => text.replace(/e([+-])(\d)$/, 'e$10$2');
 
-/** JavaScript writes small numbers with an exponent earlier than Go does. */
+/** Formats a number without an exponent, since JavaScript switches to one for small numbers earlier than Go does. */
 const plain = (value: number): string =>
   String(value).includes('e') ? value.toFixed(20).replace(/0+$/, '') : String(value);
 
-/** Reads a number as Prometheus' functions do: a text counts, too. @throws TemplateProblem. */
+/**
+ * Converts a value to a number as Prometheus' template functions do, which also accept strings. @throws
+ * `TemplateProblem`.
+ */
 export function numberOf(value: Value): number {
   if (typeof value === 'number') return value;
   if (typeof value === 'bigint') return Number(value);

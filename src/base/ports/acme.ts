@@ -1,8 +1,8 @@
 /**
- * A certificate authority that is asked by ACME (RFC 8555) and checks a name by a request to it over HTTP (HTTP-01). Every step names
- * the order by its URL, so that another node can continue where one has stopped.
- * Faults: ACME_REFUSED, when the authority says no: the same question gets the same answer. ACME_UNREACHABLE, when it may answer later;
- * `askedToWaitMs` returns the delay, if the authority gave one.
+ * The port for a certificate authority that speaks ACME (RFC 8555) and validates a name with an HTTP request to it
+ * (HTTP-01). Every step identifies the order by its URL, so that another node can continue where one has stopped.
+ * Faults: ACME_REFUSED if the authority rejects the request, so that a retry is pointless. ACME_UNREACHABLE if it may
+ * respond later; `askedToWaitMs` returns the delay, if the authority gave one.
  */
 
 export interface AcmeSettings {
@@ -16,37 +16,40 @@ export interface AcmeSettings {
    * base64url.
    */
   externalAccount?: { id: string; key: string } | undefined;
-  /** The authority's own certificate is trusted by this one instead of by those that the system knows. */
+  /** The CA that is trusted for the authority's own TLS certificate, instead of the system's CAs. */
   authorityPem?: string | undefined;
 }
 
 export interface AcmeChallenge {
   host: string;
   token: string;
-  /** What `http://HOST/.well-known/acme-challenge/TOKEN` must answer. */
+  /** The body that `http://HOST/.well-known/acme-challenge/TOKEN` must return. */
   text: string;
 }
 
 export interface AcmeOrder {
   url: string;
-  /** Without names that the authority has checked lately. */
+  /** The challenges to serve. Names that the authority has validated recently have none. */
   challenges: AcmeChallenge[];
 }
 
 export interface AcmeProgress {
-  /** `pending`: names are to be checked; `ready`: to be finalized; `valid`: there is a certificate. */
+  /**
+   * The order's status. `pending`: names await validation. `ready`: the order can be finalized. `valid`: the
+   * certificate is issued.
+   */
   status: 'pending' | 'ready' | 'processing' | 'valid' | 'invalid';
-  /** Why names could not be checked. */
+  /** The reasons why names could not be validated. */
   problems: { host: string; message: string }[];
-  /** The authority asks not to be asked before. */
+  /** The delay that the authority requests before the next poll. */
   againMs?: number;
 }
 
-/** The time in which the authority wants a certificate to be renewed. */
+/** The window in which the authority wants a certificate to be renewed. */
 export interface AcmeRenewal {
   fromMs: number;
   untilMs: number;
-  /** The authority may change its mind: it is to be asked again after this time. */
+  /** The delay after which the window must be fetched again, since the authority may change it. */
   againMs: number;
 }
 
@@ -58,19 +61,19 @@ export function askedToWaitMs(error: unknown): number {
 }
 
 export interface AcmeAccount {
-  /** `replacedPem`: the certificate that is renewed. */
+  /** Orders a certificate for these names. `replacedPem` is the certificate that is being renewed. */
   order(names: readonly string[], replacedPem?: string): Promise<AcmeOrder>;
-  /** Returns undefined if the authority says nothing about renewals. */
+  /** Fetches the suggested renewal window; undefined if the authority provides none. */
   renewal?(certificatePem: string): Promise<AcmeRenewal | undefined>;
-  /** The challenges are answered from now on: the authority may check them. Doing it again changes nothing. */
+  /** Notifies the authority that the challenges are being served and can be validated. Idempotent. */
   validate(url: string): Promise<void>;
   look(url: string): Promise<AcmeProgress>;
   finalize(url: string, certificate: { names: readonly string[]; keyPem: string }): Promise<void>;
-  /** With the certificates between it and the authority's root, as PEM. */
+  /** Downloads the certificate with its intermediate certificates, as PEM. */
   download(url: string): Promise<string>;
 }
 
 export interface Acme {
-  /** Makes an account of this key, or finds it. Its owner agrees to the authority's terms. */
+  /** Creates or finds the account for this key. Creating it accepts the authority's terms of service. */
   open(settings: AcmeSettings): Promise<AcmeAccount>;
 }

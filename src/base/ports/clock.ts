@@ -1,34 +1,38 @@
-/** Time. Real: `drivers/clock.ts`; virtual: `sim/clock.ts`. */
+/** The clock port. Real: `drivers/clock.ts`; virtual: `sim/clock.ts`. */
 
 export interface Timer {
-  /** After this the callback does not run. Idempotent. */
+  /** Cancels the timer, so that its callback does not run. Idempotent. */
   cancel(): void;
 }
 
 export interface Clock {
-  /** Milliseconds from an arbitrary start; never goes back; for durations. */
+  /** Milliseconds since an arbitrary start. It never goes back; use it for durations. */
   monotonicMs(): number;
   /**
-   * Whether `monotonicMs` also counts the time in which this machine is paused. No real machine's clock does: it stops while
-   * the machine is suspended or its virtual machine is paused, and no program on it can detect that. So leases of consensus
-   * are for simulated time only.
+   * True if `monotonicMs` also counts the time for which this machine is paused. No real clock does: it stops while the
+   * machine is suspended or its virtual machine is paused, and no program on it can detect that. So consensus leases
+   * are safe only in simulated time.
    */
   readonly neverStops?: true;
-  /** The part of `monotonicMs` in which this thread worked and did not wait for events. Absent where work takes no time. */
+  /**
+   * The part of `monotonicMs` in which this thread was working rather than waiting for events. Absent on clocks where
+   * work takes no time.
+   */
   busyMs?(): number;
   /** Milliseconds since the Unix epoch; may jump; for displayed timestamps. */
   wallMs(): number;
   /** Timers fire in the order of (due time, creation). A delay of 0 fires in a later turn. */
   after(delayMs: number, fire: () => void): Timer;
   /**
-   * Returns the pause near this one that ends when other regular work is done, too: an idle process then wakes once for all of it. Absent
-   * where to wake costs nothing.
+   * Adjusts a pause so that it ends together with other periodic work, and an idle process wakes once for all of it.
+   * Absent where waking costs nothing.
    */
   shared?(pauseMs: number): number;
-  /** Runs `fire` in a later turn of the event loop, after waiting I/O was seen. Long work is done in slices with it. */
+  /** Runs `fire` in a later event-loop turn, after pending I/O has been handled. Long work uses it to run in slices. */
   soon(fire: () => void): void;
   /**
-   * Runs `fire` at the end of this turn of the event loop, after all that is handled in it. Links send one frame a turn with it.
+   * Runs `fire` at the end of this event-loop turn, after everything else in it. Peer links use it to send one frame
+   * per turn.
    */
   endOfTurn(fire: () => void): void;
 }

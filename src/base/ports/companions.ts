@@ -1,43 +1,50 @@
 /**
- * Companion processes of the node, each the same program with another command: a proxy for users' traffic never shares an
- * event loop with consensus, API or kubelet. Such a process ends when its node does.
+ * The port for the node's helper processes ("companions"), each the same program with another command. They exist so
+ * that, for example, a proxy for users' traffic never shares an event loop with consensus, the API or the kubelet. Such
+ * a process exits when its node does.
  */
 import type { Connection } from './http.ts';
 
 export interface Companion {
-  /** Messages arrive in order. A process that is ending may not take the last ones. A connection goes with its message. */
+  /**
+   * Sends a message, and optionally hands over a connection with it. Messages arrive in order, but an exiting process
+   * may miss the last ones.
+   */
   send(message: object, connection?: Connection): void;
-  /** Asks the process to end. It may finish requests that are under way, and `ended` is not called. */
+  /** Asks the process to exit. It may finish requests in progress, and `ended` is not called. */
   end(): void;
 }
 
-/** Without them a companion is as the node is. */
+/** The resource options of a helper process. By default it runs with the same settings as the node. */
 export interface CompanionNeeds {
-  /** Its working directory, next to the node's data. */
+  /** The process's working directory, next to the node's data. */
   folder?: string;
-  /** It dies when its objects need more. */
+  /** The heap limit in MB. The process crashes if it needs more. */
   heapMbMax?: number;
-  /** Everything else on the machine comes first, the node too. */
+  /** True if the process runs at a lower priority than everything else on the machine, including the node. */
   isSecondary?: boolean;
-  /** It has few objects, and needs one core at most: its memory counts more than the speed of its garbage collection. */
+  /**
+   * True for a process with few objects that needs at most one core, so that low memory use matters more than fast
+   * garbage collection.
+   */
   isSmall?: boolean;
-  /** The time that it has to end before it is killed; 15 s unless this says otherwise. */
+  /** The time that the process has to exit before it is killed; 15 s by default. */
   endMsMax?: number;
-  /** It works as much as the node: its young objects may take as much memory. */
+  /** True for a process that works as hard as the node, and gets as large a young generation. */
   isBusy?: boolean;
-  /** Messages may hold bytes, numbers that JSON lacks, and bigints. */
+  /** True if messages may contain bytes, numbers that JSON lacks, and bigints. */
   hasBytes?: boolean;
 }
 
 export interface Companions {
-  /** `command`: of this program. `ended` is called once, with its last output. */
+  /** Starts a helper process with a subcommand of this program. `ended` is called once, with its last output. */
   start(
     command: string,
     on: { message: (message: unknown) => void; ended: (why: string) => void },
     needs?: CompanionNeeds,
   ): Companion;
-  /** Where one may write a log of its own. */
+  /** Returns the path at which a helper process may write its own log. */
   logFile(name: string): string;
-  /** The whole path of the folder that a companion with these needs gets. */
+  /** Returns the absolute path of the working directory that a helper process with this `folder` gets. */
   folder(name: string): string;
 }

@@ -1,6 +1,6 @@
 /**
- * Keys, certificates and sealing. This is a port because WebCrypto completes in varying order and signatures never repeat. All
- * text forms are PEM.
+ * The port for keys, certificates and encryption. It is a port because WebCrypto operations complete in varying order
+ * and signatures are never repeatable. All text forms are PEM.
  */
 export interface KeyPair {
   privateKeyPem: string;
@@ -21,16 +21,16 @@ export interface CertificateSpec {
   usages: ('server' | 'client')[];
   validityDays: number;
   /**
-   * How long before now the certificate begins to be valid, for machines whose clock is behind; by default five minutes. It never
-   * begins before its authority.
+   * How far the certificate's validity is backdated, for machines whose clock is behind; by default five minutes. It
+   * never begins before its authority's.
    */
   backdatedDays?: number;
 }
 
-/** A PKCS #10 request: subject, alternative names and key are taken from it. */
+/** The parameters for signing a PKCS #10 request, from which the subject, alternative names and key are taken. */
 export interface RequestSpec {
   requestPem: string;
-  /** Usages by the names of Kubernetes: digital signature, key encipherment, client auth, server auth. */
+  /** The key usages, by their Kubernetes names: digital signature, key encipherment, client auth, server auth. */
   usages: readonly string[];
   validityMs: number;
 }
@@ -47,36 +47,42 @@ export interface CertificateFacts {
   readonly fingerprint: string;
 }
 
-/** A P-256 key as a JSON Web Key names it (RFC 7518 §6.2). */
+/** A P-256 public key with the fields of a JSON Web Key (RFC 7518 §6.2). */
 export interface PublicKeyFacts {
   /** SHA-256 of the DER form, base64url: what Kubernetes writes as `kid`. */
   keyId: string;
-  /** Coordinates, base64url. */
+  /** The coordinates of the key's point, in base64url. */
   x: string;
   y: string;
 }
 
 export interface Crypto {
   createAuthority(spec: { commonName: string; validityDays: number; backdatedDays?: number }): Promise<Authority>;
-  /** The same authority, name and key, with a later end: what it has signed stays signed. */
+  /**
+   * Reissues an authority's certificate with the same name and key and a later expiry, so that everything it has signed
+   * stays valid.
+   */
   extendAuthority(authority: Authority, validityDays: number): Promise<Authority>;
   /**
-   * Certifies another authority. A server that shows this certificate behind its own is trusted also by clients that know only
-   * `authority`. Faults: CERTIFICATE_INVALID.
+   * Cross-signs another authority. A server that presents the result after its own certificate is also trusted by
+   * clients that know only `authority`. Faults: CERTIFICATE_INVALID.
    */
   crossSign(authority: Authority, certificatePem: string): Promise<string>;
   generateKeyPair(): Promise<KeyPair>;
   /**
-   * A key pair for tools of users: RSA with 2048 bits, the private key in PKCS #1, as kubeadm writes it. fabric8 (Java) reads EC
-   * keys only with a library that its users must add, and none in PKCS #8.
+   * Generates a key pair for users' tools: RSA with 2048 bits and the private key in PKCS #1, as kubeadm writes it.
+   * fabric8 (Java) reads EC keys only with an extra library, and none in PKCS #8.
    */
   generateToolKeyPair(): Promise<KeyPair>;
   issueCertificate(authority: Authority, spec: CertificateSpec): Promise<string>;
-  /** Faults: CERTIFICATE_INVALID, including when the request is not signed with its own key. */
+  /**
+   * Signs a certificate request. Faults: CERTIFICATE_INVALID, including when the request is not signed with its own
+   * key.
+   */
   signRequest(authority: Authority, spec: RequestSpec): Promise<string>;
-  /** Faults: CERTIFICATE_INVALID. */
+  /** Parses a certificate. Faults: CERTIFICATE_INVALID. */
   describeCertificate(pem: string): CertificateFacts;
-  /** Returns true if the private key is the one of the certificate. A text that is none of both yields false. */
+  /** Returns true if the private key matches the certificate. Unparsable input yields false. */
   holdsKey(certificatePem: string, privateKeyPem: string): boolean;
   /** Returns true if an authority in `authorityPem`, which may hold several, signed `pem`, and both are valid at `atMs`. */
   verifyCertificate(pem: string, authorityPem: string, atMs: number): Promise<boolean>;
@@ -84,28 +90,37 @@ export interface Crypto {
    * Encrypts and authenticates (AES-256-GCM). The key has 32 bytes; `open` needs the same `context`. Layout: nonce ‖ text ‖ tag.
    */
   seal(key: Uint8Array, plain: Uint8Array, context: string): Promise<Uint8Array>;
-  /** Faults: SEAL_BROKEN when key, context or bytes do not fit. */
+  /** Decrypts the result of `seal`. Faults: SEAL_BROKEN if the key, context or bytes do not match. */
   open(key: Uint8Array, sealed: Uint8Array, context: string): Promise<Uint8Array>;
-  /** As `seal` and `open`, at once: stored values are read in the turn that asks for them. */
+  /**
+   * Synchronous versions of `seal` and `open`, because stored values are read within the event-loop turn that requests
+   * them.
+   */
   sealNow(key: Uint8Array, plain: Uint8Array, context: string): Uint8Array;
   openNow(key: Uint8Array, sealed: Uint8Array, context: string): Uint8Array;
   /** An ECDSA signature with P-256 and SHA-256 as JSON Web Tokens carry it: r ‖ s, 64 bytes (RFC 7518 §3.4). */
   sign(privateKeyPem: string, bytes: Uint8Array): Promise<Uint8Array>;
   /**
-   * Returns true if the owner of the key signed exactly these bytes. A certificate may be given instead of its key. Bytes
-   * that are no signature at all yield false.
+   * Returns true if the key's owner signed exactly these bytes. A certificate may be given instead of its key. A
+   * malformed signature yields false.
    */
   verifySignature(publicKeyPem: string, bytes: Uint8Array, signature: Uint8Array): Promise<boolean>;
-  /** ECDH with P-256: 32 bytes that the owner of the certificate gets too, from its key and ours. Faults: CERTIFICATE_INVALID. */
+  /**
+   * Derives a 32-byte shared secret by ECDH with P-256. The certificate's owner derives the same from its private key
+   * and our certificate. Faults: CERTIFICATE_INVALID.
+   */
   agree(privateKeyPem: string, certificatePem: string): Uint8Array;
-  /** Faults: CERTIFICATE_INVALID. */
+  /** Parses a public key. Faults: CERTIFICATE_INVALID. */
   describePublicKey(pem: string): PublicKeyFacts;
   sha256(bytes: Uint8Array): Uint8Array;
-  /** Constant-time comparison. */
+  /** Compares two byte arrays in constant time. */
   equal(a: Uint8Array, b: Uint8Array): boolean;
 }
 
-/** What the real driver can fail with, as `operation CODE`. test/base/ports/failures.test.ts holds driver and simulator to it. */
+/**
+ * The failures of the real crypto driver, as `operation CODE`. test/base/ports/failures.test.ts checks the driver and
+ * the simulator against this list.
+ */
 export const CRYPTO_FAILURES = [
   'describeCertificate CERTIFICATE_INVALID',
   'signRequest CERTIFICATE_INVALID',

@@ -6,7 +6,7 @@
 export type DatagramWay = 'udp' | 'tcp';
 
 export interface DatagramClient {
-  /** The address that the question came from, without its port. */
+  /** The client's address, without its port. */
   address: string;
   way: DatagramWay;
 }
@@ -22,21 +22,24 @@ export interface DatagramTarget {
 }
 
 export interface Datagrams {
-  /** Faults: DATAGRAM_ADDRESS_IN_USE, DATAGRAM_PERMISSION, DATAGRAM_ADDRESS name the address. */
+  /**
+   * Starts a server. Faults: DATAGRAM_ADDRESS_IN_USE, DATAGRAM_PERMISSION and DATAGRAM_ADDRESS, each of which names the
+   * address.
+   */
   serve(options: {
     host: string;
-    /** 0: any free one. */
+    /** The port to listen on; 0 for any free port. */
     port: number;
-    /** Several processes of this host share the port; when one of them ends, the others get its messages. */
+    /** True if several processes of this host share the port. When one exits, the others receive its messages. */
     shared?: boolean;
     /**
-     * `answer` sends one reply, now or later; without a call there is no reply. Both sides copy what they need for longer: the
-     * message is valid until `handle` returns, the reply until `answer` does.
+     * Handles a message. `answer` sends one reply, now or later; without a call there is no reply. The message is valid
+     * only until `handle` returns, and the reply until `answer` does, so each side copies what it needs for longer.
      */
     handle: (message: Uint8Array, client: DatagramClient, answer: (reply: Uint8Array) => void) => void;
   }): Promise<DatagramServer>;
   /**
-   * Sends one message from a port of its own, and waits for the first answer that `accept` takes; other answers are dropped.
+   * Sends one message from a new port, and waits for the first reply that `accept` accepts; other replies are dropped.
    * Faults: DATAGRAM_TIMEOUT, DATAGRAM_UNREACHABLE.
    */
   ask(options: {
@@ -48,7 +51,10 @@ export interface Datagrams {
   }): Promise<Uint8Array>;
 }
 
-/** What the real driver can fail with, as `operation CODE`. test/base/ports/failures.test.ts holds driver and simulator to it. */
+/**
+ * The failures of the real datagram driver, as `operation CODE`. test/base/ports/failures.test.ts checks the driver and
+ * the simulator against this list.
+ */
 export const DATAGRAM_FAILURES = [
   'serve DATAGRAM_ADDRESS_IN_USE',
   'serve DATAGRAM_PERMISSION',

@@ -1,22 +1,27 @@
 /**
- * Packets: Pod attachments, routes and Service rules. One owner per network namespace and
- * cluster programs it; the others stand by. Everything is desired state: the
- * driver compares and changes only the difference.
+ * The data plane port: Pod attachments, routes and Service rules. One owner per network namespace and cluster programs
+ * it, while the other nodes stand by. Every call passes the desired state, and the driver applies only the difference.
  */
 export interface DataplaneCapabilities {
-  /** routed: own veths and nftables (root). userspace: proxies in this process. */
+  /**
+   * The data plane's mode. `routed` uses its own veths and nftables (requires root); `userspace` uses proxies in this
+   * process.
+   */
   mode: 'routed' | 'userspace' | 'sim';
-  /** Sentences for a node condition, e.g. which Service ports moved to a high port. */
+  /**
+   * The data plane's limitations, as sentences for a node condition, such as which Service ports were moved to a high
+   * port.
+   */
   limits: string[];
-  /** Pods can have IPv6 addresses in addition to IPv4. */
+  /** True if Pods can have IPv6 addresses in addition to IPv4. */
   ipv6: boolean;
-  /** Networks in which this machine can answer for further addresses; absent: not known. */
+  /** The subnets in which this machine can announce additional addresses; absent if unknown. */
   subnets?: string[];
-  /** The machine's firewall forwards to its Pods only what comes from the range of Pods, as firewalld does. */
+  /** True if the machine's firewall forwards to its Pods only packets from the Pod range, as firewalld does. */
   needsPodSource?: boolean;
-  /** The node answers the packets of `cross`. */
+  /** True if the node responds to the test packets of `cross`. */
   answersSelfTest?: true;
-  /** The key of this machine's end of encrypted links; absent if it has none. */
+  /** The public key of this machine's end of encrypted links; absent if it has none. */
   publicKey?: string;
   /** The UDP port on which this machine listens for encrypted packets. */
   wireguardPort?: number;
@@ -24,31 +29,37 @@ export interface DataplaneCapabilities {
 
 export interface NodeNetwork {
   clusterId: string;
-  /** This node's range and its own address in it (the first); API servers listen there for Pods. */
+  /** This node's Pod range, and its own address in it (the first), at which API servers listen for Pods. */
   podCidr: string;
   nodeIp: string;
-  /** The address at which other machines reach this host; absent: not known. */
+  /** The address at which other machines reach this host; absent if unknown. */
   hostIp?: string;
   clusterPodCidr: string;
   serviceCidr: string;
-  /** `always`: packets are also wrapped between machines of one subnet, since a device between them may drop packets of Pods. */
+  /**
+   * The tunnel mode. With `always`, packets are encapsulated even between machines of one subnet, since a device
+   * between them may drop Pod packets.
+   */
   tunnel?: 'auto' | 'always' | 'wireguard';
   /** The UDP port on which this machine listens for encrypted packets; absent: 51820. */
   wireguardPort?: number;
-  /** The ranges of the second family; absent: Pods and Services have IPv4 only. */
+  /** The IPv6 ranges. If absent, Pods and Services have IPv4 only. */
   ipv6?: { podCidr: string; nodeIp: string; clusterPodCidr: string; serviceCidr: string };
 }
 
-/** The Pods of a node on another machine, of one family. */
+/** A route to the Pods of a node on another machine, for one IP family. */
 export interface PodRoute {
   podCidr: string;
-  /** The address of that machine. */
+  /** The address of the other machine. */
   via: string;
-  /** Direct routes to that machine were found not to carry the packets of Pods. */
+  /** True if the route is tunnelled, because direct routes to that machine were found not to carry Pod packets. */
   isTunnelled?: true;
-  /** Both machines route the self-test's second address the other way: tunnelled in place of direct, or the reverse. */
+  /**
+   * True if both machines route the self-test's second address by the alternative method: tunnelled instead of direct,
+   * or the reverse.
+   */
   triesOtherWay?: true;
-  /** The key of that machine, where packets between machines are encrypted. */
+  /** The public key of the other machine, if traffic between machines is encrypted. */
   publicKey?: string;
   /** The UDP port on which that machine listens for encrypted packets; absent: 51820. */
   wireguardPort?: number;
@@ -57,7 +68,7 @@ export interface PodRoute {
 export interface PodAttachment {
   podUid: string;
   ip: string;
-  /** The Pod's address of the second family. */
+  /** The Pod's IPv6 address. */
   ip6?: string;
   netnsPath: string;
 }
@@ -66,7 +77,7 @@ export interface ServiceEndpoint {
   ip: string;
   port: number;
   node?: string;
-  /** The Pod, if it runs on another machine. */
+  /** The location of the endpoint's Pod, if it runs on another machine. */
   away?: PodPlace;
 }
 
@@ -92,7 +103,7 @@ export interface CarriedStream {
 export type Carrier = (place: PodPlace, port: number) => Promise<CarriedStream>;
 
 export interface ServicePort {
-  /** namespace/name:port, for messages. */
+  /** The Service port as namespace/name:port, for messages. */
   id: string;
   protocol: 'TCP' | 'UDP' | 'SCTP';
   /** The family of all addresses below; absent: IPv4. */
@@ -100,7 +111,7 @@ export interface ServicePort {
   clusterIps: string[];
   port: number;
   nodePort?: number;
-  /** Further addresses, served like the node port: externalIPs, and the addresses that a load balancer gave. */
+  /** Additional addresses that are served like the node port: externalIPs, and those assigned by a load balancer. */
   externalIps?: string[];
   /** The addresses among `externalIps` that only clients of these IPv4 ranges may use. */
   restricted?: { ips: string[]; ranges: string[] };
@@ -112,13 +123,16 @@ export interface ServicePort {
    * The endpoints of the ClusterIPs with internalTrafficPolicy Local: for clients on this host, and for the Pods of each node.
    */
   internal?: { host: ServiceEndpoint[]; pods: { podCidr: string; endpoints: ServiceEndpoint[] }[] };
-  /** externalTrafficPolicy Local: the endpoints for clients outside of the cluster, which keep their address. */
+  /**
+   * The endpoints for clients outside the cluster with externalTrafficPolicy Local, which preserves their source
+   * address.
+   */
   outside?: ServiceEndpoint[];
   /** UDP only: endpoints that get no new clients, such as terminating ones, but keep serving their existing clients. */
   kept?: ServiceEndpoint[];
 }
 
-/** A health check of a load balancer: at `port` it asks how many endpoints of a Service this machine has. */
+/** A load balancer health check, which reports at `port` how many endpoints of a Service this machine has. */
 export interface HealthCheck {
   port: number;
   namespace: string;
@@ -138,9 +152,11 @@ export interface PodPolicy {
 export interface PolicyRule {
   /** namespace/name of the NetworkPolicy. */
   policy: string;
-  /** The other side; absent: any. */
+  /** The allowed peers; any peer if absent. */
   peers?: { ips: readonly string[]; blocks: readonly { cidr: string; except: readonly string[] }[] };
-  /** Ports of the receiving side; absent: all. A port without numbers means all ports of its protocol. */
+  /**
+   * The allowed ports of the receiving side; all if absent. An entry without numbers means all ports of its protocol.
+   */
   ports?: readonly PolicyPort[];
 }
 
@@ -154,23 +170,23 @@ export interface PolicyPort {
 export interface ServiceSurroundings {
   /** The ranges of this machine's nodes; each gets a Service for its self-test. */
   podCidrs: readonly string[];
-  /** The cluster has NetworkPolicies, which a proxy in userspace would bypass. */
+  /** True if the cluster has NetworkPolicies, which a userspace proxy would bypass. */
   hasPolicies: boolean;
   /** The Pod ranges of other machines that have `needsPodSource`; absent: none. */
   needPodSource?: readonly string[];
 }
 
 export interface NetworkTest {
-  /** The Service of the API; absent if it does not exist. */
+  /** The address of the API's Service; absent if it does not exist. */
   service?: { ip: string; port: number } | undefined;
   /** A name that the server at IP:PORT must resolve; absent: DNS is not tested. */
   dns?: { server: string; name: string } | undefined;
 }
 
 export interface TestResult {
-  /** `pending`: it cannot run yet, and is tried again soon. */
+  /** The test's result. `pending` means that it cannot run yet, and is retried soon. */
   result: 'passed' | 'failed' | 'pending' | 'not measured';
-  /** What was tried and what happened, or why it was not tried. */
+  /** A description of what was tried and what happened, or of why it was not tried. */
   detail: string;
 }
 
@@ -179,13 +195,13 @@ export interface NetworkTestResults {
   dns: TestResult;
 }
 
-/** The packets that came back from another machine: `small` ones only, or `full`-size ones too. */
+/** The test packets that came back from another machine: `none`, only `small` ones, or `full`-size ones too. */
 export type Echo = 'none' | 'small' | 'full';
 
 export interface Crossing {
-  /** Over the route that Pods use. */
+  /** The result over the route that Pods use. */
   echo: Echo;
-  /** Absent unless the route has `triesOtherWay`. */
+  /** The result over the alternative route; absent unless the route has `triesOtherWay`. */
   otherWay?: Echo;
   /** The size of a full IP packet on the route. */
   bytes: number;
@@ -194,36 +210,46 @@ export interface Crossing {
 export interface Dataplane {
   capabilities(): Promise<DataplaneCapabilities>;
   /**
-   * Prepares the machine, and gives it the node's address among its Pods. Call it before `attachPod` and `acquire`. Idempotent.
+   * Prepares the machine, and assigns it the node's address in the Pod range. Call it before `attachPod` and `acquire`.
+   * Idempotent.
    */
   prepareNode(network: NodeNetwork): Promise<void>;
   /** Resolves when this process owns the data plane; earlier owners' kernel locks are awaited. */
   acquire(): Promise<void>;
   owns(): boolean;
-  /** Makes the address of a Service one of this host's, so that the node itself can listen there, as its DNS does. Idempotent. */
+  /**
+   * Adds a Service's address to this host, so that the node itself can listen there, as its DNS server does.
+   * Idempotent.
+   */
   claimAddress(ip: string): Promise<void>;
-  /** Returns true if Pods of other machines are reached only through `carrier`. */
+  /**
+   * Sets the carrier for connections to Pods of other machines. Returns true if those Pods are reachable only through
+   * it.
+   */
   useCarrier(carrier: Carrier): boolean;
   /** Connects a Pod to the network; each node does this for its own Pods. Idempotent. */
   attachPod(attachment: PodAttachment): Promise<void>;
   detachPod(podUid: string): Promise<void>;
   /**
-   * Replaces all Service rules atomically; only the owner calls it. `nodeIps`: the addresses of this machine's nodes, at which
-   * node ports answer, too.
+   * Replaces all Service rules atomically; only the owner calls it. `nodeIps` are the addresses of this machine's
+   * nodes, at which node ports are served too.
    */
   applyServices(services: ServicePort[], nodeIps?: readonly string[], around?: ServiceSurroundings): Promise<void>;
   /** Tries a Service address and DNS by the path that Pods use; each node calls it. Rejects when the test itself cannot run. */
   selfTest(request: NetworkTest): Promise<NetworkTestResults>;
   /**
-   * Exchanges packets between a Pod's network here and one at the end of each route, and from then on answers such packets. Each
-   * node calls it. The results are in the order of the routes. Absent where Pods have no routes. Rejects when the test cannot run.
+   * Exchanges test packets between a Pod network here and one at the end of each route, and responds to such packets
+   * from then on. Each node calls it. The results are in the order of the routes. Absent where Pods have no routes.
+   * Rejects if the test cannot run.
    */
   cross?(routes: readonly PodRoute[]): Promise<Crossing[]>;
-  /** Routes to the Pods of all other machines, in place of all earlier ones; only the owner calls it. Cheap when nothing differs. */
+  /**
+   * Replaces the routes to the Pods of all other machines; only the owner calls it. It is cheap when nothing differs.
+   */
   applyRoutes(routes: readonly PodRoute[]): Promise<void>;
   /**
-   * Answers for these addresses in the network of this machine, and for no earlier ones. Call it again every 3 s: a machine that
-   * falls silent gives the addresses up. Only the owner calls it.
+   * Announces exactly these addresses on this machine's network. Call it again every 3 s, or the machine gives the
+   * addresses up. Only the owner calls it.
    */
   announce(ips: readonly string[]): Promise<void>;
   /** Serve these health checks to load balancers; only the owner calls it. */
@@ -232,11 +258,14 @@ export interface Dataplane {
   applyPolicies(policies: readonly PodPolicy[]): Promise<void>;
   /** Give up ownership and listeners; rules of a routed data plane stay for the next owner. */
   release(): Promise<void>;
-  /** Remove what this cluster made (veths, tables, addresses); on a clean `down`. */
+  /** Removes everything that this cluster created (veths, tables, addresses), on a clean `down`. */
   removeAll(): Promise<void>;
 }
 
-/** What the real drivers can fail with, as `operation CODE`. test/base/ports/failures.test.ts holds drivers and simulator to it. */
+/**
+ * The failures of the real data plane drivers, as `operation CODE`. test/base/ports/failures.test.ts checks the drivers
+ * and the simulator against this list.
+ */
 export const DATAPLANE_FAILURES = [
   'prepareNode DATAPLANE_SYSCTL',
   'acquire DATAPLANE_LOCK',

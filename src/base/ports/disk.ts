@@ -1,10 +1,9 @@
 /**
- * Files under one data directory. Paths are relative to it, '/'-separated, without '..'.
- * What a crash may do: anything written and not yet covered by a completed `sync` may be
- * lost, torn at 512-byte sectors, or kept out of order; a name made by open/rename/remove
- * is durable only after `syncDirectory` of its parent.
- * Faults: DISK_FULL, DISK_IO (fatal for the file: never retry on the same handle), DISK_NOT_FOUND,
- * DISK_PERMISSION, DISK_LOCKED.
+ * The disk port: files under one data directory. Paths are relative to it, '/'-separated, without '..'.
+ * Crash model: anything written and not yet covered by a completed `sync` may be lost, torn at 512-byte sectors, or
+ * persisted out of order. A name changed by open, rename or remove is durable only after `syncDirectory` of its parent.
+ * Faults: DISK_FULL, DISK_IO (fatal for the file: never retry on the same handle), DISK_NOT_FOUND, DISK_PERMISSION,
+ * DISK_LOCKED.
  */
 import type { Fault } from '#src/base/fault.ts';
 
@@ -27,28 +26,33 @@ export interface RunningHash {
 }
 
 export interface Disk {
-  /** `create` makes the file when absent (parents must exist). Faults: DISK_NOT_FOUND. */
+  /** Opens a file. With `create`, a missing file is created, but its parents must exist. Faults: DISK_NOT_FOUND. */
   open(path: string, options?: { create?: boolean }): Promise<DiskFile>;
   exists(path: string): Promise<boolean>;
   /** The names (not paths) in a directory, sorted; [] when it does not exist. */
   list(directory: string): Promise<string[]>;
   makeDirectory(directory: string): Promise<void>;
   rename(from: string, to: string): Promise<void>;
-  /** Remove a file; nothing happens when absent. */
+  /** Removes a file, if it exists. */
   remove(path: string): Promise<void>;
   syncDirectory(directory: string): Promise<void>;
-  /** A running SHA-256 for the content of files; absent: the machine has none that is quicker than std/sha256's. */
+  /**
+   * Creates an incremental SHA-256 for file contents. Absent if the machine has none that is faster than std/sha256's.
+   */
   sha256?(): RunningHash;
   /** Bytes still free on the file system. */
   freeBytes(): Promise<number>;
   /**
-   * Holds the data directory for this process alone until it ends. `lost` is called when the directory is removed meanwhile:
-   * further writes would be kept nowhere. Faults: DISK_LOCKED names the holder's pid.
+   * Locks the data directory for this process until it exits. `lost` is called if the directory is removed meanwhile,
+   * since further writes would be lost. Faults: DISK_LOCKED, which names the holder's pid.
    */
   lock(lost?: (fault: Fault) => void): Promise<void>;
 }
 
-/** What the real driver can fail with, as `operation CODE`. test/base/ports/failures.test.ts holds driver and simulator to it. */
+/**
+ * The failures of the real disk driver, as `operation CODE`. test/base/ports/failures.test.ts checks the driver and the
+ * simulator against this list.
+ */
 export const DISK_FAILURES = [
   'open DISK_NOT_FOUND',
   'open DISK_PERMISSION',

@@ -1,17 +1,17 @@
 /**
- * HTTP server and client. TLS ends in the driver, which hands on the verified client
- * certificate. One request is one HttpExchange, whatever the HTTP version.
+ * The port for HTTP servers and clients. TLS terminates in the driver, which passes on the verified client certificate.
+ * Requests look the same whatever the HTTP version.
  */
 
 export type HttpHeaders = Record<string, string>;
 
-/** Separates the values of a repeated header of impersonation; no value contains it. */
+/** The separator between the values of a repeated impersonation header. No value can contain it. */
 export const REPEATED = '\n';
 
 export interface HttpClientIdentity {
   commonName: string;
   organizations: string[];
-  /** The end of the certificate's validity, wall clock. */
+  /** The certificate's expiry, in wall-clock time. */
   expiresMs?: number;
   /** Lower-case hex SHA-256 of the certificate's DER form. */
   fingerprint?: string;
@@ -22,8 +22,8 @@ export interface HttpServerIdentity {
   certificatePem: string;
   privateKeyPem: string;
   /**
-   * The authorities against which client certificates are verified, one after the other in PEM. Certificates are asked for, and
-   * optional.
+   * The CA certificates against which client certificates are verified, concatenated in PEM. A client certificate is
+   * requested but optional.
    */
   clientAuthorityPem: string;
 }
@@ -42,9 +42,12 @@ export interface HttpRequest {
   method: string;
   /** Path and query as sent, percent-encoded. */
   url: string;
-  /** By their names in lower case. The values of a repeated header are joined by a comma; those of impersonation by REPEATED. */
+  /**
+   * The headers, keyed by lower-case name. The values of a repeated header are joined by a comma, and those of an
+   * impersonation header by `REPEATED`.
+   */
   headers: HttpHeaders;
-  /** '1.1' or '2'. */
+  /** The HTTP version: '1.1' or '2'. */
   httpVersion: string;
   remoteAddress: string;
   /** Present when a client certificate was verified against `clientAuthorityPem`. */
@@ -52,30 +55,36 @@ export interface HttpRequest {
   /** Reads the whole body. Faults: HTTP_BODY_TOO_LARGE (413), HTTP_BODY_TIMEOUT (408), HTTP_ABORTED. */
   body(limits: HttpBodyLimits): Promise<Uint8Array>;
   /**
-   * The body in parts, as fast as they are taken, instead of `body`. Absent: the body has been read already. Faults:
-   * HTTP_ABORTED.
+   * Streams the body in chunks at the reader's pace, as an alternative to `body`. Absent if the body has been read
+   * already. Faults: HTTP_ABORTED.
    */
   parts?(): AsyncIterable<Uint8Array>;
 }
 
 export interface HttpResponse {
   /**
-   * Sends the head; call it once, before `write`. An array repeats a header. `compress`: the driver may send the body as gzip
-   * when the client accepts it; `content-length` is then left out.
+   * Sends the status and headers; call it once, before `write`. An array repeats a header. With `compress`, the driver
+   * may gzip the body if the client accepts that, and then omits `content-length`.
    */
   head(status: number, headers: Record<string, string | string[]>, options?: { compress?: boolean }): void;
   /** Returns false when the client is slow: await `drained` before the next call. */
   write(chunk: Uint8Array): boolean;
-  /** Writes pieces that the driver copies together, so that a long answer leaves no garbage. Absent: the caller joins them. */
+  /**
+   * Writes several chunks, which the driver concatenates itself so that a long response creates no garbage. If absent,
+   * the caller joins them.
+   */
   writeAll?(pieces: readonly Uint8Array[]): boolean;
   drained(): Promise<void>;
-  /** Bytes that were accepted and not sent yet. A watch whose client does not read is cut when this grows. */
+  /**
+   * Returns the bytes that were accepted but not sent yet. A watch whose client does not read is closed when this
+   * grows.
+   */
   bufferedBytes(): number;
   end(chunk?: Uint8Array): void;
-  /** Cut the connection (HTTP/2: reset the stream). */
+  /** Closes the connection abruptly (in HTTP/2, resets the stream). */
   abort(reason: string): void;
   readonly closed: boolean;
-  /** Called when the client has gone away or the response has ended. */
+  /** Registers a handler that is called when the client has disconnected or the response has ended. */
   onClose(handle: () => void): void;
 }
 
@@ -84,7 +93,7 @@ export interface HttpUpgrade {
   request: HttpRequest;
   /** Complete a WebSocket handshake (RFC 6455). `protocol` is the chosen subprotocol. */
   acceptWebSocket(protocol: string | undefined): Promise<HttpWebSocket>;
-  /** Answer 101 with these headers and hand over the byte stream (SPDY). */
+  /** Responds with 101 and these headers, and hands over the byte stream (for SPDY). */
   acceptRaw(headers: HttpHeaders): RawStream;
   refuse(status: number, headers: HttpHeaders, body: Uint8Array): void;
 }
@@ -94,7 +103,7 @@ export interface HttpWebSocket {
   bufferedBytes(): number;
   onMessage(handle: (message: Uint8Array, isText: boolean) => void): void;
   onClose(handle: (code: number, reason: string) => void): void;
-  /** Takes no more messages for now: the client is slowed down by its own connection. */
+  /** Stops receiving messages for now, which applies backpressure to the client. */
   pause(): void;
   resume(): void;
   close(code: number, reason: string): void;
@@ -106,33 +115,41 @@ export interface RawStream {
   onData(handle: (chunk: Uint8Array) => void): void;
   onEnd(handle: () => void): void;
   onClose(handle: () => void): void;
-  /** Read no more for now. */
+  /** Stops reading for now. */
   pause(): void;
   resume(): void;
   end(): void;
 }
 
-/** A new connection, of which nothing has been read. Only drivers look into it. */
+/** An opaque handle for a new connection from which nothing has been read. Only drivers inspect it. */
 export type Connection = object;
 
-/** Helper processes that accept a server's connections and forward to it the requests that they do not answer. */
+/**
+ * Helper processes that serve a server's connections, and forward to it the requests that they do not handle
+ * themselves.
+ */
 export interface HttpHelpers {
-  /** Returns whether one of them takes this connection. */
+  /** Offers a connection to the helper processes, and returns true if one accepts it. */
   take(connection: Connection): boolean;
-  /** Where they find this server: a folder that only its owner can open. */
+  /** The folder in which the helper processes find this server. Only its owner can open it. */
   folder: string;
 }
 
 export interface HttpServer {
-  /** The ports really bound, in the order of `listen`. */
+  /** The ports actually bound, in the order of `listen`. */
   readonly ports: number[];
-  /** Serves a connection that another process has accepted. Absent: this driver has no connections that could be given away. */
+  /**
+   * Serves a connection that another process has accepted. Absent if this driver's connections cannot be handed over.
+   */
   take?(connection: Connection): void;
-  /** Uses other certificates from the next connection on. Connections of clients that are no longer trusted are cut; others continue. */
+  /**
+   * Switches to other certificates for new connections. Connections of clients that are no longer trusted are closed;
+   * others continue.
+   */
   renew(identity: HttpServerIdentity): void;
-  /** Cuts the connections of clients with this certificate, with all that runs on them. */
+  /** Closes the connections of clients with this certificate, including all requests on them. */
   cut(fingerprint: string): void;
-  /** Stop accepting, let running requests finish for `graceMs`, then cut them. */
+  /** Stops accepting connections, lets running requests finish for `graceMs`, and then closes them. */
   close(graceMs: number): Promise<void>;
 }
 
@@ -140,11 +157,14 @@ export interface HttpServeOptions extends HttpServerIdentity {
   listen: { host: string; port: number; /** Several processes may share the port. */ shared?: boolean }[];
   handle: (request: HttpRequest, response: HttpResponse) => void;
   upgrade?: (upgrade: HttpUpgrade) => void;
-  /** Absent: this process serves all connections itself. */
+  /** The helper processes. If absent, this process serves all connections itself. */
   helpers?: HttpHelpers | undefined;
 }
 
-/** The way of a helper to the server that has given it connections. Client, certificate and address stay those of the request. */
+/**
+ * Forwards requests from a helper process to the server that gave it their connections. The client's identity,
+ * certificate and address are preserved.
+ */
 export interface Passage {
   request(request: HttpRequest, response: HttpResponse): void;
   upgrade(upgrade: HttpUpgrade): void;
@@ -152,25 +172,28 @@ export interface Passage {
 
 export interface HttpFetchOptions {
   method: string;
-  /** http:// or https:// */
+  /** The http:// or https:// URL to request. */
   url: string;
-  /** An array is sent as repeated headers. */
+  /** The request headers. An array is sent as a repeated header. */
   headers?: Record<string, string | string[]>;
   body?: Uint8Array;
   /**
-   * The only authority that is trusted. Absent: the server's certificate is not verified, as in probes, unless
-   * `systemAuthorities` says so.
+   * The only trusted CA. If absent, the server's certificate is not verified, as in probes, unless `systemAuthorities`
+   * is set.
    */
   authorityPem?: string;
-  /** Trust the authorities of the operating system or of the runtime. */
+  /** If true, the CAs of the operating system or the runtime are trusted. */
   systemAuthorities?: boolean;
   /** The name that the certificate must have, where the URL holds an address. */
   serverName?: string;
   certificatePem?: string;
   privateKeyPem?: string;
-  /** The URL is from a stranger: it must not lead to this machine, by its address or by its name. Faults: HTTP_UNREACHABLE. */
+  /**
+   * True if the URL is untrusted, so that neither its address nor its host name may lead to this machine. Faults:
+   * HTTP_UNREACHABLE.
+   */
   isOutside?: boolean;
-  /** The URL names a node, a Pod or a Service of this cluster: the machine's proxy is not used, whatever the address. */
+  /** True if the URL names a node, Pod or Service of this cluster, so that the machine's HTTP proxy is never used. */
   isInCluster?: boolean;
   timeoutMs: number;
   bodyBytesMax: number;
@@ -183,32 +206,41 @@ export interface HttpFetchResult {
 }
 
 export interface HttpOpenOptions extends Omit<HttpFetchOptions, 'body' | 'bodyBytesMax'> {
-  /** A body that is sent as it comes, in chunks unless there is a header `content-length`. */
+  /** A streamed request body. It is sent with chunked encoding unless there is a `content-length` header. */
   body?: AsyncIterable<Uint8Array>;
 }
 
-/** An answer whose body is read in parts. */
+/** A response whose body is streamed. */
 export interface HttpAnswer {
   status: number;
   headers: HttpHeaders;
-  /** The next part, undefined at the end. A slow reader slows the server down. Faults: HTTP_UNREACHABLE. */
+  /** Reads the next chunk; undefined at the end. A slow reader slows the server down. Faults: HTTP_UNREACHABLE. */
   read(): Promise<Uint8Array | undefined>;
-  /** Cut the connection. Idempotent. */
+  /** Closes the connection. Idempotent. */
   cancel(): void;
   /** The connection after the status 101, which has no body. It speaks another protocol from now on. */
   raw?: RawStream;
 }
 
 export interface Http {
-  /** Faults: HTTP_ADDRESS_IN_USE names the address and what to change. */
+  /** Starts an HTTP server. Faults: HTTP_ADDRESS_IN_USE, which names the address and the remedy. */
   serve(options: HttpServeOptions): Promise<HttpServer>;
-  /** Faults: HTTP_UNREACHABLE, HTTP_TIMEOUT, HTTP_CERTIFICATE, HTTP_BODY_TOO_LARGE. */
+  /**
+   * Sends a request and reads the whole response. Faults: HTTP_UNREACHABLE, HTTP_TIMEOUT, HTTP_CERTIFICATE,
+   * HTTP_BODY_TOO_LARGE.
+   */
   fetch(options: HttpFetchOptions): Promise<HttpFetchResult>;
-  /** Resolves with the head, for which `timeoutMs` counts. Faults: those of `fetch`. */
+  /**
+   * Sends a request, and resolves when the response headers arrive; `timeoutMs` applies only until then. Faults: those
+   * of `fetch`.
+   */
   open(options: HttpOpenOptions): Promise<HttpAnswer>;
 }
 
-/** What the real driver can fail with, as `operation CODE`. test/base/ports/failures.test.ts holds driver and simulator to it. */
+/**
+ * The failures of the real HTTP driver, as `operation CODE`. test/base/ports/failures.test.ts checks the driver and the
+ * simulator against this list.
+ */
 export const HTTP_FAILURES = [
   'serve HTTP_ADDRESS_IN_USE',
   'serve HTTP_ADDRESS_UNAVAILABLE',

@@ -4,7 +4,7 @@ import type { ExpiringProblemKind, Problems } from './problems.ts';
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
 export type LogFields = Record<string, string | number | boolean | undefined>;
 
-/** Writes one line. A failure that can last names its `problem`, so that it is never only in the log. */
+/** Writes one log line. A failure that can persist passes a `problem`, so that it is also reported outside the log. */
 type LogLine = (message: string, fields?: LogFields, problem?: ExpiringProblemKind) => void;
 
 export interface Log {

@@ -1,14 +1,15 @@
 /**
- * External programs that extend a node, each behind a socket of its own: drivers of volumes (CSI) and of devices. They are found
- * as Kubernetes' kubelet finds them, by sockets in the folder `plugins_registry`. Real: drivers/plugins/plugins.ts.
- * Faults of calls: PLUGIN_UNAVAILABLE (no answer within the time), PLUGIN_REFUSED (the plug-in's own words).
+ * The port for external programs that extend a node, each behind its own socket: CSI drivers and device drivers. As
+ * with Kubernetes' kubelet, they are discovered by their sockets in the folder `plugins_registry`. Real:
+ * drivers/plugins/plugins.ts.
+ * Faults of calls: PLUGIN_UNAVAILABLE (no response in time), PLUGIN_REFUSED (with the plug-in's own message).
  */
 
 export interface PluginInfo {
-  /** `CSIPlugin`, `DRAPlugin`, … */
+  /** The plug-in's type, such as `CSIPlugin` or `DRAPlugin`. */
   type: string;
   name: string;
-  /** Path of the socket that it works with. */
+  /** The path of the socket on which the plug-in serves requests. */
   endpoint: string;
   versions: string[];
 }
@@ -19,13 +20,16 @@ export interface Plugins {
    * reappears. A plug-in is refused when `register` throws, and is sent the error.
    */
   watch(handlers: { register: (plugin: PluginInfo) => Promise<void>; gone: (plugin: PluginInfo) => void }): () => void;
-  /** `method`: `csi.v1.Node/NodeStageVolume`. */
+  /** Calls a gRPC method of a plug-in, such as `csi.v1.Node/NodeStageVolume`. */
   call(plugin: PluginInfo, method: string, request: object, timeoutMs: number): Promise<object>;
-  /** A call that continues until it is ended by the returned function, or by the plug-in. Absent: no plug-in is listened to. */
+  /**
+   * Starts a streaming call, which continues until the returned function or the plug-in ends it. Absent if streaming
+   * calls are not supported.
+   */
   follow?(plugin: PluginInfo, method: string, followed: Followed): () => void;
   /**
-   * Serves these methods at a socket of the folder until the returned function is called. Other sockets in its folder are
-   * removed.
+   * Serves these gRPC methods on a socket in the plug-in folder until the returned function is called. Other sockets in
+   * the socket's directory are removed.
    */
   answer?(path: string, answers: PluginAnswers): () => void;
   readonly folder: PluginFolder;
@@ -42,28 +46,31 @@ export type PluginAnswers = Record<string, Record<string, (request: object) => P
 
 /** The folder that a node shares with its plug-ins. Paths here are relative to it. */
 export interface PluginFolder {
-  /** The path on this host of a path in the folder, for mounts of containers. */
+  /** Returns the host path for a path in the folder, for container mounts. */
   hostPath(path: string): string;
-  /** The real path for one that a Pod names: this folder replaces that of a Kubernetes kubelet. */
+  /** Translates a host path that a Pod specifies. This folder takes the place of a Kubernetes kubelet's directory. */
   ownPath(path: string): string;
-  /** The path as this plug-in sees it: a plug-in in a Pod has the folder mounted where a Kubernetes kubelet has its own. */
+  /**
+   * Returns the path as this plug-in sees it. A plug-in in a Pod has the folder mounted at the path of a Kubernetes
+   * kubelet's directory.
+   */
   pathFor(plugin: PluginInfo, path: string): string;
-  /** Make a folder with its parents. */
+  /** Creates a folder with its parents. */
   make(path: string): Promise<void>;
   /** Removes a folder only if it is empty: a volume that is still mounted there is never touched. */
   removeEmpty(path: string): Promise<void>;
-  /** Shows a directory of this host at a path of the folder. Absent: that cannot be done here. */
+  /** Makes a host directory appear at a path in the folder. Absent if this node cannot mount. */
   mount?(hostPath: string, path: string): Promise<void>;
-  /** Takes back what `mount` did. Idempotent. */
+  /** Undoes `mount`. Idempotent. */
   unmount?(path: string): Promise<void>;
   /**
-   * Names the file system that is mounted at a path, so that another one in its place has another name; undefined: none is. Absent: mounts
-   * cannot be seen here.
+   * Returns an identifier of the file system mounted at a path, which changes if another is mounted in its place;
+   * undefined if none is mounted. Absent if this node cannot inspect mounts.
    */
   fileSystemAt?(path: string): string | undefined;
-  /** Gives all files of a folder to a group, unless the folder itself belongs to the group already. */
+  /** Changes the group of all files in a folder, unless the folder itself already has that group. */
   giveToGroup(path: string, gid: number): Promise<void>;
-  /** Saves a small note under a name. Notes outlive the process. */
+  /** Saves a small record under a name. The records survive a restart of the process. */
   save(name: string, note: unknown): Promise<void>;
   forget(name: string): Promise<void>;
   notes(): Promise<unknown[]>;

@@ -1,10 +1,10 @@
 /**
- * Runs code of users apart from the node, so that it can be stopped. Real: `drivers/policies/policies.ts`, a thread for each
- * policy; the simulator uses a module that is at hand.
+ * The port that runs user code separately from the node, so that it can be stopped. Real:
+ * `drivers/policies/policies.ts`, with a thread for each policy; the simulator uses an in-process module.
  */
 
 export interface PolicyEngine {
-  /** Takes and returns plain values. Throws what the policy throws. */
+  /** Handles one request. Requests and responses are plain data. Throws whatever the policy throws. */
   answer(question: unknown): unknown;
 }
 
@@ -16,15 +16,16 @@ export interface EngineModule {
 
 export interface PolicyRun {
   /**
-   * Asks the policy; questions are answered one after another. Rejects when the policy cannot be loaded, throws or is stopped.
+   * Sends a request to the policy; requests are handled one after another. Rejects if the policy cannot be loaded,
+   * throws or is stopped.
    */
   ask(question: unknown): Promise<unknown>;
-  /** Stop the policy, also in the middle of an endless loop. Idempotent. */
+  /** Stops the policy, even in the middle of an endless loop. Idempotent. */
   stop(): void;
 }
 
 export interface Policies {
-  /** A text that changes when the file does. Rejects when there is no such file. */
+  /** Returns a string that changes when the file does. Rejects if the file does not exist. */
   fingerprint(file: string): Promise<string>;
   /** Runs the file's default export in an engine of its own. */
   open(file: string, engine: EngineModule): PolicyRun;

@@ -1,9 +1,9 @@
 /**
- * The ports: every effect a node can have on the world, as interfaces. `drivers/` has the
- * real ones, `sim/` the simulated ones; one contract suite under test/base/ports runs on both.
- * Owns: interfaces, and for each the list of its failures (`DISK_FAILURES` and so on). Imports: std.
- * Read next: clock.ts, disk.ts, transport.ts, http.ts, transport.ts, runtime.ts, volumes.ts,
- * dataplane.ts.
+ * The ports: every effect that a node can have on the world, as interfaces. `drivers/` has the real implementations and
+ * `sim/` the simulated ones; one contract suite under test/base/ports runs on both.
+ * Owns: the interfaces, and for each the list of its failures (`DISK_FAILURES` and so on).
+ * Imports: std.
+ * Read next: clock.ts, disk.ts, transport.ts, http.ts, runtime.ts, volumes.ts, dataplane.ts.
  */
 import type { Acme } from './acme.ts';
 import type { Datagrams } from './datagrams.ts';
@@ -25,7 +25,7 @@ import type { VolumeProcess } from './volume-process.ts';
 import type { Volumes } from './volumes.ts';
 import type { WebKeys } from './web-keys.ts';
 
-/** Everything a node is given; the composition root takes nothing else but its config. */
+/** All ports that a node is given. The composition root takes nothing else except its config. */
 export interface Ports {
   clock: Clock;
   random: Random;
@@ -39,22 +39,22 @@ export interface Ports {
   prober: Prober;
   dataplane: Dataplane;
   log: Log;
-  /** Absent: no plug-ins can register at this node. */
+  /** The plug-in port. If absent, no plug-ins can register at this node. */
   plugins?: Plugins;
-  /** Absent: the logs of containers are found only through the API. */
+  /** Direct access to container logs. If absent, they are available only through the API. */
   containerLogs?: ContainerLogs;
-  /** Absent if the node cannot run companion processes; Ingresses are then not served. */
+  /** The helper process port. If absent, the node cannot run helper processes, and does not serve Ingresses. */
   companions?: Companions;
-  /** Absent if this node carries no replicated volumes. */
+  /** The volume process. If absent, this node stores no replicated volumes. */
   volumeProcess?: VolumeProcess;
-  /** Absent: no certificates are asked for from here. */
+  /** The ACME client. If absent, this node requests no certificates. */
   acme?: Acme;
-  /** Absent: an agent does not take requests to the API here. */
+  /** The TCP relay. If absent, an agent does not accept API requests on this node. */
   relay?: Relay;
   /** Absent: an agent does not take Ingress traffic here. */
   lastingRelay?: LastingRelay;
-  /** Absent: no tokens of OpenID issuers can be verified here. */
+  /** The port for OpenID signing keys. If absent, this node cannot verify tokens of OpenID issuers. */
   webKeys?: WebKeys;
-  /** Absent: policies of users cannot be run here. */
+  /** The runner for user policies. If absent, this node cannot run them. */
   policies?: Policies;
 }

@@ -1,24 +1,36 @@
-/** Failures that last. Each part of a node reports them through its log; the list is in `base/problems.ts`. */
+/**
+ * Persistent failures of a node. Each subsystem reports them through its log; the list is implemented in
+ * `base/problems.ts`.
+ */
 
-/** One way in which a part can fail. The object's identity distinguishes sources, so define it once. */
+/** One way in which a subsystem can fail. Kinds are distinguished by object identity, so define each once. */
 export interface ProblemKind {
-  /** A short, stable name: `service-rules`, `dns`, `telemetry`. */
+  /** The subsystem's short, stable name, such as `service-rules`, `dns` or `telemetry`. */
   part: string;
-  /** What it means for users, as a sentence. */
+  /** The effect on users, as a sentence. */
   effect: string;
-  /** What helps, as a sentence. */
+  /** The remedy, as a sentence. */
   remedy?: string;
-  /** `traffic`: load balancers must avoid this node. `new-pods`: that too, and it must get no new Pods. */
+  /**
+   * What the problem blocks. With `traffic`, load balancers must avoid this node. With `new-pods`, it must also get no
+   * new Pods.
+   */
   blocks?: 'new-pods' | 'traffic';
-  /** It is listed once its failures span this time; 0: from the first failure on. Default: 5 s. */
+  /**
+   * The time that failures must span before the problem is listed; 0 lists it from the first failure. The default is 5
+   * s.
+   */
   afterMs?: number;
-  /** It ends by itself this long after its last failure. Default: only `ended` ends it. */
+  /** The time after the last failure at which the problem expires. By default only `ended` ends it. */
   expiresMs?: number;
-  /** The work needs the cluster. Without a leader its failures are not counted: the missing leader is the problem. */
+  /**
+   * True if the work needs a cluster leader. Without one its failures are not counted, because the missing leader is
+   * the real problem.
+   */
   needsLeader?: true;
 }
 
-/** For failures without a matching success that could end them. */
+/** A kind of problem that expires, for failures that have no matching success to end them. */
 export type ExpiringProblemKind = ProblemKind & { expiresMs: number };
 
 export interface Problem extends Pick<ProblemKind, 'part' | 'effect' | 'remedy' | 'blocks'> {
@@ -29,12 +41,15 @@ export interface Problem extends Pick<ProblemKind, 'part' | 'effect' | 'remedy' 
 }
 
 export interface Problems {
-  /** `key` names the object or address, where one kind can fail for several. */
+  /** Records a failure. `key` names the object or address, if one kind can fail for several. */
   failed(kind: ProblemKind, cause: string, key?: string): void;
-  /** The work succeeded, or is no longer wanted. Without `key`: for all keys. Cheap when nothing has failed. */
+  /**
+   * Ends a problem because the work succeeded or is no longer needed. Without `key` it applies to all keys. It is cheap
+   * when nothing has failed.
+   */
   ended(kind: ProblemKind, key?: string): void;
-  /** Blocking problems first, then the oldest first. */
+  /** Lists the current problems: blocking ones first, then the oldest first. */
   list(): Problem[];
-  /** See `ProblemKind.needsLeader`. */
+  /** Sets whether the cluster lacks a leader; see `ProblemKind.needsLeader`. */
   setLeaderless(isLeaderless: boolean): void;
 }

@@ -1,9 +1,13 @@
-/** Passes TCP connections on, unread: TLS stays between the client and the server behind. Real: drivers/relay.ts. */
+/**
+ * The port that forwards TCP connections without reading them, so that TLS stays end to end between the client and the
+ * backend. Real: drivers/relay.ts.
+ */
 
 export interface Relay {
   /**
-   * Listens at a place of this machine. `targets` gives HOST:PORT of those that answer now, the best first; a connection whose
-   * target is no longer among them is cut, so that its client dials again. Faults: HTTP_ADDRESS_IN_USE, HTTP_ADDRESS_UNAVAILABLE.
+   * Listens on a local address. `targets` returns HOST:PORT of the backends that are currently reachable, best first. A
+   * connection whose backend is no longer listed is closed, so that its client reconnects. Faults: HTTP_ADDRESS_IN_USE,
+   * HTTP_ADDRESS_UNAVAILABLE.
    */
   listen(place: { host: string; port: number }, targets: () => readonly string[]): Promise<RelayListener>;
 }

@@ -1,9 +1,9 @@
 /**
- * Containers, shaped like the CRI (runtime.v1): a Pod sandbox that holds the network, and
- * containers in it. Drivers: docker, containerd, process, sim. Ids are the driver's own. Every object
- * carries the labels it was made with, so that a restarted kubelet adopts by them.
- * Faults: RUNTIME_UNAVAILABLE, RUNTIME_NOT_FOUND, RUNTIME_START_FAILED (bad command),
- * RUNTIME_IMAGE_PULL, RUNTIME_IMAGE_NEVER_PULL, RUNTIME_IMAGE_PRIVATE, RUNTIME_PERMISSION, RUNTIME_UNSUPPORTED.
+ * The port to a container runtime, modelled on the CRI (runtime.v1): a Pod sandbox holds the network namespace, and
+ * containers run inside it. Drivers: docker, containerd, process, sim. Each driver chooses its own ids. Every sandbox
+ * and container keeps the labels it was created with, so that a restarted kubelet can adopt it by its labels.
+ * Faults: RUNTIME_UNAVAILABLE, RUNTIME_NOT_FOUND, RUNTIME_START_FAILED (bad command), RUNTIME_IMAGE_PULL,
+ * RUNTIME_IMAGE_NEVER_PULL, RUNTIME_IMAGE_PRIVATE, RUNTIME_PERMISSION, RUNTIME_UNSUPPORTED.
  */
 export interface RuntimeInfo {
   /** The version for status.nodeInfo.containerRuntimeVersion, e.g. `docker://20.10.24`. */
@@ -22,7 +22,7 @@ export interface RuntimeInfo {
   limits: string[];
 }
 
-/** The engine chooses the parts that are left out. */
+/** An SELinux label. The container engine chooses the fields that are omitted. */
 export type SeLinuxLabel = Partial<Record<'user' | 'role' | 'type' | 'level', string>>;
 
 export interface SandboxSpec {
@@ -36,7 +36,7 @@ export interface SandboxSpec {
   fqdn?: string;
   /** The Pod's address, which the kubelet chooses from the node's podCIDR. Drivers that assign addresses themselves ignore it. */
   podIp?: string;
-  /** The Pod's address of the second family, in addition to `podIp`. */
+  /** The Pod's address in the second IP family (dual stack), in addition to `podIp`. */
   secondIp?: string;
   dns?: DnsSpec;
   hostAliases?: { ip: string; hostnames: string[] }[];
@@ -44,20 +44,21 @@ export interface SandboxSpec {
   hostPid?: boolean;
   hostIpc?: boolean;
   /**
-   * The Pod has a user namespace: its users are not those of the machine. Faults: RUNTIME_UNSUPPORTED where the engine cannot do
-   * that.
+   * Whether the Pod gets its own user namespace, in which its user ids differ from the host's. Faults:
+   * RUNTIME_UNSUPPORTED if the engine has no user namespaces.
    */
   userNamespace?: boolean;
   /** Kernel settings of the Pod's own namespaces. */
   sysctls?: Record<string, string>;
-  /** The handler of a RuntimeClass; absent: the engine's ordinary one. */
+  /** The handler of the Pod's RuntimeClass. If absent, the engine uses its default runtime. */
   runtimeHandler?: string;
   /** The SELinux label of resources that the containers share, such as memory. */
   seLinux?: SeLinuxLabel;
   hostPorts?: HostPort[];
   /**
-   * The Pod consists of one container, apart from ephemeral ones, and needs nothing that outlasts it: a driver may do without the
-   * process that otherwise holds a Pod's namespaces. Then the sandbox has a `netnsPath` only while a container runs.
+   * Whether the Pod has a single container (ephemeral ones aside) and needs nothing that outlives that container. A
+   * driver may then skip the pause process that normally holds the Pod's namespaces, in which case the sandbox has a
+   * `netnsPath` only while a container runs.
    */
   isAlone?: boolean;
   labels: Record<string, string>;
@@ -66,20 +67,23 @@ export interface SandboxSpec {
 export interface DnsServers {
   nameservers: string[];
   searches: string[];
-  /** `ndots:5` and the like. */
+  /** Resolver options, such as `ndots:5`. */
   options: string[];
 }
 
 export interface DnsSpec extends DnsServers {
-  /** The entries of the host's resolv.conf that follow those above. */
+  /**
+   * Selects which entries of the host's resolv.conf are appended after the nameservers, searches and options given
+   * here: all of them, or only the search domains.
+   */
   fromHost?: 'all' | 'searches';
   /** Entries of the Pod's dnsConfig. They come last, and their options win. */
   more?: DnsServers;
 }
 
-/** A port of the host that leads into the Pod. */
+/** A host port that is forwarded to a port of the Pod. */
 export interface HostPort {
-  /** '': every address. */
+  /** The host address to bind; '' means all addresses. */
   hostIp: string;
   hostPort: number;
   containerPort: number;
@@ -96,7 +100,10 @@ export interface SandboxState {
   ip?: string;
   createdAtMs: number;
   labels: Record<string, string>;
-  /** Only in the answer of `runSandbox`: requests that the engine could not fulfil exactly, in sentences for an Event. */
+  /**
+   * Warnings about settings that the engine could not apply exactly, as messages for an Event. Set only in the result
+   * of `runSandbox`.
+   */
   notes?: string[];
 }
 
@@ -104,28 +111,37 @@ export interface ContainerMount {
   /** The volume's name in the Pod. */
   volume: string;
   hostPath: string;
-  /** A path below `hostPath`, which is made if it is missing. Links are followed, but never out of `hostPath`. */
+  /**
+   * A path below `hostPath`, which is created if it is missing. Symbolic links are followed, but never out of
+   * `hostPath`.
+   */
   subPath?: string;
   containerPath: string;
   readOnly: boolean;
   /** The volume comes from `writeVolume`: its files are replaced while the container runs. */
   isWritten?: boolean;
-  /** Mounts below this read-only one are read-only, too. `Enabled`: the container is refused if the engine cannot do that. */
+  /**
+   * Makes the mounts below this read-only mount read-only too. With `Enabled`, the container is rejected if the engine
+   * cannot do that.
+   */
   recursiveReadOnly?: 'IfPossible' | 'Enabled';
-  /** Which side sees the mounts that the other one makes later. */
+  /** Mount propagation: whether later mounts are visible only from host to container, or in both directions. */
   propagation?: 'HostToContainer' | 'Bidirectional';
 }
 
-/** The confinement of a container by the kernel; absent: the engine's own. */
+/** A seccomp or AppArmor profile for a container. Without one, the engine applies its default. */
 export type SecurityProfile = { type: 'RuntimeDefault' | 'Unconfined' } | { type: 'Localhost'; profile: string };
 
 export interface ContainerSpec {
   name: string;
   attempt: number;
   image: string;
-  /** The name under which the engine holds that image, if it is another. The container's state has `image`. */
+  /**
+   * The name under which the engine stores the image, if it differs from `image`. The container's state still reports
+   * `image`.
+   */
   engineImage?: string;
-  /** Entrypoint; absent: the image's own. */
+  /** The entrypoint. If absent, the image's entrypoint is used. */
   command?: string[];
   args?: string[];
   workingDir?: string;
@@ -134,29 +150,32 @@ export interface ContainerSpec {
   resources: ContainerResources;
   /** Devices by their names in the Container Device Interface: `vendor.com/class=name`. */
   cdiDevices?: string[];
-  /** Devices of the machine; `permissions` are some of the letters `rwm`. */
+  /** Host devices to expose in the container; `permissions` is a subset of the letters `rwm`. */
   devices?: { hostPath: string; containerPath: string; permissions: string }[];
-  /** Annotations for the program that runs containers below the engine; an engine that does not pass them on ignores them. */
+  /** Annotations for the low-level runtime that the engine calls. An engine that cannot pass them on ignores them. */
   annotations?: Record<string, string>;
-  /** The user of the container's programs; `name` is one that the image knows. */
+  /** The user that the container's processes run as; `name` must be a user defined in the image. */
   user?: { uid?: number; name?: string; gid?: number };
   /** Groups in addition to those that the image gives its user. */
   supplementalGroups?: number[];
   readOnlyRootFilesystem?: boolean;
-  /** Names in capitals without `CAP_`, or `ALL`. No name is in both lists. */
+  /** Linux capabilities to add and drop, in upper case without `CAP_`, or `ALL`. No name is in both lists. */
   capabilities?: { add: string[]; drop: string[] };
   privileged?: boolean;
-  /** No program of the container gets more rights than it was started with. */
+  /** Prevents the container's processes from gaining more privileges than they started with. */
   noNewPrivileges?: boolean;
   seccomp?: SecurityProfile;
   appArmor?: SecurityProfile;
   /** The SELinux label. An engine without SELinux ignores it. */
   seLinux?: SeLinuxLabel;
-  /** The most processes and threads at a time; absent: no limit. */
+  /** The maximum number of processes and threads in the container. If absent, there is no limit. */
   processesMax?: number;
   /** The container sees all of /proc, also the parts that the engine normally hides. */
   unmaskedProc?: boolean;
-  /** The kernel ends processes with a higher value first when the machine is out of memory: 1000 before -997. */
+  /**
+   * The OOM score adjustment. When the host is out of memory, the kernel kills processes with a higher value first:
+   * 1000 before -997.
+   */
   oomScoreAdj?: number;
   /** Replaces the stop signal that the image names. */
   stopSignal?: string;
@@ -165,11 +184,11 @@ export interface ContainerSpec {
    * empty.
    */
   terminationMessage?: { path: string; orLogs: boolean };
-  /** An ephemeral container shares the processes of this running container. */
+  /** For an ephemeral container: the running container whose process namespace it shares. */
   targetContainerId?: string;
   tty: boolean;
   stdin: boolean;
-  /** The container's input ends with that of the first client that attaches. */
+  /** Closes the container's stdin when the first attached client closes its own. */
   stdinOnce?: boolean;
   labels: Record<string, string>;
 }
@@ -195,15 +214,15 @@ export interface ContainerState {
   finishedAtMs?: number;
   exitCode?: number;
   signal?: number;
-  /** The reason of the end in Kubernetes' words: Completed, Error, OOMKilled, StartError, ContainerCannotRun. */
+  /** The termination reason as Kubernetes reports it: Completed, Error, OOMKilled, StartError or ContainerCannotRun. */
   reason?: string;
   /** The termination message, or the error that kept the container from starting. */
   message?: string;
-  /** The signal that asks the container to end; absent: SIGTERM. */
+  /** The signal that stops the container. The default is SIGTERM. */
   stopSignal?: string;
   /**
-   * The file of this machine to which the engine writes the container's log; absent if there is none, or it is not known at the
-   * moment.
+   * The host path of the file to which the engine writes the container's log. Absent if there is no such file or its
+   * path is currently unknown.
    */
   logPath?: string;
   labels: Record<string, string>;
@@ -212,23 +231,26 @@ export interface ContainerState {
 /** The resources that a running container has used. */
 export interface ContainerUsage {
   containerId: string;
-  /** Processor time of all its processes since it started. */
+  /** The CPU time that all processes of the container have used since it started. */
   cpuMicros: number;
   /** Memory in use now, without pages that the kernel can reclaim at once. */
   memoryBytes: number;
-  /** The memory with reclaimable pages, and its parts. */
+  /** Total memory usage including reclaimable pages, with its breakdown. */
   memory?: { usageBytes: number; rssBytes: number; cacheBytes: number; swapBytes?: number };
-  /** Bytes since the container started. */
+  /** Bytes read from and written to disk since the container started. */
   disk?: { readBytes: number; writtenBytes: number };
   /** Bytes read and written by device, with the number of operations. */
   devices?: DeviceTraffic[];
   processes?: number;
-  /** The periods of a limit of processor time since the container's start, and those in which the container had to wait. */
+  /**
+   * CPU throttling since the container started: the number of CPU quota periods, the number in which it was throttled,
+   * and the time it waited.
+   */
   throttled?: { periods: number; waits: number; waitMicros: number };
 }
 
 export interface DeviceTraffic {
-  /** `/dev/sda` */
+  /** The device path, such as `/dev/sda`. */
   device: string;
   readBytes: number;
   writtenBytes: number;
@@ -243,7 +265,7 @@ interface Passed {
   dropped: number;
 }
 
-/** Packets of one network interface since it was made. */
+/** The traffic counters of one network interface since it was created. */
 export interface InterfaceTraffic {
   name: string;
   received: Passed;
@@ -263,11 +285,11 @@ export interface LogOptions {
   tailLines?: number;
   limitBytes?: number;
   sinceMs?: number;
-  /** The only stream that is read; absent: both. */
+  /** Reads only this stream. If absent, both streams are read. */
   stream?: 'stdout' | 'stderr';
 }
 
-/** A source of bytes with back-pressure: it waits for each call of the handler. */
+/** A stream of output bytes with backpressure: the next chunk is delivered only after the handler has finished. */
 export interface OutputStream {
   /** Resolves when the stream has ended. */
   pump(handle: (chunk: Uint8Array, stream: 'stdout' | 'stderr') => void | Promise<void>): Promise<void>;
@@ -277,41 +299,53 @@ export interface OutputStream {
 /** A TCP connection into a Pod. */
 export interface DialedConnection {
   output: OutputStream;
-  /** Resolves when the connection takes more. A connection that is gone takes everything. */
+  /** Resolves when the connection can accept more data. Writes to a closed connection are discarded. */
   write(chunk: Uint8Array): Promise<void>;
-  /** Ends this direction. The other side may still send. */
+  /** Closes the sending direction. The peer may still send data. */
   end(): void;
 }
 
 export interface ExecSession {
   output: OutputStream;
-  /** Resolves when the process's input takes more. An input that is gone takes everything. */
+  /** Resolves when the process's stdin can accept more data. Writes to a closed stdin are discarded. */
   write(chunk: Uint8Array): Promise<void>;
   closeStdin(): void;
   resize(columns: number, rows: number): void;
-  /** End the session, and the process where the engine leaves it running. */
+  /** Ends the session, and also kills the process if the engine would leave it running. */
   cancel(): void;
   /** End the session, and leave the process running. Absent if the process cannot outlive its session. */
   detach?(): void;
   exited: Promise<{
     exitCode: number;
-    /** The command never ran, and the output has the engine's reason. Other engines reject with RUNTIME_START_FAILED. */
+    /**
+     * True if the command never ran; the output then contains the engine's error. Other engines reject with
+     * RUNTIME_START_FAILED instead.
+     */
     isStartFailure?: boolean;
-    /** Set by an engine that enforces `timeoutMs` itself, and ignores `cancel`. */
+    /** True if the command timed out. Set only by an engine that enforces `timeoutMs` itself and ignores `cancel`. */
     isLate?: boolean;
   }>;
 }
 
-/** A login for a registry: the host (and path) that it is for, as in a Docker configuration. */
+/**
+ * Credentials for an image registry. `registry` is the host (and optional path) they apply to, as in a Docker
+ * configuration file.
+ */
 export interface RegistryCredentials {
   registry: string;
   username: string;
   password: string;
-  /** The holder whose Pods may use images that were pulled with the login; absent if it is the node's own, and all Pods may. */
+  /**
+   * The Secret or ServiceAccount that supplied the credentials; its Pods may use the images pulled with them. Absent
+   * for the node's own credentials, whose images all Pods may use.
+   */
   holder?: CredentialHolder;
 }
 
-/** The present images for which a Pod needs a valid login. The names of the policies are those of Kubernetes' kubelet. */
+/**
+ * Selects the locally present images for which a Pod must still have valid registry credentials. The policy names are
+ * those of the Kubernetes kubelet.
+ */
 export interface ImageVerification {
   policy: 'NeverVerify' | 'NeverVerifyPreloadedImages' | 'NeverVerifyAllowlistedImages' | 'AlwaysVerify';
   /** The repositories, or `registry.example.com/team/*`, whose images need no login with NeverVerifyAllowlistedImages. */
@@ -329,7 +363,7 @@ export interface EnsuredImage {
   imageId: string;
   pulled: boolean;
   bytes: number;
-  /** The user of the image's programs: a name or a number, with or without a group; '' is root. */
+  /** The user that the image runs as: a name or a number, optionally with a group; '' means root. */
   user: string;
 }
 
@@ -337,11 +371,14 @@ export interface ListedImage {
   id: string;
   names: string[];
   bytes: number;
-  /** The names by digest under which it was pulled: `app@sha256:…`. */
+  /** The digest references under which the image was pulled, such as `app@sha256:…`. */
   digests?: string[];
 }
 
-/** An image in an archive. Its `digest`, that of its configuration, covers all its layers and is the same on every engine. */
+/**
+ * An image in an archive. `digest` is the digest of the image configuration, which covers all layers and is the same on
+ * every engine.
+ */
 export interface ArchivedImage {
   digest: string;
   names: string[];
@@ -349,19 +386,28 @@ export interface ArchivedImage {
   architecture?: string;
 }
 
-/** Gets the images of an archive, and returns those to load with their new names. If it throws, the engine stores none. */
+/**
+ * A callback that receives the images found in an archive and returns the ones to load, with their new names. If it
+ * throws, the engine stores no image.
+ */
 export type ChooseImages = (found: ArchivedImage[]) => Promise<ArchivedImage[]>;
 
-/** A node's note that it has installed one of the cluster's loaded images. */
+/** A node's record that it has installed one of the images that were loaded into the cluster. */
 export interface ImageReceipt {
-  /** Tells the loads of one name apart. It is only compared, never waited for. */
+  /**
+   * The load time, which distinguishes repeated loads of the same image name. It is only compared, never used as a
+   * deadline.
+   */
   loadedAt: string;
   digest: string;
   /** The engine's id of the image; most engines use the digest. */
   imageId: string;
 }
 
-/** The receipts by the engine's name of the image. They outlive the process, and `removeUnusedImage` spares their images. */
+/**
+ * A node's image receipts, keyed by the engine's name for the image. They persist across restarts, and
+ * `removeUnusedImage` does not remove their images.
+ */
 export interface ImageReceipts {
   readonly all: ReadonlyMap<string, ImageReceipt>;
   set(name: string, receipt: ImageReceipt | undefined): void;
@@ -375,7 +421,10 @@ export interface Runtime {
   /** Kills all processes of the sandbox and stops it. Idempotent. */
   stopSandbox(id: string): Promise<void>;
   removeSandbox(id: string): Promise<void>;
-  /** `notes` are requests that the engine cannot fulfil exactly, in sentences for an Event. */
+  /**
+   * Creates a container in a sandbox. `notes` are warnings about settings that the engine cannot apply exactly, as
+   * messages for an Event.
+   */
   createContainer(sandboxId: string, spec: ContainerSpec): Promise<{ id: string; notes?: string[] }>;
   /**
    * `connect` is called when the container has a network of its own that is not connected yet; the container's program runs once it
@@ -387,74 +436,91 @@ export interface Runtime {
   /** Signal name such as SIGTERM. Idempotent on an exited container. */
   signalContainer(id: string, signal: string): Promise<void>;
   removeContainer(id: string): Promise<void>;
-  /** All sandboxes that the engine has of this cluster and node. */
+  /** Lists all sandboxes in the engine that belong to this cluster and node. */
   listSandboxes(): Promise<SandboxState[]>;
   listContainers(): Promise<ContainerState[]>;
   inspectContainer(id: string): Promise<ContainerState>;
   /** The usage of running containers; a container that cannot be measured (any more) is left out. */
   usage(containerIds: string[]): Promise<ContainerUsage[]>;
   /**
-   * Traffic of the network in which this process of a container runs, or of the host's; undefined: the process has no network.
-   * Absent: not counted.
+   * Returns the traffic counters of the network namespace that the given container process runs in, or the host's for
+   * 'self'. Returns undefined if the process has no network. A driver that does not count traffic omits this method.
    */
   traffic?(pid: number | 'self'): Promise<InterfaceTraffic[] | undefined>;
   /** Events are hints and may be lost, so the kubelet also lists. Returns the function that ends the subscription. */
   onEvent(handle: (event: RuntimeEvent) => void): () => void;
   logs(containerId: string, options: LogOptions): Promise<OutputStream>;
-  /** `timeoutMs`: the caller will cancel the session after this time, and needs the output only at the end. */
+  /**
+   * Runs a command in a container. If `timeoutMs` is set, the caller will cancel the session after that time and needs
+   * the output only at the end.
+   */
   exec(
     containerId: string,
     options: { command: string[]; tty: boolean; stdin: boolean; timeoutMs?: number },
   ): Promise<ExecSession>;
   attach(containerId: string, options: { tty: boolean; stdin: boolean }): Promise<ExecSession>;
   /**
-   * Connect to a TCP port inside the sandbox, for port-forward and proxies. With `tls` the connection carries what is
-   * inside a TLS session; the server's certificate is not verified, as Kubernetes' proxy to Pods does not.
+   * Connects to a TCP port inside the sandbox, for port-forward and proxies. With `tls`, the driver opens a TLS session
+   * and the connection carries the plaintext. As in the Kubernetes Pod proxy, the server's certificate is not verified.
    */
   dial(sandboxId: string, port: number, options?: { tls: boolean }): Promise<DialedConnection>;
   /**
-   * Makes sure that the image is present and that the Pod may use it: with a login that the registry has accepted for it, or with
-   * any if it needed none. For other Pods the registry is asked; with the policy `Never` they are refused
-   * (RUNTIME_IMAGE_PRIVATE).
+   * Makes sure that the image is present and that the Pod may use it. A Pod may use an image that needed no
+   * credentials, or one for which the registry has already accepted the Pod's credentials. Other Pods are checked
+   * against the registry, or rejected with RUNTIME_IMAGE_PRIVATE if the pull policy is `Never`.
    */
   ensureImage(
     image: string,
     policy: 'Always' | 'IfNotPresent' | 'Never',
-    /** The logins are tried in turn, and at last the image is pulled without one. */
+    /** Registry credentials, tried in order. If none works, the image is pulled anonymously. */
     credentials?: RegistryCredentials[],
   ): Promise<EnsuredImage>;
   listImages(): Promise<ListedImage[]>;
-  /** Write an image as an archive that `loadImages` takes, on this node or another. Faults: RUNTIME_NOT_FOUND. */
+  /** Exports an image as an archive that `loadImages` accepts on any node. Faults: RUNTIME_NOT_FOUND. */
   saveImage(image: string): Promise<OutputStream>;
   /**
-   * Loads an archive of images, and returns their names. All Pods may use them, or with `granted` those with this login for that
-   * image. With `choose` it may be an OCI archive or compressed, and its images count as pulled. Faults: RUNTIME_IMAGE_LOAD.
+   * Loads an archive of images and returns their names. All Pods may use the images; with `granted`, only Pods that
+   * have the given credentials for that image may. With `choose`, the archive may be in OCI format or compressed, and
+   * its images count as pulled. Faults: RUNTIME_IMAGE_LOAD.
    */
   loadImages(
     archive: AsyncIterable<Uint8Array>,
     granted?: { image: string; login: RegistryCredentials },
     choose?: ChooseImages,
   ): Promise<string[]>;
-  /** Removes a name, and the image with its last one. Absent: there are no images. Faults: RUNTIME_REFUSED if a container uses it. */
+  /**
+   * Removes an image name, and the image itself if that was its last name. Drivers without images omit this method.
+   * Faults: RUNTIME_REFUSED if a container uses the image.
+   */
   removeImage?(name: string): Promise<void>;
-  /** Absent: there are no images. */
+  /** The receipts of loaded images. Absent in drivers that have no images. */
   readonly imageReceipts?: ImageReceipts;
   /**
    * Remove the least recently used image among those that this node has pulled and that no container uses. Returns its name;
    * undefined if there is none.
    */
   removeUnusedImage(): Promise<string | undefined>;
-  /** The directory of this machine in which the engine keeps images and containers. Absent or undefined: unknown. */
+  /**
+   * Returns the host directory in which the engine stores images and containers. If the method is absent or returns
+   * undefined, the directory is unknown.
+   */
   imageDirectory?(): Promise<string | undefined>;
-  /** Bytes that a container has written outside of its volumes, with its log. Absent: not counted. */
+  /**
+   * Returns the bytes that a container has written outside its volumes, including its log. Drivers that cannot measure
+   * this omit the method.
+   */
   diskBytes?(containerId: string): Promise<number>;
-  /** The parts of `diskBytes`; `writtenBytes` is absent where a container has no files of its own. Absent: not counted. */
+  /**
+   * Returns `diskBytes` split into written files and log. `writtenBytes` is absent if a container has no files of its
+   * own. Drivers that cannot measure this omit the method.
+   */
   diskParts?(containerId: string): Promise<{ writtenBytes?: number; logBytes: number }>;
 }
 
 /**
- * The folders that log collectors read on a machine: `/var/log/pods` and `/var/log/containers`. Each node has folders of
- * its own, which its Pods find at these paths. Real: drivers/container-logs.ts.
+ * A container log that is published in the directories that log collectors read: `/var/log/pods` and
+ * `/var/log/containers`. Each node has its own directories, which its Pods see at these paths. Real driver:
+ * drivers/container-logs.ts.
  */
 export interface ContainerLog {
   id: string;
@@ -463,22 +529,25 @@ export interface ContainerLog {
   podUid: string;
   container: string;
   attempt: number;
-  /** The file that the engine writes, as this machine knows it; absent: not known at the moment. */
+  /** The host path of the log file that the engine writes. Absent if the path is currently unknown. */
   path?: string;
 }
 
 export interface ContainerLogs {
-  /** A path of the host that a Pod names; undefined if it is none of these folders. */
+  /**
+   * Maps a host path named by a Pod to this node's own log directory. Returns undefined if the path is not in one of
+   * the log directories.
+   */
   ownPath(path: string): string | undefined;
-  /** Shows the logs of these containers in the folders, and no others. */
+  /** Publishes exactly these containers' logs in the log directories. */
   show(logs: readonly ContainerLog[]): void;
-  /** Stops keeping the folders up to date. Their content stays, since the containers run on. */
+  /** Stops updating the log directories. Their content remains, because the containers keep running. */
   stop(): void;
 }
 
 /**
- * What the real drivers can fail with, as `operation CODE`. test/base/ports/failures.test.ts holds drivers and simulator to it.
- * The ports Volumes and Prober share these codes.
+ * The errors that the real drivers can produce, as `operation CODE`. test/base/ports/failures.test.ts checks the
+ * drivers and the simulator against this list. The Volumes and Prober ports share these codes.
  */
 export const RUNTIME_FAILURES = [
   'ping RUNTIME_UNAVAILABLE',

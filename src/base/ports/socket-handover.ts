@@ -1,4 +1,7 @@
-/** Listening sockets go from one process to its successor without closing. The two meet at a path in the data directory. */
+/**
+ * The port for passing listening sockets from a process to its successor without closing them. The two processes
+ * connect through a socket path in the data directory.
+ */
 
 /** The folder of the Ingress proxy in the data directory, and the socket in it at which a proxy hands its ports to the next one. */
 export const PROXY_FOLDER = 'ingress';
@@ -8,15 +11,15 @@ export const HANDOVER_SOCKET = 'handover.sock';
 export const socketName = (host: string, port: number): string => `${host}:${port}`;
 
 export interface SocketOffer {
-  /** False once it was taken or closed, or its file was removed. */
+  /** Returns false once the offer has been accepted or closed, or its socket file has been removed. */
   isOpen(): boolean;
   close(): void;
 }
 
 export interface SocketHandover<Listener> {
   /**
-   * Waits for one successor. `sockets` names them, without spaces. `taken` is called when they were sent, and must close them in this
-   * process before it returns.
+   * Waits for one successor to connect. `sockets` returns the listening sockets by name; names contain no spaces.
+   * `taken` is called after the sockets have been sent, and must close them in this process before it returns.
    */
   offer(path: string, to: { sockets: () => ReadonlyMap<string, Listener>; taken: () => void }): Promise<SocketOffer>;
   /** The descriptors of the predecessor's sockets, by name; none if there is no predecessor. The caller closes those it does not use. */

@@ -1,12 +1,12 @@
 /**
- * Mutually authenticated message links between nodes. A frame is delivered whole, in
- * order, at most once, or the link closes. Real: ws over TLS; simulated: sim/transport.ts.
+ * The port for mutually authenticated message links between nodes. Each frame is delivered intact, in order and at most
+ * once, or else the link closes. Real driver: WebSocket over TLS; simulated: sim/transport.ts.
  */
 
 export interface LinkIdentity {
   certificatePem: string;
   privateKeyPem: string;
-  /** The only authorities whose certificates are accepted: one after the other in PEM. */
+  /** The concatenated PEM certificates of the only certificate authorities that are trusted. */
   authorityPem: string;
 }
 
@@ -16,7 +16,7 @@ export interface LinkPeer {
   organizations: string[];
   /** Lower-case hex SHA-256 of the certificate's DER form. */
   fingerprint?: string;
-  /** host:port as seen from here. */
+  /** The peer's host:port as seen by this node. */
   address: string;
 }
 
@@ -29,9 +29,12 @@ export interface Link {
   send(frame: Uint8Array): void;
   /** Bytes queued here and not yet handed to the kernel; for back-pressure. */
   bufferedBytes(): number;
-  /** The bytes are valid only during the call unless copied. There is one handler; frames wait until it is set. */
+  /**
+   * Sets the single frame handler; frames are queued until it is set. A frame's bytes are valid only during the call,
+   * so the handler must copy what it keeps.
+   */
   onFrame(handle: (frame: Uint8Array) => void): void;
-  /** Called once; `reason` is human-readable. */
+  /** Sets the handler that is called once when the link closes; `reason` is human-readable. */
   onClose(handle: (reason: string) => void): void;
   /** Called each time the buffer has drained after `bufferedBytes` exceeded 1 MiB. */
   onDrain(handle: () => void): void;
@@ -40,7 +43,7 @@ export interface Link {
 
 export interface LinkListener {
   readonly port: number;
-  /** Shows and checks other certificates from the next link on; open links continue. */
+  /** Replaces the certificates that are presented and trusted on new links. Open links are not affected. */
   renew(identity: LinkIdentity): void;
   close(): Promise<void>;
 }
@@ -48,17 +51,23 @@ export interface LinkListener {
 /** `peer`: small messages; `bulk`: streams (snapshots, logs, exec). */
 export type LinkKind = 'peer' | 'bulk';
 
-/** Links of others at the same port: they ask for a server by a name of its own (SNI), which has other certificates. */
+/**
+ * Additional servers that share the listener's port. A client selects one by its TLS server name (SNI), and each has
+ * its own certificates.
+ */
 export interface Guests {
-  /** All names of such servers end with this. */
+  /** The suffix that the names of all guest servers end with. */
   readonly suffix: string;
-  /** The identity of that server, and the authority of its clients. Undefined if there is no such server, and the link is refused. */
+  /**
+   * Returns the certificate of the named guest server and the CA of its clients. If it returns undefined, there is no
+   * such server and the link is rejected.
+   */
   identityFor(serverName: string): Promise<LinkIdentity | undefined>;
   accept(link: Link, kind: LinkKind, serverName: string): void;
 }
 
 export interface Transport {
-  /** Faults: NETWORK_ADDRESS_IN_USE and NETWORK_LISTEN name the address. */
+  /** Listens for links. Faults: NETWORK_ADDRESS_IN_USE and NETWORK_LISTEN, whose messages include the address. */
   listen(options: {
     host: string;
     port: number;
@@ -67,21 +76,24 @@ export interface Transport {
     accept: (link: Link, kind: LinkKind) => void;
     guests?: Guests | undefined;
   }): Promise<LinkListener>;
-  /** Faults: NETWORK_UNREACHABLE, NETWORK_TIMEOUT, NETWORK_CERTIFICATE. */
+  /** Opens a link to another node. Faults: NETWORK_UNREACHABLE, NETWORK_TIMEOUT, NETWORK_CERTIFICATE. */
   connect(options: {
     address: string;
     kind: LinkKind;
     identity: LinkIdentity;
     /** Refuse a server whose certificate carries another common name. */
     expectedCommonName?: string;
-    /** Asks for the guests' server of this name. */
+    /** The TLS server name (SNI) of the guest server to connect to. */
     serverName?: string;
     frameBytesMax: number;
     timeoutMs: number;
   }): Promise<Link>;
 }
 
-/** What the real driver can fail with, as `operation CODE`. test/base/ports/failures.test.ts holds driver and simulator to it. */
+/**
+ * The errors that the real driver can produce, as `operation CODE`. test/base/ports/failures.test.ts checks the driver
+ * and the simulator against this list.
+ */
 export const TRANSPORT_FAILURES = [
   'listen NETWORK_ADDRESS_IN_USE',
   'listen NETWORK_LISTEN',

@@ -1,11 +1,11 @@
 /**
- * The files of the volume process. Real: `drivers/volume-disk.ts`; simulated: `lab/sim/volumes/process/disk.ts`.
- * It differs from the `Disk` port in what the path of each request needs: callbacks and blocking calls instead of promises, buffers of the
- * caller, and sparse files. Paths are absolute.
+ * The file system port of the volume process. Real driver: `drivers/volume-disk.ts`; simulated:
+ * `lab/sim/volumes/process/disk.ts`. Unlike the `Disk` port, it offers what the I/O path of a volume needs: callbacks
+ * and blocking calls instead of promises, caller-supplied buffers, and sparse files. Paths are absolute.
  *
- * What a power cut may do: bytes that no completed sync covers may be lost, in any combination of 4 KiB pages. A change of a name is durable
- * only after `syncFolder` of its folder. A killed process loses nothing.
- * Errors carry the system's name for them in `code`.
+ * After a power failure, any bytes not covered by a completed sync may be lost, in any combination of 4 KiB pages. A
+ * change to a directory entry is durable only after `syncFolder` on its directory. Killing the process loses nothing.
+ * Errors carry the system error name, such as ENOENT, in `code`.
  */
 
 export interface SystemError extends Error {
@@ -14,12 +14,15 @@ export interface SystemError extends Error {
 
 export interface FileFacts {
   bytes: number;
-  /** Holes take no space. */
+  /** The disk space that the file occupies, not counting holes. */
   usedBytes: number;
   modifiedMs: number;
-  /** Equal for two names, or a name and an open file, if they are the same file. */
+  /** A file identifier that is equal for two paths, or a path and an open file, if they refer to the same file. */
   identity: string;
-  /** Stays through renames and reboots. A copy of the file has another one, even under the same name. */
+  /**
+   * A file identifier that survives renames and reboots. A copy of the file gets a different one, even under the same
+   * name.
+   */
   lastingIdentity: string;
 }
 
@@ -28,13 +31,13 @@ export interface OpenFile {
   /** `count` is smaller than the buffer at the end of the file. */
   read(into: Uint8Array, at: number, done: (error: SystemError | null, count: number) => void): void;
   readSync(into: Uint8Array, at: number): number;
-  /** `count` may be smaller than the data. The next attempt then says why. */
+  /** Writes at an offset. `count` may be less than the data length; the next write then fails with the cause. */
   write(data: Uint8Array, at: number, done: (error: SystemError | null, count: number) => void): void;
   writeSync(data: Uint8Array, at: number): number;
   /** Makes all finished writes durable. After a failure they may be lost, even if the next sync succeeds. */
   sync(done: (error: SystemError | null) => void): void;
   syncSync(): void;
-  /** Turns a range into zeros that take no space. False where the file system cannot. */
+  /** Deallocates a byte range so that it reads as zeros. Returns false if the file system does not support this. */
   punchHole(at: number, length: number): boolean;
   stat(): Promise<FileFacts>;
   close(): Promise<void>;
@@ -47,26 +50,29 @@ export interface OpenFile {
 export type OpenMode = 'existing' | 'new' | 'any' | 'durable';
 
 export interface VolumeDisk {
-  /** Changes when the machine boots, after which unsynced data may be gone. */
+  /** Returns an id that changes at every boot of the machine. After a reboot, unsynced data may be lost. */
   bootId(): string;
   open(path: string, mode: OpenMode): Promise<OpenFile>;
   exists(path: string): boolean;
   stat(path: string): Promise<FileFacts>;
-  /** The size of the file system that has this path, and what is free of it. */
+  /** Returns the total and free bytes of the file system that contains the path. */
   space(path: string): Promise<{ freeBytes: number; totalBytes: number }>;
   /** The names in a folder, sorted. */
   list(folder: string): Promise<string[]>;
   readFile(path: string): Promise<Buffer>;
-  /** Creates or replaces the content. With `flush` the content is durable afterwards, but not yet a new name. */
+  /**
+   * Creates a file or replaces its content. With `flush` the content is durable afterwards, but the directory entry of
+   * a new file is not.
+   */
   writeFile(path: string, content: Uint8Array | string, options?: { flush: boolean }): Promise<void>;
   truncate(path: string, bytes: number): Promise<void>;
   setModified(path: string, ms: number): Promise<void>;
-  /** Creates missing parents too. Nothing happens if it exists. */
+  /** Creates a directory and any missing parents. Does nothing if it exists. */
   makeFolder(path: string): Promise<void>;
   syncFolder(path: string): Promise<void>;
-  /** Replaces a file or an empty folder. */
+  /** Renames a file or directory, replacing a file or an empty directory at `to`. */
   rename(from: string, to: string): Promise<void>;
-  /** Gives a file a second name. */
+  /** Creates a hard link. */
   link(from: string, to: string): Promise<void>;
   /** Removes a file, or a folder with its content. Nothing happens if it is missing. */
   remove(path: string): Promise<void>;
@@ -74,8 +80,9 @@ export interface VolumeDisk {
 }
 
 /**
- * What the real driver fails with, as `operation CODE`. The blocking calls fail as the others do. Besides, every call with a path can fail
- * with EIO, and every call that creates a name with ENOSPC.
+ * The errors that the real driver can produce, as `operation CODE`. Blocking calls fail like their asynchronous
+ * versions. In addition, every call with a path can fail with EIO, and every call that creates a directory entry can
+ * fail with ENOSPC.
  */
 export const VOLUME_DISK_FAILURES = [
   'open ENOENT',

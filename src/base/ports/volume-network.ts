@@ -1,19 +1,20 @@
 /**
- * The sockets of the volume process: to its node, and to the processes of other nodes. Real: `drivers/volume-network.ts`; simulated:
- * `lab/sim/volumes/process/network.ts`.
+ * The network port of the volume process: its connections to its own node and to the volume processes of other nodes.
+ * Real driver: `drivers/volume-network.ts`; simulated: `lab/sim/volumes/process/network.ts`.
  *
- * A connection delivers bytes in order, in chunks of any size, or it ends. It may also fall silent without ending.
+ * A connection delivers bytes in order, in chunks of any size, until it closes. It may also stop delivering without
+ * closing.
  */
 import type { Piece } from './volume-process.ts';
 
-/** PEM. */
+/** The CA certificate, certificate and private key of a volume process, in PEM format. */
 export interface Certificates {
   ca: string;
   cert: string;
   key: string;
 }
 
-/** Answers one request about the content of volumes: takes and yields pieces, and returns the result. */
+/** Handles one request for volume content: it consumes and yields extents of data, and returns the result. */
 export type Answerer = (
   asked: object,
   given: AsyncGenerator<Piece, unknown, void>,
@@ -21,9 +22,9 @@ export type Answerer = (
 
 export interface Connection {
   readonly isClosed: boolean;
-  /** The parts must not change afterwards. Does nothing on a closed connection. */
+  /** Sends the buffers, which the caller must not modify afterwards. Does nothing on a closed connection. */
   write(parts: readonly Uint8Array[]): void;
-  /** Drops what is not sent yet. `onClose` follows in a later turn. */
+  /** Closes the connection and discards unsent data. `onClose` is called in a later event-loop turn. */
   close(): void;
   onData(take: (chunk: Buffer) => void): void;
   onClose(handle: () => void): void;
@@ -36,7 +37,10 @@ export interface Caller {
 }
 
 export interface NodeListener {
-  /** `isCompatible`: it speaks this release's format of messages. Otherwise the connection is to be closed. */
+  /**
+   * Called when another node's volume process connects. `isCompatible` is true if the peer uses this release's message
+   * format; otherwise the listener must close the connection.
+   */
   linked(caller: Caller, connection: Connection, isCompatible: boolean): void;
   answererFor(caller: Caller): Answerer;
 }
@@ -46,34 +50,40 @@ export interface Listening {
   /** The number of open connections from other nodes. */
   readonly connections: number;
   renew(certificates: Certificates): void;
-  /** Ends those connections too. */
+  /** Stops listening and closes the open connections. */
   close(): void;
 }
 
 export interface Destination {
   node: string;
-  /** HOST:PORT. Whoever answers there must have the certificate of `node`. */
+  /** The address as HOST:PORT. The server at this address must present the certificate of `node`. */
   address: string;
   certificates: Certificates;
 }
 
 export interface VolumeNetwork {
-  /** Accepts the processes of other nodes. Port 0: any. */
+  /** Accepts connections from the volume processes of other nodes. Port 0 selects any free port. */
   listen(certificates: Certificates, port: number, listener: NodeListener): Promise<Listening>;
   /** If the other process cannot be reached, the connection closes without a call of `opened`. */
   connect(to: Destination, opened: (isCompatible: boolean) => void): Connection;
-  /** Sends one request about content, on a connection of its own. Faults: VOLUME_LINK, and those of the other side. */
+  /**
+   * Sends one request for volume content on a dedicated connection. Faults: VOLUME_LINK, and any fault that the peer
+   * returns.
+   */
   askContent(to: Destination, asked: object): AsyncGenerator<Piece, unknown, void>;
   /** Accepts connections at a path that only this user can open. Returns a function that stops accepting. */
   listenLocally(path: string, accept: (connection: Connection) => void): Promise<() => void>;
-  /** The same for requests about content. */
+  /** Like `listenLocally`, but serves requests for volume content. */
   answerLocally(path: string, answerer: () => Answerer): Promise<() => void>;
 }
 
-/** The largest piece that the receiver accepts. */
+/** The size of the largest extent of volume data that the receiver accepts. */
 export const PIECE_BYTES_MAX = 16 * 1024 * 1024;
 
-/** What the real driver can fail with, as `operation CODE`. test/base/ports/failures.test.ts holds driver and simulator to it. */
+/**
+ * The errors that the real driver can produce, as `operation CODE`. test/base/ports/failures.test.ts checks the driver
+ * and the simulator against this list.
+ */
 export const VOLUME_NETWORK_FAILURES = [
   'listen EADDRINUSE',
   'askContent VOLUME_LINK',

@@ -1,32 +1,38 @@
-/** The companion process that carries the bytes of replicated volumes (src/volumes/process). It outlives the node. */
+/**
+ * The port to the helper process that handles the data of replicated volumes (src/volumes/process). That process keeps
+ * running when the node process exits.
+ */
 
 export interface VolumeProcessLink {
   send(message: object): void;
-  /** The process continues. */
+  /** Closes the link. The volume process keeps running. */
   close(): void;
 }
 
-/** Some content of a volume. Offset and length are multiples of 4096. */
+/** A contiguous range of a volume's data. Offset and length are multiples of 4096. */
 export interface Piece {
   offset: number;
   bytes: Uint8Array;
 }
 
 export interface VolumeProcess {
-  /** The id that a process started by this program reports, and the command that starts one: after an upgrade it takes over. */
+  /**
+   * The id that a volume process started by this program reports, and the command that starts one. After an upgrade, a
+   * process started with this command takes over from the old one.
+   */
   readonly program: { id: string; command: readonly string[] };
   /**
-   * Connects to the process of this node, and starts it if there is none. `closed` is called once, when the process is gone. Faults:
-   * VOLUME_PROCESS, with what this machine lacks.
+   * Connects to this node's volume process, starting it if it is not running. `closed` is called once, when the process
+   * exits. Faults: VOLUME_PROCESS, whose message says what this machine lacks.
    */
   connect(on: { message: (message: unknown) => void; closed: () => void }): Promise<VolumeProcessLink>;
   /**
-   * Asks for work with the content of volumes (src/volumes/process/content.ts): takes and gives pieces, and returns the
-   * result. A slow reader applies backpressure. Faults: those of the work; VOLUME_PROCESS when the process is not running, or
-   * exits meanwhile.
+   * Sends a request that reads or writes volume content (src/volumes/process/content.ts). It streams extents in both
+   * directions and returns the result. A slow reader applies backpressure. Faults: those of the requested operation;
+   * VOLUME_PROCESS if the process is not running or exits during the request.
    */
   exchange(asked: object, given?: AsyncIterable<Piece>): AsyncGenerator<Piece, unknown, void>;
-  /** Free bytes of the disk with the copies. */
+  /** Returns the free bytes on the disk that stores the volume copies. */
   freeBytes(): number;
   /** Whether the data file of this node's copy is on the disk right now. */
   hasCopy(id: string): boolean;

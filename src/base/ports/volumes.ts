@@ -1,14 +1,14 @@
 /**
- * The volumes of Pods as directories of this machine, where the container engine finds them. Real: drivers/volumes, and a file
- * `volumes.ts` next to the driver of each engine; simulated: sim/runtime.ts.
+ * The port that provides Pod volumes as host directories, which the container engine can mount. Real drivers:
+ * drivers/volumes, and a `volumes.ts` next to each engine's driver; simulated: sim/runtime.ts.
  * Faults: RUNTIME_VOLUME, RUNTIME_PERMISSION, RUNTIME_UNSUPPORTED.
  */
 export interface VolumeFile {
   content: Uint8Array;
   mode: number;
   /**
-   * The only user that may read the file, apart from the volume's fsGroup; absent: the node's. On a node without root all
-   * users may.
+   * The uid of the only user that may read the file, apart from the volume's fsGroup. The default is the node's user.
+   * On a node that does not run as root, all users may read the file.
    */
   owner?: number;
 }
@@ -17,7 +17,7 @@ export interface VolumeFile {
 export interface DiskSpace {
   bytes: number;
   availableBytes: number;
-  /** 0: the file system does not count them. */
+  /** The total number of inodes, or 0 if the file system does not count inodes. */
   inodes: number;
   inodesFree: number;
 }
@@ -42,13 +42,17 @@ interface OwnedVolume extends VolumeName {
 
 export interface Volumes {
   /**
-   * Makes the folder of a Pod, which backup agents expect in `/var/lib/kubelet/pods` for every running Pod. They look for that
-   * of a static Pod under the hash of its file, which is its uid without dashes. Idempotent; `remove` removes it.
+   * Creates the Pod's directory, which backup agents expect in `/var/lib/kubelet/pods` for every running Pod. For a
+   * static Pod they look under the hash of its manifest, which is its uid without dashes. Idempotent; `remove` deletes
+   * the directory.
    */
   makePodFolder(pod: { podUid: string; isStatic: boolean }): Promise<void>;
-  /** Replaces the text that is kept with a Pod's volumes for a later process of this node. Does nothing without the Pod's folder. */
+  /**
+   * Stores a text next to a Pod's volumes for the node to read after a restart, replacing any earlier text. Does
+   * nothing if the Pod's directory does not exist.
+   */
   saveNote(podUid: string, text: string): Promise<void>;
-  /** The notes of all Pods, by uid. Never rejects: a note that cannot be read is left out. */
+  /** Returns the texts stored by `saveNote`, keyed by Pod uid. Never rejects: an unreadable text is omitted. */
   readNotes(): Promise<Map<string, string>>;
   /** Write files and return the directory to mount. Files of an earlier call are replaced all at once (`..data` link). */
   write(
@@ -59,8 +63,8 @@ export interface Volumes {
     },
   ): Promise<{ hostPath: string }>;
   /**
-   * A volume that `write` has made, maybe in an earlier process of this node; undefined if there is none. Absent if the
-   * driver cannot find that out.
+   * Finds a volume that `write` created, possibly before the node restarted; returns undefined if there is none.
+   * Drivers that cannot look this up omit the method.
    */
   left?(volume: VolumeName): Promise<LeftVolume | undefined>;
   makeEmptyDir(
@@ -71,15 +75,15 @@ export interface Volumes {
       mustExist?: boolean;
     },
   ): Promise<{ hostPath: string }>;
-  /** The files of an image that is present, to be mounted read-only. Faults: RUNTIME_UNSUPPORTED. */
+  /** Provides the files of a locally present image as a directory to mount read-only. Faults: RUNTIME_UNSUPPORTED. */
   mountImage(volume: VolumeName & { image: string }): Promise<{ hostPath: string }>;
   /** Bytes on disk that an emptyDir takes. */
   emptyDirBytes(volume: VolumeName): Promise<number>;
   /** Checks that a path of the host has the given type, and makes it if the type allows that. Faults: RUNTIME_VOLUME. */
   openHostPath(volume: { path: string; type: string }): Promise<void>;
   /**
-   * Gives the files of a `local` volume to a Pod's fsGroup. `unlessRootHas`: not if its top folder has that group already. A node
-   * without root leaves them as they are.
+   * Changes the group of a `local` volume's files to a Pod's fsGroup. With `unlessRootHas`, nothing changes if the
+   * volume's root directory already has that group. A node that does not run as root leaves the files unchanged.
    */
   giveToGroup(volume: { path: string; fsGroup: number; unlessRootHas: boolean }): Promise<void>;
   /**
@@ -89,19 +93,28 @@ export interface Volumes {
   readFile(file: { hostPath: string; path: string; bytesMax: number }): Promise<Uint8Array | undefined>;
   /** Remove all volumes of a Pod; idempotent. */
   remove(podUid: string): Promise<void>;
-  /** Uids of the Pods that have volumes here. Absent: the driver does not know. */
+  /** Returns the uids of the Pods that have volumes on this node. Drivers that do not track this omit the method. */
   owners?(): Promise<string[]>;
   /** Measures the file system with this path. Absent if it cannot be measured. */
   diskSpace?(hostPath: string): Promise<DiskSpace>;
 }
 
-/** The files of a directory of this machine as a tar archive. Real: drivers/archives.ts. Faults: RUNTIME_VOLUME. */
+/**
+ * The port that packs a host directory into a tar archive and unpacks it again. Real driver: drivers/archives.ts.
+ * Faults: RUNTIME_VOLUME.
+ */
 export interface Archives {
-  /** Files that change meanwhile are taken as they are met. */
+  /**
+   * Streams a directory as a tar archive. A file that changes during packing is archived in the state in which it is
+   * read.
+   */
   pack(path: string): AsyncIterable<Uint8Array>;
   /** Resolves when the files are on the disk. */
   unpack(path: string, archive: AsyncIterable<Uint8Array>): Promise<void>;
 }
 
-/** Begins the name of a replicated volume whose copies are not kept after its deletion, as those of `kontiki check`. */
+/**
+ * The name prefix of replicated volumes whose copies are not retained after deletion, such as the volumes of `kontiki
+ * check`.
+ */
 export const SCRATCH_VOLUME = 'pvc-scratch-';

@@ -1,4 +1,7 @@
-/** Signatures by the keys that other issuers of tokens publish (RFC 7517). This is a port because WebCrypto completes in varying order. */
+/**
+ * The port that verifies token signatures with the JSON Web Keys that external issuers publish (RFC 7517). This is a
+ * port because WebCrypto calls complete in a nondeterministic order.
+ */
 
 /** The algorithms that kube-apiserver knows (--oidc-signing-algs). None is symmetric: the keys are public. */
 export const WEB_ALGORITHMS = [
@@ -14,7 +17,7 @@ export const WEB_ALGORITHMS = [
 ] as const;
 export type WebAlgorithm = (typeof WEB_ALGORITHMS)[number];
 
-/** One entry of a key set. */
+/** One JSON Web Key from a key set. */
 export type WebKey = Readonly<Record<string, unknown>>;
 
 export interface WebKeys {

@@ -1,6 +1,6 @@
 /**
- * Writes a small file on which a start depends, always in this one way: after any failure, also of the machine's power, there is
- * either the old file or the new one, never an empty or a torn one. Logs and files of many MB are written in other ways.
+ * Atomically writes small files that startup depends on. After any failure, including a power loss, either the old or
+ * the new file exists, never an empty or torn one. Logs and files of many megabytes are written differently.
  * Imports: std, ./disk.ts.
  */
 import type { Disk } from './disk.ts';
@@ -10,14 +10,16 @@ export const ASIDE = '.new';
 
 type Files = Pick<Disk, 'open' | 'remove' | 'rename' | 'syncDirectory'>;
 
-/** Durable when resolved. Faults: the disk's. */
+/**
+ * Replaces the file atomically. The new content is durable when the promise resolves. Faults: those of the Disk port.
+ */
 export async function writeWhole(disk: Files, path: string, content: Uint8Array | string): Promise<void> {
   const aside = path + ASIDE;
   await disk.remove(aside);
   const file = await disk.open(aside, { create: true });
   try {
     await file.write(0, [typeof content === 'string' ? new TextEncoder().encode(content) : content]);
-    // Synced before the rename: a file system may reorder names and bytes.
+    // Sync before the rename, because a file system may persist the rename before the data.
     await file.sync();
   } finally {
     await file.close();

@@ -1,15 +1,15 @@
 /**
- * SPDY/3.1 frames: decodes and encodes them. A control frame is bounded and comes as a whole. The payload of a data frame is
- * passed on as it arrives, so that a long frame needs no memory here.
+ * Decodes and encodes SPDY/3.1 frames. A control frame has a size limit and is delivered only when complete. The
+ * payload of a data frame is passed on as it arrives, so a long frame is not buffered.
  */
 import { malformed, uint32 } from './header-block.ts';
 
 const VERSION = 3;
 const HEAD_BYTES = 8;
 const CONTROL_BIT = 0x80;
-/** The size of a control frame's payload, which holds compressed headers. */
+/** The maximum size of a control frame's payload, which holds compressed headers. */
 export const CONTROL_BYTES_MAX = 64 * 1024;
-/** The size of the data frames that we send, so that streams take turns. */
+/** The maximum size of an outgoing data frame, so that streams share the connection fairly. */
 export const DATA_BYTES_MAX = 32 * 1024;
 const SETTINGS_MAX = 64;
 
@@ -50,7 +50,7 @@ export type Frame =
   | { type: 'goAway'; lastStreamId: number; status: number }
   | { type: 'windowUpdate'; streamId: number; delta: number };
 
-/** @throws Fault SPDY_PROTOCOL, after which the connection cannot be read. */
+/** Parses received bytes into SPDY frames. @throws Fault SPDY_PROTOCOL, after which the connection cannot be read. */
 export class FrameReader {
   #waiting: Uint8Array = new Uint8Array();
   /** The data frame whose payload is arriving. */

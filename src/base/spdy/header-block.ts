@@ -1,6 +1,6 @@
 /**
- * Header blocks of SPDY/3 (§2.6.10) and their compression, one stream of it for each direction of a connection. We send
- * uncompressed blocks: a reply has few and short headers, so that compression is not worth its memory.
+ * SPDY/3 header blocks (§2.6.10) and their compression, which uses one zlib stream per direction of a connection.
+ * Outgoing blocks are not compressed: a reply has only a few short headers, so compression is not worth the memory.
  */
 import {
   Z_BUF_ERROR,
@@ -16,17 +16,18 @@ import { assert, Fault } from '#src/base/fault.ts';
 
 export type Headers = ReadonlyMap<string, string>;
 
-/** The size of one decompressed block, and the number of its pairs. */
+/** Limits on one header block: its decompressed size and its number of name-value pairs. */
 export const HEADER_BYTES_MAX = 64 * 1024;
 export const HEADER_PAIRS_MAX = 128;
 const STORED_BYTES_MAX = 0xffff;
 /** The zlib header: deflate, a window of 32 KiB, and a dictionary, which is named by its Adler-32. */
 const ZLIB_HEADER = [0x78, 0xbb];
-/** An empty stored block: Go's reader returns its data only when it meets one. */
+/** An empty stored deflate block. Go's zlib reader returns its buffered data only when it reaches such a block. */
 const SYNC_FLUSH = [0, 0, 0, 0xff, 0xff];
 const ADLER_MODULUS = 65_521;
 
-// The dictionary of the specification: these words, each with its length before it, then a text.
+// The first part of the SPDY compression dictionary. The dictionary consists of these words, each prefixed by its
+// length, followed by `TEXT`.
 const WORDS = (
   'options head post put delete trace accept accept-charset accept-encoding accept-language accept-ranges age allow ' +
   'authorization cache-control connection content-base content-encoding content-language content-length ' +
@@ -64,7 +65,10 @@ function adler32(bytes: Uint8Array): number {
   return b * 65_536 + a;
 }
 
-/** The header blocks of one connection. They must be read in the order of sending, since the compression keeps a window. */
+/**
+ * Encodes the header blocks of one connection. The peer must read them in the order written, because they form one
+ * compression stream.
+ */
 export class HeaderWriter {
   #begun = false;
 
@@ -92,7 +96,10 @@ export class HeaderWriter {
 export class HeaderReader {
   readonly #inflater = new Inflater(DICTIONARY);
 
-  /** @throws Fault SPDY_COMPRESSION or SPDY_PROTOCOL, after which the connection cannot be read. */
+  /**
+   * Decodes one header block. @throws Fault SPDY_COMPRESSION or SPDY_PROTOCOL, after which the connection cannot be
+   * read.
+   */
   read(compressed: Uint8Array): Headers {
     const bytes = this.#inflater.inflate(compressed, HEADER_BYTES_MAX);
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
@@ -159,7 +166,7 @@ class Inflater {
     stream.avail_out = bytesMax + 1;
     let status = zlibInflate(stream, Z_SYNC_FLUSH);
     if (status === Z_NEED_DICT) {
-      // The stream names its dictionary; any other one is refused here.
+      // The stream identifies its dictionary by checksum; any dictionary other than SPDY's is rejected here.
       if (zlibInflateSetDictionary(stream, this.#dictionary) !== Z_OK) throw broken('another dictionary is needed');
       status = zlibInflate(stream, Z_SYNC_FLUSH);
     }

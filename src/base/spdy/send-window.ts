@@ -1,10 +1,16 @@
-/** How many bytes may still be sent, on one stream or on the whole connection (SPDY/3.1 §2.6.8). */
+/**
+ * The flow-control send window: the number of bytes that may still be sent on one stream or on the whole connection
+ * (SPDY/3.1 §2.6.8).
+ */
 
 /** The window of streams and connections until SETTINGS change it (§2.6.8, and 3.1 for connections). */
 export const INITIAL_WINDOW_BYTES = 64 * 1024;
 export const WINDOW_BYTES_MAX = 0x7fff_ffff;
 
-/** It has no limit until the other side has shown that it has windows; bytes that were sent before then count too. */
+/**
+ * A send window. It is unlimited until the peer shows that it uses flow control; bytes sent before that point are then
+ * counted too.
+ */
 export class SendWindow {
   #leftBytes: number | undefined;
   #sentBytes = 0;
@@ -18,7 +24,7 @@ export class SendWindow {
     this.#leftBytes ??= initialBytes - this.#sentBytes;
   }
 
-  /** False when the window would become too large; it has its maximum then. */
+  /** Grows the window. Returns false if it would overflow, in which case it is set to its maximum. */
   widen(deltaBytes: number): boolean {
     this.limit(INITIAL_WINDOW_BYTES);
     const wanted = (this.#leftBytes ?? 0) + deltaBytes;
@@ -27,7 +33,10 @@ export class SendWindow {
     return wanted <= WINDOW_BYTES_MAX;
   }
 
-  /** Returns how many of these bytes fit, and waits for at least one unless `isOver` says that the sender has to give up. */
+  /**
+   * Returns how many of `bytes` fit in the window. Waits until at least one byte fits or `isOver` tells the sender to
+   * give up.
+   */
   async room(bytes: number, isOver: () => boolean): Promise<number> {
     while ((this.#leftBytes ?? 1) <= 0 && !isOver()) await new Promise<void>((resolve) => this.#waiting.push(resolve));
     return this.#leftBytes === undefined ? bytes : Math.min(bytes, Math.max(0, this.#leftBytes));

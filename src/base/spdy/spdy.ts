@@ -1,9 +1,10 @@
 /**
- * SPDY/3.1, as far as clients of Kubernetes use it: one connection, its streams, and flow control in both directions.
- * Owns: frames, header compression, windows. A malformed frame ends the connection.
+ * The subset of SPDY/3.1 that Kubernetes clients use: one connection, its streams, and flow control in both directions.
+ * Owns: frames, header compression, windows. A malformed frame closes the connection.
  * Imports: std. Never: sockets, HTTP, clocks. The caller provides the transport and passes in the received bytes.
- * The clients of Kubernetes (spdystream) neither send WINDOW_UPDATE nor respect windows. So a window limits us only once the
- * other side has shown that it has windows, and data beyond our own window pauses the transport instead of ending the stream.
+ * Kubernetes clients (spdystream) neither send WINDOW_UPDATE nor respect windows. So the send window applies only after
+ * the peer has shown that it uses flow control, and data beyond our receive window pauses the transport instead of
+ * resetting the stream.
  * Read next: frames.ts (the bytes, compression).
  */
 import { messageOf } from '#src/base/fault.ts';
@@ -14,14 +15,14 @@ import { type SpdyStream, Stream } from './stream.ts';
 
 export type { SpdyStream } from './stream.ts';
 
-/** Streams that may be open at the same time; a port-forward needs two for each of its connections. */
+/** The maximum number of concurrently open streams. A port-forward needs two per forwarded connection. */
 export const STREAMS_MAX = 512;
-/** Received bytes of all streams that were not read yet; beyond it the transport is paused. */
+/** The maximum of received but unread bytes across all streams. Above it, the transport is paused. */
 export const UNREAD_BYTES_MAX = 1024 * 1024;
 
 /** The transport of the connection: a socket, or a WebSocket that tunnels one. */
 export interface SpdyTransport {
-  /** False when the transport is full: await `drained`. */
+  /** Returns false when the transport's buffer is full; the caller should then await `drained`. */
   write(bytes: Uint8Array): boolean;
   drained(): Promise<void>;
   pause(): void;
@@ -32,14 +33,14 @@ export interface SpdyTransport {
 export interface SpdyOptions {
   transport: SpdyTransport;
   role: 'server' | 'client';
-  /** The other side has opened a stream, which is accepted at once. An exception refuses it. */
+  /** Called when the peer opens a stream. The stream is accepted immediately unless this callback throws. */
   onStream: (stream: SpdyStream) => void;
   /** Called once, when the connection has ended. */
   onClose: (reason: string) => void;
 }
 
 export interface SpdyConnection {
-  /** Takes bytes from the transport. */
+  /** Processes bytes received from the transport. */
   receive(chunk: Uint8Array): void;
   open(headers: Headers): SpdyStream;
   /** Sends GOAWAY and ends the transport; reads and writes that still wait fail. */
@@ -50,9 +51,12 @@ export function createSpdyConnection(options: SpdyOptions): SpdyConnection {
   return new Connection(options);
 }
 
-/** A connection with the methods that its streams need. */
+/** The implementation of `SpdyConnection`, with additional methods that its streams call. */
 export class Connection implements SpdyConnection {
-  /** Servers of Kubernetes reset all streams when a command has ended, even if its output was not read. */
+  /**
+   * Whether streams keep unread data after a reset. Kubernetes servers reset all streams when a command exits, even if
+   * its output has not been read yet.
+   */
   readonly keepsUnread: boolean;
   readonly #options: SpdyOptions;
   readonly #frames = new FrameReader();
@@ -99,10 +103,11 @@ export class Connection implements SpdyConnection {
     this.#end(reason, 0);
   }
 
-  /** False when the transport is full. */
+  /** Sends a frame. Returns false when the transport's buffer is full. */
   send(frame: Frame): boolean {
-    // Servers of Kubernetes have no windows. They close the connection when a command has ended, and bytes that arrive after
-    // that make their kernel discard output that a slow reader has not read yet.
+    // A client sends no WINDOW_UPDATE, because Kubernetes servers do not use flow control. They close the connection
+    // when a command exits, and any bytes that arrive later make their kernel discard output that a slow reader has not
+    // read yet.
     const isInVain = this.#options.role === 'client' && frame.type === 'windowUpdate';
     return this.#closed !== undefined || isInVain || this.#options.transport.write(encodeFrame(frame));
   }
@@ -111,7 +116,7 @@ export class Connection implements SpdyConnection {
     return this.#options.transport.drained();
   }
 
-  /** A reader has taken this many bytes. */
+  /** Records that a stream's reader has consumed this many bytes. */
   take(bytes: number): void {
     this.#unreadBytes -= bytes;
     this.#owedCredit += bytes;
@@ -171,7 +176,8 @@ export class Connection implements SpdyConnection {
         this.#streams.get(frame.streamId)?.fail(`the other side reset the stream (status ${frame.status})`);
         break;
       case 'ping':
-        // Our pings would have the parity of our streams, and we send none.
+        // Echo only pings that the peer started, which have the parity of its stream ids. This side sends no pings of
+        // its own.
         if (this.#isTheirs(frame.id)) this.send(frame);
         break;
       case 'goAway':
@@ -193,7 +199,7 @@ export class Connection implements SpdyConnection {
   }
 
   #accept(frame: Extract<Frame, { type: 'synStream' }>): void {
-    // The headers must be read in any case, since the compression keeps a window.
+    // Decode the headers even if the stream is rejected, because all header blocks share one compression stream.
     const headers = this.#headerReader.read(frame.headers);
     const { streamId } = frame;
     if (!this.#isTheirs(streamId)) throw malformed(`stream ${streamId} is not theirs to open`);
@@ -233,7 +239,7 @@ export class Connection implements SpdyConnection {
     if (frame.fin) stream.receiveEnd();
   }
 
-  /** The other side has shown that it has windows: they limit us from now on. */
+  /** Starts enforcing the send windows, once the peer has shown that it uses flow control. */
   #limitWindows(): void {
     if (this.#window.isLimited) return;
     this.#window.limit(INITIAL_WINDOW_BYTES);

@@ -6,12 +6,12 @@ import { INITIAL_WINDOW_BYTES, SendWindow } from './send-window.ts';
 
 const MERGED_BYTES_MAX = 4096;
 
-/** What a stream uses of its connection. */
+/** The parts of the connection that a stream depends on. */
 interface Carrier {
-  /** Data that nobody reads is kept when the stream is closed. */
+  /** Whether a stream keeps its unread data when it is closed. */
   readonly keepsUnread: boolean;
   allowance(bytes: number): Promise<number>;
-  /** Returns false when more should wait for `drained`. */
+  /** Sends a frame. Returns false if the caller should await `drained` before sending more. */
   send(frame: Frame): boolean;
   drained(): Promise<void>;
   take(bytes: number): void;
@@ -39,7 +39,7 @@ interface Reader {
   reject: (error: Fault) => void;
 }
 
-/** A stream with the methods that its connection needs. */
+/** The implementation of `SpdyStream`, with additional methods that its connection calls. */
 export class Stream implements SpdyStream {
   readonly id: number;
   readonly headers: Headers;
@@ -156,7 +156,10 @@ export class Stream implements SpdyStream {
     if (bytes > 0) this.#connection.take(bytes);
   }
 
-  /** Small pieces are joined: with one byte in each frame, the overhead would be far larger than the counted bytes. */
+  /**
+   * Queues a chunk, merging small ones. With one byte per frame, the per-chunk memory overhead would far exceed the
+   * bytes that are counted.
+   */
   #keep(chunk: Uint8Array): void {
     const last = this.#incoming.at(-1);
     if (last === undefined || last.length + chunk.length > MERGED_BYTES_MAX) {
@@ -169,7 +172,7 @@ export class Stream implements SpdyStream {
     this.#incoming[this.#incoming.length - 1] = merged;
   }
 
-  /** The reader has taken the chunk: the other side may send as much again. */
+  /** Records that the reader has consumed the chunk, which allows the peer to send that many more bytes. */
   #taken(chunk: Uint8Array): Uint8Array {
     this.#owedCredit += chunk.length;
     this.#connection.take(chunk.length);

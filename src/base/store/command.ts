@@ -1,7 +1,7 @@
 /**
- * The commands of the store. They are the format of the replicated log, so there are few forms, and they have versions. Values are opaque
- * bytes with one gap: when the store applies a put it writes the decimal revision of the write between `head` and `tail`, since only then
- * is it known.
+ * The commands of the store. They are the format of the replicated log, so they are few and versioned. A value is
+ * opaque bytes with one gap: when the store applies a put, it inserts the write's revision in decimal between `head`
+ * and `tail`, because the revision is not known earlier.
  */
 
 export type Key = string;
@@ -12,36 +12,48 @@ export type Condition =
   | { type: 'modRevision'; key: Key; revision: number }
   | { type: 'exists'; key: Key }
   | { type: 'absent'; key: Key }
-  /** The fence of a former leader: holds when the entry with this transaction is of this term. */
+  /** Fences off a former leader: true only if the log entry that contains this transaction has the given term. */
   | { type: 'entryTerm'; term: number }
-  /** Version 2. Holds when the lease exists and was last granted or kept alive by the entry of this index: nobody was faster. */
+  /**
+   * Command version 2. True if the lease exists and was last granted or renewed by the log entry at `index`, that is,
+   * it has not been renewed since.
+   */
   | { type: 'leaseRenewed'; lease: LeaseId; index: number };
 
 export type Operation =
-  /** `lease` (version 2): the key is deleted with that lease, which must be there. Without one a put ends an older attachment. */
+  /**
+   * Writes a key. With `lease` (command version 2), the key is deleted together with that lease, which must exist. A
+   * put without `lease` detaches the key from any earlier lease.
+   */
   | { type: 'put'; key: Key; head: Uint8Array; tail: Uint8Array; lease?: LeaseId }
-  /** Watches get the last value, with the revision of the deletion in its gap. */
+  /** Deletes a key. Watchers receive its last value, with the deletion's revision inserted as the value's revision. */
   | { type: 'delete'; key: Key }
   /** Delete at most `limit` keys in [from, to), in key order. */
   | { type: 'deleteRange'; from: Key; to: Key; limit: number }
-  /** counter += delta; the transaction fails when the sum would leave [0, max]. Counters have no history. */
+  /**
+   * Adds `delta` to a counter. The transaction fails if the sum would leave [0, max]. Counters have no revision
+   * history.
+   */
   | { type: 'addBounded'; key: Key; delta: number; max: number }
-  /** Version 2. Fails when the lease already exists, or a bound of leases.ts is reached. */
+  /** Creates a lease (command version 2). Fails if the lease already exists or a limit in leases.ts is reached. */
   | { type: 'grantLease'; lease: LeaseId; ttlMs: number }
-  /** Version 2. Fails ("not found") when there is no such lease. */
+  /** Renews a lease (command version 2). Fails with "not found" if the lease does not exist. */
   | { type: 'keepAlive'; lease: LeaseId }
-  /** Version 2. Deletes the attached keys, in key order. Fails when there is no such lease. */
+  /** Deletes a lease and its attached keys, in key order (command version 2). Fails if the lease does not exist. */
   | { type: 'revokeLease'; lease: LeaseId };
 
-/** Atomic: all conditions hold and all operations happen, or nothing does. Every put or deleted key costs one revision. */
+/**
+ * An atomic transaction: if all conditions hold, all operations are applied; otherwise none is. Each key that is put or
+ * deleted consumes one revision.
+ */
 export type Transaction = { conditions: Condition[]; operations: Operation[] };
 
 export type TransactionResult =
   | {
       ok: true;
       /**
-       * The revision of each operation that wrote, in order (deleteRange and revokeLease: that of the last deleted key, or 0 without one;
-       * others: 0).
+       * The revision written by each operation, in order. For deleteRange and revokeLease it is the revision of the
+       * last deleted key, or 0 if none was deleted. It is 0 for operations that write no key.
        */
       revisions: number[];
       /** The number of keys that each deleteRange and revokeLease has deleted, in order. */
@@ -49,76 +61,99 @@ export type TransactionResult =
     }
   | {
       ok: false;
-      /** The first condition that failed, or the operation that could not happen (delete of an absent key, bound). */
+      /**
+       * The first condition that was false, or the operation that failed (such as deleting a missing key or exceeding a
+       * counter's bound).
+       */
       failed: { type: 'condition'; index: number } | { type: 'operation'; index: number };
       /** The modRevision of the key concerned when the transaction was evaluated; 0 when the key was absent. */
       actualRevision: number;
     };
 
 /**
- * Independent transactions of one proposer, each with its own result. Retries come under the same (session, sequence) and get the
- * first outcome (Raft §8).
+ * A group of independent transactions from one proposer, each with its own result. A retry uses the same (session,
+ * sequence) and receives the outcome of the first attempt (Raft §8).
  */
 export type BatchItem = { session: string; sequence: number; transactions: Transaction[] };
 
-/** One log entry. */
+/** The store command that one Raft log entry contains. */
 export type Command =
   /** Version 2 when a transaction uses something that version 1 does not have (`versionNeeded`). */
   | { version: CommandVersion; type: 'batch'; items: BatchItem[] }
   | { version: 1; type: 'openSession'; session: string }
   | { version: 1; type: 'compact'; revision: number }
-  /** The cluster's command version becomes `to`: up, or down when no state of a higher version is left. */
+  /**
+   * Sets the cluster's command version to `to`. A downgrade is allowed only if no state of a higher version remains.
+   */
   | { version: 2; type: 'setVersion'; to: number }
-  /** Replicas note the hash of their state here, and compare it; `deep`: the hash of all bytes, not only the running one. */
+  /**
+   * Makes every replica record a hash of its state at this entry, for comparison. With `deep`, all bytes are hashed in
+   * addition to the running hash.
+   */
   | { version: 2; type: 'checkpoint'; deep: boolean };
 
-/** Every release knows a range of versions; a cluster uses one that all its members know (`Store.commandVersion`). */
+/**
+ * The version of the command format. Each release supports a range of versions, and a cluster uses one that all its
+ * members support (`Store.commandVersion`).
+ */
 export type CommandVersion = 1 | 2 | 3;
 
 /**
- * This key exists while values may be stored encrypted, which programs below command version 3 cannot read: the version does not
- * go below 3 before it is deleted.
+ * A marker key that exists while the store may contain encrypted values. Releases below command version 3 cannot read
+ * such values, so the version cannot be lowered below 3 until this key is deleted.
  */
 export const SEALED_KEY: Key = '/kontiki/sealed';
 
-/** Says which key of the cluster seals the private keys in the store (cluster/own-key.ts). */
+/** The store key that records which cluster key encrypts the private keys in the store (cluster/own-key.ts). */
 export const OWN_KEY: Key = '/kontiki/cluster-key';
 
-/** The outcome of a batch item. `unknown`: the sequence is below the window, or the session is not known; the item was not executed. */
+/**
+ * The outcome of a batch item. `unknown` means that the item was not executed, because its sequence number is older
+ * than the session's window or the session does not exist.
+ */
 export type Outcome = { type: 'done'; results: TransactionResult[] } | { type: 'unknown' };
 
-/** A stored value as ready bytes. `revisionAt`/`revisionLength` locate the digits inside `bytes`. */
+/**
+ * A stored value, with its revision already inserted. `revisionAt` and `revisionLength` locate the revision's digits
+ * inside `bytes`.
+ */
 export type Value = {
   bytes: Uint8Array;
   revisionAt: number;
   revisionLength: number;
   modRevision: number;
   createRevision: number;
-  /** Only an encrypted value has it: what is known without decrypting. Reading `bytes` of such a value decrypts it. */
+  /**
+   * Information about an encrypted value that is available without decrypting it; absent for plain values. Reading
+   * `bytes` of an encrypted value decrypts it.
+   */
   readonly outline?: Outline;
 };
 
 export interface Outline {
   byteLength: number;
-  /** The members that lists select by most often; undefined when the value is no object in the usual form. */
+  /**
+   * The object fields that list requests most often filter by. Undefined if the value is not an object in the usual
+   * form.
+   */
   members: object | undefined;
 }
 
-/** The length of a value's bytes. It decrypts nothing. */
+/** Returns the byte length of a value without decrypting it. */
 export const byteLengthOf = (value: Value): number => value.outline?.byteLength ?? value.bytes.length;
 
-/** The objects and pointers that a key needs in memory. */
+/** The estimated memory overhead per key, for its objects and pointers. */
 const KEY_OVERHEAD_BYTES = 256;
 
-/** What a key with a value of this length adds to the size of the state. */
+/** Returns how many bytes a key with a value of this length adds to the size of the store's state. */
 export const storedBytesOf = (key: Key, valueBytes: number): number => key.length + valueBytes + KEY_OVERHEAD_BYTES;
 
 export type StoreEvent =
   | { type: 'put'; key: Key; revision: number; value: Value; previous: Value | undefined }
-  /** `value` is the last value, with the deletion's revision in its gap. */
+  /** A deletion. `value` is the key's last value, with the deletion's revision inserted as its revision. */
   | { type: 'delete'; key: Key; revision: number; value: Value; previous: Value };
 
-/** The one way of writes into the cluster. Only voters and standbys have it. */
+/** The interface through which all writes enter the cluster. Only voters and standbys (Raft learners) have one. */
 export interface Proposer {
   /**
    * Replicate independent transactions as one batch item and wait until this node has applied it.

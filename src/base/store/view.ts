@@ -1,27 +1,37 @@
 /**
- * Reading the store: the one way to read the replicated state, and the synchronous view of one replica's applied state
- * that it gives.
+ * The interfaces for reading the replicated store: `Reader`, through which all reads go, and the synchronous view of
+ * one replica's applied state that it returns.
  */
 import type { Key, StoreEvent, Value } from './command.ts';
 
-/** The one way to read the replicated state. */
+/** The consistency level that a read of the replicated state requires. */
 export type Freshness =
-  /** The state has everything that was acknowledged before the call. Confirmed by the leader (ReadIndex), also on followers. */
+  /**
+   * The read sees every write that was acknowledged before the call. The leader confirms this with ReadIndex, also for
+   * reads on followers.
+   */
   | { type: 'linearizable' }
-  /** The state has at least this revision; waits for it, and then fails with REPLICA_FUTURE_REVISION. */
+  /**
+   * The read sees at least this revision. It waits for the revision and fails with REPLICA_FUTURE_REVISION if it does
+   * not arrive in time.
+   */
   | { type: 'atLeast'; revision: number }
-  /** The state as this replica has it, also without a quorum. */
+  /** The read sees this replica's current state, which may be stale. It needs no quorum. */
   | { type: 'any' };
 
 export interface Reader {
   /**
-   * Wait until the local state is as fresh as asked, then read it synchronously in the same turn.
-   * Faults: REPLICA_NO_LEADER, REPLICA_FUTURE_REVISION, REPLICA_NOT_READY (installing a snapshot or behind bounds).
+   * Waits until the local state meets the requested freshness and returns a view, which the caller reads synchronously
+   * in the same event-loop turn.
+   * Faults: REPLICA_NO_LEADER, REPLICA_FUTURE_REVISION, REPLICA_NOT_READY (installing a snapshot or lagging too far).
    */
   confirm(freshness: Freshness, options: { deadlineMs: number }): Promise<StoreView>;
-  /** The local view at once, of unstated age. */
+  /** Returns the local view immediately, with no guarantee of freshness. */
   local(): StoreView;
-  /** Monotonic ms since a quorum last confirmed the local state, as far as this node knows; undefined: never yet. */
+  /**
+   * Returns the monotonic milliseconds since a quorum last confirmed the local state, as far as this node knows, or
+   * undefined if that has never happened.
+   */
   ageMs(): number | undefined;
 }
 
@@ -32,13 +42,15 @@ export interface KeyRange {
 }
 
 export interface RangeOptions extends KeyRange {
-  /** The most items; 0: all. */
+  /** The maximum number of items to return; 0 means no limit. */
   limit: number;
   /** The result ends with the value that reaches this many bytes. */
   bytesMax: number;
-  /** Reads history. */
+  /** Reads the range as it was at this earlier revision. */
   atRevision?: number;
-  /** `count` is 0, and keys beyond the result cost nothing, also of the past. */
+  /**
+   * Skips counting: `count` is 0, and keys beyond the result are not visited, even when reading an earlier revision.
+   */
   uncounted?: boolean;
 }
 
@@ -61,33 +73,46 @@ export interface RangeResult {
 }
 
 export interface StoreWatch {
-  /** The next events in revision order, at least one; undefined when cancelled. */
+  /** Returns the next events in revision order (at least one), or undefined once the watch is cancelled. */
   next(): Promise<StoreEvent[] | undefined>;
-  /** Every event at or below this revision has been given to `next`. */
+  /** Returns the revision up to which `next` has delivered every event. */
   progress(): number;
-  /** Turns an event into the form in which it can be read; undefined when that fails. Absent: all events are in this form. */
+  /**
+   * Converts an event into its readable form, or returns undefined if that fails. If the method is absent, all events
+   * are already readable.
+   */
   readable?(event: StoreEvent): StoreEvent | undefined;
   cancel(): void;
 }
 
 /**
- * Faults: STORE_COMPACTED (revision below the floor; carries nothing newer), STORE_FUTURE_REVISION,
- * STORE_WATCH_OVERFLOW (a reader too slow for its bounded queue; `next` rejects).
+ * A synchronous view of one replica's applied state.
+ * Faults: STORE_COMPACTED (the revision has been compacted; carries nothing newer), STORE_FUTURE_REVISION,
+ * STORE_WATCH_OVERFLOW (a watcher is too slow for its bounded queue; `next` rejects).
  */
 export interface StoreView {
   /** The newest applied revision. */
   readonly revision: number;
-  /** Reads below this revision fail with STORE_COMPACTED, and so do watches of ranges in which something was written up to it. */
+  /**
+   * The compaction point. Reads below this revision fail with STORE_COMPACTED, and so do watches that would need a
+   * compacted event of their key range.
+   */
   readonly compactedRevision: number;
   get(key: Key): Value | undefined;
   range(options: RangeOptions): RangeResult;
-  /** The size of the present keys and values (`storedBytesOf`), without history. It reads no value. */
+  /**
+   * The total size of the current keys and values (see `storedBytesOf`), excluding history. Computing it reads no
+   * values.
+   */
   readonly storedBytes: number;
-  /** The same for a range. */
+  /** Like `storedBytes`, but for one key range. */
   storedBytesIn(range: KeyRange): number;
   /** The value at a revision (history within the retained window). */
   getAt(key: Key, revision: number): Value | undefined;
   counter(key: Key): number;
-  /** Events with revision > afterRevision for keys in [from, to). Each kind has a floor of its own (snapshot-records.ts). */
+  /**
+   * Watches keys in [from, to) for events with revision > afterRevision. Each kind has its own compaction floor
+   * (snapshot-records.ts).
+   */
   watch(options: { from: Key; to: Key; afterRevision: number; queueBytesMax: number }): StoreWatch;
 }
