@@ -1,9 +1,9 @@
 /**
- * The command line: parses, dispatches, and turns faults into one clear line and an exit code.
- * Exit codes: 0 done, 1 the command could not do it, 2 the command line or a setting is wrong.
- * Owns: the list of commands. Each command is in commands/; what they share about a cluster on this machine is in local/; the
- * simulator and the laboratory have folders of their own, sim/ and lab/. Read next: usage.ts (flags), examples.ts,
- * local/layout.ts, src/host/host.ts (what runs a node).
+ * The command line: parses arguments, dispatches to a command, and turns faults into one clear line and an exit code.
+ * Exit codes: 0 success, 1 the command failed, 2 the command line or a setting is invalid.
+ * Owns: the list of commands. Each command is in commands/; shared code for clusters on this machine is in local/; the
+ * simulator and the laboratory are in sim/ and lab/.
+ * Read next: usage.ts (flags), examples.ts, local/layout.ts, src/host/host.ts (runs a node).
  */
 import { isFault, messageOf } from '#src/base/fault.ts';
 import type { KeepCode } from '#src/host/compiled.ts';
@@ -18,14 +18,15 @@ const ENDED_BY_SIGPIPE = 141;
 interface Command {
   group: CommandGroup;
   summary: string;
-  /** Each way to call it, with the flags that it reads. */
+  /** The command's usage forms, each with the flags that it accepts. */
   forms: readonly Form[] | (() => Promise<readonly Form[]>);
   run: (args: string[], keepCode?: KeepCode) => Promise<number>;
   /** The command is read-only, so it can exit as soon as its output is closed (`| head`). */
   looks?: true;
 }
 
-// A command's module is imported when the command is called: reading modules is most of what a command costs.
+// All commands by name. Each module is imported only when its command is called, because loading modules takes most of
+// a command's time.
 const COMMANDS: Record<string, Command> = {
   up: {
     group: 'cluster',
@@ -425,24 +426,24 @@ const help = (): string => commandList(COMMANDS);
 const formsOf = async ({ forms }: Command): Promise<readonly Form[]> =>
   typeof forms === 'function' ? await forms() : forms;
 
-/** Every command with each way to call it; examples.ts has an example of each. */
+/** Returns the usage forms of every command. examples.ts has an example of each form. */
 export async function commandForms(): Promise<Map<string, readonly Form[]>> {
   const forms = Object.entries(COMMANDS).map(async ([name, command]) => [name, await formsOf(command)] as const);
   return new Map(await Promise.all(forms));
 }
 
-/** Every command with its summary and forms, for the completion of shells. */
+/** Returns every command with its summary and usage forms, for shell completion. */
 export async function describeCommands(): Promise<{ name: string; summary: string; forms: readonly Form[] }[]> {
   const forms = await commandForms();
   return Object.entries(COMMANDS).map(([name, { summary }]) => ({ name, summary, forms: forms.get(name) ?? [] }));
 }
 
-/** Names that other programs have taught users to type. */
+/** Aliases that users expect from other programs. */
 const OTHER_NAMES: Record<string, string> = { '--version': 'version', '-v': 'version', '--help': 'help', '-h': 'help' };
 
 const OF_KUBECTL = ['apply', 'cordon', 'delete', 'describe', 'drain', 'exec', 'get', 'uncordon'];
 
-/** Where to find what users look for here and belongs to another command or to kubectl. */
+/** Returns a hint to use kubectl if the unknown command is a kubectl command, and '' otherwise. */
 function elsewhere(name: string): string {
   return OF_KUBECTL.includes(name) ? `; use 'kubectl ${name}'` : '';
 }
@@ -463,13 +464,14 @@ function outliveReaders({ looks }: Command): void {
 }
 
 /**
- * Run one command line; the result is the exit code. With `keepCode` a node that has led saves the compiled code of the program.
+ * Runs one command line and returns the exit code. With `keepCode`, a node that has been leader saves the program's
+ * compiled code.
  */
 export async function main(args: string[], keepCode?: KeepCode): Promise<number> {
   const [typed, ...rest] = args;
   const name = typed === undefined ? undefined : (OTHER_NAMES[typed] ?? typed);
   if (name === undefined || name === 'help') {
-    // `help up` is `up --help`.
+    // `kontiki help up` is the same as `kontiki up --help`.
     const about = rest.find((word) => !Object.hasOwn(OTHER_NAMES, word) && word !== 'help');
     if (about !== undefined) return await main([about, '--help']);
     console.log(asTyped(help()));
@@ -482,7 +484,7 @@ export async function main(args: string[], keepCode?: KeepCode): Promise<number>
   }
   outliveReaders(command);
   try {
-    // What follows -- belongs to another program.
+    // Arguments after `--` belong to another program.
     const own = rest.includes('--') ? rest.slice(0, rest.indexOf('--')) : rest;
     if (own.includes('--help') || own.includes('-h')) {
       const calls = (await import('./examples.ts')).callsOf(name).map((call) => `example: ${call}`);

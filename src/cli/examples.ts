@@ -1,10 +1,11 @@
 /**
- * An example of each command, and what its flags do not say. `--help` shows the calls; docs/reference/commands.md is made of both
- * (`npx node test/scripts/commands.ts`), so `about` is Markdown with links from there.
+ * An example for each command, with notes that its flags do not cover. `--help` shows the example calls.
+ * docs/reference/commands.md is generated from both (`npx node test/scripts/commands.ts`), so `about` is Markdown with
+ * links relative to that file.
  */
 interface Example {
   about?: string;
-  /** As in a terminal: calls behind `$ `, each with what it prints. */
+  /** A terminal transcript: each call starts with `$ ` and is followed by its output. */
   text: string;
 }
 

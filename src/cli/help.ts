@@ -1,12 +1,12 @@
-/** The text of `--help`, made from the tables with which the commands read their flags. */
+/** Generates the `--help` text from the tables that commands use to parse their flags. */
 import type { Flag, FlagTable } from './usage.ts';
 
-/** One way to call a command. */
+/** One usage form of a command. */
 export interface Form {
-  /** The words after the command's name: `save FILE`. */
+  /** The words that follow the command's name, such as `save FILE`. */
   names: string;
   flags: FlagTable;
-  /** Printed below the flags. */
+  /** Notes that are printed below the flags. */
   notes?: readonly string[];
 }
 
@@ -45,7 +45,10 @@ const GROUP_TITLES = {
   program: 'This program',
 };
 
-/** Nodes start the `internal` commands themselves, so `kontiki help` leaves them out. */
+/**
+ * The help section that a command is listed in. Nodes start the `internal` commands themselves, so `kontiki help` omits
+ * them.
+ */
 export type CommandGroup = keyof typeof GROUP_TITLES | 'internal';
 
 /** The text of `kontiki help`. */
@@ -60,7 +63,7 @@ export function commandList(commands: Readonly<Record<string, { group: CommandGr
   return [head, ...groups, "'kontiki COMMAND --help' shows the flags."].join('\n\n');
 }
 
-/** Rows of text in columns, as kubectl prints them. */
+/** Formats rows as aligned columns, as kubectl prints them. */
 export function tableOf(rows: string[][]): string {
   const widths = (rows[0] ?? []).map((_, column) => Math.max(...rows.map((row) => (row[column] ?? '').length)));
   return rows

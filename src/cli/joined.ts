@@ -1,33 +1,34 @@
 /**
- * The program in a few joined files, from which src/main.ts loads it: reading its modules one by one is a large part of what the start of a node costs.
- * .build/join.ts makes them before `npm start` and `npm test`. They are used only while the sources are those that they were made
- * of.
+ * Locates the bundles from which src/main.ts loads the program, because loading modules one by one is a large part of a
+ * node's startup time. .build/join.ts builds the bundles before `npm start` and `npm test`. They are used only while
+ * the sources are unchanged.
  */
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-// An import of these loads all that they export lazily, too: 5 ms in each command.
+// `node:fs` is not imported, because an import also loads all its lazy exports, which costs 5 ms per command.
 const { existsSync, readdirSync, readFileSync, statSync } = process.getBuiltinModule('node:fs');
 
 export const ROOT = fileURLToPath(new URL('../../', import.meta.url));
 export const JOINED = join(ROOT, '.cache/joined');
 const SOURCES = ['src', 'actors'];
-/** Editors keep files of their own beside the modules and write to them all the time. */
+/** Matches source modules, but not the temporary files that editors constantly write next to them. */
 const MODULE = /\.(ts|c?js)$/;
-/** Changes when a package changes. */
+/** The lock file, which changes whenever a dependency changes. */
 const LOCK = 'package-lock.json';
 /**
- * The variable in which a node passes its bundle's location to its companion processes. They then run the same sources, and
- * need not scan them all, which takes 11 MB.
+ * The environment variable through which a node passes its bundle's location to its helper processes. They then run the
+ * same sources and need not scan them all, which would use 11 MB.
  */
 export const OF_NODE = 'KONTIKI_JOINED';
-/** The whole program in one file, for a node. The other commands read only the files that they need. */
+/** The bundle with the whole program, which nodes use. Other commands load only the files that they need. */
 export const WHOLE = 'whole.cjs';
-/** Like a node, this command runs with the compiled code of an earlier start. */
+/** The `test-cluster` command. Like a node, it runs with the compiled code cached by an earlier start. */
 export const TEST_CLUSTER = 'test-cluster';
 /**
- * Commands that are bundled in one file: Node takes longer to find and link forty small modules than such a command takes to
- * run. The most frequent ones have a smaller bundle of their own, since each run reads the entire file.
+ * The commands that have a single-file bundle, keyed by bundle name. Node.js takes longer to find and link forty small
+ * modules than such a command takes to run. The most frequent commands share a smaller bundle, since each run reads the
+ * entire file.
  */
 export const QUICK: Readonly<Record<string, readonly string[]>> = {
   quick: ['status', 'why', 'logs', 'changes', 'version'],
@@ -38,11 +39,14 @@ export const QUICK: Readonly<Record<string, readonly string[]>> = {
   local: ['up', 'down'],
   run: ['run'],
   [TEST_CLUSTER]: [TEST_CLUSTER],
-  // A process beside a node. That for telemetry starts no faster from a file of its own.
+  // The volume helper process has its own bundle. The telemetry process would not start faster with one.
   volumes: ['volumes'],
 };
 
-/** A hash that changes as soon as a module is changed, added or removed. To make it takes 30 ms, so only .build/join.ts does. */
+/**
+ * Returns a hash that changes whenever a module is changed, added or removed. Computing it takes 30 ms, so only
+ * .build/join.ts calls this.
+ */
 export function stateOfSources(): string {
   let text = '';
   const add = (path: string): void => {
@@ -56,19 +60,28 @@ export function stateOfSources(): string {
   return createHash('sha1').update(text).digest('hex').slice(0, 16);
 }
 
-/** The program that `npm run build` makes brings its joined files with it, and its sources never change. */
+/**
+ * The name of the bundle folder in a release. `npm run build` ships the bundles with the program, whose sources never
+ * change.
+ */
 export const RELEASED = 'released';
 
-/** The folder with the joined files for the present sources; undefined when they were not made or this user may not read them. */
+/**
+ * Returns the folder with the bundles of the current sources, or undefined if they were not built or this user cannot
+ * read them.
+ */
 export const joinedFolder = (): string | undefined => folderWith(WHOLE);
 
-/** A module as it is now. One that is being saved may be missing for a moment. */
+/**
+ * Returns a module's path, size and modification time. Only the path is returned if the file is missing, as it briefly
+ * may be while it is saved.
+ */
 export function seen(path: string): [path: string, size?: number, changedMs?: number] {
   const found = statSync(path, { throwIfNoEntry: false });
   return found === undefined ? [path] : [path, found.size, found.mtimeMs];
 }
 
-/** The file with a quick command; undefined as for `joinedFolder`. */
+/** Returns the bundle of a command, or undefined if it has none that is current and readable. */
 export function quickFile(command: string): string | undefined {
   const name = Object.keys(QUICK).find((one) => QUICK[one]?.includes(command));
   const file = `${name}.cjs`;
@@ -76,10 +89,13 @@ export function quickFile(command: string): string | undefined {
   return folder && join(folder, file);
 }
 
-/** The file that says of which modules a joined file was made. */
+/** Returns the name of the manifest that lists the modules from which a bundle was built. */
 export const madeOf = (file: string): string => file.replace(/\.cjs$/, '.json');
 
-/** Only the bundle's own modules are checked: a new one is used only once another imports it. */
+/**
+ * Finds the folder with an up-to-date version of a bundle. Only the bundle's own modules are checked, since a new
+ * module matters only once an existing one imports it.
+ */
 function folderWith(file: string): string | undefined {
   if (!existsSync(JOINED)) return undefined;
   const released = join(JOINED, RELEASED);
@@ -97,15 +113,15 @@ function folderWith(file: string): string | undefined {
   return folder === undefined ? undefined : join(JOINED, folder);
 }
 
-/** An agent's settings say what it is. */
+/** Matches the line `role: agent` in a settings file. */
 const AGENT_SETTING = /^role:\s+(agent|'agent'|"agent")\s*(#.*)?$/m;
 
 export const isAgentSettings = (file: string): boolean =>
   existsSync(file) && AGENT_SETTING.test(readFileSync(file, 'utf8'));
 
 /**
- * A supervisor may start every node by `server`. An agent's own command loads less, and is taken where the file of settings shows at a glance
- * that this node is one.
+ * Turns the `server` command into `agent` if a quick scan of the settings file shows that the node is an agent. A
+ * supervisor may start every node with `server`, but the `agent` command loads less code.
  */
 export function commandFor([command, ...rest]: string[]): string[] {
   if (command !== 'server') return command === undefined ? [] : [command, ...rest];

@@ -1,4 +1,4 @@
-/** Flags that name files for what a command writes: each file is tried before the work. */
+/** Flags that name a command's output files. Each file is checked for writability before the work starts. */
 import { messageOf } from '#src/base/fault.ts';
 import { outputTo } from '#src/host/output-file.ts';
 import { type Flags, textFlag, UsageError } from './usage.ts';
@@ -6,12 +6,14 @@ import { type Flags, textFlag, UsageError } from './usage.ts';
 /** A file that a flag names, or the standard output. */
 export interface Output {
   flag: string;
-  /** The flag's value is `-`: the command prints nothing else. */
+  /** True if the flag's value is `-`, in which case the command prints nothing else to stdout. */
   isStdout: boolean;
   write(text: string): Promise<void>;
 }
 
-/** The outputs for those of the flags that are given, after a test that each can be written. Faults: UsageError. */
+/**
+ * Returns an output for each of the named flags that was given, after checking that it is writable. Faults: UsageError.
+ */
 export async function outputFlags(flags: Flags, names: readonly string[]): Promise<Output[]> {
   const found: Output[] = [];
   const places = new Map<string, string>();
@@ -33,7 +35,7 @@ export async function outputFlags(flags: Flags, names: readonly string[]): Promi
   return found;
 }
 
-/** Writes every output that can be written, also after one has failed. False: at least one failed, and its error was printed. */
+/** Writes all outputs, continuing after a failure. Returns false if at least one failed; its error has been printed. */
 export async function writeAll(
   outputs: readonly Output[],
   texts: Readonly<Record<string, () => string>>,

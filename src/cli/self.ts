@@ -1,4 +1,7 @@
-/** How the reader of a message has to call this program, and the paths of its files as seen from the reader's folder. */
+/**
+ * How the user must invoke this program, and the paths of its files relative to the user's working directory, for use
+ * in messages.
+ */
 import { fileURLToPath } from 'node:url';
 import { basename, delimiter, dirname, relative, resolve } from 'node:path';
 import { shellWord } from './usage.ts';
@@ -8,22 +11,28 @@ const ROOT = fileURLToPath(new URL('../../', import.meta.url));
 /** True when npm installed the program as a package; false in a checkout. */
 const isInstalled = /[\\/]node_modules[\\/]/.test(ROOT);
 
-/** The executable file, where the program is one: its first lines set this variable (.build/one-file.sh). */
+/**
+ * The path of the single-file executable, if the program runs as one. Its first lines set this variable
+ * (.build/one-file.sh).
+ */
 const file = process.env['KONTIKI_FILE'];
 
-/** The variables that give KONTIKI and START to a command in the nodes' container, whose reader is outside. */
+/**
+ * The environment variables that pass `KONTIKI` and `START` to a command in the nodes' container, whose messages are
+ * read by a user outside it.
+ */
 export const TYPED_AS = { kontiki: 'KONTIKI_TYPED_AS', start: 'KONTIKI_START_TYPED_AS' } as const;
 
 const own = file === undefined ? (isInstalled ? 'npx kontiki' : 'npm run -s kontiki --') : asCalled(file);
 
-/** The command that starts `kontiki` from the folder in which it was started. */
+/** The command line with which the user invokes `kontiki` from the current directory. */
 export const KONTIKI = process.env[TYPED_AS.kontiki] ?? own;
 
 /** The command that starts a local cluster. */
 export const START =
   process.env[TYPED_AS.start] ?? (file === undefined && !isInstalled ? 'npm start' : `${KONTIKI} up`);
 
-/** The name alone where the shell finds it, else a path. */
+/** Returns how to invoke an executable: its bare name if it is on the PATH, otherwise a path. */
 function asCalled(path: string): string {
   const whole = resolve(path);
   if ((process.env['PATH'] ?? '').split(delimiter).includes(dirname(whole))) return shellWord(basename(whole));
@@ -31,13 +40,16 @@ function asCalled(path: string): string {
   return shellWord(near.startsWith('..') ? whole : `./${near}`);
 }
 
-/** Finds `kontiki` in a message where it is part of a command for the reader. */
+/** Matches `kontiki` in a message where it starts a command for the user to run. */
 const TOLD = /(?<=['(]|: )kontiki (?=\w)/g;
 
-/** Readers copy the commands of a message into a shell, so the commands must work there. */
+/**
+ * Rewrites the `kontiki` commands in a message to the way the user invokes the program, so that they can be pasted into
+ * a shell.
+ */
 export const asTyped = (text: string): string => text.replaceAll(TOLD, `${KONTIKI} `);
 
-/** The path of a file of the program, relative to the shell's folder. */
+/** Returns the path of one of the program's files, relative to the working directory where possible. */
 export function ownFile(path: string): string {
   const whole = `${ROOT}${path}`;
   const near = relative(process.cwd(), `${ROOT}${path}`);

@@ -1,6 +1,6 @@
 /**
- * Reads flags. The error for a wrong flag names it, its value and a correct value. A command's flags are a table that is read
- * here and printed by help.ts.
+ * Parses command-line flags. The error for an invalid flag names the flag, its value and a valid value. Each command's
+ * flags are a table that this file parses and help.ts prints.
  */
 import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
@@ -15,23 +15,23 @@ export interface Flag {
   type: 'string' | 'boolean';
   /** One letter, where kubectl has one for the same flag. */
   short?: string;
-  /** Stands for the value in the help: DIR, PORT. */
+  /** The placeholder for the value in the help text, such as DIR or PORT. */
   value?: string;
   /** The value when the flag is left out. */
   default?: string;
-  /** Looks for the value when the flag is left out; `default` counts if it finds none. */
+  /** Computes the value when the flag is omitted. If it returns undefined, `default` is used. */
   find?: () => string | undefined;
-  /** All values that the flag takes, where they are few. */
+  /** The allowed values, for flags that have only a few. */
   choices?: readonly string[];
   /** The flag may be repeated; `listFlag` reads it. */
   isList?: true;
-  /** The line in the help. */
+  /** The flag's description in the help text. */
   meaning: string;
 }
 
 export type FlagTable = Readonly<Record<string, Flag>>;
 
-/** Most commands have this flag. */
+/** The --data flag, which most commands have. */
 export const DATA_FLAG = {
   type: 'string',
   value: 'DIR',
@@ -39,7 +39,7 @@ export const DATA_FLAG = {
   find: defaultData,
   meaning: "the data directory; not needed for this machine's node",
 } as const satisfies Flag;
-/** For commands that act on one node, and never on a local cluster. */
+/** The --data flag of commands that act on one node and never on a local cluster. */
 export const NODE_DATA_FLAG = { ...DATA_FLAG, find: nodeData } as const satisfies Flag;
 export const RUNTIMES = ['auto', 'docker', 'containerd', 'process'] as const;
 export const RUNTIME_FLAG = {
@@ -61,8 +61,9 @@ export interface Flags {
 }
 
 /**
- * Flags and names may come in any order. `positionals` is the number of names; 'optional' means one or none, 'any' any number.
- * Faults: UsageError names an unknown, malformed, empty or repeated flag, and surplus names.
+ * Parses flags and positional arguments, in any order. `positionals` is the number of positional arguments; 'optional'
+ * means zero or one, and 'any' means any number.
+ * Faults: UsageError for an unknown, malformed, empty or repeated flag, and for surplus arguments.
  */
 export function readFlags(args: string[], table: FlagTable, positionals: number | 'optional' | 'any' = 0): Flags {
   const [least, most] =
@@ -80,12 +81,12 @@ export function readFlags(args: string[], table: FlagTable, positionals: number 
     const flags = parsed.tokens.filter((token) => token.kind === 'option');
     return { values: parsed.values as Flags['values'], positionals: parsed.positionals, table, given: flags };
   } catch (error) {
-    // Node's own message ends with advice that does not fit here, about names that begin with a dash.
+    // Strip the end of Node.js's message, whose advice about arguments that start with a dash does not apply here.
     throw error instanceof UsageError ? error : new UsageError(messageOf(error).replace(/\. To specify [^]*/, ''));
   }
 }
 
-/** The task of a command that has several, as in `wal verify`. Faults: UsageError lists the tasks. */
+/** Validates a subcommand, such as `verify` in `wal verify`. Faults: UsageError, which lists the subcommands. */
 export function taskOf<Task extends string>(given: string | undefined, tasks: readonly Task[]): Task {
   const task = tasks.find((one) => one === given);
   if (task !== undefined) return task;
@@ -96,8 +97,8 @@ export function taskOf<Task extends string>(given: string | undefined, tasks: re
 type Token = NonNullable<ReturnType<typeof parseArgs>['tokens']>[number];
 
 /**
- * Refuses empty values: most come from a shell variable that is not set. If such a flag counted as left out, a node that should
- * join a cluster would begin one of its own; an empty directory would mean the shell's folder.
+ * Rejects empty values, which mostly come from an unset shell variable. If such a flag counted as omitted, a node that
+ * should join a cluster would bootstrap its own, and an empty directory would mean the working directory.
  */
 function refuseDoubtful(tokens: readonly Token[], table: FlagTable): void {
   const seen = new Map<string, string | undefined>();
@@ -113,13 +114,13 @@ function refuseDoubtful(tokens: readonly Token[], table: FlagTable): void {
   }
 }
 
-/** The given value, else the default of the table, which the help shows too. */
+/** Returns a flag's given value, or else its default from the table, which the help also shows. */
 const valueOf = ({ values, table }: Flags, name: string): string | boolean | undefined =>
   values[name] ?? table?.[name]?.find?.() ?? table?.[name]?.default;
 
 /**
- * A whole number within bounds; `fallback` where the table has no default. Only decimal digits are taken: 0x10 or 1e3 is more
- * often a typing mistake than intended.
+ * Reads an integer flag within bounds; `fallback` applies if the table has no default. Only decimal digits are
+ * accepted, because 0x10 or 1e3 is more often a typo than intended.
  */
 export function integerFlag(
   flags: Flags,
@@ -139,7 +140,7 @@ export function integerFlag(
 }
 
 const PORTS = { min: 1, max: 65_535 };
-/** Peer links listen this far above a node's API port. */
+/** The default distance from a node's API port to its peer port. */
 export const PEER_PORT_OFFSET = 1000;
 
 /** The flags for the address and ports of one node. */
@@ -158,7 +159,7 @@ export const ADDRESS_FLAGS = {
   },
 } as const satisfies FlagTable;
 
-/** --port and --peer-port of one node. */
+/** Reads a node's --port and --peer-port flags. */
 export function portFlags(flags: Flags): { port: number; peerPort: number } {
   const port = integerFlag(flags, 'port', 6443, PORTS);
   const peerPort = integerFlag(flags, 'peer-port', port + PEER_PORT_OFFSET, PORTS);
@@ -167,7 +168,7 @@ export function portFlags(flags: Flags): { port: number; peerPort: number } {
   return { port, peerPort };
 }
 
-/** --host of one node: where others reach it. */
+/** Reads a node's --host flag: the address at which other nodes reach it. */
 export function hostFlag(flags: Flags): string {
   const host = textFlag(flags, 'host', '127.0.0.1');
   if (!isHost(host) || host === ALL_ADDRESSES)
@@ -196,7 +197,10 @@ export function listFlag({ given = [] }: Flags, name: string): string[] | undefi
   return values.length === 0 ? undefined : values;
 }
 
-/** The end of a command that a message shows, for a data directory: nothing where the command finds it by itself. */
+/**
+ * Returns the ` --data DIR` suffix for a command suggested in a message, or '' if the command finds that directory by
+ * default.
+ */
 export const dataWords = (directory: string): string =>
   resolve(directory) === resolve(defaultData()) ? '' : ` --data ${shellWord(directory)}`;
 

@@ -1,4 +1,6 @@
-/** The Kubernetes API as `kontiki check` uses it: as the administrator, at the first server that answers. */
+/**
+ * The Kubernetes API client of `kontiki check`. It acts as the administrator and uses the first server that responds.
+ */
 import { Fault, isFault } from '#src/base/fault.ts';
 import { fetchOnce } from '#src/drivers/http/client.ts';
 import { readWebSocket } from '#src/drivers/http/web-socket-client.ts';
@@ -7,20 +9,20 @@ import { addressOf, type Layout, type Shape, type ShapeNode } from '../local/lay
 
 const TIMEOUT_MS = 5000;
 const ANSWER_BYTES_MAX = 64 * 1024 * 1024;
-/** Requests under way at a time, however many nodes there are. */
+/** The maximum number of concurrent requests, regardless of the number of nodes. */
 const REQUESTS_MAX = 32;
-/** Many tests wait for the same list, and share an answer for this long. */
+/** How long a list response is cached, since many tests poll the same list. */
 const SHARED_MS = 150;
 const STDOUT = 1;
 const STATUS = 3;
 
-/** Faults of all methods: HTTP_*, CLI_NOT_FOUND, CLI_EXISTS, CLI_REFUSED. */
+/** The API client of `kontiki check`. Faults of all methods: HTTP_*, CLI_NOT_FOUND, CLI_EXISTS, CLI_REFUSED. */
 export interface Api {
   text(method: string, path: string, body?: unknown): Promise<string>;
   get<T>(path: string): Promise<T>;
-  /** The items of a list, a moment old at most. */
+  /** Returns the items of a list, from a response that may be cached for up to `SHARED_MS`. */
   list<T>(path: string): Promise<T[]>;
-  /** The standard output of a command in a Pod. */
+  /** Runs a command in a Pod and returns its standard output. */
   exec(podPath: string, command: readonly string[]): Promise<string>;
 }
 
@@ -101,11 +103,11 @@ export async function openApi(layout: Layout, shape: Shape): Promise<Api> {
   };
 }
 
-/** The message of a Status. */
+/** Extracts the message from a Kubernetes Status in JSON. */
 function messageIn(text: string): string | undefined {
   try {
     return (JSON.parse(text) as { message?: string }).message;
   } catch {
-    return undefined; // The answer is no Status.
+    return undefined; // The response is not a Status object.
   }
 }

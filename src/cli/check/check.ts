@@ -1,7 +1,8 @@
 /**
- * Proves a cluster with real Pods on every node. It uses only what users use: the Kubernetes API, the built-in image, and the
- * addresses of the nodes.
- * Read next: sites.ts (what runs on a node), node-tests.ts, claim-tests.ts, namespace.ts (the cleanup), probe.js (in the Pods).
+ * Tests a cluster end to end with real Pods on every node. It uses only what users have: the Kubernetes API, the
+ * built-in image, and the node addresses.
+ * Read next: node-setup.ts (what runs on a node), node-tests.ts, claim-tests.ts, namespace.ts (the cleanup), probe.js
+ * (in the Pods).
  */
 import { randomBytes } from 'node:crypto';
 import type { Node } from '#src/api/objects/node.ts';
@@ -14,19 +15,25 @@ import { countOf, notMeasured, type Report, type Result, type Results } from './
 import { nextStep, resultOf, type Run } from './run.ts';
 import { siteOf, startSite, type LiveSite } from './sites.ts';
 
-/** The longest chain: two Pods of a claim, each with the start of its container and the work of its program. */
+/**
+ * The longest sequence of timed steps: the two Pods of a claim test, each with one step to start its container and one
+ * to run its program.
+ */
 const STEPS_MAX = 4;
-/** Beyond the steps: for steps that began late, and for the cleanup. */
+/** Extra Pod lifetime beyond the steps' time limits, for steps that started late and for the cleanup. */
 const LIFE_SECONDS_MORE = 120;
 
 export interface CheckOptions {
-  /** For each step, and once more for the cleanup. */
+  /** The time limit for each step, and separately for the cleanup. */
   timeoutSeconds: number;
-  /** Ends the tests; the cleanup still happens. */
+  /** Aborts the tests. The cleanup still runs. */
   signal: AbortSignal;
 }
 
-/** Faults: those of `Api`, when the cluster does not take the first requests. Nothing is left behind then. */
+/**
+ * Runs all tests and returns the report. Faults: those of `Api`, if the cluster rejects the first requests; no objects
+ * are left behind in that case.
+ */
 export async function checkCluster(api: Api, { timeoutSeconds, signal }: CheckOptions): Promise<Report> {
   const beganMs = performance.now();
   const timeoutMs = timeoutSeconds * 1000;
@@ -71,7 +78,7 @@ async function testAll(
   async function testNode(start: Promise<LiveSite>, index: number): Promise<Record<string, Result>> {
     const pods = await resultOf(async () => void (await start));
     const others = live.then((all) => [...all.slice(index + 1), ...all.slice(0, index)].flatMap((one) => one ?? []));
-    // Most tests ask a Pod on another node, so their time begins when all Pods have started.
+    // Most tests send requests to a Pod on another node, so their time limit starts once all Pods have started.
     await live;
     const step = nextStep(run);
     const tests = Object.entries(NODE_TESTS).map(async ([name, test]): Promise<[string, Result]> => {

@@ -1,4 +1,7 @@
-/** The test of a StorageClass: one Pod writes a file to a new claim, and after its end another Pod reads it. */
+/**
+ * Tests a StorageClass: one Pod writes a file to a new PersistentVolumeClaim, and after it exits another Pod reads the
+ * file.
+ */
 import type { PersistentVolume, StorageClass } from '#src/api/objects/storage.ts';
 import {
   classOf,
@@ -14,23 +17,26 @@ import { notMeasured, PASSED, type Result } from './results.ts';
 import { create, nextStep, pathOf, resultOf, until, type Run } from './run.ts';
 import type { Site } from './sites.ts';
 
-/** The smallest replicated volume. */
+/** The claim size for Kontiki's own storage: the minimum size of a replicated volume. */
 const OWN_SIZE = '16Mi';
-/** Most other drivers make nothing smaller. */
+/** The claim size for other storage drivers, most of which create no smaller volumes. */
 const OTHER_SIZE = '1Gi';
 
-/** The machine lacks something. A volume process that fails for another cause fails the test. */
+/**
+ * Matches the message of a machine that lacks a prerequisite for replicated volumes. Any other failure of the volume
+ * process fails the test.
+ */
 const LACKING = /replicated volumes need /;
 
 export interface ClassTest {
   storageClass: StorageClass;
-  /** Distinguishes the objects of this class. */
+  /** A number that makes the object names of this StorageClass's test unique. */
   index: number;
-  /** The volumes that were there before the check. */
+  /** The PersistentVolumes that existed before the check. */
   volumes: readonly PersistentVolume[];
 }
 
-/** The results by the index of the site. */
+/** Tests one StorageClass and returns one result per node, in the order of `sites`. */
 export async function testClass(run: Run, test: ClassTest, sites: readonly Site[]): Promise<Result[]> {
   const { storageClass, index, volumes } = test;
   const name = storageClass.metadata.name ?? '';
@@ -50,7 +56,7 @@ export async function testClass(run: Run, test: ClassTest, sites: readonly Site[
         return (await testClaim(run, claim)).result;
       }),
     );
-  // The class decides where its volume can be used, and each volume may cost money.
+  // Test only one claim: the StorageClass decides where its volume can be used, and each volume may cost money.
   const { result, node } = await testClaim(run, { name: `claim-${index}`, storageClass, size });
   const elsewhere = notMeasured(`the class is tested with one claim, whose Pod ran on ${node}`);
   return sites.map((site) => (node === undefined || site.node === node ? result : elsewhere));
@@ -63,7 +69,7 @@ interface Claim {
   node?: string;
 }
 
-/** `node`: where the file was written. */
+/** Writes and reads a file through one claim. The returned `node` is the node on which the file was written. */
 async function testClaim(run: Run, claim: Claim): Promise<{ result: Result; node: string | undefined }> {
   const { name, storageClass, size } = claim;
   let { node } = claim;
@@ -91,7 +97,10 @@ async function testClaim(run: Run, claim: Claim): Promise<{ result: Result; node
   return { result, node };
 }
 
-/** A node finds out that it cannot carry replicated volumes when the first claim starts its volume process. */
+/**
+ * Waits until nodes report that they cannot host replicated volumes. A node detects this only when the first claim
+ * starts its volume process.
+ */
 async function untilUnable(run: Run, node: string | undefined): Promise<Result> {
   return await until(run, async () => {
     const { unable } = await run.api.get<VolumesView>('/cluster/v1/volumes');

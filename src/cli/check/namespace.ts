@@ -1,4 +1,4 @@
-/** The namespace of a check, which holds all its objects: creates it, and removes it with its volumes. */
+/** Creates the Namespace that holds all objects of a check, and removes it together with its volumes. */
 import { hostname } from 'node:os';
 import type { Namespace } from '#src/api/objects/namespace.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
@@ -11,12 +11,13 @@ export const PREFIX = 'kontiki-check-';
 const NAMESPACES = '/api/v1/namespaces';
 export const VOLUMES = '/api/v1/persistentvolumes';
 const LABEL = 'kontiki/check';
-/** HOST/PID of the command. */
+/** The annotation that identifies the `kontiki check` process, as HOST/PID. */
 const OWNER = 'kontiki/check-by';
 const EXPIRES = 'kontiki/check-until';
 
 export async function createNamespace(run: Run): Promise<void> {
-  // The process runtime refuses the profile that `restricted` demands, and the cluster's default may be that.
+  // Use the `privileged` Pod Security level: the cluster's default may be `restricted`, which demands a profile that
+  // the process runtime rejects.
   const security = ['enforce', 'warn', 'audit'].map(
     (mode) => [`pod-security.kubernetes.io/${mode}`, 'privileged'] as const,
   );
@@ -34,7 +35,10 @@ export async function createNamespace(run: Run): Promise<void> {
   });
 }
 
-/** The namespaces of checks that were killed. Those of checks that still run are left alone. */
+/**
+ * Lists the Namespaces left behind by checks that were killed. Namespaces of checks that are still running are
+ * excluded.
+ */
 export async function abandonedNamespaces(api: Api): Promise<string[]> {
   const all = await api.list<Namespace>(`${NAMESPACES}?labelSelector=${LABEL}`);
   return all.flatMap(({ metadata: { name = '', annotations = {} } }) => {
@@ -53,7 +57,10 @@ function isRunning(pid: number): boolean {
   }
 }
 
-/** Waits until the namespace and its volumes are gone, also after an interruption. Returns what is left, in words. */
+/**
+ * Deletes the Namespace and waits until it and its volumes are gone, even after an interruption. Returns a description
+ * of each leftover.
+ */
 export async function removeNamespace(api: Api, name: string, timeoutMs: number): Promise<string[]> {
   const waiting = { deadlineMs: performance.now() + timeoutMs, signal: new AbortController().signal };
   let isDeleted = false;
@@ -67,7 +74,8 @@ export async function removeNamespace(api: Api, name: string, timeoutMs: number)
         },
       );
       isDeleted = true;
-      // Pods on a node that has died would hold the namespace until it is back. Its kubelet removes their containers then.
+      // Force-delete the Pods, since Pods on a dead node would block the Namespace's deletion until the node returns.
+      // Its kubelet then removes their containers.
       if (isThere && performance.now() > waiting.deadlineMs - timeoutMs / 2)
         await api.text('DELETE', `${NAMESPACES}/${name}/pods?gracePeriodSeconds=0`);
       const volumes = await releaseVolumes(api, name);
@@ -83,7 +91,10 @@ export async function removeNamespace(api: Api, name: string, timeoutMs: number)
   }
 }
 
-/** The names of the volumes that were made for the namespace. They go with their claims, also in a class that retains volumes. */
+/**
+ * Returns the names of the volumes provisioned for the Namespace, and makes sure that they are deleted with their
+ * claims even if their StorageClass retains volumes.
+ */
 async function releaseVolumes(api: Api, namespace: string): Promise<string[]> {
   const { items } = await api.get<{ items: PersistentVolume[] }>(VOLUMES);
   // A volume that the check did not create is never touched.

@@ -1,4 +1,7 @@
-/** The tests of one node whose Pods run: its network, logs and exec. Each throws its cause, or says why it is not measured. */
+/**
+ * The network, log and exec tests for one node whose Pods are running. A test throws the cause of its failure, or
+ * returns the reason why it was not measured.
+ */
 import type { Node } from '#src/api/objects/node.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import { CLUSTER_DOMAIN } from '#src/api/well-known.ts';
@@ -15,7 +18,7 @@ const OUTSIDE_BYTES_MAX = 65_536;
 export interface Subject {
   run: Run;
   site: LiveSite;
-  /** The sites of all other nodes whose Pods run, beginning with the next one. */
+  /** The test setups of all other nodes whose Pods are running, starting with the next node. */
   others: Promise<LiveSite[]>;
   /** The cluster has no other node. */
   isAlone: boolean;
@@ -23,7 +26,7 @@ export interface Subject {
 
 type Test = (subject: Subject) => Promise<Result | void>;
 
-/** In the order of the table's columns. */
+/** The tests by name, in the order of the result table's columns. */
 export const NODE_TESTS: Readonly<Record<string, Test>> = {
   'pod-to-pod': podToPod,
   'cluster-ip': clusterIp,
@@ -35,20 +38,29 @@ export const NODE_TESTS: Readonly<Record<string, Test>> = {
   exec,
 };
 
-/** Between machines, routes carry the addresses of Pods, or the links between nodes carry loopback addresses. */
+/**
+ * Whether the Pods of two nodes can reach each other directly. Across machines, this needs either routed Pod addresses
+ * on both nodes, or loopback Pod addresses on both, which the links between nodes forward.
+ */
 function isDirect(a: LiveSite, b: LiveSite): boolean {
   const isRouted = ({ userspace }: LiveSite): boolean => userspace === undefined;
   const isLoopback = (site: LiveSite): boolean => !isRouted(site) && !site.hasEngine;
   return a.machine === b.machine || [a, b].every(isRouted) || [a, b].every(isLoopback);
 }
 
-/** The site behind the Service that this one asks: on another node where there is one, so that the request is forwarded. */
+/**
+ * Chooses the node whose Service this node's test calls. Another node is preferred, so that the request has to be
+ * forwarded.
+ */
 async function targetOf({ site, others }: Subject): Promise<LiveSite> {
   const isAlike = (other: LiveSite): boolean => (other.userspace === undefined) === (site.userspace === undefined);
   return (await others).find(isAlike) ?? site;
 }
 
-/** Until the client Pod gets the expected answer to each question, by its description. */
+/**
+ * Retries until the client Pod gets the expected response to every probe. `questions` is keyed by a description of each
+ * probe.
+ */
 async function untilAnswered({ run, site }: Subject, questions: ReadonlyMap<string, Question>): Promise<void> {
   await until(run, async () => {
     const answers = await askFrom(run, site.client, [...questions.values()]);
@@ -117,7 +129,10 @@ async function dnsAddressOf({ api }: Run): Promise<string> {
   return services.find(({ metadata }) => metadata.name === 'kube-dns')?.spec?.clusterIP ?? '';
 }
 
-/** A port that has answered must stop answering, while the port that the policy allows keeps working. */
+/**
+ * Tests NetworkPolicy: a port that responded before must stop responding, while the port that the policy allows keeps
+ * working.
+ */
 async function policy(subject: Subject): Promise<Result | void> {
   const { run, site } = subject;
   if (site.userspace !== undefined) return notMeasured(`NetworkPolicies need nftables (${site.userspace})`);
@@ -150,7 +165,7 @@ async function ingress(subject: Subject): Promise<Result | void> {
   });
 }
 
-/** Asks from the machine of this command, as a client outside of the cluster does. */
+/** Sends an HTTP request from the machine that runs this command, like a client outside the cluster. */
 async function askFromOutside(address: string, { host, server, node }: LiveSite): Promise<void> {
   const url = `http://${address}/`;
   const { status, body } = await fetchOnce({
@@ -172,7 +187,7 @@ async function logs({ run, site }: Subject): Promise<void> {
   });
 }
 
-/** The variable shows that the command ran in the container. */
+/** Tests exec. Printing the Pod's environment variable proves that the command ran inside the container. */
 async function exec({ run, site }: Subject): Promise<void> {
   await until(run, async () => {
     const said = await run.api.exec(`${pathOf(run, 'pods')}/${site.server}`, ['sh', '-c', 'echo "$CHECK_NAME"']);

@@ -1,4 +1,7 @@
-/** The Pods of `kontiki check`: creates them, waits for them, and has them ask others. Their program is probe.js. */
+/**
+ * Creates the Pods of `kontiki check`, waits for them, and makes them send requests to other Pods. The Pods run
+ * probe.js.
+ */
 import { readFileSync } from 'node:fs';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { hasEnded } from '#src/api/pod-state.ts';
@@ -8,7 +11,7 @@ import { reasonOf } from '../local/admin.ts';
 import { create, Hopeless, nextStep, pathOf, until, type Run } from './run.ts';
 
 export const OPEN_PORT = 8080;
-/** The NetworkPolicy closes this one. */
+/** The port that the test's NetworkPolicy blocks. */
 export const GUARDED_PORT = 8081;
 export const POD_LABEL = 'kontiki/check-pod';
 
@@ -16,13 +19,16 @@ const PROBE = new URL('./probe.js', import.meta.url);
 
 export interface PodWish {
   name: string;
-  /** Absent: the scheduler chooses. */
+  /** The node to run the Pod on. If absent, the scheduler chooses. */
   node?: string | undefined;
   task: 'serve' | 'write' | 'read';
   claim?: string;
 }
 
-/** Returns the Pod when it listens, or for a task with a volume when it has succeeded. @throws Error with what it waits for. */
+/**
+ * Creates a Pod and returns it once it is listening or, for a volume task, has succeeded. @throws Error that says what
+ * the Pod is waiting for.
+ */
 export async function runPod(run: Run, wish: PodWish): Promise<Pod> {
   const { name, task } = wish;
   await create(run, pathOf(run, 'pods'), podOf(run, wish));
@@ -30,7 +36,7 @@ export async function runPod(run: Run, wish: PodWish): Promise<Pod> {
   try {
     await until(run, () => startedPod(run, wish));
     hasStarted = true;
-    // On a busy machine, the program begins many seconds after its container.
+    // On a busy machine, the program may start many seconds after its container, so it gets a new time limit.
     return await until(nextStep(run), async () => {
       const pod = await startedPod(run, wish);
       if (task === 'serve') await requireListening(run, name);
@@ -51,7 +57,7 @@ export async function runPod(run: Run, wish: PodWish): Promise<Pod> {
   }
 }
 
-/** @throws Error unless the Pod runs, or has done its task with a volume. */
+/** Returns the Pod if it is running or has completed its volume task. @throws Error otherwise. */
 async function startedPod(run: Run, { name, task }: PodWish): Promise<Pod> {
   const pod = (await run.api.list<Pod>(pathOf(run, 'pods'))).find(({ metadata }) => metadata.name === name);
   const { phase, podIP } = pod?.status ?? {};
@@ -60,7 +66,10 @@ async function startedPod(run: Run, { name, task }: PodWish): Promise<Pod> {
   throw pod && hasEnded(pod) ? new Hopeless('it has ended') : new Error(`it is ${phase ?? 'missing'}`);
 }
 
-/** Either sign is enough, so that broken logs or a broken network fail their own tests. */
+/**
+ * Checks that the Pod is listening. Either its log line or a response is enough, so that broken logs or a broken
+ * network fail only their own tests.
+ */
 async function requireListening(run: Run, name: string): Promise<void> {
   if ((await logOf(run, name).catch(() => '')).includes(`${name} serves`)) return;
   await askFrom(run, name, []);
@@ -69,13 +78,13 @@ async function requireListening(run: Run, name: string): Promise<void> {
 export const logOf = (run: Run, name: string): Promise<string> =>
   run.api.text('GET', `${pathOf(run, 'pods')}/${name}/log`);
 
-/** The end of the chain of `kontiki why`. */
+/** Returns why a Pod is not running, from the last link of the `kontiki why` chain. */
 async function causeOf({ api, namespace }: Run, name: string): Promise<string> {
   const { chain } = await api.get<Explanation>(
     `/cluster/v1/why?${new URLSearchParams({ type: 'pod', name, namespace }).toString()}`,
   );
   const { kind, state, waitsFor, warning, placement } = chain.at(-1) ?? {};
-  // All other nodes refuse the Pod for its affinity.
+  // Omit affinity reasons: all other nodes reject the Pod because of its node affinity.
   const refusals = (placement?.refused ?? [])
     .map(({ reason }) => reason)
     .filter((reason) => !reason.includes('affinity'));
@@ -98,7 +107,8 @@ function podOf({ key, lifeSeconds }: Run, { name, node, task, claim }: PodWish) 
     kind: 'Pod',
     metadata: { name, labels: { [POD_LABEL]: name } },
     spec: {
-      // Not `nodeName`: the scheduler is under test, too, and claims wait for its choice.
+      // Use node affinity rather than `nodeName`, because the scheduler is also under test and claims wait for its
+      // decision.
       affinity: node && { nodeAffinity: { requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms } } },
       tolerations: [{ operator: 'Exists' }],
       restartPolicy: 'Never',
@@ -120,18 +130,24 @@ function podOf({ key, lifeSeconds }: Run, { name, node, task, claim }: PodWish) 
   };
 }
 
-/** An HTTP request whose answer must be the name of a Pod, or a DNS question whose answer must be an address. */
+/**
+ * A probe for a Pod to run: an HTTP request whose response must be a given Pod name, or a DNS query whose answer must
+ * be a given address.
+ */
 export type Question = { expected: string } & ({ host: string; port: number } | { name: string; only?: string[] });
 
 export interface Answer {
-  /** Absent: the answer was the expected one. */
+  /** Why the probe failed. Absent if the response was the expected one. */
   error?: string;
   isConnected?: boolean;
-  /** The Pod's DNS server is none of `only`. */
+  /** True if the DNS probe was skipped because the Pod's DNS server is not listed in `only`. */
   isSkipped?: boolean;
 }
 
-/** Sends a request from a Pod's own network. It goes through the API's proxy, so it needs neither logs nor exec. */
+/**
+ * Makes a Pod run probes from its own network namespace. The request goes through the API server's Pod proxy, so it
+ * needs neither logs nor exec.
+ */
 export async function askFrom(run: Run, pod: string, questions: readonly Question[]): Promise<Answer[]> {
   const path = `${pathOf(run, 'pods')}/${pod}:${OPEN_PORT}/proxy/${run.key}`;
   const said = await run.api.text('POST', path, questions).catch((error: unknown) => {

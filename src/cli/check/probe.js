@@ -1,5 +1,6 @@
-// The program in the Pods of `kontiki check`. Node loads it from NODE_OPTIONS in place of the server of kontiki/demo, so it runs
-// with every runtime and on nodes of every release. Plain JavaScript with nothing but Node.
+// The program in the Pods of `kontiki check`. Node.js loads it through NODE_OPTIONS instead of the kontiki/demo server,
+// so it works with every runtime and on nodes of every release. It is plain JavaScript with no dependencies besides
+// Node.js.
 const { env } = process;
 const { CHECK_NAME: podName, CHECK_KEY: key, CHECK_TASK: task } = env;
 const WAIT_MS = 1000;
@@ -8,12 +9,12 @@ const ANSWER_MS = 3000;
 process.on('SIGTERM', () => process.exit(0));
 if (task === 'serve') serve();
 else useVolume();
-// The image's own program would begin after this module.
+// Never finish loading this module, or the image's own program would start.
 await new Promise(() => undefined);
 
 function useVolume() {
   const { readFileSync, writeFileSync } = process.getBuiltinModule('node:fs');
-  // The process runtime mounts nothing, and names the volume's directory instead.
+  // The process runtime mounts nothing; it passes the volume's directory in an environment variable instead.
   const file = `${env.KONTIKI_VOLUME_DATA ?? '/data'}/check`;
   const content = key.repeat(1024);
   try {
@@ -26,7 +27,10 @@ function useVolume() {
   }
 }
 
-/** Both ports answer with the Pod's name. Only a request with the key of this check makes the Pod ask others. */
+/**
+ * Listens on both ports and responds with the Pod's name. Only a request that carries this check's key makes the Pod
+ * probe other Pods.
+ */
 function serve() {
   const { createServer } = process.getBuiltinModule('node:http');
   const answer = async (request, response) => {
@@ -43,7 +47,10 @@ function serve() {
   console.log(`${podName} serves`);
 }
 
-/** `isConnected` is up to the kernel, so it tells a blocked port from a busy server. */
+/**
+ * Runs an HTTP probe. The kernel completes the connection by itself, so `isConnected` distinguishes a blocked port from
+ * a busy server.
+ */
 function get({ host, port, expected }) {
   const { request } = process.getBuiltinModule('node:http');
   return new Promise((done) => {
@@ -60,7 +67,8 @@ function get({ host, port, expected }) {
     sent.on('error', (error) => end(error.code ?? error.message));
     sent.on('close', () => end('closed without an answer'));
     sent.end();
-    // After a stall, timers run before the event of a connection that was made in time.
+    // Defer the check with setImmediate: after a stall, timers fire before the event of a connection that succeeded in
+    // time.
     setTimeout(() => setImmediate(() => isConnected || end('the connection timed out')), WAIT_MS);
   });
 }

@@ -7,15 +7,15 @@ export const PASSED: Result = { outcome: 'passed' };
 export const failed = (reason: string): Result => ({ outcome: 'failed', reason });
 export const notMeasured = (reason: string): Result => ({ outcome: 'not measured', reason });
 
-/** By node, then by test. Every node has the same tests. */
+/** Test results keyed by node name, then by test name. Every node has the same tests. */
 export type Results = Record<string, Record<string, Result>>;
 
 export interface Report {
-  /** No test has failed, and nothing is left behind. */
+  /** True if no test failed and no object was left behind. */
   ok: boolean;
   seconds: number;
   nodes: Results;
-  /** What could not be removed, with the command that removes it. */
+  /** Descriptions of the objects that could not be removed, each with the command that removes it. */
   leftovers: string[];
 }
 
@@ -48,7 +48,7 @@ export function reportText({ nodes, seconds, leftovers }: Report): string {
     .join('\n\n');
 }
 
-/** One line for each reason, with all tests and nodes that have it. */
+/** Formats one line per distinct reason, listing all tests and nodes with that reason. */
 function reasonLines(nodes: Results, wanted: 'failed' | 'not measured'): string[] {
   const cells = Object.entries(nodes).flatMap(([node, tests]) =>
     Object.entries(tests).flatMap(([test, result]) => (result.outcome === wanted ? [{ node, test, ...result }] : [])),

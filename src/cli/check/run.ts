@@ -6,30 +6,33 @@ import type { Api } from './api.ts';
 import { failed, PASSED, type Result } from './results.ts';
 
 const PAUSE_MS = 200;
-/** A step that begins late, because another node's Pod was waited for, still gets this long. */
+/** The minimum time limit of a step, even if it started late after waiting for another node's Pod. */
 const STEP_MS_MIN = 1500;
 
 export interface Run {
   api: Api;
   namespace: string;
-  /** Random. The Pods of the check take orders only with it. */
+  /** A random secret. The check's Pods run probes only for requests that carry it. */
   key: string;
-  /** The time limit of each step: the start of a container, that of its program, and a test. */
+  /** The time limit of each step: starting a container, starting its program, or running a test. */
   timeoutMs: number;
-  /** Of `performance.now()`: a step that has not passed by then has failed. */
+  /** The deadline of the current step, as a `performance.now()` value. A step that has not passed by then fails. */
   deadlineMs: number;
-  /** The kubelets end the Pods after this long, should the command be killed. */
+  /** How long the Pods may run before their kubelets stop them, in case the command is killed. */
   lifeSeconds: number;
   signal: AbortSignal;
 }
 
-/** The run with the whole time limit from now on, so that a slow step takes no time from the next. */
+/** Returns the run with a fresh deadline, so that a slow step does not use up the time of the next one. */
 export const nextStep = (run: Run): Run => ({ ...run, deadlineMs: performance.now() + run.timeoutMs });
 
-/** Ends the attempts of `until` at once: waiting would not help. */
+/** An error that stops the retries of `until` immediately, because waiting would not help. */
 export class Hopeless extends Error {}
 
-/** Tries until the attempt no longer throws. @throws its last error at the deadline, and the reason of an interruption. */
+/**
+ * Retries `attempt` until it succeeds. @throws the last error once the deadline has passed, or the abort reason after
+ * an interruption.
+ */
 export async function until<T>(
   { deadlineMs, signal }: Pick<Run, 'deadlineMs' | 'signal'>,
   attempt: () => Promise<T>,
@@ -46,7 +49,7 @@ export async function until<T>(
   }
 }
 
-/** A test has passed unless it throws or returns another result. */
+/** Runs a test and returns its result. The test passes unless it throws or returns a different result. */
 export async function resultOf(test: () => Promise<Result | void>): Promise<Result> {
   try {
     return (await test()) ?? PASSED;
@@ -66,7 +69,10 @@ export interface Manifest {
   spec?: object;
 }
 
-/** Returns the stored object. One that exists is from an attempt whose answer was lost. */
+/**
+ * Creates an object and returns the stored version. If it already exists, an earlier attempt created it and the
+ * response was lost.
+ */
 export async function create<T>(run: Run, path: string, object: Manifest): Promise<T> {
   return await until(run, async () => {
     try {

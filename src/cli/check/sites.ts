@@ -6,23 +6,23 @@ import { addressOf, machineOf } from '#src/network/node-facts.ts';
 import { OPEN_PORT, POD_LABEL, runPod } from './pods.ts';
 import { create, pathOf, type Run } from './run.ts';
 
-/** In the condition KontikiLimited of every release. */
+/** The text by which every release reports a userspace proxy in the Node condition KontikiLimited. */
 const USERSPACE = 'Services go through a userspace proxy';
 
 export interface Site {
   node: string;
-  /** Distinguishes the objects of this node; a node's own name may be too long for that. */
+  /** A number that makes this node's object names unique; the node name may be too long for that. */
   index: number;
   address: string;
   machine: string | undefined;
-  /** Why the node has no nftables rules, in its own words; undefined if it has them. */
+  /** The node's message about why it has no nftables rules, or undefined if it has them. */
   userspace: string | undefined;
   hasEngine: boolean;
-  /** Why no Pod is tried there; undefined: the node is ready. */
+  /** The reason why no Pod is started on this node, or undefined if the node is ready. */
   unready: string | undefined;
   server: string;
   client: string;
-  /** The host of its Ingress. */
+  /** The host name in this node's test Ingress. */
   host: string;
 }
 
@@ -44,15 +44,15 @@ export function siteOf({ namespace }: Run, node: Node, index: number): Site {
   };
 }
 
-/** A site whose Pods run. */
+/** A node's test setup whose Pods are running. */
 export interface LiveSite extends Site {
   serverIp: string;
-  /** Each rejects if the API has refused the object. */
+  /** The creation of the node's Service and Ingress. Each promise rejects if the API server rejected the object. */
   service: Promise<{ clusterIp: string; nodePort: number }>;
   ingress: Promise<unknown>;
 }
 
-/** @throws Error when a Pod does not start. */
+/** Creates a node's test objects and waits for its Pods. @throws Error if a Pod does not start. */
 export async function startSite(run: Run, site: Site): Promise<LiveSite> {
   if (site.unready !== undefined) throw new Error(site.unready);
   const { node, server, client } = site;

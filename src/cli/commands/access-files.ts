@@ -1,11 +1,14 @@
-/** Replaces the files that the settings `authentication` and `authorization` name by what is in them. */
+/** Replaces file references in the `authentication` and `authorization` settings with the files' contents. */
 import { Fault, messageOf } from '#src/base/fault.ts';
 import { readTextFile } from '#src/host/user-files.ts';
 import { credentialsIn } from '../local/user-kubeconfig.ts';
 
 type Fields = Record<string, unknown>;
 
-/** Errors in the other settings are reported later, by the code that reads them. Faults: CONFIG_INVALID. */
+/**
+ * Returns the settings with the referenced files inlined. Errors in other settings are reported later, by the code that
+ * reads them. Faults: CONFIG_INVALID.
+ */
 export function withAccessFiles(settings: unknown): unknown {
   const caFile = inlined(
     settings,

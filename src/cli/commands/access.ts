@@ -1,4 +1,4 @@
-/** `kontiki access`: makes, lists and withdraws kubeconfigs, of administrators and of users with a role. */
+/** `kontiki access`: creates, lists and revokes kubeconfigs for administrators and for users with a role. */
 import { readFileSync } from 'node:fs';
 import type { AccessView } from '#src/cluster/access.ts';
 import { kubeconfigText } from '#src/cluster/kubeconfig.ts';
@@ -78,7 +78,10 @@ export async function accessCommand(args: string[]): Promise<number> {
   return 0;
 }
 
-/** A role limits its holder only where Pods are containers. The kubeconfig is printed by now, so a failure here is a warning, too. */
+/**
+ * Warns if nodes run Pods as host processes, because a role restricts its user only where Pods are containers. The
+ * kubeconfig has already been printed, so a failure of this check is also just a warning.
+ */
 async function warnOfProcesses(ask: (method: string, path: string) => Promise<unknown>): Promise<void> {
   try {
     const { items } = (await ask('GET', '/api/v1/nodes')) as { items: Node[] };
@@ -93,7 +96,7 @@ async function warnOfProcesses(ask: (method: string, path: string) => Promise<un
   }
 }
 
-/** Faults: UsageError. */
+/** Reads the role and namespace from the flags. Faults: UsageError. */
 function scopeIn(flags: Flags): { role?: string; namespace?: string } {
   const [role, namespace] = ['role', 'namespace'].map((name) => textFlag(flags, name, ''));
   if (namespace && !role)

@@ -1,4 +1,7 @@
-/** `kontiki api-worker`: serves the API of a server on another core. The server starts it and speaks with it over a socket of their own. */
+/**
+ * `kontiki api-worker`: serves a server's API on another CPU core. The server starts this process and communicates with
+ * it over a private socket.
+ */
 import type { Connection } from '#src/base/ports/http.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
@@ -24,7 +27,7 @@ export async function apiWorkerCommand(): Promise<number> {
     },
     passage: createPassage(),
     send(message) {
-      // The server may end at this moment.
+      // Ignore send errors, because the server may be exiting.
       if (process.connected) process.send?.(message, undefined, undefined, () => undefined);
     },
     failed(error) {
@@ -35,7 +38,7 @@ export async function apiWorkerCommand(): Promise<number> {
   process.on('message', (message, connection) =>
     worker.take(message as ToWorker, connection as Connection | undefined),
   );
-  // The server has exited. This process follows that, not signals, which a terminal sends to both.
+  // Exit when the server disconnects. Signals are ignored, because a terminal sends them to both processes.
   process.on('disconnect', () => void worker.stop().then(() => finished.resolve(0)));
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => undefined);
   spareMemory();

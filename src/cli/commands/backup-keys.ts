@@ -1,4 +1,4 @@
-/** The file with the key of a backup: beside the backup, with the name of that and `.key`. */
+/** The key file of a backup. It is stored next to the backup, under the backup's name plus `.key`. */
 import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { Fault, isFault } from '#src/base/fault.ts';
@@ -11,11 +11,15 @@ import type { BackupHeader } from '#src/backups/backup.ts';
 
 const SUFFIX = '.key';
 
-/** Returns the path. Faults: CLI_FILE_EXISTS when a file with another key is there. */
+/**
+ * Writes the key file of a backup and returns its path. Faults: CLI_FILE_EXISTS if the file exists with a different
+ * key.
+ */
 export async function saveBackupKey(backup: string, key: string): Promise<string> {
   const path = `${backup}${SUFFIX}`;
   if (!isThere(path)) await writeOutput(path, key, { isSecret: true });
-  // The key of an earlier backup is the same, also of a cluster from which this one was restored.
+  // An existing file is fine if it has the same key, as it does for an earlier backup of this cluster or of the cluster
+  // that this one was restored from.
   else if (statSync(path).isDirectory() || !isSameKey(path, key)) {
     const next = "move it away, then 'kontiki secrets key FILE' writes the key of this backup";
     throw new Fault(
@@ -27,7 +31,7 @@ export async function saveBackupKey(backup: string, key: string): Promise<string
   return path;
 }
 
-/** Faults: BACKUP_KEY, KEY_FILE. */
+/** Reads a backup key from a file. Faults: BACKUP_KEY, KEY_FILE. */
 const keyIn = (path: string, keyId?: string): string =>
   readBackupKey(new TextDecoder().decode(readUnlocked(path, createCrypto())), path, keyId);
 
@@ -35,12 +39,15 @@ function isSameKey(path: string, key: string): boolean {
   try {
     return keyIn(path) === readBackupKey(key, path);
   } catch (error) {
-    if (isFault(error)) return false; // The file is something else.
+    if (isFault(error)) return false; // The file is not a backup key.
     throw error;
   }
 }
 
-/** `given`: the file that the operator names, or ''. Faults: BACKUP_KEY, KEY_FILE. */
+/**
+ * Reads the key for a backup from `given`, the file named by the operator, or from the default key file if `given` is
+ * ''. Faults: BACKUP_KEY, KEY_FILE.
+ */
 export function keyForBackup(backup: string, { clusterId, keyId }: BackupHeader, given: string): string {
   const path = given === '' ? `${backup}${SUFFIX}` : resolve(given);
   const where =

@@ -1,4 +1,4 @@
-/** `kontiki backup schedule PLACE --key FILE`: everything that a restore will need, in one command. */
+/** `kontiki backup schedule PLACE --key FILE`: sets up scheduled backups and saves the key that a restore will need. */
 import { statSync } from 'node:fs';
 import { resolve, sep } from 'node:path';
 import { readBackupKey } from '#src/backups/backup-key.ts';
@@ -129,7 +129,10 @@ async function requireNode(api: Api, node: string): Promise<void> {
   if (!names.includes(node)) throw new UsageError(`--node is '${node}'; it must be one of ${names.join(', ')}`);
 }
 
-/** The command can be repeated, but it never overwrites another key. Faults: CLI_FILE_EXISTS. */
+/**
+ * Writes the key file. An existing file with the same key is accepted, so the command can be repeated; a different key
+ * is never overwritten. Faults: CLI_FILE_EXISTS.
+ */
 async function saveKey(file: string, key: string): Promise<void> {
   if (!isThere(file)) return await writeOutput(file, key, { isSecret: true });
   if (!holdsKey(file, key))
@@ -144,7 +147,7 @@ function holdsKey(file: string, key: string): boolean {
   try {
     return readBackupKey(readTextFile(file), file) === readBackupKey(key, file);
   } catch {
-    return false; // It is something else.
+    return false; // The file is not a backup key.
   }
 }
 

@@ -1,4 +1,4 @@
-/** `kontiki backup schedule|list|now`: sets up backups, lists them, and writes one more. */
+/** `kontiki backup schedule|list|now`: schedules backups, lists them, or creates one immediately. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Listed } from '#src/backups/restores.ts';
 import { Fault } from '#src/base/fault.ts';
@@ -12,7 +12,10 @@ import { SCHEDULE_FLAGS, scheduleBackups } from './backup-schedule.ts';
 const ANSWER_MS = 60_000;
 const LOOK_MS = 1000;
 const SILENT_MS = 120_000;
-/** The leader gives a backup six hours, and one may be running before this one. */
+/**
+ * How long to wait for a backup. The leader allows each backup six hours, and another one may still be running before
+ * this one.
+ */
 const WAIT_MS = 13 * 3_600_000;
 const MEBIBYTE = 1024 ** 2;
 
@@ -49,13 +52,14 @@ async function list(layout: Layout, isJson: boolean): Promise<number> {
   return 0;
 }
 
-/** Waits for it: with volumes it may take long, and Ctrl-C ends only the waiting. */
+/** Requests a backup and waits for it. With volumes this may take long; Ctrl-C stops the waiting but not the backup. */
 async function backUpNow(layout: Layout): Promise<Backups> {
   const shape = readCluster(layout);
   const known = async (): Promise<Backups | undefined> =>
     await scheduledBackups(layout, shape, (await bestFirst(layout, shape))[0]?.name ?? '').catch(() => undefined);
   const before = (await known())?.triedAt;
-  // The request is stored in the cluster, so that the next leader carries it out. An earlier release keeps it in memory.
+  // The request is stored in the cluster, so that a new leader still carries it out. Earlier releases keep it only in
+  // memory.
   const { isRecorded = false } = (await ask(layout, 'POST')) as { isRecorded?: boolean };
   const beganMs = performance.now();
   for (let heardMs = beganMs; ;) {

@@ -1,6 +1,6 @@
 /**
- * `kontiki can-i get pods --as jane --why`: whether a user may do it, the rule that says so, and the binding that is missing. The API
- * server judges; this command only asks, with the rights of the caller.
+ * `kontiki can-i get pods --as jane --why`: shows whether a user may perform an action, the rule that allows it, or the
+ * binding that is missing. The API server decides; this command only queries it, with the caller's permissions.
  */
 import { KINDS } from '#src/api/kinds.ts';
 import type { SelfSubjectAccessReview, SelfSubjectReview } from '#src/api/objects/access.ts';
@@ -14,7 +14,7 @@ const ACCESS = '/apis/authorization.k8s.io/v1/selfsubjectaccessreviews';
 const SELF = '/apis/authentication.k8s.io/v1/selfsubjectreviews';
 const ROLES = '/apis/rbac.authorization.k8s.io/v1';
 
-/** Words of permissions that stand for no stored objects, with their API groups. They are in no namespace. */
+/** Resource names in RBAC rules that have no stored objects, with their API groups. They are not namespaced. */
 const WORDS = new Map([
   ['users', ''],
   ['groups', ''],
@@ -57,7 +57,7 @@ export async function canICommand(args: string[]): Promise<number> {
   return isAllowed ? 0 : 1;
 }
 
-/** `get pods/log web`, `create deployments.apps`, `get /metrics`. */
+/** Parses the action to check, such as `get pods/log web`, `create deployments.apps` or `get /metrics`. */
 async function questionOf(api: UserApi, [verb, what, name, ...more]: string[], namespace: string): Promise<Asked> {
   if (verb === undefined || what === undefined || more.length > 0)
     throw new UsageError('a verb and a resource must be given, and at most one name: get pods, delete deployments web');
@@ -76,7 +76,7 @@ async function questionOf(api: UserApi, [verb, what, name, ...more]: string[], n
       `the answer is for the subresource '${subresource}'; if that is the name of an object, give it as a separate argument: ${verb} ${whole} ${subresource}`,
     );
   const isEverywhere = kind === undefined ? WORDS.has(typed) : !kind.namespaced;
-  // A Namespace is in itself: a binding there may give the right to see it.
+  // A Namespace is authorized as if it were inside itself, so a RoleBinding in it can grant permission to read it.
   const isNamespace = kind?.group === '' && kind.resource === 'namespaces';
   const home = isNamespace ? (name ?? named) : isEverywhere ? undefined : namespace;
   const place = home === undefined ? {} : { namespace: home };
@@ -91,7 +91,7 @@ async function questionOf(api: UserApi, [verb, what, name, ...more]: string[], n
 }
 
 type Named = Pick<(typeof KINDS)[number], 'group' | 'resource' | 'singular' | 'shortNames' | 'namespaced'> & {
-  /** Absent: not known. */
+  /** The kind's subresources. Absent if they are unknown. */
   subresources?: readonly { name: string }[];
 };
 
@@ -104,7 +104,7 @@ interface Discovery {
   }[];
 }
 
-/** Kinds that definitions and other API servers add, which every user may see. */
+/** Discovers the kinds added by CustomResourceDefinitions and aggregated API servers. Every user may read discovery. */
 async function customKinds(api: UserApi): Promise<Named[]> {
   const accept = 'application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList';
   const { items } = (await api.get('/apis', { accept })) as Discovery;
@@ -136,7 +136,9 @@ function standInHeaders(user: string, groups: string): Record<string, string | s
   };
 }
 
-/** Names are sent in UTF-8, as by kubectl; node takes a character for each byte. */
+/**
+ * Encodes a name for an HTTP header as UTF-8, as kubectl does. Node.js sends each character of a header as one byte.
+ */
 const headerOf = (name: string): string => Buffer.from(name, 'utf8').toString('latin1');
 
 async function missingFor(api: UserApi, asked: Asked, headers: Record<string, string | string[]>): Promise<string[]> {
@@ -150,7 +152,7 @@ async function missingFor(api: UserApi, asked: Asked, headers: Record<string, st
   return remedyFor({ user: username, groups }, asked, [...here, ...everywhere]);
 }
 
-/** A caller who may not read roles gets a remedy without them. */
+/** Lists the roles at an API path. If the caller may not read roles, the suggested fix is computed without them. */
 async function rolesAt(api: UserApi, path: string): Promise<NamedRole[]> {
   try {
     return ((await api.get(path)) as { items: NamedRole[] }).items;

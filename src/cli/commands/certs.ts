@@ -1,4 +1,4 @@
-/** `kontiki certs`: shows the certificates and trust roots of a cluster, and replaces the roots while everything runs. */
+/** `kontiki certs`: shows a cluster's certificates and trust roots, and rotates the roots without downtime. */
 import type { OwnKeyView } from '#src/cluster/own-key-rotation.ts';
 import { OWN_KEY_NAME, ROTATED, type Rotated } from '#src/cluster/own-key.ts';
 import { TRUST_NAMES, type TrustName } from '#src/cluster/pki.ts';
@@ -11,7 +11,7 @@ import { DATA_FLAG, type Flags, JSON_FLAG, readFlags, taskOf, textFlag, UsageErr
 const TIMEOUT_MS = 15_000;
 const PATH = '/cluster/v1/certificates';
 const LOOK_MS = 1000;
-/** Nodes that run take less. What is not done by then continues by itself. */
+/** How long to wait for a rotation; running nodes need less. An unfinished rotation continues in the background. */
 const WAIT_MS = 90_000;
 
 export const FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
@@ -57,7 +57,7 @@ export async function certsCommand(args: string[]): Promise<number> {
   return left.some(({ state }) => state === 'spreading') ? 1 : 0;
 }
 
-/** Faults: UsageError. */
+/** Returns the roots that the command line selects for rotation. Faults: UsageError. */
 function rootsOf({ values, positionals }: Flags): Rotated[] {
   const unknown = positionals.find((name) => !ROTATED.includes(name as Rotated));
   if (unknown !== undefined)
@@ -74,7 +74,10 @@ function rootsOf({ values, positionals }: Flags): Rotated[] {
   return [...(positionals as Rotated[]), ...(isAll ? TRUST_NAMES : [])];
 }
 
-/** Waits until only kubeconfigs and Pods need the former ones. An interrupted command changes nothing: the leader continues. */
+/**
+ * Waits until only kubeconfigs and Pods still depend on the old roots. Interrupting the command has no effect, because
+ * the leader continues the rotation.
+ */
 async function untilReplaced(ask: Ask, roots: readonly Rotated[], isReported: boolean): Promise<CertificatesView> {
   const untilMs = performance.now() + WAIT_MS;
   let last = '';
@@ -95,7 +98,7 @@ const isReplaced = ({ state, waitsFor }: Looked): boolean =>
 
 type Looked = RootView | (OwnKeyView & { name: typeof OWN_KEY_NAME });
 
-/** What was asked for; first the cluster's own key, for which the others wait. */
+/** Returns the status of the requested roots. The cluster key comes first, because the other rotations wait for it. */
 const lookedAt = ({ clusterKey, roots }: CertificatesView, names: readonly Rotated[]): Looked[] => [
   ...(clusterKey !== undefined && names.includes(OWN_KEY_NAME) ? [{ name: OWN_KEY_NAME, ...clusterKey } as const] : []),
   ...roots.filter(({ name }) => names.includes(name)),

@@ -1,4 +1,6 @@
-/** `kontiki changes --since 3h`: what differs in the whole cluster between two moments of the last day. */
+/**
+ * `kontiki changes --since 3h`: shows what changed in the whole cluster between two points in time within the last day.
+ */
 import type { ChangedObject, ChangedThen } from '#src/dashboard/answers.ts';
 import { askAny } from '../local/admin.ts';
 import { layoutOf, readCluster } from '../local/layout.ts';
@@ -68,7 +70,7 @@ function linesOf(one: ChangedObject): string[] {
   return [`${clockOf(lastMs)}  ${kind} ${place}${said}`, ...below.map((line) => `            ${line}`)];
 }
 
-/** In the time of this machine, with the day where it is another one. */
+/** Formats a time in this machine's time zone, with the date if it is not today. */
 function clockOf(ms: number): string {
   const at = new Date(ms);
   const two = (value: number): string => String(value).padStart(2, '0');

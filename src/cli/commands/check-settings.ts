@@ -1,4 +1,7 @@
-/** `kontiki config check FILE`: what is wrong in a node's settings, each with its line, before a node refuses them. */
+/**
+ * `kontiki config check FILE`: reports the errors in a node's settings file, with line numbers, before a node rejects
+ * the file.
+ */
 import { isMap, isScalar, type Document, type LineCounter } from 'yaml';
 import { parseNodeConfig } from '#src/node/config.ts';
 import { isFault } from '#src/base/fault.ts';
@@ -8,14 +11,17 @@ import { JSON_FLAG, readFlags, taskOf } from '../usage.ts';
 
 export const FLAGS = { json: JSON_FLAG };
 
-/** Each finding costs another check of the whole file, and one that hides others a few more. */
+/**
+ * The maximum number of validation passes. Each error costs another pass over the whole file, and an error that hides
+ * others costs a few more.
+ */
 const CHECKS_MAX = 200;
 
 export function checkSettingsCommand([given, ...rest]: string[]): Promise<number> {
   taskOf(given, ['check']);
   const flags = readFlags(rest, FLAGS, 1);
   const [file = ''] = flags.positionals;
-  // Refuses what is no YAML, with the line.
+  // This throws, with the line number, if the file is not valid YAML.
   const { document, lines } = readSettingsDocument(file, 'the file');
   const findings = findingsIn(document.toJS())
     .map((one) => ({ line: lineOf(document, lines, one.field), ...one }))
@@ -31,7 +37,7 @@ interface Finding {
   message: string;
 }
 
-/** Valid values for settings that must be there. */
+/** Valid placeholder values for required settings. */
 const STAND_INS: Record<string, unknown> = {
   name: 'a',
   api: { port: 1 },
@@ -42,12 +48,15 @@ const STAND_INS: Record<string, unknown> = {
   'join.token': 'a',
   'audit.policy': { apiVersion: 'audit.k8s.io/v1', kind: 'Policy', rules: [{ level: 'None' }] },
 };
-/** Settings that name a file, and those that its content becomes. */
+/** Maps each setting that names a file to the setting that receives the file's content. */
 const OF_FILES: Record<string, string> = { 'join.tokenFile': 'join.token', 'audit.policyFile': 'audit.policy' };
-/** A valid element of the lists of addresses. */
+/** A valid placeholder element for address lists. */
 const ELEMENT = '192.0.2.1';
 
-/** The check stops at the first mistake. To find the next one, that setting is left out or replaced by a valid value. */
+/**
+ * Collects all errors in the settings. Validation stops at the first error, so each invalid setting is removed or
+ * replaced with a valid value before validating again.
+ */
 function findingsIn(settings: unknown): Finding[] {
   const findings: Finding[] = [];
   const times = new Map<string, number>();
@@ -59,7 +68,8 @@ function findingsIn(settings: unknown): Finding[] {
     const before = times.get(field) ?? 0;
     times.set(field, before + 1);
     if (before === 0) findings.push(finding);
-    // Where the setting itself cannot be repaired, for example because others contradict it, the section around it goes.
+    // If the setting cannot be repaired on its own, for example because other settings contradict it, its enclosing
+    // section is removed.
     const place = field.split('.').slice(0, before === 0 ? undefined : -before);
     if (place.length === 0) break;
     mend(left, place.join('.'));
@@ -79,14 +89,16 @@ function firstIn(settings: unknown): Finding | undefined {
   }
 }
 
-/** Names may contain dots themselves, as those of labels do, so the longest name that fits is taken. */
+/**
+ * Returns the key that the field path starts with. Keys may contain dots, as label keys do, so the longest match wins.
+ */
 function keyIn(names: readonly string[], field: string): string | undefined {
   return names
     .filter((name) => field === name || (/^[.[]/.test(field.slice(name.length)) && field.startsWith(name)))
     .toSorted((a, b) => b.length - a.length)[0];
 }
 
-/** The rest of a path behind a name: `upstream[0]` and `upstream.0` are the same place. */
+/** Returns the rest of a field path after `name`, treating `upstream[0]` like `upstream.0`. */
 const behind = (field: string, name: string): string => field.slice(name.length + 1).replace(/^(\d+)\]/, '$1');
 
 function mend(settings: unknown, field: string, path = field): void {

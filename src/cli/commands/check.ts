@@ -1,4 +1,4 @@
-/** `kontiki check`: proves the cluster with real Pods on every node, and prints a table of node against test. */
+/** `kontiki check`: tests the cluster with real Pods on every node, and prints a table of results by node and test. */
 import { constants } from 'node:os';
 import { openApi } from '../check/api.ts';
 import { checkCluster } from '../check/check.ts';
@@ -9,7 +9,7 @@ import { asTyped } from '../self.ts';
 import { DATA_FLAG, integerFlag, JSON_FLAG, readFlags, textFlag, type FlagTable } from '../usage.ts';
 
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
-/** The exit code of a process that a signal ended is this much above the signal's number. */
+/** The offset that is added to a signal's number to form the exit code of a process killed by that signal. */
 const SIGNALLED = 128;
 const FIRST_TIMEOUT_MS = 10_000;
 
@@ -29,7 +29,7 @@ export async function checkCommand(args: string[]): Promise<number> {
   const timeoutSeconds = integerFlag(flags, 'timeout', 0, { min: 1, max: 3600 });
   const layout = layoutOf(textFlag(flags, 'data', DATA_FLAG.default));
   const shape = readCluster(layout);
-  // Says what to do when no node answers, or none leads.
+  // This first request fails with a helpful message if no node responds or there is no leader.
   await askAny(layout, shape, {
     method: 'GET',
     path: '/api/v1/namespaces/default',
@@ -40,7 +40,8 @@ export async function checkCommand(args: string[]): Promise<number> {
 
   const interruption = new AbortController();
   let exitCode: number | undefined;
-  // Further signals do nothing: users press Ctrl-C again, and npm passes on what the terminal has sent already.
+  // Repeated signals are ignored: users press Ctrl-C again, and npm forwards a signal that the terminal has already
+  // sent.
   const interrupt = (signal: NodeJS.Signals): void => {
     if (exitCode === undefined && signal !== 'SIGHUP')
       console.error('kontiki check: interrupted; removing its objects');

@@ -1,4 +1,4 @@
-/** `kontiki completion bash|zsh|fish`: prints what a shell needs to complete the words of `kontiki`. */
+/** `kontiki completion bash|zsh|fish`: prints the shell completion script for `kontiki`. */
 import { bashCompletion } from '../completion/bash.ts';
 import {
   type CommandDescription,
@@ -50,7 +50,7 @@ function fishCompletion(commands: readonly CommandDescription[]): string {
 
 function linesOf({ command, task, flags, names }: Way): string[] {
   const at = `complete -c kontiki -n '__kontiki_at ${command}${task === undefined ? '' : ` ${task}`}'`;
-  // The position among several names is not distinguished: one kind serves for all of them.
+  // The fish script does not distinguish positional arguments: one kind of completion is offered for all of them.
   const offer = names.find(({ of }) => of !== 'nothing');
   return [
     ...(offer === undefined ? [] : [`${at} ${offersOf(offer)}`]),
@@ -67,7 +67,7 @@ function offersOf(offer: Offer): string {
   return `-f -a ${quoted(offer.of === 'words' ? offer.words.join(' ') : ARGUMENTS[offer.of])}`;
 }
 
-/** fish takes the escaped quote inside of the text. */
+/** Quotes a text for fish, which allows an escaped quote inside single quotes. */
 const quoted = (text: string): string => posixQuoted(text).replaceAll(`'\\''`, `\\'`);
 
 const SHELLS = { bash: bashCompletion, zsh: zshCompletion, fish: fishCompletion };

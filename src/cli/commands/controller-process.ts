@@ -1,4 +1,7 @@
-/** `kontiki controller-process`: runs the controllers of a leader on another core. The leader starts it and speaks with it over a socket of their own. */
+/**
+ * `kontiki controller-process`: runs the leader's controllers on another CPU core. The leader starts this process and
+ * communicates with it over a private socket.
+ */
 import { messageOf } from '#src/base/fault.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
@@ -25,7 +28,7 @@ export async function controllerProcessCommand(): Promise<number> {
       policies: createPolicies(),
     },
     send(message) {
-      // The server may end at this moment.
+      // Ignore send errors, because the server may be exiting.
       if (process.connected) process.send?.(message, undefined, undefined, () => undefined);
     },
     failed(error) {
@@ -34,7 +37,8 @@ export async function controllerProcessCommand(): Promise<number> {
     },
   });
   process.on('message', (message) => controllers.take(message as ToProcess));
-  // The server has exited or stopped leading. This process follows that, not signals, which a terminal sends to both.
+  // Exit when the server disconnects, because it exited or lost leadership. Signals are ignored, because a terminal
+  // sends them to both processes.
   process.on('disconnect', () => finished.resolve(0));
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => undefined);
   spareMemory();

@@ -1,4 +1,4 @@
-/** `kontiki doctor`: what is wrong on the machines of a cluster, or on this one before it has a node. */
+/** `kontiki doctor`: diagnoses problems on the machines of a cluster, or on this machine before it has a node. */
 import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { Finding } from '#src/cluster/findings.ts';
@@ -18,11 +18,11 @@ import { stateOf } from '#src/host/supervisor.ts';
 import { healthFindings } from '#src/node/health/findings.ts';
 import { clusterStatus, type ClusterStatus } from './status.ts';
 
-/** For all members, several at a time, each of which has some seconds. */
+/** The timeout for examining all members. Several are examined in parallel, and each may take a few seconds. */
 const TIMEOUT_MS = 60_000;
 const OWN_TIMEOUT_MS = 10_000;
 const HERE = 'this machine';
-/** No node can be asked, so this machine is examined by the command itself. */
+/** Fault codes which mean that no node can be queried. The command then examines this machine itself. */
 const ALONE = ['CLI_NO_CLUSTER', 'CLI_NO_ANSWER', 'CLI_NO_KUBECONFIG', 'CLI_AGENT'];
 
 export const FLAGS = {
@@ -42,9 +42,9 @@ export async function doctorCommand(args: string[]): Promise<number> {
   return hasErrors(all) ? 1 : 0;
 }
 
-/** `own` is the name of this machine's findings. */
+/** Collects the findings of all machines. `own` is the key of this machine's findings in `nodes`. */
 async function examined(layout: Layout): Promise<{ nodes: Examination['nodes']; own: string }> {
-  // First, since no other machine can tell why this one's node is silent.
+  // Examine this machine first, because no other machine can find out why its node is unresponsive.
   const here = await examineSilentNode(layout);
   try {
     const shape = readCluster(layout);
@@ -61,7 +61,8 @@ async function examined(layout: Layout): Promise<{ nodes: Examination['nodes']; 
     );
     for (const { name, problems } of await agentProblems(layout, shape)) nodes[name] ??= healthFindings({ problems });
     const own = shape.partial ? (shape.nodes[0]?.name ?? HERE) : HERE;
-    // That the others cannot reach a stopped node says nothing of ports or of the network.
+    // Drop the findings that others cannot reach this node: for a stopped node they do not indicate a port or network
+    // problem.
     if (here !== undefined) return { nodes: { ...withoutPathsTo(own, nodes), [own]: here }, own };
     return { nodes, own };
   } catch (error) {
@@ -73,7 +74,10 @@ async function examined(layout: Layout): Promise<{ nodes: Examination['nodes']; 
   }
 }
 
-/** Undefined if the directory has no single node, or that node runs and examines the machine itself. */
+/**
+ * Examines this machine if its node is unresponsive. Returns undefined if the data directory does not belong to a
+ * single node, or if that node is running and examines the machine itself.
+ */
 async function examineSilentNode(layout: Layout): Promise<Finding[] | undefined> {
   const { directory } = layout;
   if (isThere(layout.shapeFile) || !(hasSupervisor(directory) || hasIdentity(directory))) return undefined;
@@ -96,7 +100,7 @@ async function examineSilentNode(layout: Layout): Promise<Finding[] | undefined>
   return [...moved, node, ...(await examineAlone(layout))];
 }
 
-/** A node that could start at boot, and would not. */
+/** Warns if the node could be started at boot but is not configured to be. */
 async function bootFindings({ directory }: Layout): Promise<Finding[]> {
   const supervisor = hasSupervisor(directory) ? await findSupervisor(directory) : undefined;
   if (supervisor === undefined) return [];
@@ -128,7 +132,7 @@ function withoutPathsTo(node: string, nodes: Examination['nodes']): Examination[
 const agentProblems = async (layout: Layout, shape: Shape): Promise<ClusterStatus['health']> =>
   (await clusterStatus(layout, shape)).health.filter(({ problems = [] }) => problems.length > 0);
 
-/** What the nodes of this machine have written down, for when none can be asked. */
+/** Returns the last health status that this machine's nodes saved to disk, for use when no node responds. */
 function lastKnown({ directory }: Layout): Examination['nodes'] {
   const agent = agentStatusIn(directory);
   if (agent !== undefined) return { [agent.name]: healthFindings(agent) };
@@ -141,7 +145,10 @@ function lastKnown({ directory }: Layout): Examination['nodes'] {
   );
 }
 
-/** A machine without a cluster is examined before it gets one. */
+/**
+ * Converts the reason why no node could be queried into a finding. Having no cluster is not an error, because machines
+ * are examined before a cluster is created.
+ */
 const clusterFinding = ({ code, message }: Fault): Finding =>
   code === 'CLI_NO_CLUSTER'
     ? { check: 'cluster', level: 'ok', measured: 'none yet; these are the results for this machine' }
@@ -152,7 +159,7 @@ async function examineAlone({ directory }: Layout): Promise<Finding[]> {
   return await examineHere(nearestOf(directory));
 }
 
-/** The directory itself, or the one in which it would be made. */
+/** Returns the directory if it exists, otherwise its nearest existing ancestor. */
 function nearestOf(directory: string): string {
   let nearest = directory;
   while (!existsSync(nearest)) nearest = dirname(nearest);

@@ -1,4 +1,7 @@
-/** `kontiki down`: ends the nodes of a local cluster, or the one node of a data directory, and removes what they have left. */
+/**
+ * `kontiki down`: stops the nodes of a local cluster, or the single node of a data directory, and removes what they
+ * leave behind.
+ */
 import { basename, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Fault, messageOf } from '#src/base/fault.ts';
@@ -39,8 +42,8 @@ export async function downCommand(args: string[]): Promise<number> {
 }
 
 /**
- * Stop every running node but those excepted; without `keep` all containers end, also those of nodes that have died.
- * `isQuiet`: says nothing unless it has stopped a node.
+ * Stops all running nodes other than those in `except`. Without `keep`, all containers are stopped too, including those
+ * of crashed nodes. With `isQuiet`, nothing is printed unless a node was stopped.
  */
 export async function stopAll(
   layout: Layout,
@@ -78,8 +81,8 @@ async function endServer(directory: string, keep: boolean): Promise<number> {
 }
 
 /**
- * Ends the one node of a data directory: by its unit, or else by a signal, since it may have been started by hand. Without `keep`
- * its containers, mounts and network go, too.
+ * Stops the single node of a data directory through its service unit, or with a signal if it was started by hand.
+ * Without `keep`, its containers, mounts and network are removed too.
  */
 export async function stopNode(
   directory: string,
@@ -89,7 +92,7 @@ export async function stopNode(
   const started = pid === undefined ? undefined : startTimeOf(pid);
   const supervisor = await findSupervisor(directory);
   const unit = supervisor?.unit;
-  // Also without a process: systemd may be about to start the next one.
+  // Stop the unit even if no process is running, because systemd may be about to restart it.
   if (unit !== undefined) await supervisor?.stop();
   if (pid !== undefined && started !== undefined && startTimeOf(pid) === started) {
     signal(pid, 'SIGTERM');
@@ -104,11 +107,12 @@ export async function stopNode(
 }
 
 /**
- * The node is paused while its containers are removed, or it would restart them. (The kernel does not pause process 1, whose
- * containers exit with it.) This command prints all its output and exits before the node does.
+ * Stops a node that runs in a container. The node is paused while its containers are removed, or it would restart them.
+ * (The kernel does not pause process 1, whose containers exit with it.) This command prints all its output and exits
+ * before the node does.
  */
 async function endContainer(directory: string, pid: number, keep: boolean): Promise<number> {
-  // A node that is left standing still would neither serve nor end.
+  // Resume the node if this command is interrupted: a node left paused would neither serve nor exit.
   const interrupted = (): void => {
     signal(pid, 'SIGCONT');
     process.exit(INTERRUPTED);
@@ -126,18 +130,21 @@ async function endContainer(directory: string, pid: number, keep: boolean): Prom
   return isClean ? 0 : 1;
 }
 
-/** Faults: CLI_FORBIDDEN for the process of another user. */
+/** Sends a signal to a node process. Faults: CLI_FORBIDDEN if the process belongs to another user. */
 function signal(pid: number, name: NodeJS.Signals): void {
   try {
     process.kill(pid, name);
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ESRCH') return; // The process has ended meanwhile.
+    if ((error as NodeJS.ErrnoException).code === 'ESRCH') return; // The process has already exited.
     const message = `the node (process ${pid}) cannot be stopped: ${messageOf(error)}; run this as the user who started it`;
     throw new Fault('CLI_FORBIDDEN', message, 'never', error);
   }
 }
 
-/** The node releases its directory a moment before it ends; the kernel releases the lock at its end. */
+/**
+ * Waits until the process has exited. The node releases its data directory shortly before it exits, but the kernel
+ * releases the lock only at exit.
+ */
 async function hasEnded(pid: number, started: string, withinMs: number): Promise<boolean> {
   const endMs = performance.now() + withinMs;
   while (startTimeOf(pid) === started) {

@@ -1,4 +1,7 @@
-/** `kontiki federation witness`: a process whose vote decides between two clusters. It runs in the foreground until it is stopped. */
+/**
+ * `kontiki federation witness`: runs a process that casts the tie-breaking vote between two clusters. It runs in the
+ * foreground until it is stopped.
+ */
 import { resolve } from 'node:path';
 import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';

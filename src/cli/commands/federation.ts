@@ -1,4 +1,6 @@
-/** `kontiki federation`: begins a federation of clusters, lets others in, shows it and leaves it. */
+/**
+ * `kontiki federation`: creates a federation of clusters, invites and joins members, shows its status, and leaves it.
+ */
 import { succeed } from '#src/federation/relay/handover.ts';
 import type { ToRelay } from '#src/federation/services/relay-table.ts';
 import type { FederationStatus } from '#src/federation/status.ts';
@@ -14,7 +16,7 @@ import { spareMemory } from '#src/host/spare-memory.ts';
 import { messageOf } from '#src/base/fault.ts';
 
 const TIMEOUT_MS = 60_000;
-/** Elections take less. */
+/** The age above which the federation state is reported as stale. A leader election takes less time. */
 const STATE_AGE_MS_MAX = 15_000;
 const PATH = '/cluster/v1/federation';
 const TASKS = [
@@ -70,7 +72,7 @@ export const FORMS = [
   { names: 'witness [TOKEN@HOST:PORT]', flags: WITNESS_FLAGS },
 ];
 
-/** What who joins agrees to, in one sentence. */
+/** The notice that tells an operator what the cluster agrees to by joining a federation. */
 const AGREEMENT =
   "the other clusters may run ordinary workloads here, in namespaces that they create and in 'default' while it is empty; " +
   "permissions, webhooks, CRDs and your other namespaces stay closed to them until you run 'kontiki federation accept'";
@@ -101,7 +103,8 @@ export async function federationCommand(args: string[]): Promise<number> {
     askAny(layout, shape, { method: 'POST', path: `${PATH}/${what}`, body, timeoutMs: TIMEOUT_MS });
   const [name = ''] = flags.positionals;
 
-  // Checked first, since a cluster that others cannot reach has to change its address before it starts one.
+  // Warn about a loopback address first, because a cluster that others cannot reach must change its address before it
+  // starts a federation.
   const isAddressed = flags.values['address'] !== undefined;
   if (!isJson && !isAddressed && (task === 'init' || task === 'invite') && isOnLoopback(shape))
     console.error(asTyped(LOOPBACK));
@@ -122,7 +125,7 @@ export async function federationCommand(args: string[]): Promise<number> {
     console.log(isJson ? JSON.stringify(accepted) : tableOf([['ACCEPTED', 'NAMESPACE', 'FROM'], ...rows]));
     return 0;
   }
-  // Only users read it, and before it is done.
+  // Print the notice before the action runs, and not in JSON output, which programs read.
   if (!isJson && (task === 'init' || task === 'join')) console.error(asTyped(AGREEMENT));
   const decided = (): object => {
     const { namespace, from, name: called } = flags.values;
@@ -158,7 +161,7 @@ function flagsOf(task: Exclude<(typeof TASKS)[number], 'witness'>, args: string[
   return readFlags(args, ...tables[task]);
 }
 
-/** The flags that say where a cluster is and what it is called. Faults: UsageError. */
+/** Reads the flags that give a cluster's name, location, labels and address. Faults: UsageError. */
 function placeOf({ values }: Flags): Record<string, unknown> {
   const { as, region, zone, labels, address } = values;
   const pairs = typeof labels === 'string' ? labels.split(',').map((pair) => pair.split('=')) : undefined;
@@ -210,9 +213,9 @@ function show(status: FederationStatus, isJson: boolean): number {
   return leader === undefined ? 1 : 0;
 }
 
-/** What this cluster shows of the others may have changed since; undefined if it is current. */
+/** Returns a warning that this cluster's view of the other clusters is stale, or undefined if it is current. */
 function ageOf({ stateAgeMs, members }: Extract<FederationStatus, { isMember: true }>): string | undefined {
-  // A node of an earlier release does not report it.
+  // Nodes of earlier releases do not report the age of the state.
   const isKnown = stateAgeMs !== undefined;
   if (!isKnown || members.length < 2 || (stateAgeMs !== null && stateAgeMs <= STATE_AGE_MS_MAX)) return undefined;
   const since =
@@ -222,7 +225,7 @@ function ageOf({ stateAgeMs, members }: Extract<FederationStatus, { isMember: tr
   return `no new placements are made; the status of other clusters and their objects dates from ${since}`;
 }
 
-/** What it means for the operator that this many clusters may fail. */
+/** Describes for the operator how many cluster failures the federation can tolerate. */
 function survival({ mayFail, members }: Extract<FederationStatus, { isMember: true }>): string {
   if (mayFail < 0) return 'no quorum of clusters; running workloads continue';
   if (mayFail > 0) return `${mayFail} more ${mayFail === 1 ? 'cluster' : 'clusters'} may fail`;
@@ -231,7 +234,10 @@ function survival({ mayFail, members }: Extract<FederationStatus, { isMember: tr
   return asTyped(`no cluster may fail${members.length === 1 ? ': it is the only one' : advice}`);
 }
 
-/** `kontiki federation-relay`: connections to Services of other clusters. Its node starts it and speaks with it over a socket of their own. */
+/**
+ * `kontiki federation-relay`: relays connections to the Services of other clusters. A node starts this process and
+ * communicates with it over a private socket.
+ */
 export async function federationRelayCommand(): Promise<number> {
   if (!process.connected)
     throw new UsageError('nodes start this command themselves, when their cluster belongs to a federation');
@@ -254,13 +260,13 @@ export async function federationRelayCommand(): Promise<number> {
       finished.resolve(1);
     });
   });
-  // The node has exited. This process follows that, not signals, which a terminal sends to both.
+  // Shut down when the node disconnects. Signals are ignored, because a terminal sends them to both processes.
   process.on('disconnect', () => {
     void succession.then((one) => one.outlive(relay)).then(() => finished.resolve(0));
   });
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => undefined);
   spareMemory();
-  // Nobody reads it then.
+  // Ignore write errors on stderr, which has no reader once the node has exited.
   process.stderr.on('error', () => undefined);
   process.exit(await finished.promise);
 }

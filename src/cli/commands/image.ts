@@ -1,4 +1,4 @@
-/** `kontiki image ls|load|push|rm`: images without a registry, on all nodes. */
+/** `kontiki image ls|load|push|rm`: manages images on all nodes without a registry. */
 import { createReadStream, existsSync, statSync } from 'node:fs';
 import { Fault, isFault } from '#src/base/fault.ts';
 import { fullImageName } from '#src/base/image-reference.ts';
@@ -35,7 +35,10 @@ export const LOAD_FLAGS = {
 
 const PATH = '/cluster/v1/images';
 const ASK_MS = 120_000;
-/** Enough for an image of some gigabytes over a slow link, to the cluster and on to its nodes. */
+/**
+ * The timeout for loading an image. It is enough to send several gigabytes over a slow link to the cluster and on to
+ * its nodes.
+ */
 const LOAD_MS = 2 * 3_600_000;
 /** The time between two reports of progress, on a terminal and in a log. */
 const PROGRESS_MS = { terminal: 200, log: 5000 };
@@ -136,13 +139,16 @@ function pathWith(query: Record<string, string | undefined>): string {
 }
 
 interface Connection {
-  /** Undefined: the whole cluster. */
+  /** The namespace that the request applies to, or undefined for the whole cluster. */
   namespace: string | undefined;
-  /** Faults: CLI_REFUSED, CLI_NO_ANSWER. */
+  /** Sends a request and returns the parsed response. Faults: CLI_REFUSED, CLI_NO_ANSWER. */
   send: (request: LongRequest) => Promise<unknown>;
 }
 
-/** Finds whom to ask. With a `verb` it also finds the namespace, and checks the right before gigabytes are sent. */
+/**
+ * Chooses the server and credentials to use. With a `verb`, it also determines the namespace and checks the permission
+ * before gigabytes are uploaded.
+ */
 async function connect(flags: Flags, verb?: string): Promise<Connection> {
   const { user, namespace: usual } = askerOf(flags);
   const named = flags.values['namespace'] as string | undefined;
@@ -179,7 +185,7 @@ async function answerOf(opened: Promise<HttpAnswer>, who: string): Promise<unkno
     const answer = await opened;
     const parts: Uint8Array[] = [];
     for (let part = await answer.read(); part !== undefined; part = await answer.read()) parts.push(part);
-    // A node that refuses an archive does not read the rest of it.
+    // Cancel the request, because a node that rejects an archive does not read the rest of it.
     answer.cancel();
     const said = JSON.parse(Buffer.concat(parts).toString()) as { message?: string };
     if (answer.status === 200) return said;

@@ -1,4 +1,7 @@
-/** Runs a command of the user in the nodes' container (container/routing.ts says which), and starts that container if it must. */
+/**
+ * Runs a user's command inside the container that hosts the nodes, and starts that container if necessary.
+ * container/routing.ts decides which commands run there.
+ */
 import { randomUUID } from 'node:crypto';
 import { basename, dirname, join, posix, resolve } from 'node:path';
 import { Writable } from 'node:stream';
@@ -26,10 +29,13 @@ import {
 import { argumentsInside } from '../container/routing.ts';
 import { runInside } from '../container/run-inside.ts';
 
-/** These wait for nodes that answer. */
+/** The commands that need running nodes. */
 const NEED_NODES = ['status', 'check', 'kill-leader', 'start'];
 
-/** `flags` are those of all forms of the command. Returns the exit code. */
+/**
+ * Runs a command in the nodes' container and returns its exit code. `flags` contains the flags of all the command's
+ * usage forms.
+ */
 export async function runInContainer(
   directory: string,
   { command, args, flags }: { command: string; args: string[]; flags: FlagTable },
@@ -45,7 +51,8 @@ export async function runInContainer(
   const inside = [command, ...argumentsInside(command, args, { outside: directory, inside: container.directory })];
   if (NEED_NODES.includes(command) && (await runningImage(container)) === undefined) {
     const stopped = `no node runs, because their container ${container.name} is stopped; 'kontiki up' starts the cluster`;
-    // Scripts read the state of the nodes as JSON, and after a recovery one node is a whole cluster.
+    // Two cases continue with a warning: `--json`, because scripts read the nodes' state from it, and `start`, because
+    // after a recovery one node is a whole cluster.
     if (command !== 'start' && values['json'] !== true) throw new Fault('CLI_NO_ANSWER', stopped, 'later');
     console.error(asTyped(`  ! ${stopped}`));
   }
@@ -72,14 +79,15 @@ async function down(layout: Layout, options: { keep: boolean }): Promise<number>
   try {
     return await stopCluster(await findContainer(engine, layout, record), options);
   } catch (error) {
-    // An engine removes no volume that a container uses. On another engine the cluster may still run.
+    // A missing volume means that no node is running, since an engine never removes a volume that a container uses. If
+    // the engine has changed, though, the cluster may still run on the old one.
     if (!isFault(error, 'CLI_NO_VOLUME') || record.engine !== engine.where) throw error;
     console.log(asTyped(`  no node was running\n  ! ${messageOf(error)}`));
     return 0;
   }
 }
 
-/** Starts the container, without nodes, unless it runs. Returns true if it ran before. */
+/** Starts the container, without its nodes, if it is not running. Returns true if it was already running. */
 async function ensureRunning(container: NodeContainer): Promise<boolean> {
   if ((await runningImage(container)) !== undefined) return true;
   const image = nodesImage(container.engine);
@@ -89,8 +97,8 @@ async function ensureRunning(container: NodeContainer): Promise<boolean> {
 }
 
 /**
- * `kontiki down`. With `keep` the container runs on, because the network of the Pods is in it. With `isQuiet` it prints only errors.
- * Returns the exit code.
+ * Implements `kontiki down` for nodes in a container, and returns the exit code. With `keep`, the container keeps
+ * running, because the Pod network is inside it. With `isQuiet`, only errors are printed.
  */
 export async function stopCluster(
   container: NodeContainer,
@@ -113,14 +121,15 @@ export async function stopCluster(
 }
 
 /**
- * For a command that writes `file`, and perhaps others beside it; without `file` it chooses a name in the working directory.
- * It writes them in the container, and they are copied here.
+ * Runs a command that writes `file` and possibly other files next to it, and copies these files from the container to
+ * the host. Without `file`, the command chooses a name in the working directory.
  */
 async function runWithOutput(container: NodeContainer, args: string[], file: string | undefined): Promise<number> {
   const { engine, name } = container;
   const folder = `/tmp/${randomUUID()}`;
   const target = file === undefined ? process.cwd() : dirname(resolve(file));
-  // Fails before the work if the file cannot be written. A pipe gets only the file itself, and must not get the messages.
+  // Fail before running the command if the file cannot be written. If the output is a pipe, it must receive only the
+  // file and none of the messages.
   const isPlain = file === undefined || (await outputTo(file)).isPlain;
   const inside = file === undefined ? args : args.with(args.lastIndexOf(file), posix.join(folder, basename(file)));
   await outputOf(engine, name, { command: ['mkdir', '-m', '700', folder] });

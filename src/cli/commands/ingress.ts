@@ -1,4 +1,7 @@
-/** `kontiki ingress`: the proxy for traffic from outside. Its node starts it and speaks with it over a socket of their own. */
+/**
+ * `kontiki ingress`: the proxy for traffic from outside the cluster. A node starts this process and communicates with
+ * it over a private socket.
+ */
 import type { Server } from 'node:net';
 import type { ToProxy } from '#src/network/ingress/messages.ts';
 import type { ToHelper } from '#src/network/ingress/process/workers.ts';
@@ -14,7 +17,8 @@ export async function ingressCommand(): Promise<number> {
   if (!process.connected) throw new UsageError('nodes start this command themselves, when there is an Ingress for it');
   const finished = Promise.withResolvers<number>();
   const send = (message: object): void => {
-    // The node may end at this moment. Without a function for the error it would end this process, and the requests under way.
+    // The node may be exiting. Without an error callback, a failed send would crash this process and abort its
+    // in-flight requests.
     if (process.connected) process.send?.(message, undefined, undefined, () => undefined);
   };
   const ended = (): void => finished.resolve(0);
@@ -28,12 +32,13 @@ export async function ingressCommand(): Promise<number> {
   const nodePid = process.ppid;
   process.on('message', (message: ToProxy | ToHelper, server?: Server) => {
     if (message.type === 'listen') handoverPath = message.handoverPath;
-    // The first message tells whether a node has started this process, or a proxy that wants a further worker.
+    // The first message shows who started this process: a node, or a proxy that needs another worker.
     if (message.type === 'help') helper = createHelper(message, send, ended);
     else if (helper !== undefined) helper.take(message as ToHelper, server).catch(fail);
     else (proxy ??= createIngressProxy(send, ended, socketHandover)).take(message as ToProxy).catch(fail);
   });
-  // A terminal, or a supervisor that ends all processes of the node, signals both. The proxy then ends when its node has.
+  // A terminal, or a supervisor that stops all of the node's processes, signals both the node and the proxy. The proxy
+  // then exits after the node has exited.
   let isSignalled = false;
   const followNode = async (): Promise<void> => {
     if (proxy === undefined) return ended();

@@ -1,4 +1,4 @@
-/** `kontiki join TOKEN@ADDRESS`: makes this machine a node of the cluster that answers there. */
+/** `kontiki join TOKEN@ADDRESS`: joins this machine as a node to the cluster at that address. */
 import type { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { isLoopbackAddress } from '#src/cluster/reach.ts';
@@ -51,7 +51,7 @@ export async function joinCommand(args: string[]): Promise<number> {
   const routed = isGiven ? hostFlag(flags) : await addressTowards(host);
   if (routed === undefined) throw new UsageError(`there is no route to ${host}; correct the address after the @`);
   const directory = directoryFor(flags, wishOf(flags, routed));
-  // After the loss of its disk, the node is what its settings still say.
+  // If the node lost its data disk, reuse the name and address from its surviving settings.
   const earlier = settingsIn((await findSupervisor(directory))?.settings);
   const own = isGiven ? routed : ((await keptHost(earlier)) ?? routed);
   const settings = settingsFor({
@@ -66,18 +66,21 @@ export async function joinCommand(args: string[]): Promise<number> {
   return await startNewNode(directory, settings, wishOf(flags, own));
 }
 
-/** The node's earlier address, if the machine still has it. */
+/** Returns the node's previous address if the machine still has it. */
 async function keptHost({ api }: Partial<Settings>): Promise<string | undefined> {
   if (api?.host === undefined || api.host === ALL_ADDRESSES) return undefined;
   return (await troubleAt(api.host, 0)) === undefined ? api.host : undefined;
 }
 
-/** `-` is the first line of the input: other users of this machine see the words of a command, and the token is one of them. */
+/**
+ * Returns the TOKEN@ADDRESS argument, or the first line of stdin if the argument is `-`. Stdin keeps the token out of
+ * the command line, which other users of this machine can see.
+ */
 export async function targetFrom(given: string, input: Readable): Promise<string> {
   return given === '-' ? ((await text(input)).trim().split('\n')[0] ?? '') : given;
 }
 
-/** Faults: UsageError. */
+/** Parses TOKEN@HOST[:PORT]. Faults: UsageError. */
 export function targetIn(target: string): { token: string; host: string; port: number } {
   const [, token = '', host = '', port = String(API_PORT)] =
     /^(kontiki1\.[^@\s]+)@([^:@\s]+)(?::(\d{1,5}))?$/.exec(target) ?? [];

@@ -1,6 +1,6 @@
 /**
- * `kontiki kubeconfig`: kubectl asks one server only, and waits minutes for a machine that is off. This command asks all servers
- * of a kubeconfig, and prints it with a current context that leads to one that answers.
+ * `kontiki kubeconfig`: probes all servers in a kubeconfig and prints it with the current context set to a server that
+ * responds. kubectl itself tries only one server, and waits minutes for a machine that is switched off.
  */
 import { readFileSync } from 'node:fs';
 import { fetchOnce } from '#src/drivers/http/client.ts';
@@ -11,7 +11,7 @@ import { layoutOf } from '../local/layout.ts';
 import { DATA_FLAG, readFlags, textFlag } from '../usage.ts';
 import { excludeStandardOutput } from '#src/host/git-ignore.ts';
 
-/** A healthy node answers within milliseconds, and a user is waiting. */
+/** The probe timeout. It is short because a healthy node responds within milliseconds and a user is waiting. */
 const ANSWER_MS = 2000;
 const ANSWER_BYTES_MAX = 1024 * 1024;
 
@@ -38,7 +38,7 @@ export async function kubeconfigCommand(args: string[]): Promise<number> {
   return 0;
 }
 
-/** Why this server cannot be used; undefined when it serves. */
+/** Returns the reason why a server cannot be used, or undefined if it is serving. */
 async function troubleOf(
   { address }: Context,
   credentials: ReturnType<typeof readCredentials>,

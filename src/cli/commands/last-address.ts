@@ -1,6 +1,6 @@
 /**
- * Reads the address of a node at its last start. A node that is started again without address flags keeps its address, so that
- * the others find it.
+ * Reads the address that a node had at its last start. A node restarted without address flags keeps that address, so
+ * that the other nodes can find it.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -41,18 +41,18 @@ function placeFromIdentity(data: string): Place | undefined {
     };
     return placeIn(peers?.[member ?? '']);
   } catch {
-    return undefined; // The start of the node reports what is wrong with the file.
+    return undefined; // Ignore the error here; the node reports an invalid file when it starts.
   }
 }
 
 /**
- * The address of the API, for a node of an earlier release that has moved since it joined. A loopback address there only means
- * that the node was started without --host, and the node returns to the address at which it joined.
+ * Returns the last API address, for a node of an earlier release that has moved since it joined. A loopback address is
+ * ignored: it only means that the node was started without --host, so the node goes back to the address it joined with.
  */
 const movedTo = (api: Place | undefined): Place | undefined =>
   api && !isLoopbackAddress(`${api.host}:${api.port}`) ? api : undefined;
 
-/** The given address and ports; those that are not given, as at the last start. */
+/** Returns the host and ports from the flags, defaulting to those of the node's last start. */
 export function addressFlags(flags: Flags, data: string): { host: string; port: number; peerPort: number } {
   const api = placeIn(textOf(join(data, API_ADDRESS)));
   const last = placeIn(textOf(join(data, PEER_ADDRESS)));

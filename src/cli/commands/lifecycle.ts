@@ -63,7 +63,7 @@ export async function startCommand(args: string[]): Promise<number> {
   await prepareToJoin(layout, shape, node);
   const started = performance.now();
   const pid = await spawnServer(layout, node.name);
-  /** What the node reports while this command waits for it. */
+  /** The latest reason why the node is not ready, updated while this command waits. */
   let unready = 'it does not answer';
   const caughtUp = async (): Promise<true | undefined> => {
     if (runningPid(layout, node.name) === undefined) {
@@ -88,7 +88,7 @@ export async function startCommand(args: string[]): Promise<number> {
   return 0;
 }
 
-/** After a recovery or a restore the others are another cluster. */
+/** Whether the node belongs to a different cluster than the running nodes, as happens after a recovery or a restore. */
 function isOfAnother(layout: Layout, shape: Shape, node: ShapeNode): boolean {
   if (!hasData(layout, node)) return false;
   const clusterOf = ({ name }: ShapeNode): string => identityIn(layoutOf(layout.data(name))).clusterId;
@@ -134,8 +134,8 @@ export async function killLeaderCommand(args: string[]): Promise<number> {
 const TIMEOUT_MS = 15_000;
 
 /**
- * `kontiki join-token`: prints the token that another node needs to join. Any node can give it, even if the machine of the
- * first node is lost.
+ * `kontiki join-token`: prints the token that another node needs to join. Any node can provide it, even if the first
+ * node's machine is lost.
  */
 export async function joinTokenCommand(args: string[]): Promise<number> {
   const flags = readFlags(args, FLAGS);

@@ -1,4 +1,7 @@
-/** `kontiki logs --search timeout -l app=web --since 2h`: lines of containers on all nodes, with what happened to their Pods. */
+/**
+ * `kontiki logs --search timeout -l app=web --since 2h`: searches container logs on all nodes, and shows the lines
+ * together with the events of their Pods.
+ */
 import type { HttpAnswer } from '#src/base/ports/http.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { LogEntry } from '#src/telemetry/log-entries.ts';
@@ -83,7 +86,9 @@ export async function logsCommand(args: string[]): Promise<number> {
 const CLUSTERS = '/apis/cluster.karmada.io/v1alpha1/clusters';
 const throughCluster = (name: string, path: string): string => `${CLUSTERS}/${encodeURIComponent(name)}/proxy${path}`;
 
-/** In the order of time. The Pods have the names of their clusters before their own. */
+/**
+ * Merges the logs of all clusters in the federation in time order. Each Pod name is prefixed with its cluster's name.
+ */
 async function ofAllClusters(get: (path: string) => Promise<unknown>, path: string): Promise<Found> {
   const { items } = (await get(CLUSTERS)) as { items: { metadata: { name: string } }[] };
   const found = await Promise.all(
@@ -140,7 +145,7 @@ function printerOf({ values }: Flags): (entry: LogEntry | (Away & { kind: 'away'
     const pod = isAll ? `${entry.namespace}/${entry.pod}` : entry.pod;
     const begin = `${entry.time.slice(0, 23)}Z  `;
     if (entry.kind === 'line') {
-      // A line that came from a program, not from a file, may have several.
+      // An entry that a program sent directly, rather than one read from a file, may span several lines.
       const text = entry.text.replaceAll('\u2028', `\n${' '.repeat(begin.length)}`);
       console.log(`${begin}${pod}/${entry.container}  ${text}`);
     } else if (entry.kind === 'span') {
@@ -155,7 +160,7 @@ function printerOf({ values }: Flags): (entry: LogEntry | (Away & { kind: 'away'
 
 const warnMissing = ({ node, why }: Away): void => console.error(`the lines of ${node} are missing: ${why}`);
 
-/** Faults: CLI_REFUSED; HTTP_UNREACHABLE when the node goes away. */
+/** Prints log entries as they are streamed. Faults: CLI_REFUSED; HTTP_UNREACHABLE if the node becomes unreachable. */
 async function follow(answer: HttpAnswer, print: (entry: LogEntry) => void): Promise<void> {
   const decoder = new TextDecoder();
   let rest = '';

@@ -1,6 +1,6 @@
 /**
- * `kontiki member`, `transfer-leader` and `cluster-version`: shows and changes who votes, who leads, and the version of the log's
- * commands.
+ * `kontiki member`, `transfer-leader` and `cluster-version`: show and change the Raft voters, the leader, and the
+ * version of the commands in the Raft log.
  */
 import { nodeOf } from '#src/cluster/member-names.ts';
 import type { MemberAction } from '#src/cluster/operations.ts';
@@ -28,7 +28,7 @@ interface MemberRow {
   zone: string;
   address: string;
   state: string;
-  /** Entries behind the leader's commit index. */
+  /** The number of log entries by which the member lags behind the leader's commit index. */
   lag: number | null;
   lastContactMs: number | null;
 }
@@ -46,7 +46,10 @@ export async function transferLeaderCommand(args: string[]): Promise<number> {
   return await change(flags, 'transfer', flags.positionals[0] ?? '');
 }
 
-/** Without a number it shows the present version, and the versions that each node's program can apply. */
+/**
+ * Sets the cluster's command version. Without an argument, shows the current version and the versions that each node
+ * supports.
+ */
 export async function clusterVersionCommand(args: string[]): Promise<number> {
   const flags = readFlags(args, FLAGS, 'optional');
   const [wanted] = flags.positionals;
@@ -93,7 +96,7 @@ async function change(flags: Flags, action: MemberAction, name: string): Promise
   return 0;
 }
 
-/** Pods of a lost node that have not ended. */
+/** Counts the Pods on a lost node that have not terminated. */
 async function podsOn(layout: Layout, shape: Shape, node: string): Promise<number> {
   const ended = 'status.phase!=Succeeded,status.phase!=Failed';
   const path = `/api/v1/pods?fieldSelector=${encodeURIComponent(`spec.nodeName=${node},${ended}`)}`;
@@ -141,7 +144,10 @@ async function list(args: string[]): Promise<number> {
   return 0;
 }
 
-/** The members as the leader sees them; without a leader, those that answer the node that was asked. */
+/**
+ * Lists the members as the leader sees them. Without a leader, the list shows which members respond to the node that
+ * was queried.
+ */
 function membersOf(shape: Shape, { leader, voice, answers, silent, older, troubles }: View): MemberRow[] {
   if (voice === undefined) throw noAnswer(shape, whyOf(troubles));
   const { voters, learners, addresses, progress, commitIndex } = voice.replica;
@@ -150,7 +156,7 @@ function membersOf(shape: Shape, { leader, voice, answers, silent, older, troubl
     const isOlder = older.includes(name);
     const isLeader = name === leader?.replica.self || (isOlder && name === voice.replica.leader);
     const isHeard = isOlder || [...answers.values()].some(({ replica }) => replica.self === name);
-    // A new leader knows the length of a member's log only after an answer.
+    // A new leader learns the length of a member's log only from that member's first response.
     const isKnown = its !== undefined && (its.matchIndex > 0 || isHeard);
     return {
       name,

@@ -1,4 +1,7 @@
-/** The shortest way to give a user a right that is missing: a binding of a role that exists, or a role for exactly this. Pure. */
+/**
+ * Suggests the simplest way to grant a user a missing permission: binding an existing role, or creating a role for
+ * exactly that permission. Pure.
+ */
 import type { ObjectMeta } from '#src/api/object.ts';
 import type { PolicyRule } from '#src/api/objects/access.ts';
 import { holdsUrl } from '#src/server/registry/path-rules.ts';
@@ -22,7 +25,7 @@ export interface NamedRole {
 
 const ACCOUNT = /^system:serviceaccount:([^:]+):([^:]+)$/;
 
-/** Lines for users; the commands among them can be typed as they stand. */
+/** Returns the advice as lines of text. The commands in it can be run unchanged. */
 export function remedyFor(
   { user }: { user: string; groups: readonly string[] },
   asked: Asked,
@@ -53,7 +56,9 @@ export function remedyFor(
   ];
 }
 
-/** The role with the fewest rights that holds it. One that allows everything is no advice. */
+/**
+ * Returns the role with the fewest permissions that allows the action. Roles that allow everything are never suggested.
+ */
 function narrowest(asked: Asked, roles: readonly NamedRole[]): NamedRole | undefined {
   const holds = (rule: PolicyRule): boolean => {
     if ('path' in asked)
@@ -83,7 +88,7 @@ function ruleFlags(asked: Asked): string {
   return `${verb} --resource=${quoted(fullNameOf(asked))}${only}`;
 }
 
-/** Resources for which kubectl makes no role, since no API server has objects of them. */
+/** Resources for which `kubectl create role` fails, because no API server has objects of them. */
 const UNKNOWN = ['uids', 'signers'];
 
 function clusterRoleOf(name: string, { verb, group, resource, name: only }: Exclude<Asked, { path: string }>): string {
@@ -102,14 +107,14 @@ function subjectFlag(user: string): string {
   return name === undefined ? `--user=${quoted(user)}` : `--serviceaccount=${quoted(`${namespace}:${name}`)}`;
 }
 
-/** `jane-get-pods`, for roles and bindings, as a name that the API takes. */
+/** Returns a valid object name for the suggested role and binding, such as `jane-get-pods`. */
 function bindingName(user: string, asked: Asked): string {
   const what = 'path' in asked ? [asked.path] : [asked.resource, asked.subresource ?? ''];
   const words = [user.replace(/^system:serviceaccount:/, ''), asked.verb, ...what].join('-').toLowerCase();
   return words.replace(/[^a-z0-9]+/g, '-').replace(/^-|-$/g, '');
 }
 
-/** A word for the shell, in quotes where it needs them. */
+/** Quotes a word for the shell if necessary. */
 function quoted(word: string): string {
   return /^[\w./:@%+=,-]+$/.test(word) ? word : `'${word.replaceAll("'", String.raw`'\''`)}'`;
 }

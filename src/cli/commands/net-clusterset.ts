@@ -7,7 +7,7 @@ import type { FarFlow } from '#src/node/federation-reach.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { UsageError } from '../usage.ts';
 
-/** Asks the API of this cluster. */
+/** Sends a GET request to this cluster's API and returns the response body. */
 export type Get = (path: string) => Promise<unknown>;
 
 const END = `.svc.${CLUSTERSET_ZONE}`;
@@ -16,12 +16,15 @@ export const isClustersetName = (text: string): boolean => text.replace(/\.$/, '
 
 export interface ClustersetFlow {
   from: Place;
-  /** [HOST.CLUSTER.]NAME.NAMESPACE.svc.clusterset.local */
+  /** The destination, as [HOST.CLUSTER.]NAME.NAMESPACE.svc.clusterset.local. */
   to: string;
   port?: string | undefined;
 }
 
-/** One of the addresses that the name stands for: a Service of this cluster, and what the relays ask the others for. */
+/**
+ * One destination that the clusterset name resolves to: a Service in this cluster, and the name that the relays request
+ * from the other clusters.
+ */
 interface Way {
   service: Service;
   asked: string;
@@ -51,7 +54,7 @@ const slicesOf = ({ slices }: FlowFacts, { metadata }: Service): EndpointSlice[]
       slice.metadata.namespace === metadata.namespace && slice.metadata.labels?.[SERVICE_NAME_LABEL] === metadata.name,
   );
 
-/** To the Pods of this cluster, or to its relays and from there into the other clusters. */
+/** Traces a connection to this cluster's Pods, or to its relays and from there into the other clusters. */
 async function follow(get: Get, facts: FlowFacts, { from, port }: ClustersetFlow, way: Way): Promise<Verdict> {
   const { metadata } = way.service;
   const to = { namespace: metadata.namespace ?? '', name: metadata.name ?? '' };
@@ -79,7 +82,10 @@ const portOf = ({ spec }: Service, asked: string | undefined): ServicePort | und
     : ports.find(({ name, port }) => asked !== undefined && (String(port) === asked || name === asked));
 };
 
-/** Relays use the clusters in turn, so each must let the connection pass. */
+/**
+ * Combines the results from the other clusters. Relays use the clusters in round-robin order, so every cluster must
+ * allow the connection.
+ */
 function joined(steps: string[], far: FarFlow[]): Verdict {
   if (far.length === 0) return refused('no other cluster has a ready endpoint for it', steps);
   const all = far.flatMap(({ cluster, relays, steps: there }) => [
@@ -97,7 +103,7 @@ function joined(steps: string[], far: FarFlow[]): Verdict {
   };
 }
 
-/** A headless Service: clients choose one of the endpoints themselves, so each is followed. */
+/** Traces a connection to every endpoint of a headless Service, since clients choose an endpoint themselves. */
 async function followEndpoints(
   get: Get,
   facts: FlowFacts,

@@ -1,4 +1,7 @@
-/** `kontiki net why https://NAME/PATH`: reads what the table of the proxies is made of, and has it explained. */
+/**
+ * `kontiki net why https://NAME/PATH`: reads the objects from which the ingress proxies build their routing table, and
+ * explains how the URL is routed.
+ */
 import { X509Certificate } from 'node:crypto';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ConfigMap, Namespace, Secret } from '#src/api/objects/namespace.ts';
@@ -29,7 +32,10 @@ import { UsageError } from '../usage.ts';
 import type { Get } from './net-clusterset.ts';
 
 const NETWORKING = '/apis/networking.k8s.io/v1';
-/** Stands for a Secret that the user may not read: it has what certificates and a login need, and says nothing. */
+/**
+ * A placeholder for a Secret that the user may not read. It has the keys that certificates and logins need, with dummy
+ * values.
+ */
 const HIDDEN: Secret = {
   metadata: {},
   data: {
@@ -96,11 +102,14 @@ export async function explainUrlWith(get: Get, text: string): Promise<UrlVerdict
     leftOut: [...elsewhere, ...leftOut(url.hostname, made, objects)],
     problems: { ...(Object.fromEntries(problems) as Record<string, string[]>), ...routeProblems(made) },
   });
-  // Another node may serve it, so no problem of one decides.
+  // Node problems are listed but do not change the verdict, because another node may serve the request.
   return { ...verdict, steps: [...verdict.steps, ...problemLines(problemsConcerning('Ingress', nodes))] };
 }
 
-/** Of Ingresses that may have a say about the host: a login or a certificate that is missing changes what happens. */
+/**
+ * Reads the Secrets of the Ingresses that may apply to the host, because a missing login or certificate changes the
+ * outcome.
+ */
 async function secretsFor(host: string, ingresses: readonly Ingress[], get: Get): Promise<Map<string, Secret>> {
   const concerns = ({ spec }: Ingress): boolean => {
     const hosts = [
@@ -119,12 +128,12 @@ function describe(pem: string): Described | undefined {
     const dnsNames = [...subjectAltName.matchAll(/DNS:([^,\s]+)/g)].map(([, name = '']) => name);
     return { dnsNames, notBeforeMs: validFromDate.getTime(), notAfterMs: validToDate.getTime() };
   } catch {
-    // The proxy cannot show it either.
+    // The certificate is unreadable, so the proxy cannot present it either.
     return { dnsNames: [], notBeforeMs: 0, notAfterMs: 0 };
   }
 }
 
-/** The certificate and the key of a Secret that the user may not read; its bytes say nothing. */
+/** A dummy PEM block that replaces the certificate and key of a Secret that the user may not read. */
 export const HIDDEN_PEM = '-----BEGIN CERTIFICATE-----\nMAA=\n-----END CERTIFICATE-----\n';
 const HIDDEN_KINDS: Secret = {
   metadata: {},
@@ -132,7 +141,10 @@ const HIDDEN_KINDS: Secret = {
 };
 const HIDDEN_MAP: ConfigMap = { metadata: {}, data: { 'ca.crt': HIDDEN_PEM } };
 
-/** Reads the objects of Gateway API for `kontiki net why URL`. What the cluster does not have, or the user may not read, is left out. */
+/**
+ * Reads the Gateway API objects for `kontiki net why URL`. Kinds that the cluster lacks or that the user may not read
+ * are omitted.
+ */
 export async function readGateways(get: Get): Promise<GatewayObjects> {
   const list = async <T extends KubeObject>(resource: string, kind: string, version = 'v1'): Promise<T[]> => {
     const items = await listOrNone<T>(get, `/apis/${GROUP}/${version}/${resource}`);
@@ -186,7 +198,10 @@ async function listOrNone<T extends KubeObject>(get: Get, path: string): Promise
   }
 }
 
-/** Reads objects by `NAMESPACE/NAME`. `hidden` stands for those that the user may not read; missing ones are left out. */
+/**
+ * Reads objects by `NAMESPACE/NAME`. Objects that the user may not read are replaced by `hidden`; missing objects are
+ * omitted.
+ */
 export async function readNamed<T extends KubeObject>(
   get: Get,
   resource: string,
@@ -198,7 +213,8 @@ export async function readNamed<T extends KubeObject>(
     const [namespace = '', name = ''] = key.split('/');
     const selector = encodeURIComponent(`metadata.name=${name}`);
     try {
-      // A list is empty where a single one would be an error that looks like any other.
+      // Use a list with a field selector: a missing object gives an empty list, whereas a GET would fail with an error
+      // that is indistinguishable from others.
       const path = `/api/v1/namespaces/${namespace}/${resource}?fieldSelector=${selector}`;
       const [object] = ((await get(path)) as { items: T[] }).items;
       if (object !== undefined) found.set(key, object);

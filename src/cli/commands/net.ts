@@ -1,4 +1,7 @@
-/** `kontiki net why`: what decides about one flow, from a Pod to a Service or Pod, or from outside to a URL. */
+/**
+ * `kontiki net why`: explains what allows or blocks one connection, from a Pod to a Service or Pod, or from outside the
+ * cluster to a URL.
+ */
 import type { KubeObject } from '#src/api/object.ts';
 import { explainFlow, type Flow, type FlowFacts, type Place, type Verdict } from '#src/network/explain-flow.ts';
 import { problemsConcerning, withProblems } from '#src/node/health/why/node-problems.ts';

@@ -1,6 +1,6 @@
 /**
- * The settings of one node, from a file or from flags, as `parseNodeConfig` takes them. Files that the settings name (the join
- * token, the audit policy) are read here, because a node opens no files by itself.
+ * Builds a node's settings from a file or from flags, in the form that `parseNodeConfig` accepts. Files that the
+ * settings refer to (the join token, the audit policy) are read here, because a node opens no files by itself.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -40,7 +40,7 @@ const AUDIT_FLAGS = {
   'audit-log-maxage': { type: 'string', value: 'DAYS', meaning: 'maximum age of old audit log files' },
 } as const;
 
-/** Flags that go together with a file of settings. */
+/** The flags of a node that is configured by a settings file. */
 export const FILE_FLAGS = {
   data: DATA,
   config: { type: 'string', value: 'FILE', meaning: 'required: the settings file (docs/settings.md)' },
@@ -48,7 +48,7 @@ export const FILE_FLAGS = {
   ...AUDIT_FLAGS,
 } as const satisfies FlagTable;
 
-/** Flags that replace a file of settings. */
+/** The flags of a node that is configured without a settings file. */
 export const PLAIN_FLAGS = {
   data: DATA,
   name: { type: 'string', value: 'NAME', meaning: 'required: the name of the node, unique in the cluster' },
@@ -94,7 +94,10 @@ export function settingsFrom(flags: Flags, data: string): unknown {
   return withFiles(file === '' ? settingsOfFlags(flags, data) : settingsOfFile(flags, file), flags, data);
 }
 
-/** The settings with the content of the files that they name. `data` is the node's data directory, if it is known. */
+/**
+ * Returns the settings with the contents of the referenced files inlined. `data` is the node's data directory, if
+ * known.
+ */
 export function withFiles(settings: unknown, flags: Flags, data?: string): unknown {
   return withJoinToken(withAccessFiles(withAuditPolicy(settings, flags)), data);
 }
@@ -119,7 +122,7 @@ function settingsOfFlags(flags: Flags, data: string): unknown {
   };
 }
 
-/** Turns `b=192.0.2.12:7443,c=192.0.2.13:7443` into the value of the setting. */
+/** Parses the --peers flag, such as `b=192.0.2.12:7443,c=192.0.2.13:7443`, into the `peers` setting. */
 export function peersOf(given: string): Record<string, string> {
   if (given === '') return {};
   return Object.fromEntries(

@@ -1,4 +1,4 @@
-/** What `kontiki server` and `kontiki agent` read before their node starts. */
+/** Reads the flags and settings that `kontiki server` and `kontiki agent` need to start a node. */
 import { join } from 'node:path';
 import { USED_TOKEN } from '#src/cluster/join.ts';
 import { isThere } from '#src/host/cluster-files.ts';
@@ -12,14 +12,18 @@ import { removeUsedToken } from '../machine/used-token.ts';
 import { readFlags, textFlag, UsageError, type Flags } from '../usage.ts';
 import { FILE_FLAGS, PLAIN_FLAGS, settingsFrom } from './node-settings.ts';
 
-/** Faults: UsageError, CONFIG_INVALID, and those of addresses that this machine does not have. */
+/**
+ * Builds a node's start options from the command line. Faults: UsageError, CONFIG_INVALID, and the faults for addresses
+ * that this machine does not have.
+ */
 export async function startOf(args: string[], role?: 'agent'): Promise<HostOptions> {
   const flags = readFlags(args, { ...PLAIN_FLAGS, ...FILE_FLAGS });
   hideToken(flags);
   const data = textFlag(flags, 'data', '');
   if (data === '') throw new UsageError("--data DIR is required: this node's data directory");
   const config = parseNodeConfig(settingsFrom(flags, data));
-  // The node checks again under its lock. This refusal comes before anything is written into the directory, which may be a mount point.
+  // Reject an invalid start before anything is written to the directory, which may be a mount point. The node repeats
+  // this check while holding its lock.
   const cannotJoin =
     config.join === undefined ? config.role !== 'agent' : config.join.token === USED_TOKEN && isInstalledNode();
   if (cannotJoin && !isThere(join(data, 'identity.json')))
@@ -45,7 +49,10 @@ export async function startOf(args: string[], role?: 'agent'): Promise<HostOptio
   };
 }
 
-/** `ps` shows every user of the host how a process was started. This leaves the token there for the first moments only. */
+/**
+ * Removes the join token from the process title, which `ps` shows to every user of the host. The token is then visible
+ * only briefly at startup.
+ */
 function hideToken({ values }: Flags): void {
   const token = values['join-token'];
   if (typeof token !== 'string') return;

@@ -1,8 +1,11 @@
-/** The address of this machine as another one sees it, and its name. */
+/** Determines this machine's address as another machine sees it, and its default node name. */
 import { createSocket } from 'node:dgram';
 import { hostname } from 'node:os';
 
-/** The address that the kernel takes as the source of packets to that host; nothing is sent. Undefined when no route leads there. */
+/**
+ * Returns the source address that the kernel would use for packets to `host`, or undefined if there is no route. No
+ * packet is sent.
+ */
 export async function addressTowards(host: string): Promise<string | undefined> {
   return await new Promise((resolve) => {
     const socket = createSocket('udp4');
@@ -16,7 +19,7 @@ export async function addressTowards(host: string): Promise<string | undefined> 
   });
 }
 
-/** The first label of the host's name, as a name for its node. */
+/** Derives a node name from the first label of the host name. */
 export function ownName(name = hostname()): string {
   const label = (name.split('.')[0] ?? '').toLowerCase().replaceAll(/[^a-z0-9-]/g, '-');
   return label.slice(0, 63).replaceAll(/^-+|-+$/g, '');

@@ -1,13 +1,16 @@
-/** A node that is the main process of its container: when it ends, the container ends, and with it every command in it. */
+/**
+ * Detects whether a node is the main process of its container. When such a node exits, the container stops, and so does
+ * every command running in it.
+ */
 import { readFileSync } from 'node:fs';
 import { basename } from 'node:path';
 
-/** Programs that container engines start as the first process, to end processes without a parent: `docker run --init`. */
+/** Init programs that container engines start as PID 1 to reap orphaned processes (`docker run --init`). */
 const INITS = new Set(['docker-init', 'tini', 'catatonit', 'dumb-init']);
 /** The parent of a container's first process, seen with `docker run --pid host`. */
 const SHIM = 'containerd-shim';
 
-/** A file of a process; empty when it has ended. */
+/** Reads a file from a process's /proc directory; returns '' if the process has exited. */
 function fileOf(pid: number, name: string): string {
   try {
     return readFileSync(`/proc/${pid}/${name}`, 'utf8');
@@ -16,20 +19,23 @@ function fileOf(pid: number, name: string): string {
   }
 }
 
-/** The words with which a process was started. */
+/** Returns the command-line arguments of a process. */
 const wordsOf = (pid: number): string[] => fileOf(pid, 'cmdline').split('\0').slice(0, -1);
 
-/** Whether the end of this process, which is a node, ends the container in which this command runs. */
+/** Whether the exit of this node process would stop the container in which this command runs. */
 export function endsContainer(pid: number): boolean {
   const parent = Number(/^PPid:\s+(\d+)$/m.exec(fileOf(pid, 'status'))?.[1]);
   return pid === 1 || isMainOf(wordsOf(parent), wordsOf(pid));
 }
 
-/** `first` are the words of the node's parent. A node that a shell in the container has started is not the main process. */
+/**
+ * Whether a node is its container's main process, judged from the command lines of its parent and of the node. A node
+ * started by a shell in the container is not.
+ */
 export function isMainOf([program = '', ...first]: readonly string[], node: readonly string[]): boolean {
   if (basename(program).startsWith(SHIM)) return true;
   if (!INITS.has(basename(program))) return false;
-  // It runs the script `kontiki`, which becomes the node with the same words behind it.
+  // The init program runs the `kontiki` script, which turns into the node process with the same trailing arguments.
   const given = first.slice(first.indexOf('--') + 2);
   return (
     given.length > 0 && node.length > given.length && given.every((word, at) => word === node.at(at - given.length))

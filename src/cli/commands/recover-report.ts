@@ -1,6 +1,6 @@
 /**
- * For `kontiki recover`: what the remaining data directories hold, and whether their cluster still runs on other
- * machines, in which case no recovery is needed.
+ * The report of `kontiki recover`: what the surviving data directories contain, and whether their cluster is still
+ * running on other machines, in which case no recovery is needed.
  */
 import { type Identity, memberNameOf } from '#src/cluster/identity.ts';
 import type { SnapshotDamage } from '#src/consensus/store/salvage.ts';
@@ -11,22 +11,25 @@ import { missingOf, type OpenDirectory } from '../local/data-directory.ts';
 import { layoutOf, readCluster } from '../local/layout.ts';
 import { viewOf } from '../local/view.ts';
 
-/** The leader, found through the kubeconfig in the node's directory; undefined when none can be found from here. */
+/**
+ * Returns the name of the cluster's leader, found through the kubeconfig in the node's directory, or undefined if no
+ * leader can be reached from here.
+ */
 export async function leaderOf(directory: string, { clusterId }: Identity): Promise<string | undefined> {
   const layout = layoutOf(directory);
   if (!isThere(layout.kubeconfig)) return undefined;
   try {
     const { leader } = await viewOf(layout, readCluster(layout));
-    // A cluster that was restored from a backup accepts the same certificates.
+    // Compare the cluster id, because a cluster restored from a backup accepts the same certificates.
     return leader?.clusterId === clusterId ? leader.name : undefined;
   } catch {
     return undefined; // A damaged kubeconfig must not block a recovery.
   }
 }
 
-/** The most keys that are named when a damaged snapshot leaves them in doubt. */
+/** The maximum number of keys that are listed as possibly corrupted by a damaged snapshot. */
 const DOUBTFUL_NAMED = 20;
-/** What the data directories hold that are left of a cluster, for `kontiki recover`. */
+/** The message for surviving data directories that still form a quorum. */
 export const QUORUM_LEFT = 'these directories form a quorum: start the nodes instead, and nothing is lost';
 
 /** One directory, as `--json` shows it. */
@@ -42,7 +45,7 @@ interface Row {
 
 export interface Report {
   rows: Row[];
-  /** Sentences about what is there, and what is lost. */
+  /** Sentences that describe which data survives and which is lost. */
   lines: string[];
   voters: string[];
   /** Enough intact voters are here to continue without a recovery. */
@@ -56,7 +59,7 @@ export function tableIn({ rows }: Report): string {
   ]);
 }
 
-/** What the directories hold, when `best` starts over. */
+/** Builds the report on the directories' contents, assuming that the new cluster starts from `best`. */
 export function reportOf(held: Held<OpenDirectory>[], unread: string[], best: Held): Report {
   const lines: string[] = [];
   const rows = held.map((one) => ({
@@ -76,9 +79,11 @@ export function reportOf(held: Held<OpenDirectory>[], unread: string[], best: He
   for (const line of unread) lines.push(`not readable: ${line}`);
   const { lastIndex } = best;
   const { configuration } = best.found;
-  // During a change of voters both groups must agree, and each may have entries that the other lacks.
+  // During a membership change (joint consensus) both voter sets must have a quorum, and each may have entries that the
+  // other lacks.
   const groups = [configuration?.voters ?? [], configuration?.votersOutgoing ?? []].filter(({ length }) => length > 0);
-  // An old copy of a directory does not replace the damaged one: it lacks what the node has promised since.
+  // An old copy of a member's directory cannot replace its damaged directory, because it lacks the votes and entries
+  // that the node has acknowledged since.
   const ofMember = (id: string): Held[] => held.filter(({ opened }) => memberNameOf(opened.identity) === id);
   const isHere = (id: string): boolean =>
     ofMember(id).length > 0 &&

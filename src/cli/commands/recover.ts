@@ -1,6 +1,7 @@
 /**
- * `kontiki recover`: makes a new cluster with one member from a remaining data directory when a quorum is lost for good. It first
- * shows what each directory holds and what would be lost, then copies the chosen one. The old majority cannot return.
+ * `kontiki recover`: creates a new single-member cluster from a surviving data directory when quorum is permanently
+ * lost. It first shows what each directory contains and what would be lost, then makes a backup copy of the chosen one.
+ * The members of the old cluster cannot rejoin.
  */
 import { existsSync, realpathSync } from 'node:fs';
 import { createInterface } from 'node:readline/promises';
@@ -42,13 +43,13 @@ interface Choice {
 interface Outcome {
   directories: Report['rows'];
   voters: string[];
-  /** The nodes that are here could simply be started. */
+  /** True if the surviving nodes form a quorum and could simply be started. */
   isQuorum: boolean;
   /** What is lost, and what was done, in sentences. */
   notes: string[];
-  /** The directory that is the most complete, or that of `--use`. */
+  /** The directory chosen for recovery: the most complete one, or the one given with `--use`. */
   chosen: string;
-  /** The new cluster, and the copy that was made before; absent: nothing was changed. */
+  /** The new cluster, and the backup copy that was made first. Absent if nothing was changed. */
   recovered?: { cluster: string; node: string; copy: string };
 }
 
@@ -78,8 +79,9 @@ export async function recoverCommand(args: string[]): Promise<number> {
 }
 
 /**
- * Stops the directory's unit if it is active, and returns it: systemd would start even a failing node again at any moment.
- * Faults: CLI_CLUSTER_LIVES, so that a node of a working cluster is not stopped for nothing.
+ * Stops the directory's systemd unit if it is active, and returns it; systemd could otherwise restart even a failing
+ * node at any moment.
+ * Faults: CLI_CLUSTER_LIVES, so that a node of a working cluster is not stopped needlessly.
  */
 async function pauseUnit(directory: string, force: boolean): Promise<Supervisor[]> {
   const supervisor = hasIdentity(directory) ? await findSupervisor(directory) : undefined;
@@ -133,7 +135,10 @@ async function recover(opened: OpenDirectory[], choice: Choice): Promise<number>
 
 type Say = (line: string) => void;
 
-/** Whether a new cluster is to begin. Faults: CLI_QUORUM_LEFT, CLI_CLUSTER_LIVES, CLI_WHICH when `--yes` asks for what is unsafe. */
+/**
+ * Decides whether to go ahead and create a new cluster. Faults: CLI_QUORUM_LEFT, CLI_CLUSTER_LIVES, and CLI_WHICH if
+ * `--yes` would confirm an unsafe choice.
+ */
 async function isWanted(
   found: { best: Held<OpenDirectory>; held: Held<OpenDirectory>[]; unread: string[]; isQuorum: boolean },
   { use, yes, force, isJson }: Choice,
@@ -174,7 +179,7 @@ async function beginFrom(
   const { path, identity } = best.opened;
   const copy = `${path}.before-recover-${new Date().toISOString().slice(0, 19).replaceAll(':', '')}`;
   if (existsSync(copy)) throw new Fault('CLI_FILE_EXISTS', `${copy} already exists; move it away`, 'never');
-  // The next steps change the original.
+  // Make a backup copy first, because the next steps modify the original.
   copyDurably(path, copy);
   say(`copied to ${copy}`);
   const ports = { log: quietLog(), random: createRandom(), crypto: createCrypto(), clock: createClock() };
@@ -189,8 +194,9 @@ async function beginFrom(
 }
 
 /**
- * Killed nodes leave their packet rules. The new cluster uses the same addresses, and where it has no rule of its own (a Service
- * without Pods) an old rule would send clients to a wrong Pod. The Pods of the new cluster are connected again.
+ * Removes the packet rules that killed nodes left behind. The new cluster uses the same addresses, and where it has no
+ * rule of its own (a Service without Pods), an old rule would send clients to the wrong Pod. The new cluster's Pods are
+ * reconnected afterwards.
  */
 async function removeOldNetwork({ clusterId, podCidr, ranges }: Identity): Promise<void> {
   try {
@@ -206,7 +212,10 @@ async function removeOldNetwork({ clusterId, podCidr, ranges }: Identity): Promi
   }
 }
 
-/** The real path, so that a directory is known under each of its names; a missing one is refused later. */
+/**
+ * Resolves symbolic links, so that different paths to one directory are recognized as the same. A missing directory is
+ * rejected later.
+ */
 function realPathOf(directory: string): string {
   try {
     return realpathSync(directory);

@@ -1,4 +1,7 @@
-/** `kontiki snapshot rehearse FILE`: restores a backup into a simulated cluster in this process, and says PASS or FAIL. */
+/**
+ * `kontiki snapshot rehearse FILE`: restores a backup into a simulated cluster in this process, and prints PASS or
+ * FAIL.
+ */
 import { freemem } from 'node:os';
 import { getHeapStatistics } from 'node:v8';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
@@ -10,7 +13,7 @@ import type { Explanation } from '#src/node/health/why/read-objects.ts';
 import { explanationText } from '#src/node/health/why/print.ts';
 import { tableOf } from '../help.ts';
 
-/** Three nodes hold the state, their logs and decoded objects. */
+/** The memory needed per byte of backup: three simulated nodes each hold the state, a log and decoded objects. */
 const MEMORY_FACTOR = 20;
 const MEMORY_BASE_BYTES = 300 * 1024 * 1024;
 
@@ -72,7 +75,7 @@ function print(result: RehearsalResult, of: { isPassed: boolean; openedMs: numbe
   console.log(`(rehearsed in ${seconds(of.tookMs)}; no network and no running cluster was touched)`);
 }
 
-/** Faults: REHEARSAL_MEMORY, before anything is read. */
+/** Checks that there is enough memory before the backup is read. Faults: REHEARSAL_MEMORY. */
 function requireMemory(bytes: number): void {
   const needed = MEMORY_BASE_BYTES + bytes * MEMORY_FACTOR;
   const { heap_size_limit: limit, used_heap_size: used } = getHeapStatistics();

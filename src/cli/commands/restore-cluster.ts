@@ -1,6 +1,7 @@
 /**
- * `kontiki restore --cluster`: after the loss of all machines, brings back the objects and volumes of a backup on a new one. It builds
- * the node's data directory, starts the node, and has it fill the volumes. The same command continues an interrupted restore.
+ * `kontiki restore --cluster`: restores the objects and volumes of a backup on a new machine after all machines were
+ * lost. It builds the node's data directory, starts the node, and has the node fill the volumes. Running the command
+ * again resumes an interrupted restore.
  * Read next: src/backups/cluster-restore-plan.ts, src/backups/cluster-restore.ts.
  */
 import { readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
@@ -47,7 +48,7 @@ import { asTyped } from '../self.ts';
 import { ADDRESS_FLAGS, dataWords, type Flags, hostFlag, readFlags, textFlag, UsageError } from '../usage.ts';
 import { confirm, keysFor, sizeOf, sourceOf, type Source } from './restore-source.ts';
 
-/** In the data directory: this command has made it, from the backup that the file names. */
+/** The marker file in a data directory that this command created. It contains the name of the backup. */
 const MARKER = 'restored-from';
 const ANSWER_MS = 30_000;
 const LOOK_MS = 500;
@@ -115,13 +116,17 @@ export async function restoreCluster(args: string[]): Promise<number> {
   return report(await follow(layout, source), directory);
 }
 
-/** The backup from which the node in this directory was restored; undefined if it is still to be built. Faults: CLI_NOT_EMPTY. */
+/**
+ * Returns the backup from which the node in this directory was restored, or undefined if the node has not been built
+ * yet. Faults: CLI_NOT_EMPTY.
+ */
 function begunIn(directory: string): string | undefined {
   if (!isThere(directory)) return undefined;
   if (!statSync(directory).isDirectory())
     throw new Fault('CLI_NOT_EMPTY', `${directory} is a file; name a new directory with --data`, 'never');
   const entries = contentsOf(directory);
-  // The settings are written last, and a node that has ever run has made `runtime`.
+  // The node is fully built if its settings exist, since they are written last, or if `runtime` exists, which a node
+  // creates when it first runs.
   const isBuilt = isMachine(directory) || entries.includes('runtime');
   if (entries.includes(MARKER)) return isBuilt ? readFileSync(join(directory, MARKER), 'utf8').trim() : undefined;
   if (entries.length === 0) return undefined;
@@ -129,7 +134,7 @@ function begunIn(directory: string): string | undefined {
   throw new Fault('CLI_NOT_EMPTY', message, 'never');
 }
 
-/** Without what an empty disk or an interrupted write of the marker leaves. */
+/** Lists a directory, ignoring the entries of an empty disk and the leftovers of an interrupted marker write. */
 const contentsOf = (directory: string): string[] =>
   readdirSync(directory).filter(
     (name) => name !== GIT_IGNORE && name !== 'lost+found' && (name === MARKER || !name.includes(MARKER)),
@@ -147,7 +152,7 @@ function targetOf({ place }: Source): BackupTarget {
   });
 }
 
-/** Faults: BACKUP_*, RESTORE_UNCLEAR. */
+/** Loads the backup and plans the restore. Faults: BACKUP_*, RESTORE_UNCLEAR. */
 async function loadBackup(source: Source, flags: Flags): Promise<Loaded> {
   const name = textFlag(flags, 'name', '');
   if (name !== '' && !isNodeName(name)) throw new UsageError(`--name is '${name}'; it must be ${NODE_NAME}`);
@@ -214,7 +219,7 @@ async function prepare(directory: string, loaded: Loaded, node: RestoredNode): P
   const { backup, header, clusterKey, store, operations } = loaded;
   await makeClusterDirectory(directory);
   await (await findSupervisor(directory))?.stop();
-  // A wrong address or a port in use must show before it is written into certificates.
+  // Detect a wrong address or a port in use before the address is written into certificates.
   await preflightMachine(directory, undefined, settingsFor(node));
   if ((await holderPidOf(directory)) !== undefined || begunIn(directory) !== undefined)
     throw new Fault('CLI_NOT_EMPTY', `another command is using ${directory}; wait for that one`, 'later');
@@ -226,10 +231,10 @@ async function prepare(directory: string, loaded: Loaded, node: RestoredNode): P
   await buildRestoredNode(directory, { store, header, clusterKey, knownRevision, node });
 }
 
-/** Ctrl-C ends the command, and the node continues. */
+/** Shows the restore's progress until it finishes. Ctrl-C stops only this command; the node continues the restore. */
 async function follow(layout: Layout, { place }: Source): Promise<ClusterOutcome> {
   const shape = readCluster(layout);
-  // Only the node of this machine sees its files.
+  // Use only this machine's node, because other nodes cannot read files on this machine.
   const own = { ...shape, nodes: shape.nodes.slice(0, 1) };
   const again = 'repeat the command to continue';
   const ask = async (body: object): Promise<ClusterProgress> => {

@@ -1,4 +1,4 @@
-/** What the restores of a namespace and of a cluster share: --from, --key and the confirmation. */
+/** Code shared by namespace and cluster restores: the --from and --key flags, and the confirmation prompt. */
 import { statSync } from 'node:fs';
 import { basename, dirname, resolve } from 'node:path';
 import { createInterface } from 'node:readline/promises';
@@ -16,11 +16,11 @@ const MEBIBYTE = 1024 ** 2;
 
 export interface Source {
   place: NonNullable<RestoreRequest['place']>;
-  /** Absent: the newest. */
+  /** The name of the backup. If absent, the newest backup is used. */
   backup?: string;
 }
 
-/** Faults: CLI_NO_FILE, UsageError. */
+/** Parses --from and --backup into a backup source. Faults: CLI_NO_FILE, UsageError. */
 export function sourceOf(from: string, backup: string): Source {
   const source = /^https?:\/\//.test(from) ? bucketOf(from) : pathOf(from);
   if (backup === '') return source;
@@ -37,7 +37,7 @@ function pathOf(from: string): Source {
     : { place: { directory: dirname(path) }, backup: basename(path) };
 }
 
-/** `name` is what the user knows the address as. Faults: UsageError. */
+/** Parses an S3 URL into a backup source. `name` is what error messages call the argument. Faults: UsageError. */
 export function bucketOf(from: string, name = '--from'): Source & { place: Extract<Source['place'], { s3: unknown }> } {
   if (!URL.canParse(from)) throw new UsageError(`${name} is '${from}'; it must be https://HOST/BUCKET/PREFIX/`);
   const { origin, pathname } = new URL(from);
@@ -57,7 +57,10 @@ export function bucketOf(from: string, name = '--from'): Source & { place: Extra
   };
 }
 
-/** `snapshot save` has written a key beside its file. Faults: BACKUP_KEY, KEY_FILE. */
+/**
+ * Reads the backup key from the --key file, or else from the key file that `snapshot save` wrote next to the backup.
+ * Faults: BACKUP_KEY, KEY_FILE.
+ */
 export function keysFor(given: string, from: string): { keys?: string[] } {
   const beside = `${from}.key`;
   const path = given === '' ? beside : resolve(given);
@@ -72,7 +75,7 @@ export function keysFor(given: string, from: string): { keys?: string[] } {
 
 export const sizeOf = (bytes = 0): string => `${(bytes / MEBIBYTE).toFixed(1)} MiB`;
 
-/** False without a terminal. */
+/** Asks the user a yes/no question. Returns false if stdin is not a terminal. */
 export async function confirm(question: string): Promise<boolean> {
   if (!process.stdin.isTTY) return false;
   const terminal = createInterface({ input: process.stdin, output: process.stdout });

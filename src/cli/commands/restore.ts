@@ -1,4 +1,7 @@
-/** `kontiki restore NAMESPACE`: one namespace from a backup. It shows what would change, asks, and then does it. */
+/**
+ * `kontiki restore NAMESPACE`: restores one Namespace from a backup. It shows what would change, asks for confirmation,
+ * and then applies the changes.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Change } from '#src/backups/namespace.ts';
 import type { ClaimFate } from '#src/backups/restore-steps.ts';
@@ -12,7 +15,7 @@ import { DATA_FLAG, type Flags, integerFlag, JSON_FLAG, readFlags, textFlag, Usa
 import { asTyped } from '../self.ts';
 import { confirm, keysFor, sizeOf, sourceOf } from './restore-source.ts';
 
-/** A backup is read whole for the plan. */
+/** The timeout for planning a restore, which reads the entire backup. */
 const PLAN_MS = 310_000;
 const ANSWER_MS = 30_000;
 const LOOK_MS = 500;
@@ -64,12 +67,12 @@ export async function restoreCommand(args: string[]): Promise<number> {
     ...(flags.values['keep-new'] === true && { keepsNew: true }),
     ...(flags.values['keep-volumes'] === true && { keepsVolumes: true }),
   } as RestoreRequest;
-  // Only the nodes of this machine see its files.
+  // A backup in a local directory can be read only by the nodes on this machine.
   const isHere = request.place !== undefined && 'directory' in request.place;
   const asked = isHere && shape.partial === true ? { ...shape, nodes: shape.nodes.slice(0, 1) } : shape;
   const planned = (await ask(layout, asked, '', request, PLAN_MS)) as Planned;
   const { plan } = planned;
-  // An earlier release ignores these fields, and has planned a restore of its newest backup.
+  // A node of an earlier release ignores `undo` and `forget`, and plans a restore of its newest backup instead.
   if (local !== undefined && (plan.undoes ?? plan.forgets) === undefined)
     throw new Fault(
       'CLI_OLDER_NODE',
@@ -92,7 +95,9 @@ export async function restoreCommand(args: string[]): Promise<number> {
   return await follow(layout, asked, planned, isJson);
 }
 
-/** What needs no backup. @throws UsageError for flags that do not go with it. */
+/**
+ * Reads --undo and --forget, the operations that need no backup. @throws UsageError for flags that conflict with them.
+ */
 function localOf(flags: Flags): Pick<RestoreRequest, 'undo' | 'forget'> | undefined {
   const given = (names: string[]): string[] =>
     names.filter((name) => flags.values[name] !== undefined && flags.values[name] !== false);
@@ -161,7 +166,7 @@ function linesOf(type: Change['type'], changes: readonly Change[]): string[] {
         ...fields.map((field) => `    ${field}`),
       ]),
     ];
-  // What is removed is named in full.
+  // Only long lists of added objects are shortened; removed objects are always listed in full.
   const isLong = type === 'added' && changes.length > NAMED_MAX;
   const kinds = Map.groupBy(changes, ({ title }) => title.split(' ')[0] ?? '');
   const words = [...kinds].map(([kind, all]) => {
@@ -182,7 +187,7 @@ function fateOf({ fate, usedBytes, cutAt = '', why = '', volume, doubt }: ClaimF
   return fate === 'kept' ? ['stays as it is', why] : ['EMPTY', why];
 }
 
-/** Ctrl-C ends the command, and the restore continues. */
+/** Shows the restore's progress until it finishes. Ctrl-C stops only this command; the restore continues. */
 async function follow(layout: Layout, shape: Shape, { id, plan, backup }: Planned, isJson: boolean): Promise<number> {
   let { steps, end, error } = (await ask(layout, shape, '', { run: id })) as Progress;
   let printedCount = 0;

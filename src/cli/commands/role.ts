@@ -1,6 +1,7 @@
 /**
- * `kontiki role server|agent`: makes the node of this machine a server or an agent. Its Pods run on, and it keeps its name and its range
- * of Pod addresses. A server gives up its copy of the state and all keys; an agent needs a token, since it has no key of the cluster.
+ * `kontiki role server|agent`: turns this machine's node into a server or an agent. Its Pods keep running, and it keeps
+ * its name and Pod address range. A server that becomes an agent gives up its copy of the state and all keys. An agent
+ * needs a join token to become a server, since it has none of the cluster's keys.
  */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -57,11 +58,14 @@ export async function roleCommand(args: string[]): Promise<number> {
   return 0;
 }
 
-/** Before anything is changed: a node whose token is refused later is out of its cluster. */
+/**
+ * Validates the join token before anything is changed, because a node whose token is rejected later would be left
+ * outside its cluster.
+ */
 async function requireGoodToken(joining: Joining, role: Role): Promise<void> {
   await checkToken({ ...joining, http: createHttp(), crypto: createCrypto(), clock: createClock() }, role).catch(
     (error: unknown) => {
-      // A server of an earlier release does not know the question.
+      // A server of an earlier release does not support the token check.
       if (!isFault(error, 'CLUSTER_JOIN_REFUSED') || error.message.includes('(401)')) throw error;
     },
   );
@@ -74,7 +78,7 @@ function joiningOf(target: string): Joining {
   return { server: `https://${host}:${port}`, token };
 }
 
-/** A token for this node, and another server that lets it in. Faults: CLI_ROLE. */
+/** Creates a join token for this node and picks another server to rejoin through. Faults: CLI_ROLE. */
 async function ownToken(layout: Layout, role: Role): Promise<Joining> {
   if (role === 'server')
     throw new UsageError(
@@ -95,7 +99,10 @@ async function ownToken(layout: Layout, role: Role): Promise<Joining> {
   return { server: addressOf(other), token };
 }
 
-/** Refused when the other voters would be no quorum; then nothing was changed. */
+/**
+ * Removes this node from the Raft membership. The request is rejected, with nothing changed, if the remaining voters
+ * would not form a quorum.
+ */
 async function endMembership(layout: Layout, name: string): Promise<void> {
   const body = { action: 'remove', name, force: true };
   await askAny(layout, readCluster(layout), {

@@ -1,6 +1,6 @@
 /**
- * `kontiki run -- COMMAND`: runs a command with a throw-away cluster (docs/test-clusters.md). This process only waits; the cluster
- * has a process of its own, which also cleans up.
+ * `kontiki run -- COMMAND`: runs a command with a throw-away cluster (docs/test-clusters.md). This process only waits;
+ * the cluster runs in a separate process, which also cleans up.
  * Read next: ../run/launch.cjs, test-cluster.ts.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
@@ -14,7 +14,7 @@ import { sessionOf } from '../run/proc-files.ts';
 import { type Flags, listFlag, readFlags, textFlag, UsageError } from '../usage.ts';
 
 const LAUNCHER = fileURLToPath(new URL('../../kontiki.js', import.meta.url));
-/** The exit codes of a shell. */
+/** The exit codes that shells use by convention. */
 const EXIT = { notExecutable: 126, notFound: 127, signalled: 128 };
 
 const FLAGS = {
@@ -83,10 +83,11 @@ function optionsOf(flags: Flags): object {
 function waitForCommand(child: ChildProcess, cluster: LaunchedCluster): Promise<number> {
   cluster.send({ type: 'command', pid: child.pid });
   for (const signal of ['SIGTERM', 'SIGHUP'] as const) process.on(signal, () => child.kill(signal));
-  // A terminal sends Ctrl-C to the command too, and test runners take a second one as the order to skip their cleanup.
+  // Do not forward these signals on a terminal: it already sends Ctrl-C to the command, and test runners skip their
+  // cleanup on a second one.
   const hasTerminal = [0, 1, 2].some((descriptor) => isatty(descriptor));
   for (const signal of ['SIGINT', 'SIGQUIT'] as const) process.on(signal, () => hasTerminal || child.kill(signal));
-  // Without its cluster the command could only time out. `stop` then reports why.
+  // Kill the command if its cluster exits, since it could only time out. `stop` then reports the cause.
   void cluster.ended.then(() => child.kill('SIGKILL'));
   return new Promise((resolve) => {
     child.once('error', (error: NodeJS.ErrnoException) => {

@@ -1,4 +1,7 @@
-/** `kontiki secrets`: how stored Secrets are encrypted; a new key, other resources, what is left of older forms. */
+/**
+ * `kontiki secrets`: shows and changes how Secrets are encrypted at rest. It rotates the key, adds other resources, and
+ * purges data left in older forms.
+ */
 import { backupKeyText } from '#src/backups/backup-key.ts';
 import type { SealingReport } from '#src/server/registry/encryption/orders.ts';
 import { outputTo } from '#src/host/output-file.ts';
@@ -13,7 +16,7 @@ import { DATA_FLAG, JSON_FLAG, readFlags, taskOf, textFlag } from '../usage.ts';
 const TIMEOUT_MS = 20_000;
 const PATH = '/cluster/v1/secrets';
 const TASKS = ['status', 'rotate', 'purge', 'include', 'exclude', 'on', 'off', 'remove', 'key'] as const;
-/** These take a name: a resource, an object or a file. */
+/** The subcommands that take a name: a resource, an object or a file. */
 const NAMING: readonly string[] = ['include', 'exclude', 'remove', 'key'];
 
 export const FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
@@ -55,7 +58,7 @@ export async function keyOfCluster(layout: Layout): Promise<string> {
 
 async function writeKey(layout: Layout, file: string): Promise<number> {
   if (isThere(file)) throw new Fault('CLI_FILE_EXISTS', `${file} already exists; name another file`, 'never');
-  // The place is tested before the key leaves the cluster.
+  // Check that the file is writable before the key is fetched from the cluster.
   const output = await outputTo(file, { isSecret: true });
   await output.write(await keyOfCluster(layout));
   console.log(`${file} decrypts every backup of this cluster; store it separately`);

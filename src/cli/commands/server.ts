@@ -1,11 +1,15 @@
-/** `kontiki server`: one node in the foreground. Its settings are read in node-start.ts; the node itself runs in src/host. */
+/**
+ * `kontiki server`: runs one node in the foreground. node-start.ts reads its settings; the node itself runs in
+ * src/host.
+ */
 import type { KeepCode } from '#src/host/compiled.ts';
 import { runNode } from '#src/host/host.ts';
 import { startOf } from './node-start.ts';
 
 export async function serverCommand(args: string[], keepCode?: KeepCode): Promise<number> {
   const options = await startOf(args);
-  // The settings decide. The command `agent` was not taken for them, so they are written in another way (`commandFor`).
+  // The role in the settings takes precedence. This case arises when the role is written in a form that `commandFor`
+  // did not recognize, so it did not choose the `agent` command.
   if (options.config.role === 'agent') return await (await import('./agent.ts')).agentCommand(args);
   return await runNode({ ...options, keepCode });
 }

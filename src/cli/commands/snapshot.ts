@@ -68,7 +68,7 @@ export async function snapshotCommand(args: string[]): Promise<number> {
 async function save(args: string[]): Promise<number> {
   const flags = readFlags(args, SAVE_FLAGS, 1);
   const file = resolve(flags.positionals[0] ?? '');
-  // A pipe or a device has no content that could be lost.
+  // Refuse to overwrite only regular files; a pipe or a device has no content to lose.
   if (statSync(file, { throwIfNoEntry: false })?.isFile() === true)
     throw new Fault('CLI_FILE_EXISTS', `${file} already exists; name another file`, 'never');
   const from = textFlag(flags, 'from', '');
@@ -78,7 +78,7 @@ async function save(args: string[]): Promise<number> {
     throw new Fault('CLI_NO_DIRECTORY', `${file} cannot be written: there is no directory ${dirname(file)}`, 'never');
   const isJson = flags.values['json'] === true;
   const layout = from === '' ? layoutOf(textFlag(flags, 'data', '.kontiki')) : undefined;
-  // Only its owner may read it. It gets its name only after it was read back.
+  // The backup is readable only by its owner, and gets its final name only after it has been read back and verified.
   const output = await outputTo(file, { isSecret: true, check: (aside) => printSummary(aside, isJson, file) });
   let key: string | undefined;
   await output.write(async (write) => {
@@ -165,7 +165,7 @@ async function saveOnline(layout: Layout, write: Write): Promise<void> {
   throw new Fault('CLI_NO_ANSWER', `${why}. To save a stopped node's state, use '--from DIR'`, 'later');
 }
 
-/** Returns the text of its key file. */
+/** Writes a backup from a stopped node's data directory, and returns the text of the backup's key file. */
 async function saveOffline(directory: string, write: Write): Promise<string> {
   const opened = await openDirectory(directory);
   try {
@@ -186,7 +186,7 @@ async function saveOffline(directory: string, write: Write): Promise<string> {
     for await (const chunk of backupChunks(store, facts, () => Promise.resolve())) write(chunk);
     const uncertain = endOf(found).index - committed;
     if (uncertain > 0)
-      // Not part of what --json prints.
+      // This warning goes to stderr, so it is not part of the --json output.
       console.error(
         `left out: everything after index ${committed}, ${uncertain === 1 ? 'one entry' : `${uncertain} entries`}. This node did not know it to be committed, ` +
           'but it may have been acknowledged; another node may have more, and a backup of the running cluster has every acknowledged write',
@@ -236,7 +236,7 @@ async function printSummary(file: string, isJson: boolean, name = file): Promise
     const keys = store.range({ from: '', to: '~~', ...FIRST_KEY }).count;
     const { clusterId, node, takenAtMs, revision, index, term, voters } = header;
     if (isJson) {
-      // The header also has the key of the cluster.
+      // Print only selected fields, because the header may also contain the cluster key.
       const facts = { clusterId, node, takenAt: new Date(takenAtMs).toISOString(), revision, index, term, voters };
       console.log(JSON.stringify({ file: name, bytes, keys, ...facts }, null, 2));
       return;
@@ -256,7 +256,7 @@ async function verify(args: string[]): Promise<number> {
 
 async function rehearse(args: string[]): Promise<number> {
   const flags = readFlags(args, REHEARSE_FLAGS, 1);
-  // The simulator is read only for this.
+  // Import lazily, because only this subcommand needs the simulator.
   const { rehearseBackup } = await import('./rehearse.ts');
   const isJson = flags.values['json'] === true;
   const file = resolve(flags.positionals[0] ?? '');

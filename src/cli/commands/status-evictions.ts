@@ -10,7 +10,10 @@ const PODS_MAX = 1000;
 const CAUSES_SHOWN = 5;
 const FAILED = 'status.phase=Failed';
 
-/** `node`: the leader, or another one that answers. */
+/**
+ * Queries the cluster and returns the lines about resource pressure and evictions. `node` is the node to query: the
+ * leader, or another node that responds.
+ */
 export async function evictionLines(layout: Layout, shape: Shape, node: string): Promise<string[]> {
   const asked = shape.nodes.find(({ name }) => name === node) ?? shape.nodes[0];
   if (asked === undefined) return [];

@@ -35,9 +35,9 @@ export interface NodeLine {
   address: string;
   commitIndex: number | null;
   appliedIndex: number | null;
-  /** Entries behind the leader's commit index. */
+  /** The number of log entries by which the node lags behind the leader's commit index. */
   lag: number | null;
-  /** Null: an older release does not report it to the others. */
+  /** Whether the node is ready. Null if it runs an older release, which does not report readiness to other nodes. */
   ready: boolean | null;
   /** Why a running node is not ready. */
   unready: string | null;
@@ -52,7 +52,7 @@ export interface ClusterStatus {
   term: number;
   /** Why there is no leader, and what to do. */
   outage: string | null;
-  /** What the cluster survives at this moment. */
+  /** A description of the failures that the cluster can currently tolerate. */
   survival: string | null;
   /** A change of voters that is needed and cannot be made now, with the reason. */
   waiting: string | null;
@@ -62,17 +62,17 @@ export interface ClusterStatus {
   decisions: { atMs: number; reason: string }[];
   /** Problems of single nodes: STATE_DIVERGED, DISK_FULL, CLOCK_APART, a damaged log that is being refilled. */
   alarms: string[];
-  /** The problems and self-tests of each node that reports them. */
+  /** The problems and self-test results of each node that reports them. */
   health: NodeHealth[];
-  /** Nodes whose disk is slow: the cluster works, and each write to it may wait for them. */
+  /** Nodes with a slow disk. The cluster still works, but every write may have to wait for these nodes. */
   slowDisks: string[];
   /** Nodes whose links lose packets. */
   poorLinks: string[];
-  /** The version of the log's commands, which every member can apply. */
+  /** The version of the commands in the Raft log. Every member supports this version. */
   commandVersion: number | null;
-  /** The nodes of a local cluster that `up` made; for other clusters all members. */
+  /** For a local cluster, the nodes that `kontiki up` created; for other clusters, all members. */
   nodes: NodeLine[];
-  /** Members of a local cluster that `up` did not make. */
+  /** Members of a local cluster that `kontiki up` did not create. */
   others: NodeLine[];
 }
 
@@ -80,8 +80,8 @@ const DECISIONS_SHOWN = 5;
 const ALERTS_SHOWN = 10;
 
 /**
- * The leader is the node that is named for the newest term and that confirms it. Its view of the cluster is shown, whichever node
- * was asked.
+ * Collects the cluster's status. The leader is the node that is reported for the newest term and that confirms its
+ * leadership. The leader's view of the cluster is shown, whichever node was queried.
  */
 export async function clusterStatus(layout: Layout, shape: Shape): Promise<ClusterStatus> {
   const view = await viewOf(layout, shape);
@@ -103,7 +103,7 @@ export async function clusterStatus(layout: Layout, shape: Shape): Promise<Clust
     outage: name === null ? (voice?.leaderless ?? outageOf(shape, view)) : null,
     survival: view.survival ?? (name === null ? null : survivalFrom(view, name)),
     waiting: leader?.waiting ?? null,
-    // An older program does not report this.
+    // Older releases do not report `absent`.
     absent: leader?.absent ?? [],
     decisions: voice?.decisions ?? [],
     alarms: [...answers.values()].flatMap(alarmsOf),
@@ -126,7 +126,8 @@ async function withStoppedNode(lines: NodeLine[], { directory }: Layout, own: st
 }
 
 /**
- * A leader with an older release does not report what the cluster survives, so it is computed here from the members that answer.
+ * Computes the cluster's fault tolerance from the responding members, for a leader of an older release that does not
+ * report it.
  */
 function survivalFrom({ voice, silent, older }: View, leader: string): string | null {
   const voters = voice?.replica.voters ?? [];
@@ -145,7 +146,10 @@ function outageOf(shape: Shape, { answers, troubles }: View): string {
   ).message;
 }
 
-/** A node of this machine that runs and does not answer has left its problems in a file. */
+/**
+ * Collects each node's health. For a local node that is running but unresponsive, the problems are read from the file
+ * that it wrote.
+ */
 function healthIn(layout: Layout, shape: Shape, view: View): NodeHealth[] {
   const silent = shape.nodes.filter(
     ({ name }) => !shape.partial && !view.answers.has(name) && runningPid(layout, name) !== undefined,
@@ -157,7 +161,7 @@ function healthIn(layout: Layout, shape: Shape, view: View): NodeHealth[] {
   ].toSorted((a, b) => a.name.localeCompare(b.name));
 }
 
-/** An agent reports to one server, which knows best how it is. */
+/** Lists the agents. Each agent reports to one server, so that server's view of it is preferred. */
 function agentsIn({ answers, leader, voice }: View): AgentView[] {
   const reported = new Map(
     [...answers.values()].flatMap(({ agents = [] }) =>
@@ -167,7 +171,7 @@ function agentsIn({ answers, leader, voice }: View): AgentView[] {
   return ((leader ?? voice)?.agents ?? []).map((agent) => reported.get(agent.name) ?? agent);
 }
 
-/** An agent has no log, and so no index. */
+/** Builds the status line of an agent, which has no Raft log and therefore no indexes. */
 const agentLine = ({ name, address, ready, unready, version }: AgentView): NodeLine => ({
   name,
   role: 'agent',
@@ -216,7 +220,7 @@ function lineOf(name: string, view: View): NodeLine {
   };
 }
 
-/** The line of a node that `up` made. This machine also knows its process. */
+/** Builds the status line of a node that `kontiki up` created, including its local process id. */
 function localLine(layout: Layout, shape: Shape, node: Shape['nodes'][number], view: View): NodeLine {
   const { answers, troubles, leader } = view;
   const answer = answers.get(node.name);
@@ -263,7 +267,7 @@ function alarmsOf({ name, replica, clockAlarm }: NodeStatus): string[] {
   return own;
 }
 
-/** The output says standby instead of learner. */
+/** Returns a node's Raft role for display, where a learner is called `standby`. */
 function roleOf(answer: NodeStatus | undefined): string | undefined {
   const role = answer?.replica.role;
   return role === 'learner' ? 'standby' : role;
@@ -344,14 +348,20 @@ export async function statusCommand(args: string[]): Promise<number> {
   return status.leader === null ? 1 : 0;
 }
 
-/** The node that is asked for alerts and backups: the leader, or another server that answers; undefined without a leader. */
+/**
+ * Chooses the node to query for alerts and backups: the leader, or another server that responds. Returns undefined if
+ * there is no leader.
+ */
 function informantOf({ leader, nodes }: ClusterStatus): string | undefined {
   if (leader === null) return undefined;
   const there = nodes.filter(({ commitIndex }) => commitIndex !== null);
   return there.some(({ name }) => name === leader) ? leader : (there[0]?.name ?? leader);
 }
 
-/** kubectl asks only the node in whose directory the kubeconfig is. */
+/**
+ * Returns a hint if the kubeconfig's own node is down and another is running, because kubectl contacts only the node
+ * whose directory contains the kubeconfig.
+ */
 function detourOf(shape: Shape, { nodes }: ClusterStatus): string | undefined {
   const [own] = shape.nodes;
   const isOff = nodes.some(({ name, pid }) => name === own?.name && pid === null);
@@ -367,8 +377,8 @@ interface AlertsAnswer {
 }
 
 /**
- * The alerts that fire, as the leader's node tells them (docs/metrics.md).
- * Undefined: the node keeps no metrics, or does not answer. `node`: the leader, or another one that answers.
+ * Fetches the firing alerts (docs/metrics.md) from `node`, which is the leader or another node that responds. Returns
+ * undefined if that node stores no metrics or does not respond.
  */
 async function firingAlerts(layout: Layout, shape: Shape, node: string): Promise<string[] | undefined> {
   const asked = shape.nodes.find(({ name }) => name === node) ?? shape.nodes[0];

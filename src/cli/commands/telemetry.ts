@@ -1,6 +1,7 @@
 /**
- * `kontiki telemetry`: keeps metrics and logs of one node. Its node starts it and speaks with it over a socket of their own. It has a file of
- * its own, since each node starts this process, and with the module of another command it would load an agent, too.
+ * `kontiki telemetry`: stores one node's metrics and logs. The node starts this process and communicates with it over a
+ * private socket. The command has its own file because every node starts it, and sharing another command's module would
+ * also load the agent's code.
  */
 import { createClock } from '#src/drivers/clock.ts';
 import { spareMemory } from '#src/host/spare-memory.ts';
@@ -25,7 +26,7 @@ export async function telemetryCommand(): Promise<number> {
     finished.resolve(1);
   };
   process.on('message', (message) => void telemetry.take(message as ToTelemetry).catch(fail));
-  // The node has exited. This process follows that, not signals, which a terminal sends to both.
+  // Shut down when the node disconnects. Signals are ignored, because a terminal sends them to both processes.
   process.on('disconnect', () => void telemetry.take({ type: 'end' }).catch(fail));
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => undefined);
   spareMemory();

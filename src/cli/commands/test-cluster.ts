@@ -1,6 +1,6 @@
 /**
- * `kontiki test-cluster`: the process of a throw-away cluster. It starts the cluster that its standard input asks for. When that
- * input ends, it ends the processes of the command, and removes the cluster and its directory.
+ * `kontiki test-cluster`: the process that runs a throw-away cluster. It starts the cluster requested on its standard
+ * input. When that input closes, it kills the user command's processes and removes the cluster and its directory.
  * Read next: ../run/launch.cjs (the other side), ../run/in-memory.ts, ../run/real-nodes.ts.
  */
 import { existsSync, mkdirSync, rmSync } from 'node:fs';
@@ -17,7 +17,7 @@ import { type Options, readOptions } from '../run/options.ts';
 import type { StartedCluster } from '../run/started-cluster.ts';
 import { readFlags, UsageError } from '../usage.ts';
 
-/** The data directory of real nodes, in the cluster's directory. */
+/** The subdirectory of the cluster's directory that holds the data of real (not in-memory) nodes. */
 const NODES = 'nodes';
 
 export async function testClusterCommand(args: string[], keepCode?: KeepCode): Promise<number> {
@@ -48,7 +48,7 @@ export async function testClusterCommand(args: string[], keepCode?: KeepCode): P
   rmSync(directory, { recursive: true, force: true, maxRetries: 3 });
   if (options?.pods === 'pretended') await keepCode?.(writeClusterFile);
   if (endedBy !== undefined) console.error(`stopped by ${endedBy}`);
-  // The cluster in memory ends only with its process.
+  // Exit explicitly, because an in-memory cluster stops only when its process does.
   process.exit(endedBy === undefined ? 0 : 1);
 }
 
@@ -60,7 +60,7 @@ function firstRequest(line = ''): Exclude<Request, { type: 'command' }> {
 
 const internal = (): UsageError => new UsageError("this command is internal; use 'kontiki run'");
 
-/** Resolves with the options, if they are valid. */
+/** Starts the cluster and sends the reply. Resolves with the parsed options if they are valid. */
 async function startAndReply(
   request: Extract<Request, { type: 'start' }>,
   signal: AbortSignal,
@@ -97,7 +97,7 @@ async function start(directory: string, options: Options, signal: AbortSignal): 
   return { type: 'ready', kubeconfig, server, tls: { ca, cert, key } };
 }
 
-/** JSON is YAML too, and a test without a Kubernetes library can read it. */
+/** Writes the kubeconfig as JSON, which is valid YAML and which a test can read without a Kubernetes library. */
 function kubeconfigOf(server: string, admin: StartedCluster['admin']): string {
   const name = 'kontiki';
   const user = { 'client-certificate-data': btoa(admin.certificatePem), 'client-key-data': btoa(admin.privateKeyPem) };

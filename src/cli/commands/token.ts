@@ -1,4 +1,4 @@
-/** `kontiki token`: makes, lists and withdraws the tokens with which other machines join. */
+/** `kontiki token`: creates, lists and revokes the tokens with which other machines join the cluster. */
 import { Fault } from '#src/base/fault.ts';
 import { tableOf } from '../help.ts';
 import { askAny, bestFirst } from '../local/admin.ts';
@@ -72,7 +72,7 @@ export async function tokenCommand(args: string[]): Promise<number> {
   return 0;
 }
 
-/** Reads --for. Faults: UsageError. */
+/** Parses the duration of the --for flag into seconds. Faults: UsageError. */
 export function secondsOf(text: string): number {
   const [, count = '', unit = ''] = /^(\d{1,6})([smhd])$/.exec(text) ?? [];
   if (text === '0') return 0;

@@ -1,6 +1,6 @@
 /**
- * `kontiki ui`: opens the dashboard in the browser, signed in as the owner of the kubeconfig's certificate. The login stands behind
- * the # of the address, which browsers send nowhere, and works once and for two minutes.
+ * `kontiki ui`: opens the dashboard in the browser, signed in as the owner of the kubeconfig's certificate. The login
+ * token is in the URL fragment, which browsers never send. It works once and expires after two minutes.
  */
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
@@ -16,9 +16,12 @@ import { DATA_FLAG, readFlags, textFlag, type FlagTable } from '../usage.ts';
 const TIMEOUT_MS = 10_000;
 const LOGIN = { method: 'POST', path: '/ui/login', body: undefined, timeoutMs: TIMEOUT_MS };
 const LOGOUT = { ...LOGIN, path: '/ui/logout' };
-/** The first of them that is there opens an address in the browser of the desktop. */
+/** Programs that open a URL in the desktop's browser. The first one that exists is used. */
 const OPENERS = ['xdg-open', 'open'];
-/** A file that redirects the browser. Any user of the machine can read a command line, but only the owner can read this file. */
+/**
+ * The file that redirects the browser to the login URL. The URL is not passed on a command line, which any user of the
+ * machine can read; only the owner can read this file.
+ */
 const DOOR = 'ui-login.html';
 
 export const FLAGS = {
@@ -40,7 +43,7 @@ export async function uiCommand(args: string[]): Promise<number> {
   return 0;
 }
 
-/** For a user who has lost a browser, or its session. */
+/** Ends all dashboard sessions of the user, for example after losing a browser or its session. */
 async function signOut(data: string, kubeconfig: unknown): Promise<number> {
   const layout = layoutOf(data);
   if (typeof kubeconfig === 'string') await openKubeconfig(kubeconfig).post(LOGOUT.path);
@@ -50,7 +53,7 @@ async function signOut(data: string, kubeconfig: unknown): Promise<number> {
 }
 
 interface Login {
-  /** https://HOST:PORT */
+  /** The server URL, as https://HOST:PORT. */
   server: string;
   token: string;
 }
@@ -59,7 +62,7 @@ async function loginTo(data: string): Promise<Login> {
   const layout = layoutOf(data);
   const shape = readCluster(layout);
   const { token } = (await askAny(layout, shape, LOGIN)) as { token: string };
-  // The port that all nodes of this machine share still answers when one of them has gone.
+  // Prefer the port that all nodes of this machine share, because it keeps working when one node stops.
   const [node] = shape.sharedPort === 0 ? await bestFirst(layout, shape) : [{ apiPort: shape.sharedPort }];
   if (node === undefined) throw new Fault('CLI_NO_ANSWER', 'no node answers', 'later');
   return { server: addressOf({ name: '', peerPort: 0, ...node }), token };

@@ -1,6 +1,7 @@
 /**
- * `kontiki uninstall`: takes this machine's node out of its cluster, and removes all that Kontiki has put on the machine. It shows
- * the list first. It can be repeated after an interruption, since the program goes last.
+ * `kontiki uninstall`: removes this machine's node from its cluster, and deletes everything that Kontiki installed on
+ * the machine. It shows the list first. It can be rerun after an interruption, because the program itself is deleted
+ * last.
  * Read next: uninstall/risks.ts (when it refuses), uninstall/remains.ts (what it removes).
  */
 import { Fault, messageOf } from '#src/base/fault.ts';
@@ -62,7 +63,7 @@ export async function uninstallCommand(args: string[]): Promise<number> {
     return 1;
   }
 
-  // The cluster checks quorum and volumes once more, as they are now.
+  // The cluster rechecks quorum and volumes against its current state when the node leaves.
   if (membership?.canLeave && membership.isMember) await leave(layout, membership, isSet('force'));
   if (isNode && !(await stopNode(directory, false)).isClean)
     throw new Fault(
@@ -70,7 +71,7 @@ export async function uninstallCommand(args: string[]): Promise<number> {
       'the node is stopped, and its files stay; fix that, and repeat the command',
       'later',
     );
-  // Only now: a running node would create its Node again.
+  // Delete the Node only after the node has stopped, because a running node would recreate it.
   if (membership?.canLeave) await deleteNode(layout, membership.name);
   for (const part of parts) await part.remove();
   console.log('  Kontiki is uninstalled');

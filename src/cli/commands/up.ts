@@ -21,7 +21,7 @@ import { clusterPortsFrom, choosePort, shapeFromFlags, flagConflict, placementOf
 import { type RunningCluster, upInContainer, upOnMachine } from '../local/start-nodes.ts';
 import { requireReplaceable, deleteLocalCluster } from '../local/replace-cluster.ts';
 
-/** The flags for the help. */
+/** Returns the usage form of `kontiki up` for the help text. */
 export function upForm(): Form {
   const defaults = readLocalDefaults(LOCAL_DEFAULTS_FILE);
   const ports = clusterPortsFrom(defaults.port, defaults.nodes).map(({ port, use }) => `  ${port}  ${use}`);
@@ -57,7 +57,7 @@ export async function upCommand(args: string[]): Promise<number> {
   const existing = isFresh ? undefined : placementOf(layout);
   if (existing !== undefined && wanted !== 'auto' && wanted !== existing)
     throw flagConflict(layout, [`--nodes-in ${wanted} (it uses ${existing})`]);
-  // Before --fresh deletes anything, since it may find that no cluster can start.
+  // Choose the placement before --fresh deletes anything, because this step may find that no cluster can start.
   const placement = existing ?? (await choosePlacement(wanted, shapeFromFlags(flags, defaults).runtime));
   if (isFresh && placementOf(layout) !== undefined)
     await requireReplaceable(layout, flags, { shape: shapeFromFlags(flags, defaults), placement });
@@ -68,7 +68,10 @@ export async function upCommand(args: string[]): Promise<number> {
   return await stayUntilInterrupted(layout, flags, started);
 }
 
-/** Without --detach, stays in the foreground until Ctrl-C, then stops all nodes; or until another command has stopped them. */
+/**
+ * Unless --detach is set, stays in the foreground until Ctrl-C, which stops all nodes, or until another command has
+ * stopped them.
+ */
 async function stayUntilInterrupted(layout: Layout, flags: Flags, { signal, stop }: RunningCluster): Promise<number> {
   if (flags.values['detach']) return 0;
   const keep = flags.values['keep'] === true;

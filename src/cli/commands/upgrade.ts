@@ -1,8 +1,9 @@
 /**
- * `kontiki upgrade FILE`: gives the node of this machine another release, and the old one back when it does not become ready. Its
- * containers keep running. It begins and ends only while the cluster survives the loss of one more voter, so that an operator may go from
- * machine to machine.
- * Read next: upgrade/plan.ts (what is checked), commands/upgrade.ts (how it is replaced), upgrade/plan.ts.
+ * `kontiki upgrade FILE`: installs another release on this machine's node, and rolls back if the node does not become
+ * ready. The node's containers keep running. The command starts and finishes only while the cluster can tolerate the
+ * loss of one more voter, so that an operator can upgrade machine by machine.
+ * Read next: upgrade/health.ts (what is checked), upgrade/installed.ts (how the program is replaced), upgrade/plan.ts
+ * (`--plan`).
  */
 import { execFile } from 'node:child_process';
 import { join, resolve } from 'node:path';
@@ -54,7 +55,7 @@ export async function upgradeCommand(args: string[]): Promise<number> {
   const flags = readFlags(args, FLAGS, 1);
   const waitMs = integerFlag(flags, 'wait', 120, { min: 1, max: 3600 }) * 1000;
   const directory = textFlag(flags, 'data', DATA_FLAG.default);
-  // The unit may run a copy of the file that was typed.
+  // The systemd unit may run a copy of the program rather than the one that the user invoked.
   const [program, ...others] = unitsOfDirectory(directory)[0]?.program ?? [];
   const installed = installedProgram(others.length === 0 ? program : undefined);
   const layout = layoutOf(directoryIn(directory));
@@ -62,7 +63,7 @@ export async function upgradeCommand(args: string[]): Promise<number> {
   const isAgent = agentStatusIn(layout.directory) !== undefined;
   const before = await runningNode(layout);
   const server = before?.role === 'server' ? before.status : undefined;
-  // An agent has no log.
+  // An agent has no Raft log, so its command version needs no check.
   if (!isAgent) requireReadable(release, server);
   const restart = await restarterOf(layout, installed.file);
   const isForced = flags.values['force'] === true;
@@ -94,7 +95,7 @@ export async function upgradeCommand(args: string[]): Promise<number> {
     `the node is ready with ${release.version} after ${(awayMs / 1000).toFixed(1)} s; the previous release is kept until the next upgrade`,
   );
   if (isAgent) {
-    // It may not ask how the cluster is, and its restart takes nothing from the servers.
+    // Skip the health check: an agent may not query the cluster's health, and its restart does not affect the servers.
     say('✔', 'a server answers this agent: continue with the next machine');
     return 0;
   }
@@ -111,7 +112,10 @@ async function plan(args: string[]): Promise<number> {
   return await showPlan(layout, readCluster(layout), { release, isJson: flags.values['json'] === true });
 }
 
-/** Faults: CLI_UNHEALTHY says what is wrong with the cluster, and what that means for the upgrade. */
+/**
+ * Waits until the cluster is healthy. Faults: CLI_UNHEALTHY, which says what is wrong and what that means for the
+ * upgrade.
+ */
 async function untilHealthy(layout: Layout, waitMs: number, meaning: string): Promise<void> {
   let last: string | undefined;
   try {
@@ -126,7 +130,7 @@ async function untilHealthy(layout: Layout, waitMs: number, meaning: string): Pr
   }
 }
 
-/** Another voter leads before this node stops, so that no write waits for an election. */
+/** Transfers leadership to another voter before this node stops, so that no write waits for an election. */
 async function handOver(layout: Layout, { replica, name }: NodeStatus): Promise<void> {
   const shape = readCluster(layout);
   const { leader, voters } = await healthOf(layout, shape);
@@ -145,8 +149,8 @@ function directoryIn(directory: string): string {
 }
 
 /**
- * Faults: CLI_DATA_FORMAT when the log has commands that the release cannot read. A node that does not answer may have used all that the
- * present program knows.
+ * Checks that the release can read all commands in the node's Raft log. An unresponsive node is assumed to have used
+ * the highest command version of the current program. Faults: CLI_DATA_FORMAT.
  */
 export function requireReadable(release: Release, node: Pick<NodeStatus, 'replica'> | undefined): void {
   const used = node?.replica.commandVersion ?? COMMAND_VERSIONS.max;
@@ -157,8 +161,8 @@ export function requireReadable(release: Release, node: Pick<NodeStatus, 'replic
 }
 
 /**
- * How to restart the node: through its unit, or as `kontiki up --host` and `kontiki join` started it. Faults: CLI_NO_RESTART,
- * KEY_FILE.
+ * Returns a function that restarts the node, through its systemd unit or in the way that `kontiki up --host` and
+ * `kontiki join` started it. Faults: CLI_NO_RESTART, KEY_FILE.
  */
 async function restarterOf({ directory }: Layout, program: string): Promise<() => Promise<void>> {
   const unit = (await findSupervisor(directory))?.unit;
@@ -171,7 +175,8 @@ async function restarterOf({ directory }: Layout, program: string): Promise<() =
       'never',
     );
   }
-  // Started from here, neither release could read its keys without that of the operator.
+  // Check that the key file can be unlocked. A node started from this command needs the operator's key for that, in
+  // either release.
   const keys = join(directory, 'pki.json');
   if (isThere(keys)) readUnlocked(keys, createCrypto());
   return async () => {
@@ -205,16 +210,16 @@ async function untilReady(layout: Layout, version: string | undefined, waitMs: n
 
 type Running =
   | { role: 'server'; status: NodeStatus }
-  /** Agents of earlier releases do not tell their version. */
+  /** Agents of earlier releases do not report their version. */
   | { role: 'agent'; status: { ready: boolean; unready?: string; version?: string } };
 
 /**
- * What the node of this machine says of itself: a server by its API, an agent by a file, since it has no right to ask the cluster.
- * Undefined if it does not run, or does not answer.
+ * Returns the status of this machine's node, or undefined if it is not running or does not respond. A server is queried
+ * through its API; an agent's status is read from a file, since an agent has no permission to query the cluster.
  */
 async function runningNode(layout: Layout): Promise<Running | undefined> {
   const agent = agentStatusIn(layout.directory);
-  // What an ended process has written is still there.
+  // The status file remains after the agent exits, so check that its process is still running.
   if (agent !== undefined) return startTimeOf(agent.pid) === undefined ? undefined : { role: 'agent', status: agent };
   const [own] = readCluster(layout).nodes;
   const answer = own && (await askNode(readCredentials(layout), own, { method: 'GET', path: '/cluster/v1/status' }));

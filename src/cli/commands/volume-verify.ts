@@ -42,7 +42,7 @@ export async function verifyCopies(claim: string, { ask, isJson }: { ask: Ask; i
   return failure === undefined ? 0 : 1;
 }
 
-/** Prints the progress until there is none to print. Faults: VOLUME_COPIES. */
+/** Prints progress until `progressOf` reports none. Faults: VOLUME_COPIES. */
 async function follow(
   claim: string,
   ask: Ask,

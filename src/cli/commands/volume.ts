@@ -1,4 +1,7 @@
-/** `kontiki volume`: replicated volumes, where their copies are, and what the loss of a node would cost. Adds, moves and compares copies, and chooses between two histories. */
+/**
+ * `kontiki volume`: shows replicated volumes, the nodes that hold their copies, and what the loss of a node would cost.
+ * It also adds, moves and compares copies, and chooses between two diverged histories.
+ */
 import type { VolumesView } from '#src/node/volumes.ts';
 import { tableOf } from '../help.ts';
 import { askNode, readCredentials, askNewer } from '../local/admin.ts';
@@ -20,7 +23,7 @@ export const FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
 const force = { type: 'boolean', meaning: 'even if snapshots that only this copy has are lost' } as const;
 const FORCE_FLAGS = { ...FLAGS, force };
 
-/** `nodes`: how many may be named, at least and at most. */
+/** The subcommands of `kontiki volume`. `nodes` is the minimum and maximum number of node arguments. */
 export const TASKS = {
   add: { names: 'CLAIM [NODE]', nodes: [0, 1], flags: FLAGS },
   remove: { names: 'CLAIM NODE', nodes: [1, 1], flags: FORCE_FLAGS },
@@ -30,7 +33,7 @@ export const TASKS = {
   discard: { names: 'CLAIM [NODE]', nodes: [0, 1], flags: FLAGS },
 } as const;
 
-/** While a copy is filled. */
+/** The polling interval while a volume copy is being filled. */
 const FILL_POLL_MS = 2000;
 /** The command stops waiting for a copy that makes no progress for this long. */
 const STILL_MS = 5 * 60_000;
@@ -71,7 +74,7 @@ export async function volumeCommand(args: string[]): Promise<number> {
 
 interface Order {
   task: keyof typeof TASKS;
-  /** `namespace/name`, or the id of a volume. */
+  /** The claim as `namespace/name`, or the id of a volume. */
   claim: string;
   nodes: string[];
 }
@@ -85,7 +88,10 @@ function readOrder(given: { task: string; claim: string; nodes: string[] }): Ord
   return { task, claim, nodes: given.nodes };
 }
 
-/** A copy moves in two steps, so that no copy is missing in between, and an end of this command leaves one too many. */
+/**
+ * Adds, removes or moves a volume copy. A move adds the new copy before removing the old one, so redundancy never
+ * drops, and an interrupted move leaves one copy too many.
+ */
 async function changeCopies(
   given: Order & { isForced: boolean },
   ask: (body?: object) => Promise<VolumesView>,
@@ -109,7 +115,7 @@ async function changeCopies(
   }
   if (copyOn(first) === undefined) throw new UsageError(`${first} has no copy of ${claim}`);
   if (first === second) throw new UsageError(`FROM and TO are both ${first}`);
-  // An earlier attempt may have begun.
+  // The new copy may already exist from an earlier attempt.
   if (copyOn(second) === undefined) volume = volumeNamed(claim, (await ask({ claim, add: second })).volumes);
   for (let shown = '', shownMs = performance.now(); ; volume = volumeNamed(claim, (await ask()).volumes)) {
     const copy = copyOn(second);
@@ -136,7 +142,7 @@ async function changeCopies(
 
 const snapshotsText = (count: number): string => `${count} ${count === 1 ? 'snapshot' : 'snapshots'}`;
 
-/** Undefined: the copy has all that a move waits for. */
+/** Describes the progress of a new volume copy, or returns undefined once it has everything that a move waits for. */
 function progressOf(copy: CopyView, isForced: boolean): string | undefined {
   const { node, state, isUnconfirmed, missingMiB, missingSnapshots, receivedMiB = 0 } = copy;
   if (state !== 'whole' || isUnconfirmed === true)
@@ -166,7 +172,7 @@ function cellsOf(volume: VolumeView, all: readonly VolumeView[]): string[] {
   return [name, `${Math.round(bytes / MEBIBYTE)} MiB`, written, descriptions.join(', ') + few, loss];
 }
 
-/** What an administrator has to know or decide beyond the table. */
+/** Returns the notes about a volume that are printed below the table: what an administrator must know or decide. */
 function notesOf(volume: VolumeView, all: readonly VolumeView[]): string[] {
   const { id, claim, copies, setAside = [], lostSnapshots = [], isFound, mismatch } = volume;
   const name = uniqueName(volume, all);
@@ -189,11 +195,14 @@ function notesOf(volume: VolumeView, all: readonly VolumeView[]): string[] {
   ];
 }
 
-/** For `kontiki status`: volumes that miss a copy, or need a decision. `node`: the leader, or another one that answers. */
+/**
+ * Returns the lines of `kontiki status` about volumes that lack a copy or need a decision. `node` is the node to query:
+ * the leader, or another node that responds.
+ */
 export async function poorVolumes(layout: Layout, shape: Shape, node: string): Promise<string[]> {
   const asked = shape.nodes.find(({ name }) => name === node) ?? shape.nodes[0];
   if (asked === undefined) return [];
-  // A node of an earlier release has no such volumes.
+  // A node of an earlier release has no replicated volumes.
   const found = await askNode(readCredentials(layout), asked, {
     method: 'GET',
     path: PATH,

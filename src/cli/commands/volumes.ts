@@ -1,6 +1,7 @@
 /**
- * `kontiki volumes DIR`: carries the bytes of replicated volumes. A node starts it for its data directory, and it outlives the node. Its memory
- * counts on every node, so it loads nothing of the other commands.
+ * `kontiki volumes DIR`: the helper process that handles the data of replicated volumes. A node starts it for its data
+ * directory, and it keeps running when the node exits. It uses memory on every node, so it loads no code of other
+ * commands.
  */
 import { createClock } from '#src/drivers/clock.ts';
 import { readFileSync } from 'node:fs';
@@ -14,7 +15,7 @@ import type { VolumesProcess } from '#src/volumes/process/process.ts';
 import { readFlags } from '../usage.ts';
 
 export async function volumesCommand(args: string[]): Promise<number> {
-  // This process starts it for the files of a shared volume.
+  // The volume process runs this command with `--home` to start the file server of a shared volume.
   if (args[0] === '--home')
     return await (await import('#src/volumes/shared/linux/home-process.ts')).serveHome(args.slice(1));
   const { VolumesProcess } = await import('#src/volumes/process/process.ts');
@@ -24,12 +25,13 @@ export async function volumesCommand(args: string[]): Promise<number> {
   const { inherit } = await import('#src/volumes/process/handover.ts');
   const { positionals } = readFlags(args, {}, 1);
   const directory = resolve(positionals[0]!);
-  // Threads inherit both from the one that starts them, and those that write and sync files start with the first such work.
+  // Set the priority and the I/O flusher flag before any file I/O. Threads inherit both from their creator, and the I/O
+  // threads start with the first file operation.
   try {
     // Every write to a volume waits for this process, as it would for the kernel's I/O threads.
     setPriority(constants.priority.PRIORITY_HIGH);
   } catch {
-    // Some containers do not allow it.
+    // Some containers do not allow raising the priority.
   }
   const limit = neverWaitsForItself() ? undefined : oldMemoryLimit();
   const finished = Promise.withResolvers<'stopped' | 'gone'>();
@@ -43,7 +45,7 @@ export async function volumesCommand(args: string[]): Promise<number> {
     answerFor: (agent) => answerFor(volumes, agent),
     gone: () => finished.resolve('gone'),
   });
-  // Nothing reads it once the node has exited.
+  // Ignore write errors on stderr, which has no reader once the node has exited.
   process.stderr.on('error', () => undefined);
   try {
     await volumes.start(await inherit());
@@ -52,25 +54,26 @@ export async function volumesCommand(args: string[]): Promise<number> {
     return 1;
   }
   process.once('SIGTERM', () => finished.resolve('stopped'));
-  // A terminal sends them to the node, too.
+  // Ignore these signals, which a terminal sends to both the node and this process.
   for (const signal of ['SIGINT', 'SIGHUP'] as const) process.on(signal, () => undefined);
   if (limit !== undefined)
     log(
       `volumes may stop when ${Math.round(limit / 2 ** 20)} MiB of memory are used up: give this node the capability SYS_RESOURCE, or no limit`,
     );
   spareMemory();
-  // It ends also if a volume cannot be unmounted: its sockets would keep it running.
+  // Exit explicitly even if a volume cannot be unmounted; open sockets would otherwise keep the process running.
   if ((await finished.promise) === 'stopped') await volumes.stop().catch((error: unknown) => log(messageOf(error)));
   process.exit(0);
 }
 
-/** prctl(2), since Linux 5.6. */
+/** The prctl(2) option that marks a process as an I/O flusher, available since Linux 5.6. */
 const PR_SET_IO_FLUSHER = 57;
 
 /**
- * Under memory pressure, the kernel throttles a process until others' dirty data is written. This process would then wait for
- * itself, and block all writers of its volumes; that was seen with both in one nearly full cgroup v1 (cgroup-v1/memory.rst).
- * Returns false if the exemption cannot be set, as without the capability SYS_RESOURCE.
+ * Exempts this process from dirty-page throttling. Under memory pressure, the kernel throttles a process until the
+ * dirty data of others is written. This process writes that data, so it would wait for itself and block all writers of
+ * its volumes; this happens when both are in one nearly full v1 cgroup (cgroup-v1/memory.rst). Returns false if the
+ * exemption cannot be set, for example without the SYS_RESOURCE capability.
  */
 function neverWaitsForItself(): boolean {
   try {
@@ -81,7 +84,7 @@ function neverWaitsForItself(): boolean {
   }
 }
 
-/** The bytes that the old kind of control groups allows this process; undefined if there is none, or no limit. */
+/** Returns this process's cgroup v1 memory limit in bytes, or undefined if it has no such cgroup or no limit. */
 function oldMemoryLimit(): number | undefined {
   try {
     const group = /^\d+:(?:[^:]+,)?memory(?:,[^:]+)?:(.*)$/m.exec(readFileSync('/proc/self/cgroup', 'utf8'))?.[1];

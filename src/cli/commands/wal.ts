@@ -1,4 +1,6 @@
-/** `kontiki wal dump|verify`: shows the log of a stopped node, or checks it. Both only read. */
+/**
+ * `kontiki wal dump|verify`: prints or verifies the write-ahead log of a stopped node. Both subcommands are read-only.
+ */
 import type { Entry } from '#src/consensus/raft/types.ts';
 import { decodeConfiguration } from '#src/consensus/raft/configuration.ts';
 import { isFault } from '#src/base/fault.ts';
@@ -48,7 +50,7 @@ async function dump(args: string[]): Promise<number> {
     const more = `${left} more; continue with --from ${(shown.at(-1)?.index ?? 0) + 1}`;
     if (flags.values['json']) {
       for (const entry of shown) console.log(JSON.stringify(describe(entry)));
-      // Goes to the error output, so that programs can count the entries on the standard output.
+      // Print this note to stderr, so that programs can count the entries on stdout.
       if (left > 0) console.error(more);
       return printDamage(opened, log);
     }
@@ -158,7 +160,7 @@ const remedyOf = (path: string): string =>
     `keep the directory. While the others have a leader, start the node: it is refilled, or says what to do; otherwise 'kontiki recover ${shellWord(path)}' shows what is left`,
   );
 
-/** The exit code: 1 when something is wrong with this log. */
+/** Prints any damage found in the log, and returns the exit code: 1 if the log is damaged. */
 function printDamage({ path }: OpenDirectory, log: ReadLog): number {
   if (log.diverged !== undefined)
     console.error(
@@ -176,7 +178,7 @@ async function checkSnapshot({ disk, place }: OpenDirectory, { snapshot }: Found
   if (snapshot !== undefined) await verifySnapshotFile(disk, `${place.directory}/${snapshot.file}`, snapshot);
 }
 
-/** What is sound in a log, and whether that is all of it. */
+/** Summarizes the intact part of a log for JSON output, and whether the whole log is intact. */
 function factsOf({ sound, repairTo, trouble }: ReadLog): unknown {
   const { hardState, snapshot, entries = [], segments, end } = sound ?? {};
   return {

@@ -1,4 +1,7 @@
-/** `kontiki why pod/web`: follows what an object waits for back to the cause. Any node that answers can tell. */
+/**
+ * `kontiki why pod/web`: traces what an object is waiting for back to the root cause. Any node that responds can answer
+ * the query.
+ */
 import type { Explanation } from '#src/node/health/why/read-objects.ts';
 import { explanationText } from '#src/node/health/why/print.ts';
 import { askAny } from '../local/admin.ts';

@@ -1,21 +1,25 @@
 /**
- * What can be typed after `kontiki`, from the tables with which the commands read their flags and print their help. Pure.
- * Read next: zsh.ts and ../commands/completion.ts, each of which writes it down for one shell.
+ * The grammar of the `kontiki` command line for shell completion, derived from the tables that commands use to parse
+ * flags and print help. Pure.
+ * Read next: zsh.ts and ../commands/completion.ts, each of which generates the script for one shell.
  */
 import type { Form } from '../help.ts';
 import type { Flag, FlagTable } from '../usage.ts';
 
-/** What a shell offers for a word. `node`: the names in the cluster's kubeconfig, which needs no node that answers. */
+/**
+ * The completions that a shell offers for one word. `node` means the node names in the cluster's kubeconfig, so no node
+ * has to be running.
+ */
 export type Offer = { of: 'directory' | 'file' | 'node' | 'nothing' } | { of: 'words'; words: readonly string[] };
 
-/** One way to call a command, with its task if it has several: `token create`. */
+/** One usage form of a command, including its subcommand (`task`) if it has several, as in `token create`. */
 export interface Way {
   command: string;
   task?: string;
   flags: FlagTable;
-  /** For the words after command and task. */
+  /** The completions for each positional argument after the command and subcommand. */
   names: readonly Offer[];
-  /** The last of these may be given any number of times. */
+  /** Whether the last positional argument may be repeated. */
   isRepeated: boolean;
 }
 
@@ -25,7 +29,7 @@ export interface CommandDescription {
   forms: readonly Form[];
 }
 
-/** Placeholders in the usage of a command: `FILE`, `[NAME]`, `TYPE/NAME`. */
+/** The completions for placeholders in a command's usage, such as `FILE` and `[NAME]`. */
 const OFFERS: Readonly<Record<string, Offer>> = {
   DIR: { of: 'directory' },
   FILE: { of: 'file' },
@@ -39,7 +43,7 @@ export function waysOf({ name: command, forms }: CommandDescription): Way[] {
   for (const { names, flags } of forms) {
     const [first = '', ...rest] = names.split(' ');
     const isTasks = TASKS.test(first);
-    // `server --data DIR …` shows flags that are needed, not names.
+    // A usage such as `server --data DIR …` lists required flags, not positional arguments.
     const places = (isTasks ? rest : names.startsWith('--') ? [] : [first, ...rest]).filter((word) => word !== '');
     for (const task of isTasks ? first.split('|') : ['']) {
       const known = ways.get(task);
@@ -59,16 +63,16 @@ export function waysOf({ name: command, forms }: CommandDescription): Way[] {
 
 const offerFor = (place: string): Offer => OFFERS[place.replaceAll(/[[\]]/g, '')] ?? NOTHING;
 
-/** What fits behind a flag; undefined for one without a value. */
+/** Returns the completions for a flag's value, or undefined if the flag takes no value. */
 export function valueOffer(name: string, { type, value, choices }: Flag): Offer | undefined {
   if (type === 'boolean') return undefined;
   if (choices !== undefined) return { of: 'words', words: choices };
   if (name === 'node') return { of: 'node' };
-  // Elsewhere a NAME behind a flag is a new one.
+  // For all other flags, NAME is a new name, so there is nothing to complete.
   return value === 'NAME' ? NOTHING : (OFFERS[value ?? ''] ?? NOTHING);
 }
 
 export const tasksOf = (ways: readonly Way[]): string[] => ways.flatMap(({ task }) => task ?? []);
 
-/** Between single quotes, as all three shells read it. Texts of ours have no backslash. */
+/** Single-quotes a text for all three shells. The texts that are quoted contain no backslashes. */
 export const quoted = (text: string): string => `'${text.replaceAll("'", `'\\''`)}'`;

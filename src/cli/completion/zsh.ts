@@ -1,4 +1,4 @@
-/** Completion for zsh, as a file `_kontiki` in its `fpath`, or read by `source`. */
+/** Generates the zsh completion script, to be installed as `_kontiki` in `fpath` or loaded with `source`. */
 import { quoted, tasksOf, valueOffer, waysOf, type CommandDescription, type Offer, type Way } from './grammar.ts';
 
 const ZSH_HEAD = `#compdef kontiki
@@ -10,7 +10,7 @@ _kontiki_nodes() {
 }
 _kontiki() {
 `;
-// A file of fpath is the body of the function; one that is read by 'source' says for which command it is.
+// A script in fpath is the body of the completion function; a sourced script must register itself with compdef.
 const TAIL = `}
 if [[ \${funcstack[1]} = _kontiki ]]; then _kontiki "$@"; else compdef _kontiki kontiki; fi
 `;
@@ -60,5 +60,5 @@ function argumentsOf({ flags, names, isRepeated }: Way): string {
 
 const actionOf = (offer: Offer): string => (offer.of === 'words' ? `(${offer.words.join(' ')})` : ACTIONS[offer.of]);
 
-/** In a description brackets and colons end it. */
+/** Escapes brackets and colons, which would end a description in zsh's completion syntax. */
 const escaped = (text: string): string => text.replaceAll(/[[\]:]/g, String.raw`\$&`);

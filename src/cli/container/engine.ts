@@ -1,4 +1,7 @@
-/** The engine that is to run the nodes' container, and the facts about it that decide how. */
+/**
+ * Connects to the container engine that will run the nodes' container, and detects the properties that determine how it
+ * is run.
+ */
 import { release } from 'node:os';
 import { DEFAULT_SOCKET, engineAddress } from '#src/drivers/docker/engine-address.ts';
 import { call, connectEngine, type Engine } from '#src/drivers/docker/engine.ts';
@@ -9,7 +12,7 @@ export interface EngineFacts {
   /** The engine runs on this machine's kernel, not in a virtual machine or on another host. */
   isLocal: boolean;
   isRootless: boolean;
-  /** As `process.arch` names it. */
+  /** The engine's CPU architecture, named as in `process.arch`. */
   architecture: string;
   /** The path of the engine's socket, as the engine itself sees it. */
   socket: string;
@@ -24,7 +27,7 @@ export interface EngineInfo {
   SecurityOptions?: string[] | null;
 }
 
-/** Faults: RUNTIME_UNAVAILABLE, RUNTIME_PERMISSION. */
+/** Connects to the container engine and detects its properties. Faults: RUNTIME_UNAVAILABLE, RUNTIME_PERMISSION. */
 export async function openEngine(): Promise<KnownEngine> {
   const address = engineAddress();
   const engine = { ...connectEngine(address), isRequired: true };

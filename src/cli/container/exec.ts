@@ -11,7 +11,7 @@ const ERROR_LINES = 5;
 
 export interface Program {
   command: string[];
-  /** NAME=VALUE, in addition to the container's. */
+  /** Environment variables as NAME=VALUE, added to those of the container. */
   env?: string[];
   workingDir?: string;
   stdin?: boolean;
@@ -21,7 +21,7 @@ export interface Program {
 export const proxyEnvironment = (): string[] =>
   Object.entries(process.env).flatMap(([name, value]) => (PROXY_VARIABLE.test(name) ? `${name}=${value}` : []));
 
-/** The session ends with the program or with the container. */
+/** Starts a program in a container. The session ends when the program exits or the container stops. */
 export async function startProgram(engine: Engine, container: string, program: Program): Promise<ExecSession> {
   const session = await startExec(engine, container, { stdin: false, ...program, tty: false, containerPid: 0 });
   // Docker 20.10 leaves the stream open if a container with the host's process ids is killed.
@@ -31,14 +31,17 @@ export async function startProgram(engine: Engine, container: string, program: P
     .wait({ abortSignal: ended.signal })
     .then(
       () => session.cancel(),
-      () => undefined, // The program has ended, or its own stream breaks too.
+      () => undefined, // Ignore the error: either the program has exited, or its own stream fails too.
     );
   const stopWaiting = (): void => ended.abort();
   session.exited.then(stopWaiting, stopWaiting);
   return session;
 }
 
-/** Returns the standard output. Faults: CLI_CONTAINER with the last lines of its error output, if the program fails. */
+/**
+ * Runs a program in a container and returns its standard output. Faults: CLI_CONTAINER with the last lines of its error
+ * output, if the program fails.
+ */
 export async function outputOf(engine: Engine, container: string, program: Program): Promise<Buffer> {
   const session = await startProgram(engine, container, program);
   const output = { stdout: [] as Uint8Array[], stderr: [] as Uint8Array[] };
@@ -50,7 +53,7 @@ export async function outputOf(engine: Engine, container: string, program: Progr
   throw new Fault('CLI_CONTAINER', `${program.command[0]} exited with code ${exitCode}: ${last}`, 'later');
 }
 
-/** The engine creates the folders above the entries. The container need not run. */
+/** Copies files into a container, which need not be running. The engine creates missing parent directories. */
 export async function putFiles(engine: Engine, container: string, entries: TarEntry[]): Promise<void> {
   const archive = Readable.from(tarStream(entries), { objectMode: false });
   await call(engine, 'copy files', engine.streams.getContainer(container).putArchive(archive, { path: '/' }));

@@ -1,6 +1,7 @@
 /**
- * The background process of a cluster whose nodes run in a container: `node forwarder-process.ts DIR`. It listens on the cluster's
- * ports of 127.0.0.1 and forwards them through a tunnel. It ends with the container, and stops the container if DIR is deleted.
+ * The background process of a cluster whose nodes run in a container: `node forwarder-process.ts DIR`. It listens on
+ * the cluster's ports on 127.0.0.1 and forwards them through a tunnel. It exits when the container stops, and stops the
+ * container if DIR is deleted.
  */
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
@@ -19,12 +20,12 @@ import { openTunnel, type Tunnel } from './tunnel.ts';
 
 const CONNECTIONS_MAX = 4096;
 const CHECK_MS = 1000;
-/** Attempts in a row to open the tunnel again, a second apart. */
+/** The maximum number of consecutive attempts to reopen the tunnel, one second apart. */
 const ATTEMPTS_MAX = 5;
 
 const layout = layoutOf(process.argv[2] ?? '');
 let tunnel: Tunnel | undefined;
-/** Kubeconfigs are written one after the other. */
+/** The latest kubeconfig write. Writes are chained on it so that they run in order. */
 let writing = Promise.resolve();
 
 try {
@@ -41,7 +42,8 @@ async function forward(): Promise<void> {
   const container = await findContainer(await openEngine(), layout, record);
   tunnel = await connect(container);
   for (const port of [...nodes.map(({ apiPort }) => apiPort), sharedPort]) await listen(serverFor(port), port);
-  // Another program may have these. They are opened as soon as they are free; `up` warns of those for Ingresses.
+  // Another program may be using these ports, so they are opened as soon as they are free. `kontiki up` warns if the
+  // Ingress ports are in use.
   const optional = [...Object.values(localIngressPorts(sharedPort) ?? {}), ...container.podPorts].map((port) => ({
     port,
     server: serverFor(port),
@@ -89,7 +91,10 @@ async function connect({ engine, name, directory }: NodeContainer): Promise<Tunn
   return opened;
 }
 
-/** The connection to an engine can break while the container runs on, as when a laptop sleeps. */
+/**
+ * Reopens the tunnel whenever it closes. The connection to the engine can break while the container keeps running, for
+ * example when a laptop sleeps.
+ */
 async function keepConnected(container: NodeContainer): Promise<void> {
   for (let failures = 0; ;) {
     await tunnel?.closed;
@@ -105,7 +110,10 @@ async function keepConnected(container: NodeContainer): Promise<void> {
   }
 }
 
-/** Without its directory no command could stop the cluster. Its volume stays, since the directory may only have been moved. */
+/**
+ * Stops the container once the data directory is deleted, because no command could stop the cluster afterwards. The
+ * volume is kept, since the directory may only have been moved.
+ */
 async function untilDeleted({ engine, name }: NodeContainer, everySecond: () => Promise<unknown>): Promise<void> {
   while (existsSync(layout.containerFile)) {
     await everySecond();

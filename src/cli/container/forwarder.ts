@@ -15,7 +15,7 @@ const END_MS = 10_000;
 const isForwarding = (layout: Layout): Promise<boolean> =>
   answers('127.0.0.1', readContainerRecord(layout).shape.sharedPort);
 
-/** The container must run. Faults: CLI_FORWARDER. */
+/** Starts the forwarder unless it is running. The container must be running. Faults: CLI_FORWARDER. */
 export async function ensureForwarder(layout: Layout): Promise<void> {
   if (await isForwarding(layout)) return;
   const log = openSync(layout.log(NAME), 'w', 0o600);
@@ -38,7 +38,7 @@ export async function ensureForwarder(layout: Layout): Promise<void> {
   throw new Fault('CLI_FORWARDER', `the cluster's ports cannot be forwarded to this machine: ${why}`, 'later');
 }
 
-/** The forwarder ends by itself after the container. */
+/** Waits for the forwarder to exit, which it does by itself after the container stops. */
 export async function untilForwarderEnds(layout: Layout): Promise<void> {
   await waitFor('the end of the port forwarder', END_MS, async () => ((await isForwarding(layout)) ? undefined : true));
 }

@@ -1,6 +1,7 @@
 /**
- * Makes the image in which the nodes run: a base with Node and the network tools, and this program on top of it. Each has a tag
- * that changes with its contents, so an image is reused until the sources change, and then only the upper one is made again.
+ * Builds the image in which the nodes run: a base image with Node.js and the network tools, and a second image that
+ * adds this program. Each tag is derived from the contents, so an image is reused until the sources change, and then
+ * only the second image is rebuilt.
  */
 import { createHash } from 'node:crypto';
 import { Readable } from 'node:stream';
@@ -19,19 +20,22 @@ import { builtEntries, programEntries } from './program-files.ts';
 const PUBLIC_BASE = `node:${process.versions.node}-slim`;
 const DEBIAN_PACKAGES = 'iproute2 nftables conntrack iputils-ping e2fsprogs xfsprogs busybox-static procps';
 const INSTALL = `apt-get update -qq && apt-get install -y -qq --no-install-recommends ${DEBIAN_PACKAGES} && rm -rf /var/lib/apt/lists`;
-/** The label with the folder of the program that made an image. */
+/** The image label that identifies the directory of the program that built the image. */
 const MADE_BY = 'kontiki.program';
 
 interface Base {
   image: string;
-  /** What the user waits for. */
+  /** A progress message that is shown while the base image is being built. */
   doing: string;
   make(): Promise<void>;
 }
 
 export interface NodesImage {
   name: string;
-  /** Makes the image unless the engine has it. `say` is told before slow work. Faults: CLI_NO_IMAGE, RUNTIME_*. */
+  /**
+   * Builds the image unless the engine already has it. `say` receives a progress message before each slow step. Faults:
+   * CLI_NO_IMAGE, RUNTIME_*.
+   */
   ensure(say: (doing: string) => void): Promise<void>;
 }
 
@@ -75,12 +79,16 @@ async function importImage(engine: KnownEngine, image: string, entries: TarEntry
   await finishProgress(await opened(engine, 'import', importing, WORK_MS_MAX), image);
 }
 
-/** `why` continues "this machine". */
+/**
+ * Describes the base image built from the public Node.js image. `why` is the reason for using it, phrased to follow
+ * "this machine".
+ */
 function publicBase(engine: KnownEngine, why: string): Base {
   const image = `kontiki/base:${tagOf([PUBLIC_BASE, INSTALL])}`;
   async function install(id: string): Promise<void> {
     await call(engine, 'start', engine.calls.getContainer(id).start());
-    // Not in the container's settings, which become part of the image: the address of a proxy may hold a password.
+    // Pass the proxy settings only to this command. The container's settings become part of the image, and a proxy
+    // address may contain a password.
     const env = [...proxyEnvironment(), 'DEBIAN_FRONTEND=noninteractive'];
     await outputOf(engine, id, { command: ['sh', '-c', INSTALL], env });
   }
@@ -101,7 +109,7 @@ function publicBase(engine: KnownEngine, why: string): Base {
   return { image, doing: `${PUBLIC_BASE}, which is downloaded once, since this machine ${why}`, make };
 }
 
-/** Saves what `change` does to a container of one image as another image. */
+/** Creates a container from the image `from`, applies `change` to it, and commits the result as `image`. */
 async function derive(
   engine: KnownEngine,
   { from, image }: { from: string; image: string },
@@ -112,7 +120,7 @@ async function derive(
     `a container of ${from}`,
     engine.calls.createContainer({
       Image: from,
-      // It ends by itself if this command is killed.
+      // The container exits by itself if this command is killed.
       Entrypoint: ['sleep', String(WORK_MS_MAX / 1000)],
       Labels: { [MADE_BY]: tagOf(ROOT) },
     }),
@@ -131,7 +139,7 @@ async function derive(
 async function removeOutdated(engine: KnownEngine, current: readonly string[]): Promise<void> {
   const filters = { label: [`${MADE_BY}=${tagOf(ROOT)}`] };
   const images = await call(engine, 'images', engine.calls.listImages({ filters }));
-  // Podman puts a registry before each name.
+  // Compare by suffix, because Podman prefixes each image name with a registry.
   const outdated = images
     .flatMap(({ RepoTags }) => RepoTags ?? [])
     .filter((name) => !current.some((kept) => name.endsWith(kept)));
@@ -139,5 +147,5 @@ async function removeOutdated(engine: KnownEngine, current: readonly string[]): 
     await engine.calls
       .getImage(name)
       .remove()
-      .catch(() => undefined); // Another cluster still uses it.
+      .catch(() => undefined); // Removal fails if another cluster still uses the image.
 }

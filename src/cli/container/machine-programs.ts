@@ -1,24 +1,30 @@
-/** The programs that nodes run, copied from this machine with their libraries: the contents of a base image without a registry. */
+/**
+ * Collects the programs that nodes need from this machine, with their libraries, to build a base image without a
+ * registry.
+ */
 import { existsSync, realpathSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { librariesOf, placeOf } from '#src/drivers/engines/demo-image.ts';
 import type { TarEntry } from '#src/drivers/engines/tar.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
 
-/** The place of Node in the public base image, too. */
+/** The path of Node.js in the image. The public base image uses the same path. */
 export const NODE_IN_IMAGE = '/usr/local/bin/node';
 
-/** Nodes make the image kontiki/demo with ldd, which is a script for bash. */
+/** The programs that the image requires. Nodes build the kontiki/demo image with ldd, which is a bash script. */
 const NEEDED = 'ip nft nsenter unshare mount umount flock sh bash ldd cat sleep ln rm mkdir tar'.split(' ');
-/** The image does without those that the machine lacks, as a node on the machine would. */
+/**
+ * Optional programs. Any that this machine lacks are omitted from the image, just as a node on the host would run
+ * without them.
+ */
 const USEFUL = [
   'conntrack bridge ping arping wg setpriv script stty',
-  // For replicated volumes.
+  // These programs are used for replicated volumes.
   'losetup mkfs.ext4 e2fsck resize2fs fstrim mkfs.xfs xfs_growfs mv sync touch',
-  // For kontiki/demo, and for users who look around with `docker exec`.
+  // These programs are for kontiki/demo, and for users who inspect the container with `docker exec`.
   'busybox ls echo env date hostname ps wget curl grep tail',
 ].flatMap((names) => names.split(' '));
-/** Before version 2.34, glibc loads these to resolve names, and ldd does not list them. */
+/** The libraries that glibc before 2.34 loads to resolve names. ldd does not list them. */
 const RESOLVER_LIBRARIES = ['libnss_dns.so.2', 'libnss_files.so.2', 'libresolv.so.2'];
 const TABLES = ['/etc/protocols', '/etc/services'];
 
@@ -33,7 +39,10 @@ export function machinePrograms(): Map<string, string> {
   ]);
 }
 
-/** A root file system with a merged /usr, in which each program finds its libraries where it does on this machine. */
+/**
+ * Builds the tar entries of a root file system with a merged /usr, in which each program finds its libraries at the
+ * same paths as on this machine.
+ */
 export function rootEntries(programs: ReadonlyMap<string, string>): TarEntry[] {
   const linked = [...new Set([...new Set(programs.values())].flatMap(librariesOf))];
   const resolvers = linked
@@ -62,7 +71,7 @@ export function rootEntries(programs: ReadonlyMap<string, string>): TarEntry[] {
   ];
 }
 
-/** Some systems have one large program under many names. */
+/** Copies each source file only once, because some systems install one large program under many names. */
 function copiedOnce(files: ReadonlyMap<string, string>): TarEntry[] {
   const copies = new Map<string, string>();
   return [...files].map(([path, source]) => {

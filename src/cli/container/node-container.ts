@@ -1,7 +1,9 @@
 /**
- * The container in which the nodes of a local cluster run, with their Pods as its siblings on the same engine. Their data is in
- * a volume, which the container mounts at the path that the engine has for it, because the engine mounts parts of it into Pods.
- * Owns: that container and that volume. Read next: up.ts, routing.ts (what runs inside), image.ts, forwarder.ts (the ports).
+ * The container in which the nodes of a local cluster run. Their Pods are sibling containers on the same engine. The
+ * nodes' data is in a volume, which the container mounts at the engine's own path for it, because the engine mounts
+ * parts of it into Pods.
+ * Owns: that container and that volume.
+ * Read next: up.ts, routing.ts (what runs inside), image.ts, forwarder.ts (the ports).
  */
 import { posix } from 'node:path';
 import { getCACertificates } from 'node:tls';
@@ -16,24 +18,29 @@ import type { ContainerRecord, Layout, Shape } from '../local/layout.ts';
 import type { KnownEngine } from './engine.ts';
 import { outputOf, putFiles } from './exec.ts';
 
-/** The label with the user's data directory, on the container and the volume. */
+/** The label on the container and the volume that records the user's data directory. */
 const DATA_LABEL = 'kontiki.data';
 /** The program in the image that is the far end of the tunnel. */
 export const TUNNEL_COMMAND = 'kontiki-tunnel';
 const AUTHORITIES = '/etc/kontiki/authorities.pem';
 const SOCKET = '/run/kontiki-engine.sock';
-/** Longer than `down` waits for a node. */
+/** The container's stop timeout, which is longer than the time that `kontiki down` waits for a node. */
 const STOP_SECONDS = 60;
-/** The main process makes `docker stop` a `kontiki down`, and otherwise waits. Its parent belongs to the engine. */
+/**
+ * The container's main script. It runs `kontiki down` on `docker stop`, and otherwise sleeps. Its parent process
+ * belongs to the engine.
+ */
 const MAIN = [
   `ln -sfn /proc/$PPID/root ${ENGINE_ROOT}`,
   `trap 'kontiki down --data "$1"; exit' TERM INT`,
   'while :; do sleep 86400 & wait $!; done',
 ].join('\n');
-/** They follow the two ports for Ingresses. The ports of the next cluster are ten higher. */
+/**
+ * The number of ports reserved for Pods. They follow the two Ingress ports; the next cluster's ports are ten higher.
+ */
 const POD_PORTS = 8;
 const PORT_MAX = 65_535;
-/** /dev/fuse, /dev/loop-control and the loop devices. */
+/** Device cgroup rules for /dev/fuse, /dev/loop-control and the loop devices. */
 const VOLUME_DEVICES = ['c 10:229 rwm', 'c 10:237 rwm', 'b 7:* rwm'];
 
 export interface NodeContainer {
@@ -41,22 +48,22 @@ export interface NodeContainer {
   name: string;
   /** The user's data directory. */
   layout: Layout;
-  /** The path of the volume, for the engine and in the container. */
+  /** The path of the volume, which is the same for the engine and inside the container. */
   volume: string;
   /** The cluster's data directory in the container. */
   directory: string;
-  /** The forwarded ports at which the dashboard opens the ports of Pods. */
+  /** The forwarded ports through which the dashboard exposes ports of Pods. */
   podPorts: number[];
 }
 
-/** What the container may do beyond networking, from most to least. */
+/** The container's privileges beyond networking, from most to least. */
 type Rights = 'devices' | 'mounts' | 'none';
 
 interface Attempt {
   image: string;
   rights: Rights;
   canRaiseLimits: boolean;
-  /** Why it has no devices. */
+  /** The reason why the container has no access to devices. */
   refusal: string | undefined;
 }
 
@@ -65,7 +72,7 @@ export async function createVolume(engine: KnownEngine, name: string, layout: La
   await call(engine, `volume ${name}`, engine.calls.createVolume(volume));
 }
 
-/** Faults: CLI_NO_VOLUME. */
+/** Looks up the cluster's volume and returns the description of its container. Faults: CLI_NO_VOLUME. */
 export async function findContainer(
   engine: KnownEngine,
   layout: Layout,
@@ -90,7 +97,7 @@ function podPortsOf({ sharedPort }: Shape): number[] {
   return Array.from({ length: POD_PORTS }, (_, at) => last + 1 + at).filter((port) => port <= PORT_MAX);
 }
 
-/** The image of the container while it runs; undefined if it is stopped or missing. */
+/** Returns the image of the running container, or undefined if the container is stopped or missing. */
 export async function runningImage({
   engine,
   name,
@@ -99,9 +106,12 @@ export async function runningImage({
   return found?.State.Running === true ? found.Config.Image : undefined;
 }
 
-/** Replaces the stopped container, if there is one, with a running one that has as many rights as the engine gives. */
+/**
+ * Starts the nodes' container with as many privileges as the engine allows, replacing a stopped container if there is
+ * one.
+ */
 export async function startContainer(container: NodeContainer, image: string): Promise<void> {
-  // Privileged Pods need SYS_RESOURCE. An engine that runs in a restricted container itself may not have it to give.
+  // Privileged Pods need SYS_RESOURCE. An engine that itself runs in a restricted container may be unable to grant it.
   const canRaiseLimits = !container.engine.isLocal || hasSysResource();
   try {
     await startWithMostRights(container, { image, canRaiseLimits });
@@ -111,7 +121,10 @@ export async function startContainer(container: NodeContainer, image: string): P
   }
 }
 
-/** A conflict is no refusal: another command is starting the same container. */
+/**
+ * Whether the engine rejected the container's settings. A 409 conflict does not count: it means that another command is
+ * starting the same container.
+ */
 const isRefusal = (error: unknown): boolean => isFault(error, 'RUNTIME_REFUSED') && statusOf(error.cause) !== 409;
 
 async function startWithMostRights(
@@ -122,7 +135,7 @@ async function startWithMostRights(
   let refusal = engine.isRootless ? 'the engine is rootless' : undefined;
   const attempts: Rights[] = engine.isRootless ? ['mounts', 'none'] : ['devices', 'mounts', 'none'];
   for (const rights of attempts) {
-    // Not by force: another command may just have started it.
+    // Do not force the removal, because another command may have just started the container.
     await callOr(engine, `remove ${name}`, engine.calls.getContainer(name).remove(), undefined);
     try {
       const options = containerOptions(container, { ...wanted, rights, refusal });
@@ -139,7 +152,10 @@ async function startWithMostRights(
   }
 }
 
-/** Podman accepts a shared mount of a folder that is not shared. Pods would then get empty folders in place of volumes. */
+/**
+ * Checks that mounts made in the container propagate to the engine. Podman accepts a shared mount of a directory that
+ * is not shared, and Pods would then get empty directories instead of their volumes.
+ */
 async function mountsReachEngine({ engine, name, volume }: NodeContainer): Promise<boolean> {
   const script = [
     `[ -L ${ENGINE_ROOT} ] || sleep 1`,
@@ -151,7 +167,7 @@ async function mountsReachEngine({ engine, name, volume }: NodeContainer): Promi
   return said.includes('seen');
 }
 
-/** The nodes trust the certificate authorities that this machine trusts. */
+/** Returns this machine's trusted CA certificates as a file for the container, so that the nodes trust them too. */
 function authoritiesOfMachine(): TarEntry {
   const all = [...getCACertificates('system'), ...getCACertificates('extra')];
   return { path: AUTHORITIES.slice(1), type: 'file', content: Buffer.from(all.join('\n')), mode: 0o644 };
@@ -167,7 +183,7 @@ function containerOptions(
     Image: image,
     Hostname: name,
     Entrypoint: ['/bin/sh', '-c', MAIN, 'sh', directory],
-    // For `docker exec NAME tail n1.log`.
+    // This working directory makes `docker exec NAME tail n1.log` work.
     WorkingDir: directory,
     Env: [
       'PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin',
@@ -196,11 +212,11 @@ function containerOptions(
       Mounts: [
         bind(engine.socket, SOCKET),
         { ...bind(volume), ...(rights === 'none' ? {} : { BindOptions: { Propagation: 'rshared' } }) },
-        // Also by its name, so that `docker volume prune` sees that it is in use.
+        // Also mount the volume by name, so that `docker volume prune` sees that it is in use.
         { Type: 'volume', Source: name, Target: '/volume', ReadOnly: true },
         // A user namespace may not mount /proc for the host's processes. Docker 20.10 does not bind it by itself.
         ...(engine.isRootless ? [bind('/proc')] : []),
-        // Loop devices appear after the start.
+        // Bind all of /dev, because loop devices are created after the container starts.
         ...(rights === 'devices' ? [bind('/dev')] : []),
       ],
     } as NonNullable<ContainerCreateOptions['HostConfig']>,
@@ -223,7 +239,7 @@ export async function removePods({ engine, name, directory }: NodeContainer): Pr
   await outputOf(engine, name, { command });
 }
 
-/** Ends the container at once, with all processes in it. It stays on the engine, and keeps its volume in use. */
+/** Kills the container and all its processes. The container is not removed, so its volume remains in use. */
 export async function killContainer({ engine, name }: NodeContainer): Promise<void> {
   const container = engine.calls.getContainer(name);
   try {

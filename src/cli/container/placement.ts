@@ -7,11 +7,17 @@ import { UsageError } from '../usage.ts';
 export const PLACEMENTS = ['auto', 'machine', 'container'] as const;
 export type Placement = (typeof PLACEMENTS)[number];
 
-/** Each question costs time, so it is asked only when the answer matters. */
+/**
+ * The checks of this machine that decide where the nodes run. Each takes time, so it is called only when its result
+ * matters.
+ */
 export interface Machine {
   isLinux: boolean;
   engineAnswers(): Promise<boolean>;
-  /** Nodes on this machine could connect the engine's containers: root, the network tools, and the engine's processes in sight. */
+  /**
+   * Whether nodes on the host could set up networking for the engine's containers. This needs root, the network tools,
+   * and visibility of the engine's processes.
+   */
   canConnectPods(): Promise<boolean>;
 }
 
@@ -27,7 +33,7 @@ const THIS_MACHINE: Machine = {
   },
 };
 
-/** Faults: CLI_NO_ENGINE, UsageError. */
+/** Decides whether the nodes run on the host or in a container. Faults: CLI_NO_ENGINE, UsageError. */
 export async function choosePlacement(
   wanted: Placement,
   runtime: Shape['runtime'],
@@ -50,7 +56,7 @@ export async function choosePlacement(
   throw new Fault('CLI_NO_ENGINE', message, 'never');
 }
 
-/** Faults: CLI_NOT_LINUX. */
+/** Checks that this machine runs Linux. Faults: CLI_NOT_LINUX. */
 export function requireLinux(what: string, { isLinux }: Pick<Machine, 'isLinux'> = THIS_MACHINE): void {
   if (isLinux) return;
   const remedy = "on this system 'kontiki up' runs a local cluster in a container";

@@ -1,6 +1,7 @@
 /**
- * The files of this program for the nodes' image: from a checkout, an npm package or a release. They keep their absolute paths,
- * so that packages resolve as they do here, and the bundles of a checkout, which name its path, stay valid.
+ * Collects this program's files for the nodes' image, from a checkout, an npm package or a release. The files keep
+ * their absolute paths, so that packages resolve as they do on the host and a checkout's bundles, which contain its
+ * path, stay valid.
  */
 import { existsSync, readdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
@@ -15,7 +16,7 @@ import { TUNNEL_COMMAND } from './node-container.ts';
 
 const isCheckout = (): boolean => existsSync(join(ROOT, 'src/main.ts'));
 const OF_CHECKOUT = ['src', 'actors', 'cluster-config', 'package.json', '.cache/descriptions.json', '.cache/manifests'];
-/** No node reads these. Names with a leading dot or a trailing tilde belong to editors. */
+/** Matches files that nodes never read: source maps, documentation, type declarations and editors' temporary files. */
 const UNREAD = /(\.(map|md|d\.[mc]?ts|sw[op])|~|\/\.#[^/]*)$/;
 
 interface Manifest {
@@ -42,7 +43,10 @@ function command(name: string, module: URL): TarEntry {
   return { path: `usr/local/bin/${name}`, type: 'file', content: Buffer.from(script) };
 }
 
-/** What a package has built in, and a checkout makes from its sources. Faults: DASHBOARD_UNBUILT. */
+/**
+ * Builds the generated files that a package ships with but a checkout must produce from its sources. Faults:
+ * DASHBOARD_UNBUILT.
+ */
 export async function builtEntries(): Promise<TarEntry[]> {
   if (!isCheckout()) return [];
   const joined = joinedFolder();
@@ -54,7 +58,10 @@ export async function builtEntries(): Promise<TarEntry[]> {
   ];
 }
 
-/** The packages that the one in `root` needs, directly or not. Optional ones are native, and may be for another system. */
+/**
+ * Returns the direct and indirect dependencies of the package in `root`. Optional dependencies are skipped, because
+ * they are native and may be built for another system.
+ */
 export function packageEntries(root: string): TarEntry[] {
   const folders = new Set([realpathSync(root)]);
   const links = new Map<string, string>();
@@ -87,14 +94,14 @@ function requiredBy(folder: string): string[] {
   ];
 }
 
-/** Looks in the folders above, as Node does. */
+/** Finds a package in the node_modules of `from` or of its ancestors, as Node.js does. */
 function findPackage(name: string, from: string): string | undefined {
   const here = join(from, 'node_modules', name);
   if (existsSync(join(here, 'package.json'))) return here;
   return from === dirname(from) ? undefined : findPackage(name, dirname(from));
 }
 
-/** A file, or all files below a folder; nothing if it does not exist. */
+/** Returns tar entries for a file or for all files below a directory; none if the path does not exist. */
 function copies(source: string, target = source): TarEntry[] {
   if (!existsSync(source)) return [];
   const files = statSync(source).isFile()

@@ -7,9 +7,9 @@ import { dirname, join, resolve } from 'node:path';
 import { CONTAINER_FILE } from '../local/layout.ts';
 import { DATA_FLAG } from '../usage.ts';
 
-/** These act on the cluster that --data names. */
+/** The commands that act on the cluster given by --data. */
 const OF_CLUSTER = ['down', 'start', 'stop', 'kill-leader', 'status', 'doctor', 'check', 'report'];
-/** These may name the directories of its nodes. */
+/** The commands whose arguments may be data directories of individual nodes. */
 const OF_NODES = ['wal', 'recover', 'snapshot'];
 
 /** The data directory of the cluster in whose container the command must run; undefined if it runs here. */
@@ -30,7 +30,7 @@ const splitFlags = (args: readonly string[]): string[] =>
 const valueOf = (words: readonly string[], flag: string): string | undefined =>
   words.includes(flag) ? words[words.indexOf(flag) + 1] : undefined;
 
-/** The arguments for the container: with its paths for the data directory and for the nodes in it. */
+/** Rewrites a command's arguments for the container, replacing the paths of the data directory and of its nodes. */
 export function argumentsInside(
   command: string,
   args: readonly string[],

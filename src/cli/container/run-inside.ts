@@ -1,24 +1,27 @@
-/** Runs `kontiki` in the nodes' container, so that it reads as if it ran on this machine. */
+/** Runs `kontiki` in the nodes' container, so that its output looks as if it ran on the host. */
 import { randomUUID } from 'node:crypto';
 import { StringDecoder } from 'node:string_decoder';
 import { KONTIKI, START, TYPED_AS } from '../self.ts';
 import { outputOf, type Program, proxyEnvironment, startProgram } from './exec.ts';
 import type { NodeContainer } from './node-container.ts';
 
-/** Engines cannot signal a program that they run in a container, so another program does. */
+/**
+ * A wrapper script that records the command's pid. Engines cannot signal an exec'd program, so a second exec
+ * (`INTERRUPT`) sends the signal.
+ */
 const WITH_PID_FILE = 'echo $$ >"$0"; exec kontiki "$@"';
 const INTERRUPT = '[ -s "$0" ] || sleep 1; kill -INT "$(cat "$0")"';
 
 export interface InsideOptions extends Pick<Program, 'workingDir'> {
-  /** Further paths in the container, with what the output shows in their place. */
+  /** Maps additional container paths to the text that replaces them in the output. */
   paths?: Readonly<Record<string, string>>;
-  /** Interrupts the command as Ctrl-C does. It then ends in its own time. */
+  /** Interrupts the command as Ctrl-C does. The command may take some time to exit. */
   signal?: AbortSignal;
   /** Where the standard output goes. */
   stdout?: NodeJS.WritableStream;
 }
 
-/** Prints the command's output, and returns its exit code. */
+/** Runs `kontiki` in the container, prints its output, and returns its exit code. */
 export async function runInside(
   container: NodeContainer,
   args: readonly string[],
@@ -31,7 +34,7 @@ export async function runInside(
   const command = signal === undefined ? ['kontiki', ...args] : ['sh', '-c', WITH_PID_FILE, pidFile, ...args];
   const session = await startProgram(engine, name, { command, env, ...options });
   const interrupt = (): void =>
-    void outputOf(engine, name, { command: ['sh', '-c', INTERRUPT, pidFile] }).catch(() => undefined); // It has just ended.
+    void outputOf(engine, name, { command: ['sh', '-c', INTERRUPT, pidFile] }).catch(() => undefined); // Ignore the error: the command has just exited.
   if (signal?.aborted === true) interrupt();
   signal?.addEventListener('abort', interrupt);
   const shown = (text: string): string =>
@@ -50,8 +53,8 @@ export async function runInside(
 }
 
 /**
- * Commands take the user's data directory in place of the container's, so messages name that. A log cannot be read there, so it
- * is named as `docker cp` takes it.
+ * Replaces the container's data directory with the user's in a message, because that is the path that commands accept.
+ * Log files cannot be read there, so their paths are shown in the form that `docker cp` accepts.
  */
 export function withOutsidePaths(
   text: string,

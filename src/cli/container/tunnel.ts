@@ -1,8 +1,8 @@
 /**
- * Carries TCP connections into the nodes' container, over the input and output of one program that the engine runs there. Unlike
- * published ports this works wherever the engine's API does, and the nodes listen on 127.0.0.1 only. The protocol is HTTP/2,
- * which gives each connection its own flow control: CONNECT opens one to a port, and a GET follows the kubeconfig, which nodes
- * renew.
+ * Tunnels TCP connections into the nodes' container over the stdin and stdout of one program that the engine runs
+ * there. Unlike published ports, this works wherever the engine's API does, and lets the nodes listen on 127.0.0.1
+ * only. The protocol is HTTP/2, which gives each connection its own flow control. CONNECT opens a connection to a port,
+ * and a GET streams updates of the kubeconfig, which the nodes renew.
  */
 import { readFileSync, unwatchFile, watchFile } from 'node:fs';
 import {
@@ -21,23 +21,26 @@ const HOST = '127.0.0.1';
 const STREAM_WINDOW_BYTES = 1024 * 1024;
 const SESSION_WINDOW_BYTES = 16 * STREAM_WINDOW_BYTES;
 const OPTIONS = { settings: { initialWindowSize: STREAM_WINDOW_BYTES }, maxSessionMemory: 512 };
-/** Each aborted connection resets a stream. HTTP/2's defence against many resets would end all other connections. */
+/**
+ * Raises HTTP/2's limits on stream resets. Each aborted connection resets a stream, and hitting the limit would close
+ * all other connections.
+ */
 const RESETS = { streamResetBurst: 1_000_000, streamResetRate: 1_000_000 };
 const KUBECONFIG_POLL_MS = 250;
 
-/** The bytes from and to the other end. */
+/** The two byte streams that connect one end of the tunnel to the other. */
 export interface Link {
   readable: Readable;
   writable: Writable;
 }
 
 export interface Tunnel {
-  /** Connects the client with that port of 127.0.0.1 at the other end. */
+  /** Connects the client to the given port on 127.0.0.1 inside the container. */
   forward(client: Socket, port: number): void;
   closed: Promise<void>;
 }
 
-/** The end on the user's machine. It resolves when the other end has answered. */
+/** Opens the host's end of the tunnel. Resolves when the container's end has responded. */
 export async function openTunnel(ends: Link, onKubeconfig: (text: string) => void): Promise<Tunnel> {
   const link = duplexOf(ends);
   const session: ClientHttp2Session = connectHttp2(`http://${HOST}`, { ...OPTIONS, createConnection: () => link });
@@ -59,7 +62,7 @@ export async function openTunnel(ends: Link, onKubeconfig: (text: string) => voi
   };
 }
 
-/** The end in the container. It resolves when the link has ended. */
+/** Serves the container's end of the tunnel. Resolves when the link has closed. */
 export async function serveTunnel(ends: Link, kubeconfig: string): Promise<void> {
   const link = duplexOf(ends);
   const session = performServerHandshake(link, { ...OPTIONS, ...RESETS });
@@ -73,7 +76,10 @@ export async function serveTunnel(ends: Link, kubeconfig: string): Promise<void>
   await closeOf(session, link);
 }
 
-/** Node takes a pair of its own streams here; its types know only a pair of web streams. */
+/**
+ * The cast is needed because `Duplex.from` accepts a pair of Node.js streams, but its types allow only a pair of web
+ * streams.
+ */
 const duplexOf = (ends: Link): Duplex => Duplex.from(ends as unknown as Duplex);
 
 function closeOf(session: Http2Session, link: Duplex): Promise<void> {
@@ -83,7 +89,10 @@ function closeOf(session: Http2Session, link: Duplex): Promise<void> {
   return new Promise((resolve) => session.once('close', resolve));
 }
 
-/** Either side may end its half alone. An error on one side aborts the other. */
+/**
+ * Pipes a socket and an HTTP/2 stream into each other. Either side may half-close; an error on one side aborts the
+ * other.
+ */
 function splice(socket: Socket, stream: Http2Stream): void {
   socket.on('error', () => stream.close(constants.NGHTTP2_CONNECT_ERROR));
   stream.on('error', () => socket.destroy());
@@ -99,7 +108,7 @@ function followFile(path: string, stream: Http2Stream): void {
     try {
       stream.write(`${JSON.stringify(readFileSync(path, 'utf8'))}\n`);
     } catch {
-      // The first start has not written it yet.
+      // The cluster's first start has not written the file yet.
     }
   };
   stream.on('error', () => undefined).on('close', () => unwatchFile(path, send));

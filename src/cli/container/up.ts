@@ -29,7 +29,7 @@ import {
 } from './node-container.ts';
 import { runInside } from './run-inside.ts';
 
-/** The flags that this side acts on. All others are passed to `up` in the container. */
+/** The flags that the outer command handles. All others are passed to `kontiki up` in the container. */
 const OWN_FLAGS = ['data', 'config', 'fresh', 'detach', 'keep', 'nodes-in', 'json'];
 const CONFIG_INSIDE = '/tmp/up.yaml';
 
@@ -37,15 +37,18 @@ export interface ContainerStart {
   layout: Layout;
   shape: Shape;
   flags: Flags;
-  /** Throws if this machine cannot listen on the ports of the shape. */
+  /** Throws if this machine cannot listen on the cluster's ports. */
   checkPorts(): Promise<void>;
 }
 
 export type Started =
-  /** `up` in the container has printed why. */
+  /** The start failed, and `kontiki up` in the container has already printed the reason. */
   { exitCode: number } | { signal: AbortSignal; stop: (options: { keep: boolean }) => Promise<number> };
 
-/** Faults: CLI_STARTING, CLI_NO_IMAGE, CLI_NO_VOLUME, CLI_FORWARDER, RUNTIME_*. */
+/**
+ * Starts the nodes' container and the cluster in it. Faults: CLI_STARTING, CLI_NO_IMAGE, CLI_NO_VOLUME, CLI_FORWARDER,
+ * RUNTIME_*.
+ */
 export async function startInContainer(start: ContainerStart): Promise<Started> {
   const { layout, flags } = start;
   const engine = await openEngine();
@@ -61,14 +64,14 @@ export async function startInContainer(start: ContainerStart): Promise<Started> 
     await start.checkPorts();
     await image.ensure((doing) => line(' ', 'image', doing));
   }
-  // Until here, Ctrl-C can simply end the command.
+  // Handle Ctrl-C from here on. Before this point there is nothing to clean up.
   const signal = untilSignal();
   if (isNew) await createCluster(engine, layout, record);
   const container = await findContainer(engine, layout, record);
   let isStarted = false;
   try {
     if (running === undefined) await startContainer(container, image.name);
-    // The container was killed, and the network of these Pods has gone with it.
+    // The container was killed, and the Pods' network was lost with it, so remove those Pods.
     if (running === undefined && !isNew && (await hasPods(container))) await removePods(container);
     line('✔', 'container', `the nodes run in ${record.name} on the engine at ${engine.where}`);
     if (running !== undefined && !running.endsWith(image.name))
@@ -83,7 +86,10 @@ export async function startInContainer(start: ContainerStart): Promise<Started> 
   }
 }
 
-/** For `up --fresh`, which deletes nothing until the new cluster's image exists. Faults: CLI_NO_IMAGE, RUNTIME_*. */
+/**
+ * Builds the nodes' image in advance, so that `up --fresh` deletes nothing until the image exists. Faults:
+ * CLI_NO_IMAGE, RUNTIME_*.
+ */
 export async function prepareImage(): Promise<void> {
   await nodesImage(await openEngine()).ensure((doing) => line(' ', 'image', doing));
 }
@@ -119,7 +125,7 @@ async function upInside(
   return 0;
 }
 
-/** The user's flags, and the recorded shape where they leave it open. */
+/** Returns the flags for `kontiki up` in the container: the user's flags, with defaults from the recorded topology. */
 export function flagsInside({ nodes, sharedPort, runtime }: Shape, { values }: Flags): string[] {
   const all: Flags['values'] = { nodes: String(nodes.length), port: String(sharedPort), runtime, ...values };
   // With `auto`, nodes that cannot reach the engine would silently run processes instead of images.
@@ -129,10 +135,13 @@ export function flagsInside({ nodes, sharedPort, runtime }: Shape, { values }: F
     .map(([name, value]) => (value === true ? `--${name}` : `--${name}=${value}`));
 }
 
-/** A failed first start leaves nothing behind, so that the next one may have other flags. */
+/**
+ * Cleans up after a failed start. A failed first start leaves nothing behind, so that the next one can use different
+ * flags.
+ */
 async function undoStart(container: NodeContainer, isNew: boolean): Promise<void> {
   if ((await runningImage(container)) !== undefined) {
-    // The error of the start matters more, and the next `up` or `down` removes what is left.
+    // Ignore cleanup errors: the start's own error matters more, and the next `up` or `down` removes any leftovers.
     await removePods(container).catch(() => undefined);
     await killContainer(container);
   }
@@ -141,7 +150,9 @@ async function undoStart(container: NodeContainer, isNew: boolean): Promise<void
   for (const file of [container.layout.kubeconfig, container.layout.containerFile]) rmSync(file, { force: true });
 }
 
-/** The IPv4 subnets of the engine's default network, from whose beginning the nodes' container gets its address. */
+/**
+ * Returns the IPv4 subnets of the engine's default network. The nodes' container gets an address near the start of one.
+ */
 export async function subnetsOfEngine(): Promise<string[]> {
   const engine = await openEngine();
   const network = await callOr(engine, 'network bridge', engine.calls.getNetwork('bridge').inspect(), undefined);
@@ -161,7 +172,7 @@ export async function removeFromEngine(layout: Layout): Promise<void> {
     await stopCluster(container, { keep: false, isQuiet: true });
     await removeContainerAndVolume(container);
   } catch (error) {
-    // On another engine the cluster may still run, and only this directory names it.
+    // If the engine has changed, the cluster may still run on the old one, and this directory is the only record of it.
     if (!isFault(error, 'CLI_NO_VOLUME') || record.engine !== engine.where) throw error;
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Where results come from, and what others need to play them again: `kontiki lab pack` puts the experiment with all of its files
- * and its results into an archive, `kontiki lab verify` plays it and compares.
+ * Records the origin of experiment results so that others can reproduce them. `kontiki lab pack` puts the experiment,
+ * all its files and its results into an archive; `kontiki lab verify` reruns it and compares the results.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
@@ -77,7 +77,7 @@ export const VERIFY_FLAGS = {
   workers: { type: 'string', value: 'COUNT', meaning: 'number of worker processes (default: one per core)' },
 } as const;
 
-/** `kontiki lab pack RESULTS`: RESULTS is what `lab run --json` wrote. */
+/** `kontiki lab pack RESULTS`: builds the archive. RESULTS is the file that `lab run --json` wrote. */
 export async function packCommand(args: string[]): Promise<number> {
   const flags = readFlags(args, PACK_FLAGS, 1);
   const [path = ''] = flags.positionals;
@@ -99,7 +99,7 @@ export async function packCommand(args: string[]): Promise<number> {
   const root = files.map(dirname).reduce(commonFolder);
   const inside = (file: string): string => join(FILES, relative(root, file));
   const name = basename(origin.file).replace(/\.ya?ml$/, '');
-  // Paths that only this machine has become relative.
+  // Rewrite absolute paths, which exist only on this machine, as relative paths.
   const source = files.reduce(
     (text, file) => text.replaceAll(file, `./${relative(home, file)}`),
     readTextFile(origin.file),
@@ -147,7 +147,9 @@ function resultsIn(bytes: Uint8Array, path: string): Results {
   throw new UsageError(`${path} holds no results; they are written by lab run FILE --json ${path}`);
 }
 
-/** `kontiki lab verify ARCHIVE`: exit code 1 when a run differs. */
+/**
+ * `kontiki lab verify ARCHIVE`: reruns the experiment, and exits with code 1 if a run differs from the recorded one.
+ */
 export async function verifyCommand(args: string[]): Promise<number> {
   const flags = readFlags(args, VERIFY_FLAGS, 1);
   const [path = ''] = flags.positionals;
@@ -172,7 +174,10 @@ export async function verifyCommand(args: string[]): Promise<number> {
   }
 }
 
-/** The files of an archive by path. Faults: UsageError when it is none, is too large, or has files outside of its folder. */
+/**
+ * Unpacks an archive into a map from path to content. Faults: UsageError if the file is not an archive, is too large,
+ * or has entries outside its folder.
+ */
 async function unpacked(path: string): Promise<Map<string, Uint8Array>> {
   const files = new Map<string, Uint8Array>();
   const archive = extract();
@@ -192,7 +197,7 @@ async function unpacked(path: string): Promise<Map<string, Uint8Array>> {
   return files;
 }
 
-/** True when every run ended as it was recorded, to the last event. */
+/** Prints how the reruns differ from the recorded runs. Returns true if every run matches, down to the last event. */
 function tellDifferences({ outcomes, origin, version }: Results, played: readonly Outcome[]): boolean {
   const here = commitOf();
   if (origin?.commit !== undefined && here !== undefined && origin.commit !== here)

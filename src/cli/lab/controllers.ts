@@ -1,6 +1,6 @@
 /**
- * `kontiki lab run` for an experiment on a controller: plays each variant on its target, prints the verdict, and writes a file for
- * each finding. Given such a file, it plays that one fault again.
+ * `kontiki lab run` for an experiment on a controller: runs each variant on its target, prints the verdict, and writes
+ * a file for each finding. Given such a file, it replays that one fault.
  * Read next: src/lab/controllers/controllers.ts, finding-files.ts.
  */
 import { availableParallelism } from 'node:os';
@@ -37,16 +37,19 @@ import { fileBeside, namedText } from './file.ts';
 import { findingIn, type FindingFile, writeFinding } from './finding-files.ts';
 import { realTarget } from './real-controller/lanes.ts';
 
-/** Flags of `lab run` that mean nothing here. */
+/** Flags of `lab run` that do not apply to experiments on a controller. */
 const OTHER_FLAGS = ['precision', 'csv', 'samples', 'figures', 'html'];
-/** The time between two lines of progress when the output is no terminal. */
+/** The interval between progress lines when the output is not a terminal. */
 const LINE_MS = 10_000;
 const DEFAULT_LANES_MAX = 8;
-/** 2 is taken by a wrong command line. */
+/** The exit code for each outcome. Code 2 is reserved for command-line errors. */
 const EXIT_CODES: Record<Outcome, number> = { passed: 0, failed: 1, 'not-judged': 3 };
 const MARKS: Record<Outcome, string> = { passed: '✔', failed: '✘', 'not-judged': '?' };
 
-/** Exit code 1 when a variant does not end as it expects, or when a replayed finding shows again; 3 when it was not judged. */
+/**
+ * Runs a controller experiment or replays a finding. Returns exit code 1 if a variant does not have its expected
+ * outcome or a replayed finding reproduces, and 3 if no verdict was reached.
+ */
 export async function controllersCommand(path: string, flags: Flags, signal: AbortSignal): Promise<number> {
   for (const name of OTHER_FLAGS.filter((one) => flags.values[one] !== undefined))
     throw new UsageError(`--${name} is not for experiments on a controller; leave it out`);
@@ -54,7 +57,7 @@ export async function controllersCommand(path: string, flags: Flags, signal: Abo
   return EXIT_CODES[await (finding === undefined ? playAll(path, flags, signal) : replay(finding, flags, signal))];
 }
 
-/** Faults: UsageError, LAB_FILE. */
+/** Reads a controller experiment from its file. Faults: UsageError, LAB_FILE. */
 export function controllerExperimentFrom(path: string): ControllerExperiment {
   return readControllerExperiment(path, namedText(path), {
     directory: resolve(dirname(path)),
@@ -109,7 +112,10 @@ async function playAll(path: string, flags: Flags, signal: AbortSignal): Promise
   return isWritten ? worstOf(judged.map(({ outcome }) => outcome)) : 'failed';
 }
 
-/** Divides the time of --minutes. Each call gives the next trial its share of what is left. */
+/**
+ * Divides the --minutes budget among the trials. Each call of the returned function gives the next trial its share of
+ * the remaining time.
+ */
 function timeShares(flags: Flags, trials: number): () => Pick<Trial, 'isTimeUp'> {
   const given = textFlag(flags, 'minutes', '');
   if (given === '') return () => ({});
@@ -124,13 +130,16 @@ function timeShares(flags: Flags, trials: number): () => Pick<Trial, 'isTimeUp'>
   };
 }
 
-/** Replaces the line of progress, if there is one. */
+/** Prints a line, overwriting the progress line if there is one. */
 function printLine(line: string): void {
   if (process.stderr.isTTY) process.stderr.write('\r\x1b[K');
   console.log(line);
 }
 
-/** Writes and prints each finding of a variant as it occurs: the first of each kind of fault in full, and the others in one line. */
+/**
+ * Writes and prints each finding of a variant as it occurs. The first finding of each fault kind is printed in full,
+ * later ones as a single line.
+ */
 function findingReporter({ folder, name, print }: { folder: string; name: string; print: (line: string) => void }) {
   const kinds: (string | undefined)[] = [];
   return async (found: FindingFile): Promise<void> => {
@@ -239,7 +248,10 @@ async function withTargets<T>(
   }
 }
 
-/** Each lane has a cluster, so their number is bounded by memory too. Real Pods may need the machine's ports and all its cores. */
+/**
+ * Returns how many runs execute in parallel. Each lane has its own cluster, so memory also limits their number. Real
+ * Pods may need the machine's ports and all its cores.
+ */
 function lanesOf({ pods, variants }: ControllerExperiment, flags: Flags): number {
   if (flags.values['workers'] !== undefined && variants.every(({ controller }) => isSimulated(controller)))
     throw new UsageError(

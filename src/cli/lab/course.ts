@@ -1,4 +1,4 @@
-/** `kontiki lab course`: gives out exercises, judges hand-ins, and grades a folder of them. */
+/** `kontiki lab course`: hands out exercises, checks a student's submission, and grades a folder of submissions. */
 import { existsSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { basename, extname, join } from 'node:path';
@@ -25,7 +25,7 @@ export const COURSE_FLAGS = {
   csv: { type: 'string', value: 'FILE', meaning: 'with --grade: one row per submission (- for stdout)' },
 } as const;
 
-/** Exit code 1 when the hand-in has not passed everything. */
+/** Runs `kontiki lab course`. The exit code is 1 if the submission fails any check. */
 export async function courseCommand(args: string[]): Promise<number> {
   const flags = readFlags(args, COURSE_FLAGS, 'any');
   const [name, handIn, ...more] = flags.positionals;
@@ -58,7 +58,7 @@ function listed(): number {
   return 0;
 }
 
-/** Prints the task, and writes the files to begin with, unless they are there. */
+/** Prints the exercise and writes its starter files, unless they already exist. */
 async function begun({ name, title, file, task, starter }: Exercise, seed: number): Promise<number> {
   console.log(`${title}\n\n${task}\n`);
   for (const [path, text] of Object.entries(starter(seed))) {
@@ -102,7 +102,7 @@ async function graded(
   const rows: { name: string; findings: readonly Finding[] }[] = [];
   for (const { name, path } of handIns) {
     process.stderr.write(`${name} is judged\n`);
-    // What one student handed in must not end the grading of the others.
+    // An error in one student's submission must not stop the grading of the others.
     const findings = existsSync(path)
       ? await exercise.judge(path, seed).catch((error: unknown) => [{ passed: false, text: messageOf(error) }])
       : [{ passed: false, text: `${path} is not there` }];

@@ -14,19 +14,19 @@ import { playAll } from './workers.ts';
 
 export interface Finding {
   passed: boolean;
-  /** A sentence or two for a student. */
+  /** One or two sentences of feedback for the student. */
   text: string;
 }
 
 export interface Exercise {
   name: string;
   title: string;
-  /** The name of the hand-in, also in a folder of hand-ins. */
+  /** The file name of the submission, also within a folder of submissions. */
   file: string;
-  /** Of hand-ins in other languages. */
+  /** The file extensions of submissions in other programming languages. */
   otherEndings?: readonly string[];
   task: string;
-  /** What `file` holds at first, and files beside it. */
+  /** Returns the initial content of `file` and of any supporting files, by path. */
   starter: (seed: number) => Record<string, string>;
   judge: (path: string, seed: number) => Promise<Finding[]>;
 }
@@ -157,7 +157,10 @@ safety: { profile: hostile, seeds: 20 }
   },
 };
 
-/** What a protocol must survive, in order. Only the first failure is reported, since the later trials would repeat it. */
+/**
+ * The fault scenarios that a submitted protocol must survive, in order. Only the first failure is reported, since later
+ * scenarios would repeat it.
+ */
 const TRIALS: readonly { what: string; world: string; isUnder?: string }[] = [
   { what: 'nothing fails', world: 'duration: 3s' },
   { what: 'the leader dies again and again', world: 'duration: 12s\nfaults: [{ every: 3s, kill: leader }]' },

@@ -1,4 +1,6 @@
-/** Reads an experiment's file. Settings, planted mistakes and faults are checked against what the simulator supports. */
+/**
+ * Reads an experiment file. Its settings, planted bugs and faults are validated against what the simulator supports.
+ */
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { dirname, relative, resolve } from 'node:path';
@@ -27,8 +29,8 @@ const WORKLOAD_SETTINGS = {
 } as const;
 
 /**
- * `onFile` is called for each file that the experiment names. Faults: UsageError if the file cannot be read, LAB_FILE with
- * all its mistakes.
+ * Reads and validates an experiment file. `onFile` is called for each file that the experiment refers to. Faults:
+ * UsageError if the file cannot be read; LAB_FILE, listing all errors in it.
  */
 export async function experimentFrom(path: string, onFile?: (path: string) => void): Promise<Experiment> {
   let text: string;
@@ -37,7 +39,8 @@ export async function experimentFrom(path: string, onFile?: (path: string) => vo
   } catch (error) {
     throw new UsageError(`${path} cannot be read: ${messageOf(error)}`);
   }
-  // Every field has a default, so a failed download or template would pass as an experiment.
+  // Reject an empty file. Every field has a default, so the result of a failed download or template would otherwise be
+  // a valid experiment.
   if (isEmpty(text)) throw new UsageError(`${path} is empty; 'kontiki lab init' writes an experiment to begin with`);
   return experimentIn(path, text, onFile);
 }
@@ -50,7 +53,10 @@ function isEmpty(text: string): boolean {
   });
 }
 
-/** The manual names the included experiments by their path in a checkout. That path works in every folder. */
+/**
+ * Resolves an experiment's path. The manual refers to the bundled experiments by their path in a checkout, and this
+ * makes those paths work from any directory.
+ */
 export function experimentPath(given: string): string {
   const own = fileURLToPath(new URL(`../../../${given}`, import.meta.url));
   return given.startsWith('cluster-config/experiments/') && !existsSync(given) && existsSync(own)
@@ -58,7 +64,7 @@ export function experimentPath(given: string): string {
     : given;
 }
 
-/** Reads an experiment that is no file; paths in it are beside `path`. Faults: LAB_FILE. */
+/** Parses an experiment from text; paths in it are relative to `path`. Faults: LAB_FILE. */
 export function experimentIn(path: string, text: string, onFile?: (path: string) => void): Experiment {
   if (isAboutController(text))
     throw new UsageError(`${path} is an experiment on a controller; only 'lab run' plays it`);
@@ -71,7 +77,7 @@ export function experimentIn(path: string, text: string, onFile?: (path: string)
     settings: { ...LAB_SETTINGS, ...WORKLOAD_SETTINGS },
     mutations: REPLICA_MUTATIONS,
     isProgram,
-    // Partitions are made of cuts.
+    // The partition faults `split` and `bridge` are built from link cuts.
     nodeFaults: [...NODE_FAULTS, 'split', 'bridge'],
     siteFaults: [...SITE_FAULTS, 'split', 'bridge'],
     locate,
@@ -79,7 +85,7 @@ export function experimentIn(path: string, text: string, onFile?: (path: string)
   });
 }
 
-/** An experiment on a controller, or one of its findings. Faults: UsageError. */
+/** Whether a file is a controller experiment or one of its findings. Faults: UsageError. */
 export const isControllerFile = (path: string): boolean => isAboutController(namedText(path));
 
 /** The absolute path of a file that the experiment at `path` names; undefined if there is none. */

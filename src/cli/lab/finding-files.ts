@@ -1,4 +1,7 @@
-/** The file of a finding on a controller: what was found, and what is needed to play it again. */
+/**
+ * Writes and reads the finding files of controller experiments. Each records what was found and what is needed to
+ * replay it.
+ */
 import { mkdir } from 'node:fs/promises';
 import { dirname, join, relative, resolve } from 'node:path';
 import { messageOf } from '#src/base/fault.ts';
@@ -9,7 +12,7 @@ import { UsageError } from '../usage.ts';
 import { namedText } from './file.ts';
 
 export interface FindingFile {
-  /** The path of the experiment. In the file it is relative to the file. */
+  /** The path of the experiment. On disk it is stored relative to the finding file. */
   experiment: string;
   variant: string;
   seed: number;
@@ -18,7 +21,10 @@ export interface FindingFile {
   finding: Finding;
 }
 
-/** Returns the path. `name` is the experiment's, and `number` counts the findings of a variant. */
+/**
+ * Writes a finding file and returns its path. `name` is the experiment's name, and `number` counts the variant's
+ * findings.
+ */
 export async function writeFinding(
   found: FindingFile,
   { folder, name, number }: { folder: string; name: string; number: number },
@@ -33,7 +39,7 @@ export async function writeFinding(
   return path;
 }
 
-/** Undefined: the file is no finding. Faults: UsageError. */
+/** Reads a finding file, or returns undefined if the file is not a finding. Faults: UsageError. */
 export function findingIn(path: string): FindingFile | undefined {
   const file = jsonOf(namedText(path)) as Partial<FindingFile> | null | undefined;
   if (file?.finding === undefined) return undefined;
@@ -56,7 +62,7 @@ function jsonOf(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch {
-    // Then it is YAML.
+    // The text is not JSON, so it is a YAML experiment.
     return undefined;
   }
 }

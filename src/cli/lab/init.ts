@@ -1,4 +1,4 @@
-/** `kontiki lab init`: writes an experiment to begin with, on a Raft rule or on an operator. */
+/** `kontiki lab init`: writes a starter experiment, on a Raft rule or on an operator. */
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { outputTo } from '#src/host/output-file.ts';
@@ -26,7 +26,7 @@ export async function initCommand(args: string[]): Promise<number> {
   for (const file of files.keys())
     if (existsSync(file)) throw new UsageError(`${file} already exists; name another file, as in lab init ${other}`);
   if (isOperator) mkdirSync(dirname(path), { recursive: true });
-  // Every file is tried before the first is written.
+  // Check that every file is writable before writing the first one.
   const outputs = await Promise.all([...files].map(async ([file, text]) => ({ output: await outputTo(file), text })));
   for (const { output, text } of outputs) await output.write(text);
   const next = isOperator ? `run ${shellWord(path)}` : `compare ${shellWord(path)} --html report.html`;

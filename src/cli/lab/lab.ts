@@ -1,6 +1,7 @@
 /**
- * `kontiki lab`: runs experiments. A file says what is tried in which world (src/lab/read.ts). Processes on all cores play the
- * runs; the result is a table, a verdict, and on request an HTML page.
+ * `kontiki lab`: runs experiments. An experiment file describes the variants to test and the simulated environment
+ * (src/lab/read.ts). Worker processes on all cores execute the runs; the result is a table, a verdict, and optionally
+ * an HTML page.
  * Read next: workers.ts (processes), player.ts (one run), local.ts (real nodes), src/lab/lab.ts.
  */
 import { mkdir, readFile } from 'node:fs/promises';
@@ -192,7 +193,7 @@ async function runCommand(args: string[], { compares }: { compares: boolean }): 
   const isWritten = await answer(results, outputs, { again, source, compares });
   await writeFigures(results, figures);
   end.forget();
-  // Requests to nodes that are gone would keep the process.
+  // Exit explicitly, because pending requests to stopped nodes would keep the process alive.
   if (end.signal !== undefined) process.exit(SIGNALLED + end.signal);
   return isWritten && isAsExpected(results) ? 0 : 1;
 }
@@ -213,15 +214,18 @@ async function runOnController(path: string, flags: Flags): Promise<number> {
 /** The exit code after a signal is 128 plus its number, as in a shell. */
 const SIGNALLED = 128;
 
-/** npm passes on a signal that the terminal has sent already: the second one within this time is the same. */
+/** Two signals within this time count as one, because npm forwards a signal that the terminal has already sent. */
 const SAME_SIGNAL_MS = 1000;
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
-/** Ctrl-C ends an experiment, and what was played is kept. Pressed again, it ends the process at once. */
+/**
+ * Handles interruption. The first Ctrl-C stops the experiment and keeps the results so far; a second one exits
+ * immediately.
+ */
 class EarlyEnd {
   signal: number | undefined;
   onEnd: (() => void) | undefined;
-  /** Real nodes are stopped first, however often the user presses Ctrl-C. */
+  /** If true, further Ctrl-C presses are ignored, so that real nodes are stopped before the process exits. */
   isPatient = false;
   #atMs = 0;
   readonly #end = (_name: NodeJS.Signals, number: number): void => {
@@ -332,7 +336,7 @@ async function casesOf({ experiment, outcomes }: Pick<Results, 'experiment' | 'o
   return cases;
 }
 
-/** The time between two lines of progress when the output is no terminal. */
+/** The interval between progress lines when the output is not a terminal. */
 const LINE_MS = 10_000;
 
 function progressOf(campaign: Campaign, startedMs: number): () => void {
@@ -350,7 +354,10 @@ function progressOf(campaign: Campaign, startedMs: number): () => void {
 
 const seedsOf = ({ experiment: { seeds } }: Results): string => ` --seed ${seeds.first} --seeds ${seeds.count}`;
 
-/** Prints the results, then writes the files, so that a full disk costs only the files. False: a file could not be written. */
+/**
+ * Prints the results before writing the output files, so that a full disk loses only the files. Returns false if a file
+ * could not be written.
+ */
 async function answer(
   results: Results,
   outputs: readonly Output[],

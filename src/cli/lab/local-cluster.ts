@@ -1,6 +1,6 @@
 /**
- * The cluster of an experiment on this machine: starts and ends real processes, and causes their faults. Each fault is a lease
- * that ends by itself (drivers/experiment).
+ * The cluster of an experiment on this machine: starts and stops real node processes, and injects faults into them.
+ * Each fault is a lease that expires by itself (drivers/experiment).
  */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
@@ -26,11 +26,11 @@ const UP_MS_MAX = 180_000;
 const HAND_OVER_MS_MAX = 60_000;
 /** How much of a failed command's output is kept, in characters. */
 const SAID_MAX = 10_000;
-/** The name of the file `OWNER` while the experiment is being ended. */
+/** The name to which the `OWNER` file is renamed while the experiment is being stopped. */
 const ENDING = `${OWNER}-ends`;
 const CONFIG = `${OWNER}.yaml`;
 
-/** The faults that real processes can be given. */
+/** The faults that can be injected into real processes. */
 export const LOCAL_FAULTS: readonly FaultKind[] = [
   'kill',
   'power',
@@ -39,7 +39,7 @@ export const LOCAL_FAULTS: readonly FaultKind[] = [
   'deaf',
   'mute',
   'cut',
-  // Cuts between members that share no group.
+  // Partitions, which cut the links between members that share no group.
   'split',
   'bridge',
   'slow-link',
@@ -53,15 +53,15 @@ export class LocalCluster {
   readonly layout: Layout;
   readonly #tried: string;
   readonly #environment: NodeJS.ProcessEnv;
-  /** By node. */
+  /** The leases of the injected faults, keyed by node name. */
   readonly #leases = new Map<string, Lease[]>();
   /** The number of faults so far, which gives each fault its id. */
   #faults = 0;
   /** The ids of faults that have killed a process. */
   readonly #killers = new Set<number>();
-  /** The preparation of a start, before its process exists. */
+  /** Set while a start is being prepared, before its process exists. */
   #preparing: Promise<void> | undefined;
-  /** The process of a start that is under way. */
+  /** The `kontiki up` process of a start in progress. */
   #starting: ChildProcess | undefined;
   #isAbandoned = false;
   #ended: Promise<boolean> | undefined;
@@ -77,7 +77,10 @@ export class LocalCluster {
     return readShape(this.layout);
   }
 
-  /** `config` is as in `kontiki up --config`. Faults: LAB_FOREIGN_DATA when the directory does not belong to an experiment. */
+  /**
+   * Starts the cluster. `config` has the format of `kontiki up --config`. Faults: LAB_FOREIGN_DATA if the directory
+   * does not belong to an experiment.
+   */
   async up({ nodes, port, config = {} }: { nodes: number; port: number; config?: object }): Promise<void> {
     await stopExperiment(this.layout.directory);
     await this.#unlessAbandoned();
@@ -99,7 +102,7 @@ export class LocalCluster {
   async #prepare(config: object): Promise<void> {
     const { directory } = this.layout;
     await makeClusterDirectory(directory);
-    // The owner is written first, so that the files of a failed start can be removed.
+    // Write the owner file first, so that the files of a failed start can be removed.
     await writeClusterFile(join(directory, OWNER), `made by kontiki lab, which removes it\n${this.#tried}\n`);
     await writeClusterFile(join(directory, CONFIG), JSON.stringify(config));
   }
@@ -108,17 +111,20 @@ export class LocalCluster {
     return (await clusterStatus(this.layout, this.shape)).leader ?? undefined;
   }
 
-  /** Resolves when this node leads. */
+  /** Transfers leadership to the node, and resolves once it is the leader. */
   async handOverTo(node: string): Promise<void> {
     await waitFor(`${node} to lead`, HAND_OVER_MS_MAX, async () => {
       if ((await this.leader()) === node) return true;
-      // The node may still have to catch up.
+      // Ignore a failed transfer and retry: the node may still have to catch up.
       await begin(['transfer-leader', node, '--data', this.layout.directory]).done.catch(() => undefined);
       return undefined;
     });
   }
 
-  /** Each fault ends by itself, even if this process dies. Returns the id by which `changed` knows it. */
+  /**
+   * Injects a fault, which expires by itself even if this process dies. Returns the id under which `changed` reports
+   * it.
+   */
   async happen({ kind, lastsMs, amount }: PlannedFault, nodes: readonly string[]): Promise<number> {
     const id = (this.#faults += 1);
     const untilMs = Date.now() + Math.min(lastsMs, LEASE_MS_MAX);
@@ -147,8 +153,8 @@ export class LocalCluster {
   }
 
   /**
-   * Faults that had an effect: they have killed a process, or a node has noticed them. A fault has none when its victim is down
-   * or does not use its disk.
+   * Returns the ids of the faults that had an effect: they killed a process, or a node noticed them. A fault has no
+   * effect if its target node is down or does not use its disk.
    */
   changed(): Set<number> {
     const felt = this.shape.nodes.flatMap(({ name }) => {
@@ -169,17 +175,17 @@ export class LocalCluster {
     await this.#unlessAbandoned();
   }
 
-  /** After `abandon` this process is about to end, so that no further run may begin. */
+  /** Blocks forever after `abandon`, because the process is about to exit and no further run may start. */
   async #unlessAbandoned(): Promise<void> {
     if (this.#isAbandoned) await new Promise(() => undefined);
   }
 
-  /** Ends the nodes, also in the middle of a start. */
+  /** Stops the nodes, even in the middle of a start. */
   async abandon(): Promise<void> {
     this.#isAbandoned = true;
-    await this.#preparing?.catch(() => undefined); // The caller of `up` gets this error.
+    await this.#preparing?.catch(() => undefined); // The error ignored above is reported to the caller of `up`.
     const starting = this.#starting;
-    // The interrupted start ends its own nodes first.
+    // Interrupt a start in progress and wait for it, since it stops its own nodes.
     if (starting !== undefined && starting.exitCode === null && starting.signalCode === null) {
       starting.kill('SIGTERM');
       await once(starting, 'exit');
@@ -203,7 +209,10 @@ export class LocalCluster {
     );
   }
 
-  /** Kills a node. A separate process starts it again, even when this one has ended. False: the node does not run. */
+  /**
+   * Kills a node. A separate process restarts it, even if this process has exited by then. Returns false if the node is
+   * not running.
+   */
   #kill(node: string, lastsMs: number): boolean {
     const pid = runningPid(this.layout, node);
     if (pid === undefined) return false;
@@ -218,8 +227,8 @@ export class LocalCluster {
 }
 
 /**
- * Runs `kontiki ARGS` in a process group of its own. Ctrl-C reaches every process in the terminal's group, and must not stop the
- * command that ends the nodes.
+ * Runs `kontiki ARGS` in its own process group. Ctrl-C reaches every process in the terminal's group, and must not
+ * interrupt the command that stops the nodes.
  */
 function begin(
   args: string[],
@@ -250,11 +259,14 @@ const isOfExperiment = (directory: string): boolean =>
     return existsSync(path) && readFileSync(path, 'utf8').includes('kontiki lab');
   });
 
-/** Runs that are played side by side have a cluster each: the first in `directory`, and the others beside it. */
+/**
+ * Returns the data directory of a lane. Parallel runs have one cluster each: the first is in `directory`, and the
+ * others are next to it.
+ */
 export const laneDirectory = (directory: string, index: number): string =>
   index === 0 ? directory : `${directory}-lane-${index + 1}`;
 
-/** Like `stopExperiment`, for the clusters beside the first. Returns true if there was one. */
+/** Like `stopExperiment`, but for the clusters of the additional parallel lanes. Returns true if there were any. */
 export async function stopLanes(directory: string): Promise<boolean> {
   const parent = dirname(directory);
   const lanes = (existsSync(parent) ? readdirSync(parent) : [])
@@ -265,7 +277,9 @@ export async function stopLanes(directory: string): Promise<boolean> {
   return lanes.length > 0;
 }
 
-/** Ends the nodes and all faults, and removes their files. Does nothing when the directory does not exist. */
+/**
+ * Stops an experiment's nodes, ends all faults, and removes their files. Does nothing if the directory does not exist.
+ */
 export async function stopExperiment(directory: string): Promise<boolean> {
   if (!existsSync(directory)) return false;
   const owner = join(directory, OWNER);
@@ -274,12 +288,12 @@ export async function stopExperiment(directory: string): Promise<boolean> {
     const message = `${directory} was not made by an experiment, and is left alone; name another directory with --data`;
     throw new Fault('LAB_FOREIGN_DATA', message, 'never');
   }
-  // A killed node starts again by itself, but only while this file exists.
+  // Rename the owner file to prevent restarts: a killed node is restarted only while this file exists.
   if (existsSync(owner)) renameSync(owner, ending);
   await restartsEnded(directory);
-  // An interrupted start may leave neither a cluster nor a node.
+  // After an interrupted start, there may be no cluster to stop.
   if (existsSync(layoutOf(directory).shapeFile)) await begin(['down', '--data', directory]).done;
-  // A restart that began just before may still write and remove its mark.
+  // Retry the removal, because a restart that has just begun may still write and remove its marker file.
   rmSync(directory, { recursive: true, force: true, maxRetries: 5, retryDelay: 50 });
   return true;
 }

@@ -1,6 +1,6 @@
 /**
- * `kontiki lab run --target local`: plays the runs of an experiment on real processes of this machine, one at a time. Both
- * runs of a pair have the same faults and requests, but times are real, so delays differ.
+ * `kontiki lab run --target local`: executes an experiment's runs on real processes on this machine, one at a time.
+ * Both runs of a pair get the same faults and requests, but their delays differ because time is real.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { cpus } from 'node:os';
@@ -46,12 +46,13 @@ export function requireLocal(experiment: Experiment): void {
     throw new UsageError(`--target local plants no mistakes, and ${planted.name} has ${planted.mutations.join(', ')}`);
 }
 
-/** Starts that may fail before the variant is given up. */
+/** The number of failed cluster starts after which a variant is abandoned. */
 const STARTS_FAILED_MAX = 2;
 
 /**
- * The variants take turns, so that a busy hour of the machine meets all of them: first to last for one seed, last to first for the
- * next. `onEarlyEnd` gets a function that ends the nodes; what was played until then is returned.
+ * Executes the runs on real nodes. The variants alternate, first to last for one seed and last to first for the next,
+ * so that a busy period on the machine affects all of them. `onEarlyEnd` receives a function that stops the nodes,
+ * after which the outcomes so far are returned.
  */
 export async function playLocally(
   experiment: Experiment,
@@ -111,13 +112,15 @@ export async function playLocally(
   try {
     await Promise.race([play(), ended]);
   } finally {
-    // After an early end there is nothing left, and `down` would wait forever.
+    // After an interruption the cluster is already stopped, and `down` would wait forever.
     await Promise.race([cluster?.down(), ended]);
   }
   return outcomes;
 }
 
-/** Starts the nodes, and once more if that fails: a machine may be too busy. Returns the outcome when they do not run. */
+/**
+ * Starts the nodes, with one retry because the machine may be too busy. Returns a failed outcome if they do not start.
+ */
 async function startFor(
   { world, variant, seed }: Run,
   { data, port, note }: { data: string; port: number; note: (text: string) => void },
@@ -128,7 +131,7 @@ async function startFor(
     const cluster = new LocalCluster(data, variant);
     use(cluster);
     try {
-      // A module with an error would otherwise appear only as a failed start.
+      // Load the rule modules first; an error in one would otherwise appear only as a failed start.
       await rulesFrom(variant.rules);
       note(`${variant.name}: ${world.members} nodes start${attempt === 1 ? '' : ' once more'}`);
       await cluster.up({ nodes: world.members, port });
@@ -166,7 +169,7 @@ async function playOnce(cluster: LocalCluster, { world, variant, seed }: Run): P
       }
     }
   })();
-  faults.catch(() => undefined); // The error is thrown below: the load continues meanwhile, and the cluster must be removed.
+  faults.catch(() => undefined); // The error is rethrown below. Until then the load keeps running, and the cluster must still be removed.
   await load.play(world, seed);
   await faults;
   const endMs = Date.now();
@@ -206,7 +209,7 @@ async function playOnce(cluster: LocalCluster, { world, variant, seed }: Run): P
   };
 }
 
-/** What the machine's cores have done so far, in ms. */
+/** Returns the idle and total CPU time of all cores so far, in ms. */
 function processorTimes(): { idle: number; all: number } {
   const times = cpus().map((core) => core.times);
   return {
@@ -215,7 +218,7 @@ function processorTimes(): { idle: number; all: number } {
   };
 }
 
-/** In per cent: figures of a busy machine say little. */
+/** Returns the machine's CPU utilization in percent. Measurements from a busy machine are unreliable. */
 const busyPart = (before: { idle: number; all: number }, after: { idle: number; all: number }): number =>
   Math.round(100 * (1 - (after.idle - before.idle) / Math.max(1, after.all - before.all)));
 
@@ -230,7 +233,10 @@ function victimsOf({ victims }: PlannedFault, { shape }: LocalCluster, leader: s
   return [...new Set(victims.flatMap(named))];
 }
 
-/** A node ends when a rule fails (src/consensus/raft/options.ts); its log names the rule. */
+/**
+ * Extracts the message about a failed Raft rule from log text. A node exits when a rule fails
+ * (src/consensus/raft/options.ts), and its log names the rule.
+ */
 const brokenRuleOf = (told: string): string | undefined => /\bn\d+: the rule \w+ (?:gave|threw)\b.*/.exec(told)?.[0];
 
 function brokenRuleIn({ layout }: LocalCluster): string | undefined {
@@ -240,7 +246,7 @@ function brokenRuleIn({ layout }: LocalCluster): string | undefined {
   return brokenRuleOf(logs.map((log) => (existsSync(log) ? readFileSync(log, 'utf8') : '')).join('\n'));
 }
 
-/** What the nodes' logs say of their roles. The lines have only the time of day, in UTC. */
+/** Parses the Raft role changes from the nodes' logs. Log lines have only the time of day, in UTC. */
 function notesIn({ layout, shape }: LocalCluster, sinceMs: number): RoleNote[] {
   const dayMs = Math.floor(sinceMs / DAY_MS) * DAY_MS;
   return shape.nodes.flatMap(({ name }) =>
@@ -267,7 +273,7 @@ const ANSWER_BYTES_MAX = 64 * 1024 * 1024;
  */
 class LocalLoad {
   readonly load: ApiLoad;
-  /** Every attempt to write, by the wall clock as in the nodes' logs. */
+  /** Every write attempt, timed with the wall clock as the nodes' logs are. */
   readonly writes: { askedMs: number; ackedMs?: number }[] = [];
   readonly #shape: Shape;
   readonly #host: ApiHost;
@@ -280,7 +286,9 @@ class LocalLoad {
     this.load = new ApiLoad(this.#host, this.#prefix);
   }
 
-  /** Waits until every client has its answer and every node has reported its state. */
+  /**
+   * Waits until every client has its response and every node has reported its state, then returns the violations found.
+   */
   async judge(): Promise<Violation[]> {
     const endMs = performance.now() + FINAL_MS_MAX;
     while (!this.load.isIdle() && performance.now() < endMs) await sleep(RETRY_MS);
@@ -326,7 +334,7 @@ function hostOf(layout: Layout, { nodes }: Shape, writes: LocalLoad['writes']): 
         if (answer.status === 201) write.ackedMs = Date.now();
         return { status: answer.status, body: JSON.parse(new TextDecoder().decode(answer.body)) };
       } catch {
-        // Any error counts as no answer, and the next node is asked.
+        // Any error counts as no response, and the next node is tried.
         return { status: 0, body: undefined };
       }
     },

@@ -1,4 +1,4 @@
-/** Plays single runs in this process, for workers and for `lab trace`. */
+/** Executes single runs in this process, for workers and for `lab trace`. */
 import { readFile } from 'node:fs/promises';
 import { readFederationKinds } from '#src/host/manifests.ts';
 import type { Outcome, Run } from '#src/lab/experiment.ts';
@@ -61,17 +61,17 @@ export class Player {
   }
 }
 
-/** How often leadership is handed over before the load begins, until the member has it. */
+/** The number of attempts to transfer leadership to the chosen member before the load starts. */
 const HAND_OVERS = 20;
 
-/** The experiment names who leads when the load begins. */
+/** Transfers leadership during the warm-up to the member that the experiment names as the initial leader. */
 function handOverTo(member: string, group: SimGroup, warmupMs: number): void {
   for (let i = HAND_OVERS; i < 2 * HAND_OVERS; i += 1)
     group.world.after((warmupMs * i) / (2 * HAND_OVERS), () => {
       const leader = group.leader();
-      // The next attempt follows soon.
+      // If there is no leader yet, the next scheduled attempt tries again.
       if (leader === undefined || leader.id === member) return;
-      // A protocol of one's own elects whom it likes.
+      // A user-written protocol may not support the transfer and elects its own leader, so errors are ignored.
       const handOver = async (): Promise<unknown> => leader.process.replica.members.transferLeadership(member);
       handOver().catch(() => undefined);
     });
@@ -111,7 +111,7 @@ async function withSites(run: Run): Promise<Outcome> {
   return await withTurns((settle) => playWithSites(run, { federationKinds, settle }));
 }
 
-/** The outcome of a run that could not be played. */
+/** Builds the outcome of a run that could not be executed. */
 export function failed(variant: string, seed: number, ending: Outcome['ending'], why: string): Outcome {
   return {
     variant,

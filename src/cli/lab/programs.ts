@@ -1,12 +1,12 @@
 /**
- * Programs with a planted mistake that has no name: `program-7-B` is the second program of seed 7. Experiments name them under
- * `mutations`, and only what plays a run learns which mistake it is.
+ * Anonymous programs with a planted bug, for course exercises: `program-7-B` is the second program of seed 7.
+ * Experiments list them under `mutations`, and only the code that executes a run learns which bug each has.
  */
 import type { Run } from '#src/lab/experiment.ts';
 import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 
-/** Mistakes that some dozens of seeds find; the first entry is a correct program. */
+/** The planted bugs, each of which a few dozen seeds are enough to find. The first entry is a correct program. */
 export const PROGRAMS: readonly { text: string; mutation?: ReplicaMutation }[] = [
   { text: 'none: the program is correct' },
   { text: 'a vote is sent before it is on disk', mutation: 'vote-not-durable' },
@@ -23,7 +23,10 @@ const NAME = /^program-(\d+)-([A-E])$/;
 export const programName = (seed: number, letter: string): string => `program-${seed}-${letter}`;
 export const isProgram = (name: string): boolean => NAME.test(name);
 
-/** The index of its mistake in PROGRAMS. One or two programs of a seed are correct; no two have the same mistake. */
+/**
+ * Returns the index in PROGRAMS of a program's planted bug. One or two programs of each seed are correct, and no two
+ * have the same bug.
+ */
 export function programOf(seed: number, letter: string): number {
   const prng = createPrng(seed, 'course/programs');
   const wrong = PROGRAMS.map((_, i) => i).slice(1);
@@ -33,7 +36,7 @@ export function programOf(seed: number, letter: string): number {
   return order[LETTERS.findIndex((one) => one === letter)] ?? 0;
 }
 
-/** The run with the mistakes that its programs have. */
+/** Returns the run with each anonymous program replaced by its planted bug. */
 export function withMistakes(run: Run): Run {
   const { variant } = run;
   if (!variant.mutations.some(isProgram)) return run;

@@ -1,6 +1,6 @@
 /**
- * A process that starts a killed node of an experiment again. Arguments: DIRECTORY NODE AFTER_MS. It ends early when the
- * experiment ends.
+ * A process that restarts a killed node of an experiment after a delay. Arguments: DIRECTORY NODE AFTER_MS. It exits
+ * early if the experiment stops.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { EXPERIMENT, isTriedIn } from '#src/host/experiment.ts';

@@ -1,19 +1,19 @@
 /**
- * Coordinates the restarts of killed nodes with the end of their experiment. Each restart is a separate process (restart.ts),
- * and must not start a node after the others have been ended. So it writes a mark before it checks that the experiment still
- * runs, and the end of the experiment waits until all marks are gone.
+ * Coordinates restarts of killed nodes with the shutdown of their experiment. Each restart is a separate process
+ * (restart.ts), and must not start a node after the other nodes have been stopped. So it writes a marker file before it
+ * checks that the experiment is still running, and the shutdown waits until all markers are gone.
  */
 import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { writeClusterFile } from '#src/host/cluster-files.ts';
 import { startTimeOf, waitFor } from '../local/processes.ts';
 
-/** Followed by the pid of the restart. */
+/** The name prefix of a marker file; the restart process's pid follows it. */
 const MARK = '.restart-';
-/** Enough time to start a process and to note its pid. */
+/** How long shutdown waits for a restart: enough to start a process and record its pid. */
 const RESTART_MS_MAX = 10_000;
 
-/** `start` runs only while the experiment is on. */
+/** Calls `start` while holding a marker file, but only if the experiment is still running. */
 export async function restartIn(
   directory: string,
   { isOn, start }: { isOn: () => boolean; start: () => Promise<unknown> },
@@ -33,7 +33,9 @@ export async function restartIn(
   }
 }
 
-/** Resolves when no restart is under way. Call it only after new restarts are prevented. Faults: CLI_TIMEOUT. */
+/**
+ * Resolves when no restart is in progress. Call it only after new restarts have been prevented. Faults: CLI_TIMEOUT.
+ */
 export async function restartsEnded(directory: string): Promise<void> {
   await waitFor('the end of a restart that is under way', RESTART_MS_MAX, async () =>
     marksIn(directory).some((name) => isUnderWay(directory, name)) ? undefined : true,

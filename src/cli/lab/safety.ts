@@ -9,7 +9,7 @@ import { played } from '../sim/consensus.ts';
 import { runNodesSeed } from '../sim/event-loop.ts';
 
 const SHRINK_RUNS_MAX = 120;
-/** The limit for the search for a smaller case, in real time. */
+/** The real-time limit for shrinking a failing case. */
 export const SHRINK_MS_MAX = 60_000;
 
 export async function hunt(run: Run): Promise<Outcome> {
@@ -48,7 +48,10 @@ function outcomeOf(
   };
 }
 
-/** Undefined when the recorded case does not fail again. */
+/**
+ * Shrinks a failing run with random faults to the smallest case. Returns undefined if the recorded case does not fail
+ * again.
+ */
 export async function shrinkHunt(run: Run): Promise<ShrunkCase | undefined> {
   const untilMs = performance.now() + SHRINK_MS_MAX;
   const failed = await played(caseOf(run));

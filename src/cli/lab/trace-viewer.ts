@@ -1,4 +1,7 @@
-/** Shows a trace in a terminal; keys move through it. The previous content of the terminal returns afterwards, as with `less`. */
+/**
+ * Shows a trace in the terminal, with keyboard navigation. The terminal's previous content is restored afterwards, as
+ * with `less`.
+ */
 import { emitKeypressEvents, type Key } from 'node:readline';
 import { TraceWalk } from '#src/lab/trace-walk.ts';
 import type { RunTrace } from '#src/lab/trace.ts';

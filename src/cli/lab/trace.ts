@@ -61,8 +61,8 @@ interface Recorded {
 }
 
 /**
- * The trace for the requested time. Without a request the trace of a failed run shows the time before its failure, for which the
- * run is played again.
+ * Returns the trace for the requested time window. If none is requested and the run failed, the run is replayed to show
+ * the time just before the failure.
  */
 async function shown(flags: Flags, play: (window: Window) => Promise<Recorded>): Promise<RunTrace> {
   const fromMs = integerFlag(flags, 'from', 0, { min: -DAY_MS, max: DAY_MS });

@@ -1,9 +1,9 @@
-/** A process that plays runs for `kontiki lab`, one at a time. It ends with its parent. */
+/** A worker process that executes runs for `kontiki lab`, one at a time. It exits with its parent. */
 import { flushCompileCache } from 'node:module';
 import type { Run } from '#src/lab/experiment.ts';
 import { Player } from './player.ts';
 
-/** The interval of signs of life during a run. A rule that never returns blocks them. */
+/** The interval of heartbeats to the parent during a run. A user's rule that never returns blocks them. */
 const SIGN_OF_LIFE_MS = 1000;
 
 const player = new Player();
@@ -27,7 +27,7 @@ process.on('message', ({ run, shrinks }: { run: Run; shrinks: boolean }) => {
 });
 // Ctrl-C reaches this process too; the parent decides what happens to the run.
 process.on('SIGINT', () => undefined);
-// A normal exit would save the other modules, too.
+// Exit by SIGKILL, because a normal exit would also write the experiment's modules to the compile cache.
 process.on('disconnect', () => process.kill(process.pid, 'SIGKILL'));
 setInterval(() => tell({ alive: true }), SIGN_OF_LIFE_MS).unref();
 tell({ ready: true });

@@ -1,4 +1,7 @@
-/** Plays the runs of an experiment on all cores, with one process per core. A process without signs of life is replaced. */
+/**
+ * Executes an experiment's runs on all cores, with one worker process per core. A worker that stops sending heartbeats
+ * is replaced.
+ */
 import { fork } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
@@ -9,7 +12,10 @@ import type { ShrunkCase } from '#src/lab/results.ts';
 import { failed } from './player.ts';
 import { COMPILE_CACHE } from '../local/processes.ts';
 
-/** The processor time that a worker may use without a sign of life. It sends one each second unless a rule never returns. */
+/**
+ * The CPU time that a worker may use without sending a heartbeat. It sends one every second unless a user's rule never
+ * returns.
+ */
 const SILENCE_MS_MAX = 20_000;
 
 /**
@@ -22,10 +28,10 @@ const LOOK_MS = 200;
 /** The length of a tick in /proc (USER_HZ). */
 const CPU_TICK_MS = 10;
 
-/** The processor time that a process has used; where the system does not report it, the real time. */
+/** Returns the CPU time that a process has used, or the real time if the system does not report CPU time. */
 function cpuMsOf(pid: number | undefined): number {
   try {
-    // The name in brackets may contain any character.
+    // Split after the last parenthesis, because the process name before it may contain any character.
     const fields = readFileSync(`/proc/${pid}/stat`, 'latin1').split(') ').at(-1)?.split(' ') ?? [];
     return (Number(fields[11]) + Number(fields[12])) * CPU_TICK_MS;
   } catch {
@@ -50,7 +56,7 @@ interface Answer {
   shrunk?: ShrunkCase | undefined;
 }
 
-/** A child process that plays one run after the other. */
+/** A child process that executes one run after another. */
 class Worker {
   readonly #child = fork(fileURLToPath(new URL('./worker.ts', import.meta.url)), {
     serialization: 'advanced',
@@ -78,7 +84,7 @@ class Worker {
     });
   }
 
-  /** Rejects with the reason when the process has ended. */
+  /** Sends a run to the worker and resolves with its response. Rejects with the reason if the process exits. */
   async ask(run: Run, shrinks: boolean): Promise<Answer> {
     await this.#isReady;
     try {
@@ -118,7 +124,7 @@ class Worker {
   }
 }
 
-/** Resolves when there is nothing left to play. */
+/** Executes all runs of a campaign on worker processes, and resolves when none is left. */
 export async function playAll(campaign: Campaign, options: WorkersOptions = {}): Promise<void> {
   const { silenceMs = SILENCE_MS_MAX, progress = () => undefined } = options;
   const count = Math.min(options.count ?? availableParallelism(), Math.max(1, campaign.total));
@@ -149,7 +155,10 @@ export async function playAll(campaign: Campaign, options: WorkersOptions = {}):
 
 const huntOf = ({ hunt }: Run): Pick<Outcome, 'isHunt'> => (hunt === undefined ? {} : { isHunt: true });
 
-/** The smallest case in which this run ends as it did; undefined when there is none. */
+/**
+ * Searches in a worker process for the smallest case with the same outcome as this run. Returns undefined if there is
+ * none.
+ */
 export async function shrinkApart(run: Run): Promise<ShrunkCase | undefined> {
   const worker = new Worker(SILENCE_MS_MAX);
   try {

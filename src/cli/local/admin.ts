@@ -21,7 +21,7 @@ interface KubeconfigFile {
 
 const decode = (base64: string): string => Buffer.from(base64, 'base64').toString('utf8');
 
-/** Faults: CLI_NO_KUBECONFIG. */
+/** Reads the administrator's credentials from the cluster's kubeconfig. Faults: CLI_NO_KUBECONFIG. */
 export function readCredentials(layout: Layout): Credentials {
   if (!existsSync(layout.kubeconfig)) {
     requireServer(layout);
@@ -37,7 +37,10 @@ export function readCredentials(layout: Layout): Credentials {
 
 type KubeconfigData = Partial<Record<'certificate' | 'key' | 'authority', string>>;
 
-/** A command reads the same file several times, and its YAML takes as long as a request. */
+/**
+ * A cache of the last kubeconfig read. A command reads the same file several times, and parsing YAML takes as long as a
+ * request.
+ */
 let lastRead: { text: string; data: KubeconfigData } | undefined;
 
 function parsedData(text: string): KubeconfigData {
@@ -51,7 +54,10 @@ function parsedData(text: string): KubeconfigData {
   };
 }
 
-/** A file with one user and one authority, as Kontiki writes it, has one value for each field, wherever that stands. */
+/**
+ * Extracts the credentials without parsing YAML. A kubeconfig as Kontiki writes it, with one user and one CA, has a
+ * single value for each field, wherever the field appears.
+ */
 function dataAtAGlance(text: string): KubeconfigData | undefined {
   const only = (field: string): string | undefined => {
     const lines = text.split('\n').filter((line) => line.includes(field));
@@ -67,7 +73,7 @@ function dataAtAGlance(text: string): KubeconfigData | undefined {
     : undefined;
 }
 
-/** Faults: CLI_NO_KUBECONFIG. */
+/** Reads the certificate, key and CA fields of a kubeconfig file. Faults: CLI_NO_KUBECONFIG. */
 function dataOf(path: string): KubeconfigData {
   try {
     const text = readFileSync(path, 'utf8');
@@ -87,13 +93,13 @@ interface NodeRequest {
   timeoutMs?: number;
 }
 
-/** Sends one request to one node; undefined when the node does not answer. */
+/** Sends one request to one node. Returns undefined if the node does not respond. */
 export async function askNode(credentials: Credentials, node: ShapeNode, request: NodeRequest): Promise<unknown> {
-  // An answer that cannot be decoded counts as no answer.
+  // A response that cannot be decoded counts as no response.
   return await request200(credentials, node, request).catch(() => undefined);
 }
 
-/** Faults: HTTP_*, CLI_REFUSED. */
+/** Sends a request to a node and returns the body of a 200 response. Faults: HTTP_*, CLI_REFUSED. */
 async function request200(
   credentials: Credentials,
   node: ShapeNode,
@@ -116,9 +122,9 @@ async function request200(
 }
 
 export interface Asked {
-  /** The status of each node that answers, by name. */
+  /** The status of each node that responded, keyed by node name. */
   answers: Map<string, NodeStatus>;
-  /** Why a running node does not answer, by name. A node that does not run is left out. */
+  /** The reason why each running node did not respond, keyed by node name. Stopped nodes are omitted. */
   troubles: Map<string, string>;
   /** The nodes that refuse a certificate which other nodes accept, each with the reason. */
   odd: ReadonlyMap<string, string>;
@@ -127,10 +133,12 @@ export interface Asked {
 /** A node with an empty data directory starts its own cluster unless it is configured to join one. */
 const STRANGER =
   "the node there belongs to another cluster; it may have restarted without its data; see 'A lost disk' in docs/repair.md";
-/** A node whose clock is wrong takes a valid certificate for one that has expired or is not yet valid. */
+/** A node with a wrong clock treats a valid certificate as expired or not yet valid. */
 const OTHER_TIME = "it rejects a certificate that other nodes accept: compare 'date' on its machine with the others";
 
-/** On a machine with much other work no node may answer in the usual time. */
+/**
+ * The longer timeout of a second attempt, since on a heavily loaded machine no node may respond within the usual one.
+ */
 const PATIENT_MS = 10_000;
 
 export async function askAll(layout: Layout, shape: Shape): Promise<Asked> {
@@ -167,15 +175,15 @@ async function askOnce(
   // If no node accepts this certificate, the kubeconfig is wrong, not a node.
   if (asked.answers.size === 0) odd.clear();
   for (const [name, why] of odd) asked.troubles.set(name, why);
-  // Sorts by the order of the nodes in the shape, not by the order of the answers.
+  // Order the results like the nodes in the cluster's topology, not by arrival of the responses.
   const inOrder = <T>(map: Map<string, T>): Map<string, T> =>
     new Map(shape.nodes.flatMap(({ name }) => (map.has(name) ? [[name, map.get(name) as T]] : [])));
   return { answers: inOrder(asked.answers), troubles: inOrder(asked.troubles), odd, late };
 }
 
-/** Why a certificate was refused. */
+/** Explains why a certificate was rejected. */
 function causeOf(why: string, { kubeconfig }: Layout): string {
-  // The certificate belongs to this cluster and lacks this address.
+  // The certificate belongs to this cluster but does not list this address.
   if (why.includes('altnames')) return '';
   if (why.includes('not yet valid'))
     return `; it is ${new Date().toISOString().slice(0, 16)}Z here: if that is wrong, set this clock; if it is right, the cluster was created while its clock was ahead: see 'Clocks' in docs/operations.md`;
@@ -184,7 +192,7 @@ function causeOf(why: string, { kubeconfig }: Layout): string {
     : `; ${kubeconfig} belongs to another cluster`;
 }
 
-/** The fault when no node answers, with advice. `why` lists what was seen at each node, if that is known. */
+/** Creates the fault for when no node responds, with advice. `why` lists the error seen at each node, if known. */
 export function noAnswer(shape: Shape, why: readonly string[] = []): Fault {
   const names = shape.nodes.map(({ name }) => name).join(', ');
   const seen = why.length === 0 ? '' : ` (${why.join('; ')})`;
@@ -196,7 +204,10 @@ export function noAnswer(shape: Shape, why: readonly string[] = []): Fault {
   return new Fault('CLI_NO_ANSWER', `${who}${seen}; ${remedy}`, 'later');
 }
 
-/** Why there is no leader, in the words of `kontiki status` and with its alarms; undefined when there is one or no node answers. */
+/**
+ * Returns why the cluster has no leader, worded as in `kontiki status` and including alarms. Returns undefined if there
+ * is a leader or no node responds.
+ */
 export async function leaderlessIn(layout: Layout, shape: Shape): Promise<string | undefined> {
   const said = [...(await askAll(layout, shape)).answers.values()];
   if (said.some(({ replica }) => replica.leader !== undefined)) return undefined;
@@ -209,8 +220,9 @@ export async function leaderlessIn(layout: Layout, shape: Shape): Promise<string
 }
 
 /**
- * The nodes in the order in which to ask them: nodes that know a leader first, because an isolated node can only refuse. Nodes
- * that do not answer are left out when others do, since a request to a machine without power would wait for its timeout.
+ * Returns the nodes in the order in which to try them. Nodes that know a leader come first, because an isolated node
+ * can only reject requests. Unresponsive nodes are omitted if others respond, since a request to a powered-off machine
+ * would wait for its timeout.
  */
 export async function bestFirst(layout: Layout, shape: Shape): Promise<ShapeNode[]> {
   if (shape.nodes.length === 1) return shape.nodes;
@@ -223,12 +235,16 @@ export async function bestFirst(layout: Layout, shape: Shape): Promise<ShapeNode
   return there.toSorted((a, b) => rankOf(a) - rankOf(b));
 }
 
-/** A node that answers later than this is busy or far away, and all are compared. */
+/**
+ * The timeout for probing the first node. If it responds more slowly, it is busy or far away, and all nodes are
+ * compared.
+ */
 export const NEAR_MS = 300;
 
 /**
- * Like `bestFirst`, for requests that try the next node only when one fails. If the first node knows a leader, no other needs
- * a handshake, which takes as long as the rest of a request, or times out if its machine is off.
+ * Like `bestFirst`, but lazy, for requests that try the next node only after a failure. If the first node knows a
+ * leader, the others are not contacted: each handshake takes as long as the rest of a request, or times out if that
+ * machine is off.
  */
 async function* oneByOne(layout: Layout, shape: Shape): AsyncGenerator<ShapeNode> {
   const [first] = shape.nodes;
@@ -241,7 +257,10 @@ async function* oneByOne(layout: Layout, shape: Shape): AsyncGenerator<ShapeNode
   for (const node of await bestFirst(layout, shape)) if (node !== asked) yield node;
 }
 
-/** Ask one node after the other until one answers at all; a refusal is an answer. Faults: CLI_NO_ANSWER, CLI_REFUSED. */
+/**
+ * Tries the nodes one after another until one responds; a rejection counts as a response. Faults: CLI_NO_ANSWER,
+ * CLI_REFUSED.
+ */
 export async function askAny(
   layout: Layout,
   shape: Shape,
@@ -249,7 +268,10 @@ export async function askAny(
 ): Promise<unknown> {
   const credentials = readCredentials(layout);
   const failures: string[] = [];
-  /** The refusal of a node that answers but cannot act now. It says more than the failure to reach another node. */
+  /**
+   * The error from a node that responded but cannot act right now. It is more informative than a failure to reach
+   * another node.
+   */
   let refusal: string | undefined;
   for await (const node of oneByOne(layout, shape)) {
     try {
@@ -263,7 +285,8 @@ export async function askAny(
         timeoutMs: request.timeoutMs,
         bodyBytesMax: ANSWER_BYTES_MAX,
       };
-      // Only a question may be asked again when the node has closed the kept connection meanwhile.
+      // Only a GET may use a kept-alive connection, since it is safe to resend if the node has closed that connection
+      // in the meantime.
       const answer = await fetchOnce(asked, { isKept: request.method === 'GET' });
       const body = JSON.parse(new TextDecoder().decode(answer.body)) as { message?: string };
       if (answer.status === 200) return body;
@@ -282,7 +305,7 @@ export async function askAny(
   throw noAnswer(shape, failures);
 }
 
-/** Opens an answer that is read in parts, of the first node that gives one. Faults: CLI_NO_ANSWER. */
+/** Opens a streaming response from the first node that provides one. Faults: CLI_NO_ANSWER. */
 export async function openAny(layout: Layout, shape: Shape, path: string, timeoutMs: number): Promise<HttpAnswer> {
   const credentials = readCredentials(layout);
   const failures: string[] = [];
@@ -304,7 +327,10 @@ export async function openAny(layout: Layout, shape: Shape, path: string, timeou
   throw noAnswer(shape, failures);
 }
 
-/** Why a request failed, without the address, which the operator did not type, and without Node's advice to developers. */
+/**
+ * Returns why a request failed, without the URL, which the operator did not type, and without Node.js's advice for
+ * developers.
+ */
 export function reasonOf(error: unknown): string {
   return messageOf(error)
     .replace(/^https:\/\/\S+: /, '')
@@ -312,8 +338,8 @@ export function reasonOf(error: unknown): string {
 }
 
 /**
- * Requests that nodes of earlier releases do not know.
- * Like `askAny`. Faults: CLI_OLDER_NODE when the node that answers has an earlier release.
+ * Like `askAny`, for requests that nodes of earlier releases do not support. Faults: CLI_OLDER_NODE if the responding
+ * node runs an earlier release.
  */
 export async function askNewer(...asked: Parameters<typeof askAny>): Promise<unknown> {
   try {

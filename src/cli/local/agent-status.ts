@@ -1,4 +1,7 @@
-/** What the agent of a data directory says of itself: it has no right to ask the cluster for more. */
+/**
+ * Reads and prints the status file that an agent writes to its data directory. An agent has no permission to query the
+ * cluster for more.
+ */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { problemText } from '#src/base/problems.ts';
@@ -13,13 +16,15 @@ export interface WrittenStatus extends AgentStatus {
   pid: number;
 }
 
-/** Undefined: no agent has run there. */
+/** Reads the agent's status file, or returns undefined if no agent has run in this directory. */
 export function agentStatusIn(directory: string): WrittenStatus | undefined {
   const file = join(directory, AGENT_STATUS);
   return existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as WrittenStatus) : undefined;
 }
 
-/** `kontiki status` on the machine of an agent. The exit code is 0 only while a server answers the agent. */
+/**
+ * Implements `kontiki status` on an agent's machine. The exit code is 0 only while a server is responding to the agent.
+ */
 export function printAgentStatus(agent: WrittenStatus, directory: string, isJson: boolean): number {
   const isRunning = startTimeOf(agent.pid) !== undefined;
   const { name, server, apis } = agent;

@@ -19,7 +19,10 @@ const ANSWER_MS_MAX = 3000;
 
 export type Backups = Omit<BackupRecord, 'settings' | 'bytes'> & { bytes?: number };
 
-/** Undefined if there is no schedule, or the node does not answer. `node`: the leader, or another one that answers. */
+/**
+ * Fetches the status of scheduled backups from `node`, which is the leader or another node that responds. Returns
+ * undefined if there is no schedule or the node does not respond.
+ */
 export async function scheduledBackups(layout: Layout, shape: Shape, node: string): Promise<Backups | undefined> {
   const data = await readBackupRecord(layout, shape, node);
   if (data === undefined || (data.triedAt ?? data.asked) === undefined) return undefined;
@@ -36,7 +39,10 @@ export async function readBackupRecord(layout: Layout, shape: Shape, node: strin
   return (found as { data?: BackupRecord } | undefined)?.data;
 }
 
-/** Which place counts, for each section of the cluster's settings that is set in two. `node`: as above. */
+/**
+ * Returns a line for each section of the cluster's settings that is set in two places, saying which one takes effect.
+ * `node` is the node to query.
+ */
 export async function settingsTwice(layout: Layout, shape: Shape, node: string): Promise<string[]> {
   const asked = shape.nodes.find(({ name }) => name === node) ?? shape.nodes[0];
   if (asked === undefined) return [];
@@ -64,7 +70,7 @@ export function describeBackups(backups: Backups | undefined, nowMs: number): st
       : isInFuture(Date.parse(goodAt), nowMs)
         ? `BACKUP of unknown age: the last good one is dated ${goodAt}, in the future, ${place}; check the clocks`
         : `backup: the last good one is ${age(goodAt)} old, ${place} (${bytes} bytes)${then}`,
-    // Nothing else reports it before a backup is needed.
+    // Always remind the user of the key, because nothing else mentions it before a backup is needed.
     ...(goodAt === undefined
       ? []
       : [asTyped("backup: a restore also needs the cluster's key; keep it elsewhere ('kontiki secrets key FILE')")]),

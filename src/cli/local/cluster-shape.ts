@@ -11,7 +11,7 @@ import { hasSupervisor } from '../machine/machine.ts';
 import type { Placement } from '../container/placement.ts';
 import { type LocalDefaults, NODE_COUNT_RANGE, FIRST_PORT_RANGE } from './up-flags.ts';
 
-/** The ports of a cluster with `count` nodes, from `port` on. */
+/** Lists the ports that a cluster of `count` nodes uses, starting at `port`. */
 export const clusterPortsFrom = (port: number, count: number): { port: number; use: string }[] => [
   { port, use: 'API shared by all nodes' },
   ...Array.from({ length: count }, (_, i) => [
@@ -20,7 +20,9 @@ export const clusterPortsFrom = (port: number, count: number): { port: number; u
   ]).flat(),
 ];
 
-/** Replaces `--port 0` with the port of the cluster that is resumed, or with one from which all needed ports are free. */
+/**
+ * Replaces `--port 0` with the port of the existing cluster, or with a base port for which all needed ports are free.
+ */
 export async function choosePort(layout: Layout, flags: Flags, defaults: LocalDefaults): Promise<void> {
   if (flags.values['port'] !== '0') return;
   if (flags.values['host'] !== undefined || hasSupervisor(layout.directory))
@@ -36,7 +38,7 @@ export async function choosePort(layout: Layout, flags: Flags, defaults: LocalDe
 export function shapeFromFlags(flags: Flags, defaults: LocalDefaults): Shape {
   const count = integerFlag(flags, 'nodes', defaults.nodes, NODE_COUNT_RANGE);
   const port = integerFlag(flags, 'port', defaults.port, FIRST_PORT_RANGE);
-  // Checked with the other flags, before --fresh deletes anything.
+  // Validate the address ranges with the other flags, before --fresh deletes anything.
   rangeSettings(flags, { nodes: flags.values['host'] === undefined ? count : 1 });
   return {
     version: 1,
@@ -50,14 +52,20 @@ export function shapeFromFlags(flags: Flags, defaults: LocalDefaults): Shape {
   };
 }
 
-/** The files that belong to a cluster. Logs and incomplete files of a failed start do not count. */
+/**
+ * Lists the files in the data directory that belong to a cluster, ignoring logs and the incomplete files of a failed
+ * start.
+ */
 export function clusterFilesIn({ directory }: Layout): string[] {
   return readdirSync(directory).filter(
     (name) => !name.startsWith('.') && !/\.log(\.1)?$/.test(name) && !name.endsWith(ASIDE),
   );
 }
 
-/** The shape on disk wins; a flag that contradicts it is refused rather than ignored. */
+/**
+ * Determines the cluster's topology. A topology stored on disk takes precedence, and a flag that contradicts it is
+ * rejected rather than ignored.
+ */
 export function settleShape(layout: Layout, flags: Flags, defaults: LocalDefaults): { shape: Shape; isNew: boolean } {
   const wanted = shapeFromFlags(flags, defaults);
   const isInContainer = placementOf(layout) === 'container';
@@ -96,13 +104,16 @@ export const flagConflict = ({ directory }: Layout, flags: readonly string[]): U
     `the cluster in ${directory} was created with other flags: ${flags.join('; ')}; leave the flag out; --fresh removes this cluster with all its data, and creates a new one`,
   );
 
-/** Where the nodes of the cluster in the directory run; undefined if it has none. */
+/**
+ * Returns whether the directory's nodes run on the host or in a container, or undefined if the directory has no
+ * cluster.
+ */
 export function placementOf(layout: Layout): Placement | undefined {
   if (isThere(layout.shapeFile)) return 'machine';
   return isThere(layout.containerFile) ? 'container' : undefined;
 }
 
-/** Faults: CLI_STARTING when another command has written the file meanwhile. */
+/** Writes the cluster's topology file. Faults: CLI_STARTING if another command has written it in the meantime. */
 export async function writeShape(layout: Layout, shape: Shape): Promise<void> {
   const text = `${JSON.stringify(shape, null, 2)}\n`;
   // An empty file is left from a power cut, not from another command that has just begun.

@@ -1,4 +1,4 @@
-/** Opens the data directory of a stopped node for a command: reads whose it is and locks it. */
+/** Opens a stopped node's data directory for a command: reads the node's identity and locks the directory. */
 import {
   closeSync,
   cpSync,
@@ -24,11 +24,12 @@ import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import { isThere } from '#src/host/cluster-files.ts';
 import type { Place } from '#src/consensus/wal/safeguards.ts';
 
-/** The parts of a data directory that belong to containers: volumes, sockets, names of logs. */
+/** The subdirectories of a data directory that belong to containers: volumes, sockets and log file names. */
 const OF_CONTAINERS = ['runtime', 'volumes', 'kubelet', 'logs'];
 
 /**
- * Printed whenever a cluster starts over with fewer machines. While most nodes are silent, no node loses its Pods automatically.
+ * The advice printed whenever a cluster restarts with fewer machines. While most nodes are unreachable, Pods are not
+ * evicted from any node automatically.
  */
 export const PODS_OF_LOST =
   "run 'kubectl delete node NAME' for each machine that will not return, so that its Pods start elsewhere";
@@ -39,7 +40,10 @@ export interface OpenDirectory extends Leftover {
 
 export const quietLog = (): Log => createLog({ level: 'error' }, 'tool');
 
-/** Faults: CLI_NO_DIRECTORY, DISK_LOCKED when the node runs, CLUSTER_IDENTITY_BROKEN. */
+/**
+ * Opens and locks a data directory. Faults: CLI_NO_DIRECTORY, DISK_LOCKED if the node is running,
+ * CLUSTER_IDENTITY_BROKEN.
+ */
 export async function openDirectory(given: string): Promise<OpenDirectory> {
   const path = resolve(given);
   if (!isThere(path) || !statSync(path).isDirectory())
@@ -69,7 +73,7 @@ export async function openDirectory(given: string): Promise<OpenDirectory> {
         'never',
         error,
       );
-    // A disk with errors is read-only, and this may be the last copy of the data.
+    // A disk with errors may be remounted read-only, and it may hold the last copy of the data.
     if (isFault(error) && (error.cause as NodeJS.ErrnoException | undefined)?.code === 'EROFS')
       throw new Fault(
         'DISK_PERMISSION',
@@ -92,7 +96,7 @@ export async function openDirectory(given: string): Promise<OpenDirectory> {
   return { path, disk, ...known, place };
 }
 
-/** Describes what a damaged log lacks. */
+/** Describes which entries may be missing from a damaged log. */
 export function missingOf(log: ReadLog): string {
   const { index } = endOf(log);
   const { repairTo = 0 } = log;
@@ -101,8 +105,8 @@ export function missingOf(log: ReadLog): string {
 }
 
 /**
- * Copies a data directory. The copy gets its name when it is complete. The parts that belong to containers are not copied: they
- * may be large, and no command changes them. Faults: CLI_CANNOT_WRITE.
+ * Copies a data directory; the copy gets its final name only when it is complete. The subdirectories that belong to
+ * containers are skipped, because they may be large and no command changes them. Faults: CLI_CANNOT_WRITE.
  */
 export function copyDurably(path: string, copy: string): void {
   const aside = `${copy}.part`;

@@ -1,13 +1,16 @@
-/** Takes the lock of a data directory whose node has just ended. */
+/** Acquires the lock of a data directory whose node has just exited. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isFault } from '#src/base/fault.ts';
 import { createDisk } from '#src/drivers/disk/disk.ts';
 
-/** The kernel keeps the lock of a process until its last thread has ended, on a busy machine for seconds. */
+/**
+ * How long to wait for the lock. The kernel holds a process's lock until its last thread has exited, which can take
+ * seconds on a busy machine.
+ */
 const LOCK_GONE_MS = 10_000;
 const POLL_MS = 50;
 
-/** Returns the function that releases it. Faults: DISK_LOCKED, and those of the disk. */
+/** Acquires the lock and returns a function that releases it. Faults: DISK_LOCKED, and those of the Disk port. */
 export async function takeLock(directory: string): Promise<() => Promise<void>> {
   const disk = createDisk(directory);
   for (const endMs = performance.now() + LOCK_GONE_MS; ; await sleep(POLL_MS)) {

@@ -1,11 +1,11 @@
-/** Tells an `up` in the foreground that `kontiki down` in another terminal has ended its cluster. */
+/** Notifies a foreground `kontiki up` that `kontiki down` in another terminal has stopped its cluster. */
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { writeClusterFile } from '#src/host/cluster-files.ts';
 import type { Layout } from './layout.ts';
 
-/** Each `down` writes this file. It is hidden, because it is no part of the cluster. */
+/** The file that every `kontiki down` writes. It is hidden because it is not part of the cluster's data. */
 const NOTE = '.down';
 const LOOK_MS = 500;
 
@@ -13,11 +13,11 @@ export async function noteDown({ directory }: Layout): Promise<void> {
   try {
     await writeClusterFile(join(directory, NOTE), `${new Date().toISOString()}\n`);
   } catch {
-    // The disk is full or belongs to another user: the nodes end nevertheless.
+    // The disk is full or belongs to another user. The nodes are stopped anyway.
   }
 }
 
-/** A text that changes with each `down`, with `up --fresh`, and when the directory is removed. */
+/** Returns a fingerprint that changes with every `down`, with `up --fresh`, and when the directory is removed. */
 function lifeOf({ directory, shapeFile, containerFile }: Layout): string {
   return [join(directory, NOTE), shapeFile, containerFile]
     .map((path) => statSync(path, { throwIfNoEntry: false }))
@@ -25,12 +25,14 @@ function lifeOf({ directory, shapeFile, containerFile }: Layout): string {
     .join(' ');
 }
 
-/** Resolves with true when the present cluster has ended, with false when `signal` comes first. */
+/**
+ * Resolves with true when another command has stopped the current cluster, or with false if `signal` is aborted first.
+ */
 export async function untilEnded(layout: Layout, signal: AbortSignal): Promise<boolean> {
   const life = lifeOf(layout);
   while (!signal.aborted) {
     if (lifeOf(layout) !== life) return true;
-    // An abort of the wait is no failure.
+    // An aborted sleep is not an error.
     await sleep(LOOK_MS, undefined, { signal }).catch(() => undefined);
   }
   return false;

@@ -1,6 +1,6 @@
 /**
- * Prepares a local cluster: bootstraps the first node, writes the kubeconfig and the settings of each node. An interrupted first
- * start continues from the files that exist.
+ * Prepares a local cluster: bootstraps the first node, and writes the kubeconfig and each node's settings. An
+ * interrupted first start resumes from the files that exist.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -15,16 +15,19 @@ import type { Layout, Shape, ShapeNode } from './layout.ts';
 import { logTail, runningPid, spawnServer, waitFor } from './processes.ts';
 import { hasData } from './rejoin.ts';
 
-/** Long enough for a small, busy machine. A node that fails is noticed at once. */
+/**
+ * How long to wait for nodes to become ready. It is long enough for a small, busy machine; a node that exits is noticed
+ * immediately.
+ */
 export const READY_DEADLINE_MS = 180_000;
 
-/** What the settings of all nodes of a new local cluster have. */
+/** The settings that all nodes of a new local cluster share. */
 export interface CommonSettings {
   times: NodeTimes;
-  /** Absent: as each node has it by default. */
+  /** The telemetry settings. If absent, each node uses its defaults. */
   telemetry?: TelemetrySettings | false;
   controllers?: NodeConfig['controllers'];
-  /** Absent: the first node chooses them. */
+  /** The Pod and Service address ranges. If absent, the first node chooses them. */
   ranges?: NodeConfig['ranges'];
 }
 
@@ -47,7 +50,7 @@ async function writeSettings(
   await writeOutput(layout.settings(node.name), stringify(settings), { isSecret: true });
 }
 
-/** The credentials that the first node leaves for its operator. */
+/** The administrator credentials that the first node writes for the operator. */
 interface AdminFile {
   clusterName: string;
   authorityPem: string;
@@ -77,7 +80,10 @@ export function requireAlive(layout: Layout, node: string): void {
   }
 }
 
-/** Continues an interrupted start and keeps the files that it has written. */
+/**
+ * Starts the first node and writes the kubeconfig. After an interrupted start, it resumes and keeps the files already
+ * written.
+ */
 export async function startFirst(layout: Layout, shape: Shape, common: CommonSettings): Promise<void> {
   const first = shape.nodes[0] as ShapeNode;
   const has = (file: string): boolean => existsSync(join(layout.data(first.name), file));

@@ -4,17 +4,23 @@ import { isStateOfMember, type HealthReport } from '#src/node/health/health.ts';
 import type { SelfTest } from '#src/node/health/self-tests.ts';
 import { asTyped } from '../self.ts';
 
-/** A failing test becomes a problem in 8 s. An agent whose servers are down would never end its tests. */
+/**
+ * How long to wait for the self-tests. A failing test is reported as a problem after 8 s, and an agent whose servers
+ * are down would never finish its tests.
+ */
 const SETTLE_MS = 15_000;
-/** For the tests that follow a passed `services`. That between machines takes 12 s when nothing answers. */
+/**
+ * The longer wait for the tests that run after the `services` test has passed. The test between machines takes 12 s if
+ * nothing responds.
+ */
 const LATER_TESTS_MS = 30_000;
 const POLL_MS = 100;
-/** The tests of every node. */
+/** Display names of the self-tests that every node runs. */
 const NAMES: Readonly<Record<string, string>> = { services: 'Services', dns: 'DNS' };
-/** The tests that only some nodes run. */
+/** Display names of the self-tests that only some nodes run. */
 const OTHER_NAMES: Readonly<Record<string, string>> = { container: 'container', machines: 'other machines' };
 
-/** Absent from nodes of earlier releases. */
+/** A node's name with its health report. Nodes of earlier releases send no report. */
 export type NodeHealth = { name: string } & Partial<HealthReport>;
 
 type Line = [mark: string, name: string, text: string];
@@ -27,7 +33,7 @@ const isSettled = ({ selfTests = [], problems = [] }: NodeHealth): boolean =>
 const reachesServices = ({ selfTests = [] }: NodeHealth): boolean =>
   selfTests.some(({ name, result }) => name === 'services' && result === 'passed');
 
-/** Waits until each self-test has passed or has become a problem, and prints what the nodes say then. */
+/** Waits until every self-test has passed or been reported as a problem, then prints the nodes' health. */
 export async function printHealth(ask: () => Promise<NodeHealth[]>, line: (...line: Line) => void): Promise<void> {
   const beganMs = performance.now();
   let nodes = await ask();

@@ -1,9 +1,10 @@
-/** Ctrl-C for commands that must clean up before they end. */
+/** Ctrl-C handling for commands that must clean up before they exit. */
 import { Fault } from '#src/base/fault.ts';
 
 /**
- * Aborted by the first Ctrl-C or SIGTERM. Later signals do nothing: users press Ctrl-C again, and npm may pass on a signal that
- * the terminal has sent already. The nodes do not belong to the terminal, so they would continue if this process ended before them.
+ * Returns a signal that is aborted by the first Ctrl-C or SIGTERM. Later signals are ignored: users press Ctrl-C again,
+ * and npm may forward a signal that the terminal has already sent. The nodes are detached from the terminal, so they
+ * would keep running if this process exited before stopping them.
  */
 export function untilSignal(): AbortSignal {
   const controller = new AbortController();
@@ -16,8 +17,8 @@ export async function unlessInterrupted<T>(signal: AbortSignal, work: () => Prom
     const message = 'interrupted while the nodes were starting; they were stopped';
     signal.addEventListener('abort', () => reject(new Fault('CLI_INTERRUPTED', message, 'later')));
   });
-  interrupted.catch(() => undefined); // An interruption after the start is no failure.
+  interrupted.catch(() => undefined); // An interruption after the start has finished is not an error.
   const working = work();
-  working.catch(() => undefined); // After an interruption nothing awaits the start.
+  working.catch(() => undefined); // Avoid an unhandled rejection: after an interruption, nothing awaits the start.
   return await Promise.race([working, interrupted]);
 }

@@ -1,17 +1,19 @@
 /**
- * The cluster that commands act on: its files, its processes and its nodes. Read next: processes.ts, admin.ts (requests to nodes),
- * admin.ts (what the nodes report). A local cluster on disk:
+ * The cluster that commands act on: its files, its processes and its nodes.
+ * Read next: processes.ts, admin.ts (requests to nodes), view.ts (what the nodes report).
  *
- *   <data>/cluster.json    the shape: names, ports, runtime (written once by up)
+ * A local cluster on disk:
+ *
+ *   <data>/cluster.json    the topology: names, ports, runtime (written once by up)
  *   <data>/kubeconfig      admin credentials; the shared port is the default context
  *   <data>/<node>.yaml     the settings of one node
  *   <data>/<node>/         its data directory (identity, pki, wal, snapshots, runtime)
- *   <data>/<node>.log      what it printed
+ *   <data>/<node>.log      its output
  *   <data>/<node>.pid      pid and start time of its process
  *
- * If the nodes run in a container (../container/), all that is in its volume, and the user's directory has:
+ * If the nodes run in a container (../container/), these files are in its volume, and the user's directory has:
  *
- *   <data>/container.json  the container's name, and the shape
+ *   <data>/container.json  the container's name, and the topology
  *   <data>/kubeconfig      a copy
  *   <data>/forwarder.log   errors of the process that forwards the ports
  */
@@ -25,16 +27,16 @@ import { hasSystemd } from '#src/host/supervisor.ts';
 import { isSystemdOff, unitsOfDirectory } from '../machine/installed-units.ts';
 import { START } from '../self.ts';
 
-/** A file in the data directory of each node that belongs to a cluster. */
+/** The file that exists in a node's data directory once the node belongs to a cluster. */
 const IDENTITY = 'identity.json';
-/** A file in the data directory of each node, from its first start on. */
+/** The lock file, which exists in a node's data directory from its first start. */
 const LOCK = 'lock';
 
 export const CONTAINER_FILE = 'container.json';
 
 export interface ShapeNode {
   name: string;
-  /** Absent: this machine. */
+  /** The node's host. If absent, the node runs on this machine. */
   host?: string;
   apiPort: number;
   peerPort: number;
@@ -45,7 +47,10 @@ export interface Shape {
   sharedPort: number;
   runtime: 'auto' | 'docker' | 'containerd' | 'process';
   nodes: ShapeNode[];
-  /** Only one node of a cluster of several machines is known from files; the others are known from its reports. */
+  /**
+   * Set for a multi-machine cluster, where local files describe only one node and the others are learned from its
+   * reports.
+   */
   partial?: true;
 }
 
@@ -58,7 +63,7 @@ export interface ContainerRecord {
   shape: Shape;
 }
 
-/** HOST:PORT of a node's API. */
+/** Returns the URL of a node's API, as https://HOST:PORT. */
 export const addressOf = ({ host = '127.0.0.1', apiPort }: ShapeNode): string => `https://${host}:${apiPort}`;
 
 export interface Layout {
@@ -87,8 +92,8 @@ export function layoutOf(directory: string): Layout {
 }
 
 /**
- * For commands that need the nodes' processes or files. Faults: CLI_NO_CLUSTER when nothing was started there, CLI_IN_CONTAINER,
- * CLI_FORBIDDEN, CLI_SHAPE_BROKEN.
+ * Reads the topology of a local cluster, for commands that need the nodes' processes or files. Faults: CLI_NO_CLUSTER
+ * if nothing was started in the directory, CLI_IN_CONTAINER, CLI_FORBIDDEN, CLI_SHAPE_BROKEN.
  */
 export function readShape(layout: Layout): Shape {
   if (!isThere(layout.shapeFile)) {
@@ -133,7 +138,7 @@ function checkedShape(shape: unknown): Shape {
   return shape as Shape;
 }
 
-/** Faults: CLI_SHAPE_BROKEN. */
+/** Reads container.json. Faults: CLI_SHAPE_BROKEN. */
 export function readContainerRecord({ containerFile }: Layout): ContainerRecord {
   try {
     const record = JSON.parse(readFileSync(containerFile, 'utf8')) as Partial<ContainerRecord> | null;
@@ -148,9 +153,9 @@ export function readContainerRecord({ containerFile }: Layout): ContainerRecord 
 }
 
 /**
- * For commands that only send requests. The directory may be a local cluster, or the data directory of one node of a cluster of
- * several machines; then the commands ask that node and all others in its kubeconfig. Faults: CLI_NO_KUBECONFIG,
- * CLUSTER_IDENTITY_BROKEN, those of `readShape`.
+ * Reads a cluster's topology, for commands that only send requests. The directory may hold a local cluster, or one node
+ * of a multi-machine cluster; in that case commands contact that node and all others in its kubeconfig. Faults:
+ * CLI_NO_KUBECONFIG, CLUSTER_IDENTITY_BROKEN, and those of `readShape`.
  */
 export function readCluster(layout: Layout): Shape {
   if (isThere(layout.containerFile)) return readContainerRecord(layout).shape;
@@ -173,7 +178,7 @@ export function readCluster(layout: Layout): Shape {
   return { version: 1, sharedPort: 0, runtime: 'auto', nodes, partial: true };
 }
 
-/** An agent has no rights of an administrator, and nor has who reads its directory. Faults: CLI_AGENT. */
+/** Rejects an agent's data directory, which contains no administrator credentials. Faults: CLI_AGENT. */
 export function requireServer({ directory }: Layout): void {
   if (!isThere(join(directory, AGENT_STATUS))) return;
   const remedy = "run this command on a server, whose address 'kontiki status' names here";
@@ -184,7 +189,7 @@ export function requireServer({ directory }: Layout): void {
   );
 }
 
-/** Faults: CLI_NO_KUBECONFIG. */
+/** Reads the servers listed in a kubeconfig file. Faults: CLI_NO_KUBECONFIG. */
 function serversOf(kubeconfig: string): Server[] {
   try {
     return serversIn(readFileSync(kubeconfig, 'utf8'));
@@ -206,7 +211,7 @@ function nameIn(identity: string): string {
   }
 }
 
-/** Faults: CLI_NO_NODE lists the existing names. */
+/** Finds a node by name. Faults: CLI_NO_NODE, whose message lists the existing names. */
 export function nodeOf(shape: Shape, name: string): ShapeNode {
   const node = shape.nodes.find((candidate) => candidate.name === name);
   if (!node) {

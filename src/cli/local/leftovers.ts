@@ -1,7 +1,7 @@
 /**
- * Removes what ended nodes have left on this machine. Containers and sandboxes outlive their node on purpose, because a restarted
- * node adopts them; network links and packet rules stay because nothing else removes them. `kontiki down` removes all of it and
- * keeps the data.
+ * Removes what stopped nodes have left on this machine. Containers and sandboxes outlive their node on purpose, because
+ * a restarted node adopts them; network links and packet rules remain because nothing else removes them. `kontiki down`
+ * removes all of these and keeps the data.
  */
 import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -24,18 +24,18 @@ import { takeLock } from './directory-lock.ts';
 import type { Shape } from './layout.ts';
 
 export interface EndedNode {
-  /** The node's data directory, which tells its name. */
+  /** The node's data directory, from which its name is read. */
   directory: string;
-  /** The runtime of the settings; with `auto` the node may have used any. */
+  /** The runtime in the node's settings. With `auto`, the node may have used any runtime. */
   runtime: Shape['runtime'];
 }
 
 /**
- * Removes everything that can be removed, and prints the rest as errors. Returns true if nothing is left. `isHeld`: the node
- * is paused and holds its lock.
+ * Removes everything that can be removed, and prints an error for the rest. Returns true if nothing is left. `isHeld`
+ * means that the node is paused and still holds its lock.
  */
 export async function removeRemains(nodes: readonly EndedNode[], { isHeld = false } = {}): Promise<boolean> {
-  /** By cluster. */
+  /** The network leftovers to remove, keyed by cluster id. */
   const remains = new Map<string, NodeRemains>();
   let isClean = true;
   const warn = (what: string, error: unknown): void => {
@@ -46,12 +46,12 @@ export async function removeRemains(nodes: readonly EndedNode[], { isHeld = fals
     if (!existsSync(join(directory, 'volumes'))) return;
     const failed = (error: unknown): void => warn(`replicated volumes below ${directory} are still mounted`, error);
     await endVolumeProcess(resolve(directory)).catch(failed);
-    // A process that was killed has left its mounts and loop devices.
+    // A killed volume process leaves its mounts and loop devices behind.
     await cleanUp(resolve(directory, 'volumes/files')).catch(failed);
   };
   const clean = async (node: EndedNode): Promise<void> => {
     const identity = identityIn(node.directory);
-    // The node is in no cluster. It may have been in one, and be about to rejoin.
+    // The node belongs to no cluster, but it may have belonged to one and be about to rejoin.
     if (identity === undefined) return await endVolumes(node);
     const { clusterId, nodeName, podCidr } = identity;
     const left = remains.get(clusterId) ?? { podUids: [], podCidrs: [] };
@@ -81,7 +81,7 @@ export async function removeRemains(nodes: readonly EndedNode[], { isHeld = fals
     ),
   );
   const { tools } = findTools();
-  // Only root, with the network programs installed, can have made links and rules.
+  // Links and packet rules can exist only if the node ran as root with the network tools installed.
   if (process.getuid?.() !== 0 || !tools) return isClean;
   for (const [clusterId, left] of remains)
     await removeNodeNetwork(tools, clusterId, left).catch((error: unknown) =>
@@ -90,12 +90,15 @@ export async function removeRemains(nodes: readonly EndedNode[], { isHeld = fals
   return isClean;
 }
 
-/** It continues while its node is away, until this file is gone. */
+/**
+ * Stops the federation relay by deleting its holder file. The relay keeps running without its node for as long as that
+ * file exists.
+ */
 function endRelay(directory: string): void {
   rmSync(join(directory, RELAY_FOLDER, HOLDER_FILE), { force: true });
 }
 
-/** The only node of a machine has links in the machine's own folders. */
+/** Removes the links that a machine's only node creates in the host's own directories. */
 function hideFromHost(directory: string): void {
   const logs = createContainerLogs({
     directory: join(directory, 'logs'),
@@ -112,11 +115,11 @@ function identityIn(directory: string): Identity | undefined {
   return existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as Identity) : undefined;
 }
 
-/** Holds the node's lock meanwhile, because a supervisor may start the node again at any moment. */
+/** Runs `work` while holding the node's lock, because a supervisor may restart the node at any moment. */
 async function whileLocked(directory: string, work: () => Promise<void>): Promise<void> {
   const release = await takeLock(directory).catch((error: unknown) => {
     if (isFault(error, 'DISK_LOCKED')) throw error;
-    return undefined; // The disk is full: containers must end nevertheless.
+    return undefined; // Continue without the lock if the disk is full, because the containers must still be stopped.
   });
   try {
     await work();
@@ -142,7 +145,7 @@ async function removeContainers({ directory, runtime }: EndedNode, name: string)
     try {
       for (const uid of await removeOf(wanted, name, directory)) podUids.add(uid);
     } catch (error) {
-      // With `auto` an engine that is missing now was probably missing when the node ran.
+      // With `auto`, ignore a missing engine, since it was probably also missing when the node ran.
       if (runtime === 'docker' || wanted !== 'docker' || holds(join(files, 'docker'))) throw error;
     }
   }

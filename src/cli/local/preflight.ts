@@ -10,16 +10,16 @@ import { Fault, messageOf } from '#src/base/fault.ts';
 import { troubleAt } from '#src/host/own-addresses.ts';
 
 export interface EngineFinding {
-  /** `docker 20.10.24`, or why no engine was found. */
+  /** The engine and its version, such as `docker 20.10.24`, or the reason why no engine was found. */
   text: string;
   version: string | undefined;
-  /** The socket exists and this user may not open it, so the user gets advice. */
+  /** True if the engine's socket exists but this user may not open it, in which case the user is given advice. */
   forbidden: boolean;
 }
 
 const ENGINE_TIMEOUT_MS = 3000;
 
-/** Asks the engine that `docker` would use for its version. */
+/** Queries the version of the engine that the `docker` command would use. */
 export async function findEngine(): Promise<EngineFinding> {
   let where: string | undefined;
   try {
@@ -40,7 +40,10 @@ export async function findEngine(): Promise<EngineFinding> {
   }
 }
 
-/** One request to the socket needs no client. An engine elsewhere may want TLS or ssh, which dockerode knows. */
+/**
+ * Fetches the engine's version. A local socket needs only a plain HTTP request; a remote engine may need TLS or ssh,
+ * which dockerode handles.
+ */
 async function engineVersion(): Promise<string> {
   const { socketPath, remote } = engineAddress();
   if (socketPath === undefined)
@@ -58,7 +61,10 @@ async function engineVersion(): Promise<string> {
   });
 }
 
-/** p99 of 4 KB write + fdatasync in that directory, ms. Faults: CLI_DATA_DIRECTORY names it and the remedy. */
+/**
+ * Measures the p99 latency in ms of a 4 KB write plus fdatasync in the directory. Faults: CLI_DATA_DIRECTORY, whose
+ * message names the directory and the remedy.
+ */
 export function diskSyncP99(directory: string, rounds = 32): number {
   const file = join(directory, '.preflight');
   try {
@@ -74,7 +80,7 @@ export function diskSyncP99(directory: string, rounds = 32): number {
         times.push(performance.now() - start);
       }
     } finally {
-      // On a full disk the test file would keep the last bytes.
+      // Always remove the test file, which could otherwise occupy the last free bytes of a full disk.
       closeSync(handle);
       rmSync(file, { force: true });
     }
@@ -92,7 +98,7 @@ export function diskSyncP99(directory: string, rounds = 32): number {
   }
 }
 
-/** Whether something listens there. */
+/** Whether a TCP connection to this host and port succeeds. */
 export function answers(host: string, port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect({ host, port, timeout: 500 });
@@ -110,11 +116,11 @@ async function isFree(port: number): Promise<boolean> {
   return (await troubleAt('127.0.0.1', port)) === undefined && !(await answers('127.0.0.1', port));
 }
 
-/** The distance between the ports of two clusters: the largest cluster has ten ports in a row. */
+/** The spacing between the base ports of two clusters. The largest cluster uses ten consecutive ports. */
 const PORT_STEP = 10;
 const PORT_TRIES_MAX = 100;
 
-/** The next port above `port` from which all needed ports are free. */
+/** Returns the next base port above `port` for which all needed ports are free. */
 export async function freePortFrom(
   port: number,
   max: number,
@@ -127,10 +133,16 @@ export async function freePortFrom(
   return undefined;
 }
 
-/** With the ports above them, these stay below 32768, where Linux begins to choose the ports of outgoing connections. */
+/**
+ * The range of automatically chosen base ports. All ports of such a cluster stay below 32768, where Linux's ephemeral
+ * port range starts.
+ */
 const CHOSEN_PORTS = { from: 10_000, to: 28_000 };
 
-/** The search begins at a random port, since several clusters may start at the same moment. Faults: CLI_PORT_TAKEN. */
+/**
+ * Finds a base port for which all needed ports are free. The search starts at a random port, since several clusters may
+ * start at the same moment. Faults: CLI_PORT_TAKEN.
+ */
 export async function anyFreePort(needed: (port: number) => { port: number }[]): Promise<number> {
   const from = PORT_STEP * randomInt(CHOSEN_PORTS.from / PORT_STEP, CHOSEN_PORTS.to / PORT_STEP);
   const port = await freePortFrom(from, Infinity, needed);
@@ -140,8 +152,9 @@ export async function anyFreePort(needed: (port: number) => { port: number }[]):
 }
 
 /**
- * Faults: CLI_PORT_TAKEN and CLI_PORT_FORBIDDEN name the first port that cannot be used, its purpose, and the flag to change.
- * `instead` is another remedy than stopping the process that uses the port.
+ * Checks that all ports are free. `instead` returns a remedy other than stopping the process that uses the port.
+ * Faults: CLI_PORT_TAKEN and CLI_PORT_FORBIDDEN, which name the first unusable port, its purpose, and the flag to
+ * change.
  */
 export async function requireFreePorts(
   ports: { port: number; use: string }[],

@@ -1,6 +1,6 @@
 /**
- * Starts, finds and ends the processes of a local cluster. A process is identified by pid and start time, because pids are
- * reused.
+ * Starts, finds and stops the processes of a local cluster. A process is identified by pid and start time, because pids
+ * are reused.
  */
 import { spawn } from 'node:child_process';
 import { closeSync, existsSync, fstatSync, openSync, readFileSync, readSync, rmSync } from 'node:fs';
@@ -15,30 +15,35 @@ import { writeClusterFile } from '#src/host/cluster-files.ts';
 import { isAgentSettings, joinedFolder, OF_NODE } from '../joined.ts';
 import type { Layout } from './layout.ts';
 
-/** The file with which Node starts this program. */
+/** The path of this program's entry module. */
 export const MAIN = fileURLToPath(new URL('../../main.ts', import.meta.url));
 
 const POLL_MS = 30;
-/** A killed process that has a low priority on a busy machine needs a while to end. */
+/** How long to wait for a killed process to exit. A low-priority process on a busy machine takes a while. */
 const KILLED_MS = 30_000;
 /** How much of a log is read for its last lines. */
 const TAIL_BYTES = 64 * 1024;
 
 /**
- * The young generation is small, because values are outside of V8's heap, and memory that waits there to be freed is wasted. It has
- * its full size from the start, so that short-lived objects of a write die in it. A larger one makes writes of large values somewhat
- * cheaper, but a node then takes more memory and its pauses are much longer. To read a snapshot takes longer with it, too: all that a
- * snapshot consists of stays, and is copied in any case.
- * The old generation may grow to 96 MB before its first collection, which would otherwise happen while a node starts, and again in
- * the first moments of a new leader, when all clients wait for it.
- * Young objects collected by one thread make no difference to a write or a GET. TurboFan after a fifth of the calls makes the first GETs
- * of a node a sixth quicker, but its start costs a third more processor time, and its first writes a sixth. A start without any optimizing
- * compiler, or without Sparkplug, takes as long as with them: what their threads save, the main one needs.
+ * V8 heap flags for a server node.
+ *
+ * The young generation is small, because stored values live outside V8's heap, and memory that waits there to be freed
+ * is wasted. It has its full size from the start, so that the short-lived objects of a write are collected in it. A
+ * larger one makes writes of large values somewhat cheaper, but a node then uses more memory and has much longer
+ * pauses. It also slows down reading a snapshot, whose objects all survive and are copied anyway.
+ *
+ * The old generation may grow to 96 MB before its first collection. That collection would otherwise happen during
+ * startup, and again just after a new leader is elected, when all clients are waiting for it.
+ *
+ * Other flags do not help. Single-threaded young collection makes no difference to a write or a GET. Running TurboFan
+ * after a fifth of the usual calls makes a node's first GETs a sixth faster, but costs a third more CPU time at startup
+ * and a sixth more for the first writes. Startup takes as long without the optimizing compilers or without Sparkplug:
+ * the main thread uses up what their threads save.
  */
 export const NODE_FLAGS = ['--min-semi-space-size=8', '--max-semi-space-size=8', '--initial-old-space-size=96'];
 /**
- * glibc: give buffers of log entries back when they are freed, and keep no pool for each thread. Other C libraries ignore these
- * settings.
+ * glibc malloc settings that return freed log entry buffers to the system and avoid per-thread arenas. Other C
+ * libraries ignore them.
  */
 export const MEMORY_SETTINGS = {
   MALLOC_MMAP_THRESHOLD_: '131072',
@@ -46,18 +51,24 @@ export const MEMORY_SETTINGS = {
   MALLOC_ARENA_MAX: '2',
 };
 /**
- * Where Node keeps compiled modules by itself (`enableCompileCache`). Given from outside it holds for the first module, too: else
- * the compiler for types is loaded for that one alone, 80 ms of a start.
+ * Node.js's default compile cache directory (`enableCompileCache`). Passing it in the environment makes it apply to the
+ * entry module too; otherwise the type stripper is loaded just for that module, which adds 80 ms to startup.
  */
 export const COMPILE_CACHE = join(tmpdir(), 'node-compile-cache');
 
 interface PidRecord {
   pid: number;
-  /** Field 22 of /proc/<pid>/stat: a reused pid has another. Empty when the system has no /proc. */
+  /**
+   * The process's start time (field 22 of /proc/<pid>/stat), which differs if the pid is reused. Empty if the system
+   * has no /proc.
+   */
   started: string;
 }
 
-/** The start time, which distinguishes a process from a later one with the same pid; undefined when the process has ended. */
+/**
+ * Returns a process's start time, which distinguishes it from a later process with the same pid, or undefined if it has
+ * exited.
+ */
 export function startTimeOf(pid: number): string | undefined {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
@@ -75,7 +86,7 @@ export function startTimeOf(pid: number): string | undefined {
   }
 }
 
-/** The pid of a node's process while it runs. */
+/** Returns the pid of a node's process, or undefined if it is not running. */
 export function runningPid(layout: Layout, node: string): number | undefined {
   const file = layout.pid(node);
   if (!existsSync(file)) return undefined;
@@ -96,12 +107,15 @@ export function runningPid(layout: Layout, node: string): number | undefined {
   return startTimeOf(record.pid) === record.started ? record.pid : undefined;
 }
 
-/** An agent holds little: what it needs for a moment goes back to the machine. */
+/**
+ * V8 flags for an agent. An agent retains little data, so a small young generation returns temporary memory to the
+ * machine.
+ */
 export const AGENT_FLAGS = ['--min-semi-space-size=1', '--max-semi-space-size=2', '--v8-pool-size=1'];
 
 /**
- * Start `kontiki server` detached, its output appended to the node's log; a running node is left alone, because another command
- * may have started it meanwhile. Faults: CLI_SPAWN.
+ * Starts `kontiki server` as a detached process, with its output appended to the node's log. A running node is left
+ * alone, because another command may have just started it. Faults: CLI_SPAWN.
  */
 export async function spawnServer(layout: Layout, node: string): Promise<number> {
   const running = runningPid(layout, node);
@@ -128,7 +142,7 @@ export async function spawnServer(layout: Layout, node: string): Promise<number>
       env: {
         ...MEMORY_SETTINGS,
         NODE_COMPILE_CACHE: COMPILE_CACHE,
-        // To find the joined program by itself costs an agent a tenth of its memory.
+        // Pass the bundle's location, because finding it would cost an agent a tenth of its memory.
         ...(isAgent ? { [OF_NODE]: joinedFolder() } : {}),
         ...process.env,
       },
@@ -149,7 +163,7 @@ export async function spawnServer(layout: Layout, node: string): Promise<number>
   return child.pid;
 }
 
-/** Calls `check` again and again until it returns something or throws, or until the deadline. */
+/** Polls `check` until it returns a value or throws, or until the deadline passes. */
 export async function waitFor<T>(what: string, deadlineMs: number, check: () => Promise<T | undefined>): Promise<T> {
   const beganMs = performance.now();
   const end = beganMs + deadlineMs;
@@ -160,18 +174,19 @@ export async function waitFor<T>(what: string, deadlineMs: number, check: () => 
     if (performance.now() > end)
       throw new Fault('CLI_TIMEOUT', `${what} did not happen within ${Math.round(deadlineMs / 1000)} s`, 'later');
     const nowMs = performance.now();
-    // On a busy machine the started node needs the processor more than this loop, and has to answer it, too. What has taken long may take a
-    // twentieth longer: a minute of questions at the first pace costs all nodes together ten seconds of processor time.
+    // Back off, because on a busy machine the starting node needs the CPU more than this loop, and must also answer its
+    // requests. The delay grows to a twentieth of the elapsed time; a minute of polling at the initial rate would cost
+    // the nodes ten seconds of CPU time in total.
     await sleep(Math.max(POLL_MS, 3 * (nowMs - askedMs), (nowMs - beganMs) / 20));
   }
 }
 
-/** The last lines of a node's log, for a message about its death. */
+/** Returns the last lines of a node's log, for the message that reports its exit. */
 export function logTail(layout: Layout, node: string, lines = 5): string {
   if (!existsSync(layout.log(node))) return '';
   const file = openSync(layout.log(node), 'r');
   try {
-    // The log is never shortened, so it can become longer than a string may be.
+    // Read only the tail, because the log can grow beyond the maximum length of a string.
     const from = Math.max(0, fstatSync(file).size - TAIL_BYTES);
     const tail = Buffer.alloc(TAIL_BYTES);
     const bytes = readSync(file, tail, 0, TAIL_BYTES, from);
@@ -181,7 +196,10 @@ export function logTail(layout: Layout, node: string, lines = 5): string {
   }
 }
 
-/** Signal, wait, then SIGKILL; the pid file is removed when it is gone. */
+/**
+ * Stops a node's process: signals it, waits, and then sends SIGKILL. The pid file is removed once the process has
+ * exited.
+ */
 export async function endProcess(
   layout: Layout,
   node: string,

@@ -21,13 +21,14 @@ export const RANGE_FLAGS = {
 const FLAG_OF = { pods: 'pod-range', services: 'service-range' } as const;
 const NAMES = ['pods', 'services'] as const;
 const RANGE = /^(?:(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)(?:\.(?!\/)|(?=\/))){4}\/(?:[89]|1\d|2[0-4])$/;
-/** "This network", link-local, and multicast with all above it. */
+/** Reserved IPv4 ranges: "this network", link-local, and multicast with everything above it. */
 const RESERVED = ['0.0.0.0/8', '169.254.0.0/16', '224.0.0.0/3'];
 
 export type GivenRanges = Partial<Identity['ranges']>;
 
 /**
- * The setting for the flags; empty without them. `data`: the directory of the first node, whose cluster keeps its ranges.
+ * Converts the range flags into the `ranges` setting; the result is empty without them. `data` is the first node's
+ * directory, whose existing cluster cannot change its ranges.
  * Faults: UsageError.
  */
 export function rangeSettings(
@@ -47,7 +48,10 @@ export function rangeSettings(
   return { ranges };
 }
 
-/** Without a routed network, Pods and the proxy of Services listen on addresses of the machine's loopback. Faults: UsageError. */
+/**
+ * Checks that the ranges suit the network mode. Without a routed network, Pods and the Service proxy listen on the
+ * machine's loopback addresses. Faults: UsageError.
+ */
 export function requireUsable(ranges: GivenRanges, { isRouted }: { isRouted: boolean }): void {
   for (const name of NAMES) {
     const range = ranges[name];
@@ -59,7 +63,10 @@ export function requireUsable(ranges: GivenRanges, { isRouted }: { isRouted: boo
   }
 }
 
-/** The first node refuses a range that contains its own address. Each subnet is written with that address. Faults: UsageError. */
+/**
+ * Checks that the ranges do not overlap the nodes' subnets, because the first node rejects a range that contains its
+ * own address. Each subnet is written with that address. Faults: UsageError.
+ */
 export function requireApart(ranges: GivenRanges, subnets: readonly string[]): void {
   for (const name of NAMES) {
     const range = ranges[name];
@@ -72,7 +79,7 @@ export function requireApart(ranges: GivenRanges, subnets: readonly string[]): v
   }
 }
 
-/** `rangeSettings` for nodes that run on this machine. */
+/** Like `rangeSettings`, with additional checks for nodes that run directly on this machine. */
 export async function rangeSettingsHere(...args: Parameters<typeof rangeSettings>): Promise<{ ranges?: GivenRanges }> {
   const settings = rangeSettings(...args);
   if (settings.ranges === undefined) return settings;

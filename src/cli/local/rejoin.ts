@@ -1,6 +1,6 @@
 /**
- * Lets a node of a local cluster with an empty data directory join through a running node. This applies to the first node, too:
- * with the settings of its first start it would begin another cluster at the same addresses.
+ * Makes a local cluster's node with an empty data directory join through a running node. This includes the first node,
+ * which with its original settings would bootstrap a new cluster at the same addresses.
  */
 import { existsSync } from 'node:fs';
 import { stringify } from 'yaml';
@@ -19,7 +19,10 @@ interface Settings {
 
 const settingsOf = (layout: Layout, name: string): Settings => readSettings(layout.settings(name)) as Settings;
 
-/** The times in the settings of the leader, which judges the other nodes by them; of the first node if another machine leads. */
+/**
+ * Returns the timing settings of the leader, which applies them to the other nodes. If the leader is on another
+ * machine, the first node's settings are used.
+ */
 export function timesOf(layout: Layout, { nodes }: Shape, leader: string | null): NodeTimes {
   const { name } = nodes.find((node) => node.name === leader) ?? (nodes[0] as ShapeNode);
   return parseTimes(settingsOf(layout, name).times);
@@ -28,7 +31,10 @@ export function timesOf(layout: Layout, { nodes }: Shape, leader: string | null)
 export const hasData = (layout: Layout, { name }: ShapeNode): boolean =>
   existsSync(`${layout.data(name)}/identity.json`);
 
-/** Does nothing for a node with data. Faults: CLI_EMPTY_NODE when no running node can admit it. */
+/**
+ * Configures a node without data to join through a running node; does nothing for a node with data. Faults:
+ * CLI_EMPTY_NODE if no running node can admit it.
+ */
 export async function prepareToJoin(layout: Layout, shape: Shape, node: ShapeNode): Promise<void> {
   const others = shape.nodes.filter((one) => one !== node);
   // Only a cluster that has run before can have lost data.

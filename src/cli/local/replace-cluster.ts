@@ -14,7 +14,7 @@ import { subnetsOfHost } from '#src/drivers/dataplane/routed.ts';
 import { clusterPortsFrom, placementOf } from './cluster-shape.ts';
 import { engineFor, requirePorts } from './start-checks.ts';
 
-/** Refuses what the first start of the new cluster would refuse, while the old one is still untouched. */
+/** Runs the checks of the new cluster's first start while the old cluster is still untouched. */
 export async function requireReplaceable(
   layout: Layout,
   flags: Flags,

@@ -7,7 +7,7 @@ import { line } from './start-lines.ts';
 import { FIRST_PORT_RANGE } from './up-flags.ts';
 import { clusterPortsFrom } from './cluster-shape.ts';
 
-/** Faults: CLI_NO_ENGINE. */
+/** Finds the container engine and checks that it suits the cluster's runtime. Faults: CLI_NO_ENGINE. */
 export async function engineFor(shape: Shape, isNew: boolean): Promise<EngineFinding> {
   const engine = await findEngine();
   if (shape.runtime === 'docker' && engine.version === undefined) {

@@ -2,7 +2,10 @@
 import { localIngressPorts } from '#src/network/ingress/local-ports.ts';
 import { addressOf, type Layout, readCluster } from './layout.ts';
 
-/** Sends all other output to the error output, also that of `up` in a container. Returns the function that prints the line. */
+/**
+ * Redirects all other output to stderr, including that of `up` in a container. Returns the function that prints the
+ * JSON line.
+ */
 export function reserveOutputForJson(layout: Layout): () => void {
   const write = process.stdout.write.bind(process.stdout);
   process.stdout.write = process.stderr.write.bind(process.stderr);

@@ -1,4 +1,4 @@
-/** The lines that `up` prints about a local cluster: their form, the Ingress ports, and what to try next. */
+/** The lines that `kontiki up` prints about a local cluster: their format, the Ingress ports, and what to try next. */
 import { resolve } from 'node:path';
 import { localIngressPorts } from '#src/network/ingress/local-ports.ts';
 import { KONTIKI, ownFile } from '../self.ts';

@@ -34,7 +34,7 @@ export interface RunningCluster {
 
 interface Started {
   status: ClusterStatus;
-  /** By node: why it does not run. The others form a cluster without it. */
+  /** The nodes that failed to start, each with the reason. The other nodes form a cluster without them. */
   missing: Map<string, string>;
 }
 
@@ -78,7 +78,7 @@ export async function upOnMachine(layout: Layout, flags: Flags, defaults: LocalD
   try {
     outcome = await unlessInterrupted(signal, () => startAll(layout, shape, { isNew, common, signal }));
   } catch (error) {
-    // Nodes that ran before, and existing containers, continue.
+    // Stop only what this command started: nodes that were already running and existing containers keep running.
     await stopAll(layout, { keep: !isNew, except: before, isQuiet: true });
     // A failed first start removes its directory, which would otherwise make the next start fail.
     if (isNew && !isWritten(layout.kubeconfig))
@@ -93,7 +93,7 @@ export async function upOnMachine(layout: Layout, flags: Flags, defaults: LocalD
     performance.now() - started,
   );
   await printLimits(layout, shape);
-  // In a container, the command outside prints these.
+  // When the nodes run in a container, the outer command prints the ports and next steps instead.
   if (nodeContainerName() === undefined) {
     printIngressPorts(shape, taken);
     printNextSteps(layout, shape.nodes.length - outcome.missing.size);
@@ -115,7 +115,7 @@ async function startAll(
   const known = shape.nodes.filter((node) => hasData(layout, node)).map(({ name }) => name);
   for (const node of idle.toSorted((a, b) => Number(known.includes(b.name)) - Number(known.includes(a.name)))) {
     await prepareToJoin(layout, shape, node);
-    // An interrupted start ends the nodes that it has started.
+    // Abort here if interrupted; an interrupted start stops the nodes that it has started.
     signal.throwIfAborted();
     await spawnServer(layout, node.name);
   }
@@ -169,7 +169,7 @@ async function printSummary(
   );
 }
 
-/** What a user should know about the place of the nodes. */
+/** Prints the limitations that follow from where the nodes run. */
 async function printLimits(layout: Layout, shape: Shape): Promise<void> {
   if (nodeContainerName() !== undefined) {
     const { missingHere } = await import('#src/volumes/process/device.ts');

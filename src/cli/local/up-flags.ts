@@ -32,14 +32,14 @@ export const LOCAL_DEFAULTS_FILE = fileURLToPath(new URL('../../../cluster-confi
 export const NODE_COUNT_RANGE = { min: 1, max: 9 };
 export const FIRST_PORT_RANGE = { min: 1, max: 65_535 - PEER_PORT_OFFSET - NODE_COUNT_RANGE.max };
 
-/** A file of users, read like flags. Faults: CONFIG_INVALID. */
+/** Reads a user's YAML file of defaults for the flags, which must be a mapping. Faults: CONFIG_INVALID. */
 function mappingIn(path: string): Record<string, unknown> {
   const read = readSettings(path, 'the file') ?? {};
   if (isRecord(read)) return read;
   throw new Fault('CONFIG_INVALID', `${path}: it must be a mapping, as cluster-config/local.yaml is`, 'never');
 }
 
-/** What `path` leaves out is as in cluster-config/local.yaml. Faults: CONFIG_INVALID. */
+/** Reads the defaults in `path`; settings that it omits come from cluster-config/local.yaml. Faults: CONFIG_INVALID. */
 export function readLocalDefaults(path: string): LocalDefaults {
   const local = mappingIn(LOCAL_DEFAULTS_FILE);
   const own = mappingIn(path);

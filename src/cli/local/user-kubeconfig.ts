@@ -21,17 +21,17 @@ export type LongRequest = Pick<HttpOpenOptions, 'method' | 'body' | 'timeoutMs'>
 export interface UserApi {
   /** The namespace of the current context. */
   namespace: string | undefined;
-  /** https://HOST:PORT */
+  /** The server URL, as https://HOST:PORT. */
   server: string;
-  /** Its user shows a token, and no certificate. */
+  /** True if the user authenticates with a token rather than a certificate. */
   hasToken: boolean;
-  /** Faults: HTTP_*, CLI_REFUSED. */
+  /** Sends a GET request and returns the parsed body. Faults: HTTP_*, CLI_REFUSED. */
   get(path: string, headers?: Record<string, string>): Promise<unknown>;
-  /** An answer that is read in parts. Faults: as above. */
+  /** Opens a streaming response. Faults: HTTP_*, CLI_REFUSED. */
   open(path: string): Promise<HttpAnswer>;
-  /** Any status is an answer. Faults: HTTP_*. */
+  /** Sends a request and returns the response, whatever its status. Faults: HTTP_*. */
   send(request: LongRequest): Promise<HttpAnswer>;
-  /** Without a body where none is given. Faults: HTTP_*, CLI_REFUSED. */
+  /** Sends a POST request, with a body only if one is given. Faults: HTTP_*, CLI_REFUSED. */
   post(path: string, body?: object, headers?: Record<string, string | string[]>): Promise<unknown>;
 }
 
@@ -45,8 +45,8 @@ export interface Credentials {
 }
 
 /**
- * The kubeconfigs that a command reads, by the rules of kubectl: that of `--kubeconfig`, or those of KUBECONFIG, or `~/.kube/config`.
- * Undefined: the command asks the cluster of `--data`, or the local one.
+ * Returns the kubeconfig files that a command reads, following kubectl's rules: `--kubeconfig`, else KUBECONFIG, else
+ * `~/.kube/config`. Undefined means that the command uses the cluster in `--data` or the local cluster.
  */
 export function kubeconfigsOf({ values }: Pick<Flags, 'values'>): string[] | undefined {
   const { kubeconfig, data } = values;
@@ -58,7 +58,10 @@ export function kubeconfigsOf({ values }: Pick<Flags, 'values'>): string[] | und
   return !existsSync(layoutOf(DATA_FLAG.default).directory) && existsSync(usual) ? [usual] : undefined;
 }
 
-/** Who asks, and where: no user is the administrator of a cluster on this machine, who may ask each of its nodes. */
+/**
+ * Returns the user and namespace for a command's requests. An undefined `user` means the administrator of a cluster on
+ * this machine, who can contact each of its nodes.
+ */
 export function askerOf(flags: Flags): { user: UserApi | undefined; namespace: string } {
   const paths = kubeconfigsOf(flags);
   const user = paths && openKubeconfig(...paths);
@@ -69,10 +72,13 @@ export function askerOf(flags: Flags): { user: UserApi | undefined; namespace: s
   };
 }
 
-/** The cluster and the user of the current context, with the content of the files that they name. Faults: CLI_NO_KUBECONFIG. */
+/**
+ * Returns the server and credentials of the current context, including the contents of the files that they refer to.
+ * Faults: CLI_NO_KUBECONFIG.
+ */
 export function credentialsIn(...paths: string[]): Credentials {
   const { cluster, user, namespace } = readContext(paths);
-  /** A value in the kubeconfig, or in another file that it names. */
+  /** Reads a PEM value, which is either inline in the kubeconfig or in a file that it refers to. */
   const pemOf = ({ fields, folder }: Found, name: string): string | undefined => {
     const inline = fields[`${name}-data`];
     if (inline !== undefined) return Buffer.from(inline, 'base64').toString('utf8');
@@ -101,7 +107,7 @@ export function openKubeconfig(...paths: string[]): UserApi {
     url: server + target,
     headers: { accept: 'application/json', ...(token === undefined ? {} : { authorization: `Bearer ${token}` }) },
     ...known,
-    // Without an authority in the file the system's authorities are trusted, as kubectl does.
+    // If the kubeconfig has no CA, trust the system's CAs, as kubectl does.
     ...(credentials.authorityPem === undefined ? { systemAuthorities: true } : {}),
     timeoutMs: TIMEOUT_MS,
   });
@@ -133,13 +139,16 @@ export function openKubeconfig(...paths: string[]): UserApi {
   };
 }
 
-/** An entry of a kubeconfig, and the folder from which its files are named. */
+/** An entry of a kubeconfig, and the directory that its file paths are relative to. */
 interface Found {
   fields: Fields;
   folder: string;
 }
 
-/** Of several files the first that has an entry counts; those of a list may be missing. */
+/**
+ * Reads the current context from kubeconfig files. The first file that has an entry wins, and files in a list of
+ * several may be missing.
+ */
 function readContext(paths: readonly string[]): { cluster: Found; user: Found; namespace: string | undefined } {
   const there = paths.length > 1 ? paths.filter((path) => existsSync(path)) : paths;
   const files = there.map((path) => {

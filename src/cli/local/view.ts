@@ -1,6 +1,6 @@
 /**
- * Collects what commands know about a cluster: the reports of the nodes that answer, and the leader's view of all members. One
- * node that answers is enough for that.
+ * Collects a command's overview of a cluster: the status of each responding node, and the leader's view of all members.
+ * One responding node is enough.
  */
 import type { ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import type { NodeStatus } from '#src/node/node.ts';
@@ -9,20 +9,23 @@ import { askAll, askNode, readCredentials } from './admin.ts';
 import type { Layout, Shape } from './layout.ts';
 
 export interface View {
-  /** The report of each node that answers, by name. */
+  /** The status of each node that responded, keyed by node name. */
   answers: Map<string, NodeStatus>;
-  /** By name in the shape: why a running node does not answer. */
+  /** The reason why each running node did not respond, keyed by its name in the topology. */
   troubles: Map<string, string>;
   odd: ReadonlyMap<string, string>;
   /** The leader's own status, if there is a leader. */
   leader: NodeStatus | undefined;
-  /** The node whose view is shown: the leader, or without one the best informed node; undefined when no node answers. */
+  /**
+   * The status of the node whose view is shown: the leader, or else the best-informed node. Undefined if no node
+   * responds.
+   */
   voice: NodeStatus | undefined;
-  /** Members that answered no node, with the reason. */
+  /** The members that no node could reach, each with the reason. */
   silent: Record<string, string>;
   /** The nodes that run an older release. */
   older: readonly string[];
-  /** The losses that the cluster survives now; null without a leader. */
+  /** A description of the failures that the cluster can currently tolerate; null if there is no leader. */
   survival: string | null;
 }
 
@@ -35,7 +38,7 @@ export async function viewOf(layout: Layout, shape: Shape): Promise<View> {
   for (const [name] of [...asked.answers].toSorted(([, a], [, b]) => byKnowledge(a, b))) {
     const node = shape.nodes.find((one) => one.name === name);
     const said = node && (await askNode(credentials, node, { method: 'GET', path: '/cluster/v1/overview' }));
-    // An older program has no such route.
+    // Older releases do not have this endpoint.
     if (said === undefined) continue;
     overview = said as Overview;
     break;

@@ -1,7 +1,7 @@
 /**
- * `kontiki join … --anew`: this machine's node rejoins a cluster, after its removal or after the cluster was restored
- * elsewhere. Its volumes and containers stay. Its old membership data is moved aside, not deleted: it may be the last copy of
- * something.
+ * `kontiki join … --anew`: rejoins this machine's node to a cluster, after it was removed or after the cluster was
+ * restored elsewhere. Its volumes and containers are kept. Its old membership data is moved aside rather than deleted,
+ * because it may be the last copy of some data.
  */
 import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -17,7 +17,10 @@ import { editSettings, forgetToken } from './settings-file.ts';
 import { startNode } from './start.ts';
 import { findSupervisor, settingsFileOf, whileStopped } from './supervisor.ts';
 
-/** What a data directory has of its membership. The identity goes last: until then a command can be repeated. */
+/**
+ * The entries of a data directory that belong to the node's cluster membership. The identity file is moved last, so
+ * that an interrupted command can be repeated.
+ */
 export const OF_MEMBERSHIP = [
   ...['consensus', 'cleaned', 'federation', 'telemetry'],
   ...['lists', AGENT_STATUS, MAY_FOUND],
@@ -26,7 +29,7 @@ export const OF_MEMBERSHIP = [
 
 export type Joining = { server: string; token: string };
 
-/** Faults: CLI_NO_NODE. */
+/** Reads the node's identity file from a data directory. Faults: CLI_NO_NODE. */
 export function identityIn({ directory, shapeFile }: Layout): Identity {
   const file = join(directory, IDENTITY);
   if (isThere(file)) return JSON.parse(readFileSync(file, 'utf8')) as Identity;
@@ -35,8 +38,9 @@ export function identityIn({ directory, shapeFile }: Layout): Identity {
 }
 
 /**
- * Makes the next start of a stopped node a join. Call it before the membership is removed: from then on the directory never founds
- * a cluster. Returns the function that undoes it. Faults: CONFIG_INVALID, CLI_CANNOT_WRITE.
+ * Configures a stopped node to join a cluster at its next start. Call it before removing the membership data, so that
+ * the directory can never bootstrap a new cluster. Returns a function that undoes the change. Faults: CONFIG_INVALID,
+ * CLI_CANNOT_WRITE.
  */
 export async function prepareJoin(
   { directory, file }: { directory: string; file: string },
@@ -55,7 +59,7 @@ export async function prepareJoin(
   };
 }
 
-/** Returns the folder with what was put aside. */
+/** Moves the membership files into a new subdirectory, and returns its path. */
 export function putAside(directory: string, now = new Date()): string {
   const aside = join(directory, `before-join-${now.toISOString().slice(0, 19).replaceAll(':', '')}`);
   mkdirSync(aside, { mode: 0o700 });

@@ -1,4 +1,7 @@
-/** The data directory of a command without `--data`: a cluster in the current folder, or else this machine's node. */
+/**
+ * The default data directory of a command without `--data`: a cluster in the current directory, or else this machine's
+ * node.
+ */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { hasNode, installedUnits, isSystemdOff } from './installed-units.ts';
@@ -14,7 +17,10 @@ export function defaultData(): string {
   return holdsAny(LOCAL_DATA, ['cluster.json', 'container.json']) ? LOCAL_DATA : (nodeData() ?? LOCAL_DATA);
 }
 
-/** For commands that make no sense for a local cluster. Undefined if this machine has no node. */
+/**
+ * Returns the data directory of this machine's node, or undefined if there is none. It is the default for commands that
+ * do not apply to a local cluster.
+ */
 export function nodeData(): string | undefined {
   if (holdsNode(LOCAL_DATA)) return LOCAL_DATA;
   if (isSystemdOff()) return undefined;

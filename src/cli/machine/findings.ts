@@ -1,11 +1,11 @@
-/** Findings as users read them: what was measured, what it means, what changes it. */
+/** Formats diagnostic findings for users: what was measured, what it means, and how to fix it. */
 import type { Finding } from '#src/cluster/findings.ts';
 import { listOf } from '#src/cluster/voters.ts';
 import { asTyped } from '../self.ts';
 
 const MARKS = { ok: '✔', warning: '!', error: '✘', unknown: '?' };
 
-/** `width` is that of the names, so that the lines of several nodes are one table. */
+/** Formats one finding. `width` is the width of the name column, so that the lines of several nodes align. */
 export function findingLines({ check, level, measured, effect, remedy }: Finding, width: number): string[] {
   const indent = ' '.repeat(width + 5);
   return [
@@ -17,7 +17,10 @@ export function findingLines({ check, level, measured, effect, remedy }: Finding
 
 export const hasErrors = (findings: readonly Finding[]): boolean => findings.some(({ level }) => level === 'error');
 
-/** By the names of machines. What several have alike comes once, behind what each has alone; of good news each has its own. */
+/**
+ * Groups findings by machine name. A finding that several machines share is listed once, after each machine's own
+ * findings; passed checks stay with each machine.
+ */
 export function gathered(nodes: Readonly<Record<string, readonly Finding[]>>): Map<string, Finding[]> {
   const names = Object.keys(nodes).toSorted();
   const holders = new Map<string, string[]>();

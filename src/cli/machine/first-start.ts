@@ -1,4 +1,4 @@
-/** The first start of this machine's node: `kontiki up --host` founds a cluster, and `kontiki join` joins one. */
+/** The first start of this machine's node: `kontiki up --host` bootstraps a cluster, and `kontiki join` joins one. */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { Fault } from '#src/base/fault.ts';
@@ -17,7 +17,10 @@ import { findSupervisor, settingsFileOf, whileStopped } from './supervisor.ts';
 const TOKEN_SECONDS = 3600;
 const TIMEOUT_MS = 15_000;
 
-/** A start that fails before the node is a member leaves neither settings nor a unit. Faults: CLI_NODE_THERE, CLI_PREFLIGHT. */
+/**
+ * Sets up and starts a new node. If the start fails before the node is a member, neither settings nor a systemd unit
+ * remain. Faults: CLI_NODE_THERE, CLI_PREFLIGHT.
+ */
 export async function startNewNode(directory: string, settings: Settings, wish: Wish): Promise<number> {
   await requireEmpty(directory);
   const line = createStartLines();
@@ -25,7 +28,7 @@ export async function startNewNode(directory: string, settings: Settings, wish: 
   const { supervisor } = choice;
   const file = settingsFileOf(supervisor);
   await makeClusterDirectory(directory);
-  // A node without data may be trying again and again, and hold the ports.
+  // Stop any existing node first: one without data may be in a restart loop and holding the ports.
   await (await findSupervisor(directory))?.stop();
   await checkMachine(directory, { first: settings }, line);
 
@@ -61,7 +64,7 @@ export async function startNewNode(directory: string, settings: Settings, wish: 
   return 0;
 }
 
-/** Faults: CLI_NODE_THERE. */
+/** Checks that the directory holds no cluster or node yet. Faults: CLI_NODE_THERE. */
 async function requireEmpty(directory: string): Promise<void> {
   const there = (what: string): Fault => new Fault('CLI_NODE_THERE', `${directory} has ${what}`, 'never');
   if (isThere(layoutOf(directory).shapeFile)) throw there('a local cluster; name another directory with --data');

@@ -1,4 +1,7 @@
-/** Gives a node to systemd: the program at a lasting place, the unit, and the variables that the node would have inherited. */
+/**
+ * Installs a node as a systemd service: the program at a permanent path, the unit, and the environment variables that
+ * the node would otherwise have inherited.
+ */
 import { chmodSync, copyFileSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import { isLoopbackAddress } from '#src/cluster/reach.ts';
@@ -26,38 +29,44 @@ import {
 export const INSTALLED_COMMAND = '/usr/local/bin/kontiki';
 const UNIT_FILE = join(ADMIN_UNITS, UNIT_NAME);
 const DATA_DROP_IN = join(ADMIN_UNITS, `${UNIT_NAME}.d/data.conf`);
-/** An executable anywhere else, such as in a home folder or /tmp, is copied to INSTALLED_COMMAND. */
+/**
+ * Matches permanent program locations. An executable anywhere else, such as in a home directory or /tmp, is copied to
+ * INSTALLED_COMMAND.
+ */
 const LASTING_PLACE = /^\/(usr|opt|bin|sbin)\//;
-/** The link that the manual suggests for a checkout, so that an upgrade only has to change it. */
+/** The symbolic link to a checkout that the manual suggests, so that an upgrade only has to change the link. */
 const CHECKOUT_LINK = '/opt/kontiki';
-/** What a node reads from its environment. A background process inherits it, and a unit would not. */
+/**
+ * Matches the environment variables that a node reads. A background process inherits them, but a systemd unit does not.
+ */
 const INHERITED =
   /^((https?|no)_proxy|(HTTPS?|NO)_PROXY|DOCKER_(HOST|CONTEXT|CONFIG|CERT_PATH|TLS_VERIFY)|CONTAINER_RUNTIME_ENDPOINT|KONTIKI_(KEY_FILE|PROGRAM)|NODE_EXTRA_CA_CERTS|SSL_CERT_(FILE|DIR))$/;
 
 export interface Wish {
   /** The address at which other machines reach the node. */
   host: string;
-  /** The flag `--background`. */
+  /** Whether `--background` was given. */
   isBackground: boolean;
 }
 
 /** The supervisor that a node will have. Nothing is changed until `install`. */
 export interface Choice {
   supervisor: Supervisor;
-  /** Why the node gets no unit. */
+  /** The reason why the node gets no systemd unit. */
   why?: string;
   /** Makes the node start at boot. Returns the function that undoes it. */
   install(): Promise<() => Promise<void>>;
 }
 
-/** Why no node can be installed by this command; undefined if one can. */
+/** Returns the reason why this command cannot install a systemd unit, or undefined if it can. */
 export function whyNoUnit({ host, isBackground }: Wish): string | undefined {
   if (isBackground) return '--background was given';
   if (isSystemdOff()) return 'KONTIKI_SYSTEMD is off';
   if (!hasSystemd()) return 'systemd does not run this machine';
   if (process.getuid?.() !== 0) return 'only root can install a unit';
   if (isLoopbackAddress(`${host}:1`)) return 'its address is a loopback address';
-  // The unit would run the node in another network, or with other files, than this command sees.
+  // If this command is in another network namespace or root directory than init, the unit's node would see a different
+  // network or different files.
   return sharesWithInit('ns/net') && sharesWithInit('root') ? undefined : 'this command runs in a namespace of its own';
 }
 
@@ -67,15 +76,16 @@ function sharesWithInit(entry: string): boolean {
     const init = statSync(`/proc/1/${entry}`);
     return own.dev === init.dev && own.ino === init.ino;
   } catch {
-    return false; // Root of a user namespace may not look at process 1.
+    return false; // Root in a user namespace may not inspect process 1.
   }
 }
 
-/** A unit that the node already has stays its supervisor. */
+/** Chooses between a systemd unit and a background process for a node. A node that already has a unit keeps it. */
 export async function chooseSupervisor(directory: string, wish: Wish): Promise<Choice> {
   const present = await findSupervisor(directory);
   const why = whyNoUnit(wish) ?? (await whyTaken(directory));
-  // Only `kontiki upgrade` may give a member another program, whichever file the user has typed.
+  // Keep a member's working unit as it is. Only `kontiki upgrade` may change its program, whichever executable the user
+  // invoked.
   const isWorking =
     hasIdentity(directory) && unitsOfDirectory(directory).some(({ program }) => existsSync(program[0] ?? ''));
   if (
@@ -91,10 +101,10 @@ export async function chooseSupervisor(directory: string, wish: Wish): Promise<C
 
 const nothingToUndo = (): Promise<void> => Promise.resolve();
 
-/** False if somebody else has written or masked it. */
+/** Whether Kontiki may overwrite the unit file. False if someone else wrote or masked it. */
 const isOwnUnit = (): boolean => !existsSync(UNIT_FILE) || readFileSync(UNIT_FILE, 'utf8').startsWith(UNIT_HEADER);
 
-/** A machine has one installed node. */
+/** Returns why no unit can be installed if another node already has one; a machine has only one installed node. */
 async function whyTaken(directory: string): Promise<string | undefined> {
   for (const { name, data } of installedUnits()) {
     if (isSamePath(data, directory)) continue;
@@ -130,7 +140,7 @@ async function installUnit(supervisor: Supervisor): Promise<() => Promise<void>>
 
 const textOf = (path: string): string | undefined => (existsSync(path) ? readFileSync(path, 'utf8') : undefined);
 
-/** Removes the files without a text. */
+/** Writes the files and reloads systemd. A file whose text is undefined is removed. */
 async function putFiles(files: ReadonlyMap<string, string | undefined>): Promise<void> {
   for (const [path, text] of files) {
     if (text === undefined) {
@@ -139,13 +149,13 @@ async function putFiles(files: ReadonlyMap<string, string | undefined>): Promise
     }
     mkdirSync(dirname(path), { recursive: true });
     await writeClusterFile(path, text);
-    // Commands of other users read the unit, too.
+    // Make the unit world-readable, because commands run by other users read it too.
     if (path !== INSTALLED_ENVIRONMENT) chmodSync(path, 0o644);
   }
   await reloadUnits();
 }
 
-/** The text of an `EnvironmentFile`, with the variables of this command. Its other lines stay. */
+/** Updates the text of an `EnvironmentFile` with this command's environment variables, keeping its other lines. */
 export function withVariables(text: string, environment: NodeJS.ProcessEnv): string {
   const given = Object.entries(environment).filter(([name, value]) => INHERITED.test(name) && value);
   const kept = text.split('\n').filter((line) => line !== '' && !given.some(([name]) => line.startsWith(`${name}=`)));
@@ -153,7 +163,9 @@ export function withVariables(text: string, environment: NodeJS.ProcessEnv): str
   return [...kept, ...added].map((line) => `${line}\n`).join('');
 }
 
-/** How the unit starts this program. */
+/**
+ * Returns the command with which the unit starts this program, copying the executable to a permanent path if needed.
+ */
 function placeProgram(): Omit<UnitOptions, 'data'> {
   const file = process.env['KONTIKI_FILE'];
   if (file === undefined) return programOfCheckout();
@@ -168,11 +180,14 @@ function placeProgram(): Omit<UnitOptions, 'data'> {
   return { program: [INSTALLED_COMMAND] };
 }
 
-/** Node is called directly, since systemd cannot track a child of `kontiki.js`. */
+/**
+ * Returns the unit's command for a checkout. Node.js is called directly, because systemd cannot track a child of
+ * `kontiki.js`.
+ */
 function programOfCheckout(): Omit<UnitOptions, 'data'> {
   const root = [CHECKOUT_LINK, process.env['PWD'] ?? ROOT].find((path) => isSamePath(path, ROOT)) ?? ROOT;
   const throughLink = (path: string): string => (path.startsWith(ROOT) ? join(root, relative(ROOT, path)) : path);
-  // On a machine without libatomic, this is how Node finds the checkout's own.
+  // On a machine without libatomic, Node.js finds the checkout's copy through LD_LIBRARY_PATH.
   const libraries = process.env['LD_LIBRARY_PATH'];
   return {
     program: [throughLink(process.execPath), ...NODE_FLAGS, throughLink(MAIN)],

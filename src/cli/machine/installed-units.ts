@@ -1,6 +1,6 @@
 /**
- * Finds the nodes that systemd runs on this machine, from the unit files: a stopped node has no process to ask. Every command
- * without `--data` may come here, so this only reads files.
+ * Finds the nodes that systemd runs on this machine by reading the unit files, since a stopped node has no process to
+ * query. Every command without `--data` may run this code, so it only reads files.
  */
 import { existsSync, readdirSync, readFileSync, realpathSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -9,21 +9,24 @@ import { UNIT_NAME } from './unit.ts';
 
 /** The folder for the administrator's units. */
 export const ADMIN_UNITS = '/etc/systemd/system';
-/** In the order of their precedence. */
+/** The systemd unit directories, in order of precedence. */
 const UNIT_FOLDERS = [ADMIN_UNITS, '/run/systemd/system', '/usr/lib/systemd/system', '/lib/systemd/system'];
 
 export interface InstalledUnit {
   name: string;
   /** The unit file, then its drop-ins. */
   files: string[];
-  /** The words of `ExecStart` that start Kontiki. */
+  /** The leading words of `ExecStart` that start the Kontiki program. */
   program: string[];
   data: string;
-  /** Undefined: the unit gives the settings as flags. */
+  /** The path of the settings file, or undefined if the unit passes the settings as flags. */
   settings: string | undefined;
 }
 
-/** `KONTIKI_SYSTEMD=off` keeps commands away from the machine's node: they neither look for one nor install one. Tests set it. */
+/**
+ * Whether `KONTIKI_SYSTEMD=off` is set, in which case commands neither look for nor install a systemd node. Tests set
+ * it.
+ */
 export const isSystemdOff = (): boolean => process.env['KONTIKI_SYSTEMD'] === 'off';
 
 /** The units that start a node, `kontiki.service` first. */
@@ -35,7 +38,10 @@ export function installedUnits(): InstalledUnit[] {
 export const unitsOfDirectory = (directory: string): InstalledUnit[] =>
   installedUnits().filter((unit) => isSamePath(unit.data, directory) && hasNode(unit));
 
-/** Units with other names are looked for only in the first folder. */
+/**
+ * Finds the units that start a node in these directories. Units with other names than `kontiki.service` are searched
+ * for only in the first one.
+ */
 export function unitsIn(folders: readonly string[]): InstalledUnit[] {
   const others = namesIn(folders[0] ?? '').filter((name) => name.endsWith('.service'));
   return [...new Set([UNIT_NAME, ...others])].flatMap((name) => {
@@ -52,10 +58,13 @@ export function unitsIn(folders: readonly string[]): InstalledUnit[] {
   });
 }
 
-/** False for the package's unit before the first `up` or `join`: its settings file has only comments. */
+/**
+ * Whether a unit has a configured node. False for the Debian package's unit before the first `up` or `join`, when its
+ * settings file has only comments.
+ */
 export function hasNode({ settings }: InstalledUnit): boolean {
   if (settings === undefined) return true;
-  // Other users cannot read the settings of a node.
+  // An unreadable file counts as configured, because other users cannot read a node's settings.
   return existsSync(settings) && /^\s*[^#\s]/m.test(textOf(settings) ?? 'unreadable');
 }
 
@@ -67,7 +76,10 @@ export function flagIn(words: readonly string[], flag: string): string | undefin
   return at === -1 ? words.find((word) => word.startsWith(`${flag}=`))?.slice(flag.length + 1) : words[at + 1];
 }
 
-/** Undefined if the unit starts something else, or takes its paths from variables. */
+/**
+ * Parses the node's program and paths from a unit's text. Returns undefined if the unit starts something else or takes
+ * its paths from variables.
+ */
 function nodeIn(name: string, unit: string): Omit<InstalledUnit, 'name' | 'files'> | undefined {
   const lines = unit
     .replaceAll(/^\s*[#;].*\n/gm, '')
@@ -79,7 +91,7 @@ function nodeIn(name: string, unit: string): Omit<InstalledUnit, 'name' | 'files
   const at = words.findIndex((word) => word === 'server' || word === 'agent');
   const program = words.slice(0, Math.max(at, 0));
   const folder = last('WorkingDirectory').trim().replace(/^-/, '') || '/';
-  // A checkout may lie in any folder, so the unit's name counts too.
+  // A checkout may be in any directory, so the unit's name is checked too.
   if (![name, ...program, folder].some((word) => word.includes('kontiki'))) return undefined;
   const data = flagIn(words, '--data');
   const settings = flagIn(words, '--config');
@@ -106,7 +118,7 @@ function namesIn(folder: string): string[] {
   try {
     return readdirSync(folder);
   } catch {
-    return []; // It does not exist.
+    return []; // The directory does not exist.
   }
 }
 
@@ -114,7 +126,7 @@ function textOf(path: string): string | undefined {
   try {
     return readFileSync(path, 'utf8');
   } catch {
-    return undefined; // It belongs to another user, or is a dangling link.
+    return undefined; // The file belongs to another user, or is a dangling link.
   }
 }
 
@@ -122,6 +134,6 @@ function realPathOf(path: string): string {
   try {
     return realpathSync(path);
   } catch {
-    return resolve(path); // It does not exist yet.
+    return resolve(path); // The path does not exist yet.
   }
 }

@@ -1,7 +1,8 @@
 /**
- * This machine as one node of a cluster of several machines: `kontiki up --host` starts one, and `kontiki join` joins one. systemd
- * runs the node where it can, with its settings in /etc/kontiki. Otherwise it is a background process, and its data directory also
- * holds its settings and its log. Either way a later start needs no flags.
+ * This machine as one node of a multi-machine cluster: `kontiki up --host` starts such a cluster, and `kontiki join`
+ * joins one. Where possible, systemd runs the node, with its settings in /etc/kontiki. Otherwise the node is a
+ * background process, and its data directory also holds its settings and its log. Either way, a later start needs no
+ * flags.
  * Read next: supervisor.ts, first-start.ts, start.ts, default-data.ts (how commands find the node).
  */
 import { join } from 'node:path';
@@ -16,7 +17,7 @@ import type { Settings } from './preflight.ts';
 export const STOP_GRACE_MS = 20_000;
 export const IDENTITY = 'identity.json';
 
-/** The files of a background node whose data directory is the given one. */
+/** Returns the file layout of a node that runs as a background process in this data directory. */
 export function layoutOfMachine(directory: string): Layout {
   const layout = layoutOf(directory);
   const within = (name: string) => () => join(layout.directory, name);
@@ -28,10 +29,10 @@ export function layoutOfMachine(directory: string): Layout {
   return { ...layout, settings, log, pid, data: () => layout.directory };
 }
 
-/** Whether a background node was started there before. */
+/** Whether a node has been started as a background process in this directory. */
 export const isMachine = (directory: string): boolean => isThere(layoutOfMachine(directory).settings(''));
 
-/** Whether the directory is that of a background node or of a unit, running or not. */
+/** Whether the directory belongs to a background node or to a systemd unit, running or not. */
 export const hasSupervisor = (directory: string): boolean =>
   unitsOfDirectory(directory).length > 0 || isMachine(directory);
 
@@ -53,7 +54,7 @@ export function settingsFor(options: {
   runtime: NodeConfig['runtime'];
   join?: { server: string; token: string };
   isAgent?: boolean;
-  /** '' : the servers' own. */
+  /** The address that clients use; '' means the servers' own addresses. */
   clientAddress?: string;
 }): Settings {
   const { name, host, port, peerPort, runtime, join: joining, isAgent = false, clientAddress = '' } = options;

@@ -1,4 +1,7 @@
-/** `kontiki up --host` for a node that exists: its settings follow a new address, and it gets a unit where it can have one. */
+/**
+ * `kontiki up --host` for an existing node: updates its settings for a new address, and installs a systemd unit where
+ * possible.
+ */
 import { rmSync } from 'node:fs';
 import type { Document } from 'yaml';
 import { troubleAt } from '#src/host/own-addresses.ts';
@@ -10,13 +13,16 @@ import { editSettings, settingsIn, writeSettings } from './settings-file.ts';
 import { startNode } from './start.ts';
 import { settingsFileOf, type Supervisor, whileStopped } from './supervisor.ts';
 
-/** `peers`: the links of the other nodes, where all have moved. Faults: UsageError, those of `startNode`. */
+/**
+ * Starts an existing node at the given address. `peers` gives the other nodes' new addresses if all of them have moved.
+ * Faults: UsageError, and those of `startNode`.
+ */
 export async function startAt(present: Supervisor, wish: Wish, peers: Record<string, string> = {}): Promise<void> {
   const { host } = wish;
   const presentFile = settingsFileOf(present);
   const { api, peer } = settingsIn(presentFile);
   const isMoved = (api?.host === ALL_ADDRESSES ? peer?.advertise?.replace(/:\d+$/, '') : api?.host) !== host;
-  // Before a running node is stopped for a typing mistake.
+  // Validate the address first, so that a typo does not stop a running node.
   if (isMoved && api?.host !== ALL_ADDRESSES && (await troubleAt(host, 0)) !== undefined)
     throw new UsageError(`--host is ${host}, which this machine does not have; give one that 'ip address' shows`);
   const hasPeers = Object.keys(peers).length > 0;
@@ -34,11 +40,11 @@ export async function startAt(present: Supervisor, wish: Wish, peers: Record<str
   await choice.install();
   if (file !== presentFile) rmSync(presentFile);
   await startNode(supervisor, choice.why);
-  // The cluster knows the addresses by now, and will know those that come after them.
+  // Remove the `peers` setting again: the cluster has stored the addresses by now, and tracks later changes itself.
   if (hasPeers) await editSettings(file, (settings) => settings.delete('peers'));
 }
 
-/** The ports stay, and so does a listener on all addresses. */
+/** Changes the node's address in its settings. The ports are kept, and so is a listener on all addresses. */
 export function moveTo(settings: Document, host: string): void {
   for (const part of ['api', 'peer'])
     if (settings.getIn([part, 'host']) !== ALL_ADDRESSES) settings.setIn([part, 'host'], host);

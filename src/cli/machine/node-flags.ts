@@ -32,14 +32,20 @@ export const wishOf = (flags: Flags, host: string): Wish => ({
   isBackground: flags.values['background'] === true,
 });
 
-/** The directory of `--data`, of the node that this machine has, or the usual one for a new node. */
+/**
+ * Returns the data directory to use: `--data`, else that of this machine's existing node, else the default for a new
+ * node.
+ */
 export function directoryFor({ values }: Flags, wish: Wish): string {
   const given = values['data'];
   if (typeof given === 'string') return resolve(given);
   return resolve(nodeData() ?? (whyNoUnit(wish) === undefined ? INSTALLED_DATA : LOCAL_DATA));
 }
 
-/** What a flag does not give is as in `earlier`: the settings of this machine's node before it lost its data. */
+/**
+ * Reads the port and runtime flags. Omitted flags default to `earlier`, the settings that this machine's node had
+ * before it lost its data.
+ */
 export function portsAndRuntime(
   flags: Flags,
   earlier: Partial<Settings> = {},
@@ -51,7 +57,7 @@ export function portsAndRuntime(
   return { ...portFlags({ ...flags, values }), runtime: choiceFlag({ ...flags, values }, 'runtime', 'auto', RUNTIMES) };
 }
 
-/** Faults: UsageError. */
+/** Returns the node's name from --name, the earlier settings, or the host name. Faults: UsageError. */
 export function nameFlag(flags: Flags, earlier: Partial<Settings>): string {
   const name = textFlag(flags, 'name', earlier.name ?? ownName());
   if (name === '') throw new UsageError("this machine's host name is not a valid node name; give one with --name");

@@ -1,4 +1,7 @@
-/** Examines this machine before its node starts. Only what cannot work is refused; the rest gives warnings. */
+/**
+ * Examines this machine before its node starts. Only conditions that cannot work stop the start; the rest produce
+ * warnings.
+ */
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { Fault, isFault } from '#src/base/fault.ts';
@@ -32,13 +35,16 @@ export interface Settings {
   join?: { server: string; token: string };
 }
 
-/** Of a machine without a node, or with one that does not run. */
+/** Examines a machine that has no running node. */
 export async function examineHere(data: string, runtime: NodeConfig['runtime'] = 'auto'): Promise<Finding[]> {
   const config = { runtime, tunnel: 'auto', electionMs: KUBERNETES_TIMES.electionMinMs };
   return await examineMachine({ data, config, limited: await whyNotRouted() });
 }
 
-/** Prints warnings. `file` has the settings of a node that was there before, `settings` are those of a first start. Faults: CLI_PREFLIGHT; those of a join that would be refused. */
+/**
+ * Runs the preflight checks and prints warnings. `file` is the settings file of an existing node; `settings` are those
+ * of a first start. Faults: CLI_PREFLIGHT, and the faults of a join that would be rejected.
+ */
 export async function preflightMachine(data: string, file: string | undefined, settings?: Settings): Promise<void> {
   const findings = [
     ...(await examineHere(data, settings?.runtime)),
@@ -52,9 +58,9 @@ export async function preflightMachine(data: string, file: string | undefined, s
   throw new Fault('CLI_PREFLIGHT', `this machine cannot run a node yet:\n  ${lines.join('\n  ')}`, 'later');
 }
 
-/** A machine that has another address than at the last start of its node. */
+/** Reports a finding if the machine no longer has the address that its node used at the last start. */
 export async function movedFindings(data: string, file: string | undefined): Promise<Finding[]> {
-  // The flags of a hand-written unit are not known here.
+  // A hand-written unit may have no settings file, and its flags are not known here.
   const given = file === undefined ? undefined : (readSettings(file) as Partial<Settings> | null)?.api?.host;
   const host = given ?? lastHostOf(data);
   if (host === undefined || (await troubleAt(host, 0)) !== 'EADDRNOTAVAIL') return [];
@@ -68,7 +74,7 @@ export async function movedFindings(data: string, file: string | undefined): Pro
   ];
 }
 
-/** Where the node served its API at its last start. */
+/** Returns the host at which the node served its API at its last start. */
 export function lastHostOf(data: string): string | undefined {
   const file = join(data, API_ADDRESS);
   return isThere(file) ? readTextFile(file).trim().replace(/:\d+$/, '') : undefined;
@@ -102,7 +108,10 @@ async function ownPortFinding(place: { host: string; port: number; use: string; 
   };
 }
 
-/** Listens for a moment where the node will, and has a node of the cluster connect. */
+/**
+ * Checks that the cluster can reach this machine: listens briefly on the node's future peer address and has a cluster
+ * node connect to it.
+ */
 async function reachedFinding(
   { server, token }: NonNullable<Settings['join']>,
   peer: Settings['peer'],
@@ -124,7 +133,8 @@ async function reachedFinding(
       },
     ];
   } catch (error) {
-    // A program of an earlier release does not know the question. A wrong token or clock is refused here already.
+    // A server of an earlier release does not support this check. A wrong token or clock is already rejected at this
+    // point.
     if (isFault(error, 'CLUSTER_JOIN_REFUSED')) return [];
     throw error;
   } finally {

@@ -23,14 +23,17 @@ export interface RestoredNode {
   runtime: NodeConfig['runtime'];
 }
 
-/** `knownRevision`: the last revision of the backup itself. Faults: DISK_LOCKED, and as `rebuild`. */
+/**
+ * Writes the restored node's data directory and settings. `knownRevision` is the last revision in the backup. Faults:
+ * DISK_LOCKED, and those of `rebuild`.
+ */
 export async function buildRestoredNode(
   directory: string,
   from: { store: Store; header: BackupHeader; clusterKey: string; knownRevision: number; node: RestoredNode },
 ): Promise<Identity> {
   const { store, header, clusterKey, knownRevision, node } = from;
   const { name, host, port, peerPort } = node;
-  // A unit may be waiting for this directory's data.
+  // Stop any unit that may be waiting for this directory's data.
   const supervisor = await findSupervisor(directory);
   await supervisor?.stop();
   const disk = lockedKeys(createDisk(directory), createCrypto());
@@ -48,7 +51,7 @@ export async function buildRestoredNode(
       term: header.term + 1,
       knownRevision,
     });
-    // As for a node that 'up --host' has made, so that 'up' starts it, too.
+    // Write the settings as `up --host` does, so that `kontiki up` can start this node too.
     const file = supervisor?.settings ?? layoutOfMachine(directory).settings('');
     await editSettings(file, (settings) => applyFirstSettings(settings, settingsFor(node)));
     return identity;

@@ -1,4 +1,4 @@
-/** Changes the settings file of a node. Comments and all other settings stay. */
+/** Edits a node's settings file, preserving comments and all other settings. */
 import { chmodSync, mkdirSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { Document } from 'yaml';
@@ -8,11 +8,13 @@ import { writeOutput } from '#src/host/output-file.ts';
 import { readSettingsDocument, readTextFile } from '#src/host/user-files.ts';
 import type { Settings } from './preflight.ts';
 
-/** Returns the function that undoes the change. Faults: CONFIG_INVALID, CLI_CANNOT_WRITE. */
+/**
+ * Applies `change` to a settings file, and returns a function that undoes it. Faults: CONFIG_INVALID, CLI_CANNOT_WRITE.
+ */
 export async function editSettings(file: string, change: (settings: Document) => void): Promise<() => Promise<void>> {
   const before = isThere(file) ? readTextFile(file) : undefined;
   const settings = before === undefined ? new Document() : readSettingsDocument(file).document;
-  // The package's file has only comments.
+  // The file shipped in the Debian package has only comments.
   if (settings.toJS() === null) settings.contents = settings.createNode({});
   change(settings);
   await writeSettings(file, settings.toString());
@@ -21,12 +23,12 @@ export async function editSettings(file: string, change: (settings: Document) =>
 
 export async function writeSettings(file: string, text: string): Promise<void> {
   mkdirSync(dirname(file), { recursive: true });
-  // It may get a join token, and the package's file is readable for all.
+  // Restrict access first: the file may receive a join token, and the package installs it world-readable.
   if (isThere(file)) chmodSync(file, 0o600);
   await writeOutput(file, text, { isSecret: true });
 }
 
-/** Gives the settings of a first start to a file that an earlier node of this machine may have left. */
+/** Applies the settings of a first start to a settings file that an earlier node on this machine may have left. */
 export function applyFirstSettings(file: Document, settings: Settings): void {
   for (const key of ['role', 'join', 'peers']) file.delete(key);
   for (const [key, value] of Object.entries(settings) as [string, unknown][])
@@ -36,8 +38,8 @@ export function applyFirstSettings(file: Document, settings: Settings): void {
 }
 
 /**
- * For a command that has written a token, once the node has joined. A server removes it by itself only from a file in its data
- * directory, since another may be the operator's, with a permanent token.
+ * Removes the join token that a command wrote to the settings, once the node has joined. A server itself removes it
+ * only from a file in its data directory, since any other file may be the operator's, with a permanent token.
  */
 export async function forgetToken(file: string): Promise<void> {
   const token = settingsIn(file).join?.token;
@@ -45,7 +47,7 @@ export async function forgetToken(file: string): Promise<void> {
     await editSettings(file, (settings) => settings.setIn(['join', 'token'], USED_TOKEN));
 }
 
-/** Empty if there is no such file. Faults: CONFIG_INVALID. */
+/** Reads a settings file; the result is empty if the file does not exist. Faults: CONFIG_INVALID. */
 export function settingsIn(file: string | undefined): Partial<Settings> {
   if (file === undefined || !isThere(file)) return {};
   return (readSettingsDocument(file).document.toJS() as Partial<Settings> | null) ?? {};

@@ -24,7 +24,7 @@ import type { Supervisor } from './supervisor.ts';
 
 type Line = (mark: string, name: string, text: string) => void;
 
-/** Each ✔ has the time since this call. */
+/** Returns a function that prints status lines. Each ✔ line shows the time elapsed since this call. */
 export function createStartLines(): Line {
   const begunMs = performance.now();
   return (mark, name, text) => {
@@ -34,7 +34,8 @@ export function createStartLines(): Line {
 }
 
 /**
- * Starts a node that has its settings; a running one is left alone. `why`: the reason why it has no unit.
+ * Starts a node that already has settings; a running node is left alone. `why` is the reason why it has no systemd
+ * unit.
  * Faults: CLI_EMPTY_NODE, CLI_PREFLIGHT, CLI_NODE_DIED, CLI_TIMEOUT.
  */
 export async function startNode(supervisor: Supervisor, why?: string): Promise<void> {
@@ -44,7 +45,7 @@ export async function startNode(supervisor: Supervisor, why?: string): Promise<v
   await runNode(supervisor, { line, why });
 }
 
-/** Faults: CLI_EMPTY_NODE if the node has lost its data, and has no way to join. */
+/** Checks that the node can start. Faults: CLI_EMPTY_NODE if it has lost its data and has no way to join. */
 export function requireData({ directory, settings }: Supervisor): void {
   if (hasIdentity(directory) || isThere(join(directory, MAY_FOUND))) return;
   const joining = settingsIn(settings).join;
@@ -59,7 +60,10 @@ export function requireData({ directory, settings }: Supervisor): void {
   );
 }
 
-/** `first`: the settings of a first start; `file`: those of a node that has run before. Faults: CLI_PREFLIGHT. */
+/**
+ * Runs the preflight checks with `first`, the settings of a first start, or `file`, the settings file of a node that
+ * has run before. Faults: CLI_PREFLIGHT.
+ */
 export async function checkMachine(
   directory: string,
   { first, file }: { first?: Settings; file?: string | undefined },
@@ -72,7 +76,7 @@ export async function checkMachine(
   await preflightMachine(directory, file, first);
 }
 
-/** Returns the address of the node's API; undefined for an agent. */
+/** Starts the node and waits until it is ready. Returns the address of its API, or undefined for an agent. */
 export async function runNode(
   supervisor: Supervisor,
   { line, why, joinedThrough }: { line: Line; why?: string | undefined; joinedThrough?: string | undefined },
@@ -120,7 +124,7 @@ async function printSupervisor(supervisor: Supervisor, why: string | undefined, 
   line(' ', 'reboot', asTyped(text));
 }
 
-/** An agent that has joined before runs its Pods also while no server answers. */
+/** Waits until an agent is running. An agent that has joined before runs its Pods even while no server responds. */
 async function untilAgentRuns(
   supervisor: Supervisor,
   { pid, isFirst }: { pid: number; isFirst: boolean },
@@ -128,7 +132,8 @@ async function untilAgentRuns(
   await waitFor('the start of this agent', READY_DEADLINE_MS, async () => {
     await supervisor.requireAlive();
     const status = agentStatusIn(supervisor.directory);
-    // A unit that starts `kontiki.js` has another main process than the node.
+    // If the unit starts `kontiki.js`, its main process is not the node process, so the lock holder's pid is accepted
+    // too.
     const isOfNow = status !== undefined && [pid, await holderPidOf(supervisor.directory)].includes(status.pid);
     return isOfNow && (status.ready || !isFirst) ? true : undefined;
   });

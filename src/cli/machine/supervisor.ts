@@ -1,6 +1,6 @@
 /**
- * The one owner of a node's process: its systemd unit, or else the background process that `up --host` and `join` start. Commands
- * start and stop the node, and find its settings, only through this interface.
+ * The sole owner of a node's process: its systemd unit, or else the background process that `up --host` and `join`
+ * start. Commands start and stop the node, and find its settings, only through this interface.
  * Read next: installed-units.ts (how the unit is found), install.ts (how a node gets one), start.ts.
  */
 import { readFileSync, readlinkSync } from 'node:fs';
@@ -19,20 +19,22 @@ const LOG_LINES = 5;
 export interface Supervisor {
   /** The node's data directory. */
   directory: string;
-  /** Undefined for a background process. */
+  /** The node's systemd unit, or undefined for a background process. */
   unit: Unit | undefined;
-  /** The node's one settings file; undefined if its unit gives the settings as flags. */
+  /** The path of the node's settings file, or undefined if its unit passes the settings as flags. */
   settings: string | undefined;
   /** Starts the node unless it runs, and returns its pid. Does not wait until it is ready. */
   start(): Promise<number>;
-  /** Ends the node, and keeps it from being restarted. Its containers keep running. */
+  /** Stops the node and prevents it from being restarted. Its containers keep running. */
   stop(): Promise<void>;
-  /** Faults: CLI_NODE_DIED, with the last log lines, if the process that `start` returned has ended. */
+  /** Checks that the process that `start` returned is still running. Faults: CLI_NODE_DIED, with the last log lines. */
   requireAlive(): Promise<void>;
   lastLogLines(count: number): Promise<string>;
 }
 
-/** Undefined if the directory has no node, or one that was started by hand. */
+/**
+ * Finds the supervisor of a data directory's node. Returns undefined if there is no node, or if it was started by hand.
+ */
 export async function findSupervisor(given: string): Promise<Supervisor | undefined> {
   const directory = resolve(given);
   const pid = await holderPidOf(directory);
@@ -44,14 +46,14 @@ export async function findSupervisor(given: string): Promise<Supervisor | undefi
   }
   for (const { name, settings } of units) {
     const unit = { name, isOfUser: false };
-    // An operator who has disabled the unit has given the node back to its background process.
+    // If the operator has disabled the unit, the node is supervised as a background process again.
     const { isActive, isEnabled } = await stateOf(unit);
     if (isActive || isEnabled || !isMachine(directory)) return unitSupervisor(directory, unit, settings);
   }
   return isMachine(directory) ? backgroundSupervisor(directory) : undefined;
 }
 
-/** Faults: CLI_NO_RESTART. */
+/** Like `findSupervisor`, but requires a result. Faults: CLI_NO_RESTART. */
 export async function requireSupervisor(directory: string): Promise<Supervisor> {
   const supervisor = await findSupervisor(directory);
   if (supervisor !== undefined) return supervisor;
@@ -59,7 +61,7 @@ export async function requireSupervisor(directory: string): Promise<Supervisor> 
   throw new Fault('CLI_NO_RESTART', `${message}; start it with a unit, or begin with 'kontiki join'`, 'never');
 }
 
-/** For commands that change the settings. Faults: CLI_NO_RESTART. */
+/** Returns the node's settings file, for commands that change it. Faults: CLI_NO_RESTART if the node has none. */
 export function settingsFileOf({ settings, unit }: Supervisor): string {
   if (settings !== undefined) return settings;
   const message = `${unit?.name} starts the node with flags instead of a settings file`;
@@ -105,7 +107,8 @@ export function unitSupervisor(directory: string, unit: Unit, settings: string |
     settings,
     async start() {
       await stray.stop();
-      // Between two attempts a failing unit counts as started, and `start` would wait for the next.
+      // A failing unit counts as started between restart attempts, and `start` would wait for the next attempt, so
+      // restart it instead.
       await orderUnit(unit, (await stateOf(unit)).pid === 0 ? 'restart' : 'start');
       ({ pid } = await stateOf(unit));
       return pid;

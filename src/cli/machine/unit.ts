@@ -1,20 +1,20 @@
-/** The systemd unit of an installed node, and the places of its files. The Debian package ships the same text. */
+/** The systemd unit of an installed node, and the paths of its files. The Debian package ships the same unit text. */
 import { INSTALLED_VARIABLE } from '#src/host/supervisor.ts';
 
 export const UNIT_NAME = 'kontiki.service';
 export const INSTALLED_DATA = '/var/lib/kontiki';
 export const INSTALLED_SETTINGS = '/etc/kontiki/node.yaml';
-/** Only root can read it, since the address of a proxy may hold a password. */
+/** The unit's environment file. Only root can read it, because a proxy address may contain a password. */
 export const INSTALLED_ENVIRONMENT = '/etc/kontiki/environment';
 export const PACKAGE_COMMAND = '/usr/bin/kontiki';
-/** Where the Debian package has the program. */
+/** The directory in which the Debian package installs the program. */
 export const PACKAGE_HOME = '/usr/lib/kontiki';
 
 /** The first line of each unit file that Kontiki may overwrite. */
 export const UNIT_HEADER = "# Written by Kontiki. To change it, use 'systemctl edit kontiki'.";
 
 export interface UnitOptions {
-  /** The words that start Kontiki. */
+  /** The command line that starts Kontiki, as a list of words. */
   program: readonly string[];
   data: string;
   environment?: Readonly<Record<string, string>>;
@@ -65,7 +65,7 @@ function commandLine(program: readonly string[], data: string): string {
   return words.map((word) => quoted(word).replaceAll('$', '$$$$')).join(' ');
 }
 
-/** See "Quoting" in systemd.syntax(7), and "Specifiers" in systemd.unit(5). */
+/** Quotes a word for a unit file. See "Quoting" in systemd.syntax(7), and "Specifiers" in systemd.unit(5). */
 function quoted(word: string): string {
   const text = word.replaceAll('%', '%%');
   return /^[\w@%+=:,./-]+$/.test(text) ? text : `"${text.replaceAll(/["\\]/g, '\\$&')}"`;

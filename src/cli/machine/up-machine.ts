@@ -1,4 +1,7 @@
-/** `kontiki up --host` and `kontiki up` where a node of several machines is: the first start, a later one, and one at another address. */
+/**
+ * `kontiki up --host`, and `kontiki up` on a node of a multi-machine cluster: the first start, a restart, and a start
+ * at a new address.
+ */
 import { peersOf } from '../commands/node-settings.ts';
 import { rangeSettingsHere } from '../local/range-flags.ts';
 import { type Flags, hostFlag, textFlag, UsageError } from '../usage.ts';
@@ -13,7 +16,10 @@ import { findSupervisor, settingsFileOf } from './supervisor.ts';
 
 const LOCAL_FLAGS = ['nodes', 'config', 'keep'];
 
-/** Without `--data`, `up` means this machine's node, unless the user asks for a local cluster or cannot start that node. */
+/**
+ * Chooses the data directory for `kontiki up`. Without `--data` it is this machine's node, unless the user asks for a
+ * local cluster or cannot start that node.
+ */
 export function directoryOfUp(flags: Flags): string {
   const { values } = flags;
   if (values['host'] !== undefined) return directoryFor(flags, wishOf(flags, hostFlag(flags)));
@@ -26,7 +32,7 @@ export function directoryOfUp(flags: Flags): string {
   return LOCAL_DATA;
 }
 
-/** This machine as the first of several, or what it was before. */
+/** Starts this machine as the first node of a multi-machine cluster, or restarts its existing node. */
 export async function upMachine(directory: string, flags: Flags): Promise<number> {
   const hasHost = flags.values['host'] !== undefined;
   // Here --fresh deletes nothing: it only allows a new cluster where a node has lost its data.
@@ -60,7 +66,7 @@ export async function upMachine(directory: string, flags: Flags): Promise<number
   return await startNewNode(directory, { ...settings, ...ranges }, wish);
 }
 
-/** What a node has had since its first start. Faults: UsageError for a flag that names something else. */
+/** Checks that the flags match the settings that are fixed at a node's first start. Faults: UsageError. */
 function requireSame(file: string, { values }: Flags): void {
   const { name, api, runtime = 'auto', network } = settingsIn(file);
   const kept = { name, port: String(api?.port), runtime, 'address-for-clients': network?.clientAddress };

@@ -1,4 +1,7 @@
-/** Removes the join token from a machine that has joined. With it a stolen disk would let further machines in, perhaps as servers. */
+/**
+ * Removes the join token from a machine that has joined. Otherwise a stolen disk would let more machines join, possibly
+ * as servers.
+ */
 import { rm } from 'node:fs/promises';
 import { resolve, sep } from 'node:path';
 import { messageOf } from '#src/base/fault.ts';
@@ -11,14 +14,14 @@ import { readSettingsDocument } from '#src/host/user-files.ts';
 export interface TokenPlaces {
   data: string;
   isAgent: boolean;
-  /** The file of `--config`, and that of `--join-token-file`; '': none. */
+  /** The paths given with `--config` and `--join-token-file`; '' if the flag was not given. */
   settingsFile: string;
   tokenFile: string;
 }
 
 /**
- * A server has all keys anyway, so only files in its data directory are changed. A token file elsewhere is the operator's, and other
- * nodes may need it. Never rejects.
+ * Removes the used token from the node's files. On a server, which has all keys anyway, only files in its data
+ * directory are changed: a token file elsewhere belongs to the operator, and other nodes may need it. Never rejects.
  */
 export async function removeUsedToken(
   { data, isAgent, settingsFile, tokenFile }: TokenPlaces,
@@ -32,7 +35,8 @@ export async function removeUsedToken(
     const settings = settingsFile === '' ? undefined : readSettingsDocument(settingsFile).document;
     const token = settings?.getIn(['join', 'token']);
     if (settings !== undefined && token !== undefined && token !== USED_TOKEN && (isAgent || isOwn(settingsFile))) {
-      // Without `join`, a node that has lost its directory would begin a cluster of its own.
+      // Keep the `join` section, because without it a node that has lost its data directory would bootstrap a new
+      // cluster.
       settings.setIn(['join', 'token'], USED_TOKEN);
       await writeOutput(settingsFile, settings.toString(), { isSecret: true });
     }

@@ -1,7 +1,7 @@
 /**
- * The files of a bug report. Only what is named here is read: no key file, no store, no object of a user, no output of a container.
- * A part that cannot be had is named in README.txt, and the others are still written.
- * Read next: redact.ts and secret-values.ts (every text passes them).
+ * Collects the files of a bug report. Only what is listed here is read: no key file, no store, no user objects and no
+ * container output. A part that is unavailable is noted in README.txt, and the other parts are still written.
+ * Read next: redact.ts and secret-values.ts (every text passes through them).
  */
 import { execFile } from 'node:child_process';
 import { closeSync, existsSync, fstatSync, openSync, readdirSync, readFileSync, readSync } from 'node:fs';
@@ -30,7 +30,7 @@ const LOG_BYTES = 2 * 1024 * 1024;
 const JOURNAL_LINES = 10_000;
 const OUTPUT_BYTES_MAX = 32 * 1024 * 1024;
 const TOOL_TIMEOUT_MS = 10_000;
-/** Longer than `kontiki doctor` waits for the nodes. */
+/** The timeout for a `kontiki` subcommand. It is longer than the time that `kontiki doctor` waits for the nodes. */
 const COMMAND_TIMEOUT_MS = 90_000;
 
 /** The programs that nodes call, each with the flag that prints its version. */
@@ -48,7 +48,7 @@ const TOOLS = {
 
 /** A node whose files are on this machine. */
 interface LocalNode {
-  /** Its folder in the archive. */
+  /** The node's folder in the archive. */
   folder: string;
   data: string;
   settings: string;
@@ -58,11 +58,14 @@ interface LocalNode {
 export interface Contents {
   /** The texts by their path in the archive. */
   files: Map<string, string>;
-  /** What the report lacks, each with the cause. */
+  /** The parts that are missing from the report, each with the cause. */
   missing: string[];
 }
 
-/** `given`: files of a node that a supervisor starts; '' where the usual places count. Faults: CLI_FORBIDDEN. */
+/**
+ * Collects the report's files. `given` has the settings and log paths of a node that a supervisor starts; '' selects
+ * the usual location. Faults: CLI_FORBIDDEN.
+ */
 export async function contentsOf(layout: Layout, given: { settings: string; log: string }): Promise<Contents> {
   const nodes = await localNodes(layout, given);
   const secrets = [layout.directory, ...nodes.map(({ data }) => data)].flatMap(keysIn);
@@ -89,7 +92,7 @@ export async function contentsOf(layout: Layout, given: { settings: string; log:
     ),
     ...nodes.flatMap(({ folder, data, settings, log }) => [
       add(`${folder}/${PROBLEMS_FILE}`, () => readFileSync(join(data, PROBLEMS_FILE), 'utf8')),
-      // Serialized again, since a comment may hold a token too.
+      // Parse and reserialize the settings to drop comments, which may also contain a token.
       add(`${folder}/settings.yaml`, () => stringify(withoutSecretFields(readSettings(settings), secrets))),
       add(
         `${folder}/command-line.txt`,
@@ -140,7 +143,7 @@ async function localNodes(layout: Layout, given: { settings: string; log: string
   return [{ folder: 'node', data: directory, settings, log: given.log || own.log('') }];
 }
 
-/** Undefined: no node runs there. */
+/** Returns the command line of the node in this data directory, or undefined if none is running. */
 async function commandLineOf(data: string): Promise<string[] | undefined> {
   const pid = await holderPidOf(data);
   return pid === undefined ? undefined : readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0');
@@ -163,14 +166,14 @@ async function versions(): Promise<string> {
   return `${lines.join('\n')}\n`;
 }
 
-/** Kernel, runtime, conditions and problems of every node, also of other machines. */
+/** Returns the Node objects of the whole cluster, which show each node's kernel, runtime, conditions and problems. */
 async function nodeObjects(layout: Layout): Promise<string> {
   const request = { method: 'GET', path: '/api/v1/nodes', body: undefined, timeoutMs: TOOL_TIMEOUT_MS };
   const { items } = (await askAny(layout, readCluster(layout), request)) as { items: Node[] };
   const nodes = items.map(({ metadata: { name, labels, annotations = {} }, spec, status }) => ({
     name,
     labels,
-    // Other programs may keep anything in theirs.
+    // Keep only Kontiki's annotations, because other programs may store anything in theirs.
     annotations: Object.fromEntries(Object.entries(annotations).filter(([key]) => key.startsWith('kontiki/'))),
     spec,
     status: { ...status, images: undefined },
@@ -178,12 +181,12 @@ async function nodeObjects(layout: Layout): Promise<string> {
   return `${JSON.stringify(nodes, null, 2)}\n`;
 }
 
-/** The end of a log that may have been rotated a moment ago, from the beginning of a line. */
+/** Returns the last lines of a log, including its rotated predecessor in case it was just rotated. */
 function recentLines(path: string): string {
   const newer = endOf(path, LOG_BYTES);
   const older = existsSync(`${path}.1`) ? endOf(`${path}.1`, LOG_BYTES - newer.length) : Buffer.alloc(0);
   const bytes = Buffer.concat([older, newer]);
-  // A line that is cut may begin in the middle of a key.
+  // Drop the truncated first line, which could start in the middle of a key and escape redaction.
   return bytes.subarray(bytes.length < LOG_BYTES ? 0 : bytes.indexOf('\n') + 1 || bytes.length).toString();
 }
 
@@ -207,7 +210,10 @@ async function journal(): Promise<string> {
   return lines;
 }
 
-/** The standard output, whatever the exit code: `status` fails when there is most to report. Some tools print their version to stderr. */
+/**
+ * Runs a program and returns its output whatever the exit code, because `kontiki status` fails when there is most to
+ * report. Some tools print their version to stderr.
+ */
 function outputOf(program: string, args: string[], timeout: number): Promise<string> {
   return new Promise((resolve, reject) => {
     execFile(

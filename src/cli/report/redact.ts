@@ -1,12 +1,18 @@
-/** Removes keys, tokens and passwords from the texts of a bug report: by their value where it is known, by their form and name elsewhere. Pure. */
+/**
+ * Removes keys, tokens and passwords from the texts of a bug report: by value if the secret is known, and otherwise by
+ * pattern and field name. Pure.
+ */
 
 export const REMOVED = '[removed]';
-/** A shorter value, such as `true` or `admin`, would be found in every line. */
+/**
+ * The minimum length of a secret that is removed by value. A shorter one, such as `true` or `admin`, would match
+ * everywhere.
+ */
 const VALUE_LENGTH_MIN = 8;
 const SECRET_WORD = 'token|secret|password|passwd|credential|(?:private|api|access|cluster)[-_]?key';
 const SECRET_FIELD = new RegExp(`(?:${SECRET_WORD})s?$|key(?:-data|Pem)$`, 'i');
 
-/** Also with escaped line breaks, and without its end. */
+/** Matches a PEM private key, even one with escaped line breaks or without its END line. */
 const PRIVATE_KEY = /-----BEGIN [A-Z ]*PRIVATE KEY-----(?:[A-Za-z0-9+/=\s]|\\[nr])*(?:-----END [A-Z ]*-----)?/g;
 const FORMS: readonly [RegExp, string][] = [
   [/kontiki\d\.[\w.-]{16,}/g, REMOVED],
@@ -23,7 +29,10 @@ const FORMS: readonly [RegExp, string][] = [
   [new RegExp(`(--[\\w-]{0,40}(?:${SECRET_WORD}) )\\S+`, 'gi'), `$1${REMOVED}`],
 ];
 
-/** `values`: texts that are known to be secret. Each of their lines is removed, also as JSON writes it. */
+/**
+ * Returns a function that redacts a text. `values` are known secrets; each of their lines is removed, in plain and in
+ * JSON-escaped form.
+ */
 export function createRedactor(values: Iterable<string>): (text: string) => string {
   const lines = [...values].flatMap((value) => value.split('\n')).map((line) => line.trim());
   const forms = lines
@@ -31,13 +40,17 @@ export function createRedactor(values: Iterable<string>): (text: string) => stri
     .flatMap((line) => [line, JSON.stringify(line).slice(1, -1)]);
   const known = [...new Set(forms)].toSorted((a, b) => b.length - a.length);
   return (text) => {
-    // Keys come first: a known line removed from the middle of one would hide the rest from the pattern.
+    // Remove private keys first, because removing a known line from the middle of a key would hide the rest from the
+    // pattern.
     const plain = known.reduce((rest, value) => rest.replaceAll(value, REMOVED), text.replaceAll(PRIVATE_KEY, REMOVED));
     return FORMS.reduce((rest, [form, by]) => rest.replaceAll(form, by), plain);
   };
 }
 
-/** Settings without the values of fields whose names say that they are secret. These values are added to `found`. */
+/**
+ * Returns the settings without the values of fields whose names mark them as secret. The removed values are added to
+ * `found`.
+ */
 export function withoutSecretFields(settings: unknown, found: string[]): unknown {
   if (Array.isArray(settings)) return settings.map((one) => withoutSecretFields(one, found));
   if (typeof settings !== 'object' || settings === null) return settings;

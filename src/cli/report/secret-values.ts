@@ -7,13 +7,13 @@ import { askAny } from '../local/admin.ts';
 import { readCluster, type Layout } from '../local/layout.ts';
 
 const KEY_FILES = ['pki.json', 'admin.json', 'birth.json', 'join-token', 'kubeconfig'];
-/** Keys and tokens in hex or base64, and the lines of PEM. */
+/** Matches keys and tokens in hex or base64, and the lines of PEM blocks. */
 const KEY = /[A-Za-z0-9+/=]{32,}/g;
 const PAGE = 200;
 const PAGES_MAX = 500;
 const TIMEOUT_MS = 10_000;
 
-/** The keys in a data directory. */
+/** Returns the keys and tokens found in the key files of a data directory. */
 export function keysIn(directory: string): string[] {
   return KEY_FILES.flatMap((name) => {
     try {
@@ -24,7 +24,7 @@ export function keysIn(directory: string): string[] {
   });
 }
 
-/** The values of all Secrets, plain and in base64. Faults: those of `askAny`. */
+/** Fetches the values of all Secrets, both plain and base64-encoded. Faults: those of `askAny`. */
 export async function valuesOfSecrets(layout: Layout): Promise<string[]> {
   const shape = readCluster(layout);
   const values: string[] = [];

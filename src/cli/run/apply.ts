@@ -1,11 +1,14 @@
-/** Applies the manifests that a throw-away cluster begins with. */
+/** Applies the initial manifests of a throw-away cluster. */
 import { Fault, messageOf } from '#src/base/fault.ts';
 import { Discovery } from '#src/lab/controllers/discovery.ts';
 import { applyRequest } from '#src/lab/controllers/manifests.ts';
 import type { Manifest } from './options.ts';
 import type { StartedCluster } from './started-cluster.ts';
 
-/** Other objects need these first. Webhooks come last, since the test has not started their servers yet. */
+/**
+ * The order in which kinds are applied. Namespaces and CRDs come first because other objects need them. Webhooks come
+ * last, since the test has not started their servers yet.
+ */
 const RANKS: Record<string, number> = {
   Namespace: -1,
   CustomResourceDefinition: -1,
@@ -15,7 +18,7 @@ const RANKS: Record<string, number> = {
 
 const rankOf = ({ object }: Manifest): number => RANKS[object.kind ?? ''] ?? 0;
 
-/** Faults: TEST_CLUSTER_MANIFEST names the file and the object. */
+/** Applies the manifests in dependency order. Faults: TEST_CLUSTER_MANIFEST, which names the file and the object. */
 export async function applyAll(api: StartedCluster['api'], manifests: readonly Manifest[]): Promise<void> {
   const discovery = new Discovery({ remedy: 'check the name, or apply its definition too' });
   for (const { object, origin } of manifests.toSorted((a, b) => rankOf(a) - rankOf(b))) {

@@ -1,8 +1,8 @@
 /**
- * Ends the processes of the command of `kontiki run`. The command stays in the terminal's process group, so that it can be
- * interactive. Its processes are found by a variable that they inherit, which also finds those whose parent has exited. A daemon
- * that has started a session of its own, such as an editor or a build server, is left alone. Without /proc, only the command
- * itself is known.
+ * Terminates the processes of the command that `kontiki run` started. The command stays in the terminal's process group
+ * so that it can be interactive. Its processes are found by an environment variable that they inherit, which also finds
+ * those whose parent has exited. A daemon that has started its own session, such as an editor or a build server, is
+ * left alone. Without /proc, only the command itself can be found.
  */
 import { readdirSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -20,13 +20,15 @@ export class CommandProcesses {
   readonly #session: string | undefined;
   #command: { pid: number; started: string | undefined } | undefined;
 
-  /** `session` is that of `kontiki run`; undefined if no command runs or the system does not tell. */
+  /**
+   * `session` is the session id of `kontiki run`. It is undefined if no command runs or the system does not report it.
+   */
   constructor(directory: string, session: string | undefined) {
     this.#mark = `${MARK}=${directory}`;
     this.#session = session;
   }
 
-  /** Undefined: the command has ended. */
+  /** Records the command's pid; undefined means that the command has exited. */
   setCommand(pid: number | undefined): void {
     this.#command = pid === undefined ? undefined : { pid, started: startTimeOf(pid) };
   }
@@ -62,6 +64,6 @@ function signal(pid: number, name: NodeJS.Signals): void {
   try {
     process.kill(pid, name);
   } catch {
-    // It has just ended, or belongs to another user; `end` reports what stays.
+    // The process has just exited or belongs to another user; `end` reports any that remain.
   }
 }

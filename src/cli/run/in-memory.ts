@@ -1,4 +1,4 @@
-/** A throw-away cluster in this process: a control plane in memory, and pretended nodes. */
+/** A throw-away cluster inside this process: an in-memory control plane and simulated nodes. */
 import { appendFileSync } from 'node:fs';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { PODS } from '#src/api/resources.ts';
@@ -20,7 +20,7 @@ import { connectTo, type StartedCluster } from './started-cluster.ts';
 
 export async function startInMemory({ controllers, nodes, log: file }: Options): Promise<StartedCluster> {
   const clock = createClock();
-  // Without a file, the error output keeps the last warnings for the message about a crash.
+  // Without a log file, only warnings are logged to stderr, whose last lines are used in the message about a crash.
   const log = createLog(file === undefined ? { level: 'warn' } : { write: (line) => appendFileSync(file, line) });
   const { port, admin, cache } = await startMemoryCluster({
     ports: { clock, log, random: createRandom(), crypto: createCrypto(), http: createHttp() },
@@ -52,6 +52,7 @@ async function pretendNodes(
     log.warn('a pretended node failed to report', { error: messageOf(error) }),
   );
   for (const name of await nodes.addNumbered(count))
-    // Admission taints a new node, and the controller that removes the taint may be switched off.
+    // Remove the taint that admission adds to a new Node, because the controller that normally removes it may be
+    // disabled.
     await api.send('PATCH', `/api/v1/nodes/${name}`, { spec: { taints: null } }, 'application/merge-patch+json');
 }

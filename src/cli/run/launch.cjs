@@ -1,7 +1,7 @@
 /**
- * Starts the process of a throw-away cluster, for `kontiki run` and `startCluster`. That process has a session of its own, and
- * cleans up when its standard input ends. The kernel closes the pipe however this process ends, so even `kill -9` of the whole
- * process group leaves nothing.
+ * Starts the process of a throw-away cluster, for `kontiki run` and `startCluster`. That process has its own session,
+ * and cleans up when its standard input closes. The kernel closes the pipe however this process exits, so even `kill
+ * -9` of the whole process group leaves nothing behind.
  * Read next: launch.d.cts (the messages), ../commands/test-cluster.ts (the other side).
  */
 const { spawn } = require('node:child_process');
@@ -36,19 +36,23 @@ async function launchCluster(launcher, options, session) {
     await stop();
     throw errorOf(first?.message ?? 'the cluster was stopped while it started', first?.code ?? 'TEST_CLUSTER_ENDED');
   }
-  // A test that forgets `stop` must still end.
+  // Unreference the handles, so that a test that forgets to call `stop` still exits.
   for (const handle of handles) handle.unref();
   const env = environmentFor(first.kubeconfig, directory);
   return { ...first, env, commandEnv: { ...env, [MARK]: directory }, ended: ended.then(() => undefined), send, stop };
 }
 
-/** `closed` resolves with how the process has failed; undefined if it has not. */
+/**
+ * Spawns the cluster's process. The returned `closed` resolves when it exits, with a description of the failure or with
+ * undefined on success.
+ */
 function spawnKeeper(launcher, request) {
   const line = `${JSON.stringify(request)}\n`;
-  // Loaders and debuggers of the test runner are not for the cluster. An outer `kontiki run` must not kill it before it has cleaned up.
+  // Do not pass the test runner's loaders and debuggers to the cluster. Also drop the marker variable, so that an outer
+  // `kontiki run` does not kill the cluster before it has cleaned up.
   const { NODE_OPTIONS: _options, NODE_V8_COVERAGE: _coverage, [MARK]: _mark, ...env } = process.env;
   const child = spawn(process.execPath, [launcher, 'test-cluster'], { detached: true, env });
-  child.stdin.on('error', () => undefined); // The process has ended, which `closed` reports.
+  child.stdin.on('error', () => undefined); // A write error means that the process has exited, which `closed` reports.
   child.stdin.write(line);
   let errors = '';
   child.stderr.setEncoding('utf8').on('data', (text) => (errors = (errors + text).slice(-ERROR_OUTPUT_MAX)));
@@ -72,13 +76,13 @@ function spawnKeeper(launcher, request) {
 }
 
 function environmentFor(kubeconfig, directory) {
-  // Where the tests run in a Pod, client libraries would prefer that Pod's cluster to the kubeconfig.
+  // If the tests run in a Pod, client libraries would prefer that Pod's cluster to the kubeconfig.
   const { KUBERNETES_SERVICE_HOST: _host, KUBERNETES_SERVICE_PORT: _port, ...inherited } = process.env;
   return {
     ...inherited,
     KUBECONFIG: kubeconfig,
     USE_EXISTING_CLUSTER: 'true',
-    // kubectl would keep a folder in ~/.kube/cache for each port that a cluster ever had.
+    // Give kubectl a private cache, or it would keep a folder in ~/.kube/cache for every port that a cluster ever had.
     KUBECACHEDIR: join(directory, 'cache'),
   };
 }

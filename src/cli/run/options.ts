@@ -17,18 +17,18 @@ export interface Options {
   manifests: Manifest[];
   nodes: number;
   pods: 'pretended' | 'real';
-  /** Those that run. */
+  /** The names of the controllers that run. */
   controllers: readonly string[];
   log: string | undefined;
 }
 
 export interface Manifest {
   object: KubeObject;
-  /** Its file, for messages. */
+  /** The file that the object came from, for error messages. */
   origin: string;
 }
 
-/** Faults: TEST_CLUSTER_OPTION. */
+/** Validates the options and applies their defaults. Faults: TEST_CLUSTER_OPTION. */
 export function readOptions(given: unknown): Options {
   if (!isRecord(given))
     throw wrong(`options are ${inspect(given)}; they must be an object such as { apply: ['crds'] }`);

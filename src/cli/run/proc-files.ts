@@ -1,7 +1,10 @@
-/** What Linux tells about a process. */
+/** Reads information about a process from Linux's /proc. */
 import { readFileSync } from 'node:fs';
 
-/** Empty if the process has ended or belongs to another user, or if the system has no /proc. */
+/**
+ * Reads a process's /proc file. Returns '' if the process has exited or belongs to another user, or if the system has
+ * no /proc.
+ */
 export function procFile(pid: number, name: 'environ' | 'stat'): string {
   try {
     return readFileSync(`/proc/${pid}/${name}`, 'utf8');
@@ -12,6 +15,6 @@ export function procFile(pid: number, name: 'environ' | 'stat'): string {
 
 export function sessionOf(pid: number): string | undefined {
   const stat = procFile(pid, 'stat');
-  // The name in brackets may contain any character.
+  // Split after the last parenthesis, because the process name before it may contain any character.
   return stat.slice(stat.lastIndexOf(')') + 2).split(' ')[3];
 }

@@ -1,4 +1,6 @@
-/** A throw-away cluster whose containers run: a local cluster as `kontiki up` starts it, in a temporary directory. */
+/**
+ * A throw-away cluster that runs real containers: a local cluster as `kontiki up` starts it, in a temporary directory.
+ */
 import { execFile } from 'node:child_process';
 import { appendFileSync, existsSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -11,13 +13,18 @@ import type { Options } from './options.ts';
 import { connectTo, type StartedCluster } from './started-cluster.ts';
 
 const MAIN = fileURLToPath(new URL('../../main.ts', import.meta.url));
-/** Another process may take a port between its choice and the start of the node. */
+/** The number of start attempts. Another process may take a port between its selection and the node's start. */
 const START_ATTEMPTS_MAX = 3;
 const PORT_TAKEN = /EADDRINUSE|CLI_PORT_TAKEN/;
-/** Tests keep the processors busy, which must not make a node look lost. These are the times of Kubernetes. */
+/**
+ * Use Kubernetes' default node timeouts, because tests keep the CPUs busy and that must not make a node appear lost.
+ */
 const CONFIG = { telemetry: false, times: { nodeGraceMs: 40_000, podEvictionMs: 300_000 } };
 
-/** An interrupted start has ended its nodes when this rejects. Faults: TEST_CLUSTER_NODES. */
+/**
+ * Starts the cluster. If the start is interrupted, its nodes have been stopped by the time this rejects. Faults:
+ * TEST_CLUSTER_NODES.
+ */
 export async function startRealNodes(data: string, { nodes }: Options, signal: AbortSignal): Promise<StartedCluster> {
   const config = `${data}.json`;
   await writeClusterFile(config, JSON.stringify({ ...CONFIG, nodes }));
@@ -33,7 +40,9 @@ export async function startRealNodes(data: string, { nodes }: Options, signal: A
   return connectTo(readCluster(layout).sharedPort, readCredentials(layout), createClock());
 }
 
-/** Ends the nodes and their containers, and appends the nodes' logs to `log`. Faults: TEST_CLUSTER_NODES, RUNTIME_*. */
+/**
+ * Stops the nodes and their containers, and appends the nodes' logs to `log`. Faults: TEST_CLUSTER_NODES, RUNTIME_*.
+ */
 export async function removeRealNodes(data: string, log: string | undefined): Promise<void> {
   const layout = layoutOf(data);
   if (existsSync(layout.containerFile)) return await (await import('../container/up.ts')).removeFromEngine(layout);

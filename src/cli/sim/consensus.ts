@@ -1,4 +1,4 @@
-/** `kontiki sim --tier consensus`: plays a seed or a recorded case, or shrinks a failure. */
+/** `kontiki sim --tier consensus`: runs a seed or a recorded case, or shrinks a failure. */
 import { readFile } from 'node:fs/promises';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import {
@@ -40,7 +40,7 @@ export async function runConsensusSeed(seed: number, wanted: SimOptions): Promis
   };
 }
 
-/** Plays a recorded case again. */
+/** Replays a recorded case from a file. */
 export async function playFile(path: string, write: (value: unknown) => Promise<void>): Promise<number> {
   const startedMs = performance.now();
   const result = await played(await caseFrom(path));
@@ -106,7 +106,7 @@ function caseOf(seed: number, { profile, nodes, mutation, core }: SimOptions): C
   return core === undefined ? drawn : { ...drawn, core };
 }
 
-/** The knobs that every run needs; a run without one of them would never end. */
+/** The simulation settings that every case must have. A run without one of them would never end. */
 const KNOBS: Partial<Record<keyof ConsensusCase['knobs'], 'number' | 'object'>> = {
   voters: 'number',
   safetyMs: 'number',
@@ -121,7 +121,7 @@ const KNOBS: Partial<Record<keyof ConsensusCase['knobs'], 'number' | 'object'>> 
   clients: 'object',
 };
 
-/** Faults: UsageError when the file is missing or contains no case. */
+/** Reads a recorded case from a file. Faults: UsageError if the file is missing or contains no case. */
 async function caseFrom(path: string): Promise<ConsensusCase> {
   let read: unknown;
   try {
@@ -132,7 +132,7 @@ async function caseFrom(path: string): Promise<ConsensusCase> {
   return caseIn(read, `--faults ${path}`);
 }
 
-/** Checks what was read. `name` is its name in messages. Faults: UsageError when it is no case. */
+/** Validates a parsed case. `name` is what error messages call it. Faults: UsageError if it is not a case. */
 export function caseIn(read: unknown, name: string): ConsensusCase {
   const found = (read as { case?: unknown } | null)?.case ?? read ?? {};
   const { seed, knobs, faults, mutations } = found as Partial<ConsensusCase>;

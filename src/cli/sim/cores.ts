@@ -1,6 +1,6 @@
 /**
- * Loads a protocol of one's own: a module, or a program in any language that reads and writes one JSON object a line. The simulator asks and
- * waits for the answer, so a run repeats itself with a program, too.
+ * Loads a user-written consensus protocol: a module, or a program in any language that reads and writes one JSON object
+ * per line. The simulator waits for the response to each request, so runs with a program are deterministic too.
  */
 import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { closeSync, constants, existsSync, mkdtempSync, openSync, readSync, rmSync, writeSync } from 'node:fs';
@@ -20,7 +20,7 @@ import { UsageError } from '../usage.ts';
 export const OWN = 'kontiki';
 const PACE: Pace = { tickMs: 10, electionMs: 250, heartbeatMs: 50 };
 
-/** Faults: LAB_RULES when the module cannot be loaded. */
+/** Loads the chosen consensus implementation. Faults: LAB_RULES if the module cannot be loaded. */
 export async function coreFrom(
   choice: CoreChoice | undefined,
   { pace = PACE, rules }: { pace?: Pace; rules?: Partial<RaftRules> | undefined } = {},
@@ -33,7 +33,10 @@ export async function coreFrom(
   throw new Fault('LAB_RULES', `${choice} must export its core as 'export default (start) => …'`, 'never');
 }
 
-/** `kontiki`, `./core.ts`, or `python3 raft.py`. Faults: UsageError when the module does not exist. */
+/**
+ * Parses a core argument such as `kontiki`, `./core.ts` or `python3 raft.py`. Faults: UsageError if the module does not
+ * exist.
+ */
 export function coreChoice(given: string): CoreChoice {
   if (given === OWN) return OWN;
   const run = given.split(' ').filter((word) => word !== '');
@@ -45,32 +48,41 @@ export function coreChoice(given: string): CoreChoice {
 
 // ── programs ────────────────────────────────────────────────────────────────────────────────────
 
-/** A program that is silent for longer than this hangs. Time in which it waits for a processor does not count. */
+/** A program that does not respond within this time is considered hung. Time spent waiting for a CPU does not count. */
 const ANSWER_MS = 10_000;
-/** Most responses arrive long before the program's processor time is first checked. */
+/** The interval for checking a program's CPU time. Most responses arrive long before the first check. */
 const LOOK_MS = 50;
 const LINE_BYTES_MAX = 64 * 1024 * 1024;
 const NAP_MS = 0.05;
-/** Each look costs as much as the first nap, and a program that starts needs hundreds of those. */
+/**
+ * The longest sleep between polls for a response. Each poll costs as much as the shortest sleep, and a starting program
+ * would need hundreds of those.
+ */
 const NAP_MS_MAX = 1;
-/** After a look the program is known to be slow. Short naps would add up to the processor time after which a worker counts as hung. */
+/**
+ * The sleep between polls once a program is known to be slow. Short sleeps would add up to the CPU time after which a
+ * worker counts as hung.
+ */
 const SLOW_NAP_MS = 10;
 /** How much of a program's last output is kept. */
 const LAST_WORDS = 300;
 const WORDS_MAX = 1024 * 1024;
 
-/** In JSON commands are texts, in base64. */
+/** A `Work` item as it is sent in JSON, where commands are base64 strings. */
 type WorkLine = Omit<Work, 'decided'> & { decided?: string[] };
 interface Answer {
   works?: WorkLine[];
   leader?: NodeId | null;
   wakeMs?: number | null;
   shown?: Record<string, string | number>;
-  /** Of `propose` and `read`. */
+  /** The return value of `propose` or `read`. */
   result?: boolean;
 }
 
-/** A member whose core is a process. Each call is a line to it, and each answer a line from it. */
+/**
+ * A consensus core that runs as an external process. Each call is one line sent to it, and each response is one line
+ * read from it.
+ */
 class ProgramCore implements Core {
   readonly #line: Line;
   readonly #now: () => number;
@@ -80,7 +92,7 @@ class ProgramCore implements Core {
   constructor(run: readonly string[], { self, members, now, recovered, random }: Start) {
     this.#line = new Line(run);
     this.#now = now;
-    // A program draws its own numbers, from a seed that follows from that of the run.
+    // The program generates its own random numbers, from a seed derived from the run's seed.
     const seed = Math.floor(random() * 2 ** 31);
     this.#ask({ call: 'start', self, members, recovered, seed });
   }
@@ -141,8 +153,8 @@ class ProgramCore implements Core {
 const nap = new Int32Array(new SharedArrayBuffer(4));
 
 /**
- * Asks a process without returning to the event loop, so that nothing else of the run happens meanwhile. Node has no such call; two named pipes
- * do it, which both sides see as files.
+ * A synchronous request channel to a child process. It does not return to the event loop, so nothing else in the run
+ * happens during a request. Node.js has no such call, so two named pipes are used, which both sides access as files.
  */
 class Line {
   readonly #run: readonly string[];
@@ -163,11 +175,11 @@ class Line {
     this.#from = openSync(from, O_RDONLY | O_NONBLOCK);
     this.#words = openSync(words, 'w+');
     const theirs = [openSync(to, 'r'), openSync(from, 'w')];
-    // The names are no longer needed, and a killed process then leaves nothing to clean up.
+    // Remove the pipes' names now that they are open, so that a killed process leaves nothing to clean up.
     rmSync(folder, { recursive: true });
     const [program = '', ...more] = run;
     this.#process = spawn(program, more, { stdio: [...theirs, this.#words] });
-    // A program that cannot be started closes its pipes: that is seen below.
+    // A program that fails to start closes its pipes, which is detected below.
     this.#process.on('error', () => undefined);
     this.#process.unref();
     for (const one of theirs) closeSync(one);
@@ -236,7 +248,7 @@ class Line {
   }
 }
 
-/** Programs end with this process, however it ends. */
+/** The open channels, which are closed at exit so that their programs stop with this process. */
 const open = new Set<Line>();
 process.on('exit', () => {
   for (const line of open) line.close();

@@ -1,13 +1,16 @@
-/** Runs a simulated world in this process: one event after the other, with all promises settled in between. */
+/** Runs a simulated world in this process: one event at a time, with all promises settled in between. */
 import { createHash } from 'node:crypto';
 import type { SimHost } from '#src/lab/sim/engine.ts';
 import { KONTIKI } from '../self.ts';
 import type { SimOptions } from './options.ts';
 import type { SeedOutcome } from './totals.ts';
 
-/** The events between two turns of the real event loop (signals, output). */
+/** The number of simulated events between two turns of the real event loop, which handles signals and output. */
 const stepsPerTurn = 20_000;
-/** A core that is a program makes events slow, most of all on a busy machine, and a worker must still give its signs of life. */
+/**
+ * The longest time between two real event-loop turns. An external core program makes events slow, especially on a busy
+ * machine, and a worker must still send its heartbeats.
+ */
 const turnMsMax = 500;
 const stepsPerLook = 256;
 
@@ -17,7 +20,7 @@ const stepsPerLook = 256;
  */
 const runMicrotasks = (process as unknown as { _tickCallback: () => void })._tickCallback;
 
-/** An unhandled rejection is a mistake of ours and ends the run. */
+/** Creates the host that drives a simulation. An unhandled rejection is a bug in Kontiki and aborts the run. */
 export function createSimHost(): SimHost & { close(): void } {
   const failures: unknown[] = [];
   const note = (reason: unknown): void => void failures.push(reason);
@@ -51,16 +54,20 @@ export function createSimHost(): SimHost & { close(): void } {
   };
 }
 
-/** Those who wait in `settled`, in the order in which they asked. */
+/** The callers that are waiting in `settled`, in arrival order. */
 const waiting: (() => void)[] = [];
 let isTurning = false;
-/** Settlements between two turns of the real event loop: a few milliseconds of simulated nodes. */
+/**
+ * The number of waiters that are resumed per real event-loop turn. This corresponds to a few milliseconds of simulating
+ * nodes.
+ */
 const settledPerTurn = 100;
 
 /**
- * Resolves when every promise that can settle has settled, for worlds that are driven by an async function. Node runs all microtasks and
- * looks for unhandled rejections before the next one resolves, as it does between two callbacks of `setImmediate`. A turn of the real event
- * loop for each would take a sixth of the processor time of simulated nodes.
+ * Resolves when every promise that can settle has settled, for simulations that are driven by an async function.
+ * Node.js runs all microtasks and checks for unhandled rejections before the next waiter resumes, as it does between
+ * two `setImmediate` callbacks. A real event-loop turn for each waiter would use a sixth of the CPU time of simulating
+ * nodes.
  */
 export function settled(): Promise<void> {
   return new Promise((resolve) => {
@@ -72,7 +79,7 @@ export function settled(): Promise<void> {
 function settleWaiting(): void {
   isTurning = true;
   try {
-    // Sequentially: the consequences of the first have settled before the second continues.
+    // Resume one waiter at a time, so that everything it triggers has settled before the next one continues.
     for (let i = 0; i < settledPerTurn && waiting.length > 0; i += 1) {
       waiting.shift()?.();
       runMicrotasks();
@@ -83,7 +90,7 @@ function settleWaiting(): void {
   }
 }
 
-/** Plays whole nodes. An unhandled rejection is a mistake of ours and ends the run. */
+/** Runs a simulation of full nodes. An unhandled rejection is a bug in Kontiki and aborts the run. */
 export async function withTurns<T>(play: (settle: () => Promise<void>) => Promise<T>): Promise<T> {
   const failures: unknown[] = [];
   const note = (reason: unknown): void => void failures.push(reason);
@@ -98,9 +105,10 @@ export async function withTurns<T>(play: (settle: () => Promise<void>) => Promis
   }
 }
 
-/** `kontiki sim --tier nodes`: plays a seed with whole nodes, including the API server. */
+/** `kontiki sim --tier nodes`: runs a seed with full nodes, including the API server. */
 export async function runNodesSeed(seed: number, wanted: SimOptions): Promise<SeedOutcome> {
-  // Imported on demand: this is most of the program, and each process that plays the tier of consensus would load it, too.
+  // Imported on demand, because this is most of the program and processes that run only the consensus tier do not need
+  // it.
   const { runSimulation } = await import('#src/lab/sim/run.ts');
   const startedMs = performance.now();
   const { profile, nodes = 3, writes, mutation } = wanted;

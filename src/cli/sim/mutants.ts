@@ -1,4 +1,4 @@
-/** `kontiki sim --mutants`: plants each mistake in turn and measures how long the simulator needs to find it. */
+/** `kontiki sim --mutants`: plants each known bug in turn and measures how long the simulator needs to find it. */
 import { REPLICA_MUTATIONS, type ReplicaMutation } from '#src/consensus/replica/replica.ts';
 import { drawCase } from '#src/lab/sim/consensus/run.ts';
 import type { Profile } from '#src/lab/sim/faults.ts';
@@ -8,21 +8,21 @@ interface MutantFound {
   mutation: ReplicaMutation;
   found: boolean;
   seeds: number;
-  /** Processor time. */
+  /** The CPU time spent searching for this bug. */
   seconds: number;
-  /** The seed that showed the mistake. */
+  /** The seed that exposed the bug. */
   seed: number | undefined;
   profile: Profile | undefined;
   violation: string;
 }
 
 const messageLength = 90;
-/** Runs are short, so that many different settings are tried. */
+/** The length of each run. Runs are short, so that many different settings are tried. */
 const huntMs = 6000;
 
-/** Exit code 1 when a mistake is not found within its share of the time. */
+/** Searches for every planted bug. Returns exit code 1 if one is not found in the available time. */
 export async function huntMutants(options: {
-  /** Real time for all mistakes together. */
+  /** The real-time budget for all planted bugs together. */
   minutes: number;
   seed: number;
   only?: readonly ReplicaMutation[];
@@ -31,7 +31,7 @@ export async function huntMutants(options: {
   const { minutes, seed, write, only = REPLICA_MUTATIONS } = options;
   const table: MutantFound[] = [];
   const endMs = performance.now() + minutes * 60_000;
-  // Each mistake gets a short time in turn, so that a hard one does not use up the time of the others.
+  // Give each bug a short time slice in turn, so that a hard one does not use up the time of the others.
   const waiting = new Map(only.map((mutation) => [mutation, { at: seed, seconds: 0 }]));
   const shareMs = 3000;
   while (waiting.size > 0 && performance.now() < endMs) {
@@ -46,7 +46,7 @@ export async function huntMutants(options: {
         spent.at += 1;
         const [first] = violations;
         if (first === undefined) continue;
-        // A seed that fails without the mistake, too, is a finding of its own.
+        // Rerun without the planted bug: a seed that still fails has found a real bug.
         const { violations: baseline } = await played(drawCase({ seed: spent.at - 1, profile, safetyMs: huntMs }));
         if (baseline[0] !== undefined) {
           console.log(

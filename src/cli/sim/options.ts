@@ -1,4 +1,4 @@
-/** The options of `kontiki sim` for its seeds. */
+/** The options that `kontiki sim` applies to each seed. */
 import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
 import type { CoreChoice } from '#src/lab/experiment.ts';
 import type { Profile } from '#src/lab/sim/faults.ts';
@@ -10,15 +10,17 @@ export const TIERS = ['nodes', 'consensus', 'federation'] as const;
 export interface SimOptions {
   tier: (typeof TIERS)[number];
   profile: Profile;
-  /** Undefined means three in the tier of nodes, and numbers that the seed draws in the others. */
+  /**
+   * The number of nodes. If undefined, the `nodes` tier uses three and the other tiers derive the number from the seed.
+   */
   nodes: number | undefined;
-  /** The writes that must be acknowledged before the faults end; only in the tier of nodes. */
+  /** The number of writes that must be acknowledged before the faults end. Only for the `nodes` tier. */
   writes: number;
   mutation: ReplicaMutation | 'none';
-  /** A protocol in the place of Kontiki's replicas; only in the tier of consensus. */
+  /** A user-written protocol that replaces Kontiki's replicas. Only for the `consensus` tier. */
   core?: CoreChoice;
-  /** A planted mistake of the tier of federations. */
+  /** The bug to plant in the `federation` tier. */
   mistake?: SiteMistake | undefined;
-  /** Prints what happened in the run; only in the tier `federation`. */
+  /** Whether to print the events of the run. Only for the `federation` tier. */
   story?: boolean;
 }

@@ -9,7 +9,7 @@ import { WORLDS, type Code } from './worlds.ts';
 const core: Rule = (value, place) =>
   (typeof value === 'object' ? fields({ run: listOf(text, 1) }) : text)(value, place);
 
-/** Faults: UsageError that names the wrong field. */
+/** Reads and validates a saved case. Faults: UsageError that names the invalid field. */
 export async function savedCase(path: string): Promise<Case & { code: Code }> {
   let read: Partial<Case & { code: Code }> | null;
   try {

@@ -1,5 +1,6 @@
 /**
- * `kontiki sim --search` and `--replay`: chooses the worlds, prints what the search has covered, and shrinks, tells and saves a finding.
+ * `kontiki sim --search` and `--replay`: selects the simulated worlds, prints the search's coverage, and shrinks,
+ * prints and saves a finding.
  * Read next: worlds.ts, src/lab/sim/search/search.ts.
  */
 import { resolve } from 'node:path';
@@ -37,19 +38,22 @@ export const SEARCH_FLAGS = {
 const OF_RANDOM_RUNS = ['tier', 'seeds', 'profile', 'nodes', 'writes', 'story', 'shrink', 'faults'];
 /** The flags that replace a part of a saved case. */
 const REPLACEABLE = ['rules', 'core', 'older'] as const;
-/** Shrinking a finding gets as much processor time as the search, within these bounds. */
+/** Bounds on the CPU time for shrinking a finding, which otherwise gets as much time as the search. */
 const SHRINK_SECONDS_MIN = 10;
 const SHRINK_SECONDS_MAX = 60;
 /** The exit code that a shell reports after Ctrl-C. */
 const INTERRUPTED = 130;
-/** Processor time between two lines of progress. */
+/** The CPU time between two progress lines. */
 const PROGRESS_SECONDS = 60;
 
 type Write = (value: unknown) => Promise<void>;
 
-/** Processor time, so that a busy machine searches as much as an idle one. */
+/**
+ * Returns this process's CPU time in seconds. The search is budgeted in CPU time, so that a busy machine searches as
+ * much as an idle one.
+ */
 export function usedSeconds(): number {
-  // Every loop of the search looks at the time.
+  // Every loop of the search checks the time, so this is where the watchdog gets its heartbeat.
   beat();
   const { user, system } = process.cpuUsage();
   return (user + system) / 1e6;
@@ -58,7 +62,9 @@ export function usedSeconds(): number {
 export const isSearch = ({ values }: Flags): boolean =>
   Object.keys(SEARCH_FLAGS).some((name) => values[name] !== undefined);
 
-/** Exit code 1 when a guarantee is broken; with `--mutants`, when a mistake is not found. */
+/**
+ * Runs the search. The exit code is 1 if a guarantee is violated or, with `--mutants`, if a planted bug is not found.
+ */
 export async function searchCommand(flags: Flags): Promise<number> {
   refuseMixtures(flags);
   const code = codeOf(flags);
@@ -114,7 +120,7 @@ async function searchWorlds(flags: Flags, code: Code): Promise<number> {
   return isCut || (values['coverage'] === true && missed.length > 0) ? 1 : 0;
 }
 
-/** The first Ctrl-C ends the search as if its time were over. The second one ends the process. */
+/** Runs the search. The first Ctrl-C stops it as if its time were up; the second one exits the process. */
 async function searchUntilInterrupt(
   worlds: readonly World[],
   options: SearchOptions,
@@ -174,14 +180,17 @@ function worldsOf(flags: Flags, code: Code): string[] {
   if (able.length === 0) throw new UsageError(`no world takes ${parts.join(' and ')} together; leave one out`);
   if (flags.values['world'] === undefined) return able;
   const name = choiceFlag(flags, 'world', '', WORLD_NAMES);
-  // Every world is able without options, and a kind takes none.
+  // Without code options every world qualifies, and a `WORLD/KIND` name accepts no such options.
   if (able.includes(name) || parts.length === 0) return [name];
   throw new UsageError(
     `--world is '${name}', which does not take this ${parts.join(' and ')}; choose ${able.join(' or ')}`,
   );
 }
 
-/** A module that cannot be loaded is bad input. Exit code 1 would look like a finding. */
+/**
+ * Loads the worlds. A module that cannot be loaded is reported as bad input, because exit code 1 would look like a
+ * finding.
+ */
 async function loaded(names: readonly string[], code: Code): Promise<World[]> {
   try {
     return await Promise.all(names.map((name) => loadWorld(name, code)));
@@ -218,13 +227,13 @@ function figuresOf({ world, coverage, seconds, bounds }: Searched): object {
   return { world: world.name, seconds, states, situations, setups, marksMissed: missed, bounds };
 }
 
-/** The marks that no world has reached. */
+/** Returns the coverage marks that no world has reached. */
 function marksMissed(searched: readonly Searched[]): string[] {
   const reached = new Set(searched.flatMap(({ coverage }) => coverage.marksReached));
   return [...new Set(searched.flatMap(({ world }) => world.marks))].filter((mark) => !reached.has(mark));
 }
 
-/** Shrinks and prints a finding. Returns what is to be saved. */
+/** Shrinks and prints a finding. Returns the case to save. */
 async function tell(
   world: World,
   found: Finding,
@@ -238,7 +247,7 @@ async function tell(
   return smaller ?? found;
 }
 
-/** `given` replaces parts of the case's code, so that a fix can be tried on it. */
+/** Replays a saved case. `given` replaces parts of the code under test, so that a fix can be tried against the case. */
 async function replayFile(path: string, given: Code): Promise<number> {
   const saved = await savedCase(path);
   const code = { ...saved.code };
@@ -260,7 +269,7 @@ async function replayFile(path: string, given: Code): Promise<number> {
   });
 }
 
-/** Plants each mistake in turn, and searches the worlds in which it can be planted. */
+/** Plants each known bug in turn, and searches the worlds in which it can be planted. */
 async function huntMutants(
   names: readonly string[],
   { seed, seconds, print, write }: { seed: number; seconds: number; print: (line: string) => void; write: Write },
@@ -274,7 +283,7 @@ async function huntMutants(
     const beganSeconds = usedSeconds();
     const { finding } = await search(worlds, { seed, seconds, usedSeconds, between: () => setImmediate() });
     const took = usedSeconds() - beganSeconds;
-    // A case that fails without the mistake, too, says nothing about it.
+    // A case that also fails without the planted bug does not count as finding it.
     const plain = finding && (await storyOf(await WORLDS[finding.world]!.load({}), finding)).broken;
     const found = finding !== undefined && plain === undefined;
     const what = plain ? `fails without the mistake: ${plain.message}` : (finding?.broken.message ?? 'not found');

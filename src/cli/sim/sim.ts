@@ -1,7 +1,8 @@
 /**
- * `kontiki sim`: runs a cluster with faults and clients in virtual time, from a seed, and checks what the clients saw. There are
- * three tiers: whole nodes with clients of the API, the consensus group with its store alone, which is many times faster, and a
- * federation of clusters with its workloads. A failing seed is printed with the command that replays it.
+ * `kontiki sim`: runs a cluster with faults and clients in virtual time, from a seed, and checks what the clients
+ * observed. There are three tiers: full nodes with API clients; only the consensus group and its store, which is many
+ * times faster; and a federation of clusters with its workloads. A failing seed is printed with the command that
+ * replays it.
  * Read next: event-loop.ts, consensus.ts; search.ts for `--search`.
  */
 import { REPLICA_MUTATIONS, type ReplicaMutation } from '#src/consensus/replica/replica.ts';
@@ -23,7 +24,7 @@ import { addTo, emptyTotals, type SeedOutcome, printTotals, type Totals } from '
 
 const mutations: readonly string[] = ['none', ...REPLICA_MUTATIONS, ...Object.keys(SITE_MISTAKES)];
 
-/** Of one cluster of a federation. */
+/** The maximum number of nodes in each cluster of a simulated federation. */
 const CLUSTER_NODES_MAX = 5;
 
 export const FLAGS = {
@@ -86,7 +87,7 @@ export const FLAGS = {
   ...SEARCH_FLAGS,
 } as const;
 
-/** Exit code 1 when a run shows what a correct cluster never shows. */
+/** Runs `kontiki sim`. The exit code is 1 if a run shows behaviour that a correct cluster never would. */
 export async function simCommand(args: string[]): Promise<number> {
   const flags = readFlags(args, FLAGS);
   if (isSearch(flags)) return searchCommand(flags);
@@ -123,7 +124,7 @@ async function runSeeds(
   flags: Flags,
   { wanted, seed, minutes, silent }: { wanted: SimOptions; seed: number; minutes: number; silent: boolean },
 ): Promise<Totals> {
-  // With a time and without a number of seeds, as many seeds run as the time allows.
+  // If a time limit is given but no seed count, run as many seeds as the time allows.
   const most = minutes > 0 ? 2 ** 31 : 1;
   const count = integerFlag(flags, 'seeds', most, { min: 1, max: 2 ** 31 });
   const startedMs = performance.now();
@@ -185,7 +186,7 @@ function refuseMixtures({ values }: Flags, { tier, nodes, mistake, story, core }
     throw new UsageError('--mutants plants every mutation in turn; for a single one give --mutation without it');
 }
 
-/** `kontiki sim --tier federation`: plays a seed with clusters of whole nodes that run workloads together. */
+/** `kontiki sim --tier federation`: runs a seed with several clusters of full nodes that run workloads together. */
 async function runFederationSeed(seed: number, wanted: SimOptions): Promise<SeedOutcome> {
   const startedMs = performance.now();
   const { profile, nodes, mutation, mistake } = wanted;
@@ -221,7 +222,7 @@ function linesOf(result: SitesResult, wanted: SimOptions, tookMs: number): strin
     verdict,
     ...violations.map(({ kind, message }) => `    ${kind}: ${message}`),
     ...story,
-    // The logs of all nodes are long, and the story mostly tells enough.
+    // Print the nodes' logs only with `--story`, because they are long and the run's events usually explain enough.
     ...(wanted.story === true ? [details] : []),
     `  again: ${replayCommand(seed, wanted)}`,
   ];

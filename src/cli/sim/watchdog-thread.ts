@@ -1,4 +1,4 @@
-/** The thread of watchdog.ts. */
+/** The worker thread of the watchdog in watchdog.ts. */
 import { closeSync, writeSync } from 'node:fs';
 import { Session } from 'node:inspector';
 import { workerData } from 'node:worker_threads';
@@ -17,9 +17,9 @@ const timer = setInterval(() => {
   if (user + system < seconds * 1e6) return;
   clearInterval(timer);
   writeSync(STDERR, `${message}\n`);
-  // Node would add that it waits for a debugger.
+  // Close stderr, or Node.js would add a message that it is waiting for a debugger.
   closeSync(STDERR);
-  // Here `process.exit` would end only this thread. The inspector can interrupt the main one.
+  // In a worker, `process.exit` would end only this thread, so use the inspector to interrupt the main thread.
   const session = new Session();
   session.connectToMainThread();
   session.post('Runtime.evaluate', { expression: 'process.exit(1)' });

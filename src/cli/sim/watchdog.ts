@@ -1,15 +1,17 @@
 /**
- * Ends the process when a module of one's own does not return. Such a loop lets no timer and no signal handler run, so a second thread
- * (watchdog-thread.ts) has to notice it.
+ * Exits the process when a user's module is stuck in an endless loop. Such a loop blocks all timers and signal
+ * handlers, so a second thread (watchdog-thread.ts) has to detect it.
  */
 import { Worker } from 'node:worker_threads';
 
-/** The processor time after which a silent main thread counts as hung. One step of a search takes milliseconds. */
+/**
+ * The CPU time without a heartbeat after which the main thread counts as hung. One step of a search takes milliseconds.
+ */
 const HUNG_SECONDS = 10;
 const BEAT_MS = 500;
 
 export interface Watched {
-  /** Counts the signs of life. */
+  /** A shared counter of the main thread's heartbeats. */
   beats: Int32Array;
   seconds: number;
   message: string;
@@ -17,10 +19,10 @@ export interface Watched {
 
 const beats = new Int32Array(new SharedArrayBuffer(4));
 
-/** A sign of life, for work that does not return to the event loop for a long time. */
+/** Sends a heartbeat to the watchdog, for work that does not return to the event loop for a long time. */
 export const beat = (): void => void Atomics.add(beats, 0, 1);
 
-/** `modules`: the paths of the user's code that `work` calls. */
+/** Runs `work` under the watchdog. `modules` are the paths of the user's code that `work` calls. */
 export async function watched<T>(
   modules: readonly string[],
   work: () => Promise<T>,

@@ -1,4 +1,4 @@
-/** The worlds that `kontiki sim --search` knows. A new world needs a line in `WORLDS`. */
+/** The simulated worlds that `kontiki sim --search` can search. A new world needs an entry in `WORLDS`. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -29,7 +29,7 @@ import { createSimHost } from './event-loop.ts';
 
 /** The code under test, as it is named on the command line and in a saved case. */
 export interface Code {
-  /** A planted mistake. */
+  /** The name of the bug to plant. */
   mutation?: string | undefined;
   /** The path of a module with rules. */
   rules?: string | undefined;
@@ -39,11 +39,11 @@ export interface Code {
 }
 
 interface Known {
-  /** The mistakes that can be planted in this world. */
+  /** The bugs that can be planted in this world. */
   mutations: readonly string[];
-  /** What else of `Code` the world can use. */
+  /** The other fields of `Code` that this world supports. */
   takes: readonly (keyof Code)[];
-  /** The names of its kinds of setups. */
+  /** The names of this world's setup kinds, which can be searched separately. */
   kinds?: readonly string[];
   cases: CaseRules;
   load(code: Code): Promise<World>;
@@ -88,7 +88,7 @@ export const WORLDS: Readonly<Record<string, Known>> = {
         process: { world: processWorld(createSimHost), weight: 0.6 },
         shared: { world: sharedVolumeWorld(createSimHost), weight: 4 },
       };
-      // Only the setups of replication have planted mistakes.
+      // Only the replication setups have planted bugs.
       return Promise.resolve(
         mutation === undefined ? withKinds('replication', volumeWorld(), kinds) : volumeWorld(mutation),
       );
@@ -103,13 +103,13 @@ export const WORLDS: Readonly<Record<string, Known>> = {
   },
 };
 
-/** A world, or as `WORLD/KIND` one of its kinds of setups. */
+/** The valid world names: each world, and `WORLD/KIND` for each of its setup kinds. */
 export const WORLD_NAMES = Object.entries(WORLDS).flatMap(([name, { kinds = [] }]) => [
   name,
   ...kinds.map((kind) => `${name}/${kind}`),
 ]);
 
-/** `name` is one of WORLD_NAMES. */
+/** Loads a world with the given code under test. `name` must be one of WORLD_NAMES. */
 export async function loadWorld(name: string, code: Code): Promise<World> {
   const [whole = '', kind] = name.split('/');
   const world = await WORLDS[whole]!.load(code);

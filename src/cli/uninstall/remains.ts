@@ -1,4 +1,4 @@
-/** The files that Kontiki has put on a machine, each with the way to remove it, in the order of their removal. */
+/** Lists the files that Kontiki has installed on a machine, each with a function that removes it, in removal order. */
 import { execFile } from 'node:child_process';
 import { existsSync, lstatSync, readdirSync, realpathSync, rmdirSync, rmSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
@@ -24,11 +24,17 @@ export interface Part {
   remove(): Promise<void> | void;
 }
 
-/** Where the executable unpacks itself for root. */
+/** The directory into which the executable unpacks itself when run as root. */
 const UNPACKED = '/var/lib/kontiki-program';
-/** Folders of the machine in which nodes put links and mounts. Others may use them, so only empty ones are removed. */
+/**
+ * Host directories in which nodes create links and mounts. Other software may use them, so they are removed only if
+ * empty.
+ */
 const SHARED_FOLDERS = ['/run/kontiki', '/var/lib/kubelet', '/var/log/pods', '/var/log/containers'];
-/** A data directory that the operator has named may hold other files beside these. */
+/**
+ * The entries that a node creates in its data directory. A directory chosen by the operator may also contain other
+ * files.
+ */
 const OF_NODE = new Set([
   ...OF_MEMBERSHIP,
   ...'runtime volumes kubelet logs lock audit static-pods settings.yaml node.pid problems.json'.split(' '),
@@ -39,7 +45,7 @@ const OF_NODE = new Set([
 const isOfNode = (name: string): boolean =>
   OF_NODE.has(name) || /^before-join-|^(node|ingress-access|audit)\.log|\.sock$/.test(name);
 
-/** `kept`: what a user may expect to go, and stays. */
+/** Lists what to remove. `kept` lists things that a user might expect to be removed but that remain. */
 export async function findRemains(directory: string): Promise<{ parts: Part[]; kept: string[] }> {
   const all = installedUnits();
   const units = all.filter((unit) => isSamePath(unit.data, directory) || (unit.name === UNIT_NAME && !hasNode(unit)));
@@ -77,7 +83,7 @@ export async function findRemains(directory: string): Promise<{ parts: Part[]; k
 
 const namesIn = (folder: string): string[] => (existsSync(folder) ? readdirSync(folder) : []);
 
-/** A backup, or a folder with backups, which a schedule may have put into the data directory. */
+/** Whether an entry is a backup or a folder of backups, which a schedule may have written into the data directory. */
 function isBackup(directory: string, name: string): boolean {
   const path = join(directory, name);
   const names = lstatSync(path).isDirectory() ? namesIn(path) : [];
@@ -93,7 +99,8 @@ function dataPart(directory: string, foreign: readonly string[]): Part {
     kind: 'data',
     what: `${directory}, with this node's copies of volumes`,
     remove() {
-      // Such a mount may show a folder of the machine, or a disk of a CSI driver.
+      // Refuse to delete while anything is mounted inside, because the mount may be a host directory or a CSI driver's
+      // disk.
       const mounted = mountPoints().find(({ path }) => path.startsWith(`${realpathSync(directory)}/`));
       if (mounted !== undefined)
         throw new Fault(
@@ -113,18 +120,18 @@ function removeIfEmpty(folder: string): void {
   try {
     rmdirSync(folder);
   } catch {
-    // It is gone, in use, or a mount point.
+    // The directory is already gone, not empty, or a mount point.
   }
 }
 
-/** The package's own unit file goes with the package. */
+/** Disables a unit and removes its files. The Debian package's own unit file is removed with the package. */
 async function removeUnit(name: string): Promise<void> {
   await orderUnit({ name, isOfUser: false }, 'disable');
   for (const path of [name, `${name}.d`]) rmSync(join(ADMIN_UNITS, path), { recursive: true, force: true });
   await reloadUnits();
 }
 
-/** The images that nodes build themselves. Those of workloads belong to the engine. */
+/** Finds the images that nodes built themselves. Workload images belong to the engine and are left alone. */
 async function imagePart(): Promise<Part[]> {
   if ((await findEngine()).version === undefined) return [];
   const { calls } = connectEngine();
@@ -143,7 +150,8 @@ async function imagePart(): Promise<Part[]> {
 }
 
 function programParts(ofUnits: readonly string[]): Part[] {
-  // After an interruption the unit may be gone already. A file that the user keeps elsewhere stays.
+  // Also check the invoked executable, because the unit may already be gone after an interruption. A copy that the user
+  // keeps elsewhere is not removed.
   const typed = [INSTALLED_COMMAND].filter((path) => isSamePath(path, process.env['KONTIKI_FILE'] ?? '/'));
   const isPackage = existsSync(PACKAGE_HOME);
   const files = [...new Set([...ofUnits, ...typed])].filter((path) => !isPackage || path !== PACKAGE_COMMAND);
@@ -160,6 +168,6 @@ async function purgePackage(): Promise<void> {
   await promisify(execFile)('dpkg', ['--purge', 'kontiki']).catch((error: unknown) => {
     throw new Fault('CLI_NOT_CLEAN', `all else is removed, but not the package: ${messageOf(error)}`, 'later', error);
   });
-  // dpkg leaves the files that a node has added, such as compiled code.
+  // dpkg does not remove files that a node has added, such as compiled code.
   rmSync(PACKAGE_HOME, { recursive: true, force: true });
 }

@@ -22,15 +22,18 @@ const TIMEOUT_MS = 20_000;
 export interface Membership {
   /** The node's name. */
   name: string;
-  /** The cluster answers, and can go on without this node. */
+  /** True if the cluster responds and can continue without this node. */
   canLeave: boolean;
-  /** False if it was removed before. */
+  /** False if the node has already been removed from the cluster. */
   isMember: boolean;
-  /** False if this node is known to be the only one. */
+  /** False if this node is known to be the cluster's only node. */
   hasOthers: boolean;
 }
 
-/** `membership` is undefined if no cluster has a node that belongs to this directory. */
+/**
+ * Returns the node's membership and the risks of uninstalling it. `membership` is undefined if this directory's node is
+ * in no cluster.
+ */
 export async function standingOf(layout: Layout): Promise<{ membership?: Membership; risks: string[] }> {
   const { directory } = layout;
   const local = localVolumesIn(directory).map(
@@ -43,11 +46,12 @@ export async function standingOf(layout: Layout): Promise<{ membership?: Members
   const identity = identityIn(layout);
   const name = identity.nodeName;
   const unknown = { name, canLeave: false, isMember: true, hasOthers: true };
-  // An agent has no vote, and no right to ask.
+  // An agent has no vote, and no permission to query the cluster.
   if (identity.role === 'agent') return { membership: unknown, risks: [...local, ...unchecked] };
 
   const leader = isThere(layout.kubeconfig) ? (await viewOf(layout, readCluster(layout))).leader : undefined;
-  // A restored cluster accepts the same certificates, and may have another machine with this name.
+  // Compare the cluster id: a restored cluster accepts the same certificates, and may have another machine with this
+  // name.
   if (leader?.clusterId !== identity.clusterId) {
     const quorum = `no leader of this node's cluster answers, so it may need the vote and the log of ${name}; start its nodes first`;
     return { membership: unknown, risks: [quorum, ...local, ...unchecked] };
@@ -55,7 +59,7 @@ export async function standingOf(layout: Layout): Promise<{ membership?: Members
   const members = [...leader.replica.voters, ...leader.replica.learners];
   const member = memberNameOf(identity);
   const isMember = members.includes(member);
-  // Another machine has joined under this name, and what the cluster says of that name is not about this one.
+  // Another machine has joined under this name, so the cluster's data about that name does not describe this node.
   if (!isMember && members.some((one) => nodeOf(one) === name)) return { risks: [...local, ...unchecked] };
 
   const request = { method: 'GET', path: '/cluster/v1/volumes', body: undefined, timeoutMs: TIMEOUT_MS };
@@ -79,7 +83,10 @@ export function backupRisk(settings: string, name: string): string | undefined {
   return `${name} writes the scheduled backups${place}, which would stop; first run 'kontiki backup schedule PLACE --key FILE' on another machine`;
 }
 
-/** Undefined if the other voters are a quorum without `member`, in the view of the leader. */
+/**
+ * Describes the risk to quorum from removing `member`, or returns undefined if the leader sees a quorum among the other
+ * voters.
+ */
 export function quorumRisk(
   { self, voters, progress }: Pick<ReplicaStatus, 'self' | 'voters' | 'progress'>,
   member: string,

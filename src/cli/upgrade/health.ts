@@ -1,4 +1,7 @@
-/** Whether a node may be restarted now: the cluster must continue without it, and survive the loss of one more voter before and after. */
+/**
+ * Decides whether a node may be restarted now. The cluster must keep working without it, and must tolerate the loss of
+ * one more voter before and after the restart.
+ */
 import { lossesSurvived, survivalNow } from '#src/cluster/survival.ts';
 import { LIVE_MS } from '#src/cluster/voters.ts';
 import { troublesIn } from '#src/node/overview.ts';
@@ -6,13 +9,13 @@ import type { Layout, Shape } from '../local/layout.ts';
 import { type View, viewOf } from '../local/view.ts';
 
 export interface Health {
-  /** Why no node should be restarted now; undefined: one may. */
+  /** The reason why no node should be restarted now, or undefined if one may be. */
   trouble?: string;
   leader?: string;
   voters: number;
 }
 
-/** From three voters on, one of them may restart while the others are a quorum. Fewer voters have no spare one. */
+/** The smallest number of voters at which one can restart while the others form a quorum. */
 const VOTERS_WITH_SPARE = 3;
 
 export const healthOf = async (layout: Layout, shape: Shape): Promise<Health> => judge(await viewOf(layout, shape));

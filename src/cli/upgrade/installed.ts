@@ -1,4 +1,6 @@
-/** The program that is installed on this machine: replaced by another release, and brought back when that one fails. */
+/**
+ * Replaces the program installed on this machine with another release, and restores the old one if the new one fails.
+ */
 import { execFile } from 'node:child_process';
 import {
   closeSync,
@@ -19,12 +21,15 @@ import type { Release } from './release-file.ts';
 const INSTALL_MS = 300_000;
 
 interface Installed {
-  /** The command that users call. */
+  /** The path of the command that users invoke. */
   file: string;
   form: Release['form'];
 }
 
-/** Faults: CLI_NOT_INSTALLED for a checkout and an npm package, which have their own ways. */
+/**
+ * Identifies the installed program. Faults: CLI_NOT_INSTALLED for a checkout or an npm package, which are upgraded
+ * differently.
+ */
 export function installedProgram(file = process.env['KONTIKI_FILE']): Installed {
   if (file === undefined)
     throw new Fault(
@@ -36,7 +41,7 @@ export function installedProgram(file = process.env['KONTIKI_FILE']): Installed 
   return { file: whole, form: whole === PACKAGE_COMMAND && existsSync(PACKAGE_HOME) ? 'package' : 'executable' };
 }
 
-/** Puts the release in place. Returns a function that brings the old one back. Faults: CLI_CANNOT_INSTALL. */
+/** Installs the release and returns a function that rolls back to the old one. Faults: CLI_CANNOT_INSTALL. */
 export async function install({ file, form }: Installed, release: Release): Promise<() => void> {
   if (form !== release.form)
     throw new Fault(
@@ -47,7 +52,7 @@ export async function install({ file, form }: Installed, release: Release): Prom
   return form === 'package' ? await installPackage(release.path) : replaceFile(file, release.path);
 }
 
-/** At every moment one of the two whole files has the name. */
+/** Replaces the executable atomically, so that the path always refers to a complete old or new file. */
 function replaceFile(file: string, source: string): () => void {
   const [next, before] = ['.kontiki-next', '.kontiki-before'].map((name) => join(dirname(file), name)) as [
     string,
@@ -69,7 +74,10 @@ function replaceFile(file: string, source: string): () => void {
   return () => renameSync(before, file);
 }
 
-/** dpkg knows no way back, so the files stay beside the new ones until the next upgrade. */
+/**
+ * Installs a Debian package. dpkg cannot roll back, so a copy of the old files is kept next to the new ones until the
+ * next upgrade.
+ */
 async function installPackage(path: string): Promise<() => void> {
   const before = `${PACKAGE_HOME}.before`;
   rmSync(before, { recursive: true, force: true });

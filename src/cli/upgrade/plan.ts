@@ -1,4 +1,4 @@
-/** `kontiki upgrade --plan`: what an upgrade of all machines, one at a time, would do. It changes nothing. */
+/** `kontiki upgrade --plan`: shows what a rolling upgrade of all machines would do. It changes nothing. */
 import type { Finding } from '#src/cluster/findings.ts';
 import { nodeOf } from '#src/cluster/member-names.ts';
 import { COMMAND_VERSIONS } from '#src/consensus/store/codec.ts';
@@ -20,18 +20,18 @@ const SEALED_VERSION = 3;
 export interface PlannedNode {
   name: string;
   role: 'agent' | 'standby' | 'voter' | 'leader';
-  /** Null: the node does not answer. */
+  /** The node's release, or null if the node does not respond. */
   release: string | null;
 }
 
 export interface Plan {
-  /** Null: no other release than that of the nodes is known. */
+  /** The target release, or null if no release other than the nodes' own is known. */
   to: string | null;
-  /** In the order in which they should be upgraded. */
+  /** The nodes, in the order in which they should be upgraded. */
   nodes: PlannedNode[];
   formats: string[];
   unavailable: string[];
-  /** What should be repaired before the first node. */
+  /** Problems that should be fixed before the first node is upgraded. */
   before: string[];
   findings: Record<string, Finding[]>;
 }
@@ -57,7 +57,7 @@ export async function showPlan(
   return plan.before.length === 0 ? 0 : 1;
 }
 
-/** The names of all Node objects: those that are no members only run Pods. */
+/** Lists all Node objects with their releases. Nodes that are not Raft members only run Pods. */
 async function machinesOf(layout: Layout, shape: Shape): Promise<{ name: string; release: string }[]> {
   const [asked] = shape.nodes;
   const list = asked && (await askNode(readCredentials(layout), asked, { method: 'GET', path: '/api/v1/nodes' }));
@@ -70,7 +70,7 @@ async function machinesOf(layout: Layout, shape: Shape): Promise<{ name: string;
   }));
 }
 
-/** `v1.36.0+kontiki.0.3.0.abc1234` is the release `0.3.0+abc1234`. */
+/** Extracts the release from a kubelet version: `v1.36.0+kontiki.0.3.0.abc1234` is the release `0.3.0+abc1234`. */
 function releaseIn(kubeletVersion: string): string {
   const [, version = '', commit] = /kontiki\.(\d+\.\d+\.\d+)(?:\.(\w+))?$/.exec(kubeletVersion) ?? [];
   return commit === undefined ? version : `${version}+${commit}`;
@@ -116,7 +116,7 @@ export function planOf(
   };
 }
 
-/** What lowers the command version, as 'Downgrade' in docs/repair.md tells. */
+/** Returns the commands that lower the command version, as described under 'Downgrade' in docs/repair.md. */
 export function wayDown(now: number, to: number): string {
   const isOpened = to < SEALED_VERSION && now >= SEALED_VERSION;
   return `${isOpened ? "'kontiki secrets off', and then " : ''}'kontiki cluster-version ${to}'`;

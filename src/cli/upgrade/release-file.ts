@@ -1,4 +1,7 @@
-/** A release as a file: the one executable, or the Debian package. What it says of itself, and whether it runs here. */
+/**
+ * Inspects a release file, which is the single-file executable or the Debian package: its version, and whether it runs
+ * on this machine.
+ */
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { chmodSync, closeSync, createReadStream, mkdtempSync, openSync, readSync, rmSync } from 'node:fs';
@@ -11,19 +14,19 @@ const HEAD_BYTES = 8192;
 const MARK = '#### the program ####\n';
 const MACHINES: Readonly<Record<string, string>> = { x64: 'x86_64', arm64: 'aarch64' };
 const DEBIAN: Readonly<Record<string, string>> = { x64: 'amd64', arm64: 'arm64' };
-/** The first start of a new file unpacks it. */
+/** The timeout for running a release file, which unpacks itself on its first start. */
 const RUN_MS = 180_000;
 
 export interface Release {
   path: string;
   form: 'executable' | 'package';
-  /** As `kontiki version` prints it. */
+  /** The version, as `kontiki version` prints it. */
   version: string;
-  /** The highest version of the log's commands that it can read. */
+  /** The highest Raft log command version that the release can read. */
   commandVersionMax: number;
 }
 
-/** Faults: CLI_NO_RELEASE names what is wrong with the file. */
+/** Reads and verifies a release file. Faults: CLI_NO_RELEASE, which says what is wrong with the file. */
 export async function readRelease(path: string): Promise<Release> {
   const head = headOf(path);
   const form = head.startsWith('!<arch>\n') ? 'package' : 'executable';
@@ -49,7 +52,10 @@ function headOf(path: string): string {
   }
 }
 
-/** The head of the file (.build/one-file.sh) has the machine and the beginning of the hash of all that follows. */
+/**
+ * Verifies a single-file executable. Its header (.build/one-file.sh) contains the CPU architecture and a prefix of the
+ * hash of the rest of the file.
+ */
 async function ofExecutable(path: string, head: string): Promise<string> {
   const [, machine] = /^# Kontiki \S+ for Linux on (\w+):/m.exec(head) ?? [];
   const [, hash = ''] = /^home="\$programs\/([0-9a-f]+)"$/m.exec(head) ?? [];

@@ -1,19 +1,22 @@
 /**
- * A copy of every object of a cluster, kept by one watch for each resource. Changes are reported in the order of their revisions,
- * so that an invariant sees only states that the cluster had.
+ * A cache of all objects in a cluster, maintained by one watch per resource. Changes are reported in revision order, so
+ * that an invariant sees only states that the cluster really had.
  */
 import type { KubeObject } from '#src/api/object.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { Change, Time } from '#src/lab/controllers/stage.ts';
 import { type ApiConnection, itemsOf, linesOf, type ObjectList, type WatchEvent } from './api-connection.ts';
 
-/** How long a change waits for those before it. Some revisions belong to no object that can be watched. */
+/**
+ * How long a change waits for changes with earlier revisions. The wait is limited because some revisions belong to no
+ * watchable object.
+ */
 const ORDER_MS = 80;
 const RETRY_MS = 40;
 export const DEFINITION = 'CustomResourceDefinition';
 
 interface Resource {
-  /** `/api/v1` or `/apis/GROUP/VERSION`. */
+  /** The API path prefix: `/api/v1` or `/apis/GROUP/VERSION`. */
   root: string;
   plural: string;
 }
@@ -23,7 +26,7 @@ interface Definition {
 }
 
 export class AllObjects {
-  /** By the path of the object in the API. */
+  /** The cached objects, keyed by API path. */
   readonly objects = new Map<string, KubeObject>();
   readonly listeners = new Set<(change: Change) => void>();
   /** The revision of the last change that was reported. */
@@ -31,10 +34,10 @@ export class AllObjects {
   readonly #api: ApiConnection;
   readonly #time: Time;
   readonly #failed: (error: unknown) => void;
-  /** Ends the watch of each custom resource, by the name of its definition. */
+  /** The abort controller for each custom resource's watch, keyed by the name of its CustomResourceDefinition. */
   readonly #custom = new Map<string, AbortController>();
   readonly #closed = new AbortController();
-  /** Sorted by revision. */
+  /** Changes that have not been reported yet, sorted by revision. */
   readonly #waiting: { revision: number; path: string; change: Change }[] = [];
 
   constructor(api: ApiConnection, time: Time, failed: (error: unknown) => void) {
@@ -43,13 +46,13 @@ export class AllObjects {
     this.#failed = failed;
   }
 
-  /** Faults: LAB_CLUSTER. */
+  /** Discovers all resources and starts watching them. Faults: LAB_CLUSTER. */
   async begin(): Promise<void> {
     const { groups } = await this.#api.require<{ groups: { name: string; preferredVersion: { version: string } }[] }>(
       'GET',
       '/apis',
     );
-    // The second group of Events has the same objects as the first.
+    // Skip events.k8s.io, which serves the same Events as the core group.
     const roots = groups
       .filter(({ name }) => name !== 'events.k8s.io')
       .map(({ name, preferredVersion }) => `/apis/${name}/${preferredVersion.version}`);
@@ -104,7 +107,7 @@ export class AllObjects {
       .catch(this.#failed);
   }
 
-  /** Reports the changes up to this revision, and those that follow without a gap. */
+  /** Reports the changes up to this revision, and any later ones that follow without a gap. */
   #report(upTo: number): void {
     for (let [next] = this.#waiting; next !== undefined; [next] = this.#waiting) {
       const { revision, path, change } = next;

@@ -1,4 +1,7 @@
-/** Connections to the API server of an experiment's cluster: the administrator's, and those that carry a Pod's own token. */
+/**
+ * Connections to the API server of an experiment's cluster, either as the administrator or for requests that carry a
+ * Pod's own token.
+ */
 import type { ClientRequest, IncomingMessage, OutgoingHttpHeaders } from 'node:http';
 import { Agent, request } from 'node:https';
 import { json } from 'node:stream/consumers';
@@ -39,7 +42,7 @@ export class ApiConnection implements Api {
       key: tls.privateKeyPem,
     });
     this.#port = port;
-    // Idle connections are dropped before the server does so, or a request could meet one that is closing.
+    // Drop idle connections before the server does, or a request could be sent on a connection that is closing.
     this.#agent = new Agent({ keepAlive: true, timeout: 20_000, secureContext });
   }
 
@@ -49,7 +52,7 @@ export class ApiConnection implements Api {
     return request({ ...to, method, path, headers: { ...headers, ...length }, signal }).end(body);
   }
 
-  /** Faults: LAB_CLUSTER. */
+  /** Sends a request and resolves with the response stream. Faults: LAB_CLUSTER. */
   open(asked: Asked): Promise<IncomingMessage> {
     return new Promise((resolve, reject) => {
       this.begin(asked)
@@ -80,7 +83,7 @@ export class ApiConnection implements Api {
   }
 }
 
-/** The lines of a watch. */
+/** Splits a watch response into lines. */
 export async function* linesOf(answer: IncomingMessage): AsyncGenerator<string> {
   let rest = '';
   for await (const text of answer.setEncoding('utf8') as AsyncIterable<string>) {
@@ -90,6 +93,6 @@ export async function* linesOf(answer: IncomingMessage): AsyncGenerator<string> 
   }
 }
 
-/** The items of a list of built-in objects lack their type. */
+/** Returns a list's items with `apiVersion` and `kind` added, which the items of built-in lists lack. */
 export const itemsOf = ({ apiVersion, kind, items }: ObjectList): KubeObject[] =>
   items.map((item) => ({ apiVersion, kind: kind.replace(/List$/, ''), ...item }));

@@ -1,4 +1,4 @@
-/** An instance of a controller that is a command of this machine. It finds its proxy in $KUBECONFIG. */
+/** Runs a controller instance as a command on this machine. The command finds its API proxy through $KUBECONFIG. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { appendFileSync, closeSync, openSync, readFileSync } from 'node:fs';
 import { messageOf } from '#src/base/fault.ts';
@@ -7,18 +7,21 @@ import type { ControllerSpec } from '#src/lab/controllers/experiment.ts';
 import type { Program } from './program.ts';
 
 const RESTART_MS = 1000;
-/** The command has a process group of its own. It is killed when descriptor 3 ends, so also when `kontiki lab` is killed. */
+/**
+ * A shell wrapper that kills the command's process group when file descriptor 3 closes, which also happens if `kontiki
+ * lab` is killed.
+ */
 const GUARD = '(read _ <&3; kill -s KILL 0) & exec "$@" 3<&-';
 const LAST_LINES = 10;
 
 export interface CommandSetup {
   controller: Extract<ControllerSpec, { type: 'run' }>;
   access: { server: string; authorityPem: string; token: string };
-  /** Where the kubeconfig is written. */
+  /** The path to which the kubeconfig is written. */
   kubeconfig: string;
   /** The command's output is appended to this file. */
   log: string;
-  /** Holds the pid while the process runs. */
+  /** A set to which the process's pid is added while it runs. */
   pids: Set<number>;
 }
 

@@ -1,6 +1,7 @@
 /**
- * An instance of a controller that is a Deployment: one Pod from its template, on the real node. The Pod keeps its ServiceAccount,
- * so its roles are tested too; only the address and the authority of the API are those of its proxy.
+ * Runs a controller instance from a Deployment, as one Pod created from its template on the real node. The Pod keeps
+ * its ServiceAccount, so its roles are tested too. Only the API address and CA certificate are replaced by those of its
+ * proxy.
  */
 import { appendFileSync } from 'node:fs';
 import { text } from 'node:stream/consumers';
@@ -10,7 +11,7 @@ import type { ApiConnection } from './api-connection.ts';
 import type { Program } from './program.ts';
 import { NODE } from './reusable-cluster.ts';
 
-/** Marks the Pods of instances, which are not part of the verdict. */
+/** The label on the Pods of controller instances, which the verdict ignores. */
 export const INSTANCE_LABEL = 'kontiki.io/lab-instance';
 const AUTHORITY = 'kontiki.io/lab-authority';
 const VOLUME = 'lab-api-access';
@@ -37,11 +38,11 @@ export interface PodSetup {
   controller: Extract<ControllerSpec, { type: 'deployment' }>;
   deployment: KubeObject;
   access: { host: string; port: number; authorityPem: string };
-  /** Differs from that of every other instance. */
+  /** A number that is unique among the instances. */
   number: number;
   admin: ApiConnection;
   objects: ReadonlyMap<string, KubeObject>;
-  /** The Pod's output is appended to this file when it ends. */
+  /** The file to which the Pod's output is appended when the Pod exits. */
   log: string;
 }
 
@@ -66,7 +67,7 @@ export class DeploymentPod implements Program {
     return (this.#setup.objects.get(`${this.#pods}/${this.#name}`) as { status?: PodStatus } | undefined)?.status ?? {};
   }
 
-  /** Faults: LAB_CLUSTER when the Pod is refused. */
+  /** Creates the Pod. Faults: LAB_CLUSTER if the API server rejects it. */
   async start(): Promise<void> {
     const { controller, access, number, admin } = this.#setup;
     const { metadata, spec } = this.#template;

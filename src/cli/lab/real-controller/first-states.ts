@@ -1,19 +1,22 @@
 /**
- * Runs in different clusters are compared with each other, but each cluster has its own ports, address ranges and authorities. So
- * every cluster's objects are shown with the values of the experiment's first cluster, wherever a run has not changed them.
+ * Normalizes objects so that runs in different clusters can be compared. Each cluster has its own ports, address ranges
+ * and CAs. Wherever a run has not changed such a value, it is replaced with the value from the experiment's first
+ * cluster.
  */
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 
 export interface FirstState {
   /** The objects of a new cluster. */
   objects: readonly KubeObject[];
-  /** The cluster's controllers copy it into each namespace, and into Secrets for tokens. */
+  /** The cluster's CA certificate, which its controllers copy into every namespace and into token Secrets. */
   authorityPem: string;
 }
 
 const keyOf = ({ kind, metadata }: KubeObject): string => `${kind}/${metadata?.namespace}/${metadata?.name}`;
 
-/** Returns the function that translates an object of the cluster `own`. */
+/**
+ * Returns a function that rewrites an object of the cluster `own` with the initial values of the cluster `standard`.
+ */
 export function translatorOf(own: FirstState, standard: FirstState): (object: KubeObject) => KubeObject {
   if (own === standard) return (object) => object;
   const ownObjects = new Map(own.objects.map((object) => [keyOf(object), object]));
@@ -31,13 +34,13 @@ export function translatorOf(own: FirstState, standard: FirstState): (object: Ku
         (_name, value: unknown) => authorities.get(value) ?? value,
       ) as KubeObject;
     const translated = merged(object, before, other) as KubeObject;
-    // These identify objects and their order within this cluster.
+    // Keep these fields, which identify objects and their order within this cluster.
     const { uid, resourceVersion, ownerReferences } = object.metadata ?? {};
     return { ...translated, metadata: { ...translated.metadata, uid, resourceVersion, ownerReferences } } as KubeObject;
   };
 }
 
-/** `value`, with the part of `other` for each part that is still as in `before`. */
+/** Returns `value` with every part that still equals `before` replaced by the corresponding part of `other`. */
 function merged(value: unknown, before: unknown, other: unknown): unknown {
   if (deepEqual(value, before)) return other;
   if (![value, before, other].every((one) => typeof one === 'object' && one !== null)) return value;

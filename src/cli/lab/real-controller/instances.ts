@@ -1,4 +1,4 @@
-/** The instances of the controller in one run: each is a program behind a proxy of its own. */
+/** The controller instances of one run. Each instance is a program behind its own API proxy. */
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import type { KubeObject } from '#src/api/object.ts';
@@ -14,7 +14,7 @@ import type { Connected } from './reusable-cluster.ts';
 
 const LOOPBACK = '127.0.0.1';
 const POLL_MS = 20;
-/** The first start may have to pull an image, or to compile. */
+/** The time limit for starting an instance. The first start may have to pull an image or compile code. */
 const START_MS_MAX = 180_000;
 const EXITS_MAX = 2;
 
@@ -46,12 +46,15 @@ export interface InstancesSetup {
   certificate: ProxyCertificate;
   time: Time;
   pids: Set<number>;
-  /** The cluster's directory, which gets the kubeconfigs. */
+  /** The cluster's directory, where the kubeconfigs are written. */
   data: string;
   log: string;
 }
 
-/** Instances so far. A Pod's name is not used twice, since the container of a killed one takes a moment to end. */
+/**
+ * The number of instances started so far. It keeps Pod names unique, because the container of a killed Pod takes a
+ * moment to exit.
+ */
 let count = 0;
 
 export class Instances {
@@ -63,7 +66,7 @@ export class Instances {
     this.#setup = setup;
   }
 
-  /** Faults: LAB_CONTROLLER when the instance makes no request. */
+  /** Starts a controller instance. Faults: LAB_CONTROLLER if the instance sends no request. */
   async start(gate: Gate): Promise<Instance> {
     const { controller, cluster, certificate, time } = this.#setup;
     const token = randomUUID();
@@ -81,7 +84,7 @@ export class Instances {
     }
     const program = this.#programOf({ port, token });
     const started = program.start();
-    // Its Leases would expire after a quarter of a minute, and each run would wait for that.
+    // Delete the instance's Leases. They would take 15 seconds to expire, and every run would have to wait for that.
     const loseLeadership = async (): Promise<void> => {
       const paths = [...proxy.leases];
       proxy.leases.clear();
@@ -107,7 +110,7 @@ export class Instances {
     return instance;
   }
 
-  /** Kills them all, also those that are starting. */
+  /** Kills all instances, including those that are still starting. */
   async end(): Promise<void> {
     this.#isOver = true;
     // A request that fails here means that the cluster is gone, which the next run reports.
@@ -142,7 +145,7 @@ export class Instances {
 
 export const isOwnPod = ({ metadata }: KubeObject): boolean => metadata?.labels?.[INSTANCE_LABEL] !== undefined;
 
-/** The events of the instances' own Pods are no places for faults. */
+/** Wraps a gate so that no faults are injected at watch events of the instances' own Pods. */
 function withoutOwnPods(gate: Gate): Gate {
   return {
     write: (request) => gate.write(request),

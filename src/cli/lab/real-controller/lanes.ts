@@ -1,6 +1,7 @@
 /**
- * The target for a controller that is a real process. A run mostly waits, so several are played side by side, each in a lane with
- * a cluster of its own. Read next: real-controller.ts (one lane).
+ * The experiment target for a controller that is a real process. A run mostly waits, so several run in parallel, each
+ * in a lane with its own cluster.
+ * Read next: real-controller.ts (one lane).
  */
 import { existsSync, readFileSync } from 'node:fs';
 import type { ControllerExperiment } from '#src/lab/controllers/experiment.ts';
@@ -9,10 +10,15 @@ import { laneDirectory } from '../local-cluster.ts';
 import type { FirstState } from './first-states.ts';
 import { createLane, type Lane, type LaneOptions } from './real-controller.ts';
 
-/** What programs in Go, Python, Java, Node and Rust print when their port for metrics or health checks is taken. */
+/**
+ * Matches the error that Go, Python, Java, Node.js and Rust programs print when their metrics or health port is in use.
+ */
 const PORT_TAKEN = /address already in use|addrinuse/i;
 
-/** A lane's cluster starts with its first run. `close` leaves no process, whenever it is called. */
+/**
+ * Creates the target. Each lane's cluster starts with its first run. `close` stops all processes, whenever it is
+ * called.
+ */
 export function realTarget(
   experiment: ControllerExperiment,
   { lanes: count = 1, ...options }: LaneOptions & { lanes?: number },
@@ -33,7 +39,10 @@ export function realTarget(
     return lane;
   }
 
-  /** A controller that listens on a fixed port cannot run twice on one machine, and its run would show a fault that nobody planned. */
+  /**
+   * Detects a port collision. A controller that listens on a fixed port cannot run twice on one machine, and its run
+   * would show an unplanned failure.
+   */
   function hasCollided({ log }: Lane): boolean {
     if (!existsSync(log) || !PORT_TAKEN.test(readFileSync(log, 'utf8'))) return false;
     if (busyMax > 1) options.note('the controller listens on a fixed port, so runs are played one at a time');
@@ -50,7 +59,7 @@ export function realTarget(
         const lane = await acquire();
         const isAlone = busyMax === 1;
         const played = lane.withStage(run, play);
-        await played.catch(() => undefined); // It is returned below, unless the run is repeated.
+        await played.catch(() => undefined); // An error is passed on to the caller below, unless the run is repeated.
         const isRepeated = !isAlone && hasCollided(lane);
         busy.delete(lane);
         for (const wake of waiting.splice(0)) wake();

@@ -1,11 +1,11 @@
-/** What a command and a Deployment's Pod have in common. */
+/** The interface that both kinds of controller instance implement: a command and a Deployment's Pod. */
 
-/** What runs an instance. It starts the program again when that exits by itself. */
+/** The process or Pod of a controller instance. It is restarted whenever it exits by itself. */
 export interface Program {
-  /** How often it has exited by itself. */
+  /** The number of times that the program has exited by itself. */
   readonly exits: number;
   start(): Promise<void>;
-  /** The end of its output, for an error message. */
+  /** Returns the last lines of the program's output, for an error message. */
   lastWords(): Promise<string>;
   kill(): Promise<void>;
 }

@@ -1,6 +1,7 @@
 /**
- * The API server as one instance of a controller sees it: an HTTPS proxy that asks the experiment's `Gate` about each request and
- * watch event. It lives in the process of `kontiki lab`, so a node has nothing that could switch these faults on.
+ * The API server as one controller instance sees it: an HTTPS proxy that lets the experiment's `Gate` decide about each
+ * request and watch event. The proxy runs in the `kontiki lab` process, so nodes contain no code that could enable
+ * these faults.
  */
 import { once } from 'node:events';
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
@@ -26,7 +27,7 @@ import {
 } from './api-connection.ts';
 
 const WRITES = new Set(['create', 'update', 'patch', 'delete', 'deletecollection']);
-/** Their requests are questions, although they are sent as writes. */
+/** API groups whose requests are read-only queries, although they are sent as writes. */
 const REVIEW_GROUPS = new Set(['authentication.k8s.io', 'authorization.k8s.io']);
 
 export interface ProxySetup {
@@ -34,7 +35,10 @@ export interface ProxySetup {
   upstream: ApiConnection;
   host: string;
   tls: { cert: string; key: string };
-  /** Requests must have this token, since `upstream` is the administrator's. Absent: the API server checks their own. */
+  /**
+   * The token that requests must carry, because `upstream` has administrator credentials. If absent, the API server
+   * checks each request's own credentials.
+   */
   token?: string;
 }
 
@@ -43,13 +47,13 @@ interface Passing {
   asked: Asked;
   info: RequestInfo;
   query: URLSearchParams;
-  /** As kubectl names it. */
+  /** The resource, named as kubectl names it. */
   resource: string;
   response: ServerResponse;
 }
 
 export class ApiProxy {
-  /** The instance has asked for an object, and not only for what the API offers. */
+  /** True once the instance has requested an object, as opposed to API discovery only. */
   hasBegun = false;
   /** The paths of the Leases that the instance has written. */
   readonly leases = new Set<string>();
@@ -76,7 +80,7 @@ export class ApiProxy {
     });
   }
 
-  /** Resolves with the port. */
+  /** Starts listening and resolves with the port. */
   async listen(): Promise<number> {
     await once(this.#server.listen(0, this.#setup.host), 'listening');
     return (this.#server.address() as AddressInfo).port;
@@ -96,7 +100,8 @@ export class ApiProxy {
     const { host: _host, 'accept-encoding': _zip, 'transfer-encoding': _chunks, authorization, ...rest } = given;
     const headers: OutgoingHttpHeaders =
       this.#setup.token === undefined && authorization ? { ...rest, authorization } : rest;
-    // The gate has to read the answers. A client that prefers protobuf decodes an answer by its Content-Type.
+    // Request JSON instead of protobuf, because the gate must read the responses. A client that prefers protobuf still
+    // decodes a response by its Content-Type.
     if (given.accept !== undefined)
       headers.accept = given.accept.replaceAll('application/vnd.kubernetes.protobuf', 'application/json');
     return { method, path, headers };
@@ -125,7 +130,7 @@ export class ApiProxy {
     await (info.isResource && info.verb === 'watch' ? this.#watch(reading) : this.#read(reading));
   }
 
-  /** A write continues after the instance has disconnected, as it would in a network. */
+  /** Forwards a write. The write continues even if the instance has disconnected, as it would on a real network. */
   async #write({ asked, info, resource, response }: Passing, body: Buffer): Promise<void> {
     const { gate, upstream } = this.#setup;
     const { verb, subresource } = info;
@@ -185,7 +190,7 @@ export class ApiProxy {
     response.end();
   }
 
-  /** The events with which a watch would have begun at that revision. */
+  /** Returns the initial events that a watch would have sent at the given revision. */
   async #eventsAt(revision: string, { asked, info, query }: Passing): Promise<WatchEvent[]> {
     const asList = { watch: undefined, sendInitialEvents: undefined, allowWatchBookmarks: undefined, limit: undefined };
     const collection = info.path.replace('/watch/', '/');
@@ -203,7 +208,7 @@ export class ApiProxy {
     return [...events, { type: 'BOOKMARK', object: itemsOf({ ...list, items: [{ metadata }] })[0]! }];
   }
 
-  /** exec, attach and port-forward pass unchanged. */
+  /** Forwards exec, attach and port-forward connections unchanged. */
   async #tunnel(request: IncomingMessage, socket: Duplex): Promise<void> {
     if (!this.#isAllowed(request)) return void socket.end('HTTP/1.1 401 Unauthorized\r\ncontent-length: 0\r\n\r\n');
     await this.#setup.gate.read();
@@ -233,7 +238,7 @@ function isWrite({ info, query }: Passing): boolean {
   return info.isResource && WRITES.has(info.verb) && !info.longRunning && !isQuestion;
 }
 
-/** Reads to the end, and keeps little more than the API server would accept. */
+/** Reads a request body to its end, but retains only slightly more than the API server would accept. */
 async function bodyOf(request: IncomingMessage): Promise<Buffer> {
   const parts: Buffer[] = [];
   let bytes = 0;
@@ -249,13 +254,13 @@ function metadataIn(body: Buffer): NonNullable<KubeObject['metadata']> {
     const object = isProtobufEnvelope(body) ? decodeProtobuf(body).object : parseYaml(body).value;
     return (object as KubeObject | null)?.metadata ?? {};
   } catch {
-    return {}; // The API server tells the controller what is wrong with it.
+    return {}; // The body is malformed; the API server reports that to the controller.
   }
 }
 
 const exactly = (revision: string) => ({ resourceVersion: revision, resourceVersionMatch: 'Exact' });
 
-/** An undefined value removes the parameter. */
+/** Builds a path with modified query parameters. An undefined value removes the parameter. */
 function withQuery(path: string, query: URLSearchParams, changes: Record<string, string | undefined>): string {
   const changed = new URLSearchParams(query);
   for (const [name, value] of Object.entries(changes))

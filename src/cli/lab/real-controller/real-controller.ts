@@ -1,7 +1,9 @@
 /**
- * Plays runs on a controller that is a real process, unchanged and in any language: a command with a kubeconfig, or a Deployment.
- * Owns: a cluster of one node, the controller's processes, and the file with their output.
- * Read next: src/lab/controllers/stage.ts (what a target does), lanes.ts, proxy.ts (where faults happen), instances.ts, stage-time.ts.
+ * Executes runs against an unmodified controller in any language that runs as a real process: a command with a
+ * kubeconfig, or a Deployment.
+ * Owns: a one-node cluster, the controller's processes, and the file with their output.
+ * Read next: src/lab/controllers/stage.ts (what a target does), lanes.ts, proxy.ts (where faults are injected),
+ * instances.ts, stage-time.ts.
  */
 import { setMaxListeners } from 'node:events';
 import { rmSync } from 'node:fs';
@@ -14,7 +16,7 @@ import { Instances, isOwnPod, type ProxyCertificate, proxyCertificate } from './
 import { contentOf, NODE, ReusableCluster } from './reusable-cluster.ts';
 import { StageTime } from './stage-time.ts';
 
-/** Plays one run at a time. */
+/** One of the parallel slots of an experiment. It has its own cluster and executes one run at a time. */
 export interface Lane extends Pick<Target, 'withStage'> {
   /** The path of the file with the controller's output of the last run. */
   readonly log: string;
@@ -24,13 +26,16 @@ export interface Lane extends Pick<Target, 'withStage'> {
 export interface LaneOptions {
   /** The cluster's directory, as an absolute path. */
   data: string;
-  /** 0: a free one. */
+  /** The cluster's port; 0 selects a free one. */
   port: number;
   note: (text: string) => void;
   signal: AbortSignal;
 }
 
-/** The cluster starts with the first run. `close` leaves no process, whenever it is called. `standardOf` returns the first state of the experiment's first cluster. */
+/**
+ * Creates a lane, whose cluster starts with the first run. `close` stops all processes, whenever it is called.
+ * `standardOf` returns the initial state of the experiment's first cluster.
+ */
 export function createLane(
   experiment: ControllerExperiment,
   options: LaneOptions,
@@ -76,7 +81,7 @@ export function createLane(
       const stage: Stage = {
         time: time.until(running),
         api: {
-          // Work of a run that is over must not reach into the next one.
+          // Reject requests from a finished run, so that they cannot affect the next one.
           send: async (...request) => (running.throwIfAborted(), await admin.send(...request)),
         },
         async follow(listener) {
@@ -105,7 +110,10 @@ export function createLane(
   };
 }
 
-/** Leaves out what depends on the machine or on the number of instances: the real node's status, and the controller's own Pods. */
+/**
+ * Filters out changes that depend on the machine or on the number of instances: the real node's status, and the
+ * controller's own Pods.
+ */
 function ofTheStory(listener: (change: Change) => void, own?: { namespace: string; name: string }): typeof listener {
   let node = '';
   const ownPod = own && new RegExp(`"targetRef":{[^}]*"name":"${RegExp.escape(own.name)}-\\d+"`);
@@ -124,7 +132,7 @@ function ofTheStory(listener: (change: Change) => void, own?: { namespace: strin
 
 function anyOf(...signals: AbortSignal[]): AbortSignal {
   const signal = AbortSignal.any(signals);
-  // Each sleeper listens.
+  // Lift the listener limit, because every pending sleep listens to this signal.
   setMaxListeners(0, signal);
   return signal;
 }

@@ -1,6 +1,6 @@
 /**
- * The one-node cluster of an experiment on a controller. A start takes seconds, so the cluster is emptied between runs. It is
- * replaced only when that does not bring back its first state.
+ * The one-node cluster of a controller experiment. Starting a cluster takes seconds, so it is emptied between runs, and
+ * replaced only if emptying does not restore its initial state.
  */
 import type { KubeObject } from '#src/api/object.ts';
 import { Fault } from '#src/base/fault.ts';
@@ -19,12 +19,12 @@ const AUTOMANAGED = 'kube-aggregator.kubernetes.io/automanaged';
 const MERGE = 'application/merge-patch+json';
 /** A new cluster has all its default objects when nothing has changed for this long. */
 const FIRST_QUIET_MS = 500;
-/** The cluster's controllers have reacted to a deletion after this long. */
+/** The time that the cluster's controllers are given to react to a deletion. */
 const REACTION_MS = 80;
 const EMPTYING_MS_MAX = 20_000;
 /**
- * A lone node needs few heartbeats, and each one stops the experiment's time on a busy machine. Pretended nodes renew their Leases
- * in that time.
+ * Slow cluster timings. A single node needs few heartbeats, and on a busy machine each one pauses the experiment's
+ * clock. Simulated nodes renew their Leases by that clock.
  */
 const TIMES = {
   heartbeatMs: 500,
@@ -42,16 +42,16 @@ export interface ClusterSetup {
   time: StageTime;
   signal: AbortSignal;
   note: (text: string) => void;
-  /** Gets the error when the cluster can no longer be watched. */
+  /** Called with the error when the cluster can no longer be watched. */
   failed: (error: unknown) => void;
 }
 
 export interface Connected {
   admin: ApiConnection;
-  /** For requests with a token. */
+  /** A connection without a client certificate, for requests that carry a token. */
   anonymous: ApiConnection;
   all: AllObjects;
-  /** Where a Pod reaches this machine. */
+  /** The address at which a Pod reaches this machine. */
   nodeAddress: string;
   first: FirstState;
 }
@@ -70,7 +70,10 @@ export class ReusableCluster {
     this.#time = setup.time.until(setup.signal);
   }
 
-  /** Resolves with a cluster that has nothing of earlier runs but the definitions of `setup`. Faults: LAB_CLUSTER, LAB_COMMAND. */
+  /**
+   * Resolves with a cluster that contains nothing from earlier runs except the CustomResourceDefinitions of `setup`.
+   * Faults: LAB_CLUSTER, LAB_COMMAND.
+   */
   async clean(): Promise<Connected> {
     if (this.#connected !== undefined) {
       const obstacle = await this.#empty(this.#connected);
@@ -82,7 +85,7 @@ export class ReusableCluster {
     return await this.#start();
   }
 
-  /** Ends the node and its containers, also in the middle of a start. */
+  /** Stops the node and its containers, even in the middle of a start. */
   async close(): Promise<void> {
     this.#connected?.all.close();
     this.#connected?.admin.close();
@@ -112,7 +115,7 @@ export class ReusableCluster {
     const all = new AllObjects(admin, this.#time, failed);
     const first: FirstState = { objects: [], authorityPem: credentials.authorityPem };
     const connected = (this.#connected = { admin, anonymous, all, first, nodeAddress: '' });
-    // The taint keeps DaemonSets away, which ignore `unschedulable`.
+    // Use a taint to keep Pods off the real node, because DaemonSets ignore `unschedulable`.
     const spec = isPretended ? { taints: [{ key: 'kontiki.io/pretended-pods', effect: 'NoSchedule' }] } : {};
     type Node = { status: { addresses: { type: string; address: string }[] } };
     const { status } = await admin.require<Node>('PATCH', `/api/v1/nodes/${NODE}`, { spec }, MERGE);
@@ -125,7 +128,10 @@ export class ReusableCluster {
     return connected;
   }
 
-  /** Resolves with what keeps the cluster from being as at first, if anything does. */
+  /**
+   * Deletes the objects of the last run. Resolves with the reason why the initial state could not be restored, or
+   * undefined on success.
+   */
   async #empty({ admin, all }: Connected): Promise<string | undefined> {
     const time = this.#time;
     for (const endMs = time.nowMs() + EMPTYING_MS_MAX; ;) {
@@ -133,7 +139,7 @@ export class ReusableCluster {
       const left = [...all.objects].filter(([path, object]) => !this.#stays(path, object));
       if (left.length === 0) break;
       if (time.nowMs() > endMs) return `left ${left[0]?.[0]}, which cannot be deleted`;
-      // Webhooks of a controller that is gone would refuse the other deletions.
+      // Delete webhooks first: those of a stopped controller would block the other deletions.
       const webhooks = left.filter(([, { apiVersion }]) => apiVersion?.startsWith('admissionregistration.'));
       await Promise.all((webhooks.length > 0 ? webhooks : left).map(([path, object]) => remove(admin, path, object)));
     }
@@ -144,22 +150,26 @@ export class ReusableCluster {
 
   #stays(path: string, { kind, metadata }: KubeObject): boolean {
     if (kind === 'Event' || this.#first.has(path)) return true;
-    // The cluster keeps one for each version that a definition serves.
+    // The cluster itself maintains an APIService for each version that a CustomResourceDefinition serves.
     if (kind === 'APIService' && metadata?.labels?.[AUTOMANAGED] !== undefined) return true;
     const isOfSetup = this.#setup.experiment.setup.some((one) => one.metadata?.name === metadata?.name);
     return kind === DEFINITION && isOfSetup && metadata?.generation === 1 && metadata.deletionTimestamp === undefined;
   }
 }
 
-/** The answers do not matter: what is not gone is left for the next round. */
+/** Force-deletes an object. The responses are ignored, because the next round retries whatever remains. */
 async function remove(admin: ApiConnection, path: string, { kind, metadata }: KubeObject): Promise<void> {
   await admin.send('DELETE', path, { gracePeriodSeconds: 0, propagationPolicy: 'Background' });
-  // The finalizer of a definition removes its objects, which would otherwise come back with it.
+  // Keep the finalizer of a CustomResourceDefinition. It deletes the custom resources, which would otherwise reappear
+  // when the definition is recreated.
   if (metadata?.finalizers?.length && kind !== DEFINITION)
     await admin.send('PATCH', path, { metadata: { finalizers: null } }, MERGE);
 }
 
-/** What a run may have changed of an object. The cluster renews statuses and Leases by itself. */
+/**
+ * Serializes the parts of an object that a run may have changed. Statuses and Lease contents are excluded, because the
+ * cluster updates them by itself.
+ */
 export function contentOf({ metadata, ...rest }: KubeObject): string {
   const { labels, annotations, finalizers, deletionTimestamp } = metadata ?? {};
   const own = rest.kind === 'Lease' ? {} : { ...rest, status: undefined };

@@ -8,15 +8,15 @@ import type { Time } from '#src/lab/controllers/stage.ts';
 const TICK_MS = 50;
 
 export class StageTime {
-  /** The processes that are waited for, with their descendants. */
+  /** The processes whose waiting pauses the clock. Their descendants count too. */
   readonly pids = new Set<number>();
   readonly #clock = new UnloadedClock(() => this.pids, TICK_MS);
   readonly #sleepers = new Set<{ untilMs: number; wake: () => void }>();
-  // The sample follows the input that has arrived: a request that is passed on makes the node busy.
+  // Samples the processes only after pending input has been handled, because forwarding a request makes the node busy.
   readonly #ticks = setInterval(() => setImmediate(() => this.#tick()), TICK_MS);
   #nowMs = 0;
 
-  /** Its `sleep` rejects with the signal's reason. */
+  /** Returns a view of this clock whose `sleep` rejects with the signal's reason once the signal is aborted. */
   until(signal: AbortSignal): Time {
     return { nowMs: () => this.#nowMs, sleep: (ms) => this.#sleep(ms, signal) };
   }
