@@ -1,10 +1,10 @@
 /**
- * The node's copy of the stored objects. Each resource is listed, watched and decoded once, however many parts read it, so that
- * memory grows with the objects alone. Readers have views, with indices of their own and, if they like, of some of the objects
- * only.
- * The objects are shared by all readers: never change one. They come without managedFields, which no reader needs and which are
- * half of an object; an update without them leaves them as they are.
- * Owns: one informer for each resource, for as long as it has a reader.
+ * The node's shared cache of stored objects. Each resource is listed, watched and decoded once, however many components
+ * read it, so memory grows only with the objects. Each reader gets a view with its own indices, optionally limited to a
+ * subset of the objects.
+ * The objects are shared by all readers: never modify one. They have no managedFields, which no reader needs and which
+ * make up half of an object; an update without managedFields leaves the stored ones unchanged.
+ * Owns: one informer per resource, for as long as it has a reader.
  * Imports: std, ports, api, the Client.
  * Read next: informer.ts, indices.ts.
  */
@@ -32,7 +32,10 @@ import { type ChangeHandler, type IndexFunction, keyOf, ObjectCopy } from './obj
 
 type NotHeld = 'only metadata is held: ask the cache for whole()';
 
-/** These members do not exist; they are declared so that the compiler stops code that reads or casts them. */
+/**
+ * An object of which only the metadata is cached. Its other members do not exist; they are declared so that the
+ * compiler rejects code that reads or casts them.
+ */
 export interface MetadataOnly extends KubeObject {
   readonly spec: NotHeld;
   readonly status: NotHeld;
@@ -41,7 +44,7 @@ export interface MetadataOnly extends KubeObject {
 
 export interface ViewOptions<T extends KubeObject> {
   indices?: Record<string, IndexFunction<T>>;
-  /** Only the objects that `index` puts under `key`. */
+  /** Limits the view to the objects that `index` lists under `key`. */
   only?: Only<T>;
 }
 
@@ -50,7 +53,7 @@ interface Only<T> {
   key: string;
 }
 
-/** Resources of which every node holds all objects, since they concern its Pods wherever others run. */
+/** The resources that every node caches in full, because they affect its Pods wherever other Pods run. */
 const SHARED = {
   services: SERVICES,
   endpointSlices: ENDPOINT_SLICES,
@@ -60,30 +63,36 @@ const SHARED = {
 } as const satisfies Record<string, ResourceRef>;
 
 /**
- * The copies that every node has, agents too. Each method names its scope: an object that is missing in `podsOf` may run
- * elsewhere, and what `networkPods` gives of it is all that this node may see. The API distinguishes the two: 404 for an
- * object that does not exist, 403 for one that is not for this node (registry/node-view.ts).
+ * The caches that every node has, including agents. Each method has its own scope: a Pod that is missing from `podsOf`
+ * may run on another node, and `networkPods` returns all that this node may see of it. The API distinguishes the two
+ * cases with 404 for an object that does not exist and 403 for one that this node may not see (registry/node-view.ts).
  */
 export interface NodeCache {
   shared<T extends KubeObject>(name: keyof typeof SHARED, options?: ViewOptions<T>): Informer<T>;
   /** The Pods that are bound to this node, with all their fields. */
   podsOf(nodeName: string): Informer<Pod>;
-  /** The Pods of the whole cluster, as far as packet rules and names need them. */
+  /** The Pods of the whole cluster, with only the fields that packet rules and DNS names need. */
   networkPods(options?: ViewOptions<NetworkPod>): Informer<NetworkPod>;
-  /** The volumes that are directories of this node; on servers all volumes. */
+  /** The PersistentVolumes that are directories on this node; on servers, all PersistentVolumes. */
   volumesOf(nodeName: string): Informer<PersistentVolume>;
 }
 
-/** The copies of a server, which holds the whole state. */
+/** The cache of a server, which has the whole cluster state. */
 export interface Cache extends NodeCache {
-  /** Objects with all their fields. Ask for this before anything starts: it decides what is kept in memory. */
+  /**
+   * Returns a view of objects with all their fields. Call this before any informer starts, because it decides what is
+   * kept in memory.
+   */
   whole<T extends KubeObject>(resource: ResourceRef, options?: ViewOptions<T>): Informer<T>;
-  /** Names, owners and finalizers, for readers of every kind. Secrets, for example, need no second copy on each node. */
+  /**
+   * Returns a view with only names, owners and finalizers, for readers that watch every kind. Secrets, for example,
+   * then need no second copy on each node.
+   */
   metadata(resource: ResourceRef): Informer<MetadataOnly>;
 }
 
 export interface CacheSetup {
-  /** The identity of this client may read everything. */
+  /** A client whose identity may read everything. */
   client: Client;
   clock: Clock;
   log: Log;
@@ -117,7 +126,7 @@ export function createCache(setup: CacheSetup): Cache {
   };
 }
 
-/** The one copy of a resource, which all its views read. */
+/** The single cached copy of a resource, which all its views read. */
 class Source {
   readonly resource: ResourceRef;
   readonly copy: ObjectCopy<KubeObject>;
@@ -173,7 +182,7 @@ class View<T extends KubeObject> implements Informer<T> {
   constructor(source: Source, { indices = {}, only }: ViewOptions<T>) {
     this.#source = source;
     this.resource = source.resource;
-    // This view reads objects that are whole, or has a type that says they are not.
+    // The cast is safe: this view either reads complete objects or has the metadata-only type.
     this.#copy = source.copy as unknown as ObjectCopy<T>;
     this.#indices = indices;
     this.#only = only;
@@ -245,7 +254,10 @@ class View<T extends KubeObject> implements Informer<T> {
     return this.#only === undefined || isIn(object, this.#only);
   }
 
-  /** An object that enters the selection is ADDED and one that leaves it is DELETED, as in watches with a selector. */
+  /**
+   * Wraps a handler so that an object entering the selection is ADDED and one leaving it is DELETED, as in a watch with
+   * a selector.
+   */
   #selected(handler: ChangeHandler<T>): ChangeHandler<T> {
     return (type, object, previous) => {
       const before = previous !== undefined && this.#has(previous) ? previous : undefined;
@@ -263,7 +275,9 @@ function withoutManagedFields(object: KubeObject): KubeObject {
   return { ...object, metadata };
 }
 
-/** The metrics of Secrets report their creation time and type. */
+/**
+ * Strips an object down to its metadata. Creation time and type are kept because the metrics of Secrets report them.
+ */
 function metadataOnly({ apiVersion, kind, metadata = {}, type }: KubeObject & { type?: unknown }): KubeObject {
   const { name, namespace, uid, resourceVersion, ownerReferences, finalizers } = metadata;
   const { creationTimestamp, deletionTimestamp } = metadata;

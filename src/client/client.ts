@@ -1,10 +1,10 @@
 /**
- * The interface with which every component reads and writes the cluster: the verbs of the API without HTTP, for one identity.
- * Kubelet,
- * controllers, scheduler, proxy and DNS use only this, so that all writes take one path. The registry implements it in
- * the same process. Every refusal is an ApiError with the fields of a Kubernetes Status.
- * Owns: the interface Client; in this folder also the node's cache, its informers and indices, and the recorder of Events.
- * Imports: std, ports, api. Never: the registry, the store, HTTP. Read next: cache.ts, informer.ts, event-recorder.ts.
+ * The interface through which every component reads and writes the cluster: the API's verbs without HTTP, for one
+ * identity. The kubelet, controllers, scheduler, proxy and DNS use only this, so that all writes take one path. The
+ * registry implements it in the same process. Every rejection is an ApiError with the fields of a Kubernetes Status.
+ * Owns: the Client interface; in this folder also the node's cache, its informers and indices, and the Event recorder.
+ * Imports: std, ports, api. Never: the registry, the store, HTTP.
+ * Read next: cache.ts, informer.ts, event-recorder.ts.
  */
 import { isApiError } from '#src/api/api-error.ts';
 import type { Kind } from '#src/api/kinds.ts';
@@ -20,13 +20,13 @@ export interface Identity {
   user: string;
   groups: string[];
   uid?: string;
-  /** Further facts of the authenticator, e.g. the Pod that a token is bound to. */
+  /** Additional attributes from the authenticator, such as the Pod that a token is bound to. */
   extra?: Record<string, string[]>;
   /** The program's name in managedFields and in the audit log. */
   userAgent?: string;
 }
 
-/** The caller as reviews, webhooks and audit records show it. */
+/** Converts an identity to the UserInfo used in reviews, webhooks and audit records. */
 export function userInfoOf({ user, uid, groups, extra }: Identity): UserInfo {
   return {
     username: user,
@@ -44,9 +44,9 @@ export interface ListOptions {
   continue?: string;
   resourceVersion?: string;
   resourceVersionMatch?: string;
-  /** The reader does without managedFields, which are half of each object. Only inside this process. */
+  /** Omits managedFields, which make up half of each object. Available only to in-process callers. */
   isLean?: boolean;
-  /** For watches only: a list that carries it is refused. */
+  /** Requests initial events in a watch. A list request with this option is rejected. */
   sendInitialEvents?: boolean;
 }
 
@@ -61,36 +61,39 @@ export type WatchEvent<T extends KubeObject = KubeObject> =
 
 export interface ObjectWatch<T extends KubeObject = KubeObject> {
   /**
-   * The next event; undefined when the watch has ended by timeout or cancel. Rejects with ApiError 410 Expired below the floor.
+   * Returns the next event, or undefined once the watch has timed out or been cancelled. Rejects with ApiError 410
+   * Expired if the revision has been compacted.
    */
   next(): Promise<WatchEvent<T> | undefined>;
-  /** Asks for a bookmark as soon as all present events have been given. Only for a watch that allows bookmarks. */
+  /** Requests a bookmark as soon as all current events have been delivered. Only for watches that allow bookmarks. */
   requestBookmark(): void;
   cancel(): void;
 }
 
 export interface WriteOptions {
   dryRun?: boolean;
-  /** The name in managedFields; by default the program in the user agent. Server-side apply needs one. */
+  /**
+   * The manager name in managedFields; by default the program named in the user agent. Server-side apply requires it.
+   */
   fieldManager?: string;
   /** The parameter `fieldValidation` of the request, which webhooks and policies see. */
   askedValidation?: FieldValidation;
-  /** Server-side apply takes over fields that other managers own. */
+  /** Lets server-side apply take over fields that other managers own. */
   force?: boolean;
   /**
-   * The fence of leader duties: the write happens only in an entry of this term (store condition entryTerm).
-   * Refused with ApiError reason Conflict, cause FENCED.
+   * A fencing term for work that only the leader may do: the write is applied only in a log entry of this Raft term
+   * (store condition entryTerm). Otherwise it is rejected with an ApiError with reason Conflict and cause FENCED.
    */
   term?: number;
-  /** The size of the request's body: other work runs between the stages of a large write. */
+  /** The size of the request body. A large write yields to other work between its stages. */
   bodyBytes?: number;
-  /** The new objects ship with a release, whose tests have validated them, so they are not validated again. */
+  /** Skips validation, for objects that ship with a release and were validated by its tests. */
   isChecked?: boolean;
   /** The object comes from a backup. It is stored even if a rule or its schema has become stricter since; policies still apply. */
   isRestored?: boolean;
 }
 
-/** The terms of a deletion. */
+/** The options of a delete request. */
 export interface Deletion {
   gracePeriodSeconds?: number;
   propagationPolicy?: 'Foreground' | 'Background' | 'Orphan';
@@ -101,23 +104,26 @@ export type DeleteOptions = Deletion & WriteOptions;
 
 export type PatchType = 'json' | 'merge' | 'strategic' | 'apply';
 
-/** What a PATCH sends. */
+/** The content of a PATCH request. */
 export interface Patch {
   type: PatchType;
   body: unknown;
-  /** By default 'Ignore': callers in this process send only known fields. */
+  /** How unknown fields are handled. The default is 'Ignore', because in-process callers send only known fields. */
   fieldValidation?: FieldValidation;
   /** Duplicate keys that the strict parser found in the text of the patch. */
   duplicates?: readonly string[];
 }
 
 /**
- * A write as its caller wants it. There is one other form: the `Transaction`, which the registry makes of it, the log holds and the
+ * A write as the caller requests it. The registry turns it into a `Transaction`, which is what the log holds and the
  * store applies.
  */
 export type Write =
   | { verb: 'create'; resource: ResourceRef; namespace?: string | undefined; object: KubeObject }
-  /** Without a name, the place is that of the object. The update is conditional when the object carries metadata.resourceVersion. */
+  /**
+   * An update. Without `name`, the object's own name and namespace are used. The update is conditional if the object
+   * has metadata.resourceVersion.
+   */
   | ({ verb: 'update'; resource: ResourceRef; subresource?: string | undefined; object: KubeObject } & Partial<Named>)
   | ({ verb: 'patch'; resource: ResourceRef; subresource?: string | undefined; patch: Patch } & Named)
   | ({ verb: 'delete'; resource: ResourceRef; options?: Deletion } & Named)
@@ -132,16 +138,16 @@ interface Named {
 }
 
 interface BindingMore {
-  /** The version of the Pod that the scheduler decided upon. */
+  /** The version of the Pod on which the scheduler based its decision. */
   resourceVersion?: string;
-  /** Added to those of the Pod. */
+  /** Annotations and labels that are added to the Pod. */
   annotations?: Record<string, string>;
   labels?: Record<string, string>;
 }
 
 export interface Client {
   readonly identity: Identity;
-  /** The kinds that are served now, custom resources included, as the local state has them. */
+  /** Returns the currently served kinds, including custom resources, according to this node's local state. */
   kinds(): readonly Kind[];
   /** The newest revision that this node has applied. */
   revision(): number;
@@ -173,9 +179,12 @@ export interface Client {
   ): Promise<T>;
   /** POST serviceaccounts/NAME/token. */
   requestToken(account: { namespace: string; name: string }, request: TokenRequest): Promise<TokenRequest>;
-  /** Returns the object as it is now, if finalizers hold it, or as it was. */
+  /** Deletes an object. Returns its updated state if finalizers delay the deletion, and otherwise its last state. */
   delete(resource: ResourceRef, name: string, options?: DeleteOptions & { namespace?: string }): Promise<KubeObject>;
-  /** The writes that a batch should have at most now, so that other clients do not wait (paced-writes.ts). Absent: any number. */
+  /**
+   * Returns the current maximum number of writes per batch that does not delay other clients (paced-writes.ts). If the
+   * method is absent, there is no limit.
+   */
   batchWritesMax?(): number;
   /** Independent writes in one proposal, with one result for each, in order. */
   batch(
@@ -184,7 +193,7 @@ export interface Client {
   ): Promise<({ ok: true; object: KubeObject } | { ok: false; error: Error })[]>;
 }
 
-/** The verbs of a client that write, from the one way of its writes. */
+/** Builds a client's create, update, patch and delete methods from a single write function. */
 export function writingVerbs(
   write: (write: Write, options: WriteOptions) => Promise<KubeObject>,
 ): Pick<Client, 'create' | 'update' | 'patch' | 'delete'> {
@@ -220,18 +229,23 @@ export async function found<T>(got: Promise<T>): Promise<T | undefined> {
   }
 }
 
-/** Makes a client that may do what the identity may. */
+/** Creates a client with the permissions of the given identity. */
 export type ClientFor = (identity: Identity) => Client;
 
-/** No server could be asked, or the one that was asked is gone. */
+/** Fault codes which mean that no server could be reached, or that the connection to it was lost. */
 const NO_SERVER = ['AGENT_NO_SERVER', 'WIRE_UNREACHABLE', 'WIRE_LOST', 'WIRE_REFUSED'];
 const NO_LEADER = 'REPLICA_NO_LEADER';
 
-/** Whether a request failed because nobody could answer it now: that says nothing about the objects that were asked for. */
+/**
+ * Whether a request failed because no server was available. Such a failure says nothing about the requested objects.
+ */
 export const isWithoutServer = (error: unknown): boolean => NO_SERVER.some((code) => isFault(error, code));
 
 export const isUnanswered = (error: unknown): boolean => isWithoutServer(error) || isFault(error, NO_LEADER);
 
-/** The size for the next batch of a caller whose batches have up to `most` writes. */
+/**
+ * Returns the size of the next batch: the caller's own maximum `most`, or less if the client is currently pacing
+ * writes.
+ */
 export const batchSizeOf = (client: Pick<Client, 'batchWritesMax'>, most: number): number =>
   Math.min(most, client.batchWritesMax?.() ?? most);

@@ -1,6 +1,7 @@
 /**
- * The settings of the whole cluster, and where they are stored. Users write them into the only object of the kind Settings, which has a
- * section for each subject (test/scripts/settings-kind.ts), or into ConfigMaps of kube-system, as in earlier releases. Pure, but for reading.
+ * The cluster-wide settings and where they are stored. Users write them into the single Settings object, which has one
+ * section per subject (test/scripts/settings-kind.ts), or into ConfigMaps in kube-system, as in earlier releases. Pure,
+ * except for the functions that read the objects.
  */
 import type { KubeObject } from '#src/api/object.ts';
 import type { ConfigMap } from '#src/api/objects/namespace.ts';
@@ -11,7 +12,10 @@ export const SETTINGS: ResourceRef = { group: 'kontiki.io', version: 'v1', resou
 export const SETTINGS_NAME = 'cluster';
 export const SETTINGS_NAMESPACE = 'kube-system';
 
-/** The ConfigMap of each section, and the key that has all of it as YAML there. Without one, each field has its key. */
+/**
+ * Each section's ConfigMap, and the key that holds the whole section as YAML. If there is no such key, each field has
+ * its own key.
+ */
 export const SECTIONS = {
   backups: { name: 'backups', key: 'backups.yaml' },
   telemetry: { name: 'telemetry', key: 'telemetry.yaml' },
@@ -24,19 +28,19 @@ export type Section = keyof typeof SECTIONS;
 
 export interface ClusterSettings extends KubeObject {
   spec?: Partial<Record<Section, object>> & {
-    /** The API groups whose built-in definitions the cluster does without. */
+    /** The API groups whose built-in CustomResourceDefinitions the cluster omits. */
     omitDefinitions?: string[];
   };
 }
 
 export interface SectionSettings {
-  /** The object that they are from, for Events. */
+  /** The object that the settings were read from, for Events. */
   object: KubeObject & { apiVersion: string; kind: string };
-  /** Its display name. */
+  /** A description of where the settings are stored, for messages. */
   place: string;
-  /** They are as in the ConfigMap of the section. */
+  /** The settings in the form of the section's ConfigMap data. */
   data: Readonly<Record<string, string>>;
-  /** All of them as YAML; '' for a section whose fields have a key each. */
+  /** The whole section as YAML; '' for a section that stores each field under its own key. */
   text: string;
 }
 
@@ -47,7 +51,10 @@ function mapPlace(section: Section): string {
   return `${key === undefined ? '' : `${key} of `}the ConfigMap ${name} in ${SETTINGS_NAMESPACE}`;
 }
 
-/** Says which place counts, of a section that is set in both. */
+/**
+ * Returns a message that says which location takes effect if a section is set in both the Settings object and its
+ * ConfigMap.
+ */
 export function whichCounts(
   section: Section,
   { own, map }: { own: ClusterSettings | undefined; map: Pick<ConfigMap, 'data'> | undefined },
@@ -59,14 +66,14 @@ export function whichCounts(
     : [];
 }
 
-/** A section of the object in the form of its ConfigMap: JSON is YAML, too. */
+/** Converts a section of the Settings object to the form of its ConfigMap's data. JSON is valid YAML. */
 export function dataOf(section: Section, value: object): Record<string, string> {
   const { key } = SECTIONS[section];
   if (key !== undefined) return { [key]: JSON.stringify(value) };
   return Object.fromEntries(Object.entries(value).map(([name, one]) => [name, String(one)]));
 }
 
-/** Faults: ApiError when the object cannot be read now. */
+/** Reads the Settings object, if it exists. Faults: ApiError if it cannot be read now. */
 export async function readSettingsObject(
   client: Client,
   options: { resourceVersion?: string } = {},
@@ -76,13 +83,14 @@ export async function readSettingsObject(
     : undefined;
 }
 
-/** A cluster in which the leader has an earlier release may not have the kind yet. */
+/** Whether the Settings kind is served. A cluster whose leader runs an earlier release may not have it yet. */
 export const hasSettingsKind = (client: Client): boolean =>
   client.kinds().some(({ group, resource }) => group === SETTINGS.group && resource === SETTINGS.resource);
 
 /**
- * Reads a section where it counts: in the object if it is set there, otherwise in its ConfigMap. Undefined if it is in neither.
- * Faults: ApiError when an object cannot be read now.
+ * Reads a section from the Settings object if it is set there, and otherwise from its ConfigMap. Returns undefined if
+ * it is in neither.
+ * Faults: ApiError if an object cannot be read now.
  */
 export async function readSettings(
   client: Client,

@@ -20,11 +20,11 @@ export const EVENTS_RESOURCE: ResourceRef = { group: '', version: 'v1', resource
 /** Time for which Events are collected into one batch. */
 export const EVENT_FLUSH_MS = 200;
 export const EVENT_BATCH_MAX = 200;
-/** Events that may wait to be written; further ones are dropped. */
+/** The maximum number of Events waiting to be written. Further Events are dropped. */
 export const EVENT_QUEUE_MAX = 1_000;
-/** Memory for the Events that are remembered, so that a repetition is counted. */
+/** The memory limit for remembering recent Events, so that repetitions can be counted. */
 const EVENT_MEMORY_BYTES_MAX = 16 * MIB;
-/** An Event that is repeated within this time is counted; a later one is a new object. */
+/** An Event repeated within this time increases the existing Event's count; a later one becomes a new object. */
 export const EVENT_AGGREGATION_MS = 600_000;
 const NS_PER_MS = 1_000_000n;
 const STAMP_STEP_NS = 1_000;
@@ -39,10 +39,10 @@ export const EVENT_MESSAGE_CHARS_MAX = 1_024;
 
 export interface EventNote {
   type: 'Normal' | 'Warning';
-  /** CamelCase: `FailedScheduling`. */
+  /** The reason in CamelCase, such as `FailedScheduling`. */
   reason: string;
   message: string;
-  /** `spec.containers{web}` for a container. */
+  /** The part of the object that the Event is about, such as `spec.containers{web}` for a container. */
   fieldPath?: string;
 }
 
@@ -50,7 +50,7 @@ export interface EventNote {
 export type Subject = KubeObject & { apiVersion: string; kind: string };
 
 export interface EventRecorder {
-  /** Never throws, never waits. */
+  /** Queues an Event. Never throws and never blocks. */
   record(subject: Subject, note: EventNote): void;
   /** Drops the waiting Events and cancels the timer. */
   stop(): void;
@@ -69,7 +69,7 @@ export interface EventRecorderSetup {
   clock: Clock;
   log: Log;
   random: Random;
-  /** `kubelet`, `default-scheduler`, `replicaset-controller`. */
+  /** The reporting component, such as `kubelet`, `default-scheduler` or `replicaset-controller`. */
   component: string;
   /** The name of the node, for a kubelet. */
   host?: string;
@@ -82,7 +82,8 @@ export function createEventRecorder(setup: EventRecorderSetup): EventRecorder {
     bytesMax: EVENT_MEMORY_BYTES_MAX,
     idle: { clock, ms: EVENT_AGGREGATION_MS },
   });
-  // A bucket that was idle for this long is full again, like a new one.
+  // Token buckets for rate limiting. An idle bucket can be dropped once it would be full again, since a new one starts
+  // full.
   const limiter = new RateLimiter(() => clock.monotonicMs(), {
     bytesMax: 2 * MIB,
     idle: { clock, ms: EVENT_BURST * EVENT_REFILL_MS },
@@ -95,9 +96,9 @@ export function createEventRecorder(setup: EventRecorderSetup): EventRecorder {
     limiter.take(key, { count: 1, periodMs: EVENT_REFILL_MS, burst: EVENT_BURST });
 
   /**
-   * Kubernetes puts nanoseconds into the names of Events, and Events of the same second are shown in the order of their names.
-   * Our clock counts milliseconds. The other digits are random, so that two recorders seldom choose one name, and ascend within
-   * this recorder.
+   * Kubernetes puts a nanosecond timestamp into Event names, and Events of the same second are shown in name order. The
+   * clock here has only milliseconds, so the remaining digits are random, which makes collisions between recorders
+   * rare. Within one recorder the stamps always increase.
    */
   let lastStamp = 0n;
   const nextStamp = (): bigint => {
@@ -106,7 +107,7 @@ export function createEventRecorder(setup: EventRecorderSetup): EventRecorder {
     return lastStamp;
   };
 
-  /** One batch is under way at a time: Events that the cluster cannot take wait in the queue, which is bounded. */
+  /** Writes one batch at a time. Events that the cluster cannot accept yet wait in the bounded queue. */
   const flush = async () => {
     const due = timer;
     for (let left = Math.min(queue.size, EVENT_BATCH_MAX); left > 0 && timer === due;) {
@@ -133,11 +134,11 @@ export function createEventRecorder(setup: EventRecorderSetup): EventRecorder {
         const [key, entry] = batch[index] ?? [];
         if (entry === undefined || key === undefined) return;
         if (result.ok) entry.stored = true;
-        // The old Event has expired or is refused: the repetition becomes a new one.
+        // The old Event has expired or was rejected, so the next repetition creates a new Event.
         else remembered.delete(key);
       });
     } catch (error) {
-      // When the cluster is in trouble, Events are given up first.
+      // Drop the batch: when the cluster is failing, Events are the first writes to give up.
       dropped += batch.length;
       for (const [key] of batch) remembered.delete(key);
       log.debug('events were dropped', { count: batch.length, dropped, error: messageOf(error) });
@@ -176,7 +177,7 @@ export function createEventRecorder(setup: EventRecorderSetup): EventRecorder {
   };
 }
 
-/** The reference to an object that an Event carries. */
+/** Builds the reference to the involved object for an Event. */
 export function referenceTo(subject: Subject, fieldPath?: string): ObjectReference {
   const { metadata } = subject;
   return {

@@ -1,9 +1,9 @@
 /**
- * A live copy of one resource: a linearizable list, then a watch that resumes, lists again after 410 Expired and backs off when
- * the API does not answer.
- * Owns: the copy, the watch and the retry timer.
+ * An informer, which keeps a live cache of one resource. It does a linearizable list and then a resumable watch, lists
+ * again after 410 Expired, and backs off when the API does not respond.
+ * Owns: the cached objects, the watch and the retry timer.
  * Imports: std, ports, api, the Client.
- * Read next: cache.ts, through which the parts of a node share these.
+ * Read next: cache.ts, through which a node's components share informers.
  */
 import { isApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
@@ -16,15 +16,21 @@ import type { Random } from '#src/base/ports/random.ts';
 import type { Client, ObjectWatch } from './client.ts';
 import { type ChangeHandler, type IndexFunction, keyOf, ObjectCopy, objectKey } from './object-copy.ts';
 
-/** One page of the initial list; the store answers it without holding the loop for long. */
+/** The page size of the initial list. The store can serve such a page without blocking the event loop for long. */
 export const LIST_PAGE_OBJECTS = 500;
-/** Changes that are taken over before other work may run: some milliseconds. With fewer, writers would outrun the copy. */
+/**
+ * The number of changes that are applied before yielding to other work, which takes a few milliseconds. With fewer,
+ * writers would outrun the cache.
+ */
 const CHANGES_A_SLICE = 128;
 export const RETRY_MIN_MS = 200;
 export const RETRY_MAX_MS = 30_000;
-/** Without a leader the API is not overloaded, and Pods and leader duties wait for the first list after the election. */
+/**
+ * The shorter maximum retry delay while there is no leader. The API is not overloaded then, and Pods and the leader's
+ * controllers wait for the first list after the election.
+ */
 const LEADERLESS_RETRY_MAX_MS = 2_000;
-/** A watch ends by itself after 5 to 10 minutes and is resumed, so that a silent link is noticed. */
+/** A watch times out after 5 to 10 minutes and is then resumed, so that a dead connection is noticed. */
 export const WATCH_TIMEOUT_MIN_SECONDS = 300;
 
 export interface InformerOptions<T extends KubeObject> {
@@ -32,9 +38,9 @@ export interface InformerOptions<T extends KubeObject> {
   labelSelector?: string;
   fieldSelector?: string;
   indices?: Record<string, IndexFunction<T>>;
-  /** Objects may come without managedFields, where those can be skipped cheaply. */
+  /** Allows objects to arrive without managedFields, where omitting them is cheap. */
   isLean?: boolean;
-  /** Returns the part of an object that is kept in memory; metadata must stay. */
+  /** Returns the part of an object that is kept in memory. It must keep the metadata. */
   keep?: (object: T) => T;
 }
 
@@ -45,7 +51,7 @@ export interface InformerSetup<T extends KubeObject> {
   random: Random;
   resource: ResourceRef;
   options?: InformerOptions<T>;
-  /** The copy to fill, where others read it too; by default the informer has its own. */
+  /** The object cache to fill, if other readers share it. By default the informer has its own. */
   copy?: ObjectCopy<T>;
 }
 
@@ -53,23 +59,32 @@ export interface Informer<T extends KubeObject> {
   readonly resource: ResourceRef;
   /** Starts the list and the watch. Safe to call twice. After stop() it begins again with a list. */
   start(): void;
-  /** Cancels the watch and every timer. The copy stays readable; promises of synced() stay pending until the next start. */
+  /**
+   * Cancels the watch and all timers. The cache stays readable; promises from synced() stay pending until the next
+   * start.
+   */
   stop(): void;
-  /** Resolves when the first list since the start is in the copy; after a gap in the history, when the next one is. */
+  /**
+   * Resolves when the first list since the start is in the cache or, after a gap in the watch history, when the relist
+   * is.
+   */
   synced(): Promise<void>;
   isSynced(): boolean;
   /**
-   * Resolves when the copy has reached the state that this node's store had at the call, so that decisions rest on no older
-   * one.
+   * Resolves when the cache has caught up with the state that this node's store had at the time of the call, so that
+   * decisions are not based on older data.
    */
   caughtUp(): Promise<void>;
-  /** The revision that the copy has reached, '' before the first list. */
+  /** Returns the revision that the cache has reached, or '' before the first list. */
   resourceVersion(): string;
-  /** The object with this name; `namespace` is undefined or '' for kinds without one. The object is shared: never change it. */
+  /**
+   * Returns the object with this name; `namespace` is undefined or '' for cluster-scoped kinds. The object is shared:
+   * never modify it.
+   */
   get(namespace: string | undefined, name: string): T | undefined;
   /** All objects, in the order in which they were first seen. */
   list(): T[];
-  /** The objects under `key` in the index that the options call `index`. */
+  /** Returns the objects under `key` in the index with the name `index`, as given in the options. */
   byIndex(index: string, key: string): T[];
   /** The objects of a namespace that have all of these labels. */
   withLabels(namespace: string, labels: Record<string, string>): T[];
@@ -83,7 +98,10 @@ export function createInformer<T extends KubeObject>(setup: InformerSetup<T>): I
   return new Reflector(setup);
 }
 
-/** An exception in one reader's handler must not end the watch that all readers share. */
+/**
+ * Returns a function that logs an exception from a change handler. One reader's exception must not end the watch that
+ * all readers share.
+ */
 export function reportThrows({ log, resource: { resource } }: { log: Log; resource: ResourceRef }) {
   return (error: unknown): void => {
     log.scope('informer').error('a change handler threw', { resource, error: messageOf(error) });
@@ -98,7 +116,7 @@ class Reflector<T extends KubeObject> implements Informer<T> {
   #revision = '';
   #synced = false;
   #waiting: (() => void)[] = [];
-  /** Readers that wait for the copy to reach a revision. */
+  /** The readers that are waiting for the cache to reach a revision. */
   #behind: { revision: number; resolve: () => void }[] = [];
   #watch: ObjectWatch<T> | undefined;
   #retry: Timer | undefined;
@@ -190,9 +208,9 @@ class Reflector<T extends KubeObject> implements Informer<T> {
     while (run === this.#run) {
       const ended = await this.#follow(run);
       if (ended !== 'expired' || run !== this.#run) continue;
-      // A reader that starts now must not begin with a state that is known to be old.
+      // Mark the cache as unsynced, so that a reader that starts now does not begin with a state known to be stale.
       this.#synced = false;
-      // When the history is cut faster than it can be listed, this must not become a busy loop.
+      // Pause if the history is compacted faster than it can be listed, to avoid a busy loop.
       const nowMs = this.#setup.clock.monotonicMs();
       if (nowMs - expiredMs < RETRY_MAX_MS) await this.#pause(RETRY_MIN_MS);
       expiredMs = nowMs;
@@ -228,7 +246,8 @@ class Reflector<T extends KubeObject> implements Informer<T> {
       if (isSliceOver()) await others();
       if (run !== this.#run) return;
     }
-    // The removals come last: a reader that looks in between would otherwise see neither the old objects nor their successors.
+    // Apply removals last; otherwise a reader that runs in between would see neither the old objects nor their
+    // replacements.
     for (const [key] of this.#copy.entries()) {
       if (fresh.has(key)) continue;
       this.#copy.drop(key);
@@ -269,7 +288,7 @@ class Reflector<T extends KubeObject> implements Informer<T> {
       }
       this.#watch = watch;
       if (this.#behind.length > 0) watch.requestBookmark();
-      // One log entry can bring hundreds of changes, and every reader handles each of them.
+      // Yield periodically: one log entry can contain hundreds of changes, and every reader handles each of them.
       let taken = 0;
       for (let event = await watch.next(); event !== undefined; event = await watch.next()) {
         taken += 1;
@@ -298,7 +317,7 @@ class Reflector<T extends KubeObject> implements Informer<T> {
         this.#watch = undefined;
       }
     }
-    // When a server ends watches at once, this must not become a busy loop.
+    // Pause if the server closes watches immediately, to avoid a busy loop.
     if (clock.monotonicMs() - startedMs < RETRY_MIN_MS && run === this.#run) await this.#pause(RETRY_MIN_MS);
     return 'ended';
   }
@@ -313,9 +332,10 @@ class Reflector<T extends KubeObject> implements Informer<T> {
     const isLeaderless = isFault(error, 'REPLICA_NO_LEADER') || isFault(error, 'AGENT_NO_SERVER');
     const maxMs = isLeaderless ? LEADERLESS_RETRY_MAX_MS : RETRY_MAX_MS;
     const baseMs = backoffMs({ firstMs: RETRY_MIN_MS, maxMs }, this.#failures + 1);
-    // At the limit the count rests, so that a long election does not lengthen the delay after the next other failure.
+    // Stop counting failures at the maximum delay, so that a long election does not lengthen the delay after a later,
+    // unrelated failure.
     if (baseMs < maxMs) this.#failures += 1;
-    // Jitter as in client-go: up to as much again.
+    // Add jitter as client-go does: up to the base delay again.
     const delayMs = baseMs + this.#setup.random.below(baseMs);
     // Without a leader every informer of every node would log this several times a minute; the node itself logs it once.
     const level = isLeaderless ? 'debug' : 'warn';

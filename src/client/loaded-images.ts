@@ -1,6 +1,7 @@
 /**
- * The cluster's list of the images that `kontiki image load` has brought. It binds each name to a digest, and is stored in a ConfigMap
- * that nodes may read. Read next: image-installer.ts, which makes a node follow it.
+ * The cluster's list of the images that were added with `kontiki image load`. It binds each name to a digest, and is
+ * stored in a ConfigMap that nodes may read.
+ * Read next: image-installer.ts, which makes a node follow it.
  */
 import { isApiError } from '#src/api/api-error.ts';
 import type { ConfigMap } from '#src/api/objects/namespace.ts';
@@ -13,18 +14,18 @@ import { isShaped, isText, optional } from '#src/base/shape.ts';
 import { type Client, found } from './client.ts';
 
 const KEY = 'images.json';
-/** These fit into one ConfigMap, and no namespace can take them all. */
+/** The limits on the list's length, chosen so that it fits into one ConfigMap and no single namespace can fill it. */
 const IMAGES_MAX = 1000;
 const NAMESPACE_IMAGES_MAX = 200;
 const WRITE_ATTEMPTS_MAX = 10;
-/** Names that only nodes give to images are in this domain, which never resolves (RFC 2606). */
+/** The domain of image names that only nodes assign. It never resolves (RFC 2606). */
 const OWN_DOMAIN = '.kontiki.invalid';
 
-/** `imageId` is the id on the node that took the archive. */
+/** An entry in the list of loaded images. `imageId` is the id on the node that received the archive. */
 export interface LoadedImage extends ImageReceipt {
-  /** In full: `docker.io/library/app:2`. */
+  /** The full image name, such as `docker.io/library/app:2`. */
   name: string;
-  /** The only namespace whose Pods get this image for the name; absent: all. */
+  /** The only namespace whose Pods get this image for the name; absent means all namespaces. */
   namespace?: string;
 }
 
@@ -37,14 +38,18 @@ const isLoadedImage = isShaped({
 });
 
 /**
- * The name under which engines hold a loaded image. An engine has one set of names for all Pods, so the image of a namespace gets a name
- * of that namespace. It can then neither replace nor forestall an image that others run.
+ * The name under which engines store a loaded image. An engine has one set of names for all Pods, so an image that was
+ * loaded for a namespace gets a name specific to that namespace. It can then neither replace nor pre-empt an image that
+ * other namespaces run.
  */
 export function engineNameOf({ name, namespace }: Pick<LoadedImage, 'name' | 'namespace'>): string {
   return namespace === undefined ? name : ownName(`${namespace}.namespace`, name, readImageReference(name).version);
 }
 
-/** The name for an image that Pods name by its digest in a registry. An engine forgets that digest in an archive. */
+/**
+ * The engine's name for an image that Pods refer to by its registry digest. An engine loses that digest when the image
+ * passes through an archive.
+ */
 export function engineNameOfPinned(image: string): string {
   return ownName('pinned', image, `:${image.slice(image.lastIndexOf(':') + 1)}`);
 }
@@ -58,7 +63,10 @@ function ownName(host: string, image: string, tag: string): string {
 export const isOwnName = (image: string): boolean =>
   readImageReference(image).registry.toLowerCase().endsWith(OWN_DOMAIN);
 
-/** The image that a Pod of this namespace gets for the name: that of the namespace before that of the cluster. */
+/**
+ * The loaded image that a Pod of this namespace gets for a name. The namespace's own image takes precedence over the
+ * cluster-wide one.
+ */
 export function loadedFor(
   all: readonly LoadedImage[],
   { image, namespace }: { image: string; namespace: string },
@@ -68,7 +76,9 @@ export function loadedFor(
   return named.find((one) => one.namespace === namespace) ?? named.find((one) => one.namespace === undefined);
 }
 
-/** The list with these images in place of those that had their names. Faults: KUBELET_IMAGE if it would be too long. */
+/**
+ * Adds images to the list, replacing those with the same names. Faults: KUBELET_IMAGE if the list would be too long.
+ */
 export function withImages(all: readonly LoadedImage[], added: readonly LoadedImage[]): LoadedImage[] {
   const next = [...new Map([...all, ...added].map((one) => [engineNameOf(one), one])).values()];
   const namespace = added[0]?.namespace;
@@ -92,7 +102,7 @@ function imagesIn(map: ConfigMap | undefined): LoadedImage[] {
     const all: unknown = JSON.parse(map?.data?.[KEY] ?? '[]');
     if (Array.isArray(all) && all.every(isLoadedImage)) return all as LoadedImage[];
   } catch {
-    // Reported below.
+    // The parse error is reported below.
   }
   const place = `${KEY} of the ConfigMap ${LOADED_IMAGES.namespace}/${LOADED_IMAGES.name}`;
   throw new Fault(
@@ -102,11 +112,11 @@ function imagesIn(map: ConfigMap | undefined): LoadedImage[] {
   );
 }
 
-/** Faults: ApiError, KUBELET_IMAGE. */
+/** Reads the list of loaded images. Faults: ApiError, KUBELET_IMAGE. */
 export const readLoadedImages = async (client: Pick<Client, 'get'>): Promise<LoadedImage[]> =>
   imagesIn(await readMap(client));
 
-/** Stores and returns what `change` makes of the list. Faults: ApiError, KUBELET_IMAGE. */
+/** Applies `change` to the list, and stores and returns the result. Faults: ApiError, KUBELET_IMAGE. */
 export async function changeLoadedImages(
   client: Pick<Client, 'get' | 'create' | 'update'>,
   change: (all: LoadedImage[]) => LoadedImage[],

@@ -1,17 +1,22 @@
-/** Objects by key and by index, with a call for every change: an informer fills the copy, and views read it. */
+/**
+ * A cache of objects by key and by index, with a callback for every change. An informer fills it, and views read it.
+ */
 import type { KubeObject } from '#src/api/object.ts';
 import { labelMapMatcher } from '#src/api/selectors.ts';
 import { byNamespace } from './indices.ts';
 
 export type ChangeType = 'ADDED' | 'MODIFIED' | 'DELETED';
 
-/** `previous` is the object that the copy held before, undefined for ADDED. For DELETED `object` is the last known state. */
+/**
+ * A callback for a change in the cache. `previous` is the previously cached object, undefined for ADDED. For DELETED,
+ * `object` is the last known state.
+ */
 export type ChangeHandler<T> = (type: ChangeType, object: T, previous: T | undefined) => void;
 
 /** Returns the keys that an object is found under, e.g. the name of its node. */
 export type IndexFunction<T> = (object: T) => readonly string[];
 
-/** `namespace/name`, or `name` for objects without a namespace. */
+/** Returns an object's cache key: `namespace/name`, or `name` for an object without a namespace. */
 export function objectKey(object: KubeObject): string {
   return keyOf(object.metadata?.namespace, object.metadata?.name ?? '');
 }
@@ -20,7 +25,10 @@ export function keyOf(namespace: string | undefined, name: string): string {
   return namespace === undefined || namespace === '' ? name : `${namespace}/${name}`;
 }
 
-/** Label names that have an index. Each index costs a little with every change; few are needed, such as `app`. */
+/**
+ * The maximum number of label names that get an index. Each index adds a little cost to every change, and only a few,
+ * such as `app`, are needed.
+ */
 export const LABEL_INDICES_MAX = 16;
 
 export class ObjectCopy<T extends KubeObject> {
@@ -48,7 +56,7 @@ export class ObjectCopy<T extends KubeObject> {
     return this.#objects.entries();
   }
 
-  /** Readers that pass the same function share one index. */
+  /** Adds an index. Readers that pass the same function share one index. */
   addIndex(keysOf: IndexFunction<T>): void {
     if (this.#indices.has(keysOf)) return;
     const index = new Map<string, Map<string, T>>();
@@ -80,7 +88,10 @@ export class ObjectCopy<T extends KubeObject> {
     return this.byIndex(byNamespace, namespace);
   }
 
-  /** The index of a label, made when it is first needed; undefined when there are enough indices. */
+  /**
+   * Returns the index of a label, creating it on first use. Returns undefined if the maximum number of label indices
+   * has been reached.
+   */
   #labelIndex(name: string): ReadonlyMap<string, ReadonlyMap<string, T>> | undefined {
     let keysOf = this.#byLabel.get(name);
     if (keysOf === undefined) {

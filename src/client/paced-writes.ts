@@ -1,33 +1,36 @@
 /**
- * Limits the writes that controllers and scheduler have under way together. Each write costs the leader's thread a plan, a
- * log entry and its watch events; without a limit a rollout fills every turn of the event loop, and consensus, node
- * heartbeats and other clients wait behind it. The limit follows the thread: it falls while writes wait for the thread's
- * work, whatever caused it, and rises again when they do not. Time in which the thread waits for a disk or a link does not
- * lower it.
+ * Limits the combined in-flight writes of the controllers and the scheduler. Each write costs the leader's thread a
+ * plan, a log entry and its watch events. Without a limit, a rollout fills every event-loop turn, and Raft, node
+ * heartbeats and other clients wait behind it. The limit adapts to the thread's load: it falls while writes wait for
+ * the thread's CPU work, whatever caused that work, and rises again when they do not. Time spent waiting for a disk or
+ * the network does not lower it.
  */
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Client } from './client.ts';
 
-/** A larger batch starts when nothing else is under way. */
+/** The upper bound of the limit on in-flight writes. A larger batch starts only when no other write is in flight. */
 export const WRITES_UNDER_WAY_MAX = 128;
-/** This many are always allowed, so a rollout advances under any load. */
+/** The lower bound of the limit on in-flight writes, so that a rollout makes progress under any load. */
 export const WRITES_UNDER_WAY_MIN = 32;
-/** The work of this thread that a write should wait for at most. Another client's write waits for about as much. */
+/** The target for how much of this thread's CPU work a write waits for. Other clients' writes wait about as long. */
 export const BUSY_MS_WANTED = 15;
-/** The part of the limit that is added when that many writes were quick. */
+/** The fraction by which the limit grows after a full limit's worth of writes has completed quickly. */
 const GROWTH = 1 / 4;
-/** A write that takes longer, such as one that waits for a webhook, no longer holds up the others. */
+/**
+ * The time after which a write stops counting against the limit, so that a slow one, such as one waiting for a webhook,
+ * does not block the others.
+ */
 export const HOLD_MS_MAX = 1000;
 
 /**
- * Returns a function that paces a client. All clients that it returns share one limit, first come, first served.
- * `serverBusyMs`: the time that the server's thread has worked so far; by default that is this thread.
+ * Returns a function that wraps a client with write pacing. All wrapped clients share one limit, first come, first
+ * served. `serverBusyMs` returns the total busy time of the server's thread, which by default is this thread.
  */
 export function createWritePacer(
   clock: Clock,
   serverBusyMs = (): number => clock.busyMs?.() ?? 0,
 ): (client: Client) => Client {
-  /** Bounded by the workers of the callers, which wait for their writes. */
+  /** The writes waiting for admission. The queue is bounded by the callers' workers, which wait for their writes. */
   const waiting: { count: number; start: () => void }[] = [];
   let underWay = 0;
   let isAdmissionDue = false;
@@ -35,7 +38,7 @@ export function createWritePacer(
 
   const hasRoom = (count: number): boolean => underWay === 0 || underWay + count <= limit;
 
-  /** Returns the function to call when these writes, which begin now, are answered. */
+  /** Starts timing a group of writes, and returns the function to call when they complete. */
   function measure(count: number): () => void {
     const beganMs = clock.monotonicMs();
     const busyBeforeMs = serverBusyMs();
@@ -47,7 +50,9 @@ export function createWritePacer(
     };
   }
 
-  /** In a later turn, so that the messages and requests that have arrived go first. */
+  /**
+   * Admits waiting writes in a later event-loop turn, so that messages and requests that have already arrived go first.
+   */
   function admitSoon(): void {
     if (isAdmissionDue || waiting.length === 0) return;
     isAdmissionDue = true;

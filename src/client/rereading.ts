@@ -1,7 +1,7 @@
 /**
- * A client for work that reads the same objects repeatedly. The leader confirms the first read of an object, and any read of
- * a missing object. Later reads use what this node has applied, which is never older than that. So an idle cluster sends no
- * messages for it.
+ * A client for work that reads the same objects repeatedly. The first read of an object, and any read of a missing
+ * object, is confirmed by the leader. Later reads use this node's applied state, which is never older than that first
+ * read. An idle cluster therefore sends no messages for such work.
  */
 import { isApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
@@ -10,13 +10,16 @@ import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Client } from './client.ts';
 
 export function rereading(client: Client): Client {
-  /** For each object a revision that this node had applied when it was read. Without one, the read is confirmed again. */
+  /**
+   * For each object, a revision that this node had applied when the object was read. A read without an entry is
+   * confirmed by the leader again.
+   */
   const seen = new BoundedCache<string, string>({ bytesMax: MIB });
 
   function note(key: string): void {
     const revision = client.revision();
     seen.delete(key);
-    // An agent's client asks now this server and now that one, and knows none.
+    // An agent's client has no revision, because it switches between servers.
     if (revision > 0) seen.set(key, String(revision));
   }
 

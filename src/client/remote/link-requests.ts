@@ -1,16 +1,17 @@
 /**
- * How an agent's requests to the API travel over a link between nodes, one stream for each (ports/transport.ts). The stream opens with
- * the request's head and carries its body; back come the head of the answer, as JSON with its length before it, and the body.
+ * The format of an agent's API requests on a link between nodes, with one stream per request (ports/transport.ts). The
+ * stream's header is the request head, and the stream carries the request body. The reply is the response head as
+ * length-prefixed JSON, followed by the response body.
  */
 import type { HttpHeaders } from '#src/base/ports/http.ts';
 
-/** The stream method by which agents ask servers. */
+/** The stream method with which agents send API requests to servers. */
 export const AGENT_API = 'agent.api';
 
-/** The header of the stream. */
+/** The head of an API request, sent as the stream's header. */
 export interface CarriedRequest {
   method: string;
-  /** Path and query. */
+  /** The request path with its query string. */
   url: string;
   headers: HttpHeaders;
 }
@@ -30,7 +31,10 @@ export function encodeHead(head: CarriedHead): Uint8Array {
   return bytes;
 }
 
-/** The head at the beginning of these bytes, and what follows it; undefined: more bytes are needed. */
+/**
+ * Decodes the response head at the start of these bytes, and returns it with the remaining bytes. Returns undefined if
+ * more bytes are needed.
+ */
 export function decodeHead(bytes: Uint8Array): { head: CarriedHead; rest: Uint8Array } | undefined {
   if (bytes.length < LENGTH_BYTES) return undefined;
   const end = LENGTH_BYTES + new DataView(bytes.buffer, bytes.byteOffset).getUint32(0);

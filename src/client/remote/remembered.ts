@@ -1,7 +1,8 @@
 /**
- * A client that remembers what an agent has read, so that its Pods keep running, and restart, while no server answers. Lists
- * and what watches changed in them are also on disk, for the next start of the process. Secrets are remembered in memory
- * only. Nothing is remembered as proof: the kubelet removes no container before a server has answered (kubelet/pod-sync.ts).
+ * A client that caches what an agent has read, so that its Pods keep running and restarting while no server is
+ * reachable. Lists, with the changes from watches, are also saved to disk for the next process start. Secrets are
+ * cached in memory only. Cached data is never treated as authoritative: the kubelet removes no container before a
+ * server has responded (kubelet/pod-sync.ts).
  */
 import { isApiError } from '#src/api/api-error.ts';
 import type { KubeObject, ObjectList } from '#src/api/object.ts';
@@ -11,13 +12,13 @@ import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import { isWithoutServer, type Client, type ListOptions, type ObjectWatch, type WatchEvent } from '../client.ts';
 import { objectKey } from '../object-copy.ts';
 
-/** Changes of this time are written together. */
+/** Changes within this interval are saved to disk together. */
 const SAVE_MS = 10_000;
-/** Memory for single objects that are remembered, such as the ConfigMaps of Pods. */
+/** The memory limit for cached single objects, such as the ConfigMaps that Pods use. */
 const OBJECTS_BYTES_MAX = 64 * MIB;
 const OBJECTS_MAX = 4000;
 
-/** Where lists are kept across restarts of the process. */
+/** The storage that keeps lists across process restarts. */
 export interface ListStore {
   load(name: string): Promise<ObjectList | undefined>;
   save(name: string, list: ObjectList): Promise<void>;
@@ -27,7 +28,7 @@ interface Remembered {
   revision: string;
   objects: Map<string, KubeObject>;
   timer: Timer | undefined;
-  /** It comes from the last life of the process: no server has listed it in this one. */
+  /** True if the list was loaded from disk and no server has listed it since this process started. */
   isOld: boolean;
 }
 
@@ -40,7 +41,7 @@ const nameOf = ({ group, resource }: ResourceRef): string => (group === '' ? res
 
 export interface RememberingClient {
   client: Client;
-  /** Writes what is not on disk yet. */
+  /** Saves any changes that are not yet on disk. */
   stop(): Promise<void>;
 }
 
@@ -59,7 +60,7 @@ export function rememberingClient(
     await store.save(name, listOf(known));
   }
 
-  /** What a watch changes in it from now on is remembered, too. */
+  /** Loads a list from disk. Later changes from watches are applied to it too. */
   async function loaded(name: string): Promise<Remembered | undefined> {
     const list = await store.load(name);
     if (list === undefined) return undefined;
@@ -71,7 +72,7 @@ export function rememberingClient(
 
   function changed(name: string): void {
     const known = lists.get(name);
-    if (known !== undefined) known.timer ??= clock.after(SAVE_MS, () => void save(name).catch(() => undefined)); // The next change tries again.
+    if (known !== undefined) known.timer ??= clock.after(SAVE_MS, () => void save(name).catch(() => undefined)); // A failed save is retried after the next change.
   }
 
   function noteList(name: string, { metadata, items }: ObjectList, isFirst: boolean): void {
@@ -104,7 +105,8 @@ export function rememberingClient(
       noteList(name, page, options.continue === undefined);
       return page;
     } catch (error) {
-      // A resource that this process has listed is followed by a watch, which resumes when a server answers.
+      // Do not serve the cached list if this process has already listed the resource; its watch resumes when a server
+      // responds.
       const known = lists.get(name);
       if (!isWithoutServer(error) || known?.isOld === false) throw error;
       const kept = known ?? (await loaded(name));

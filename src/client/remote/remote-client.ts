@@ -1,6 +1,7 @@
 /**
- * Implements `Client` on a node that holds no state of its own: each verb is a request of the Kubernetes API that a server answers.
- * Owns: paths, queries, and what an answer means. `ask` picks the server and sends the request.
+ * Implements `Client` on a node without its own copy of the state: each verb is a Kubernetes API request to a server.
+ * Owns: request paths, queries, and the interpretation of responses. The `ask` function picks the server and sends the
+ * request.
  */
 import { ApiError, type StatusDetails, type StatusReason } from '#src/api/api-error.ts';
 import { findKind, KINDS } from '#src/api/kinds.ts';
@@ -26,16 +27,16 @@ import { lean, readWatch } from './watch-reader.ts';
 
 export interface AskedRequest {
   method: string;
-  /** Path and query. */
+  /** The request path with its query string. */
   url: string;
   headers: HttpHeaders;
   body?: Uint8Array;
 }
 
-/** Resolves with the head of the answer. Faults: AGENT_NO_SERVER, WIRE_*. */
+/** Sends a request to a server and resolves once the response head has arrived. Faults: AGENT_NO_SERVER, WIRE_*. */
 export type Ask = (request: AskedRequest) => Promise<HttpAnswer>;
 
-/** Writes of one batch that are under way at the same time. */
+/** The maximum number of a batch's writes that are in flight at once. */
 const WRITES_AT_ONCE = 16;
 const ANSWER_BYTES_MAX = 256 * 1024 * 1024;
 const PATCH_TYPES: Record<PatchType, string> = {
@@ -55,7 +56,8 @@ export function createRemoteClient({ ask, identity }: { ask: Ask; identity: Iden
   async function call<T>(method: string, url: string, given: { body?: unknown; type?: string } = {}): Promise<T> {
     const headers = headersOf(identity);
     const body = given.body === undefined ? undefined : new TextEncoder().encode(JSON.stringify(given.body));
-    // A server reserves the largest size for a body of unknown length, and has capacity for only 85 of those.
+    // Always send Content-Length: a server reserves the maximum size for a body of unknown length, and has capacity for
+    // only 85 of those.
     const about = { 'content-type': given.type ?? 'application/json', 'content-length': String(body?.length) };
     const answer = await ask(
       body ? { method, url, headers: { ...headers, ...about }, body } : { method, url, headers },
@@ -73,7 +75,7 @@ export function createRemoteClient({ ask, identity }: { ask: Ask; identity: Iden
   return {
     identity,
     kinds: () => KINDS,
-    // This node has applied nothing itself, so that nobody waits until a copy has caught up with it.
+    // This node applies no log entries, so revision 0 keeps readers from waiting for a cache to catch up with it.
     revision: () => 0,
     get: async <T extends KubeObject>(
       resource: ResourceRef,
@@ -121,7 +123,7 @@ export function createRemoteClient({ ask, identity }: { ask: Ask; identity: Iden
   };
 }
 
-/** The request of the API that carries out a write. */
+/** Builds the API request for a write. */
 function requestOf(write: Write, options: WriteOptions): { method: string; url: string; body: unknown; type?: string } {
   switch (write.verb) {
     case 'create': {
@@ -199,14 +201,14 @@ const deleteBody = ({ gracePeriodSeconds, propagationPolicy, preconditions, dryR
   ...(dryRun === true ? { dryRun: ['All'] } : {}),
 });
 
-/** The HTTP side wants the type of an object, which the parts of a node may leave out. */
+/** Adds `apiVersion` and `kind`, which the HTTP API requires but a node's components may omit. */
 function withType<T extends KubeObject>(resource: ResourceRef, object: T): T {
   if (object.apiVersion !== undefined && object.kind !== undefined) return object;
   const kind = findKind(resource);
   return kind === undefined ? object : { ...object, apiVersion: kind.apiVersion, kind: kind.kind };
 }
 
-/** The items of a list come without their type. */
+/** Adds `apiVersion` and `kind` to a list's items, which arrive without them. */
 function withTypes<T extends KubeObject>(list: ObjectList<T>, isLean: boolean | undefined): ObjectList<T> {
   const { apiVersion, kind } = list;
   const type = { apiVersion, kind: kind?.replace(/List$/, '') };
@@ -228,7 +230,7 @@ async function wholeOf(answer: HttpAnswer): Promise<Uint8Array> {
   return parts.length === 1 && only !== undefined ? only : Buffer.concat(parts);
 }
 
-/** The error that a Status describes. */
+/** Converts a Status response into an ApiError. */
 function refusalIn(status: number, value: unknown): ApiError {
   const {
     code = status,

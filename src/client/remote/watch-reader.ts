@@ -1,4 +1,4 @@
-/** Reads the events of a watch from an answer of the API: one JSON object in each line. */
+/** Reads watch events from an API response, which has one JSON object per line. */
 import type { ApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { parseExactJson } from '#src/base/exact-integers.ts';
@@ -7,7 +7,7 @@ import type { HttpAnswer } from '#src/base/ports/http.ts';
 import type { ObjectWatch, WatchEvent } from '../client.ts';
 
 const LINE_END = 0x0a;
-/** An object has at most 3 MB, and the event is a little more. */
+/** The maximum line length. An object is at most 3 MB, and its event is slightly larger. */
 const LINE_BYTES_MAX = 8 * 1024 * 1024;
 const INITIAL_END = 'k8s.io/initial-events-end';
 
@@ -45,7 +45,8 @@ export function readWatch<T extends KubeObject>(
       }
       return eventOf<T>(type, isLean ? lean(object) : object);
     },
-    // Servers send one about once a minute. Only duties of the leader wait for more.
+    // A remote watch cannot request a bookmark. Servers send one about once a minute, and only work that runs on the
+    // leader needs more.
     requestBookmark: () => undefined,
     cancel() {
       isCancelled = true;
@@ -54,7 +55,7 @@ export function readWatch<T extends KubeObject>(
   };
 }
 
-/** The object without managedFields, which are half of it. */
+/** Returns the object without managedFields, which make up half of its size. */
 export function lean<T extends KubeObject>(object: T): T {
   if (object.metadata?.managedFields === undefined) return object;
   const { managedFields: _theirs, ...metadata } = object.metadata;
@@ -67,7 +68,7 @@ function eventOf<T extends KubeObject>(type: Exclude<Line['type'], 'ERROR'>, obj
   return { type, resourceVersion, initialEventsEnd: annotations?.[INITIAL_END] === 'true' };
 }
 
-/** Returns a function that gives the next line, without its end; undefined: the answer has ended. */
+/** Returns a function that reads the next line without its line ending, or undefined once the response has ended. */
 function linesOf(answer: HttpAnswer): () => Promise<Uint8Array | undefined> {
   let rest: Uint8Array = new Uint8Array();
   return async () => {
