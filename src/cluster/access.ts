@@ -1,7 +1,8 @@
 /**
- * The API client certificates of users and tools: each is recorded when it is made, and can be withdrawn. A withdrawn one
- * is refused by every node as soon as its store has the record. One from an earlier release is recorded when it is first used.
- * Read next: node/shared-parts.ts (refuses them).
+ * Tracks the API client certificates of users and tools. Each is recorded when it is issued, and can be revoked. Every
+ * node rejects a revoked certificate as soon as its store has the record. A certificate from an earlier release is
+ * recorded when it is first used.
+ * Read next: node/shared-parts.ts (rejects revoked certificates).
  */
 import type { Clock } from '#src/base/ports/clock.ts';
 import { Fault } from '#src/base/fault.ts';
@@ -18,52 +19,55 @@ import { DEADLINE_MS, getRecord, putRecord } from './record-data.ts';
 const ACCESS = '/kontiki/access/';
 const WITHDRAWN = '/kontiki/withdrawn/';
 export const ACCESS_MAX = 1000;
-/** A certificate is named by the first digits of its fingerprint. */
+/** The length of a certificate's id, which is the first digits of its fingerprint. */
 const ID_DIGITS = 8;
-/** The time of the last use is this exact. */
+/** The resolution of a certificate's last-use time. */
 export const USE_EXACT_MS = 86_400_000;
 const NAME = /^[A-Za-z0-9]([-A-Za-z0-9._@]{0,61}[A-Za-z0-9])?$/;
 const LIFE_SECONDS_MAX = 3650 * 86_400;
 
-/** The groups of certificates with limited rights begin with this; the rest is the user's name and a random number. */
+/** The prefix of the group of a certificate with limited permissions. The user's name and a random number follow it. */
 export const ACCESS_GROUP = 'access:';
 
-/** What a kubeconfig may do; absent: everything. */
+/** The permissions of a kubeconfig. A kubeconfig without a scope may do everything. */
 export interface AccessScope {
-  /** Of a Role in the namespace, or of a ClusterRole. */
+  /** The name of a Role in the namespace, or of a ClusterRole. */
   role: string;
-  /** Absent: in all of them. */
+  /** The namespace in which the role applies. If absent, it applies in all namespaces. */
   namespace?: string;
 }
 
 export interface AccessRecord {
   /** The user's name in the certificate. */
   name: string;
-  /** Absent: an earlier release has made it. */
+  /** When the certificate was issued. Absent if an earlier release issued it. */
   madeMs?: number;
   scope?: AccessScope;
-  /** To which its rights are bound (node/certificate-routes.ts). */
+  /** The group to which the certificate's permissions are bound (node/certificate-routes.ts). */
   group?: string;
   expiresMs?: number;
-  /** When it was last used, to the day. */
+  /** When the certificate was last used, accurate to a day. */
   usedMs?: number;
-  /** The name of the authority that has signed it; absent: the first one of the cluster. */
+  /** The name of the CA that signed the certificate. If absent, it is the cluster's first CA. */
   authority?: string;
-  /** Names of the serving authorities in its kubeconfig; absent: the first one. */
+  /** The names of the serving CAs in the certificate's kubeconfig. If absent, it has the cluster's first one. */
   servers?: string[];
-  /** The node in whose data directory it was written. */
+  /** The node into whose data directory the kubeconfig was written. */
   node?: string;
-  /** When that node replaced it by another; copies may be in use. */
+  /** When that node replaced the kubeconfig with a new one. Copies of the old one may still be in use. */
   replacedMs?: number;
-  /** The fingerprint of the certificate with which a tool has requested this one: it is withdrawn together with that one. */
+  /**
+   * The fingerprint of the certificate with which a tool requested this one. Revoking that certificate also revokes
+   * this one.
+   */
   by?: string;
   withdrawnMs?: number;
 }
 
-/** A kubeconfig that its node has replaced, and that has been unused for this long since, is considered gone. */
+/** A kubeconfig that its node has replaced is considered abandoned once it has been unused for this long. */
 const GONE_MS = 30 * 86_400_000;
 
-/** Whether it may still be needed. */
+/** Whether a certificate may still be in use. */
 export function isInUse(
   { withdrawnMs, replacedMs, usedMs = 0, expiresMs = Infinity }: AccessRecord,
   nowMs: number,
@@ -77,20 +81,25 @@ export interface AccessView extends Omit<AccessRecord, 'by'> {
 }
 
 export interface Access {
-  /** Forgets what has expired. Faults: CLUSTER_ACCESS when there are too many. */
+  /**
+   * Records a new certificate and removes the records of expired ones. Faults: CLUSTER_ACCESS if there are too many.
+   */
   register(fingerprint: string, record: AccessRecord, nowMs: number): Promise<void>;
-  /** Notes a use, once a day. */
+  /** Records the use of a certificate, at most once a day. */
   used(fingerprint: string, client: { name: string; expiresMs?: number | undefined }, nowMs: number): Promise<void>;
   list(): Promise<AccessView[]>;
-  /** By id or by name. Returns what was withdrawn. Faults: CLUSTER_ACCESS_UNKNOWN. */
+  /** Revokes certificates by id or by user name, and returns them. Faults: CLUSTER_ACCESS_UNKNOWN. */
   withdraw(asked: string, nowMs: number): Promise<AccessView[]>;
-  /** Forgets the certificates of an authority that nobody trusts any more. Sessions that began with them end, too. */
+  /**
+   * Removes the records of the certificates of a CA that is no longer trusted. Sessions that were started with them end
+   * too.
+   */
   forget(authority: string, nowMs: number): Promise<void>;
-  /** From the local state. */
+  /** Whether a certificate is revoked, according to this node's local state. */
   isWithdrawn(fingerprint: string): boolean;
-  /** The fingerprints of all withdrawn certificates, from the local state. */
+  /** Returns the fingerprints of all revoked certificates, from this node's local state. */
   withdrawn(): string[];
-  /** From the local state. */
+  /** Returns all certificate records by fingerprint, from this node's local state. */
   local(): Map<string, AccessRecord>;
 }
 
@@ -104,7 +113,7 @@ export function accessIn(view: StoreView): Map<string, AccessRecord> {
   );
 }
 
-/** For a transaction that makes a cluster. */
+/** Builds the store operation that records a certificate, for the transaction that creates a cluster. */
 export const putAccess = (fingerprint: string, record: AccessRecord): Operation =>
   putRecord(ACCESS + fingerprint, record);
 
@@ -113,7 +122,7 @@ const withdrawnIn = (view: StoreView): string[] =>
     .range({ from: WITHDRAWN, to: `${WITHDRAWN}~`, ...WHOLE_RANGE })
     .items.map(({ key }) => key.slice(WITHDRAWN.length));
 
-/** No session that began with a certificate lasts longer. */
+/** The maximum lifetime of a session that was started with a certificate. */
 const SESSIONS_MS = 86_400_000;
 
 const removal = (key: string): Operation => ({ type: 'deleteRange', from: key, to: `${key} `, limit: 1 });
@@ -131,7 +140,8 @@ export function createAccess(options: {
 
   async function register(fingerprint: string, record: AccessRecord, nowMs: number): Promise<void> {
     const known = accessIn(await confirm());
-    // A withdrawn certificate that was forgotten by a wrong clock would be accepted again.
+    // Require a trusted clock for expiry: if a wrong clock removed a revoked certificate's record, the certificate
+    // would be accepted again.
     const now = { ...readClock(), nowMs };
     const isOver = ({ expiresMs = Infinity }: AccessRecord): boolean =>
       known.size < ACCESS_MAX ? hasSurelyPassed(expiresMs, now) : expiresMs <= nowMs;
@@ -201,7 +211,7 @@ export function createAccess(options: {
   };
 }
 
-/** Without the revision, which the store puts into each record. */
+/** Strips the revision that the store inserts into each record. */
 function plain({ revision: _, ...record }: AccessRecord & { revision?: number }): AccessRecord {
   return record;
 }
@@ -217,7 +227,7 @@ export interface AccessRequest {
   scope?: AccessScope;
 }
 
-/** Reads the body of a request for a kubeconfig. Faults: CLUSTER_REQUEST. */
+/** Parses the body of a request for a kubeconfig. Faults: CLUSTER_REQUEST. */
 export function parseAccessRequest(body: unknown): AccessRequest {
   const { name, lifeSeconds = 365 * 86_400, role, namespace } = (body ?? {}) as Record<string, unknown>;
   const bad = (message: string): never => {
@@ -245,14 +255,17 @@ export function parseAccessRequest(body: unknown): AccessRequest {
 /** A kubeconfig in a data directory is replaced this long before it expires. */
 const EARLY_MS = 90 * 86_400_000;
 
-/** Checks whether a kubeconfig of this cluster still works, and will keep working. Pure. */
+/** The certificates of a kubeconfig that `isOutdated` checks. */
 export interface Credentials {
-  /** The serving authorities that the kubeconfig trusts. */
+  /** The serving CAs that the kubeconfig trusts. */
   authorityPem: string;
   certificatePem: string;
 }
 
-/** True when it belongs to this cluster and is withdrawn, ends soon, or depends on an authority that is being replaced. */
+/**
+ * Whether a kubeconfig of this cluster needs replacing: its certificate is revoked, expires soon, or depends on a CA
+ * that is being rotated. Pure.
+ */
 export function isOutdated(
   { crypto, keys, access, nowMs }: { crypto: Crypto; keys: Keys; access: Pick<Access, 'isWithdrawn'>; nowMs: number },
   { authorityPem, certificatePem }: Credentials,
@@ -260,7 +273,7 @@ export function isOutdated(
   const { trust } = keys;
   const known = pemsIn(authorityPem).map((pem) => hashOf(crypto, pem));
   const [serving = '', ...others] = pemsIn(trust.serving).map((pem) => hashOf(crypto, pem));
-  // Users may keep the kubeconfig of another cluster there.
+  // Leave a kubeconfig of another cluster alone; a user may have stored it there.
   if (!known.some((hash) => [serving, ...others, ...(trust.ended ?? [])].includes(hash))) return false;
   const { fingerprint, notAfterMs, issuerCommonName } = crypto.describeCertificate(certificatePem);
   return (

@@ -1,6 +1,6 @@
 /**
- * The keys of ServiceAccount tokens: every node verifies tokens with the public halves, and unseals the private half when it signs
- * its first token. After a rotation the tokens of earlier keys are accepted until they expire.
+ * The signing keys of ServiceAccount tokens. Every node verifies tokens with the public keys, and decrypts the private
+ * key when it signs its first token. After a rotation, tokens signed by earlier keys are accepted until they expire.
  */
 import { pemsIn } from '#src/base/pem.ts';
 import type { Crypto, PublicKeyFacts } from '#src/base/ports/crypto.ts';
@@ -9,14 +9,14 @@ import { openOwnTrust } from './own-key.ts';
 import type { Records } from './records.ts';
 
 export interface AccountKeys {
-  /** The key that signs. */
+  /** The public half of the current signing key. */
   readonly publicKey: PublicKeyFacts;
-  /** All keys whose tokens are accepted, first the one that signs. */
+  /** All keys whose tokens are accepted, starting with the current signing key. */
   readonly publicKeys: readonly PublicKeyFacts[];
-  /** Faults: CLUSTER_UNFINISHED, SEAL_BROKEN. */
+  /** Signs bytes with the current key. Faults: CLUSTER_UNFINISHED, SEAL_BROKEN. */
   sign(bytes: Uint8Array): Promise<Uint8Array>;
   verify(bytes: Uint8Array, signature: Uint8Array): Promise<boolean>;
-  /** Whether the certificate with this fingerprint was withdrawn: a session that began with it is over, too. */
+  /** Whether the certificate with this fingerprint was revoked, which also ends any session started with it. */
   isWithdrawn(fingerprint: string): boolean;
 }
 
@@ -35,7 +35,8 @@ export function createAccountKeys(options: {
     return (known = { text, pems, facts: pems.map((pem) => crypto.describePublicKey(pem)) });
   };
   const unseal = async (): Promise<string> => {
-    // The node's own copy fits the public key that it names in tokens; the store may be ahead.
+    // Prefer the node's own copy of the private key, which matches the public key that it names in tokens. The store
+    // may already have a newer one.
     const sealed = keys.sealedTrust ?? (await records.sealedTrust());
     const trust = await openOwnTrust(crypto, keys, sealed);
     return trust.serviceAccount.privateKeyPem;

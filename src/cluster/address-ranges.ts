@@ -18,7 +18,7 @@ export function formatIp(value: number): string {
   return [24, 16, 8, 0].map((shift) => Math.floor(value / 2 ** shift) % 256).join('.');
 }
 
-/** Faults: CLUSTER_RANGE. */
+/** Parses an IPv4 range in CIDR notation. Faults: CLUSTER_RANGE. */
 export function parseRange(text: string): Range {
   const [ip = '', bitsText = ''] = text.split('/');
   const bits = Number(bitsText);
@@ -58,12 +58,15 @@ const pairsOf = (first: number, second: number, count: number): Pair[] =>
   }));
 
 /**
- * The ranges that are tried, group by group; loopback addresses when Pods have no network of their own. Docker gives 172.17.0.0/16
- * and the following ranges to its networks, so only the last ones there are used.
+ * The candidate ranges, tried group by group. Loopback ranges are used when Pods have no network of their own. Docker
+ * assigns 172.17.0.0/16 and the following ranges to its networks, so only the last ranges of that block are candidates.
  */
 const CANDIDATES = { routed: [pairsOf(10, 64, 64), pairsOf(172, 24, 4)], loopback: [pairsOf(127, 64, 32)] };
 
-/** A wider route stands for the default route, as 0.0.0.0/1 and 128.0.0.0/1 of OpenVPN do. */
+/**
+ * The shortest prefix of a real network. A wider route is treated as a default route, like OpenVPN's 0.0.0.0/1 and
+ * 128.0.0.0/1.
+ */
 const NETWORK_BITS_MIN = 8;
 const CANDIDATE_BITS = 16;
 
@@ -95,7 +98,7 @@ export function chooseRanges(
   );
 }
 
-/** The routes of the host from which these ranges take addresses. */
+/** Returns the host's routes that overlap these ranges and would be partly shadowed by them. */
 export function routesHiddenBy({ pods, services }: Pair, routes: readonly string[]): string[] {
   return routes.filter((route) => {
     const network = parseRange(route);

@@ -1,6 +1,6 @@
 /**
- * Reserves a name and a Pod range for a node that joins, and checks each later start of the node against its record. Conditions of
- * the transactions keep apart two joins at the same time.
+ * Reserves a name and a Pod address range for a joining node, and checks each later start of the node against its
+ * record. Transaction conditions keep two concurrent joins from conflicting.
  */
 import { Fault } from '#src/base/fault.ts';
 import type { Proposer } from '#src/base/store/command.ts';
@@ -27,12 +27,15 @@ export interface Joiner {
 }
 
 export interface AdmissionStore {
-  /** The newest state, confirmed by a quorum. */
+  /** Returns the latest state, confirmed by a quorum. */
   confirm: () => Promise<StoreView>;
   proposer: Proposer;
 }
 
-/** Faults: CLUSTER_NAME_TAKEN, CLUSTER_FULL, CLUSTER_BUSY. */
+/**
+ * Reserves the joining node's name and Pod range, retrying on conflicts. Faults: CLUSTER_NAME_TAKEN, CLUSTER_FULL,
+ * CLUSTER_BUSY.
+ */
 export async function admit(store: AdmissionStore, joiner: Joiner, podRanges: number): Promise<NodeRecord> {
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
     const record = await tryAdmit(store, joiner, podRanges);
@@ -41,7 +44,7 @@ export async function admit(store: AdmissionStore, joiner: Joiner, podRanges: nu
   throw new Fault('CLUSTER_BUSY', `${ATTEMPTS_MAX} other joins took the ranges this one wanted; try again`, 'later');
 }
 
-/** Undefined when another join has changed the records meanwhile. */
+/** Makes one attempt at the reservation. Returns undefined if another join changed the records in the meantime. */
 async function tryAdmit(
   { confirm, proposer }: AdmissionStore,
   { name, member, incarnation, peerAddress, role }: Joiner,
@@ -89,7 +92,10 @@ async function tryAdmit(
   return result?.ok ? record : undefined;
 }
 
-/** A server has promised to keep the log, and an agent has no key for it: the directory of one cannot become that of the other. */
+/**
+ * Creates the fault for a node that joins in a different role. A server has promised to keep the log, and an agent has
+ * no key for it, so one's data directory cannot become the other's.
+ */
 function otherRole(name: string, { role }: NodeRecord): Fault {
   return new Fault(
     'CLUSTER_NAME_TAKEN',
@@ -98,7 +104,10 @@ function otherRole(name: string, { role }: NodeRecord): Fault {
   );
 }
 
-/** Faults: CLUSTER_UNFINISHED, CLUSTER_NAME_TAKEN, CLUSTER_OLD_COPY. */
+/**
+ * Checks a node's start against its record in the cluster. Faults: CLUSTER_UNFINISHED, CLUSTER_NAME_TAKEN,
+ * CLUSTER_OLD_COPY.
+ */
 export function checkStart(
   name: string,
   known: NodeRecord | undefined,

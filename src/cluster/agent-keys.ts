@@ -1,6 +1,6 @@
 /**
- * New certificates for agents, which have no key of the cluster and cannot sign any: a server issues another one when a third of its
- * life is left, or when the cluster trusts other roots than the agent knows.
+ * Renews the certificates of agents, which have none of the cluster's keys and cannot sign their own. A server issues a
+ * new certificate when a third of its lifetime is left, or when the cluster's trust roots differ from the agent's.
  */
 import { pemsIn } from '#src/base/pem.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
@@ -17,11 +17,11 @@ const LEFT = 1 / 3;
 
 /** What an agent reports about its keys. */
 export interface AgentKeysView {
-  /** The end of its certificate, wall clock. */
+  /** The wall-clock time at which the agent's certificate expires. */
   endsMs: number;
-  /** The name of the authority that has signed it. */
+  /** The name of the CA that signed the agent's certificate. */
   authority: string;
-  /** Of the roots that it trusts. */
+  /** A hash of the trust roots that the agent trusts. */
   trustHash: string;
 }
 
@@ -35,14 +35,15 @@ export function viewOfKeys(crypto: Crypto, { peer, trust }: Pick<Keys, 'peer' | 
   return { endsMs: notAfterMs, authority: issuerCommonName, trustHash: hashOf(crypto, JSON.stringify(trust)) };
 }
 
-/** Undefined: what the agent has is good. */
+/** Issues new keys for an agent, or returns undefined if its current ones are still good. */
 export async function renewedKeys(
   options: { crypto: Crypto; keys: Keys; records: Pick<Records, 'sealedTrust'>; nowMs: number },
   member: string,
   { endsMs, trustHash }: AgentKeysView,
 ): Promise<AgentKeys | undefined> {
   const { crypto, keys, records, nowMs } = options;
-  // One that ends with its root would end at the same time again.
+  // How much later a new certificate would expire. If the current one expires together with its root, renewing gains
+  // nothing.
   const gainMs = (): number => {
     const root = crypto.describeCertificate(keys.trust.peer);
     return Math.min(nowMs + LIFE_MS, root.notAfterMs) - endsMs;
@@ -53,7 +54,9 @@ export async function renewedKeys(
   return { peer: await issueAgent(crypto, trust, member), trust: keys.trust };
 }
 
-/** What the cluster notes of an agent that needs no new keys: it trusts the same roots as this server. */
+/**
+ * Builds the cluster's report for an agent that needs no new keys, and therefore trusts the same roots as this server.
+ */
 export function reportOfAgent(
   crypto: Crypto,
   { trust }: Pick<Keys, 'trust'>,

@@ -1,15 +1,18 @@
 /**
- * Compares the clocks of machines. Consensus does not depend on them, but a token or certificate that one machine makes is
- * checked by the clock of another. Pure.
+ * Compares the clocks of machines. Raft does not depend on them, but a token or certificate issued by one machine is
+ * validated with another machine's clock. Pure.
  */
 import { Fault } from '#src/base/fault.ts';
 
 /**
- * A node whose clock differs by more may not join, because others would refuse its tokens. Tokens have a leeway of 60 s, and two
- * clocks may be wrong in opposite directions.
+ * The largest clock difference with which a node may join; beyond it, other nodes would reject its tokens. Tokens have
+ * a leeway of 60 s, and two clocks may be wrong in opposite directions.
  */
 export const JOIN_APART_MS = 30_000;
-/** A larger difference raises an alarm. Machines with time synchronization differ by some hundredths of a second. */
+/**
+ * The clock difference above which an alarm is raised. Machines with time synchronization differ by a few hundredths of
+ * a second.
+ */
 const REPORT_APART_MS = 5000;
 const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;
@@ -17,7 +20,7 @@ const DAY_MS = 24 * HOUR_MS;
 
 const REMEDY = "synchronize both clocks with NTP: 'timedatectl' shows whether a machine is synchronized";
 
-/** `10 min ahead of`, `45 s behind` */
+/** Formats a clock offset, such as `10 min ahead of` or `45 s behind`. */
 export function apartText(aheadMs: number): string {
   const ms = Math.abs(aheadMs);
   const [unit, name] =
@@ -32,8 +35,9 @@ export function apartText(aheadMs: number): string {
 }
 
 /**
- * How far a clock is ahead of most others, from how far each of them is ahead of it: the median. Of two middle values the larger
- * difference counts, because nothing shows which of two clocks is wrong. Undefined when no other clock was measured.
+ * Returns how far this clock is ahead of most others, as the median of `others`, which gives how far each other clock
+ * is ahead of this one. Of two middle values the larger difference is used, because nothing shows which of two clocks
+ * is wrong. Returns undefined if no other clock was measured.
  */
 export function aheadOfMost(others: readonly number[]): number | undefined {
   if (others.length === 0) return undefined;
@@ -50,7 +54,10 @@ export function clockAlarm(aheadMs: number | undefined): string | undefined {
   return `CLOCK_APART: its clock is ${apartText(aheadMs)} those of the other nodes; ${effect}; ${REMEDY}`;
 }
 
-/** `aheadMs` is how far the joiner's clock is ahead of the clock of `server`. Faults: CLUSTER_CLOCK. */
+/**
+ * Rejects a join if the clocks differ too much. `aheadMs` is how far the joining node's clock is ahead of the clock of
+ * `server`. Faults: CLUSTER_CLOCK.
+ */
 export function requireSameTime(aheadMs: number, server: string): void {
   if (Math.abs(aheadMs) <= JOIN_APART_MS) return;
   const message = `the clock of the node that wants to join is ${apartText(aheadMs)} that of ${server}; ${REMEDY}, then start the node again`;

@@ -1,8 +1,8 @@
 /**
- * Starts clusters and admits nodes: trust roots, identities, join tokens, address ranges, voters. The first node bootstraps the
- * cluster; every other node joins, also on the same host.
+ * Bootstraps clusters and admits nodes: trust roots, identities, join tokens, address ranges and voters. The first node
+ * bootstraps the cluster; every other node joins it, even on the same host.
  * Owns: the records under /kontiki/ and the identity of a data directory.
- * Imports: std, ports, replica's doors, the store's transactions. Never: Kubernetes objects.
+ * Imports: std, ports, the replica's public interfaces, the store's transactions. Never: Kubernetes objects.
  * Read next: pki.ts (which root signs what), join.ts (the token), records.ts, voters.ts.
  */
 import { pause } from '#src/base/loop.ts';
@@ -62,7 +62,7 @@ export interface NewCluster extends ClusterAccess {
 
 export const podCidrOf = (pods: string, index: number): string => formatRange(nodeRange(parseRange(pods), index));
 
-/** Makes everything that the first node of a new cluster needs, and writes nothing. */
+/** Generates everything that the first node of a new cluster needs, without writing anything. */
 export async function bootstrapCluster(options: {
   crypto: Crypto;
   random: Random;
@@ -114,7 +114,7 @@ export async function bootstrapCluster(options: {
   };
 }
 
-/** The record of a new kubeconfig. */
+/** Builds the access record of a newly issued kubeconfig. */
 function accessOf(
   crypto: Crypto,
   made: { certificatePem: string; trust: Trust },
@@ -150,7 +150,7 @@ export async function issueClusterAccess(
   };
 }
 
-/** The name in earlier releases. */
+/** Aliases under the names that earlier releases export. */
 export { issueClusterAccess as issueKeepsakes };
 export type { ClusterAccess as Keepsakes, NewCluster as Birth };
 
@@ -170,7 +170,9 @@ interface Admitting {
   keys: Keys;
   records: Records;
   membership: Membership;
-  /** For the joiner: where clients find the API, whichever servers live. */
+  /**
+   * The address at which clients reach the API regardless of which servers are up. It is passed on to the joining node.
+   */
   clientAddress?: string | undefined;
 }
 
@@ -186,8 +188,9 @@ export async function admitNode(options: Admitting, request: JoinRequest): Promi
   try {
     return await admitKnown(options, request);
   } catch (error) {
-    // A token for one node is still good after a join that was refused, for example for its name. After any other failure the
-    // node asks again with the same token, and may have been let in. If it cannot be given back, the operator makes another.
+    // Return a single-use token after a definite rejection, for example of the node's name, so that it stays valid.
+    // After any other failure the node may have been admitted, and it retries with the same token. If returning the
+    // token fails, the operator creates a new one.
     if (isTaken && isFault(error) && error.retry === 'never')
       await records.tokens.giveBack(token, joiner).catch(() => undefined);
     throw error;
@@ -197,21 +200,23 @@ export async function admitNode(options: Admitting, request: JoinRequest): Promi
 async function admitKnown(options: Admitting, request: JoinRequest): Promise<JoinAnswer> {
   const { crypto, clock, keys, records, membership, clientAddress } = options;
   const { nodeName, peerAddress, role } = request;
-  // This node's clock dates the certificates, and the joiner checks them by its own clock.
+  // Compare the clocks, because this node's clock dates the certificates and the joining node validates them with its
+  // own.
   if (request.nowMs !== undefined)
     requireSameTime(request.nowMs - clock.wallMs(), `the leader, ${membership.status().self}`);
   const { clusterId, ranges } = await records.cluster();
   await endFormer(records, request);
   const member = await records.nextMember(nodeName, membership.status());
   requireCompany({ name: member, address: peerAddress, addresses: membership.status().addresses });
-  // When the name was used before, the new member is added first. That waits until the removal of the old one is committed, so
-  // that the record never names a member whose predecessor still votes.
+  // If the name was used before, add the new member first. That waits until the old member's removal is committed, so
+  // the record never names a member whose predecessor still votes.
   if (role !== 'agent' && member !== nodeName && presentMember(membership.status(), nodeName) === undefined)
     await addMember(clock, membership, member, peerAddress);
   const podRanges = nodeRangeCount(parseRange(ranges.pods));
   const joiner = { name: nodeName, member, incarnation: request.incarnation, peerAddress, role };
   const record = await records.admit(joiner, podRanges).catch(async (error: unknown) => {
-    // The message advises to end the membership of the other node, which must be wrong while that node answers.
+    // The default message advises removing the other node with this name, which would be wrong while that node is
+    // responding.
     if (isFault(error, 'CLUSTER_NAME_TAKEN') && (await answersNow(clock, membership, member)))
       throw nameInUse(nodeName, membership.status().addresses[member]);
     throw error;
@@ -221,8 +226,8 @@ async function admitKnown(options: Admitting, request: JoinRequest): Promise<Joi
   const podCidr = podCidrOf(ranges.pods, record.podIndex);
   const place = { clusterId, member, ranges, podCidr, ...(clientAddress === undefined ? {} : { clientAddress }) };
   if (role === 'agent') {
-    // With the cluster's key an agent could open the private keys of the trust roots, and with a certificate of the API it could
-    // impersonate a server.
+    // An agent gets neither the cluster key, with which it could decrypt the private keys of the trust roots, nor an
+    // API serving certificate, with which it could impersonate a server.
     const own: Keys = {
       peer: await issueAgent(crypto, trust, member),
       serving: NO_LEAF,
@@ -238,13 +243,16 @@ async function admitKnown(options: Admitting, request: JoinRequest): Promise<Joi
   await addMember(clock, membership, member, peerAddress);
   const { addresses } = membership.status();
   const { formerClusterKeys = [] } = withPresent(keys, clusterKey);
-  // A next one, while there is one, is given only by its own way (own-key-rotation.ts).
+  // A pending next cluster key is not included; it is distributed only by the rotation (own-key-rotation.ts).
   const former = formerClusterKeys.length === 0 ? {} : { formerClusterKeys };
   const given: Keys = { peer, serving, trust: publicTrust(trust), clusterKey, ...former, sealedTrust };
   return { ...place, keys: given, peers: { ...addresses } };
 }
 
-/** An agent has promised nothing that another member relies on, so it may leave and come in as a server with one request. */
+/**
+ * Releases the name of an agent that rejoins as a server. An agent has made no promises that other members rely on, so
+ * it can leave and rejoin in one request.
+ */
 async function endFormer(records: Records, { nodeName, former }: JoinRequest): Promise<void> {
   if (former === undefined) return;
   const known = (await records.nodes()).get(nodeName);
@@ -260,9 +268,9 @@ function nameInUse(name: string, address = 'an address that is not known'): Faul
 }
 
 /**
- * A join token that any node can give, because the first node's file may be lost with its machine. It is derived from the
- * cluster's key, so every node gives the same one, and it changes when a restore makes another cluster. The caller has checked
- * that an administrator asks.
+ * Returns a join token that any node can provide, since the first node's token file may be lost with its machine. The
+ * token is derived from the cluster key, so every node returns the same one, and it changes when a restore creates a
+ * new cluster. The caller must have checked that the requester is an administrator.
  */
 export async function joinTokenOf(options: { crypto: Crypto; keys: Keys; records: Records }): Promise<string> {
   const { crypto, keys, records } = options;
@@ -272,12 +280,15 @@ export async function joinTokenOf(options: { crypto: Crypto; keys: Keys; records
   return formatToken(crypto, signingServing(keys), secret);
 }
 
-/** A token names the authority that signs now; the one before it is still found by its hash (routes.ts). */
+/**
+ * Returns the serving CA that currently signs, which new join tokens refer to. Older tokens still find the previous CA
+ * by its hash (routes.ts).
+ */
 export const signingServing = ({ trust }: Keys): string => pemsIn(trust.serving)[0] ?? trust.serving;
 
 /**
- * The serving authority that a joiner's token names by its hash; the one that signs now for any other hash, which the joiner then
- * refuses by itself. Faults: CLUSTER_TOKEN_ENDED.
+ * Returns the serving CA whose hash is in a joining node's token. For an unknown hash it returns the current CA, which
+ * the joining node then rejects itself. Faults: CLUSTER_TOKEN_ENDED.
  */
 export function servingAuthorityOf(crypto: Crypto, keys: Keys, hash: string): string {
   const current = signingServing(keys);
@@ -291,7 +302,7 @@ export function servingAuthorityOf(crypto: Crypto, keys: Keys, hash: string): st
   );
 }
 
-/** A new token on these terms. The caller has checked that an administrator asks. */
+/** Creates a join token with the given terms. The caller must have checked that the requester is an administrator. */
 export async function createJoinToken(
   options: { crypto: Crypto; random: Random; keys: Keys; records: Records },
   terms: TokenTerms,
@@ -302,14 +313,20 @@ export async function createJoinToken(
   return { ...view, token: formatToken(crypto, signingServing(keys), secret) };
 }
 
-/** The credentials for a client of the peer links (wire/admission.ts). The caller has checked that an administrator asks. */
+/**
+ * The credentials of a client that connects to the peer port (wire/admission.ts). They are issued only to
+ * administrators.
+ */
 export interface ClientCredentials extends Leaf {
   name: string;
   clusterId: string;
   authorityPem: string;
 }
 
-/** `by`: the fingerprint of the certificate with which it is requested. */
+/**
+ * Issues a client certificate for the peer port. `by` is the fingerprint of the certificate that the request was made
+ * with.
+ */
 export async function issueClientFor(
   options: { crypto: Crypto; keys: Keys; records: Records; nowMs: number },
   user: string,
@@ -336,10 +353,10 @@ export async function issueAdminFor(
   }: {
     name?: string;
     lifeDays?: number;
-    /** Its holder is only in this group, instead of being an administrator. */
+    /** If set, the certificate's user is only in this group instead of being an administrator. */
     group?: string;
     scope?: AccessScope;
-    /** The node that keeps it. */
+    /** The node that stores the kubeconfig in its data directory. */
     node?: string;
   } = {},
 ): Promise<ClusterAccess['admin']> {
@@ -357,7 +374,10 @@ export async function issueAdminFor(
 const ADD_ATTEMPTS_MAX = 50;
 const ADD_PAUSE_MS = 100;
 
-/** Adds a learner. Idempotent, because a joiner whose answer was lost asks again. Waits for other changes of members. */
+/**
+ * Adds a learner, waiting for any other membership change to finish. It is idempotent, because a joining node retries
+ * if the response was lost.
+ */
 async function addMember(clock: Clock, membership: Membership, id: string, address: string): Promise<void> {
   for (let attempt = 0; ; attempt += 1) {
     const status = membership.status();

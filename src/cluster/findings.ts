@@ -1,56 +1,65 @@
-/** What an examination finds out about a node, for `kontiki doctor` and before a first start. Pure. */
+/** Diagnostic findings about a node, for `kontiki doctor` and for the checks before a first start. Pure. */
 import { clockAlarm } from './clocks.ts';
 import { nodeOf } from './member-names.ts';
 import { isLoopbackAddress } from './reach.ts';
 import { listOf } from './voters.ts';
 
 export interface Finding {
-  /** A stable name: `disk-sync`, `clock`. */
+  /** The stable name of the check, such as `disk-sync` or `clock`. */
   check: string;
-  /** `error`: the node cannot work like this. `warning`: it works, with the stated effect. `unknown`: it was not measured. */
+  /**
+   * The severity. `error`: the node cannot work like this. `warning`: it works, with the stated effect. `unknown`: the
+   * check could not be measured.
+   */
   level: 'ok' | 'warning' | 'error' | 'unknown';
-  /** What was measured, with its unit. */
+  /** The measured value, with its unit. */
   measured: string;
-  /** What that means for the cluster. */
+  /** The consequence for the cluster. */
   effect?: string;
-  /** The command or setting that changes it. */
+  /** The command or setting that fixes the problem. */
   remedy?: string;
 }
 
-/** Another member, as the examined node has to reach it. */
+/** Another cluster member, with the addresses at which the examined node must reach it. */
 export interface Neighbour {
   name: string;
-  /** HOST:PORT of its links to other nodes. */
+  /** The member's peer address, as HOST:PORT. */
   peer: string;
-  /** HOST:PORT of its API. */
+  /** The member's API address, as HOST:PORT. */
   api?: string;
-  /** What the examined node knows of its link to it. */
+  /** The examined node's measurements of its link to this member. */
   link?: LinkFacts;
 }
 
-/** What a node measures of a link with a ping each second (PeerState in src/base/ports/transport.ts). */
+/**
+ * The statistics that a node collects for a link by sending one ping per second (PeerState in
+ * src/base/ports/transport.ts).
+ */
 export interface LinkFacts {
   rttMs?: number;
   answers?: number;
   late?: number;
 }
 
-/** Fewer responses are inconclusive. */
+/** The minimum number of ping responses needed to judge a link. */
 const ANSWERS_MIN = 20;
-/** Of a link that loses one packet in a hundred each way, one answer in fifty is late. */
+/**
+ * The share of late responses above which a link counts as poor. On a link that loses 1% of packets in each direction,
+ * one response in fifty is late.
+ */
 const LATE_PART = 1 / 20;
 
 /**
- * Whether too many answers over a link are late that it loses packets, or one of the machines is too busy; undefined: too
- * few.
+ * Whether so many ping responses are late that the link must be losing packets or one of the machines is overloaded.
+ * Returns undefined if there are too few responses.
  */
 export function isPoorLink({ answers = 0, late = 0 }: LinkFacts): boolean | undefined {
   return answers < ANSWERS_MIN ? undefined : late > answers * LATE_PART;
 }
 
 /**
- * A sentence for each node with poor links, beginning with the one that has most: the fault is probably there. The late answers of
- * a leader that reports being busy say nothing about its links.
+ * Returns a sentence for each node with poor links, starting with the node that has the most, since the cause is
+ * probably there. Late responses from a leader that reports being busy do not count against its links.
  */
 export function poorLinksOf(
   nodes: readonly {
@@ -81,7 +90,10 @@ export function poorLinksOf(
   return lines;
 }
 
-/** `aheadMs`: by how much the clock is ahead of most others; undefined: no other was measured. */
+/**
+ * Builds the finding about a node's clock. `aheadMs` is how far it is ahead of most others, or undefined if no other
+ * clock was measured.
+ */
 export function clockFinding(aheadMs: number | undefined): Finding {
   if (aheadMs === undefined) return { check: 'clock', level: 'unknown', measured: 'no other clock to compare with' };
   const measured = `${Math.round(Math.abs(aheadMs))} ms ${aheadMs < 0 ? 'behind' : 'ahead of'} the other members`;

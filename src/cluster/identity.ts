@@ -1,8 +1,8 @@
 /**
- * Reads and writes the identity of a data directory, and its keys.
+ * Reads and writes the identity and the keys of a data directory.
  *
  *   identity.json   cluster, node, incarnation of the directory
- *   pki.json        this node's certificates and keys, and the key to the sealed trust roots
+ *   pki.json        this node's certificates and keys, and the key that decrypts the trust roots
  *   admin.json      on the first node, or one that was restored: the credentials for a kubeconfig
  *   kubeconfig      for kubectl, on every node
  *   join-token      on the first node: the token for other nodes
@@ -16,61 +16,76 @@ export interface Identity {
   version: 1;
   clusterId: string;
   nodeName: string;
-  /** The member's name when it differs from the node's name, because that was used before (record-data.ts). */
+  /** The Raft member name, if it differs from the node name because that name was used before (record-data.ts). */
   member?: string;
-  /** The node holds only what concerns its Pods; absent: a server, which holds the whole state. */
+  /**
+   * Set for an agent, which holds only the objects that concern its Pods. Absent for a server, which holds the whole
+   * state.
+   */
   role?: 'agent';
-  /** A random id that is made with the directory, and distinguishes it from a later directory of the same node. */
+  /**
+   * A random id that is generated with the data directory, and distinguishes it from a later directory of the same
+   * node.
+   */
   incarnation: string;
   /**
-   * On agents: the cluster that succeeds `clusterId` since a recovery or a restore, and to which this node belongs now. Containers and
-   * packet rules of this machine keep the first id.
+   * On agents: the id of the cluster that replaced `clusterId` after a recovery or a restore, and to which this node
+   * now belongs. This machine's containers and packet rules keep the original id.
    */
   heir?: string;
   createdAtMs: number;
   podCidr: string;
   ranges: { pods: string; services: string };
-  /** Addresses of peers by name, as known when this was written. A restarted node looks for the cluster there. */
+  /** The peers' addresses by name, as known when this file was written. A restarted node contacts the cluster there. */
   peers: Record<string, string>;
-  /** Where clients find the API, whichever servers live, as the cluster reported when this node joined; absent: nowhere. */
+  /**
+   * The address at which clients reach the API regardless of which servers are up, as reported when this node joined.
+   * Absent if there is none.
+   */
   clientAddress?: string;
-  /** On agents: HOST:PORT of the API of each server, by member. */
+  /** On agents: the API address (HOST:PORT) of each server, keyed by member name. */
   apis?: Record<string, string>;
 }
 
-/** The name of this directory's node in consensus and on peer links. */
+/** Returns the name that this directory's node uses in Raft and on peer links. */
 export const memberNameOf = ({ member, nodeName }: Pick<Identity, 'member' | 'nodeName'>): string => member ?? nodeName;
 
 /**
- * The running node keeps them up to date in place (node/certificates.ts), so read them when they are needed. They include the keys to
- * the sealed private keys in the store (own-key.ts).
+ * A node's certificates and keys, including those that decrypt the private keys in the store (own-key.ts). The running
+ * node updates this object in place (node/certificates.ts), so read its fields when they are needed.
  */
 export interface Keys extends OwnKeys {
   peer: Leaf;
-  /** Of the API; empty on agents, which pass connections on. */
+  /** The API serving certificate. Empty on agents, which forward connections to a server. */
   serving: Leaf;
   trust: PublicTrust;
   /**
-   * The sealed private keys, in hex, as the store had them last. With them a node whose certificate has expired makes another
-   * before it talks to anybody. Absent in directories of earlier releases, until they have started once.
+   * The trust roots' encrypted private keys, in hex, as last seen in the store. They let a node whose certificate has
+   * expired issue a new one before it contacts any other node. Absent in directories of earlier releases until their
+   * first start with this release.
    */
   sealedTrust?: string;
 }
 
 const IDENTITY = 'identity.json';
-/** The token for other nodes, in the directory of the first one. */
+/** The file in the first node's data directory that holds the join token for other nodes. */
 export const JOIN_TOKEN = 'join-token';
-/** A file with the count of starts and a line for each of the newest. */
+/** The file with the number of process starts and one line for each of the most recent ones. */
 const BOOTS = 'boots';
 /** A file that exists while a recovery or a restore rewrites the directory. */
 const REBUILDING = 'rebuilding';
-/** A file that exists only when the cluster has refused this directory as a copy; it contains the reason. */
+/**
+ * The marker file that exists if the cluster has rejected this directory as a copy of another. It contains the reason.
+ */
 const COPY = 'copy';
-/** A file that exists while an agent becomes a server (`kontiki role`): the incarnation that it had as an agent. */
+/**
+ * The file that exists while an agent becomes a server (`kontiki role`). It contains the incarnation that the node had
+ * as an agent.
+ */
 export const FORMER = 'former';
-/** The number of characters that are kept of a run's id. */
+/** The length to which a run id is shortened. */
 const RUN_LENGTH = 13;
-/** The number of starts that are noted. Every hello to a peer contains them. */
+/** The number of recent starts that are recorded. Every hello message to a peer contains them. */
 export const RUNS_MAX = 256;
 const KEYS = 'pki.json';
 const FILE_BYTES_MAX = 1024 * 1024;
@@ -88,7 +103,7 @@ export async function readText(disk: Disk, path: string): Promise<string | undef
   }
 }
 
-/** The name in earlier releases. */
+/** An alias under the name that earlier releases export. */
 export { writeWhole as writeText };
 
 function parse<T>(path: string, text: string): T {
@@ -104,7 +119,10 @@ function parse<T>(path: string, text: string): T {
   }
 }
 
-/** The identity; undefined when the directory is empty. Faults: CLUSTER_FOREIGN_DIRECTORY, CLUSTER_IDENTITY_BROKEN. */
+/**
+ * Reads the node's identity and keys, or returns undefined if the directory is empty. Faults:
+ * CLUSTER_FOREIGN_DIRECTORY, CLUSTER_IDENTITY_BROKEN.
+ */
 export async function readIdentity(
   disk: Disk,
   nodeName: string,
@@ -140,20 +158,20 @@ export async function writeIdentity(disk: Disk, identity: Identity, keys: Keys):
   await writeWhole(disk, IDENTITY, `${JSON.stringify(identity, null, 2)}\n`);
 }
 
-/** One start of a data directory's process: its number, and the starts before it. */
+/** One process start on a data directory: its sequence number, and the starts before it. */
 export interface Start {
   boots: number;
-  /** The newest starts as short run ids, the oldest first; this start is the last. */
+  /** The short run ids of the most recent starts, oldest first and ending with this start. */
   runs: string[];
 }
 
-/** The beginning of a run's id, which is enough to distinguish runs. */
+/** Shortens a run id to a prefix that is long enough to distinguish runs. */
 export const shortRun = (run: string): string => run.slice(0, RUN_LENGTH);
 
 /**
- * Counts a start of this directory's process and notes its run, durably and before it contacts any other node. An older copy of
- * the directory has a lower count. After enough starts its count catches up, but it still lacks the runs that the cluster has
- * seen since.
+ * Durably counts a process start and records its run id, before the node contacts any other node. This lets the cluster
+ * detect an old copy of the directory, which has a lower count. After enough starts such a copy's count catches up, but
+ * it still lacks the run ids that the cluster has seen since.
  */
 export async function countBoot(disk: Disk, run: string): Promise<Start> {
   const text = await readText(disk, BOOTS);
@@ -175,14 +193,14 @@ export async function countBoot(disk: Disk, run: string): Promise<Start> {
 export function followsOn(start: Start, seen: { boots: number; run: string | undefined }): boolean {
   if (start.boots < seen.boots) return false;
   const then = start.runs.at(seen.boots - start.boots - 1);
-  // For a start that is older than all noted runs only the count can be compared.
+  // If the start that the cluster saw is older than all recorded run ids, only the counts can be compared.
   if (seen.run === undefined || start.boots - seen.boots >= start.runs.length) return start.boots > seen.boots;
   return then === shortRun(seen.run);
 }
 
 /**
- * Marks the directory as a copy, which never starts again: another process of the same name was active at the same time, and this
- * one lacks its promises.
+ * Marks the directory as a copy, so that it never starts again. Another process with the same name was active at the
+ * same time, and this directory lacks the promises (votes and acknowledged entries) that the other one made.
  */
 export async function markCopy(disk: Disk, why: string): Promise<void> {
   await writeWhole(disk, COPY, `${why}\n`);
@@ -198,7 +216,10 @@ export async function endRebuild(disk: Disk): Promise<void> {
   await disk.syncDirectory('');
 }
 
-/** Refuses a directory that neither a node nor a command may use. Faults: CLUSTER_COPY, CLUSTER_IDENTITY_BROKEN. */
+/**
+ * Rejects a directory that is marked as a copy or as partly rebuilt, which neither a node nor a command may use.
+ * Faults: CLUSTER_COPY, CLUSTER_IDENTITY_BROKEN.
+ */
 export async function checkUsable(disk: Disk): Promise<void> {
   if (await disk.exists(REBUILDING)) {
     throw new Fault(
@@ -216,12 +237,12 @@ export async function checkUsable(disk: Disk): Promise<void> {
   );
 }
 
-/** The keys of a server, in hex. */
+/** A server's cluster keys, in hex. They encrypt the private keys in the store. */
 export interface OwnKeys {
-  /** The one that seals, as far as this server has followed; '' on agents. */
+  /** The key that currently encrypts, as far as this server knows; '' on agents. */
   clusterKey: string;
-  /** The next one, which seals nothing yet. Absent: none is coming. */
+  /** The next key during a rotation, which encrypts nothing yet. Absent if no rotation is in progress. */
   nextClusterKey?: string;
-  /** Earlier ones, the newest first. They open older logs and backups. Absent: none. */
+  /** Earlier keys, newest first, which decrypt older logs and backups. Absent if there are none. */
   formerClusterKeys?: string[];
 }

@@ -1,15 +1,15 @@
 /**
- * Explains why a joiner could not reach the address that it was given, and what to change. The libraries below know neither which
- * port was meant nor that a clock is wrong.
+ * Explains why a joining node could not reach the given address, and what to change. The underlying libraries know
+ * neither which port was meant nor that a clock is wrong.
  */
 import { Fault, messageOf } from '#src/base/fault.ts';
 
-/** Peer links listen this far above a node's API port, unless a setting says otherwise. */
+/** The default distance from a node's API port to its peer port. */
 const PEER_PORT_OFFSET = 1000;
 const NO_API = 'no Kontiki API answers there';
 const GIVE = 'give HOST:PORT of the API of a node that runs (its --host and --port, 6443 unless given)';
 
-/** This error means that the port is the one for links between nodes, which requires a member's certificate. */
+/** Matches the error that shows that the address is a peer port, which requires a member's certificate. */
 const PEER_PORT = /certificate required/i;
 /** Explanations for the error codes of the system and of TLS. */
 const CAUSES: readonly [RegExp, string][] = [
@@ -20,7 +20,7 @@ const CAUSES: readonly [RegExp, string][] = [
   [/^ECONNRESET$/, 'the connection was reset; the node is stopping, or something else listens there'],
 ];
 
-/** The fault for a failed request. Errors that may end by themselves are marked for a retry. */
+/** Creates the fault for a failed join request. Errors that may be temporary are marked as retryable. */
 export function unreachable(server: string, error: unknown): Fault {
   const cause = (error as { cause?: { code?: unknown } }).cause?.code;
   const text = messageOf(error);
@@ -40,7 +40,7 @@ export function unreachable(server: string, error: unknown): Fault {
   return new Fault('CLUSTER_JOIN_ADDRESS', `${server}: ${text}`, 'later', error);
 }
 
-/** The fault when something other than Kontiki has answered. */
+/** Creates the fault for a response from something other than Kontiki. */
 export function strange(server: string, what: string): Fault {
   return new Fault('CLUSTER_JOIN_ADDRESS', `${server}: ${NO_API}, but something that ${what}; ${GIVE}`, 'never');
 }

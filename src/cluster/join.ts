@@ -1,10 +1,10 @@
 /**
- * Lets a node join a cluster. With the token each side proves itself to the other:
+ * The protocol for joining a cluster. The join token lets each side authenticate the other:
  *
- *   kontiki1.<hex SHA-256 of the serving authority's PEM>.<secret>
+ *   kontiki1.<hex SHA-256 of the serving CA's PEM>.<secret>
  *
- * The joiner fetches the authority without trust, checks it against the hash, and sends the
- * secret only over a connection verified by it. The cluster stores the secret's hash.
+ * The joining node fetches the CA certificate over an unverified connection, checks it against the hash, and sends the
+ * secret only over a connection that this CA verifies. The cluster stores the secret's hash.
  */
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -32,23 +32,23 @@ export interface JoinRequest {
   /** The host:port at which peers reach the joiner. */
   peerAddress: string;
   apiAddresses: { dnsNames: string[]; ipAddresses: string[] };
-  /** The joiner's wall clock at its request; absent when its program is older. */
+  /** The joining node's wall-clock time at the request. Older releases do not send it. */
   nowMs?: number;
-  /** Absent: a server, which holds the whole state. */
+  /** Set if the node joins as an agent. Absent for a server, which holds the whole state. */
   role?: 'agent';
-  /** The incarnation that the same directory had as an agent, which it gives up to become a server. */
+  /** For an agent that becomes a server: the incarnation that its directory had as an agent, which it now gives up. */
   former?: string;
 }
 
 export interface JoinAnswer {
   clusterId: string;
-  /** The member's name; absent when it is the node's name. */
+  /** The assigned Raft member name. Absent if it equals the node name. */
   member?: string;
-  /** As asked for; absent from servers, and from programs that know no agents. */
+  /** The requested role, echoed back. Absent for servers, and in responses from releases that do not support agents. */
   role?: 'agent';
   ranges: { pods: string; services: string };
   podCidr: string;
-  /** Where clients find the API, whichever servers live; absent: nowhere. */
+  /** The address at which clients reach the API regardless of which servers are up. Absent if there is none. */
   clientAddress?: string;
   keys: Keys;
   /** Peer addresses by member. */
@@ -57,7 +57,7 @@ export interface JoinAnswer {
 
 export const hex = (bytes: Uint8Array): string => bytes.toHex();
 
-/** Of another text as many zeros: no key, and nothing that a key opens. */
+/** Decodes hex. Invalid text yields zero bytes of the same length, which are not a valid key or ciphertext. */
 export const unhex = (text: string): Uint8Array =>
   /^(?:[\da-f]{2})*$/i.test(text) ? Uint8Array.fromHex(text) : new Uint8Array(text.length >> 1);
 
@@ -73,14 +73,14 @@ export function formatToken(crypto: Crypto, servingAuthorityPem: string, secret:
   return `kontiki1.${hashOf(crypto, servingAuthorityPem)}.${secret}`;
 }
 
-/** The same token with the hash of another authority. A text that is no token stays. */
+/** Returns the token with the hash of another CA. A text that is not a token is returned unchanged. */
 export function withAuthority(crypto: Crypto, token: string, servingAuthorityPem: string): string {
   const [version, hash, secret, ...rest] = token.split('.');
   if (version !== 'kontiki1' || hash === undefined || secret === undefined || rest.length > 0) return token;
   return formatToken(crypto, servingAuthorityPem, secret);
 }
 
-/** Replaces the token in the settings once the node has joined with it. */
+/** The placeholder that replaces the token in the settings once the node has joined. */
 export const USED_TOKEN = 'used';
 
 function parseToken(token: string): Proof {
@@ -99,7 +99,7 @@ function parseToken(token: string): Proof {
   return { authorityHash, secret };
 }
 
-/** The beginning of a received value, for the message that refuses it. */
+/** Quotes and truncates a received value, for the error message that rejects it. */
 export function printable(value: unknown): string {
   const text = typeof value === 'string' ? value : Object.prototype.toString.call(value);
   return JSON.stringify(text.length > SHOWN_MAX ? `${text.slice(0, SHOWN_MAX)}…` : text);
@@ -117,7 +117,10 @@ export function checkNodeName(name: unknown): string {
   return name;
 }
 
-/** Checks a member's name: a node's name, with the number of its membership after a removal. Faults: CLUSTER_NODE_NAME. */
+/**
+ * Validates a member name: a node name, followed by a membership number if the node rejoined after a removal. Faults:
+ * CLUSTER_NODE_NAME.
+ */
 export function checkMemberName(name: unknown): string {
   const [node, life] = typeof name === 'string' ? (/^([^.]+)\.([1-9]\d{0,8})$/.exec(name) ?? []).slice(1) : [];
   checkNodeName(life === undefined ? name : node);
@@ -152,7 +155,7 @@ export function parseJoinRequest(body: unknown): JoinRequest {
   return given as JoinRequest;
 }
 
-/** The fault for a refusal, with the message of the node that refused. */
+/** Creates the fault for a rejected join, with the rejecting node's message. */
 function refusalOf(status: number, body: Uint8Array, server: string): Fault {
   const message = messageIn(body);
   if (message === undefined) return strange(server, `answers the join with status ${status}`);
@@ -163,7 +166,7 @@ function refusalOf(status: number, body: Uint8Array, server: string): Fault {
   );
 }
 
-/** The message in an answer; undefined when another program has answered, such as a proxy. */
+/** Extracts the message from a response body. Returns undefined if another program, such as a proxy, responded. */
 function messageIn(body: Uint8Array): string | undefined {
   try {
     const { message } = JSON.parse(new TextDecoder().decode(body)) as { message?: unknown };
@@ -176,9 +179,9 @@ function messageIn(body: Uint8Array): string | undefined {
 interface Asking {
   http: Http;
   crypto: Crypto;
-  /** Absent: only the other side compares the clocks. */
+  /** The clock to compare with the server's. If absent, only the server compares the clocks. */
   clock?: Pick<Clock, 'wallMs'>;
-  /** https://HOST:PORT */
+  /** The server URL, as https://HOST:PORT. */
   server: string;
 }
 
@@ -187,7 +190,10 @@ interface Joining extends Required<Asking> {
   request: Omit<JoinRequest, 'secret' | 'nowMs'>;
 }
 
-/** What a token proves: the cluster's authority to the joining node, and that node's identity to the cluster. */
+/**
+ * The two parts of a join token: the CA hash, which authenticates the cluster to the joining node, and the secret,
+ * which authenticates the node to the cluster.
+ */
 interface Proof {
   authorityHash: string;
   secret: string;
@@ -204,8 +210,9 @@ export async function joinCluster(joining: Joining): Promise<JoinAnswer> {
 }
 
 /**
- * Asks a node of the cluster to connect to an address of this machine, that has a listener. Returns why it could not, or
- * undefined when it could. Faults: as `joinCluster`; CLUSTER_JOIN_REFUSED also from a program that does not know the request.
+ * Asks a cluster node to connect back to a listening address on this machine. Returns the reason if it could not, or
+ * undefined on success. Faults: those of `joinCluster`; CLUSTER_JOIN_REFUSED also if the server's release does not
+ * support this request.
  */
 export async function troubleFrom(joining: Omit<Joining, 'request'>, address: string): Promise<string | undefined> {
   const how = { path: '/cluster/v1/reach', body: { address }, timeoutMs: 2 * TIMEOUT_MS };
@@ -219,8 +226,9 @@ export async function checkToken(joining: Omit<Joining, 'request'>, role: 'serve
 }
 
 /**
- * The handshake of all who come with a token: servers, agents, and clusters that join a federation. The secret is sent only over a
- * connection that the promised authority has verified. Returns the answer. Faults: those of `joinCluster`.
+ * Sends a token-authenticated request and returns the response. Servers, agents and clusters that join a federation all
+ * use this handshake. The secret is sent only over a connection verified by the CA that the token names. Faults: those
+ * of `joinCluster`.
  */
 export async function askWithToken(
   asking: Asking,
@@ -246,12 +254,12 @@ export async function askWithToken(
   }
 }
 
-/** Fetches the authority over an unverified connection, and checks it against the token. */
+/** Fetches the CA certificate over an unverified connection, and checks it against the token's hash. */
 async function authorityOf(asking: Asking, authorityHash: string): Promise<string> {
   const { crypto, clock, server } = asking;
   const { status, headers, body } = await ask(asking, {
     method: 'GET',
-    // During a change of authorities the cluster has several, and shows the one of this token.
+    // During a CA rotation the cluster has several CAs, and returns the one with this hash.
     url: `${server}/cluster/v1/ca?sha256=${authorityHash}`,
     timeoutMs: TIMEOUT_MS,
   });

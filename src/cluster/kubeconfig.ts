@@ -5,9 +5,9 @@ export interface KubeconfigInput {
   authorityPem: string;
   certificatePem: string;
   privateKeyPem: string;
-  /** https://host:port */
+  /** The server URL of the default context, as https://host:port. */
   defaultServer: string;
-  /** Where kubectl looks when no other is named; absent: default. */
+  /** The namespace that kubectl uses when none is given. If absent, it is `default`. */
   namespace?: string;
   nodes: { name: string; server: string }[];
 }

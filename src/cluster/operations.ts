@@ -1,6 +1,6 @@
 /**
- * Carries out an operator's changes of members. Each change either happens, or is refused with the reason and a remedy and
- * changes nothing. Runs on the leader; other nodes pass requests on to it.
+ * Carries out an operator's membership changes. Each change either succeeds, or is rejected with a reason and a remedy
+ * and changes nothing. It runs on the leader; other nodes forward requests to it.
  */
 import { Fault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -15,17 +15,20 @@ export type MemberAction = (typeof MEMBER_ACTIONS)[number];
 
 export interface MemberRequest {
   action: MemberAction;
-  /** The member; empty for a transfer to any suitable voter; for the command version the wanted number. */
+  /**
+   * The member's name. It is empty for a transfer to any suitable voter, and for `command-version` it is the requested
+   * version.
+   */
   name: string;
-  /** Removes the member although it answers. */
+  /** Removes the member even though it is responding. */
   force?: boolean;
 }
 
-/** Longer names are refused without a search. */
+/** The maximum length of a member name in a request. Longer names are rejected without a lookup. */
 const NAME_MAX = 253;
 const PROMOTE_DEADLINE_MS = 10_000;
 
-/** Faults: CLUSTER_MEMBER_REQUEST. */
+/** Validates the body of a membership request. Faults: CLUSTER_MEMBER_REQUEST. */
 export function parseMemberRequest(body: unknown): MemberRequest {
   const given = (body ?? {}) as Partial<MemberRequest>;
   if (!MEMBER_ACTIONS.includes(given.action as MemberAction)) {
@@ -71,7 +74,8 @@ export async function operate(
   if (action === 'remove') requireStill(status, asked);
   if (action === 'transfer') return await transfer(membership, status, name);
   if (action === 'remove' && name === asked && !isMember(status, name)) {
-    // The request was repeated because its answer was lost, perhaps on a link of the removed node.
+    // The member is already removed. The request was repeated because its response was lost, perhaps on a link of the
+    // removed node.
     if (lastRemoved(status, nodeOf(name)) !== undefined) return removed(name);
     // The node was admitted and never became a member. Its name must become free again, even if its disk is lost.
     if (await records.release(name)) return removed(name);
@@ -92,7 +96,7 @@ export async function operate(
     case 'demote':
       if (!status.voters.includes(name)) throw refused(`${name} stands by already`);
       requireOthers(status, name);
-      // Held before the change, so that the cluster does not promote the member again in between.
+      // Mark the member as held first, so that the cluster does not automatically promote it again in between.
       await records.hold(name, true);
       await membership.demote(name, reason);
       return await done(`${name} is a standby until 'kontiki member promote ${name}'`);
@@ -100,7 +104,7 @@ export async function operate(
       if (status.voters.includes(name)) requireOthers(status, name);
       if (force !== true) {
         if (await answersNow(options.clock, membership, name)) throw stillThere(name);
-        // Another voter may have been lost meanwhile.
+        // Check again, because another voter may have been lost in the meantime.
         if (status.voters.includes(name)) requireOthers(membership.status(), name);
       }
       if (name === status.self) {
@@ -114,7 +118,10 @@ export async function operate(
   }
 }
 
-/** Removal is final, and most operators who name a running node mean another one that is lost. */
+/**
+ * Creates the fault for removing a node that is still running. Removal is final, and most operators who name a running
+ * node mean another one that is lost.
+ */
 function stillThere(name: string): Fault {
   const node = nodeOf(name);
   return refused(
@@ -154,8 +161,8 @@ function isMember({ voters, learners }: ReplicaStatus, name: string): boolean {
 }
 
 /**
- * Refuses while the member is still leaving: it votes on its own removal, and an operator who reads that it is removed may switch
- * it off.
+ * Rejects the request while the member's removal is in progress. The member still votes on its own removal, and an
+ * operator who reads that it is removed might switch it off.
  */
 function requireStill({ leaving }: ReplicaStatus, asked: string): void {
   const found = leaving.find((id) => id === asked || nodeOf(id) === asked);
@@ -169,7 +176,7 @@ function requireMember(status: ReplicaStatus, name: string): void {
   if (!isMember(status, name)) throw refused(`'${name}' is not a member; the members are ${members.join(', ')}`);
 }
 
-/** Refuses when the remaining voters could not work without this one. */
+/** Rejects the change if the remaining voters could not form a quorum without this one. */
 function requireOthers(status: ReplicaStatus, name: string): void {
   const next = status.voters.filter((id) => id !== name);
   if (next.length === 0)

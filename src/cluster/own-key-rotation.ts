@@ -1,13 +1,14 @@
 /**
- * How the cluster's own key is replaced while everything runs. The leader makes the next key and keeps it in its data directory; the
- * others ask for it. When every server has written it down, one transaction re-encrypts all private keys in the store:
+ * Rotates the cluster key without downtime. The leader generates the next key and keeps it in its data directory; the
+ * other servers fetch it. When every server has stored it, one transaction re-encrypts all private keys in the store:
  *
- *   wanted      an operator has asked; nobody has made the key
+ *   wanted      an operator has requested a rotation; the key does not exist yet
  *   spreading   the servers fetch it (node/own-certificates.ts) and report that they have it (rotation.ts)
- *   stable      it seals; the former one opens what is older
+ *   stable      the new key encrypts; the former key decrypts older data
  *
- * The next key is never in the store, so the former one does not open it. A leader that lacks the next key makes another: nothing
- * is sealed with it yet. The same happens when a server leaves that may have it.
+ * The next key is never in the store, so the former key cannot reveal it. A leader that lacks the next key generates
+ * another, which is safe because nothing is encrypted with it yet. The same happens when a server that may have the key
+ * leaves the cluster.
  */
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -35,33 +36,33 @@ import type { OwnKeys } from './identity.ts';
 
 const KEY_BYTES = 32;
 
-/** Records, other than the trust roots, with a field that the cluster's key seals. */
+/** Describes a group of store records, other than the trust roots, that have a field encrypted with the cluster key. */
 export interface SealedPlace {
   prefix: Key;
-  /** The field, in hex. */
+  /** The name of the encrypted field, whose value is hex. */
   field: string;
-  /** `name`: the part of the record's key behind the prefix. */
+  /** Returns a record's encryption context. `name` is the part of the record's key after the prefix. */
   contextOf: (name: string) => string;
-  /** This record is written together with each new one. */
+  /** The key of a guard record that is written whenever a record is added to this group. */
   guard: Key;
 }
 
 export interface OwnKeyView {
-  /** As in the header of a backup. */
+  /** The key's id, as in the header of a backup. */
   id: string;
-  /** Absent if no longer known. */
+  /** When the key was created. Absent if that is no longer known. */
   madeMs?: number;
   state: 'stable' | 'spreading';
   /** The servers that do not have the next key yet. */
   waitsFor: string[];
-  /** Trust roots that are replaced after it. */
+  /** The trust roots that will be rotated after the cluster key. */
   roots: TrustName[];
 }
 
 export interface OwnKeyRotation {
-  /** Then replaces these roots. Faults: CLUSTER_ROTATING. */
+  /** Starts rotating the cluster key; the given trust roots are rotated afterwards. Faults: CLUSTER_ROTATING. */
   begin(roots: readonly TrustName[]): Promise<void>;
-  /** Takes the next step, if there is one; leader only. */
+  /** Advances the rotation by one step, if possible. Only the leader calls this. */
   step(): Promise<void>;
   view(trust: Trust): OwnKeyView;
 }
@@ -86,7 +87,10 @@ export function createOwnKeyRotation(options: {
     return [...voters, ...learners].toSorted();
   };
 
-  /** Undefined: nothing is to be changed. */
+  /**
+   * Proposes the transaction that `next` builds, retrying on conflicts. `next` returns undefined if there is nothing to
+   * change.
+   */
   async function change(next: (view: StoreView) => Promise<Transaction | undefined>): Promise<boolean> {
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
       const transaction = await next(await reader.confirm({ type: 'linearizable' }, { deadlineMs: DEADLINE_MS }));
@@ -97,7 +101,7 @@ export function createOwnKeyRotation(options: {
     throw new Fault('CLUSTER_BUSY', "others change the cluster's keys at the same time; try again", 'later');
   }
 
-  /** Changes the record while it is still about this key. */
+  /** Updates the rotation record, provided that it still refers to the key with this id. */
   const rewrite = (id: string, next: Partial<NonNullable<OwnKeyRecord['next']>>): Promise<boolean> =>
     change(async (view) => {
       const record = recordIn(view);
@@ -114,7 +118,10 @@ export function createOwnKeyRotation(options: {
       .map((node) => troubleOf(node, reports.get(node)));
   };
 
-  /** One transaction, so that each state, and each backup, needs one key only. */
+  /**
+   * Re-encrypts everything with the next key in one transaction, so that every state and every backup needs only one
+   * key.
+   */
   async function seal(id: string): Promise<void> {
     const next = allKeys(keys).find((key) => keyIdOf(key) === id);
     if (next === undefined) return;
@@ -183,13 +190,13 @@ export function createOwnKeyRotation(options: {
   };
 }
 
-/** Without the revision, which the store adds to each record. */
+/** Reads the cluster key record, without the revision that the store inserts into each record. */
 function recordIn(view: StoreView): OwnKeyRecord {
   const { revision: _own, ...record } = (ownKeyRecord(view) ?? {}) as OwnKeyRecord & { revision?: number };
   return record;
 }
 
-/** The first key is as old as the first trust roots. */
+/** Returns when the first cluster key was created, which is when the first trust roots were. */
 function bornMs(crypto: Crypto, trust: Trust): number | undefined {
   const first = ROOTS.map((root) => ({ root, ...crypto.describeCertificate(trust[root].certificatePem) })).find(
     ({ root, commonName }) => commonName === FIRST_NAMES[root],
@@ -197,7 +204,7 @@ function bornMs(crypto: Crypto, trust: Trust): number | undefined {
   return first && madeMsOf(first);
 }
 
-/** The records of this place, sealed with the next key. Faults: SEAL_BROKEN. */
+/** Builds the conditions and operations that re-encrypt one group of records with the next key. Faults: SEAL_BROKEN. */
 function resealed(
   { crypto, keys, next, view }: { crypto: Crypto; keys: OwnKeys; next: string; view: StoreView },
   { prefix, field, contextOf, guard }: SealedPlace,

@@ -1,8 +1,8 @@
 /**
- * The cluster's own key. It seals the private keys in the store: those of the trust roots, of encrypted Secrets, and of the links to
- * other clusters. The key itself is never in the store, only its id; each server has it in `pki.json`. While it is replaced, and
- * after that, a server has several: what a node reads may have been sealed before.
- * Read next: own-key-rotation.ts (how it is replaced), node/own-certificates.ts (how a server comes to the next one).
+ * The cluster key, which encrypts the private keys in the store: those of the trust roots, of encrypted Secrets, and of
+ * the links to other clusters. The store contains only the key's id; each server has the key itself in `pki.json`.
+ * During and after a rotation a server has several keys, because a node may read data that was encrypted earlier.
+ * Read next: own-key-rotation.ts (the rotation), node/own-certificates.ts (how a server fetches the next key).
  */
 import { isFault } from '#src/base/fault.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
@@ -15,33 +15,33 @@ import { openTrust, type Trust, TRUST_NAMES, type TrustName } from './pki.ts';
 import { getRecord } from './record-data.ts';
 
 const ID_DIGITS = 16;
-/** Earlier keys that a server keeps. */
+/** The maximum number of earlier cluster keys that a server keeps. */
 const FORMER_MAX = 8;
 
-/** Its name in the list of trust roots that users see. */
+/** The cluster key's name in the list of trust roots that users see. */
 export const OWN_KEY_NAME = 'clusterKey';
-/** What can be replaced while everything runs. */
+/** The name of something that can be rotated without downtime: a trust root or the cluster key. */
 export type Rotated = TrustName | typeof OWN_KEY_NAME;
 export const ROTATED: readonly Rotated[] = [OWN_KEY_NAME, ...TRUST_NAMES];
 
-/** The record at OWN_KEY. Absent: the key is the first one. */
+/** The store record at `OWN_KEY`. It is absent while the cluster still uses its first key. */
 export interface OwnKeyRecord {
-  /** Of the key that seals everything in this state; absent: the first one. */
+  /** The id of the key that encrypts everything in this state. Absent for the first key. */
   id?: string;
   madeMs?: number;
-  /** The key is being replaced. */
+  /** The rotation in progress, if any. */
   next?: {
     sinceMs: number;
-    /** '': the leader has still to make it. */
+    /** The id of the next key, or '' if the leader has not generated it yet. */
     id: string;
-    /** The members that may have it. It is given to no other. */
+    /** The members that may have the next key. No other member is given it. */
     members: string[];
-    /** Trust roots that are replaced as soon as it seals, so that nothing new is ever sealed with the old one. */
+    /** The trust roots to rotate once the new key is in use, so that no new root is ever encrypted with the old key. */
     roots: string[];
   };
 }
 
-/** Identifies a key without revealing it. Backups identify theirs in this way. */
+/** Returns an id that identifies a cluster key without revealing it. Backups identify their key in the same way. */
 export function keyIdOf(clusterKey: string): string {
   return toHex(sha256(new TextEncoder().encode(`kontiki backup key ${clusterKey}`))).slice(0, ID_DIGITS);
 }
@@ -54,7 +54,7 @@ export const allKeys = ({ clusterKey, nextClusterKey, formerClusterKeys = [] }: 
 
 export const ownKeyRecord = (view: StoreView): OwnKeyRecord | undefined => getRecord<OwnKeyRecord>(view, OWN_KEY);
 
-/** The same keys, in their places as this state has them: `clusterKey` is the one that seals. */
+/** Rearranges the keys to match a store state, so that `clusterKey` is the key that encrypts in that state. */
 export function keysAt<K extends OwnKeys>(keys: K, view: StoreView): K {
   const id = ownKeyRecord(view)?.id;
   if (id === undefined || keyIdOf(keys.clusterKey) === id) return keys;
@@ -62,7 +62,7 @@ export function keysAt<K extends OwnKeys>(keys: K, view: StoreView): K {
   return present === undefined ? keys : withPresent(keys, present);
 }
 
-/** This key seals from now on. */
+/** Returns the keys with `clusterKey` as the current key, and the previous current key among the former ones. */
 export function withPresent<K extends OwnKeys>(keys: K, clusterKey: string): K {
   const { nextClusterKey, ...rest } = keys;
   if (clusterKey === keys.clusterKey) return keys;
@@ -71,7 +71,10 @@ export function withPresent<K extends OwnKeys>(keys: K, clusterKey: string): K {
   return { ...rest, ...next, clusterKey, formerClusterKeys: former.slice(0, FORMER_MAX) } as K;
 }
 
-/** The trust roots, with the key that opened them. Faults: SEAL_BROKEN. */
+/**
+ * Decrypts the trust roots with any of the server's keys, and returns them with the key that worked. Faults:
+ * SEAL_BROKEN.
+ */
 export async function openWithAny(
   crypto: Crypto,
   keys: OwnKeys,
@@ -89,6 +92,6 @@ export async function openWithAny(
   throw first;
 }
 
-/** Faults: SEAL_BROKEN. */
+/** Decrypts the trust roots with any of the server's cluster keys. Faults: SEAL_BROKEN. */
 export const openOwnTrust = async (crypto: Crypto, keys: OwnKeys, sealed: string): Promise<Trust> =>
   (await openWithAny(crypto, keys, sealed)).trust;

@@ -1,26 +1,32 @@
 /**
- * Distinguishes a slow disk or link from a busy thread. The replica times a write until it sees the answer, and on a busy
- * server most of that is the wait for its own thread. The meter sits between the replica and its clock and disk, and sets no
- * timer of its own.
- * Read next: slow-leader.ts (who acts on the figures).
+ * Distinguishes a slow disk or link from a busy thread. The replica times a write until it sees the response, and on a
+ * busy server most of that time is spent waiting for its own thread. The meter wraps the replica's clock and disk, and
+ * sets no timer of its own.
+ * Read next: slow-leader.ts (acts on the measurements).
  */
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Disk, DiskFile } from '#src/base/ports/disk.ts';
 
-/** The usual sync is the median of this many. */
+/** The number of recent syncs whose median is the typical sync time. */
 const SYNCS_KEPT = 15;
-/** A delay counts less and less until this time. By then a link has forgotten 99 % of a slow round trip. */
+/**
+ * The time over which a timer delay's weight decays to zero. By then a link's round-trip average has lost 99% of a slow
+ * sample.
+ */
 const DELAY_FORGOTTEN_MS = 20_000;
-/** A round trip waits for this thread when it is sent and when it is answered, and a timer sees only a part of a delay. */
+/**
+ * The number of timer delays that are subtracted from a round trip. A round trip waits for this thread both when it is
+ * sent and when it is answered, and a timer sees only part of a delay.
+ */
 const DELAYS_PER_ROUND_TRIP = 3;
 
 export interface PaceMeter {
-  /** The ports for the replica. */
+  /** The metered clock and disk ports to pass to the replica. */
   readonly clock: Clock;
   readonly disk: Disk;
-  /** The replica's figure for a usual write, without the wait for this thread. */
+  /** Corrects the replica's typical write time by removing the time spent waiting for this thread. */
   diskMs(measuredMs: number): number;
-  /** A round trip that this node measured, without what may have been the wait for this thread. */
+  /** Corrects a measured round-trip time by removing the time that may have been spent waiting for this thread. */
   linkMs(measuredMs: number): number;
 }
 
@@ -30,8 +36,8 @@ export function createPaceMeter({ clock, disk }: { clock: Clock; disk: Disk }): 
   /** The longest recent delay of a timer. */
   const delay = { ms: 0, atMs: 0 };
   /**
-   * When timers fired in the last two turns of the event loop. The loop polls between two turns, so a call that is still
-   * unanswered in the last turn was not finished in the one before.
+   * The times at which timers fired in the last two event-loop turns. The loop polls for I/O between turns, so a call
+   * that is still pending in the last turn had not finished in the one before.
    */
   const turns = { lastMs: -Infinity, beforeMs: -Infinity };
 
@@ -44,11 +50,14 @@ export function createPaceMeter({ clock, disk }: { clock: Clock; disk: Disk }): 
     if (setMs >= turns.lastMs) Object.assign(turns, { beforeMs: turns.lastMs, lastMs: nowMs });
   }
 
-  /** Reports the time for which the disk is known to have worked on the call. It is exact while the thread has nothing else to do. */
+  /**
+   * Times a disk call, reporting only the time that the disk is known to have spent on it. The result is exact while
+   * the thread is otherwise idle.
+   */
   function timed(call: () => Promise<void>, took: (ms: number) => void): Promise<void> {
     const calledMs = clock.monotonicMs();
     const answer = call();
-    // Small writes and quick syncs are done within the call.
+    // Small writes and fast syncs complete synchronously within the call.
     const beganMs = clock.monotonicMs();
     const busyMs = clock.busyMs?.() ?? 0;
     const answered = (): void => {
@@ -106,7 +115,8 @@ export function createPaceMeter({ clock, disk }: { clock: Clock; disk: Disk }): 
       freeBytes: () => disk.freeBytes(),
       lock: (lost) => disk.lock(lost),
     },
-    // The large syncs of snapshots are among these, and the replica's figure is an upper bound for its log.
+    // The measured syncs include the large ones of snapshots, so the replica's own figure serves as an upper bound for
+    // its log.
     diskMs: (measuredMs) => Math.min(measuredMs, syncsMs.toSorted((a, b) => a - b)[syncsMs.length >> 1] ?? Infinity),
     linkMs: (measuredMs) => Math.max(0, measuredMs - DELAYS_PER_ROUND_TRIP * delayAt(clock.monotonicMs())),
   };

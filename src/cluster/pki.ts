@@ -1,69 +1,80 @@
 /**
- * The trust roots of a cluster, and which root signs what. The roots are separate, so that one can be lost or renewed without the
- * others. Each server node has all of them, and so renews its own certificates (node/certificates.ts).
- * Read next: rotation.ts (how a root is replaced).
+ * The trust roots (CAs) of a cluster, and which root signs what. The roots are separate, so that one can be lost or
+ * renewed without the others. Every server has all of them, and therefore renews its own certificates
+ * (node/certificates.ts).
+ * Read next: rotation.ts (how a root is rotated).
  */
 import { joinPems, pemsIn } from '#src/base/pem.ts';
 import type { Authority, Crypto, KeyPair } from '#src/base/ports/crypto.ts';
 
 const AUTHORITY_DAYS = 3650;
-/** The life of a node's certificates, unless the setting certificates.lifeMinutes says otherwise. */
+/** The lifetime of a node's certificates, unless the setting certificates.lifeMinutes overrides it. */
 export const NODE_DAYS = 30;
 /**
- * Every certificate is valid from this long before it is made: nodes whose clock is behind accept a fresh one, and those that were made
- * while the clock was ahead still work when it is corrected. Together with its life, a serving certificate stays below the 398
- * days that browsers accept.
+ * How far every certificate is backdated. Nodes whose clock is behind then accept a new certificate, and certificates
+ * issued while the clock was ahead still work after it is corrected. Including its lifetime, a serving certificate
+ * stays below the 398 days that browsers accept.
  */
 const BACKDATED_DAYS = 365;
-/** Certificates of tools, which can request a new one. */
+/** The lifetime of the certificates of tools, which can request a new one. */
 const CLIENT_DAYS = 365;
 
 export const ROOTS = ['peer', 'client', 'serving', 'frontProxy'] as const;
 export type Root = (typeof ROOTS)[number];
 export const TRUST_NAMES = [...ROOTS, 'serviceAccount'] as const;
-/** A root, or the key of ServiceAccount tokens. */
+/** The name of a trust root, or of the signing key of ServiceAccount tokens. */
 export type TrustName = (typeof TRUST_NAMES)[number];
 
-/** A root that is being replaced. */
+/** The state of a trust root's rotation. */
 export type Rotation<Pair> =
-  /** All nodes learn to trust the next one, which signs nothing yet. */
+  /** The next root is being distributed: all nodes learn to trust it, but it signs nothing yet. */
   | { state: 'spreading'; sinceMs: number; next: Pair }
-  /** The new one signs. What the former one has signed is still accepted. */
+  /** The new root signs. Certificates signed by the former root are still accepted. */
   | {
       state: 'signing';
       sinceMs: number;
-      /** In PEM; its private key is gone. */
+      /** The former root's certificate in PEM. Its private key has been discarded. */
       former: string;
-      /** The new one, certified by the former: servers show it to clients that know only the former. */
+      /**
+       * The new root, cross-signed by the former one. Servers present it to clients that trust only the former root.
+       */
       crossed: string;
     };
 
-/** The private keys, which must not leave voters and standbys. Programs of earlier releases read only the first five fields. */
+/**
+ * The trust roots with their private keys, which must never leave the servers (voters and standbys). Earlier releases
+ * read only the first five fields.
+ */
 export interface Trust {
   peer: Authority;
   client: Authority;
   serving: Authority;
   frontProxy: Authority;
   serviceAccount: KeyPair;
-  /** The number of changes so far, which identifies the newer of two states; absent: none. */
+  /** The number of changes so far, which identifies the newer of two states. Absent means zero. */
   changes?: number;
   rotations?: Partial<Record<Root, Rotation<Authority>>> & {
     serviceAccount?: Extract<Rotation<KeyPair>, { state: 'spreading' }>;
   };
-  /** Public keys of ServiceAccount tokens that were signed earlier, the newest first. */
+  /** The public keys that signed earlier ServiceAccount tokens, newest first. */
   formerAccounts?: string[];
-  /** Hashes of authorities that are not trusted any more. Absent: none. */
+  /** The hashes of CAs that are no longer trusted, if any. */
   ended?: string[];
 }
 
-/** The certificates of the roots, which every node has; several in one text while a root is replaced, first the one that signs. */
+/**
+ * The public certificates of the roots, which every node has. During a rotation a field contains several certificates,
+ * starting with the one that signs.
+ */
 export interface PublicTrust {
   peer: string;
   client: string;
   serving: string;
   frontProxy: string;
   serviceAccount: string;
-  /** Hashes of authorities that are not trusted any more, to explain the refusal of an old token. Absent: none. */
+  /**
+   * The hashes of CAs that are no longer trusted, if any. They are used to explain why an old join token is rejected.
+   */
   ended?: string[];
 }
 
@@ -92,7 +103,7 @@ export function sealTrust(crypto: Crypto, clusterKey: Uint8Array, trust: Trust):
   return crypto.seal(clusterKey, new TextEncoder().encode(JSON.stringify(trust)), SEAL_CONTEXT);
 }
 
-/** Faults: SEAL_BROKEN. */
+/** Decrypts the trust roots with the cluster key. Faults: SEAL_BROKEN. */
 export async function openTrust(crypto: Crypto, clusterKey: Uint8Array, sealed: Uint8Array): Promise<Trust> {
   return JSON.parse(new TextDecoder().decode(await crypto.open(clusterKey, sealed, SEAL_CONTEXT))) as Trust;
 }
@@ -102,7 +113,7 @@ export interface Leaf {
   privateKeyPem: string;
 }
 
-/** The names of the authorities with which a cluster begins. */
+/** The common names of a new cluster's CAs. */
 export const FIRST_NAMES: Record<Root, string> = {
   peer: 'kontiki-peer-ca',
   client: 'kontiki-client-ca',
@@ -124,11 +135,13 @@ export async function createTrust(crypto: Crypto): Promise<Trust> {
   return { peer, client, serving, frontProxy, serviceAccount };
 }
 
-/** When a root was made, by the clock of that time. Its validity begins earlier. */
+/**
+ * Returns when a root was created, according to the clock at that time. Its validity is backdated and starts earlier.
+ */
 export const madeMsOf = ({ notBeforeMs, notAfterMs }: { notBeforeMs: number; notAfterMs: number }): number =>
   Math.max(notBeforeMs, notAfterMs - AUTHORITY_DAYS * 86_400_000);
 
-/** Makes the successor of a root. Each has a distinct name, so that a certificate shows which one signed it. */
+/** Creates the successor of a root. Each root has a distinct name, so that a certificate shows which one signed it. */
 export async function createSuccessor(crypto: Crypto, trust: Trust, root: Root): Promise<Authority> {
   const { commonName } = crypto.describeCertificate(trust[root].certificatePem);
   const number = Number(/-(\d+)$/.exec(commonName)?.[1] ?? 1) + 1;
@@ -172,12 +185,12 @@ export function issuePeer(crypto: Crypto, trust: Trust, node: string, lifeDays =
 }
 
 /**
- * The life of an agent's certificate. An agent cannot sign another one, and must find the cluster again after months without power:
- * its record keeps it out, not a date.
+ * The lifetime of an agent's certificate. It is long because an agent cannot sign a new one, and must be able to
+ * reconnect after months without power. A removed agent is kept out by its record, not by expiry.
  */
 export const AGENT_DAYS = AUTHORITY_DAYS;
 
-/** Issues a certificate for the links of an agent, to which servers open little (wire/links.ts). */
+/** Issues the certificate for an agent's links. Servers allow only a few operations on such links (wire/links.ts). */
 export function issueAgent(crypto: Crypto, trust: Trust, node: string): Promise<Leaf> {
   const subject = {
     commonName: node,
@@ -217,7 +230,10 @@ export async function issueServing(
   return chained(trust, await issue(crypto, trust.serving, subject, { validityDays: lifeDays }));
 }
 
-/** A serving certificate with the one behind it by which clients that know only the former authority trust it. */
+/**
+ * Appends the cross-signed root to a serving certificate during a rotation, so that clients that trust only the former
+ * CA accept it.
+ */
 export function chained(trust: Trust, { certificatePem, privateKeyPem }: Leaf): Leaf {
   const [own = certificatePem] = pemsIn(certificatePem);
   const rotation = trust.rotations?.serving;
@@ -227,7 +243,10 @@ export function chained(trust: Trust, { certificatePem, privateKeyPem }: Leaf): 
 
 export const FRONT_PROXY_NAME = 'front-proxy-client';
 
-/** Issues the certificate for which aggregated API servers trust the names in our X-Remote headers. */
+/**
+ * Issues the front-proxy client certificate, which makes aggregated API servers trust the user names in our X-Remote
+ * headers.
+ */
 export function issueFrontProxy(crypto: Crypto, trust: Trust, lifeDays = NODE_DAYS): Promise<Leaf> {
   return issue(
     crypto,
@@ -240,8 +259,8 @@ export function issueFrontProxy(crypto: Crypto, trust: Trust, lifeDays = NODE_DA
 export const ADMIN_NAME = 'kubernetes-admin';
 
 /**
- * Issues an administrator's certificate for a kubeconfig, which clients in every language can read. By default it is valid as long
- * as its root: it can be withdrawn (access.ts).
+ * Issues an administrator's certificate for a kubeconfig, in a form that clients in every language can read. By default
+ * it is valid as long as its root, because it can be revoked (access.ts).
  */
 export async function issueAdmin(
   crypto: Crypto,

@@ -1,6 +1,6 @@
 /**
- * Checks from their addresses whether members can reach each other. At a loopback address each machine reaches only itself, so
- * either all members are on one machine and may have loopback addresses, or none may have one. Pure.
+ * Checks from their addresses whether members can reach each other. A loopback address is reachable only from its own
+ * machine, so either all members are on one machine and may use loopback addresses, or none may. Pure.
  */
 import { Fault } from '#src/base/fault.ts';
 
@@ -17,7 +17,10 @@ interface Move {
   addresses: Readonly<Record<string, string>>;
 }
 
-/** Faults: CLUSTER_LOOPBACK when no other member could reach this one. A member that has the address already may keep it. */
+/**
+ * Rejects a loopback address that other members could not reach. A member that already has the address may keep it.
+ * Faults: CLUSTER_LOOPBACK.
+ */
 export function requireReachable({ name, address, addresses }: Move): void {
   if (!isLoopbackAddress(address) || addresses[name] === address) return;
   const other = Object.entries(addresses).find(([one, its]) => one !== name && !isLoopbackAddress(its));
@@ -30,8 +33,8 @@ export function requireReachable({ name, address, addresses }: Move): void {
 }
 
 /**
- * The check for a joining member. Faults: CLUSTER_LOOPBACK, including when the existing members have loopback addresses on
- * another machine.
+ * Checks that a joining member and the existing members can reach each other. Faults: CLUSTER_LOOPBACK, also if the
+ * existing members use loopback addresses on another machine.
  */
 export function requireCompany(move: Move): void {
   requireReachable(move);
@@ -45,8 +48,8 @@ export function requireCompany(move: Move): void {
 }
 
 /**
- * The smallest set of voters without which all others are linked with each other. Two voters that reach the same leader, but not
- * each other, cannot elect a new leader without it.
+ * Returns the smallest set of voters to exclude so that all remaining voters are connected to each other. Two voters
+ * that both reach the leader, but not each other, cannot elect a new leader if it fails.
  */
 export function cutOff(
   voters: readonly string[],

@@ -1,17 +1,18 @@
 /**
- * Keys and content of the cluster's own records in the store, under /kontiki/. Pure; records.ts reads and writes them.
+ * The keys and contents of the cluster's own records in the store, under /kontiki/. Pure; records.ts reads and writes
+ * them.
  *
  *   /kontiki/cluster            id, address ranges
- *   /kontiki/trust              private keys of the roots, also of those that come and go, sealed
- *   /kontiki/certificates/NODE  the certificates of a node, and what it trusts (rotation.ts)
+ *   /kontiki/trust              encrypted private keys of the roots, including those being rotated
+ *   /kontiki/certificates/NODE  a node's certificates, and the roots that it trusts (rotation.ts)
  *   /kontiki/access/SHA256      certificates of kubeconfigs and tools (access.ts)
- *   /kontiki/withdrawn/SHA256   those of them that are refused
- *   /kontiki/join-tokens/HASH   who may join; HASH.agent: as an agent only
- *   /kontiki/nodes/NAME         member's name, incarnation, addresses, Pod range, zone, starts of its process
+ *   /kontiki/withdrawn/SHA256   revoked certificates
+ *   /kontiki/join-tokens/HASH   join tokens; HASH.agent admits only agents
+ *   /kontiki/nodes/NAME         member name, incarnation, addresses, Pod range, zone, process starts
  *   /kontiki/held/NAME          a member that the operator keeps as a standby
- *   /kontiki/decisions          the last changes of members, with their reasons
- *   /kontiki/podcidr/INDEX      taken Pod ranges, by number
- *   /kontiki/spent-tokens/…     logins and sessions of users that ended before their time (registry/tokens/person.ts)
+ *   /kontiki/decisions          the latest membership changes, with their reasons
+ *   /kontiki/podcidr/INDEX      allocated Pod ranges, by number
+ *   /kontiki/spent-tokens/…     user logins and sessions that ended early (registry/tokens/person.ts)
  *   /kontiki/signed-out/USER    when a user ended all sessions
  */
 import type { Condition, Operation, Transaction } from '#src/base/store/command.ts';
@@ -25,7 +26,7 @@ export const POD_RANGES = '/kontiki/podcidr/';
 export const HELD = '/kontiki/held/';
 export const CERTIFICATES = '/kontiki/certificates/';
 export const DECISIONS = '/kontiki/decisions';
-/** The number of changes of members that are remembered. */
+/** The number of membership changes that are kept in the record. */
 export const DECISIONS_MAX = 20;
 
 export const DEADLINE_MS = 10_000;
@@ -34,42 +35,50 @@ export const ATTEMPTS_MAX = 20;
 export interface ClusterRecord {
   clusterId: string;
   ranges: { pods: string; services: string };
-  /** The predecessors of this cluster through recoveries or restores, newest first. Their agents may come back. */
+  /**
+   * The ids of the clusters from which this one was recovered or restored, newest first. Their agents may reconnect.
+   */
   former?: string[];
 }
 
 export interface NodeRecord {
-  /** The member's name when it differs from the node's name (member-names.ts). */
+  /** The Raft member name, if it differs from the node name (member-names.ts). */
   member?: string;
-  /** An agent, which is no member of the Raft group; absent: a server. */
+  /** Set for an agent, which is not a member of the Raft group. Absent for a server. */
   role?: 'agent';
-  /** An agent of the cluster before a recovery or a restore, which has not come back yet. */
+  /** Set for an agent of the cluster before a recovery or a restore that has not reconnected yet. */
   isAwaited?: true;
-  /** The operator has ended a join that was never completed, or the part of an agent. */
+  /** True if the operator has removed an agent, or cancelled a join that was never completed. */
   left?: boolean;
   incarnation: string;
   peerAddress: string;
-  /** HOST:PORT of the node's API; absent until the node has started with a program that reports it. */
+  /** The node's API address as HOST:PORT. Absent until the node has started with a release that reports it. */
   apiAddress?: string;
   podIndex: number;
   /** The failure domain, from the label topology.kubernetes.io/zone. */
   zone?: string;
   /** How often the node's process has started. A data directory with a lower count is an old copy. */
   boots?: number;
-  /** The id of the last start. Another start with the same count runs on a copy of the directory. */
+  /** The run id of the last start. A different start with the same count comes from a copy of the data directory. */
   run?: string;
-  /** How large a state this server can hold, and how large it was when the server first said so (store-limit.ts). */
+  /**
+   * The largest state that this server can hold, and the size of the state when the server first reported that quota
+   * (store-limit.ts).
+   */
   store?: { quotaBytes: number; foundBytes: number };
 }
 
-/** A decided change of members. */
+/** The record of a membership change that the leader decided. */
 export interface Decision {
-  /** The wall time of the leader. */
+  /** The time of the decision, by the leader's wall clock. */
   atMs: number;
   reason: string;
 }
 
-/** Writes a record as JSON. The store puts the revision into every value, here into a field of its own. */
+/**
+ * Builds the operation that writes a record as JSON. The store inserts the revision into every value, here as the
+ * `revision` field.
+ */
 export function putRecord(key: string, record: object): Operation {
   const text = JSON.stringify(record);
   const head = `${text.slice(0, -1)}${text === '{}' ? '' : ','}"revision":`;
@@ -81,18 +90,18 @@ export function getRecord<T>(view: StoreView, key: string): T | undefined {
   return value && (JSON.parse(new TextDecoder().decode(value.bytes)) as T);
 }
 
-/** Allows joins with the secret that has this hash. */
+/** Builds the operation that allows joins with the secret that has this hash. */
 export function putToken(hash: string): Operation {
   return putRecord(TOKENS + hash, {});
 }
 
-/** The first transaction of a cluster. Its condition refuses it when the store has a cluster already. */
+/** Builds the first transaction of a cluster. Its condition fails if the store already contains a cluster. */
 export function bootstrapTransaction(options: {
   cluster: ClusterRecord;
   sealedTrust: string;
   tokenHash: string;
   node: { name: string; record: NodeRecord };
-  /** Further records. */
+  /** Additional records to write in the same transaction. */
   others?: Operation[];
 }): Transaction {
   return {
@@ -108,13 +117,13 @@ export function bootstrapTransaction(options: {
   };
 }
 
-/** The condition that the key has not been written since this view. */
+/** Returns a transaction condition that holds if the key has not been written since this view. */
 export function unchanged(view: StoreView, key: string): Condition {
   const value = view.get(key);
   return value ? { type: 'modRevision', key, revision: value.modRevision } : { type: 'absent', key };
 }
 
-/** Decoded records are cached: each readiness probe reads them, and they change only when a node starts. */
+/** A cache of decoded node records. Every readiness probe reads them, and they change only when a node starts. */
 const decoded = new WeakMap<Uint8Array, Readonly<NodeRecord>>();
 function decode(bytes: Uint8Array): Readonly<NodeRecord> {
   const known = decoded.get(bytes);
@@ -134,7 +143,7 @@ export function listNodes(view: StoreView): Map<string, Readonly<NodeRecord>> {
   return new Map(items.map(({ key, value }) => [key.slice(NODES.length), decode(value.bytes)]));
 }
 
-/** Used Pod ranges by number. */
+/** Returns the allocated Pod ranges, keyed by their number. */
 export function podRangesOf(view: StoreView): Map<number, { node: string; revision: number }> {
   const { items } = view.range({ from: POD_RANGES, to: `${POD_RANGES}~`, ...WHOLE_RANGE });
   return new Map(

@@ -1,7 +1,7 @@
 /**
- * The cluster's own records in the store, under /kontiki/. The conditions of their transactions keep apart two joins at the same
- * time.
- * Read next: record-data.ts (keys and content), admission.ts (names and Pod ranges of new nodes).
+ * Reads and writes the cluster's own records in the store, under /kontiki/. Transaction conditions keep two concurrent
+ * joins from conflicting.
+ * Read next: record-data.ts (keys and contents), admission.ts (names and Pod ranges of new nodes).
  */
 import { type Reader, type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 import type { ReplicaStatus } from '#src/consensus/replica/replica.ts';
@@ -36,72 +36,81 @@ import type { CertificateReport } from './rotation.ts';
 import { createTokens, type Tokens } from './tokens.ts';
 import type { MemberFacts } from './voters.ts';
 
-/** A node that is no member of the Raft group, and holds only what concerns its Pods. */
+/** An agent: a node that is not a member of the Raft group, and holds only the objects that concern its Pods. */
 export interface Agent {
   name: string;
-  /** Its name on the links between nodes. */
+  /** The agent's name on the links between nodes. */
   member: string;
   peerAddress: string;
-  /** HOST:PORT at which it passes requests of clients on; absent until it has started. */
+  /** The HOST:PORT at which the agent forwards client requests to a server. Absent until it has started. */
   apiAddress?: string;
-  /** It belongs to the cluster from which this one was restored, and has not come back yet. */
+  /** Set if the agent belongs to the cluster from which this one was restored, and has not reconnected yet. */
   isAwaited?: true;
 }
 
 export interface Records {
   cluster(): Promise<ClusterRecord>;
   sealedTrust(): Promise<string>;
-  /** Replaces the sealed trust roots, if nobody else does so meanwhile. Undefined leaves them. Faults: CLUSTER_BUSY. */
+  /**
+   * Replaces the encrypted trust roots with the result of `change`, unless they are changed concurrently. If `change`
+   * returns undefined, they stay as they are. Faults: CLUSTER_BUSY.
+   */
   changeTrust(change: (sealed: string) => Promise<string | undefined>): Promise<void>;
-  /** The sealed trust roots in the local state. */
+  /** Returns the encrypted trust roots from this node's local state. */
   localTrust(): string | undefined;
-  /** Keeps what a node reports of its certificates. */
+  /** Stores a node's report about its certificates. */
   report(node: string, report: CertificateReport): Promise<void>;
   localReports(): Map<string, CertificateReport>;
-  /** That of one node. */
+  /** Returns one node's certificate report from the local state. */
   localReport(node: string): CertificateReport | undefined;
   tokens: Tokens;
   access: Access;
   nodes(): Promise<Map<string, NodeRecord>>;
-  /** The member's name for a node that joins under this name: the present one, or a new one after a removal. */
+  /** Returns the member name for a node that joins under this name: its current one, or a new one after a removal. */
   nextMember(name: string, members: Pick<ReplicaStatus, 'voters' | 'learners' | 'removed'>): Promise<string>;
   /**
-   * Reserves the name and a free Pod range. The same directory gets its old range when it joins again. Faults:
+   * Reserves the name and a free Pod range. A data directory that joins again gets its old range. Faults:
    * CLUSTER_NAME_TAKEN, CLUSTER_FULL.
    */
   admit(joiner: Joiner, podRanges: number): Promise<NodeRecord>;
-  /** Releases the name of a node that was admitted and is no member. False when the name is unknown. */
+  /** Releases the name of a node that was admitted but is not a Raft member. Returns false if the name is unknown. */
   release(name: string): Promise<boolean>;
   /**
-   * Records a start of the node's process, with its addresses and zone. Faults: CLUSTER_OLD_COPY when the cluster has seen a
-   * later start of this directory, CLUSTER_NAME_TAKEN when the name is another directory's.
+   * Records a start of the node's process, with its addresses and zone. Faults: CLUSTER_OLD_COPY if the cluster has
+   * seen a later start of this directory; CLUSTER_NAME_TAKEN if the name belongs to another directory.
    */
   registerStart(
     name: string,
     start: Start & { incarnation: string; peerAddress: string; apiAddress: string; zone: string; run: string },
     storeQuotaBytes?: number,
   ): Promise<void>;
-  /** The server of this run holds the state no more, so its quota does not count. */
+  /** Removes the store quota that a server recorded in this run, because the server no longer holds the state. */
   forgetStoreNote(name: string, run: string | undefined): Promise<void>;
   /** Moves the store's reserve back to this server's quota, if the state has shrunk below that quota. */
   resetStoreReserve(name: string): Promise<void>;
   /** Keeps a member as a standby, or allows the cluster to promote it again. */
   hold(name: string, held: boolean): Promise<void>;
   note(decision: Decision): Promise<void>;
-  /** The decisions in the local state, the oldest first. */
+  /** Returns the recorded membership decisions from the local state, oldest first. */
   localDecisions(): Decision[];
   localFacts(): MemberFacts;
-  /** HOST:PORT of each node's API as far as it was reported, by the node's name, from the local state. Includes former members. */
+  /**
+   * Returns each node's reported API address (HOST:PORT) by node name, from the local state. Former members are
+   * included.
+   */
   localApiAddresses(): Record<string, string>;
-  /** The predecessors of this cluster, from the local state. */
+  /** Returns the ids of this cluster's predecessors, from the local state. */
   localFormer(): readonly string[];
   /** The agents that belong to the cluster, from the local state. */
   localAgents(): Agent[];
-  /** The agent that runs this node; undefined: none does. */
+  /** Returns the agent with this node name, or undefined if the node is not an agent. */
   localAgent(node: string): Agent | undefined;
   /** The same as `localApiAddresses` for one node. */
   localApiAddress(node: string): string | undefined;
-  /** The starts of a member, from the local state; 0 when it never registered. `isPast`: it was removed, or its node has rejoined since. */
+  /**
+   * Returns a member's start count and last run id from the local state; the count is 0 if it never registered.
+   * `isPast` means that the member was removed or that its node has rejoined since.
+   */
   localBoots(member: string): { boots: number; run: string | undefined; isPast: boolean };
 }
 
@@ -109,7 +118,7 @@ export function createRecords(options: { proposer: Proposer; reader: Reader; clo
   const confirm = (): Promise<StoreView> =>
     options.reader.confirm({ type: 'linearizable' }, { deadlineMs: DEADLINE_MS });
 
-  /** Changes the present record, or creates it. */
+  /** Updates a record, or creates it if it does not exist. */
   async function rewrite<T extends object>(key: string, change: (known: T | undefined) => T): Promise<void> {
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
       const view = await confirm();
@@ -238,7 +247,7 @@ export function createRecords(options: { proposer: Proposer; reader: Reader; clo
   };
 }
 
-/** Reads the local state without a question to other nodes. It may be behind. */
+/** Implements the methods that read the local state without contacting other nodes. That state may be stale. */
 function localRecords(
   reader: Reader,
 ): Pick<
@@ -255,7 +264,10 @@ function localRecords(
   | 'localReports'
   | 'localReport'
 > {
-  /** The trust roots are looked at each second, and decoding them costs more than all the rest of a look. */
+  /**
+   * Cache the decoded trust roots: they are checked every second, and decoding them costs more than the rest of the
+   * check.
+   */
   let trust: { bytes: Uint8Array; sealed: string } | undefined;
   return {
     localTrust() {

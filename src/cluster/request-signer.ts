@@ -1,6 +1,6 @@
 /**
- * Signs CertificateSigningRequests with the roots that clients and servers of the API trust. This file says which signer uses
- * which root.
+ * Signs CertificateSigningRequests with the roots that API clients and servers trust. This file maps each signer name
+ * to its root.
  */
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Keys } from './identity.ts';
@@ -22,8 +22,8 @@ export interface RequestToSign {
 }
 
 /**
- * The private key is decrypted for each request, because requests are rare. Faults: CLUSTER_UNFINISHED, SEAL_BROKEN,
- * CERTIFICATE_INVALID.
+ * Creates the signer. It decrypts the private key for each request, because requests are rare. Faults:
+ * CLUSTER_UNFINISHED, SEAL_BROKEN, CERTIFICATE_INVALID.
  */
 export function createRequestSigner(options: {
   crypto: Crypto;
@@ -35,7 +35,10 @@ export function createRequestSigner(options: {
   return (request) => signWith(crypto, openTrust, request);
 }
 
-/** Undefined if the request names another signer. Faults: CERTIFICATE_INVALID, and those of `openTrust`. */
+/**
+ * Signs a request, or returns undefined if it names an unknown signer. Faults: CERTIFICATE_INVALID, and those of
+ * `openTrust`.
+ */
 export async function signWith(
   crypto: Crypto,
   openTrust: () => Promise<Trust>,

@@ -1,8 +1,9 @@
 /**
- * How a trust root is replaced while everything runs. First all nodes learn to trust the next one; then it signs, and all
- * certificates are renewed; at last the former one is not trusted any more. Each state is in the sealed record of the roots, so
- * that any leader can resume from it. Pure but for the making of keys and certificates.
- * Read next: rotator.ts (takes the steps).
+ * The steps for rotating a trust root without downtime. First all nodes learn to trust the next root. Then it starts
+ * signing, and all certificates are renewed. Finally the former root is distrusted. Each state is stored in the
+ * encrypted record of the roots, so that any leader can resume from it. Pure, except for generating keys and
+ * certificates.
+ * Read next: rotator.ts (carries out the steps).
  */
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { Fault } from '#src/base/fault.ts';
@@ -10,51 +11,54 @@ import { hasSurelyPassed, isDueAgain, type ClockReading } from '#src/base/stored
 import { hashOf } from './join.ts';
 import { madeMsOf, createSuccessor, ROOTS, type Root, type Trust, type TrustName } from './pki.ts';
 
-/** Earlier keys of ServiceAccount tokens that are still accepted. */
+/** The maximum number of earlier ServiceAccount token keys that are still accepted. */
 const FORMER_ACCOUNTS_MAX = 8;
-/** Authorities that are remembered when nobody trusts them any more. */
+/** The maximum number of distrusted CAs that are remembered. */
 const ENDED_MAX = 20;
-/** Clients outside of the nodes, such as aggregated API servers, read the next root in this time. */
+/** The time that clients outside the nodes, such as aggregated API servers, are given to read the next root. */
 export const SPREAD_MS = 10_000;
-/** A root is replaced without being asked when this part of its life is left. */
+/** A root is rotated automatically when this fraction of its lifetime is left. */
 const LIFE_LEFT = 1 / 3;
 
 /** One certificate of a node. */
 export interface CertificateView {
   use: 'peer' | 'serving';
   subject: string;
-  /** The name of the authority that has signed it. */
+  /** The name of the CA that signed the certificate. */
   authority: string;
   notAfterMs: number;
-  /** When the node renews it. */
+  /** The time at which the node will renew the certificate. */
   renewMs: number;
 }
 
-/** What a node reports of its certificates. Programs of earlier releases report nothing. */
+/** A node's report about its certificates. Earlier releases send none. */
 export interface CertificateReport {
-  /** Names of the authorities, and ids of the keys, that the node trusts. */
+  /** The names of the CAs and the ids of the keys that the node trusts. */
   trusts: string[];
   certificates: CertificateView[];
-  /** The id of the cluster's next own key, when the node has written that down. */
+  /** The id of the next cluster key, once the node has stored that key. */
   nextKey?: string;
 }
 
-/** What depends on a rotation. */
+/** The cluster state that decides whether a rotation can take its next step. */
 export interface RotationFacts extends ClockReading {
   /** The clock has not jumped since this node started. */
   isSteadySinceStart?: boolean;
   /** The names of all nodes that are members. */
   nodes: readonly string[];
-  /** Those of agents, which have certificates for links only. */
+  /** The names of the agents, which have certificates only for peer links. */
   agents: readonly string[];
   reports: ReadonlyMap<string, CertificateReport>;
-  /** Human-readable names of what works only with this authority: kubeconfigs, and Pods that started when there was no other. */
+  /**
+   * Returns human-readable names of everything that works only with this CA: kubeconfigs, and Pods that started when it
+   * was the only one.
+   */
   dependents: (root: Root, authority: string) => string[];
 }
 
 export const authorityName = (crypto: Crypto, pem: string): string => crypto.describeCertificate(pem).commonName;
 
-/** Faults: CLUSTER_ROTATING. */
+/** Starts a rotation by generating the next root or key. Faults: CLUSTER_ROTATING. */
 export async function beginRotation(crypto: Crypto, trust: Trust, name: TrustName, nowMs: number): Promise<Trust> {
   const running = trust.rotations?.[name];
   if (running !== undefined) {
@@ -69,7 +73,7 @@ export async function beginRotation(crypto: Crypto, trust: Trust, name: TrustNam
   return { ...trust, rotations };
 }
 
-/** The next one signs from now on. */
+/** Makes the next root the one that signs. */
 export async function signWithNext(crypto: Crypto, trust: Trust, name: TrustName, nowMs: number): Promise<Trust> {
   const { [name]: running, ...rotations } = trust.rotations ?? {};
   if (running?.state !== 'spreading') return trust;
@@ -88,7 +92,7 @@ export async function signWithNext(crypto: Crypto, trust: Trust, name: TrustName
   return { ...trust, [name]: next, rotations: { ...rotations, [name]: signing } };
 }
 
-/** The former one is not trusted any more. */
+/** Stops trusting the former root. */
 export function distrustFormer(crypto: Crypto, trust: Trust, name: TrustName): Trust {
   if (name === 'serviceAccount') return { ...trust, formerAccounts: [] };
   const { [name]: running, ...rotations } = trust.rotations ?? {};
@@ -100,7 +104,10 @@ export function distrustFormer(crypto: Crypto, trust: Trust, name: TrustName): T
 export type Step = { step: 'begin' | 'sign' | 'distrust' } | { waitsFor: string[] };
 const NOTHING: Step = { waitsFor: [] };
 
-/** What may happen next with this root, or what it waits for. `isFinal`: kubeconfigs are not waited for. */
+/**
+ * Returns the next step of a root's rotation, or what it is waiting for. With `isFinal`, it does not wait for
+ * kubeconfigs.
+ */
 export function nextStep(
   crypto: Crypto,
   trust: Trust,
@@ -138,13 +145,14 @@ export function nextStep(
 export const troubleOf = (node: string, report: CertificateReport | undefined): string =>
   report === undefined ? `node ${node}, which is off or has an earlier release` : `node ${node}`;
 
-/** When a root is replaced without being asked. */
+/** Returns the time at which a root is rotated automatically. */
 export const renewalOfRoot = (root: { notBeforeMs: number; notAfterMs: number }): number =>
   root.notAfterMs - LIFE_LEFT * (root.notAfterMs - madeMsOf(root));
 
 /**
- * A root that is made while the clock is years ahead would not be valid after its correction. But one that had expired when the
- * node started cannot wait until the clock is believed: no client can connect meanwhile.
+ * Whether a root is due for automatic rotation. This normally needs a trusted clock, because a root created while the
+ * clock is years ahead would be invalid after the correction. But a root that had already expired when the node started
+ * cannot wait, since no client can connect in the meantime.
  */
 function isOld(crypto: Crypto, trust: Trust, root: Root, now: RotationFacts): boolean {
   const certificate = crypto.describeCertificate(trust[root].certificatePem);
@@ -152,6 +160,6 @@ function isOld(crypto: Crypto, trust: Trust, root: Root, now: RotationFacts): bo
   return hasExpired || hasSurelyPassed(renewalOfRoot(certificate), now);
 }
 
-/** Whether anything is being replaced. */
+/** Whether any trust root or the ServiceAccount key is being rotated. */
 export const isRotating = ({ rotations }: Trust): boolean =>
   rotations !== undefined && [...ROOTS, 'serviceAccount' as const].some((name) => rotations[name] !== undefined);

@@ -1,6 +1,6 @@
 /**
- * Takes the steps by which trust roots are replaced, on the leader. The state is in the store: a leader that dies between two steps
- * is followed by one that takes the next.
+ * Drives the rotation of trust roots, on the leader. The state is in the store, so if a leader dies between two steps,
+ * the next leader continues.
  * Read next: rotation.ts (the steps).
  */
 import { createLoop } from '#src/base/loop.ts';
@@ -41,33 +41,38 @@ const NOT_ROTATED: ExpiringProblemKind = {
 };
 
 const CHECK_MS = 1000;
-/** A rotation that has waited long is checked less often: it may wait weeks for an operator. */
+/**
+ * The longest interval between checks. A rotation that has waited long is checked less often, since it may wait weeks
+ * for an operator.
+ */
 const CHECK_MAX_MS = 60_000;
 const PATIENCE = 1 / 30;
-/** Roots that are not being replaced are looked at this often: one may have become old. */
+/** The interval for checking whether a root that is not being rotated has become due. */
 const AGE_CHECK_MS = 3_600_000;
 
 export interface RootView {
   name: TrustName;
-  /** The authority that signs; of the ServiceAccount key its id. */
+  /** The name of the CA that currently signs, or the id of the ServiceAccount key. */
   subject: string;
-  /** Absent if it has no end. */
+  /** The expiry time. Absent for a key that does not expire. */
   notAfterMs?: number;
   state: 'stable' | 'spreading' | 'signing';
   /** The other trusted roots: the next one, or former ones. */
   others: string[];
   /** What the next step of the rotation waits for. */
   waitsFor: string[];
-  /** When it is replaced without being asked. */
+  /** The time at which the root will be rotated automatically. */
   renewMs?: number;
 }
 
 export interface CertificatesView {
   roots: RootView[];
   nodes: (CertificateView & { node: string })[];
-  /** Nodes that report no certificates: they are off since they joined, or their program is older. */
+  /**
+   * The nodes that have reported no certificates, because they have been off since they joined or run an older release.
+   */
   silent: string[];
-  /** The cluster's own key. Programs of earlier releases do not report it. */
+  /** The state of the cluster key. Earlier releases do not report it. */
   clusterKey?: OwnKeyView;
 }
 
@@ -75,9 +80,9 @@ export interface Rotator {
   start(): void;
   stop(): void;
   view(): Promise<CertificatesView>;
-  /** Begins to replace these roots; with `ownKey` after the cluster's own key. Faults: CLUSTER_ROTATING. */
+  /** Starts rotating these roots. With `ownKey`, the cluster key is rotated first. Faults: CLUSTER_ROTATING. */
   rotate(names: readonly TrustName[], ownKey?: boolean): Promise<void>;
-  /** Ends the trust in the former ones without waiting for kubeconfigs. Faults: CLUSTER_ROTATING. */
+  /** Distrusts the former roots without waiting for kubeconfigs to be replaced. Faults: CLUSTER_ROTATING. */
   finish(names: readonly TrustName[]): Promise<void>;
 }
 
@@ -89,7 +94,7 @@ export function createRotator(options: {
   records: Records;
   membership: Pick<Membership, 'status'>;
   ownKey: OwnKeyRotation;
-  /** Human-readable names of the running Pods that read the serving authority before this time. */
+  /** Returns human-readable names of the running Pods that read the serving CA before this time. */
   podsBefore: (startedMs: number) => Promise<string[]>;
 }): Rotator {
   const { crypto, clock, keys, records, membership, ownKey } = options;
@@ -150,7 +155,7 @@ export function createRotator(options: {
       const next = nextStep(crypto, trust, name, known);
       if (!('step' in next)) continue;
       const { nowMs } = known;
-      // The state may have changed since: then the step does nothing, and the next check decides again.
+      // If the state has changed in the meantime, the step does nothing and the next check decides again.
       await change((now) => {
         if (next.step === 'distrust') return distrustFormer(crypto, now, name);
         return next.step === 'sign' ? signWithNext(crypto, now, name, nowMs) : beginRotation(crypto, now, name, nowMs);
@@ -210,7 +215,8 @@ export function createRotator(options: {
     async finish(names) {
       let client = '';
       await change(async (trust) => {
-        // The former roots of the links end by themselves, so `--all` names some that have ended.
+        // Skip rotations that have already finished. Those of the peer roots finish automatically, so `--all` includes
+        // some.
         const left = names.filter((name) =>
           name === 'serviceAccount' ? (trust.formerAccounts ?? []).length > 0 : trust.rotations?.[name] !== undefined,
         );

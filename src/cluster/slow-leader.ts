@@ -1,7 +1,7 @@
 /**
- * Moves leadership away from a node with a full or slow disk, or slow links: each write waits for the leader's disk and for the way to
- * a majority, while a slow follower holds up nobody. A leader that is only busy stays and reports it, since its work would move
- * with the leadership. The rule is pure; the loop runs on the leader.
+ * Moves leadership away from a node with a full or slow disk, or with slow links. Every write waits for the leader's
+ * disk and for its round trip to a majority, whereas a slow follower delays nobody. A leader that is merely busy stays
+ * and reports it, since its work would move with the leadership. The decision is pure; the loop runs on the leader.
  */
 import { askEach } from '#src/base/ask-each.ts';
 import { createLoop } from '#src/base/loop.ts';
@@ -15,14 +15,14 @@ import { nodeOf } from './member-names.ts';
 import type { PaceMeter } from './pace-meter.ts';
 import { LIVE_MS } from './voters.ts';
 
-/** A disk or a way is slow when it takes this long: an eighth of the usual election timeout. */
+/** The latency at which a disk or a link counts as slow: an eighth of the usual election timeout. */
 const SLOW_MS = 40;
-/** Leadership moves only where writes are this many times faster, so that it does not come back. */
+/** Leadership moves only to a voter whose writes are this many times faster, so that it does not bounce back. */
 const TIMES_FASTER = 4;
 const CHECK_MS = 2000;
-/** A disk or a link that is busy for a moment is no reason to move. */
+/** The number of checks that must find the leader slow, since a briefly busy disk or link is no reason to move. */
 const SLOW_CHECKS = 3;
-/** After a look that found no better leader, or a transfer that failed. */
+/** The pause after a check that found no better leader, or after a failed transfer. */
 const PAUSE_MS = 30_000;
 /** A thread that works for this share of the time is busy. */
 const BUSY_SHARE = 0.9;
@@ -38,15 +38,18 @@ type Pace = Pick<ReplicaStatus, 'self' | 'usualSyncMs' | 'roundTripMs' | 'isDisk
   stalled?: string | undefined;
 };
 
-/** The least that a write takes with this leader. Members of earlier releases do not report their pace. */
+/**
+ * Returns the minimum write latency with this member as leader, or NaN for members of earlier releases, which do not
+ * report it.
+ */
 const writeMs = ({ usualSyncMs, roundTripMs = 0 }: Pace): number =>
   usualSyncMs === undefined ? NaN : Math.max(usualSyncMs, roundTripMs);
 
 const isSlow = (leader: Pace): boolean => writeMs(leader) >= SLOW_MS;
 
 /**
- * The voter with which writes are fastest: instead of a full disk any that has free space, else one that is much faster than
- * this leader.
+ * Returns the voter with the fastest writes. If the leader's disk is full, any voter with free space qualifies;
+ * otherwise it must be much faster than the leader.
  */
 function betterVoter(leader: Pace, others: readonly Pace[]): Pace | undefined {
   const [best] = others
@@ -65,7 +68,7 @@ function reasonOf(leader: Pace, best: Pace): string {
   return `${change}, whose ${cause} slow: ${fast} ms, not ${slow} ms`;
 }
 
-/** A sentence for each slow disk. */
+/** Returns a message for each member with a slow disk. */
 export function slowDisksOf(members: readonly Pace[]): string[] {
   const slow = members.filter(({ usualSyncMs = 0 }) => usualSyncMs >= SLOW_MS);
   return slow.map(({ self, usualSyncMs = 0 }) => {
@@ -74,12 +77,12 @@ export function slowDisksOf(members: readonly Pace[]): string[] {
   });
 }
 
-/** The status with the time of the disk alone in `usualSyncMs`. */
+/** Returns the status with `usualSyncMs` corrected to the disk's time alone. */
 export function withDiskTime(status: ReplicaStatus, meter: Pick<PaceMeter, 'diskMs'>): ReplicaStatus {
   return status.usualSyncMs === undefined ? status : { ...status, usualSyncMs: meter.diskMs(status.usualSyncMs) };
 }
 
-/** The returned function describes the load since its last call, if the thread was busy. */
+/** Creates a function that returns a description of the load if the thread was busy since its last call. */
 export function createBusyMeter(clock: Clock): () => string | undefined {
   let last: { atMs: number; busyMs: number } | undefined;
   return () => {
@@ -87,7 +90,7 @@ export function createBusyMeter(clock: Clock): () => string | undefined {
     last = { atMs: clock.monotonicMs(), busyMs: clock.busyMs?.() ?? 0 };
     if (before === undefined) return undefined;
     const share = (last.busyMs - before.busyMs) / (last.atMs - before.atMs);
-    // The text has no measured figure: each new text is a write to the Node object.
+    // The text omits the measured value, because every change of the text causes a write to the Node object.
     return share >= BUSY_SHARE ? `the main thread works more than ${BUSY_SHARE * 100} % of the time` : undefined;
   };
 }
@@ -99,11 +102,11 @@ export interface LeaderWatch {
 
 export function createLeaderWatch(options: {
   membership: Membership;
-  /** The status of another member. */
+  /** Fetches the status of another member. */
   ask: (member: string) => Promise<ReplicaStatus>;
   /** Whether the disk of this node is full. */
   isDiskFull?: () => boolean;
-  /** Who causes most requests to this server. */
+  /** Returns a description of the client that sends the most requests to this server. */
   culprit?: () => string | undefined;
   meter: Pick<PaceMeter, 'diskMs' | 'linkMs'>;
   clock: Clock;
@@ -115,7 +118,7 @@ export function createLeaderWatch(options: {
   const log = options.log.scope('leader');
   let unsubscribe: (() => void) | undefined;
   let slowLooks = 0;
-  /** No move is tried before this time. */
+  /** No leadership transfer is attempted before this time. */
   let restsUntilMs = -Infinity;
   let busyCause = createBusyMeter(clock);
 
@@ -140,7 +143,7 @@ export function createLeaderWatch(options: {
       return id !== leader.self && its?.caughtUp === true && its.lastContactMs <= LIVE_MS;
     });
     try {
-      // A member that does not answer is no better leader.
+      // A member that does not respond is not considered as the next leader.
       const { answers } = await askEach(fit, options.ask);
       const best = betterVoter(
         leader,

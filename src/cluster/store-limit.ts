@@ -1,38 +1,42 @@
 /**
- * Where the store's quota comes from. Each server notes in its record how large a state it can hold, and the smallest figure counts.
- * Standbys count like voters, since they hold the same state. Pure.
+ * Determines the store's quota. Each server records the largest state that it can hold, and the smallest of these
+ * values applies. Standbys count like voters, since they hold the same state. Pure.
  */
 import type { StoreView } from '#src/base/store/view.ts';
 import { listNodes, type NodeRecord } from './record-data.ts';
 
 const MIB = 1024 * 1024;
-/** What a server needs without any objects, with its buffers and the history. */
+/** The memory that a server needs without any objects, including its buffers and the watch history. */
 const SERVER_BYTES = 256 * MIB;
-/** Objects take up to this many times their stored size: decoded in caches, in the log, and while a snapshot replaces the state. */
+/**
+ * The memory needed per stored byte, for decoded objects in caches, for the log, and while a snapshot replaces the
+ * state.
+ */
 const MEMORY_PER_STORED_BYTE = 8;
-/** A new cluster takes about a megabyte. */
+/** The smallest quota. A new cluster uses about one megabyte. */
 export const QUOTA_BYTES_MIN = 8 * MIB;
-/** Node's heap ends at 4 GB, however large the machine. */
+/** The largest default quota. Node.js's heap is limited to 4 GB, however large the machine is. */
 const USUAL_QUOTA_BYTES_MAX = 1024 * MIB;
-/** With reserve and history the state must fit into a snapshot, which has at most 4 GiB. */
+/** The largest quota. With its reserve and history, the state must fit into a snapshot of at most 4 GiB. */
 export const QUOTA_BYTES_MAX = 3072 * MIB;
 
-/** The quota of a server whose settings name none. */
+/** Returns the default quota of a server with this much memory. */
 export function usualQuotaBytes(memoryBytes: number): number {
   const bytes = Math.floor((memoryBytes - SERVER_BYTES) / MEMORY_PER_STORED_BYTE / MIB) * MIB;
   return Math.min(Math.max(bytes, QUOTA_BYTES_MIN), USUAL_QUOTA_BYTES_MAX);
 }
 
 /**
- * What a server notes at its start. A state that is above a new quota gets its reserve above its own size, so that the cluster
- * keeps running. A restart never raises that size: the state would grow by a reserve each time.
+ * Returns the quota information that a server records at startup. If the state already exceeds a new quota, the reserve
+ * starts at the state's size, so that the cluster keeps running. A restart never raises that size, or the state would
+ * grow by one reserve each time.
  */
 export function storeNoteOf(known: NodeRecord['store'], quotaBytes: number, storedBytes: number) {
   const foundBytes = known?.quotaBytes === quotaBytes ? Math.min(known.foundBytes, storedBytes) : storedBytes;
   return { quotaBytes, foundBytes };
 }
 
-/** Undefined until a server has noted its quota, which those of earlier releases do not. */
+/** Returns the cluster's store quota, or undefined until a server has recorded one, which earlier releases do not. */
 export function storeLimitOf(
   view: StoreView,
 ): { quotaBytes: number; reserveFromBytes: number; server: string } | undefined {

@@ -1,15 +1,16 @@
 /**
- * Computes how many nodes an operator may switch off now, and why there is no leader. Only voters count that could work without
- * the others, because an operator who reads "survives the loss of 1" will restart a node. Pure.
+ * Computes how many nodes an operator may switch off right now, and explains why there is no leader. A voter counts
+ * only if it could work without the others, because an operator who reads "survives the loss of 1" will restart a node.
+ * Pure.
  */
 import type { ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import { cutOff } from './reach.ts';
 import { listOf, LIVE_MS, survivalOf } from './voters.ts';
 
-/** Why a voter cannot help now. */
+/** The reason why a voter cannot currently be counted towards a quorum. */
 export type Trouble = 'silent' | 'behind' | 'refilled' | 'stalled' | 'cutOff' | 'full';
 
-/** A member's own report, from a request just now. */
+/** A member's freshly requested report about itself, or 'silent' if it did not respond. */
 export type Statement =
   | (Pick<ReplicaStatus, 'impaired' | 'diverged' | 'stalled' | 'isDiskFull'> &
       Partial<Pick<ReplicaStatus, 'commitIndex'>>)
@@ -22,8 +23,8 @@ type LeaderStatus = Pick<ReplicaStatus, 'self' | 'voters' | 'votersOutgoing' | '
 const CLOSE_ENTRIES = 64;
 
 /**
- * The troubles of voters as the leader sees them. `statements` has the voters' own reports, which are newer and more complete than the
- * last heartbeat. `links` has the members to which each of them is linked.
+ * Returns the problem of each unhealthy voter as the leader sees it. `statements` has the voters' own reports, which
+ * are newer and more complete than the last heartbeat. `links` has the members that each voter is connected to.
  */
 export function troublesOf(
   leader: LeaderStatus,
@@ -50,13 +51,16 @@ function troubleOf(id: string, leader: LeaderStatus, statement: Statement | unde
   if (statement?.stalled !== undefined) return 'stalled';
   // A damaged member votes only for a candidate that has everything it may have lost, and such a candidate may be missing.
   if (statement?.impaired === true || statement?.diverged === true) return 'refilled';
-  // A member's answer makes a write safe only when it has all older entries.
+  // A member's acknowledgement makes a write durable only if that member also has all earlier entries.
   if (id !== self && its?.caughtUp !== true && !isClose(leader, statement)) return 'behind';
   if (statement?.isDiskFull === true) return 'full';
   return undefined;
 }
 
-/** A leader that was just elected does not know yet what the others have; they do. */
+/**
+ * Whether a member's own commit index is close to the leader's. A newly elected leader does not yet know its followers'
+ * progress, but they do.
+ */
 const isClose = (
   { commitIndex = Infinity }: LeaderStatus,
   statement: Exclude<Statement, 'silent'> | undefined,
@@ -80,7 +84,10 @@ const ENDS: Record<Trouble, string> = {
   full: 'has room again',
 };
 
-/** Describes what the cluster survives now. `held` are members that the operator keeps as standbys; they replace no voter. */
+/**
+ * Describes the failures that the cluster can currently tolerate. `held` are the members that the operator keeps as
+ * standbys, which never replace a voter.
+ */
 export function survivalNow(
   leader: LeaderStatus,
   troubles: ReadonlyMap<string, Trouble>,
@@ -96,10 +103,10 @@ export function survivalNow(
   const who = [count, ...statesOf(troubles)].join(', ');
   if (spare > 0) return `${who}: survives the loss of ${spare}${troubles.size === 0 ? '' : ' more'}`;
   const isWriting = lossesSurvived(leader, hindering(leader, troubles)) >= 0;
-  // One or two voters survive no loss, however well they are.
+  // One or two voters tolerate no failure, even when healthy.
   if (isWriting && !isChanging && voters.length < 3) return `${who}${survivalOf(voters.length).replace(/^[^:]*/, '')}`;
   const what = isWriting ? 'survives no further loss' : 'writes wait';
-  /** How many troubles have to end until that is over. */
+  /** The number of voters that must recover before this condition ends. */
   const needed = isWriting ? 1 - spare : -spare;
   const ends = [...endsOf(troubles), ...heirOf(leader, troubles, held)];
   const until =
@@ -110,25 +117,29 @@ export function survivalNow(
 }
 
 /**
- * Voters with a full disk still write, and those that do not reach each other reach the leader: both are missed only after a loss. A leader
- * that votes no more is about to go.
+ * Returns the voter problems that block writes right now. Voters with a full disk still write, and voters that cannot
+ * reach each other still reach the leader, so both matter only after another failure. The latter do count if the leader
+ * is no longer a voter, since it is about to step down.
  */
 const hindering = ({ self, voters }: LeaderStatus, troubles: ReadonlyMap<string, Trouble>): Map<string, Trouble> =>
   new Map([...troubles].filter(([, its]) => its !== 'full' && (its !== 'cutOff' || !voters.includes(self))));
 
-/** A leader without contact to a majority may be the one that is cut off, and the others may have elected another. */
+/**
+ * Adds a caveat if the leader has no contact with a majority: it may itself be the isolated node, and the others may
+ * have elected a new leader.
+ */
 function doubtOf({ self, voters }: LeaderStatus, troubles: ReadonlyMap<string, Trouble>): string {
   const silent = voters.filter((id) => troubles.get(id) === 'silent');
   return 2 * silent.length >= voters.length && !troubles.has(self) ? `, or it is ${self} that is cut off` : '';
 }
 
-/** How many voters can be lost now; below 0: fewer than a majority are well. */
+/** Returns how many more voters can fail. A negative result means that fewer than a majority are healthy. */
 export function lossesSurvived(leader: LeaderStatus, troubles: ReadonlyMap<string, Trouble>): number {
   const groups = [leader.voters, leader.votersOutgoing].filter((group) => group.length > 0);
   return Math.min(...groups.map((group) => spareOf(group, troubles)));
 }
 
-/** The standby that will replace a voter that stays silent (voters.ts). */
+/** Names the standby that will replace a voter that stays unresponsive (voters.ts). */
 function heirOf(
   { learners, progress }: LeaderStatus,
   troubles: ReadonlyMap<string, Trouble>,
@@ -160,22 +171,22 @@ function byTrouble(troubles: ReadonlyMap<string, Trouble>): [Trouble, string[]][
 const statesOf = (troubles: ReadonlyMap<string, Trouble>): string[] =>
   byTrouble(troubles).map(([trouble, ids]) => `${listOf(ids)} ${STATES[trouble][ids.length === 1 ? 0 : 1]}`);
 
-/**
- * The troubles that keep the cluster from surviving one more loss, as events that would end them. It is enough if one of them
- * ends.
- */
+/** Describes the recoveries that would let the cluster tolerate one more failure. Any one of them is enough. */
 const endsOf = (troubles: ReadonlyMap<string, Trouble>): string[] =>
   byTrouble(troubles).map(([trouble, ids]) => `${ids.join(' or ')} ${ENDS[trouble]}`);
 
 export const NO_LEADER = 'the cluster has no leader at the moment';
-/** The page with more advice for operators. */
+/** The documentation section with more advice for operators. */
 export const NO_LEADER_PAGE = "'No leader' in docs/repair.md";
-/** Added when a node reaches no other: it may use old addresses of machines that have moved. */
+/**
+ * The advice that is added when a node reaches no other node, since it may be using old addresses of machines that have
+ * moved.
+ */
 const MOVED_PAGE = "; 'New addresses' there, if the machines have moved";
 
 /**
- * Explains why this node sees no leader: how many voters are needed, which are missing, what hinders the others, and where to
- * read on. Every command shows the same sentence. `reached` are the members to which this node has a link.
+ * Explains why this node sees no leader: how many voters are needed, which are missing, what else is in the way, and
+ * where to read more. Every command shows this same sentence. `reached` are the members that this node is connected to.
  */
 export function leaderlessOf(
   { self, voters, leaving, hindered }: Pick<ReplicaStatus, 'self' | 'voters' | 'leaving' | 'hindered'>,
@@ -192,7 +203,8 @@ export function leaderlessOf(
   const missing = names.filter((id) => id !== self && !reached.has(id));
   const isEnough = voters.length - missing.length >= needed;
   const seen = missing.length === 0 ? 'reaches all of them' : `does not reach ${listOf(missing)}`;
-  // The cause that hinders one node may hinder all, as a shared disk does.
+  // Promise a quick election only if this node is not hindered, because the same cause, such as a shared disk, may
+  // hinder all nodes.
   const hope = hindered === undefined ? ', so one should be elected within seconds' : '';
   // An isolated node cannot know whether the others have elected a leader.
   const outlook = isEnough ? hope : `: down, or it is ${self} that is cut off`;

@@ -1,7 +1,7 @@
 /**
- * Join tokens in the store: who may join, until when, and how often. The store has only the hash of a token's secret.
- * A record without fields never expires: that of the first node, and those of earlier releases.
- * Read next: join.ts (the form of a token), cluster.ts (a join).
+ * The join tokens in the store, with their role, expiry and allowed uses. The store has only the hash of a token's
+ * secret. A record without fields never expires; the first node's token and those of earlier releases are like that.
+ * Read next: join.ts (the token format), cluster.ts (a join).
  */
 import type { Clock } from '#src/base/ports/clock.ts';
 import { Fault } from '#src/base/fault.ts';
@@ -14,31 +14,36 @@ export const TOKENS_MAX = 100;
 const DAY_MS = 86_400_000;
 export const LIFE_MS_DEFAULT = DAY_MS;
 const LIFE_MS_MAX = 3650 * DAY_MS;
-/** A token is named by the first digits of its hash: the name helps nobody to join. */
+/** The length of a token's id, which is the first digits of its hash and cannot be used to join. */
 const ID_DIGITS = 8;
-/** Ends the key of a token for agents. An earlier release, which would ignore a field and admit a server, does not find it. */
+/**
+ * The key suffix of an agent-only token. An earlier release would ignore a role field and admit a server, but it does
+ * not find this key.
+ */
 const FOR_AGENTS = '.agent';
 
 export interface TokenTerms {
   createdMs?: number;
   expiresMs?: number;
-  /** Only one node may join with it. */
+  /** True if only one node may join with the token. */
   isOnce?: boolean;
-  /** Absent if it admits servers and agents. */
+  /** Set if the token admits only agents. If absent, it admits servers and agents. */
   role?: 'agent';
 }
 
 interface TokenRecord extends TokenTerms {
-  /** The incarnation of the node that joined with a token for one. It may join again, since an answer can be lost. */
+  /**
+   * The incarnation of the node that used a single-use token. That node may use it again, since a response can be lost.
+   */
   usedBy?: string;
   usedByName?: string;
-  /** Absent where an earlier release has admitted the node. */
+  /** The role in which the token was used. Absent if an earlier release admitted the node. */
   usedAs?: 'server' | 'agent';
 }
 
 export interface TokenView extends TokenTerms {
   id: string;
-  /** The node that joined with a token for one. */
+  /** The name of the node that used a single-use token. */
   usedBy?: string;
 }
 
@@ -52,14 +57,17 @@ export interface Tokens {
   /** Allows joins with the secret that has this hash. Removes tokens that have expired. Faults: CLUSTER_TOKENS. */
   allow(hash: string, terms: TokenTerms, nowMs: number): Promise<TokenView>;
   list(): Promise<TokenView[]>;
-  /** Faults: CLUSTER_TOKEN_UNKNOWN. */
+  /** Revokes the token with this id. Faults: CLUSTER_TOKEN_UNKNOWN. */
   withdraw(id: string): Promise<void>;
-  /** Whether a node could join with it now. */
+  /** Whether a node could join with this token now. */
   isGood(hash: string, nowMs: number): Promise<boolean>;
   isForAgentsOnly(hash: string): Promise<boolean>;
-  /** Checks a joiner's token, and marks one for a single use: then the answer is true. Faults: CLUSTER_TOKEN. */
+  /**
+   * Checks a joining node's token. A single-use token is marked as used, in which case the result is true. Faults:
+   * CLUSTER_TOKEN.
+   */
   use(hash: string, joiner: Joiner, nowMs: number): Promise<boolean>;
-  /** The joiner was not let in after all. */
+  /** Makes a single-use token available again after the join was rejected. */
   giveBack(hash: string, joiner: Joiner): Promise<void>;
 }
 

@@ -1,6 +1,7 @@
 /**
- * Ends the membership of nodes that were admitted and have never started. Such a member has promised nothing, and its name stays
- * taken. The leader removes it after some time. No other member is removed for being silent (docs/operations.md).
+ * Removes members that were admitted but never started. Such a member has never voted or acknowledged anything, yet its
+ * name stays taken, so the leader removes it after a while. No other member is ever removed for being unresponsive
+ * (docs/operations.md).
  */
 import { messageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
@@ -19,7 +20,10 @@ const NOT_REMOVED: ExpiringProblemKind = {
   needsLeader: true,
 };
 
-/** Long enough for an operator to find out why the node did not start, and to start it again. */
+/**
+ * The time after which a member that never started is removed. It is long enough for an operator to find the cause and
+ * start the node again.
+ */
 export const UNSTARTED_MS = 10 * 60_000;
 const CHECK_MS = 30_000;
 

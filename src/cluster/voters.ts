@@ -1,10 +1,10 @@
 /**
- * Decides who votes: 1 → 3 → 5 as nodes join, an odd number, spread over zones. A standby replaces a lost voter.
- * The rule is pure; the loop acts on it, on the leader, one change at a time, and records each decision with its reason:
- * in the log entry of the change, in the record of decisions, and in `status`.
+ * Decides which members are voters: 1 → 3 → 5 as nodes join, an odd number, spread over zones. A standby (Raft learner)
+ * replaces a lost voter. The rule is pure. A loop on the leader applies it one change at a time, and records each
+ * decision with its reason in the change's log entry, in the decisions record, and in `status`.
  *
- * A change is made only when a majority of the present voters and a majority of the next ones answer: it can then
- * neither lose what is acknowledged nor stop the cluster half-way (Raft §6).
+ * A change is made only while a majority of the current voters and a majority of the next voters respond. It can then
+ * neither lose acknowledged writes nor leave the cluster stuck halfway (Raft §6).
  */
 import { humanDuration } from '#src/api/human-duration.ts';
 import { messageOf } from '#src/base/fault.ts';
@@ -23,18 +23,18 @@ const VOTERS_STAY: ExpiringProblemKind = {
 };
 
 export const VOTERS_WANTED_MAX = 5;
-/** A member that has answered within this time is alive. */
+/** A member that has responded within this time counts as alive. */
 export const LIVE_MS = 2000;
 const CHECK_MS = 250;
-/** The same while nobody waits for a decision. */
+/** The check interval while no decision is pending. */
 const CALM_CHECK_MS = 1000;
-/** A longer time without a leader is more than an election. */
+/** Being without a leader for longer than this is an outage rather than an election. */
 const OUTAGE_MS = 5000;
 const HOUR_MS = 3_600_000;
-/** Longer than a restart or a repair takes. */
+/** The time after which an unresponsive member is reported as absent. It is longer than a restart or a repair takes. */
 const ABSENT_MS = HOUR_MS;
 
-/** The input of the rule. */
+/** The cluster state from which `decideVoters` decides. */
 export interface VoterView {
   leader: string;
   voters: readonly string[];
@@ -45,26 +45,28 @@ export interface VoterView {
   zones: Readonly<Record<string, string>>;
   /** Members that the operator keeps as standbys. */
   held: ReadonlySet<string>;
-  /** A voter that is silent for longer counts as lost. */
+  /** A voter that is unresponsive for longer than this counts as lost. */
   replaceAfterMs: number;
 }
 
 export type VoterDecision =
   | { type: 'change'; voters: string[]; reason: string }
-  /** A change is needed and cannot be made now. `obstacle` stays the same while the times in `reason` grow. */
+  /**
+   * A change is needed but cannot be made now. `obstacle` is stable, whereas the durations in `reason` keep growing.
+   */
   | { type: 'wait'; reason: string; obstacle: string }
   | { type: 'none' };
 
 /**
- * The number of voters for a number of members. Of two members both vote: the loss of a single voter would lose all data, while
- * the loss of one of two only stops writes.
+ * Returns the desired number of voters for a number of members. With two members both vote: losing a single voter would
+ * lose all data, whereas losing one of two only stops writes.
  */
 export function votersWanted(members: number): number {
   if (members <= 3) return members;
   return Math.min(VOTERS_WANTED_MAX, members % 2 === 0 ? members - 1 : members);
 }
 
-/** Describes what the cluster survives. */
+/** Describes how many failures a cluster with this many voters tolerates. */
 export function survivalOf(voters: number): string {
   const losses = Math.max(0, Math.ceil(voters / 2) - 1);
   if (voters === 1) return '1 voter: if it fails, the cluster is down; add two nodes';
@@ -74,8 +76,9 @@ export function survivalOf(voters: number): string {
 }
 
 /**
- * Describes members that have been silent so long that an operator should know. They are not removed automatically: a machine
- * that was switched off over the weekend returns by itself, a removed member never can (docs/operations.md).
+ * Describes the members that have been unresponsive long enough that an operator should know. They are not removed
+ * automatically: a machine that was switched off over the weekend returns by itself, but a removed member never can
+ * (docs/operations.md).
  */
 export function absentOf({ progress }: Pick<ReplicaStatus, 'progress'>): string[] {
   return Object.entries(progress)
@@ -120,7 +123,7 @@ export function decideVoters(view: VoterView): VoterDecision {
     const who = `${listOf(lost)} ${lost.length === 1 ? 'has' : 'have'} been unreachable${duration}`;
     if (replacements.length === lost.length)
       return propose([...kept, ...replacements], `${who}; promoting ${listOf(replacements)}`);
-    // With three of five voters left no further loss is possible; three of three survive one more.
+    // Shrink to three voters: three of five tolerate no further failure, whereas three of three tolerate one.
     if (kept.length === 3 && voters.length > 3 && replacements.length === 0)
       return propose(kept, `${who}; ${listOf(kept)} remain voters`);
     return {
@@ -143,7 +146,10 @@ export function decideVoters(view: VoterView): VoterDecision {
 
 type Propose = (next: readonly string[], reason: string) => VoterDecision;
 
-/** Grows at once to the wanted number of voters, or to the largest possible odd number; two of two members also vote. */
+/**
+ * Promotes standbys in one step, up to the desired number of voters or the largest possible odd number. In a cluster of
+ * two members, both vote.
+ */
 function grow(view: VoterView, fit: readonly string[], wanted: number, propose: Propose): VoterDecision {
   const { voters } = view;
   const replacements = chosen(fit, voters, wanted - voters.length, view);
@@ -170,7 +176,7 @@ function spread(view: VoterView, fit: readonly string[], propose: Propose): Vote
   );
 }
 
-/** Chooses standbys: those in new zones first, then those with the longest log. */
+/** Chooses standbys to promote: first those in new zones, then those with the longest log. */
 function chosen(fit: readonly string[], beside: readonly string[], count: number, view: VoterView): string[] {
   const zoneOf = (id: string): string => view.zones[id] ?? '';
   const zones = new Map<string, number>();
@@ -190,7 +196,10 @@ function chosen(fit: readonly string[], beside: readonly string[], count: number
   return result;
 }
 
-/** Chooses voters to demote: the longest silent first, then those that share their zone; never the leader. */
+/**
+ * Chooses voters to demote: first those unresponsive for longest, then those that share a zone. The leader is never
+ * chosen.
+ */
 function leastNeeded(view: VoterView, count: number, silentMs: (id: string) => number): string[] {
   const crowd = (id: string): number => view.voters.filter((other) => view.zones[other] === view.zones[id]).length;
   return view.voters
@@ -203,7 +212,7 @@ export function listOf(ids: readonly string[]): string {
   return ids.length <= 1 ? (ids[0] ?? '') : `${ids.slice(0, -1).join(', ')} and ${ids.at(-1)}`;
 }
 
-/** Facts about members from the cluster's records. */
+/** The members' zones and the members held as standbys, from the cluster's records. */
 export interface MemberFacts {
   zones: Record<string, string>;
   held: Set<string>;
@@ -212,21 +221,26 @@ export interface MemberFacts {
 export interface VoterManager {
   start(): void;
   stop(): void;
-  /** Why a needed change is not made; undefined when none is needed or this node does not lead. */
+  /**
+   * Returns why a needed voter change is not being made, or undefined if none is needed or this node is not the leader.
+   */
   waiting(): string | undefined;
 }
 
-/** Runs on every node, and acts only on the leader. */
+/** Creates the loop that manages the voters. It runs on every node, but acts only on the leader. */
 export function createVoterManager(options: {
   membership: Membership;
   clock: Clock;
   log: Log;
-  /** Read from the local state, which is enough because the configuration already has these members. */
+  /**
+   * Reads the members' zones and holds from the local state, which is fresh enough because the configuration already
+   * contains these members.
+   */
   facts: () => MemberFacts;
   /** Records a decision that was carried out, for operators. */
   note: (reason: string) => Promise<void>;
   replaceAfterMs: number;
-  /** Why this node sees no leader. */
+  /** Returns why this node sees no leader. */
   outage?: () => string | undefined;
 }): VoterManager {
   const { membership, clock } = options;
@@ -262,11 +276,11 @@ export function createVoterManager(options: {
     };
   }
 
-  /** Returns the delay until the next check, if something may be waiting for it. */
+  /** Runs one check. Returns the delay until the next check if a decision may be pending. */
   async function check(): Promise<number | void> {
     const status = membership.status();
     noteOutage(status);
-    // The only member has nothing to decide, and the facts would be read from the store for it each time.
+    // A single member has nothing to decide, so skip reading the member records from the store.
     const isAlone = status.voters.length + status.learners.length === 1;
     const decision: VoterDecision =
       status.role === 'leader' && !isAlone ? decideVoters(viewOf(status)) : { type: 'none' };
@@ -296,13 +310,13 @@ export function createVoterManager(options: {
 }
 
 const POLL_MS = 50;
-/** An answer within this time may have been sent before the check began. */
+/** A response that arrives within this time may have been sent before the check started. */
 const UNDER_WAY_MS = 200;
 
 /**
- * Checks whether a member answers its leader now. An answer from a moment ago is not enough: a node that lost its disk may
- * restart within seconds, and its old process must not count as another node with the same name.
- * Waits up to LIVE_MS for the member's next answer. False when this node does not lead.
+ * Checks whether a member is responding to this leader right now, waiting up to LIVE_MS for its next response. A recent
+ * response is not enough: a node that lost its disk may restart within seconds, and its old process must not be taken
+ * for another running node with the same name. Returns false if this node is not the leader.
  */
 export async function answersNow(clock: Clock, membership: Pick<Membership, 'status'>, id: string): Promise<boolean> {
   const askedMs = clock.monotonicMs();
