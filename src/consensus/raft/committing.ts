@@ -1,4 +1,4 @@
-/** The leader's log: entries are appended and committed (Raft §5.4.2), and members change (§6). */
+/** Appends and commits log entries (Raft §5.4.2), and carries out membership changes (§6). */
 import { assert } from '#src/base/fault.ts';
 import {
   changedVoters,
@@ -22,7 +22,16 @@ export function append(core: Core, entries: Entry[]): void {
   core.appendDue = true;
 }
 
-/** Entries of a leader, which follow an entry that this log has. Whatever conflicts with them is cut. False when all are here already. */
+/**
+ * Appends entries from a leader that follow an entry already in this log, first truncating any conflicting suffix.
+ * Returns false if the log already has all of them.
+ *
+ * The log is truncated only at the first index where the terms differ (Raft §5.3). Messages can be delayed or
+ * duplicated, so an append may be shorter than what this member has already acknowledged. Truncating at the end of such
+ * a message would delete entries that the leader has counted towards a quorum. A truncation also rolls back the
+ * configurations in the removed entries, and adjusts disk writes that are still in flight, so that their completion
+ * cannot mark the replacing entries as durable.
+ */
 export function takeEntries(core: Core, entries: readonly Entry[]): boolean {
   const firstNew = core.safeguards.firstConflict(core.log, entries);
   if (firstNew < 0) return false;
@@ -46,7 +55,15 @@ function appendConfiguration(core: Core, configuration: Configuration): Proposal
   return { accepted: true, firstIndex: index, term: core.currentTerm };
 }
 
-/** Leader: commit the entries that a quorum has on its disks. */
+/**
+ * Advances the leader's commit index to the highest entry that a quorum has on disk.
+ *
+ * Two rules keep committed entries from being lost. First, the leader counts its own copy only after its own sync;
+ * otherwise a power failure could leave an acknowledged entry on fewer than a majority of disks. Followers alone may
+ * form the quorum before the leader's disk has the entry. Second, replicas are counted only for an entry of the current
+ * term. An entry of an older term can be on a majority and still be overwritten by a later leader (Raft §5.4.2, figure
+ * 8), so it commits only indirectly, through a newer entry.
+ */
 export function advanceCommit(core: Core): void {
   const { safeguards } = core;
   const index = quorumIndex(safeguards.decidingVoters(core.configuration), (id) =>
@@ -78,20 +95,28 @@ export function commitTo(core: Core, index: number): void {
   goOnWithChange(core);
 }
 
-/** When the configuration is committed: end a joint change, or the leadership of a leader that removed itself. */
+/**
+ * Continues a membership change once its configuration is committed: leaves the joint configuration, or steps down if
+ * the leader has removed itself.
+ */
 export function goOnWithChange(core: Core): void {
   if (core.log.configurationIndex > core.commitIndex) return;
   if (!isJoint(core.configuration)) {
-    // This happens during a transfer, too, which asks for the same, and whose heir may be no voter any more.
+    // Step down even during a leadership transfer, which has the same goal and whose transferee may no longer be a
+    // voter.
     if (core.safeguards.isRemoved(core)) leaveOffice(core);
     return;
   }
-  // The next leader appends the entry then, or this one when nobody has taken over.
+  // During a transfer, do not append: the next leader leaves the joint configuration, or this one does if the transfer
+  // fails.
   if (core.safeguards.isHandingOver(core)) return;
   appendConfiguration(core, leaveJoint(core.configuration));
 }
 
-/** A leader that removed itself notifies the members of the commit, and asks another one to lead. */
+/**
+ * Steps down after the leader has removed itself. It first sends the commit index to all members, and asks an
+ * up-to-date voter to campaign.
+ */
 function leaveOffice(core: Core): void {
   core.mark('raft: leader removed itself');
   core.replication.sendToAll();
@@ -100,7 +125,7 @@ function leaveOffice(core: Core): void {
   core.becomeFollower(core.currentTerm, undefined);
 }
 
-/** See Raft.proposeConfiguration. */
+/** Implements `Raft.proposeConfiguration`. */
 export function changeConfiguration(core: Core, change: ConfigurationChange): Proposal {
   const reason = core.safeguards.refusalOfChange(core);
   if (reason !== undefined) {

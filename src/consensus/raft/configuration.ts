@@ -1,12 +1,15 @@
-/** Configurations as values: majorities, the next configuration of a change, their bytes in the log. Pure. */
+/** Pure functions on Raft configurations: quorums, the configuration after a change, and the encoding in the log. */
 import { assert, Fault } from '#src/base/fault.ts';
 import type { Configuration, ConfigurationChange, NodeId } from './types.ts';
 
 export const MEMBERS_MAX = 64;
 export const VOTERS_MAX = 7;
-/** The length of a change's reason, in characters. */
+/** The maximum length of a membership change's reason, in characters. */
 export const REASON_LENGTH_MAX = 200;
-/** This many ids of removed members are remembered. The certificate of a member that is forgotten has long run out. */
+/**
+ * The number of removed member ids that are remembered. By the time an id is forgotten, that member's certificate has
+ * long expired.
+ */
 export const REMOVED_MAX = 256;
 
 export const EMPTY_CONFIGURATION: Configuration = { voters: [], votersOutgoing: [], learners: [], addresses: {} };
@@ -26,12 +29,14 @@ export function hasQuorum(configuration: Configuration, holds: (id: NodeId) => b
   );
 }
 
-/** Returns true if a quorum can no longer be reached when these have refused. */
+/** Returns true if so many voters have refused that a quorum can no longer be reached. */
 export function isLost(configuration: Configuration, refused: (id: NodeId) => boolean): boolean {
   return !hasQuorum(configuration, (id) => !refused(id));
 }
 
-/** The highest index that a majority has; in a joint configuration, the lower of both majorities. */
+/**
+ * Returns the highest index that a majority has; in a joint configuration, the lower of the two majorities' indexes.
+ */
 export function quorumIndex(configuration: Configuration, matchOf: (id: NodeId) => number): number {
   const incoming = majorityIndex(configuration.voters, matchOf);
   return configuration.votersOutgoing.length === 0
@@ -63,7 +68,7 @@ export function changedVoters({ voters, votersOutgoing }: Configuration): number
   return added.length + votersOutgoing.filter((id) => !voters.includes(id)).length;
 }
 
-/** The configuration that ends a joint one. */
+/** Returns the configuration that follows a joint configuration. */
 export function leaveJoint(configuration: Configuration): Configuration {
   const next = { ...configuration, votersOutgoing: [] };
   const members = new Set(membersOf(next));
@@ -74,7 +79,15 @@ function refuse(message: string): never {
   throw new Fault('RAFT_BAD_CHANGE', message, 'never');
 }
 
-/** The configuration after a change. Voters change through a joint configuration, everything else at once. Faults: RAFT_BAD_CHANGE. */
+/**
+ * Returns the configuration after a change. Faults: RAFT_BAD_CHANGE.
+ *
+ * Any change of the voter set goes through a joint configuration, in which elections and commits need a majority of
+ * both the old and the new voters (Raft §6). Members adopt a configuration at different times, so with a direct switch
+ * the old and the new voters could form two disjoint majorities and elect two leaders. Changes to learners and
+ * addresses affect no quorum and take one step. A removed id is never accepted again, because a node with a new disk
+ * could otherwise vote twice in one term under the same id.
+ */
 export function nextConfiguration(before: Configuration, change: ConfigurationChange): Configuration {
   assert(!isJoint(before), 'a change while another is under way');
   const { reason: _old, ...rest } = before;

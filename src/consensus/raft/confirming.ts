@@ -1,4 +1,7 @@
-/** How the leader confirms reads: by a round of heartbeats, or under its lease (Ongaro thesis §6.4). reads.ts keeps the reads that wait. */
+/**
+ * Confirms linearizable reads on the leader, by a round of heartbeats or under its lease (Ongaro thesis §6.4). reads.ts
+ * holds the pending reads.
+ */
 import { type Core, READ_IDS } from './core.ts';
 import type { ReadRequest } from './reads.ts';
 import type { Message, NodeId } from './types.ts';
@@ -25,13 +28,19 @@ export function answerReads(core: Core, index: number, requests: readonly ReadRe
   }
 }
 
-/** Reads that come before an entry of this term is committed wait for it under a lease, too (A3.4). */
+/**
+ * Whether the leader may answer reads under its lease. Even under a lease, reads wait until an entry of this term is
+ * committed (docs/developers/raft-traps.md A3.4).
+ */
 export function holdsLease(core: Core, nowMs = core.nowMs): boolean {
   const isOn = core.config.readMode === 'lease' && !core.leaseGivenUp;
   return isOn && core.reads.holdsLease(nowMs, core.safeguards.leaseMs(core));
 }
 
-/** The leader's answer to a read of this member. */
+/**
+ * Handles the leader's response to a ReadIndex request from this member. A response meant for an earlier process of
+ * this member is ignored.
+ */
 export function onReadIndexReply(core: Core, { id, index }: Message & { type: 'readIndexReply' }): void {
   if (core.safeguards.isOfThisProcess(id, { from: core.readBase, count: READ_IDS }))
     core.outbox.confirmRead({ id: id % READ_IDS, index });

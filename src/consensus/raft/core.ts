@@ -1,6 +1,7 @@
 /**
- * The state of the core, and the changes of role that any part of it may cause. The parts are functions over this state: elections.ts,
- * leading.ts, replication.ts. safeguards.ts has the decisions on which safety hangs. Nothing outside of this folder sees the state.
+ * The state of the Raft core, and the role changes that any part of it may cause. The parts are functions over this
+ * state: elections.ts, leading.ts, replication.ts. safeguards.ts has the decisions on which safety depends. Nothing
+ * outside this folder sees the state.
  */
 import { assert } from '#src/base/fault.ts';
 import { hasQuorum } from './configuration.ts';
@@ -16,44 +17,57 @@ import { Replication, Outbox } from './replication.ts';
 import { memberOf, ticksOf, TODAYS_RULES, type Member, type RaftRules } from './rules.ts';
 import type { Configuration, Entry, Message, NodeId, Role, HardState, SnapshotMeta } from './types.ts';
 
-/** The ids of reads in one process, and the number of processes that are distinguished: together they stay below 2^53. */
+/**
+ * The number of read ids per process, and the number of processes that can be told apart. Their product stays below
+ * 2^53.
+ */
 export const READ_IDS = 2 ** 32;
 const READ_BASES = 2 ** 20;
 const INQUIRIES = 2 ** 31;
-/** The value of `votedFor` for a vote that was given to an unknown member. It is no member's name. */
+/**
+ * The value of `votedFor` when this member may have voted but does not know for whom. It is not a valid member name.
+ */
 export const SOMEBODY = '?';
 
 export interface RaftConfig {
-  /** The shortest silence before an election, in ticks. */
+  /** The minimum time without hearing from a leader before an election starts, in ticks. */
   electionTimeoutTicks: number;
   /**
-   * The greatest random part of each wait, as a part of the timeout (Raft §9.3). A smaller one elects sooner, and splits more votes.
-   * Default: 1, for waits from [n, 2n).
+   * The maximum random addition to each election wait, as a fraction of the timeout (Raft §9.3). A smaller value elects
+   * sooner but splits more votes. The default is 1, for waits in [n, 2n).
    */
   electionSpread?: number;
   heartbeatTicks: number;
   /**
-   * When idle, heartbeats come this many ticks later than usual. The leader notifies the members, and they wait for it that much longer.
-   * The death of a leader that no closed link signals is then noticed later. Not used with leases, which each heartbeat renews.
+   * The additional ticks between heartbeats while the cluster is idle. The leader announces this to the members, which
+   * extend their election timeout by as much. A leader failure that does not close its links is then detected later.
+   * Not used with leases, which each heartbeat renews.
    */
   restingHeartbeatTicks?: number;
-  /** Bytes of entry data in one append; one entry may exceed it. */
+  /** The maximum bytes of entry data in one append message. A single entry may exceed it. */
   appendBytesMax: number;
   inflightMessagesMax: number;
   inflightBytesMax: number;
-  /** Proposals are refused above this many bytes not yet committed. */
+  /** Proposals are rejected while more than this many bytes are uncommitted. */
   uncommittedBytesMax: number;
   /**
-   * How reads are confirmed: by a round of heartbeats, or under the leader's lease (thesis §6.4.1), which relies on clocks that
-   * run at about the same speed. All members must have the same mode: with 'lease' a restarted member refuses votes for an
-   * election timeout, since it does not know which leader it had followed. The caller supplies the time (`passTime`).
+   * How reads are confirmed: by a round of heartbeats, or under the leader's lease (thesis §6.4.1), which relies on
+   * clocks that run at about the same speed. All members must use the same mode: with 'lease', a restarted member
+   * refuses votes for one election timeout, since it does not know which leader it had followed. The caller supplies
+   * the time (`passTime`).
    */
   readMode?: 'index' | 'lease';
-  /** The length of a lease, from the sending of the heartbeat that a quorum confirmed; below the shortest election timeout. */
+  /**
+   * The duration of a leader lease, measured from the sending of the heartbeat that a quorum confirmed. It must be
+   * below the shortest election timeout.
+   */
   leaseMs?: number;
-  /** After a write was cut off, a voter that does not report where its log ends is waited for this long (doubt.ts). Default: forever. */
+  /**
+   * How long a member with a torn last write waits for a voter that does not report where its log ends (doubt.ts). The
+   * default is forever.
+   */
   doubtTicks?: number;
-  /** Rules that differ from today's. */
+  /** Rules that override the default rules. */
   rules?: Partial<RaftRules> | undefined;
   mutations?: ReadonlySet<RaftMutation>;
 }
@@ -66,8 +80,8 @@ export const RAFT_DEFAULTS: RaftConfig = {
   heartbeatTicks: 1,
   appendBytesMax: 1024 * 1024,
   inflightMessagesMax: 256,
-  // The entries for a member that catches up are encoded in one turn here, and decoded, checked and written in one turn there. This keeps
-  // both turns short, and is enough for a fast link.
+  // Entries for a member that is catching up are encoded in one event-loop turn here, and decoded, checked and written
+  // in one turn there. This limit keeps both turns short, and is enough for a fast link.
   inflightBytesMax: 4 * 1024 * 1024,
   uncommittedBytesMax: 64 * 1024 * 1024,
 };
@@ -75,17 +89,17 @@ export const RAFT_DEFAULTS: RaftConfig = {
 export interface RaftOptions {
   id: NodeId;
   config: RaftConfig;
-  /** Uniform integer in [0, bound); for election timeouts. */
+  /** Returns a uniform random integer in [0, bound), for election timeouts. */
   randomBelow: (bound: number) => number;
   recovered: {
     hardState: HardState | undefined;
     snapshot: SnapshotMeta | undefined;
     entries: Entry[];
-    /** Entries up to here may have been acknowledged by this member, and its disk has lost some (see `impaired`). */
+    /** The highest index that this member may have acknowledged before its disk lost entries (see `impaired`). */
     repairTo?: number | undefined;
-    /** No lost entry is of a newer term than this. Default: the term in which the member was. */
+    /** The highest term that a lost entry can have. The default is the member's current term. */
     repairTerm?: number | undefined;
-    /** The last write was cut off, and went up to this entry (doubt.ts). */
+    /** The last entry of the final write, if that write was torn (doubt.ts). */
     doubt?: { index: number; term: number } | undefined;
   };
   /** Called with the name of a rare situation, for the simulator's coverage. */
@@ -101,7 +115,7 @@ export class Core {
   votedFor: NodeId | undefined;
   leader: NodeId | undefined;
   commitIndex: number;
-  /** Committed entries up to here were handed out in a Ready. */
+  /** The index up to which committed entries have been delivered in a Ready. */
   handedIndex: number;
   appliedIndex: number;
 
@@ -109,65 +123,77 @@ export class Core {
   readonly mark: (mark: RaftMark) => void;
   readonly rules: RaftRules;
   readonly safeguards: Safeguards;
-  /** True if this member asks voters for the entries that it lacks, and takes them. Voters of some older releases send them when asked. */
+  /**
+   * True if this member, as a candidate, requests and accepts missing entries from voters. Voters of some older
+   * releases send them on request.
+   */
   readonly takesMissing: boolean;
-  /** The view of this member that the rules get. */
+  /** The view of this member that is passed to the rules. */
   readonly member: Member;
   tick = 0;
 
-  // Elections.
+  // The ticks since the election timer was last reset.
   electionElapsed = 0;
   electionTimeout = 0;
   /** This member's election timeout; see Raft.setElectionTimeout. */
   electionTicks: number;
-  /** What `electionTicks` was when `electionTimeout` was drawn. */
+  /** The value that `electionTicks` had when the randomized `electionTimeout` was chosen. */
   electionTicksDrawnFrom = 0;
-  /** The answers in this election, by voter. */
+  /** The responses received in the current election, by voter. */
   readonly votes = new Map<NodeId, boolean>();
   campaignTransfer = false;
   /** The extra heartbeat delay when idle: set by this leader, or received from the leader. 0 means none. */
   restTicks = 0;
   /**
-   * With leases: before this tick this member votes for nobody, itself included. It does so also when its link to the leader has closed:
-   * the leader may still count on what this member had confirmed.
+   * With leases: the tick before which this member votes for nobody, including itself. This holds even if its link to
+   * the leader has closed, because the leader may still rely on this member's last confirmation.
    */
   promisedTick = 0;
-  /** Entries up to here may have been acknowledged by this member, and its disk has lost some. */
+  /** The highest index that this member may have acknowledged before its disk lost entries. */
   repairTo: number;
-  /** None of the lost entries is of a newer term. Infinity: unknown, since the disk had reported them as stored. */
+  /**
+   * The highest term that a lost entry can have. Infinity means unknown, because the disk had reported the entries as
+   * stored.
+   */
   repairTerm: number;
 
-  /** Set while it is not known whether an acknowledged entry is missing here. */
+  /** Set while it is unknown whether a torn last write contained an acknowledged entry (doubt.ts). */
   doubt: Doubt | undefined;
-  /** The doubt was not settled in time, and this member votes all the same. */
+  /** True if the doubt about the last write was not resolved in time, so this member votes anyway. */
   doubtGivenUp = false;
 
-  // The state of a leader.
+  // The ticks since the leader's last heartbeat.
   heartbeatElapsed = 0;
   /** Ticks from the last heartbeat to the next. */
   heartbeatTimeout: number;
-  /** The end of the log at the last heartbeat. */
+  /** The leader's last log index at the time of the last heartbeat. */
   heartbeatIndex = 0;
   /** The index of this term's no-op. */
   termStartIndex = 0;
   transferee: NodeId | undefined;
   transferElapsed = 0;
-  /** A transfer was tried in this term. Its message may still arrive, and the candidate that it makes breaks a lease. */
+  /**
+   * True once a leadership transfer was attempted in this term. Its timeoutNow message may still arrive, and the
+   * resulting election would not respect the lease.
+   */
   leaseGivenUp = false;
   uncommittedBytes = 0;
   nowMs = 0;
   readonly reads = new ReadRounds();
-  /** Added to the ids of reads, which restart with each process: an answer to the process before must not fit (A3.5). */
+  /**
+   * A random offset added to read ids, which restart with each process, so that a response meant for the previous
+   * process cannot match (docs/developers/raft-traps.md A3.5).
+   */
   readonly readBase: number;
   readonly replication: Replication;
 
-  // The content of the next Ready.
+  // The outgoing messages and confirmed reads for the next Ready.
   readonly outbox = new Outbox();
   unstable: Entry[] = [];
   hardStateDirty = false;
   appendDue = false;
   heartbeatDue = false;
-  /** The tick since which entries, or reads, wait for others to go with them. */
+  /** The ticks since which entries and reads have been held back for batching. */
   holdsSendsSince: number | undefined;
   holdsReadsSince: number | undefined;
   readonly writes = new Writes();
@@ -180,7 +206,8 @@ export class Core {
     this.heartbeatTimeout = options.config.heartbeatTicks;
     this.repairTo = repairTo ?? 0;
     this.safeguards = safeguardsWith(options.config.mutations);
-    // This member does not know which leader it had followed before the restart, and what that one relies on.
+    // After a restart, refuse votes for one lease period, because this member may have confirmed the lease of a leader
+    // that it no longer remembers.
     if (options.config.readMode === 'lease' && hardState !== undefined)
       this.promisedTick = this.safeguards.promisedTicks(this.electionTicks);
     this.randomBelow = options.randomBelow;
@@ -206,7 +233,8 @@ export class Core {
     if (doubt !== undefined) {
       const { doubtTicks: untilTick = Infinity } = this.config;
       this.doubt = newDoubt(doubt, options.randomBelow(INQUIRIES), untilTick);
-      // That term had a leader, and this member may have voted for it in the write that is lost.
+      // The torn write's term had a leader, and this member's vote in that term may have been lost with the write. It
+      // must not vote again in that term.
       if (doubt.term > this.currentTerm || (doubt.term === this.currentTerm && this.votedFor === undefined)) {
         this.currentTerm = doubt.term;
         this.votedFor = SOMEBODY;
@@ -214,19 +242,21 @@ export class Core {
     }
     this.appliedIndex = snapshot?.index ?? 0;
     this.handedIndex = this.appliedIndex;
-    // A disk that has lost entries may hold older ones in their place: the leader has to say again what is committed.
+    // A disk that has lost entries may hold older ones in their place, so the stored commit index is not trusted and
+    // must be learned from the leader again.
     const storedCommit = this.repairTo > this.appliedIndex ? 0 : (hardState?.commitIndex ?? 0);
     this.commitIndex = Math.min(this.log.lastIndex, Math.max(this.appliedIndex, storedCommit));
     this.resetElection();
-    // Another member can be elected only with a change of voters that is not in this log. It commits nothing without this member, and
-    // until then uses no lease. So there is no leader to wait for.
+    // A sole voter campaigns immediately. Another member could be elected only through a voter change that is not in
+    // this log; such a leader commits nothing without this member, and until then uses no lease. So there is no leader
+    // to wait for.
     if (this.#isAlone) {
       this.promisedTick = 0;
       this.electionTimeout = 1;
     }
   }
 
-  /** Returns true if this is the only voter, also by each change of members that may have been committed. */
+  /** Returns true if this member is the only voter in every configuration that may be in force. */
   get #isAlone(): boolean {
     return this.log
       .configurationsSince(this.commitIndex)
@@ -248,7 +278,10 @@ export class Core {
     return hasQuorum(this.safeguards.decidingVoters(this.configuration), holds);
   }
 
-  /** Returns true if a leader of this term is known to be alive: votes are refused meanwhile (thesis §6.4.1 and §4.2.3). */
+  /**
+   * Returns true if a leader of this term is known to be alive. Votes are refused while that holds (thesis §6.4.1 and
+   * §4.2.3).
+   */
   get hearsLeader(): boolean {
     return (
       this.leader !== undefined &&
@@ -256,7 +289,7 @@ export class Core {
     );
   }
 
-  /** See Raft.impaired. */
+  /** Whether this member's disk has lost entries that the leader has not resent yet. See `Raft.impaired`. */
   get impaired(): boolean {
     return this.commitIndex < this.repairTo;
   }
@@ -265,12 +298,12 @@ export class Core {
     return this.tick - (this.progress.get(id)?.contactTick ?? this.tick);
   }
 
-  /** Returns true if the member answered so recently that this leader still counts on it, `ticksAhead` from now. */
+  /** Returns true if the member responded recently enough to still count as alive `ticksAhead` ticks from now. */
   hears(id: NodeId, ticksAhead = 0): boolean {
     return !this.progress.has(id) || this.contactTicks(id) + ticksAhead <= 2 * this.electionTicks;
   }
 
-  /** This leader has something to say: heartbeats are as close as ever again. */
+  /** Returns to the normal heartbeat interval, because the leader is no longer idle. */
   endRest(): void {
     this.restTicks = 0;
     this.heartbeatTimeout = this.config.heartbeatTicks;
@@ -283,12 +316,12 @@ export class Core {
     this.electionTimeout = ticksOf(this.rules.electionWait(this.member));
   }
 
-  /** Returns true if the rules give a candidate the vote that safety allows. */
+  /** Returns true if the rules grant a candidate the vote that safety allows. */
   favours(id: NodeId, { term, lastLogIndex, lastLogTerm, preVote }: Message & { type: 'vote' }): boolean {
     return this.rules.favours(this.member, { id, term, lastLogIndex, lastLogTerm, preVote });
   }
 
-  /** Entries and reads no longer wait for others to go with them. */
+  /** Stops holding back entries and reads for batching. */
   releaseHeld(): void {
     this.holdsSendsSince = undefined;
     this.holdsReadsSince = undefined;
@@ -311,8 +344,9 @@ export class Core {
     if (this.reads.areWaiting) this.mark('raft: read dropped with the leadership');
     this.reads.reset();
     this.releaseHeld();
-    // A higher term alone is no sign of a leader: otherwise a candidate that cannot win would keep those waiting that can (A3.29). A member
-    // that led has no timer that could keep running.
+    // Do not reset the election timer just for a higher term, which does not prove that a leader exists. Otherwise a
+    // candidate that cannot win would keep delaying those that can (docs/developers/raft-traps.md A3.29). A former
+    // leader has no running timer, so it needs a reset.
     if (leader !== undefined || wasLeader) this.resetElection();
   }
 
@@ -322,13 +356,21 @@ export class Core {
     else if (this.leader !== from || this.electionTicksDrawnFrom !== this.electionTicks) this.resetElection();
     this.leader = from;
     this.electionElapsed = 0;
-    // Bounded: whatever another member says, a leader that is gone has to be missed.
+    // Limit the announced idle delay, so that a failed leader is detected whatever value it sent.
     this.restTicks = Math.min(restTicks, this.electionTicks);
     if (this.config.readMode === 'lease')
       this.promisedTick = this.tick + this.safeguards.promisedTicks(this.config.electionTimeoutTicks);
   }
 
-  /** Raft §5.1: a higher term makes this member a follower, a lower one is refused. False when the message needs no more. */
+  /**
+   * Applies the term rules of Raft §5.1 to an incoming message, and returns false if it needs no further handling.
+   *
+   * A higher term normally makes this member a follower in that term, with two exceptions. A vote request is ignored
+   * while a leader is known to be alive, so that a partitioned or removed member cannot depose a working leader. And
+   * pre-vote requests and granted pre-votes carry a term that nobody has entered yet, so adopting it would cause the
+   * disruption that pre-vote prevents. A message from an older term is never processed. Appends, heartbeats and vote
+   * requests get a rejection with the current term, so that a stale leader or candidate steps down.
+   */
   admitTerm(from: NodeId, message: Message): boolean {
     if (message.term > this.currentTerm) {
       if (!this.safeguards.mayEndTerm(this, from, message)) {
@@ -345,8 +387,8 @@ export class Core {
     if (message.term === this.currentTerm) return true;
     if (message.type === 'append' || message.type === 'heartbeat') {
       this.mark('raft: leader of an older term refused');
-      // A leader of an old term learns of the newer term from this answer. So does the leader of a member that came back with a higher term,
-      // which pre-vote keeps from raising the terms of the others.
+      // This response tells a leader of an older term about the newer term. It also lets a member that returned with a
+      // higher term rejoin, since pre-vote keeps that member from raising the others' terms.
       this.outbox.sendAfterPersist(from, {
         type: 'appendReply',
         term: this.currentTerm,
@@ -369,15 +411,15 @@ export class Core {
 
 type Write = {
   readyId: number;
-  /** The last entry that it has. */
+  /** The last entry in this write. */
   last: { index: number; term: number } | undefined;
-  /** The term in which it holds this member's vote for itself; 0 when it does not. */
+  /** The term in which this write records the member's vote for itself, or 0 if it records no such vote. */
   ownVoteTerm: number;
 };
 
-/** The writes that are on their way to the disk, and what is durable when each is done. */
+/** Tracks the disk writes in flight, and what becomes durable when each completes. */
 class Writes {
-  /** In the order in which they were given, which is the order of the disk. */
+  /** The writes in flight, in submission order, which is the order in which the disk completes them. */
   #underWay: Write[] = [];
 
   get areDone(): boolean {
@@ -388,7 +430,15 @@ class Writes {
     this.#underWay.push(write);
   }
 
-  /** The write of this ready, and all before it, are durable. Returns the newest term in which one of them holds this member's own vote. */
+  /**
+   * Marks the write of this Ready and all earlier writes as durable. Returns the newest term in which one of them
+   * records this member's vote for itself.
+   *
+   * A write's completion advances `persistedIndex` only if its last entry, identified by index and term, is still in
+   * the log. While the write was in flight, a new leader may have truncated those entries and appended different ones
+   * at the same indexes. Matching by index alone would then report the new entries as durable before they are written,
+   * and a power failure could lose an entry that was counted towards a quorum (docs/developers/raft-traps.md A3.15).
+   */
   end(readyId: number, log: RaftLog, isStillInLog: Safeguards['isStillInLog']): number {
     let ownVoteTerm = 0;
     while ((this.#underWay[0]?.readyId ?? Infinity) <= readyId) {
@@ -401,7 +451,10 @@ class Writes {
     return ownVoteTerm;
   }
 
-  /** See `Safeguards.writesWereCut`. */
+  /**
+   * Limits the writes in flight to the entries before `index`, after a truncation. Returns true if any was affected.
+   * See `Safeguards.writesWereCut`.
+   */
   cutFrom(index: number, log: RaftLog): boolean {
     const last = { index: index - 1, term: log.termAt(index - 1) ?? 0 };
     const overtaken = this.#underWay.filter((write) => write.last && write.last.index >= index);

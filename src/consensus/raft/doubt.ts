@@ -1,19 +1,22 @@
 /**
- * Doubt about the last write of a log, which was cut off when the node stopped. Mostly it was never acknowledged: the power went in the
- * middle of it. But a disk that loses a write which it had called safe leaves the same traces. Then a committed entry may be missing here,
- * and nobody would notice (etcd has this gap). The readable front of the write says how far the log went. Until it is known that nothing of
- * the write was committed, this member does not campaign, and does not vote for a log that ends before it.
+ * Handles doubt about a log whose last write was torn when the node stopped. Usually such a write was never
+ * acknowledged, because the power failed in the middle of it. But a disk that loses a write after reporting it as
+ * durable leaves the same traces. A committed entry may then be missing here, and nobody would notice (etcd has this
+ * gap). The readable header of the write says how far the log went. Until it is known that no entry of the write was
+ * committed, this member does not campaign, and does not vote for a log that ends before the write's end.
  *
- * The doubt is settled by a leader's entries, since a leader has everything that is committed, or by the logs of the others. After a power
- * cut of all nodes each may have such a write, so one disk at a time is assumed to lie: a committed entry is whole on another voter. A member
- * in doubt therefore asks all voters where their logs end, in two rounds:
+ * The doubt is resolved by a leader's entries, since a leader has every committed entry, or by the other members' logs.
+ * After a power failure of all nodes, each may have a torn write, so at most one disk at a time is assumed to have lost
+ * acknowledged data: a committed entry is intact on another voter. A member in doubt therefore asks all voters where
+ * their logs end, in two rounds:
  *
- * 1. When all logs end before the write, the leader that got the acknowledgement is gone, and commits nothing more with it.
- * 2. Whatever it has committed is in one of the logs now. The doubt is lowered to the longest: a write may have several entries, of which
- *    only the first ones were committed.
+ * 1. If all logs end before the write, the leader that received the acknowledgement is gone, and can commit nothing
+ *    more with it.
+ * 2. Whatever that leader committed is now in one of the logs. The doubt is lowered to the end of the longest log,
+ *    because a write may contain several entries of which only the first ones were committed.
  *
- * A voter that does not answer may have the entry, and is waited for during `doubtTicks`: a cluster that lost a machine with its power has
- * to come back without it.
+ * A voter that does not respond may have the entry, so the member waits for it, but only for `doubtTicks`: a cluster
+ * that lost a machine in the power failure must recover without it.
  */
 import type { RaftLog } from './log.ts';
 import type { RaftMark } from './marks.ts';
@@ -22,21 +25,24 @@ import type { Message, NodeId } from './types.ts';
 
 type EntryId = { index: number; term: number };
 
-/** A write that was cut off, and may have been acknowledged. */
+/** The state of the doubt about a torn write that may have been acknowledged. */
 export interface Doubt {
   /** The last entry that may have been committed with this member's acknowledgement. */
   index: number;
   term: number;
-  /** The number of this round of questions: answers to an earlier round say nothing. */
+  /** The number of the current inquiry round. Responses to an earlier round are ignored. */
   inquiry: number;
   /** The number of rounds that all voters have answered. */
   answeredRounds: number;
   readonly untilTick: number;
-  /** The members to ask: the voters of this log, and those that answers have named. */
+  /** The members queried in this round: the voters of this log, and the voters named in responses. */
   readonly asked: Set<NodeId>;
-  /** Members whose logs end before that entry, with the ends that they have reported in this round. */
+  /** The members whose logs end before the entry in doubt, with the last entry that each reported in this round. */
   readonly lacking: Map<NodeId, EntryId>;
-  /** The last member that has asked for a vote. If the lost write was the first one, this log names nobody else to ask. */
+  /**
+   * The last member that requested a vote. If the lost write was the log's first, the log names no other member to
+   * query.
+   */
   candidate?: NodeId;
 }
 
@@ -44,7 +50,7 @@ export function newDoubt({ index, term }: EntryId, inquiry: number, untilTick: n
   return { index, term, inquiry, answeredRounds: 0, untilTick, asked: new Set(), lacking: new Map() };
 }
 
-/** What this file needs of the core, which imports it. */
+/** The parts of the core that this file uses. It cannot import the core, which imports this file. */
 export interface Doubter {
   readonly id: NodeId;
   readonly log: RaftLog;
@@ -74,9 +80,11 @@ export function endsBefore(
 }
 
 /**
- * The doubt ends when the log has come to the end of the lost write, or has an entry of a newer term: it then equals that of a leader up to
- * there, which had everything of it that was committed. This member need not know of the commit: members that wait for that may wait
- * for each other. A member that is the only voter has nobody to ask. An empty log names no voters, and there are some.
+ * Returns true while the doubt remains, and clears it once it is resolved. It is resolved when the log reaches the end
+ * of the lost write or has an entry of a newer term. Up to there the log then equals that of a leader, which had every
+ * committed entry of the write. This member need not learn of the commit, since members that waited for that could
+ * deadlock. A sole voter has nobody to ask, so it has no doubt. An empty log names no voters although there are some,
+ * so its doubt remains.
  */
 export function isInDoubt(core: Doubter): boolean {
   const { doubt, log } = core;
@@ -89,7 +97,10 @@ export function isInDoubt(core: Doubter): boolean {
   return false;
 }
 
-/** Ask all voters where their logs end, instead of standing for election. True when they have been waited for long enough. */
+/**
+ * Asks all voters where their logs end, instead of campaigning. Returns true if the wait has timed out and the doubt is
+ * given up.
+ */
 export function inquire(core: Doubter): boolean {
   const { doubt } = core;
   if (doubt === undefined) return true;
@@ -135,7 +146,10 @@ function votersOf({ log, commitIndex }: Doubter): NodeId[] {
   return [...new Set(all)];
 }
 
-/** The answer of a member that has lost entries says nothing of its log: it does not know what it had. */
+/**
+ * Builds the response to an inquiry about this member's log. A member that has lost entries reports no log end, because
+ * it does not know what it had.
+ */
 export function answerTo(
   core: Doubter,
   { inquiry }: Message & { type: 'vote' },
@@ -145,7 +159,7 @@ export function answerTo(
   return { inquiry, lastLogIndex: core.log.lastIndex, lastLogTerm: core.log.lastTerm, voters: votersOf(core) };
 }
 
-/** Take an answer. True when it ends the doubt. */
+/** Handles a response to an inquiry. Returns true if it resolves the doubt. */
 export function onAnswer(core: Doubter, from: NodeId, message: Message & { type: 'voteReply' }): boolean {
   const { doubt, safeguards } = core;
   const { inquiry, lastLogIndex, lastLogTerm, voters = [] } = message;

@@ -7,12 +7,13 @@ import { answerTo, inquire, isInDoubt, onAnswer } from './doubt.ts';
 import { ticksOf } from './rules.ts';
 import type { Message, NodeId } from './types.ts';
 
-/** A tick without contact from a leader. */
+/** Advances the election timer of a member that is not the leader, and starts an election when it expires. */
 export function tickElection(core: Core): void {
   core.electionElapsed += 1;
   if (core.electionElapsed < core.electionTimeout + core.restTicks) return;
   core.resetElection();
-  // This member gives up the silent leader even if it does not campaign itself: otherwise it would refuse its vote to the others (A3.11).
+  // Forget the unresponsive leader even if this member does not campaign; otherwise it would refuse its vote to the
+  // others (docs/developers/raft-traps.md A3.11).
   core.leader = undefined;
   if (!isInDoubt(core) || inquire(core)) stand(core);
 }
@@ -22,12 +23,16 @@ function stand(core: Core): void {
   campaign(core, core.rules.asksFirst(core.member) ? 'pre' : 'real');
 }
 
-/** The link to the leader has closed. That is only a hint, so the wait is shortened, and pre-vote decides. */
+/**
+ * Shortens the election wait because the link to the leader has closed. A closed link is only a hint, so pre-vote still
+ * decides.
+ */
 export function hastenElection(core: Core): void {
   const wait = core.rules.lostLinkWait(core.member);
   if (wait === undefined) return;
   const ticks = core.electionTicks;
-  // Nobody votes while a lease may be held. An election that fell due in that time would have to wait for another whole timeout.
+  // Nobody votes while a lease may be held. An election started during that time would fail and have to wait another
+  // full timeout.
   const promised = Math.max(0, core.promisedTick - core.tick);
   const soon = ticks + promised + ticksOf(wait);
   core.restTicks = 0;
@@ -35,7 +40,10 @@ export function hastenElection(core: Core): void {
   core.electionTimeout = promised > 0 ? soon : Math.min(core.electionTimeout, soon);
 }
 
-/** `pre`: ask whether this member would be elected; `transfer`: the leader has asked it to campaign. */
+/**
+ * Starts an election. `pre` is a pre-vote, which asks whether this member would be elected; `transfer` means that the
+ * leader asked it to campaign.
+ */
 export function campaign(core: Core, kind: 'pre' | 'real' | 'transfer'): void {
   core.leader = undefined;
   core.votes.clear();
@@ -49,18 +57,20 @@ export function campaign(core: Core, kind: 'pre' | 'real' | 'transfer'): void {
     core.votedFor = core.id;
     core.hardStateDirty = true;
     core.resetElection();
-    // This member's own vote counts when it is on its disk (see `persisted`).
+    // This member's own vote is counted only once it is on disk (see `persisted`).
   }
   if (!isVoter(core.configuration, core.id)) core.mark('raft: stood though no voter by its newest configuration');
-  // The others write their votes while this member writes its own. But what it says about its log must be true after a power cut, too, and
-  // a member whose disk hangs would be elected to no effect, repeatedly: then its own writes come first.
+  // Vote requests normally leave before this member's own vote is durable, so that all votes are written in parallel.
+  // They wait if earlier writes are still pending, for two reasons. The last index and term in a request must remain
+  // true after a power failure, because voters decide by them. And a member whose disk hangs would otherwise be elected
+  // again and again without being able to lead.
   const isWritten = core.log.persistedIndex === core.log.lastIndex && core.writes.areDone;
   for (const to of membersOf(core.configuration))
     if (to !== core.id && isVoter(core.configuration, to)) askForVote(core, to, isWritten);
   countVotes(core);
 }
 
-/** `agreedIndex`: up to here this log is known to equal that of the voter. */
+/** Sends a vote request. `agreedIndex` is the index up to which this log is known to match the voter's. */
 function askForVote(core: Core, to: NodeId, isWritten: boolean, agreedIndex = core.commitIndex): void {
   const preVote = core.role === 'preCandidate';
   const message: Message = {
@@ -77,8 +87,9 @@ function askForVote(core: Core, to: NodeId, isWritten: boolean, agreedIndex = co
 }
 
 /**
- * Voters may campaign. So may a member that an uncommitted entry removes from the voters: it may be the only one with this entry, and then
- * nobody else can be elected (Ongaro thesis §4.2.2).
+ * Whether this member may campaign. Voters may, unless they have lost entries or are in doubt about their last write.
+ * So may a member that an uncommitted entry removes from the voters: it may be the only one with that entry, and then
+ * nobody else could be elected (Ongaro thesis §4.2.2).
  */
 export function mayCampaign(core: Core): boolean {
   if (!core.safeguards.isWhole(core) || isInDoubt(core)) return false;
@@ -90,7 +101,7 @@ export function onVote(core: Core, from: NodeId, message: Message & { type: 'vot
   const fits = core.safeguards.isUpToDate(core.log, message);
   if (!fits) {
     core.mark('raft: vote refused to a shorter log');
-    // The entries take the place of the refusal, which could end the election before they are complete.
+    // Send the missing entries instead of a refusal, which could end the election before the candidate has them all.
     if (sendMissing(core, from, message)) return;
   }
   const upToDate = fits && core.safeguards.mayVote(core, message);
@@ -105,7 +116,8 @@ export function onVote(core: Core, from: NodeId, message: Message & { type: 'vot
     });
     return;
   }
-  // Learners vote, too: they may not know of their promotion yet, and the candidate counts by its own configuration.
+  // Learners vote too: they may not know of their promotion yet, and the candidate counts votes by its own
+  // configuration.
   const free = core.votedFor === from || (core.votedFor === undefined && core.leader === undefined);
   const granted = free && upToDate;
   if (granted) {
@@ -119,17 +131,21 @@ export function onVote(core: Core, from: NodeId, message: Message & { type: 'vot
 }
 
 /**
- * Where all members reach only one, and its log is short, Raft elects nobody: that one gets no votes, and the others reach no majority. So a
- * voter that has no leader sends the candidate what it lacks. The log of a voter that is more up to date has everything that was committed,
- * as a leader's has, and only it may take the place of entries of the candidate (docs/developers/raft-traps.md A3.30). Returns true if it sent some.
+ * Sends a candidate the entries that it lacks, under the experimental rule `completes`. Returns true if any were sent.
+ *
+ * If all members can reach only one member, and that member's log is short, plain Raft elects nobody: that member gets
+ * no votes, and the others reach no majority. So a voter without a leader sends the candidate the missing entries. This
+ * is safe only because the voter's log is more up to date than the candidate's. Like a leader's log, it then contains
+ * every committed entry that it may conflict with, so nothing committed is replaced (docs/developers/raft-traps.md
+ * A3.30).
  */
 function sendMissing(core: Core, to: NodeId, message: Message & { type: 'vote' }): boolean {
   const { log } = core;
   const { preVote, term, lastLogIndex, lastLogTerm, commitIndex, inquiry } = message;
   if (commitIndex === undefined || inquiry !== undefined || core.hearsLeader) return false;
-  // A log with a gap is no leader's.
+  // A log that may have lost entries cannot stand in for a leader's log.
   if (!core.safeguards.isWhole(core) || isInDoubt(core) || !membersOf(core.configuration).includes(to)) return false;
-  // The logs are equal up to the candidate's end, or at least as far as it says.
+  // The logs match up to the candidate's last entry, or at least up to the index that the candidate reports.
   const agreed = log.matches(lastLogIndex, lastLogTerm) ? lastLogIndex : commitIndex;
   const prevIndex = Math.max(agreed, log.firstIndex - 1);
   const prevTerm = log.termAt(prevIndex);
@@ -137,7 +153,7 @@ function sendMissing(core: Core, to: NodeId, message: Message & { type: 'vote' }
   if (!core.rules.completes(core.member, { id: to, term, lastLogIndex, lastLogTerm, preVote })) return false;
   core.outbox.sendAfterPersist(to, {
     type: 'missing',
-    // A candidate that only asks may be in a newer term than this member.
+    // A pre-candidate may be in a newer term than this member.
     term: Math.max(core.currentTerm, preVote ? term - 1 : term),
     prevIndex,
     prevTerm,
@@ -148,7 +164,7 @@ function sendMissing(core: Core, to: NodeId, message: Message & { type: 'vote' }
   return true;
 }
 
-/** A voter has sent what this candidate lacks: with it the candidate asks again. */
+/** Handles missing entries that a voter has sent to this candidate, and then requests the vote again. */
 export function onMissing(core: Core, from: NodeId, message: Message & { type: 'missing' }): void {
   const { log, safeguards } = core;
   const { prevIndex, prevTerm, entries } = message;
@@ -164,7 +180,8 @@ export function onMissing(core: Core, from: NodeId, message: Message & { type: '
     // A later leader may have committed an entry that the voter has never seen.
     if (at <= core.commitIndex) return;
     if (at <= log.lastIndex && !safeguards.mayCut(core)) {
-      // The voter has no leader, and would vote for the complete log: that is a pre-vote. A majority of them begins the next term.
+      // Truncating needs a new term. The voter has no leader and would vote for the completed log, so count its message
+      // as a pre-vote; a majority of those starts the next term.
       core.votes.set(from, true);
       countVotes(core);
       return;
@@ -172,7 +189,7 @@ export function onMissing(core: Core, from: NodeId, message: Message & { type: '
     if (at <= log.lastIndex) core.mark('raft: candidate cut entries for those of a voter');
     takeEntries(core, entries);
     core.mark('raft: candidate was sent the entries that it lacked');
-    // The cut may have taken the configuration that made this member a voter.
+    // The truncation may have removed the configuration that made this member a voter.
     if (!mayCampaign(core)) {
       core.becomeFollower(core.currentTerm, undefined);
       return;
@@ -183,12 +200,12 @@ export function onMissing(core: Core, from: NodeId, message: Message & { type: '
 
 export function onVoteReply(core: Core, from: NodeId, message: Message & { type: 'voteReply' }): void {
   if (message.inquiry !== undefined) {
-    // This member asked instead of standing for election: now it may campaign.
+    // This member sent an inquiry instead of campaigning. If the response resolves its doubt, it may campaign now.
     if (onAnswer(core, from, message) && core.role === 'follower' && !core.hearsLeader) stand(core);
     return;
   }
   if (message.preVote ? core.role !== 'preCandidate' : core.role !== 'candidate') return;
-  // An answer to an older pre-vote is about another term.
+  // Ignore a response to an earlier pre-vote, which concerns another term.
   if (message.preVote && message.granted && message.term !== core.currentTerm + 1) return;
   core.votes.set(from, message.granted);
   countVotes(core);

@@ -1,6 +1,6 @@
 /**
- * Checks what must hold: for one node after every step (in production, too), and for a whole cluster (in the simulator, which sees all
- * nodes at once).
+ * Checks Raft's invariants: for one node after every step (also in production), and for a whole cluster (in the
+ * simulator, which sees all nodes at once).
  */
 import { assert } from '#src/base/fault.ts';
 import { hasQuorum, isVoter } from './configuration.ts';
@@ -8,7 +8,7 @@ import type { Core } from './core.ts';
 import type { NodeId } from './types.ts';
 import type { RaftView } from './view.ts';
 
-/** Cheap enough for every step. Throws AssertionFailure. */
+/** Asserts the invariants of one node's state. It is cheap enough to run after every step. Throws AssertionFailure. */
 export function checkState(raft: Core): void {
   const { log, commitIndex, appliedIndex, handedIndex } = raft;
   assert(appliedIndex <= handedIndex, 'applied % is past what was handed out %', appliedIndex, handedIndex);
@@ -43,9 +43,9 @@ export function checkState(raft: Core): void {
   }
 }
 
-/** Remembers what the nodes have shown, and finds contradictions. */
+/** Records the states that nodes have shown over time, and detects violations of Raft's safety properties. */
 export interface ClusterChecker {
-  /** To be called after every event with the nodes that are alive. Returns a sentence for each violation. */
+  /** Checks the running nodes, and must be called after every event. Returns a sentence for each violation. */
   check(nodes: readonly RaftView[]): string[];
 }
 
@@ -79,7 +79,8 @@ export function createClusterChecker(): ClusterChecker {
     if (other === node.id) return;
     leaders.set(node.currentTerm, node.id);
     for (const [index, entry] of committed) {
-      // A candidate that was paused may win a term that is long over. It lacks what later terms have committed, and does no harm.
+      // A paused candidate may win a term that is long over. It lacks the entries that later terms committed, which is
+      // harmless.
       if (entry.committedInTerm >= node.currentTerm) continue;
       const own = node.log.termAt(index);
       if (own === undefined ? index > node.log.lastIndex : own !== entry.term) {
@@ -95,7 +96,7 @@ export function createClusterChecker(): ClusterChecker {
     check(nodes) {
       const found: string[] = [];
       for (const node of nodes) {
-        // A restarted node starts again below what it had shown.
+        // A restarted node may have a lower commit index than it showed before.
         if ((checkedTo.get(node.id) ?? 0) > node.commitIndex) checkedTo.set(node.id, node.commitIndex);
         checkCommitted(node, found);
         if (node.role === 'leader') checkLeader(node, found);

@@ -1,5 +1,6 @@
 /**
- * The work of a leader: it starts its term, sends entries and heartbeats, takes the members' answers, and hands over (thesis §3.10).
+ * The leader's work: it starts its term, sends entries and heartbeats, handles the members' responses, and transfers
+ * leadership (thesis §3.10).
  */
 import { assert } from '#src/base/fault.ts';
 import { advanceCommit, append, goOnWithChange } from './committing.ts';
@@ -23,17 +24,21 @@ export function becomeLeader(core: Core): void {
   core.replication.progress.clear();
   core.replication.syncMembers(core.tick);
   core.termStartIndex = core.log.lastIndex + 1;
-  // Entries of older terms commit only through one of our own (Raft §5.4.2), and reads wait for it (§8).
+  // Append a no-op at the start of the term. A new leader has every committed entry, but does not know which of its
+  // entries are committed. It may not count replicas for entries of older terms, because those can still be overwritten
+  // (Raft §5.4.2), so they commit only through an entry of its own term. Without the no-op, they would stay uncommitted
+  // until a client happened to write. Reads also wait for this entry (§8): before it commits, the leader's commit index
+  // may be behind a write that its predecessor acknowledged.
   append(core, [{ index: core.termStartIndex, term: core.currentTerm, type: 'noop', data: new Uint8Array() }]);
   core.heartbeatDue = true;
 }
 
-/** Returns true if a quorum responded so recently that this member still leads at `tick`. */
+/** Returns true if a quorum has responded recently enough for this member to remain leader at `tick` (check-quorum). */
 export function hearsQuorum(core: Core, tick: number): boolean {
   return core.quorum((id) => id === core.id || core.hears(id, tick - core.tick));
 }
 
-/** `isQuorumSure`: it was looked at already. */
+/** Advances the leader's timers by one tick. `isQuorumSure` means that the caller has already verified the quorum. */
 export function tickLeader(core: Core, isQuorumSure: boolean): void {
   core.heartbeatElapsed += 1;
   if (core.heartbeatElapsed >= core.heartbeatTimeout) {
@@ -56,11 +61,13 @@ export function tickLeader(core: Core, isQuorumSure: boolean): void {
 }
 
 /**
- * While nothing happens heartbeats are further apart. This is announced twice before it begins, since a message may be lost. Two of them have
- * to be answered in the time in which a leader doubts its quorum, so they are never further apart than an election timeout.
+ * Lengthens the heartbeat interval while the cluster is idle. The longer interval is announced twice before it starts,
+ * since a message may be lost. Two heartbeats must be answerable within the check-quorum window, so they are never more
+ * than one election timeout apart.
  *
- * They are most of what an idle server does. Four times a second a leader writes 105 bytes to each of two members, and reads 69 from each: 8 to
- * 12 of the 19 times that it wakes, since answers may come together. Node takes 0.14 ms of a core to wake on a virtual machine, even if nothing is due.
+ * Heartbeats are most of an idle server's work. Four times a second, a leader writes 105 bytes to each of two members
+ * and reads 69 from each. That accounts for 8 to 12 of its 19 wake-ups, since responses may arrive together. On a
+ * virtual machine, Node.js uses 0.14 ms of CPU time per wake-up, even if nothing is due.
  */
 function restWhenIdle(core: Core): void {
   const { restingHeartbeatTicks = 0, heartbeatTicks, electionTimeoutTicks, readMode } = core.config;
@@ -72,7 +79,10 @@ function restWhenIdle(core: Core): void {
   core.heartbeatIndex = core.log.lastIndex;
 }
 
-/** Nothing was written since the last heartbeat, nothing is asked for, and all live members have the whole log. */
+/**
+ * Returns true if nothing was written since the last heartbeat, no read or transfer is pending, and all live members
+ * have the whole log.
+ */
 function isIdle(core: Core): boolean {
   const { lastIndex } = core.log;
   if (core.heartbeatIndex !== lastIndex || core.commitIndex !== lastIndex) return false;
@@ -86,13 +96,19 @@ function finishTransfer(core: Core, to: NodeId): void {
   else core.mark('raft: transfer waited for the heir');
 }
 
-/** Since when entries or reads have waited for others to go with them, as passed to the rules. */
+/**
+ * Returns since when, and for how many ticks, entries or reads have been held back for batching, in the form that the
+ * rules take.
+ */
 function waitingSince(core: Core, since: number | undefined, count: number): { since: number; waiting: Waiting } {
   const from = since ?? core.tick;
   return { since: from, waiting: { count, ticks: core.tick - from } };
 }
 
-/** Returns true if the reads of this turn are confirmed now. Reads that the rules trust are answered here. */
+/**
+ * Returns true if this turn's reads should be confirmed now rather than batched. Reads that the rules allow without
+ * confirmation are answered here.
+ */
 function takesReads(core: Core): boolean {
   const count = core.reads.nextCount;
   if (count === 0) return true;
@@ -103,7 +119,7 @@ function takesReads(core: Core): boolean {
   return how !== 'wait';
 }
 
-/** Returns true if new entries leave now. */
+/** Returns true if new entries should be sent now rather than batched. */
 function sendsNow(core: Core): boolean {
   const count = core.log.lastIndex - core.commitIndex;
   if (!core.appendDue || count === 0) return core.appendDue;
@@ -113,7 +129,7 @@ function sendsNow(core: Core): boolean {
   return now;
 }
 
-/** Send everything that this turn has brought: entries, heartbeats, answers to reads. */
+/** Sends everything that has accumulated in this turn: entries, heartbeats and responses to reads. */
 export function sendAppends(core: Core): void {
   const readsNow = takesReads(core);
   if (readsNow && holdsLease(core)) {
@@ -165,13 +181,16 @@ export function onHeartbeatReply(core: Core, from: NodeId, context: number): voi
   confirmReads(core);
 }
 
-/** See Raft.keepLeadership. The lease stays given up: the member that was asked may still campaign. */
+/**
+ * Ends a leadership transfer; see `Raft.keepLeadership`. The lease stays disabled, because the transferee may still
+ * campaign.
+ */
 export function endTransfer(core: Core): void {
   core.transferee = undefined;
   goOnWithChange(core);
 }
 
-/** See Raft.transferLeadership. */
+/** Starts a leadership transfer; see `Raft.transferLeadership`. */
 export function beginTransfer(core: Core, to: NodeId): void {
   core.transferee = to;
   core.transferElapsed = 0;

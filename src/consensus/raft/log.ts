@@ -1,21 +1,24 @@
 /**
- * The part of the log that is in memory: everything after the last snapshot.
- * Invariants: indexes are consecutive; terms never fall; committed entries are never cut.
+ * The in-memory part of the Raft log: all entries after the last snapshot.
+ * Invariants: indexes are consecutive; terms never decrease; committed entries are never truncated.
  */
 import { assert } from '#src/base/fault.ts';
 import { decodeConfiguration, EMPTY_CONFIGURATION } from './configuration.ts';
 import type { Configuration, Entry, SnapshotMeta } from './types.ts';
 
 export class RaftLog {
-  /** The entry before the first one in memory: the last of the snapshot, or (0, 0). */
+  /** The index and term of the entry before the first one in memory: the snapshot's last entry, or (0, 0). */
   #offset: number;
   #offsetTerm: number;
   #entries: Entry[];
-  /** Each configuration with the index from which on it is in force, in ascending order. They are cut with the log. */
+  /**
+   * Each configuration with the index at which it takes effect, in ascending order. They are truncated together with
+   * the log.
+   */
   #configurations: { index: number; configuration: Configuration }[];
-  /** Entries up to here are on the disk. */
+  /** The index up to which entries are durable on disk. */
   persistedIndex: number;
-  /** Bytes of data in memory. */
+  /** The total size of the entry data in memory. */
   bytes = 0;
 
   constructor(snapshot: SnapshotMeta | undefined, entries: Entry[]) {
@@ -51,14 +54,14 @@ export class RaftLog {
     return this.#configurations.at(-1)?.index ?? 0;
   }
 
-  /** The configuration in force at an index (for a snapshot there). */
+  /** Returns the configuration in force at an index, for a snapshot at that index. */
   configurationAt(index: number): { index: number; configuration: Configuration } {
     const found = this.#configurations.findLast((entry) => entry.index <= index);
     assert(found, 'no configuration is known at index %', index);
     return found;
   }
 
-  /** The configuration in force at an index, and all after it. */
+  /** Returns the configuration in force at an index, and all later configurations. */
   configurationsSince(index: number): Configuration[] {
     const first = Math.max(
       0,
@@ -67,7 +70,7 @@ export class RaftLog {
     return this.#configurations.slice(first).map(({ configuration }) => configuration);
   }
 
-  /** Undefined when the entry is compacted or not yet appended. */
+  /** Returns an entry's term, or undefined if the entry is compacted or not yet appended. */
   termAt(index: number): number | undefined {
     if (index === this.#offset) return this.#offsetTerm;
     return this.#entries[index - this.#offset - 1]?.term;
@@ -110,7 +113,7 @@ export class RaftLog {
     }
   }
 
-  /** Cut the log from this index on, and the configurations with it. */
+  /** Truncates the log from this index on, together with the configurations in those entries. */
   truncateFrom(index: number, commitIndex: number): void {
     assert(index > commitIndex, 'entry % is committed (up to %) and would be cut', index, commitIndex);
     for (const entry of this.#entries.splice(index - this.#offset - 1)) this.bytes -= entry.data.length;
@@ -118,12 +121,14 @@ export class RaftLog {
     this.rollBackConfigurations(index);
   }
 
-  /** Configurations in force from `index` on were cut with their entries: the one before is in force again. */
+  /**
+   * Drops the configurations from `index` on, whose entries were truncated, so that the previous one is in force again.
+   */
   protected rollBackConfigurations(index: number): void {
     while (this.#configurations.length > 1 && this.configurationIndex >= index) this.#configurations.pop();
   }
 
-  /** Forget entries up to this index; a snapshot holds them. */
+  /** Drops the entries up to this index, which a snapshot now covers. */
   compact(index: number): void {
     if (index <= this.#offset) return;
     assert(index <= this.lastIndex, 'compaction to % is past the end %', index, this.lastIndex);
@@ -134,7 +139,7 @@ export class RaftLog {
     while ((this.#configurations[1]?.index ?? Infinity) <= index) this.#configurations.shift();
   }
 
-  /** Begin the log behind a snapshot. Entries stay when the log has the last entry of the snapshot. */
+  /** Restarts the log after a snapshot. Later entries are kept if the log contains the snapshot's last entry. */
   restore(meta: SnapshotMeta): void {
     if (this.matches(meta.index, meta.term)) {
       this.compact(meta.index);
@@ -149,14 +154,14 @@ export class RaftLog {
     this.persistedIndex = meta.index;
   }
 
-  /** Returns true if a log ending there is at least as up to date (Raft §5.4.1). */
+  /** Returns true if a log with this last index and term is at least as up to date as this one (Raft §5.4.1). */
   isUpToDate(lastIndex: number, lastTerm: number): boolean {
     return lastTerm > this.lastTerm || (lastTerm === this.lastTerm && lastIndex >= this.lastIndex);
   }
 
   /**
-   * The last index at or below `index` whose term is at most `term`: where two logs may still agree. It goes no lower than the
-   * snapshot's last entry, whatever term that has.
+   * Returns the last index at or below `index` whose term is at most `term`, which is where two logs may still match.
+   * The result is never below the snapshot's last entry, whatever its term.
    */
   lastIndexOfTermAtMost(index: number, term: number): number {
     let at = Math.min(index, this.lastIndex);

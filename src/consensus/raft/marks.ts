@@ -1,7 +1,10 @@
-/** Rare situations of the core that a search of the simulator has to meet. Each is reported where it happens. */
+/**
+ * Coverage marks: rare situations in the Raft core that the simulator's search must reach. Each is reported where it
+ * happens.
+ */
 
 export const RAFT_MARKS = [
-  // elections
+  // Elections.
   'raft: vote refused under a live leader',
   'raft: vote refused to a shorter log',
   'raft: no vote of a damaged member',
@@ -14,38 +17,38 @@ export const RAFT_MARKS = [
   'raft: leader of an older term refused',
   'raft: leader stepped down without a quorum',
   'raft: leader rests',
-  // members
+  // Membership changes.
   'raft: several voters changed at once',
   'raft: change refused while another is under way',
   'raft: change refused before an entry of the term is committed',
   'raft: configuration rolled back with the log',
   'raft: leader removed itself',
-  // log
+  // Log replication.
   'raft: entries cut by another leader',
   'raft: late append cut nothing',
   'raft: write overtaken by a cut',
   'raft: entry of an older term committed through a newer one',
   'raft: commit withheld from an entry of an older term',
   'raft: committed before the own disk had it',
-  // flow
+  // Flow control.
   'raft: append paused by a full window',
   'raft: probe after a loss',
   'raft: append refused, and probed further back',
   'raft: proposal refused above the uncommitted bytes',
-  // snapshots
+  // Snapshots.
   'raft: snapshot wanted by a member',
   'raft: snapshot transfer failed',
   'raft: snapshot offered but superseded',
   'raft: log replaced by an installed snapshot',
-  // reads
+  // Linearizable reads.
   'raft: read waited for an entry of the term',
   'raft: read answered under a lease',
   'raft: read dropped with the leadership',
   'raft: answer to a read of an earlier life ignored',
-  // transfer
+  // Leadership transfer.
   'raft: transfer waited for the heir',
   'raft: transfer timed out',
-  // damaged disks
+  // Damaged disks.
   'raft: damaged member refilled',
   'raft: member learned that its disk had lost entries',
   'raft: leader forgot what a damaged member had',
@@ -55,7 +58,7 @@ export const RAFT_MARKS = [
   'raft: doubt about the last write given up, since a voter stays away',
 ] as const;
 
-/** Situations that come up only with the rule `completes`. */
+/** Coverage marks for situations that occur only with the rule `completes`. */
 export const COMPLETES_MARKS = [
   'raft: candidate was sent the entries that it lacked',
   'raft: candidate cut entries for those of a voter',

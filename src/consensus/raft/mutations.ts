@@ -1,6 +1,6 @@
 /**
- * Mistakes that tests and the simulator plant in the core, one for each trap. Each takes the place of a safeguard. A test shows for each
- * mistake that it is found: a checker that finds nothing has proved nothing.
+ * Bugs that tests and the simulator can plant in the Raft core, one for each known trap. Each replaces a safeguard. A
+ * test shows that each bug is found, because a checker that never finds anything proves nothing.
  */
 import { isJoint, isVoter } from './configuration.ts';
 import { RaftLog } from './log.ts';
@@ -8,7 +8,7 @@ import type { Outbox } from './replication.ts';
 import { SAFEGUARDS, type Safeguards } from './safeguards.ts';
 import type { Entry, Message, NodeId } from './types.ts';
 
-/** Entries count as durable as soon as they are in memory. */
+/** A buggy log that treats entries as durable as soon as they are in memory. */
 class TrustingLog extends RaftLog {
   override append(entries: Entry[]): void {
     super.append(entries);
@@ -18,7 +18,7 @@ class TrustingLog extends RaftLog {
 
 class ForgetfulLog extends RaftLog {
   protected override rollBackConfigurations(): void {
-    // The configurations that were cut stay in force.
+    // The truncated configurations wrongly stay in force.
   }
 }
 
@@ -28,9 +28,9 @@ function sendEarly(type: Message['type'], outbox: Outbox, to: NodeId, message: M
 }
 
 const MISTAKES = {
-  /** A vote leaves before it is on disk. */
+  /** A vote is sent before it is on disk. */
   'vote-not-durable': { sendPromise: (outbox, to, message) => sendEarly('voteReply', outbox, to, message) },
-  /** The votes of others make a leader whose own vote is not on disk. */
+  /** A candidate becomes leader with the others' votes before its own vote is on disk. */
   'leads-before-own-vote': { isOwnVoteWritten: () => true },
   /** Entries are acknowledged before they are on disk. */
   'ack-before-sync': {
@@ -45,19 +45,19 @@ const MISTAKES = {
   'read-before-noop': { isTermCommitted: () => true },
   /** Reads are answered without asking a quorum. */
   'read-without-quorum': { isConfirmed: () => true },
-  /** An answer to a read of the process before is taken for one to this process. */
+  /** A read response meant for the member's previous process is accepted by the current one. */
   'read-answer-of-old-life': { isOfThisProcess: () => true },
-  /** Changes of members while another is under way, or before an entry of the term is committed. */
+  /** A membership change is accepted while another is in progress, or before an entry of the term is committed. */
   'change-before-commit': {
     refusalOfChange: (core) => (isJoint(core.configuration) ? SAFEGUARDS.refusalOfChange(core) : undefined),
   },
-  /** A cut of the log leaves the configuration that was cut. */
+  /** A configuration stays in force after its entry is truncated. */
   'configuration-not-rolled-back': { openLog: (snapshot, entries) => new ForgetfulLog(snapshot, entries) },
   /** A member that was removed may be added again under its id. */
   'removed-id-comes-back': { configurationToChange: (configuration) => ({ ...configuration, removed: [] }) },
   /** In a joint configuration one majority is enough. */
   'joint-single-majority': { decidingVoters: (configuration) => ({ ...configuration, votersOutgoing: [] }) },
-  /** A leader that removed itself stays. */
+  /** A leader that removed itself keeps leading. */
   'removed-leader-stays': { isRemoved: () => false },
   /** Votes are given while a leader is live. */
   'vote-under-live-leader': { mayEndTerm: () => true },
@@ -70,17 +70,17 @@ const MISTAKES = {
       core.hardStateDirty = true;
     },
   },
-  /** A member that is no voter by its own log refuses to vote. */
+  /** A member that is not a voter according to its own log refuses to vote. */
   'learner-refuses-vote': {
     mayVote: (core, message) => isVoter(core.configuration, core.id) && SAFEGUARDS.mayVote(core, message),
   },
-  /** A vote is given to a shorter log. */
+  /** A vote is granted to a candidate with a shorter log. */
   'vote-for-shorter-log': { isUpToDate: () => true },
-  /** A candidate takes the entries of any voter, and cuts its own for them. */
+  /** A candidate accepts entries from any voter, and truncates its own to make room for them. */
   'candidate-takes-older-log': { isBehind: () => true },
-  /** A candidate that cuts entries still listens to the leader to whom it had acknowledged them. */
+  /** A candidate truncates entries while still in the term of the leader to which it acknowledged them. */
   'candidate-cuts-within-term': { mayCut: () => true },
-  /** A member that only asks for pre-votes begins a new term to cut entries, without a majority. */
+  /** A pre-candidate starts a new term without a majority in order to truncate entries. */
   'cut-raises-term': {
     mayCut(core) {
       core.becomeFollower(core.currentTerm + 1, undefined);
@@ -94,33 +94,33 @@ const MISTAKES = {
   'missing-repeats-batch': { agreedIndex: ({ commitIndex }) => commitIndex },
   /** A snapshot older than the log is installed. */
   'stale-snapshot-installed': { isNewer: () => true },
-  /** The end of a write vouches for entries that replaced what was written. */
+  /** The completion of a disk write marks entries as durable that have since replaced the written ones. */
   'append-aba': { isStillInLog: () => true, writesWereCut: () => false },
-  /** The commit index of a heartbeat is believed as it is. */
+  /** A heartbeat's commit index is not limited to the entries that the member has. */
   'unclamped-heartbeat-commit': { commitFor: (_log, commitIndex) => ({ commitIndex }) },
-  /** A late, shorter message cuts the log. */
+  /** A delayed, shorter append message truncates the log. */
   'truncate-on-stale-append': { firstConflict: (_log, entries) => Math.min(0, entries.length - 1) },
   /** Leadership is handed to a member that lacks entries. */
   'transfer-to-laggard': { mayTakeOver: () => true, isHandingOver: () => false },
   /** Messages that were lost are not sent again. */
   'no-probe-after-loss': { resend: () => undefined },
-  /** A damaged member votes. */
+  /** A member whose disk has lost entries still votes. */
   'damaged-member-votes': { isWhole: () => true, mayVote: () => true },
-  /** A damaged member takes for committed what the leader believes it to have. */
+  /** A member whose disk has lost entries trusts the commit index in a heartbeat. */
   'damaged-member-believes-heartbeat': { believesHeartbeat: () => true },
-  /** A last write without its end is taken for one that was never acknowledged. */
+  /** An incomplete last write is assumed never to have been acknowledged. */
   'lost-write-taken-for-torn': { doubtOf: () => undefined },
   /** When no other log has the last entry of a lost write, none of its entries counts as committed. */
   'doubt-ends-with-last-entry': { remainingDoubt: () => ({ index: 0, term: 0 }) },
-  /** An answer about a log is believed although a leader could still commit the lost write after it. */
+  /** One inquiry round is trusted, although a leader could still commit the lost write after it. */
   'doubt-ends-in-one-round': { inquiryRounds: () => 1 },
-  /** Of five voters one need not answer, although it may lead. */
+  /** With five voters, the inquiry ends without one voter's response, although that voter may be the leader. */
   'doubt-ends-without-a-voter': { unheardMax: (voters) => Math.max(0, Math.floor((voters - 3) / 2)) },
-  /** Only the voters that the shortened log knows are asked. */
+  /** The inquiry reaches only the voters that the shortened log knows. */
   'doubt-asks-former-voters': { votersToHear: () => [] },
-  /** A lease does not end. */
+  /** A leader lease never expires. */
   'lease-for-ever': { leaseMs: () => Infinity },
-  /** A lease survives the handing over of leadership. */
+  /** A leader lease stays valid during a leadership transfer. */
   'lease-through-transfer': { isLeaseGivenUp: ({ leaseGivenUp }) => leaseGivenUp },
   /** A member that was restarted, or lost its link to the leader, votes before a lease can have ended. */
   'vote-within-lease': { promisedTicks: () => 0 },
@@ -131,7 +131,7 @@ const MISTAKES = {
 export type RaftMutation = keyof typeof MISTAKES;
 export const RAFT_MUTATIONS = Object.keys(MISTAKES) as readonly RaftMutation[];
 
-/** The safeguards of a core in which these mistakes are planted. */
+/** Returns the safeguards for a core with these bugs planted. */
 export function safeguardsWith(mutations: ReadonlySet<RaftMutation> = new Set()): Safeguards {
   return Object.assign({}, SAFEGUARDS, ...[...mutations].map((name) => MISTAKES[name])) as Safeguards;
 }

@@ -1,4 +1,4 @@
-/** The options of a core, and its answer to a proposal. */
+/** The result of a proposal, and the initial Raft state of a new cluster. */
 import { encodeConfiguration } from './configuration.ts';
 import type { Configuration, Entry, HardState, NodeId } from './types.ts';
 

@@ -1,10 +1,11 @@
-/** The leader's knowledge of one member's log, and how entries are sent to it. */
+/** The leader's view of one member's log, and the state of replication to that member. */
 import { assert } from '#src/base/fault.ts';
 
 /**
- * probe:     the match is not known; one message at a time, until the member answers
- * replicate: the match is known; many messages in flight, next runs ahead
- * snapshot:  the member needs entries that are compacted away; nothing is sent until it has a snapshot
+ * The replication state of one member.
+ * - probe: the match index is unknown; one message is sent at a time, until the member responds.
+ * - replicate: the match index is known; many messages are in flight, and nextIndex runs ahead.
+ * - snapshot: the member needs compacted entries; nothing is sent until it has a snapshot.
  */
 export type Replication =
   | { state: 'probe'; sent: boolean }
@@ -13,23 +14,23 @@ export type Replication =
 
 export interface Progress {
   matchIndex: number;
-  /** Always above matchIndex. */
+  /** The index of the next entry to send. It is always above matchIndex. */
   nextIndex: number;
   replication: Replication;
   /**
-   * How often sending was restarted. A refusal of an earlier message is stale: on a network that changes the order of messages each refusal
-   * would otherwise have everything sent once more.
+   * Counts how often replication was restarted. Rejections of messages from an earlier generation are ignored; on a
+   * network that reorders messages, each of them would otherwise cause everything to be resent.
    */
   generation: number;
-  /** The tick in which the member was first sent to. */
+  /** The tick at which replication to this member started. */
   sinceTick: number;
-  /** The tick of the member's last answer; for check-quorum. */
+  /** The tick of the member's last response, for check-quorum. */
   contactTick: number;
   /** The tick in which the member was last asked which of the sent entries it has. */
   askedTick: number;
-  /** The newest round of reads that the member has confirmed. */
+  /** The newest ReadIndex round that the member has confirmed. */
   readContext: number;
-  /** The commit index last sent: a member that has it needs no empty message. */
+  /** The commit index last sent to the member. If it is current, no empty append is needed. */
   sentCommit: number;
 }
 
@@ -53,14 +54,14 @@ export function becomeProbe(progress: Progress): void {
   progress.nextIndex = progress.matchIndex + 1;
 }
 
-/** The member may still need the log after this index. */
+/** Returns the index after which the member may still need log entries. */
 export function neededAfter({ replication, matchIndex, nextIndex }: Progress): number {
   if (replication.state === 'snapshot') return replication.pendingIndex;
-  // After a snapshot was given the member has not answered yet, and the match is the old one.
+  // After a snapshot was sent, the member has not responded yet and matchIndex is still the old one.
   return replication.state === 'probe' ? nextIndex - 1 : matchIndex;
 }
 
-/** The member has accepted an append up to `index`. Returns whether that was news. */
+/** Records that the member accepted an append up to `index`. Returns true if matchIndex advanced. */
 export function accept(progress: Progress, index: number, generation = progress.generation): boolean {
   const isNews = index > progress.matchIndex;
   progress.matchIndex = Math.max(progress.matchIndex, index);
@@ -82,7 +83,10 @@ export function accept(progress: Progress, index: number, generation = progress.
   return isNews;
 }
 
-/** The member has lost acknowledged entries, all behind `agreeIndex`. Returns whether that was news. */
+/**
+ * Lowers matchIndex to `agreeIndex` because the member has lost acknowledged entries after it. Returns true if anything
+ * changed.
+ */
 export function forget(progress: Progress, agreeIndex: number): boolean {
   if (progress.replication.state === 'snapshot' || agreeIndex >= progress.matchIndex) return false;
   progress.matchIndex = agreeIndex;
@@ -90,13 +94,13 @@ export function forget(progress: Progress, agreeIndex: number): boolean {
   return true;
 }
 
-/** The member has refused an append. False when newer things are known already. */
+/** Handles a rejected append by probing further back. Returns false if the rejection is stale. */
 export function reject(progress: Progress, rejectedIndex: number, agreeIndex: number): boolean {
   const { state } = progress.replication;
-  // The refusal is about a message from before the snapshot: the transfer decides how sending continues.
+  // The rejection concerns a message from before the snapshot; the snapshot transfer decides how replication continues.
   if (state === 'snapshot') return false;
-  // An old refusal, or that of a member whose disk has lost what it acknowledged. The same probe would be refused again at once, without end;
-  // the next heartbeat notifies that member of its loss.
+  // Either the rejection is stale, or the member's disk has lost acknowledged entries. Resending the same probe would
+  // be rejected in an endless loop; the next heartbeat tells that member about its loss.
   if (rejectedIndex <= progress.matchIndex) return false;
   if (state === 'probe' && rejectedIndex !== progress.nextIndex - 1) return false;
   becomeProbe(progress);

@@ -1,12 +1,13 @@
 /**
- * The consensus core: Raft (Ongaro and Ousterhout 2014) with pre-vote, check-quorum, pipelining,
- * ReadIndex, learners, joint consensus and leadership transfer. Inputs in, a `Ready` out; no
- * socket, file, clock or randomness of its own.
- * Owns: term, vote, log, roles, what each member has. Imports: std.
- * Never: what the data of an entry means, how messages travel, when a disk has synced (the core is notified).
- * Read next: types.ts and options.ts (what crosses the border), then core.ts (the state) and what is done with it:
- * elections.ts, leading.ts (with replication.ts, progress.ts, configuration.ts). safeguards.ts has the decisions on which safety
- * depends, invariants.ts checks what must hold, and docs/developers/internals.md describes a failover.
+ * The consensus core: Raft (Ongaro and Ousterhout 2014) with pre-vote, check-quorum, pipelining, ReadIndex, learners,
+ * joint consensus and leadership transfer. It takes inputs and produces a `Ready`, and has no socket, file, clock or
+ * randomness of its own.
+ * Owns: term, vote, log, roles, and each member's replication progress.
+ * Imports: std. Never: the meaning of an entry's data, how messages travel, when a disk has synced (the core is
+ * notified).
+ * Read next: types.ts and options.ts (the public types), then core.ts (the state) and the code that works on it:
+ * elections.ts, leading.ts (with replication.ts, progress.ts, configuration.ts). safeguards.ts has the decisions on
+ * which safety depends, invariants.ts checks the invariants, and docs/developers/internals.md describes a failover.
  */
 import { assert } from '#src/base/fault.ts';
 import { advanceCommit, append, changeConfiguration, commitTo, takeEntries } from './committing.ts';
@@ -54,10 +55,11 @@ export class Raft extends RaftView {
     checkState(this.core);
   }
 
-  /** Some ticks of time have passed. One call with many ticks does the same as many calls with one. */
+  /** Advances the logical clock by `count` ticks. One call with many ticks is equivalent to many calls with one. */
   tick(count = 1): void {
     const { core } = this;
-    // No member responds between these ticks: a quorum that counts as alive after the last of them does so after each.
+    // No response arrives between these ticks, so a quorum that counts as alive after the last tick does so after each
+    // one.
     const isQuorumSure = count > 1 && core.role === 'leader' && hearsQuorum(core, core.tick + count);
     for (let i = 0; i < count; i += 1) {
       core.tick += 1;
@@ -67,7 +69,10 @@ export class Raft extends RaftView {
     checkState(core);
   }
 
-  /** Ticks until a tick has something to do; a caller may let that many pass in one call. At least 1. */
+  /**
+   * Returns the number of ticks until the next timer is due, at least 1. The caller may pass that many ticks in one
+   * call.
+   */
   ticksUntilDue(): number {
     const { core } = this;
     if (core.holdsSendsSince !== undefined || core.holdsReadsSince !== undefined) return 1;
@@ -79,8 +84,9 @@ export class Raft extends RaftView {
   }
 
   /**
-   * For leases: the caller supplies the time before ticks, reads and messages, in monotonic milliseconds that are never ahead of the true
-   * time. A lease begins when its heartbeat is sent, so a time that is supplied late only shortens it.
+   * Sets the current time for leases. The caller calls it before ticks, reads and messages, with monotonic milliseconds
+   * that are never ahead of the true time. A lease starts when its heartbeat is sent, so a time that is supplied late
+   * only shortens the lease.
    */
   passTime(nowMs: number): void {
     const { core } = this;
@@ -88,8 +94,9 @@ export class Raft extends RaftView {
   }
 
   /**
-   * Set the silence before an election, in ticks, for a member that sees slow disks or links. It is kept between the configured timeout and
-   * ELECTION_STRETCH_MAX times that. It holds from the leader's next message. Leases rest on the configured timeout, which is the shortest.
+   * Sets the election timeout in ticks, for a member that observes slow disks or links. The value is clamped between
+   * the configured timeout and ELECTION_STRETCH_MAX times that, and takes effect with the leader's next message. Leases
+   * are based on the configured timeout, which is the shortest.
    */
   setElectionTimeout(ticks: number): void {
     const { core } = this;
@@ -124,7 +131,8 @@ export class Raft extends RaftView {
         onHeartbeatReply(core, from, message.context);
         break;
       case 'timeoutNow':
-        // The leader has asked for this election: it needs no pre-vote, and the living leader is no reason to refuse a vote.
+        // The leader requested this election, so it skips pre-vote, and voters do not refuse it because of the live
+        // leader.
         if (mayCampaign(core) && core.role !== 'leader') campaign(core, 'transfer');
         break;
       case 'readIndex':
@@ -156,7 +164,15 @@ export class Raft extends RaftView {
     return { accepted: true, firstIndex, term: core.currentTerm };
   }
 
-  /** One change at a time, and only after an entry of this term is committed (Ongaro 2015, the single-server bug). Faults: RAFT_BAD_CHANGE. */
+  /**
+   * Proposes a membership change. Faults: RAFT_BAD_CHANGE.
+   *
+   * Only one change may be in progress, and only after an entry of the current term is committed. A configuration takes
+   * effect as soon as it is appended, so an uncommitted change from an earlier leader may be in force on members that
+   * this leader has not reached. If this leader started a different change, the two configurations could have
+   * majorities that do not overlap, and each could commit its own entries (Ongaro 2015, the single-server bug).
+   * Committing an entry of this term first ensures that no such change can win any more.
+   */
   proposeConfiguration(change: ConfigurationChange): Proposal {
     const { core } = this;
     if (core.role !== 'leader') return { accepted: false, reason: 'notLeader', leader: core.leader };
@@ -164,7 +180,10 @@ export class Raft extends RaftView {
     return changeConfiguration(core, change);
   }
 
-  /** Ask for a ReadIndex; false: no leader is known, ask again later. Use a fresh id, below 2^32, for every attempt. */
+  /**
+   * Requests a ReadIndex. Returns false if no leader is known, in which case the caller retries later. Use a fresh id
+   * below 2^32 for every attempt.
+   */
   readIndex(id: number): boolean {
     const { core } = this;
     if (core.role === 'leader') takeRead(core, core.id, id);
@@ -173,7 +192,7 @@ export class Raft extends RaftView {
     return true;
   }
 
-  /** Hand leadership to an up-to-date voter; proposals are refused until it is done or has timed out. */
+  /** Transfers leadership to an up-to-date voter. Proposals are rejected until the transfer completes or times out. */
   transferLeadership(to: NodeId): boolean {
     const { core } = this;
     if (core.role !== 'leader' || to === core.id || !core.configuration.voters.includes(to) || !core.progress.has(to))
@@ -182,12 +201,12 @@ export class Raft extends RaftView {
     return true;
   }
 
-  /** Give up the transfer that is under way: proposals are taken again. */
+  /** Aborts the leadership transfer in progress, so that proposals are accepted again. */
   keepLeadership(): void {
     if (this.core.transferee !== undefined) endTransfer(this.core);
   }
 
-  /** The writes of this ready, and of all before it, are durable. */
+  /** Notifies the core that the writes of this Ready, and of all earlier ones, are durable. */
   persisted(readyId: number): void {
     const { core } = this;
     const ownVoteTerm = core.writes.end(readyId, core.log, core.safeguards.isStillInLog);
@@ -212,7 +231,7 @@ export class Raft extends RaftView {
     core.appliedIndex = index;
   }
 
-  /** Everything up to `index` is in a durable snapshot. */
+  /** Drops the log entries up to `index`, which must be covered by a durable snapshot. */
   compact(index: number): void {
     const { core } = this;
     assert(index <= core.appliedIndex, `compaction to ${index} is past the applied ${core.appliedIndex}`);
@@ -224,19 +243,23 @@ export class Raft extends RaftView {
     const { core } = this;
     if (!core.admitTerm(from, { type: 'append', term, prevIndex: 0, prevTerm: 0, entries: [], commitIndex: 0 }))
       return false;
-    // The sender led no more when it took the snapshot, which has entries of the next leader: that one is to offer it.
+    // The snapshot contains entries of a later leader, so the sender was no longer leader when it took it. That later
+    // leader must offer it instead.
     if (meta.term > term) return false;
     return onSnapshotOffer(core, from, meta);
   }
 
-  /** A received snapshot is durable and restored. */
+  /** Notifies the core that a received snapshot is durable and has been restored. */
   snapshotInstalled(from: NodeId, meta: SnapshotMeta): void {
     const { core } = this;
     onSnapshotInstalled(core, from, meta);
     checkState(core);
   }
 
-  /** Sending the snapshot to `to` has ended. After a failure it is tried again when the member responds. */
+  /**
+   * Notifies the core that sending a snapshot to `to` has ended. After a failure, it is retried when the member
+   * responds.
+   */
   snapshotSent(to: NodeId, ok: boolean): void {
     const { core } = this;
     const progress = core.progress.get(to);
@@ -244,7 +267,7 @@ export class Raft extends RaftView {
     core.appendDue = true;
   }
 
-  /** The link to `id` is down: messages in flight are probably lost. */
+  /** Notifies the core that the link to `id` is down, so messages in flight are probably lost. */
   unreachable(id: NodeId): void {
     const { core } = this;
     const progress = core.progress.get(id);
@@ -258,24 +281,24 @@ export class Raft extends RaftView {
     if (core.role === 'leader') core.becomeFollower(core.currentTerm, undefined);
   }
 
-  /** The work that the caller has to do now; undefined when there is none. */
+  /** Returns the work that the caller must do now, or undefined if there is none. */
   ready(): Ready | undefined {
     return this.#readies.next(this.core);
   }
 }
 
-/** For status and tests: the configuration an entry holds. */
+/** Decodes the configuration in a log entry, for status output and tests. */
 export function configurationOf(entry: Entry): Configuration {
   assert(entry.type === 'configuration', `entry ${entry.index} holds no configuration`);
   return decodeConfiguration(entry.data);
 }
 
-/** Gathers the results of a turn into one Ready. */
+/** Collects the results of one event-loop turn into a Ready. */
 class Readies {
   #id = 0;
   #told: Ready['soft'];
 
-  /** The work that the caller has to do now; undefined when there is none. */
+  /** Returns the work that the caller must do now, or undefined if there is none. */
   next(core: Core): Ready | undefined {
     if (core.role === 'leader') sendAppends(core);
     const committedTo = Math.min(core.commitIndex, core.log.persistedIndex);
@@ -314,12 +337,16 @@ class Readies {
   }
 }
 
-/** How a follower takes its leader's messages: appends, heartbeats, snapshots (Raft §5.3, §7). */
+/**
+ * Handles an append from the leader. This and the following functions are the follower's side of appends, heartbeats
+ * and snapshots (Raft §5.3, §7).
+ */
 function onAppend(core: Core, from: NodeId, message: Message & { type: 'append' }): void {
   core.followLeader(from);
   const { prevIndex, prevTerm } = message;
   const generation = message.generation === undefined ? {} : { generation: message.generation };
-  // The message may be late or repeated. Committed entries equal those of the leader; only entries behind them are taken.
+  // The message may be delayed or duplicated. Committed entries already match the leader's, so only entries after them
+  // are considered.
   const entries = message.entries.filter(({ index }) => index > core.commitIndex);
   if (prevIndex >= core.commitIndex && !core.log.matches(prevIndex, prevTerm)) {
     const hintIndex = core.log.lastIndexOfTermAtMost(Math.min(prevIndex, core.log.lastIndex), prevTerm);
@@ -344,7 +371,7 @@ function answer(
   core.safeguards.sendPromise(core.outbox, to, reply);
 }
 
-/** Tell the leader that the logs may agree up to `hintIndex`, so that it sends the entries behind it. */
+/** Tells the leader that the logs may match up to `hintIndex`, so that it resends the entries after it. */
 function refuseFrom(core: Core, from: NodeId, hintIndex: number): void {
   const hintTerm = core.log.termAt(hintIndex) ?? 0;
   answer(core, from, { rejected: true, index: hintIndex + 1, hintIndex, hintTerm });
@@ -352,7 +379,10 @@ function refuseFrom(core: Core, from: NodeId, hintIndex: number): void {
 
 function onHeartbeat(core: Core, from: NodeId, message: Message & { type: 'heartbeat' }): void {
   core.followLeader(from, message.restTicks);
-  // A heartbeat names no more than this member has acknowledged: when the entry is missing, the disk has lost what it had called safe.
+  // A heartbeat's commit index never exceeds what this member has acknowledged. So if that entry is missing here, the
+  // disk has lost data that it had reported as durable. The member then marks itself as impaired and stops trusting the
+  // commit index of heartbeats, since older entries may be in the place of the lost ones, and applying those would make
+  // its state diverge. It stays impaired until the leader has resent the entries.
   if (!core.impaired && lacks(core, message)) {
     core.mark('raft: member learned that its disk had lost entries');
     core.repairTo = message.commitIndex;
@@ -360,20 +390,22 @@ function onHeartbeat(core: Core, from: NodeId, message: Message & { type: 'heart
   }
   if (core.safeguards.believesHeartbeat(core)) commitTo(core, Math.min(message.commitIndex, core.log.lastIndex));
   core.outbox.send(from, { type: 'heartbeatReply', term: core.currentTerm, context: message.context });
-  // The leader may believe that this member has everything, and would then send nothing.
+  // Send a rejection, because the leader may believe that this member has every entry and would otherwise send nothing.
   if (core.impaired) refuseFrom(core, from, core.log.lastIndex);
 }
 
-/** Returns true if the last committed entry is missing here, or another one is in its place. */
+/**
+ * Returns true if the heartbeat's last committed entry is missing from this log, or a different entry is at its index.
+ */
 function lacks(core: Core, { commitIndex, commitTerm }: Message & { type: 'heartbeat' }): boolean {
   if (commitIndex <= core.commitIndex) return false;
   return commitIndex > core.log.lastIndex || (commitTerm !== undefined && !core.log.matches(commitIndex, commitTerm));
 }
 
-/** See Raft.offersSnapshot. */
+/** Implements `Raft.offersSnapshot`. */
 function onSnapshotOffer(core: Core, from: NodeId, meta: SnapshotMeta): boolean {
   core.followLeader(from);
-  // When the log has the last entry of the snapshot already, the offer only shows that the entry is committed.
+  // If the log already has the snapshot's last entry, the offer only shows that this entry is committed.
   if (core.log.matches(meta.index, meta.term)) commitTo(core, meta.index);
   if (core.safeguards.isNewer(core, meta)) return true;
   core.mark('raft: snapshot offered but superseded');
@@ -381,7 +413,7 @@ function onSnapshotOffer(core: Core, from: NodeId, meta: SnapshotMeta): boolean 
   return false;
 }
 
-/** A received snapshot is durable and restored. */
+/** Updates the log and the indexes after a received snapshot is durable and has been restored. */
 function onSnapshotInstalled(core: Core, from: NodeId, meta: SnapshotMeta): void {
   if (core.safeguards.isNewer(core, meta)) {
     const fits = core.log.matches(meta.index, meta.term);

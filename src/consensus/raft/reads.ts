@@ -1,40 +1,48 @@
 /**
- * Keeps the reads that wait at the leader. ReadIndex (Ongaro thesis §6.4): a read is answered with the commit index of its arrival, once a
- * quorum has confirmed after it that this member still leads. All reads of a turn share one round of heartbeats. With a lease (§6.4.1), a
- * round that a quorum has confirmed also answers the reads of the time after it was sent.
+ * Tracks the linearizable reads that are pending at the leader (ReadIndex, Ongaro thesis §6.4).
+ *
+ * A read is answered with the commit index at its arrival, but only after a quorum has confirmed that this member is
+ * still leader, in a heartbeat round sent after that arrival. A partitioned leader may already have been replaced
+ * without knowing it. If it answered from its own state, or used a round that started earlier, the read could miss a
+ * write that the new leader has acknowledged. Every round therefore has its own number, and all reads of one event-loop
+ * turn share one round. With a lease (§6.4.1), a confirmed round also covers the reads that arrive for a limited time
+ * after it was sent.
  */
 import type { NodeId } from './types.ts';
 
-/** This many requests wait at the leader; others are dropped, and their members ask again. */
+/** The maximum number of reads pending at the leader. Further requests are dropped, and their members retry. */
 const PENDING_READS_MAX = 10_000;
 
 export type ReadRequest = { from: NodeId; id: number };
 type Round = { context: number; index: number; requests: ReadRequest[] };
 
-/** This many rounds of heartbeats are remembered until they are answered; older ones no longer renew the lease. */
+/** The maximum number of unconfirmed heartbeat rounds that are remembered. Older ones can no longer renew the lease. */
 const LEASE_ROUNDS_MAX = 64;
 
 export class ReadRounds {
   /** The number of the newest round; 0 when this term has none. */
   context = 0;
-  /** Requests that wait until an entry of the term is committed: before that the leader does not know what is committed (Raft §8). */
+  /**
+   * Requests that wait until an entry of this term is committed. Before that, the leader does not know what is
+   * committed (Raft §8).
+   */
   #early: ReadRequest[] = [];
-  /** Requests of this turn. */
+  /** Requests that arrived in this turn and will go into the next round. */
   #next: ReadRequest[] = [];
   /** Rounds that wait for a quorum, oldest first. */
   #rounds: Round[] = [];
-  /** The number of requests in all three. */
+  /** The total number of requests in `#early`, `#next` and `#rounds`. */
   #pending = 0;
   /** When each round of this term was sent, by the caller's clock, oldest first. */
   #sent: { context: number; atMs: number }[] = [];
-  /** The newest time of which a quorum has confirmed that this member led then. */
+  /** The latest time at which this member is confirmed by a quorum to have been leader. */
   #confirmedAtMs = -Infinity;
 
   get areWaiting(): boolean {
     return this.#pending > 0;
   }
 
-  /** This member begins or ends to lead: members whose reads wait ask again. */
+  /** Drops all pending reads when this member gains or loses leadership. The members that requested them retry. */
   reset(): void {
     this.context = 0;
     this.#early = [];
@@ -56,7 +64,7 @@ export class ReadRounds {
     this.#early = [];
   }
 
-  /** A round of heartbeats without reads, for the lease. */
+  /** Starts a heartbeat round without reads, to renew the lease. */
   beginLeaseRound(nowMs: number): void {
     this.context += 1;
     this.#noteSent(nowMs);
@@ -75,17 +83,17 @@ export class ReadRounds {
     this.#sent.splice(0, newest + 1);
   }
 
-  /** Returns true if no other member can lead at this time. */
+  /** Returns true if the lease is still valid, so that no other member can be leader at this time. */
   holdsLease(nowMs: number, leaseMs: number): boolean {
     return nowMs - this.#confirmedAtMs < leaseMs;
   }
 
-  /** The number of reads of this turn. */
+  /** The number of reads that arrived in this turn. */
   get nextCount(): number {
     return this.#next.length;
   }
 
-  /** The reads of this turn, to be answered under the lease. */
+  /** Removes and returns this turn's reads, to be answered under the lease. */
   takeNext(): ReadRequest[] {
     const requests = this.#next;
     this.#next = [];
@@ -93,7 +101,7 @@ export class ReadRounds {
     return requests;
   }
 
-  /** Begin a round for the reads of this turn; false when there are none. */
+  /** Starts a heartbeat round for this turn's reads. Returns false if there are none. */
   begin(commitIndex: number, nowMs: number): boolean {
     if (this.#next.length === 0) return false;
     this.context += 1;
@@ -103,7 +111,7 @@ export class ReadRounds {
     return true;
   }
 
-  /** Take the rounds that a quorum has confirmed, from the oldest on. */
+  /** Removes and returns the rounds that a quorum has confirmed, oldest first. */
   confirmed(hasConfirmed: (context: number) => boolean): Round[] {
     const count = this.#rounds.findIndex(({ context }) => !hasConfirmed(context));
     const done = this.#rounds.splice(0, count < 0 ? this.#rounds.length : count);

@@ -1,4 +1,4 @@
-/** How the leader brings the members' logs to its own: appends, probes and heartbeats (Raft §5.3). */
+/** Replicates the leader's log to the members, with appends, probes and heartbeats (Raft §5.3). */
 import { membersOf } from './configuration.ts';
 import type { RaftLog } from './log.ts';
 import type { RaftMark } from './marks.ts';
@@ -6,14 +6,14 @@ import { becomeProbe, forget, mayReceive, newProgress, reject, type Progress } f
 import type { Message, NodeId, Ready } from './types.ts';
 
 export interface ReplicationLimits {
-  /** Bytes of entry data in one append; one entry may exceed it. */
+  /** The maximum bytes of entry data in one append message. A single entry may exceed it. */
   appendBytesMax: number;
   inflightMessagesMax: number;
   inflightBytesMax: number;
   heartbeatTicks: number;
 }
 
-/** The facts about the leader that its messages carry, as they are now. */
+/** The leader's current state, as its messages carry it. */
 export interface Office {
   readonly id: NodeId;
   readonly currentTerm: number;
@@ -21,7 +21,7 @@ export interface Office {
   readonly restTicks: number;
 }
 
-/** How far a follower may commit that is known to have the log up to `matchIndex` (safeguards.ts). */
+/** Returns the commit index to send to a follower whose log is known to match up to `matchIndex` (safeguards.ts). */
 type CommitFor = (
   log: RaftLog,
   commitIndex: number,
@@ -29,7 +29,7 @@ type CommitFor = (
 ) => { commitIndex: number; commitTerm?: number };
 
 export class Replication {
-  /** By member, without the leader itself. Empty when this member does not lead. */
+  /** The replication progress of each member other than the leader. Empty if this member is not the leader. */
   readonly progress = new Map<NodeId, Progress>();
   readonly #log: RaftLog;
   readonly #limits: ReplicationLimits;
@@ -46,7 +46,7 @@ export class Replication {
     office: Office;
     mark: (mark: RaftMark) => void;
     commitFor: CommitFor;
-    /** Returns true if this member gets no entries yet (safeguards.ts). */
+    /** Returns true if the given member must not be sent entries yet (safeguards.ts). */
     waits: (id: NodeId) => boolean;
   }) {
     this.#waits = options.waits;
@@ -58,7 +58,7 @@ export class Replication {
     this.#office = options.office;
   }
 
-  /** Follow the configuration: a new member is probed, a removed one is forgotten. */
+  /** Updates the progress map to match the configuration: a new member is probed, and a removed one is dropped. */
   syncMembers(tick: number): void {
     const members = new Set(membersOf(this.#log.configuration));
     for (const id of members) {
@@ -72,7 +72,7 @@ export class Replication {
     for (const [to, progress] of this.progress) this.send(to, progress);
   }
 
-  /** `context`: the newest ReadIndex round. */
+  /** Sends a heartbeat to every member. `context` is the number of the newest ReadIndex round. */
   sendHeartbeats(context: number): void {
     const { currentTerm: term, commitIndex, restTicks } = this.#office;
     const rest = restTicks > 0 ? { restTicks } : {};
@@ -82,7 +82,10 @@ export class Replication {
     }
   }
 
-  /** Send the entries that the member lacks, as far as it may receive them now, or the commit index when the member does not know it. */
+  /**
+   * Sends the entries that the member lacks, as far as flow control allows, or just the commit index if the member does
+   * not have it.
+   */
   send(to: NodeId, progress: Progress): void {
     if (this.#waits(to)) return;
     const log = this.#log;
@@ -115,9 +118,10 @@ export class Replication {
       this.#mark('raft: append paused by a full window');
   }
 
-  /** The member has refused an append: begin again where the logs may agree. */
+  /** Handles a rejected append by restarting replication where the logs may match. */
   refused(from: NodeId, progress: Progress, message: Message & { type: 'appendReply' }): void {
-    // The refused append is older than the last probe: the entries behind it have been sent again already.
+    // Ignore the rejection of an append from before the last probe, because the entries after it have already been
+    // resent.
     const { generation = progress.generation } = message;
     if (generation !== progress.generation && message.impaired !== true) return;
     // Skip whole terms that the two logs cannot share (Raft §5.3, last paragraphs).
@@ -132,9 +136,13 @@ export class Replication {
     } else if (message.impaired === true) this.send(from, progress);
   }
 
-  /** A member has answered a heartbeat: it is sent to again, since a lost message or answer must not pause it forever. */
+  /**
+   * Resumes replication after a member has answered a heartbeat, so that a lost message or response cannot pause it
+   * forever.
+   */
   heard(from: NodeId, progress: Progress, tick: number): void {
-    // When the first heartbeat of a new leader is answered, its first entries are hardly on their way: they are not sent twice.
+    // When a new leader's first heartbeat is answered, its first entries have only just been sent, so do not send them
+    // again.
     const isFirst = tick - progress.sinceTick < this.#limits.heartbeatTicks && progress.generation === 1;
     if (progress.replication.state === 'probe') progress.replication.sent &&= isFirst;
     else if (progress.replication.state === 'replicate') this.#askForMatch(from, progress, tick);
@@ -149,18 +157,24 @@ export class Replication {
       progress.nextIndex = Math.max(progress.nextIndex, pendingIndex + 1);
     } else {
       this.#mark('raft: snapshot transfer failed');
-      // The next try waits for an answer of the member: while it is down, trying at once would be a busy loop.
+      // Retry only after the member's next response. While it is down, retrying immediately would be a busy loop.
       progress.replication = { state: 'probe', sent: true };
     }
   }
 
   /**
-   * Send an empty append behind everything that was sent. When it is accepted, everything in flight has arrived; when it is refused, the
-   * answer shows where to begin again. Without it a loss would show only when there is something more to send.
+   * Sends an empty append after everything that is in flight, to detect lost messages.
+   *
+   * In the replicate state, nextIndex runs ahead of the acknowledgements, and only an acknowledgement frees space in
+   * the in-flight window. If the last appends or their responses are lost, nothing else would reveal that until the
+   * next write, and with a full window the member would never be sent anything again (docs/developers/raft-traps.md
+   * A3.25). If the empty append is accepted, everything in flight has arrived. If it is rejected, the response shows
+   * where to restart.
    */
   #askForMatch(to: NodeId, progress: Progress, tick: number): void {
     const prevIndex = progress.nextIndex - 1;
-    // At most once per heartbeat: reads bring many answers a tick, and under writes something is always in flight.
+    // Probe at most once per heartbeat interval: reads cause many heartbeat responses per tick, and under write load
+    // something is always in flight.
     if (progress.matchIndex === prevIndex || tick - progress.askedTick < this.#limits.heartbeatTicks) return;
     progress.askedTick = tick;
     const prevTerm = this.#log.termAt(prevIndex);
@@ -182,7 +196,9 @@ export class Replication {
 
 export type Outgoing = Pick<Ready, 'messages' | 'messagesAfterPersist' | 'reads' | 'snapshotsFor'>;
 
-/** The part of the next Ready besides the log: messages, confirmed reads, and members that need a snapshot. */
+/**
+ * Collects the part of the next Ready other than the log: messages, confirmed reads, and members that need a snapshot.
+ */
 export class Outbox {
   #content: Outgoing = empty();
 
@@ -191,12 +207,15 @@ export class Outbox {
     return messages.length + messagesAfterPersist.length + reads.length + snapshotsFor.length === 0;
   }
 
-  /** The message may leave before this member's disk has synced. */
+  /** Queues a message that may be sent before this member's disk has synced. */
   send(to: NodeId, message: Message): void {
     this.#content.messages.push({ to, message });
   }
 
-  /** The message promises something: it leaves when everything on which it may rest is durable. */
+  /**
+   * Queues a message that makes a promise, such as a vote or an acknowledgement. It is sent only once all earlier
+   * writes are durable.
+   */
   sendAfterPersist(to: NodeId, message: Message): void {
     this.#content.messagesAfterPersist.push({ to, message });
   }
@@ -209,7 +228,10 @@ export class Outbox {
     this.#content.snapshotsFor.push(to);
   }
 
-  /** A member that leads no more gives no snapshots. Sent in the new term, they would make it the leader in the eyes of the receiver. */
+  /**
+   * Drops pending snapshot sends when this member stops leading. Sent in the new term, they would make the receiver
+   * take it for the leader.
+   */
   dropSnapshots(): void {
     this.#content.snapshotsFor = [];
   }

@@ -1,11 +1,14 @@
-/** Checks the rules of an experiment (docs/developers/laboratory.md): what each may answer. A wrong answer is reported with the name of the rule. */
+/**
+ * Validates the return values of an experiment's Raft rules (docs/developers/laboratory.md). An invalid value is
+ * reported with the rule's name.
+ */
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import { shown } from '#src/base/shape.ts';
 import type { Member, RaftRules } from './rules.ts';
 
 interface Wanted {
   isRight: (given: unknown) => boolean;
-  /** The wanted answer, as the end of the sentence "it must give …". */
+  /** A description of the valid values, which completes the sentence "it must give …". */
   words: string;
 }
 
@@ -34,8 +37,9 @@ const WANTED: Readonly<Record<keyof RaftRules, Wanted>> = {
 type AnyRule = (member: Member, ...more: unknown[]) => unknown;
 
 /**
- * The same rules with their answers checked. When a rule throws, or returns an invalid value, it throws a Fault RAFT_RULE with its name,
- * the member that asked and the value. `tell` is called, too: on its way up the fault may end as something else.
+ * Wraps the rules so that their return values are validated. If a rule throws or returns an invalid value, the wrapper
+ * throws a Fault RAFT_RULE with the rule's name, the calling member and the value. `tell` is also called with the
+ * fault, because it may be turned into another error as it propagates.
  */
 export function checkedRules(
   rules: Partial<RaftRules> | undefined,
@@ -59,12 +63,12 @@ function checked(name: keyof RaftRules, rule: AnyRule, tell: (fault: Fault) => v
     try {
       given = rule(member, ...more);
     } catch (error) {
-      // The rule was checked before, nearer to its source.
+      // An inner wrapper has already reported this rule's error.
       if (isFault(error, 'RAFT_RULE')) throw error;
       return refuse(member, `threw: ${messageOf(error)}`, error);
     }
     if (isRight(given)) return given;
-    // The outcome of the promise no longer matters.
+    // Avoid an unhandled rejection; the promise's outcome no longer matters.
     if (given instanceof Promise) given.catch(() => undefined);
     return refuse(member, `gave ${shown(given)}; it must give ${words}`);
   };

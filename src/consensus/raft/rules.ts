@@ -1,13 +1,13 @@
 /**
- * The decisions of a member that are matters of taste, not of proof: when it campaigns, which candidates it favours, how the
- * leader answers reads, and when entries leave. Each rule can be replaced for an experiment (docs/developers/laboratory.md).
- * Safety does not depend on them and is checked elsewhere (safeguards.ts), except for `reads`, where one answer is unsafe on
- * purpose. A rule that is not given is today's, below.
- * Read next: options.ts (what each may answer).
+ * The policy decisions of a Raft member, on which safety does not depend: when it campaigns, which candidates it
+ * favours, how the leader answers reads, and when entries are sent. Each rule can be replaced for an experiment
+ * (docs/developers/laboratory.md). Safety is enforced elsewhere (safeguards.ts), except for `reads`, where one choice
+ * is deliberately unsafe. A rule that is not given has the default below.
+ * Read next: rule-answers.ts (the valid return values).
  */
 import type { NodeId, Role } from './types.ts';
 
-/** The view that a rule gets of the member that asks it. */
+/** The view of a member that is passed to its rules. */
 export interface Member {
   readonly id: NodeId;
   readonly role: Role;
@@ -15,16 +15,16 @@ export interface Member {
   readonly lastIndex: number;
   readonly lastTerm: number;
   readonly commitIndex: number;
-  /** The voters of now. */
+  /** The current voters. */
   readonly voters: readonly NodeId[];
-  /** Ticks since this process began. */
+  /** The number of ticks since this process started. */
   readonly tick: number;
-  /** The shortest silence before an election, in ticks, and the random part of each wait as a part of it. */
+  /** The minimum election timeout in ticks, and the random addition to each wait as a fraction of it. */
   readonly electionTicks: number;
   readonly electionSpread: number;
   /** True if a leader of this term made contact within `electionTicks`. */
   readonly hearsLeader: boolean;
-  /** Uniform integer in [0, bound). */
+  /** Returns a uniform random integer in [0, bound). */
   readonly randomBelow: (bound: number) => number;
 }
 
@@ -34,65 +34,74 @@ export interface Candidate {
   readonly term: number;
   readonly lastLogIndex: number;
   readonly lastLogTerm: number;
-  /** The candidate only asks whether it would be elected. */
+  /** True if the request is a pre-vote, in which the candidate only asks whether it would be elected. */
   readonly preVote: boolean;
 }
 
-/** Entries or reads that wait at the leader: how many, and for how many ticks the oldest has waited. */
+/** Entries or reads that the leader is holding back: their number, and how many ticks the oldest has waited. */
 export interface Waiting {
   readonly count: number;
   readonly ticks: number;
 }
 
 export interface RaftRules {
-  /** Ticks of silence before this member campaigns. This is asked for each new leader, each vote given and each attempt. */
+  /**
+   * Returns the ticks without leader contact after which this member campaigns. It is called for each new leader, each
+   * vote granted and each election attempt.
+   */
   electionWait: (member: Member) => number;
   /**
-   * The link to the leader has closed: this member campaigns after at most this many ticks from now. Undefined: a closed link
-   * means nothing.
+   * Called when the link to the leader has closed. Returns the maximum number of ticks until this member campaigns, or
+   * undefined to ignore the closed link.
    */
   lostLinkWait: (member: Member) => number | undefined;
-  /** The wait is over: whether this member campaigns. False: another wait begins. */
+  /** Called when the election timer expires. Returns true to campaign, or false to start another wait. */
   stands: (member: Member) => boolean;
-  /**
-   * Returns true if this member first asks who would vote for it, and raises its term only when these are enough (thesis §9.6).
-   */
+  /** Returns true if this member runs a pre-vote first, and raises its term only if it would win (thesis §9.6). */
   asksFirst: (member: Member) => boolean;
-  /** Returns true if a candidate gets a vote that safety allows. Votes that safety forbids are refused before. */
+  /**
+   * Returns true if a candidate gets a vote that safety allows. Votes that safety forbids are refused before this is
+   * called.
+   */
   favours: (member: Member, candidate: Candidate) => boolean;
   /**
-   * Returns true if a voter sends a candidate the entries that it lacks. This is asked when the vote was refused only because the candidate's
-   * log is short, and this member has no leader. Only a member that is given this rule asks for such entries and takes them.
+   * Returns true if a voter sends a candidate the entries that it lacks. It is called when the vote was refused only
+   * because the candidate's log is short, and this member has no leader. Only a member that has this rule requests and
+   * accepts such entries.
    */
   completes: (member: Member, candidate: Candidate) => boolean;
-  /** Returns true if the leader lets heartbeats be further apart while nothing happens. */
+  /** Returns true if the leader lengthens its heartbeat interval while the cluster is idle. */
   rests: (member: Member) => boolean;
   /**
-   * How the leader answers reads. `confirm`: after a round of heartbeats, or under the lease where there is one; `wait`: wait at least a
-   * tick for more reads; `trust`: at once, which is unsafe, since a leader that was replaced does not know it.
+   * Decides how the leader answers reads. `confirm`: after a heartbeat round, or under the lease if there is one.
+   * `wait`: wait at least one tick for more reads. `trust`: immediately, which is unsafe because a replaced leader does
+   * not know that it was replaced.
    */
   reads: (member: Member, waiting: Waiting) => 'confirm' | 'wait' | 'trust';
-  /** Returns true if the leader's new entries leave now; false: a tick later at the earliest, or with an answer. */
+  /**
+   * Returns true if the leader sends its new entries now. Otherwise they are sent at least one tick later, or when a
+   * response arrives.
+   */
   sends: (member: Member, waiting: Waiting) => boolean;
 }
 
 export const TODAYS_RULES: RaftRules = {
   electionWait: ({ electionTicks, electionSpread, randomBelow }) =>
     electionTicks + randomBelow(Math.max(1, Math.round(electionTicks * electionSpread))),
-  // A closed link is only a hint: pre-vote decides.
+  // A closed link is only a hint, so it shortens the wait and pre-vote decides.
   lostLinkWait: ({ electionTicks, randomBelow }) => 1 + randomBelow(Math.max(1, electionTicks >> 1)),
   stands: () => true,
   asksFirst: () => true,
   // A member that returns from a partition must not depose a working leader (thesis §4.2.3).
   favours: ({ hearsLeader }) => !hearsLeader,
-  // The message `missing` is in no paper, so only experiments use it (docs/developers/raft-traps.md).
+  // The `missing` message is not part of published Raft, so only experiments use it (docs/developers/raft-traps.md).
   completes: () => false,
   rests: () => true,
   reads: () => 'confirm',
   sends: () => true,
 };
 
-/** The core as a rule sees it: a rule can look, and change nothing. */
+/** Returns a read-only view of the core for the rules. */
 export function memberOf(
   core: Omit<Member, 'lastIndex' | 'lastTerm' | 'voters' | 'electionSpread'> & {
     readonly log: { readonly lastIndex: number; readonly lastTerm: number };
@@ -134,5 +143,5 @@ export function memberOf(
   };
 }
 
-/** The wait that a rule gave, in whole ticks: at least one. */
+/** Rounds a wait returned by a rule to whole ticks, at least one. */
 export const ticksOf = (given: number): number => Math.max(1, Math.round(given));

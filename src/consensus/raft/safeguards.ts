@@ -1,6 +1,7 @@
 /**
- * The decisions on which the safety of the core hangs, one for each trap (docs/developers/raft-traps.md). Each is a small function of its own, so
- * that a mistake can take its place (mutations.ts): tests and the simulator have to find each mistake.
+ * The decisions on which the safety of the Raft core depends, one for each known trap (docs/developers/raft-traps.md).
+ * Each is a separate small function, so that a planted bug can replace it (mutations.ts). The tests and the simulator
+ * must find every such bug.
  */
 import { isJoint, isVoter } from './configuration.ts';
 import { type Doubter, endsBefore, isInDoubt } from './doubt.ts';
@@ -12,7 +13,10 @@ import type { Configuration, Entry, Message, NodeId, Role, SnapshotMeta } from '
 type Vote = Message & { type: 'vote' };
 type EntryId = { index: number; term: number };
 
-/** What the decisions need of the core, which imports them. core.ts says what each means. */
+/**
+ * The parts of the core that the safeguards use; core.ts documents each field. This file cannot import the core, which
+ * imports it.
+ */
 interface State extends Doubter {
   readonly config: { readonly leaseMs?: number };
   readonly configuration: Configuration;
@@ -39,74 +43,113 @@ export const SAFEGUARDS = {
   // ── the disk ────────────────────────────────────────────────────────────────────────────────
 
   openLog: (snapshot: SnapshotMeta | undefined, entries: Entry[]): RaftLog => new RaftLog(snapshot, entries),
-  /** A vote, or an acknowledgement, leaves when the disk has what it promises. */
+  /**
+   * Sends a vote or an acknowledgement only once what it promises is on disk. Other members act on such a message
+   * irrevocably: a candidate becomes leader, or a leader commits an entry and answers its client. If the message left
+   * first and the power failed before the sync, this member would restart without its promise. It could then vote for a
+   * second candidate in the same term, producing two leaders, or lack an entry that was counted towards a quorum, so
+   * that a later leader is elected without it (docs/developers/raft-traps.md A3.1).
+   */
   sendPromise: (outbox: Outbox, to: NodeId, message: Message): void => outbox.sendAfterPersist(to, message),
-  /** The leader counts its own copy of an entry when the entry is on its disk. */
+  /** Returns the leader's own match index. The leader counts its own copy of an entry only once it is on disk. */
   ownMatchIndex: ({ log }: State): number => log.persistedIndex,
   /**
-   * Returns true if a candidate's vote for itself is on its disk. After a power cut a leader without it could be elected again in
-   * the same term, and write other entries under the same numbers.
+   * Returns true if a candidate's vote for itself is on disk. Without it, a leader could be elected again in the same
+   * term after a power failure, and write different entries with the same index and term.
    */
   isOwnVoteWritten: ({ id, votes }: State): boolean => votes.get(id) === true,
-  /** A finished write vouches for an entry only while that entry is in the log: the same index may hold another one by now. */
+  /**
+   * Whether a written entry is still in the log. A completed write proves nothing about a different entry that has
+   * since taken its index.
+   */
   isStillInLog: (log: RaftLog, { index, term }: EntryId): boolean => log.matches(index, term),
   /**
-   * The log was cut at this index: writes under way vouch only for the entries before it, even when the same entry comes back (A3.15).
-   * Returns whether such a write is under way.
+   * Limits the writes in flight to the entries before a truncation at this index, even if the same entry is appended
+   * again later (A3.15). Returns true if any write was affected.
    */
   writesWereCut: ({ writes, log }: State, index: number): boolean => writes.cutFrom(index, log),
-  /** The last write was cut off: an acknowledged entry may be missing (doubt.ts). */
+  /**
+   * Returns the entry to be in doubt about. After a torn last write, an acknowledged entry may be missing (doubt.ts).
+   */
   doubtOf: (found: EntryId | undefined): EntryId | undefined => found,
-  /** All logs end before the lost write does. An earlier entry of it may be committed: the longest of them has it. */
+  /**
+   * Returns the entry that stays in doubt when all logs end before the lost write does. An earlier entry of that write
+   * may be committed, and the longest log has it.
+   */
   remainingDoubt: (longest: EntryId): EntryId => longest,
-  /** The first round of answers shows only that no leader counts on the lost write any more. */
+  /** The number of inquiry rounds. The first round shows only that no leader still counts on the lost write. */
   inquiryRounds: (): number => 2,
-  /** Any voter may be the leader that still counts on the lost write. */
+  /**
+   * The number of voters that may leave an inquiry unanswered: none, because any voter may be the leader that still
+   * counts on the lost write.
+   */
   unheardMax: (_voters: number): number => 0,
-  /** The lost write may have changed the voters. */
+  /**
+   * Returns the additional voters to query. All voters named in responses count, because the lost write may have
+   * changed the voters.
+   */
   votersToHear: (named: readonly NodeId[]): readonly NodeId[] => named,
 
   // ── elections ───────────────────────────────────────────────────────────────────────────────
 
-  /** A pre-vote only asks: the term stays as it is. */
+  /** Starts a pre-vote, which leaves the term unchanged. */
   beginPreVote(core: State): void {
     core.role = 'preCandidate';
   },
-  /** A candidate cannot end the term of a living leader, unless that leader has asked it to (thesis §4.2.3). */
+  /**
+   * Whether a message may raise this member's term. A candidate cannot end a live leader's term unless that leader
+   * asked it to (thesis §4.2.3).
+   */
   mayEndTerm: (core: State, from: NodeId, message: Message): boolean =>
     message.type !== 'vote' || message.transfer || core.favours(from, message),
-  /** Raft §5.4.1: a leader has all that was committed. */
+  /** The election restriction of Raft §5.4.1, which ensures that a leader has every committed entry. */
   isUpToDate: (log: RaftLog, { lastLogIndex, lastLogTerm }: Vote): boolean => log.isUpToDate(lastLogIndex, lastLogTerm),
   mayVote,
   /**
-   * A candidate takes entries of a voter only when that voter's log is more up to date than its own: what it cuts was then not committed, and
-   * never will be.
+   * Whether a voter's log is strictly more up to date than this candidate's. Only then may the candidate accept its
+   * entries, because what it truncates was not committed and never will be.
    */
   isBehind: ({ log }: State, { lastLogIndex, lastLogTerm }: Pick<Vote, 'lastLogIndex' | 'lastLogTerm'>): boolean =>
     log.isUpToDate(lastLogIndex, lastLogTerm) && (log.lastIndex !== lastLogIndex || log.lastTerm !== lastLogTerm),
   /**
-   * A leader of this term may count on the entries that would be cut, since this member may have acknowledged them. A candidate has begun a
-   * term of its own, in which it has acknowledged nothing.
+   * Whether this member may truncate its log for a voter's entries. A leader of the current term may count on entries
+   * that this member acknowledged, so only a candidate may: it has started its own term, in which it has acknowledged
+   * nothing.
    */
   mayCut: (core: State): boolean => core.role === 'candidate',
-  /** Entries of a term come from its leader. A candidate that took them would count its votes by the voters that this leader has chosen. */
+  /**
+   * Whether a voter's log shows that this candidate's term already has a leader. A candidate that accepted such entries
+   * would count its votes by the voters that this leader chose.
+   */
   isTermTaken: ({ currentTerm }: State, { lastLogTerm }: Pick<Vote, 'lastLogTerm'>): boolean =>
     lastLogTerm >= currentTerm,
-  /** The next batch of a voter begins behind this one. Otherwise a conflict that is more than a batch ahead is never reached. */
+  /**
+   * Returns the index after which the voter's next batch starts. It must advance with each batch, or a conflict more
+   * than one batch ahead would never be reached.
+   */
   agreedIndex: ({ commitIndex }: State, batch: readonly Entry[]): number =>
     Math.max(commitIndex, batch.at(-1)?.index ?? 0),
-  /** A member that has lost entries does not campaign until the leader has refilled it. */
+  /**
+   * Whether this member's log is intact. A member that has lost entries does not campaign until the leader has resent
+   * them.
+   */
   isWhole: (core: State): boolean => !core.impaired,
 
   // ── committing ──────────────────────────────────────────────────────────────────────────────
 
-  /** The voters whose majority decides: in a joint configuration, of both groups (Raft §6). */
+  /** Returns the voters whose majority decides; in a joint configuration, both groups (Raft §6). */
   decidingVoters: (configuration: Configuration): Configuration => configuration,
-  /** An entry of an older term can still be overwritten when a majority has it (Raft §5.4.2, figure 8). */
+  /**
+   * Whether an entry is of the current term. An entry of an older term can still be overwritten even if a majority has
+   * it (Raft §5.4.2, figure 8).
+   */
   isOfOwnTerm: ({ log, currentTerm }: State, index: number): boolean => log.termAt(index) === currentTerm,
   /**
-   * The commit index that a heartbeat sends to a member: never more than the member is known to have, since it could take an
-   * older entry for committed.
+   * Returns the commit index for a heartbeat to one member, limited to that member's match index. Unlike an append, a
+   * heartbeat carries no previous index and term to check. The member may still have uncommitted entries from an
+   * earlier leader beyond its match index. With the leader's full commit index it would treat those as committed and
+   * apply them, and its state would diverge (docs/developers/raft-traps.md A3.16). The entry's term is included so that
+   * a member can detect that its disk has lost an acknowledged entry.
    */
   commitFor: (log: RaftLog, commitIndex: number, matchIndex: number): { commitIndex: number; commitTerm?: number } => {
     const known = Math.min(commitIndex, matchIndex);
@@ -114,61 +157,91 @@ export const SAFEGUARDS = {
     return commitTerm === undefined ? { commitIndex: known } : { commitIndex: known, commitTerm };
   },
   /**
-   * A learner gets entries only when the leader has committed one of its term. Otherwise it could be left with the newest log: it never
-   * campaigns, and would refuse a candidate whose uncommitted configuration needs its vote.
+   * Whether a learner must wait for entries until the leader has committed one of its own term. Otherwise the learner
+   * could end up with the newest log: it never campaigns, and would refuse a candidate whose uncommitted configuration
+   * needs its vote.
    */
   waitsForCommit: ({ commitIndex, termStartIndex, configuration }: State, id: NodeId): boolean =>
     commitIndex < termStartIndex && !isVoter(configuration, id),
   /**
-   * The disk may have lost entries that the leader believes to be here: after damage only an append that fits proves that they
-   * are.
+   * Whether this member trusts a heartbeat's commit index. A damaged disk may have lost entries that the leader
+   * believes to be here, and only a matching append proves that they are.
    */
   believesHeartbeat: (core: State): boolean => !core.impaired,
-  /** Raft §5.3: the log is cut only at an entry that really conflicts; a shorter, older message cuts nothing. -1: none conflicts. */
+  /**
+   * Returns the position of the first entry that the log lacks or conflicts with, or -1. The log is truncated only at a
+   * real conflict, so a delayed, shorter message truncates nothing (Raft §5.3).
+   */
   firstConflict: (log: RaftLog, entries: readonly Entry[]): number =>
     entries.findIndex(({ index, term }) => !log.matches(index, term)),
-  /** A snapshot may be older than what this member has by now (etcd #18055). */
+  /**
+   * Whether a snapshot is ahead of this member's commit index. A snapshot may be out of date by the time it arrives
+   * (etcd #18055).
+   */
   isNewer: ({ commitIndex }: State, { index }: SnapshotMeta): boolean => index > commitIndex,
-  /** A message may be lost, or its answer: a member that responds is sent to again. */
+  /** Resumes replication to a member that responds, because an earlier message or its response may have been lost. */
   resend: (core: State, to: NodeId, progress: Progress): void => core.replication.heard(to, progress, core.tick),
 
   // ── changes of members ──────────────────────────────────────────────────────────────────────
 
-  /** One change at a time, and only after an entry of this term is committed (Ongaro 2015, the single-server bug). */
+  /**
+   * Returns why a membership change must be rejected. Only one change may be in progress, and only after an entry of
+   * this term is committed (Ongaro 2015, the single-server bug).
+   */
   refusalOfChange(core: State): 'termNotCommitted' | 'changeInFlight' | undefined {
     if (core.commitIndex < core.termStartIndex) return 'termNotCommitted';
     const isUnderWay = core.log.configurationIndex > core.commitIndex || isJoint(core.configuration);
     return isUnderWay ? 'changeInFlight' : undefined;
   },
-  /** The configuration that is changed. It remembers removed ids, which never come back: a copy of their disk would vote twice (A3.12). */
+  /**
+   * Returns the configuration to which a change applies. It includes the removed ids, which may never return: a copy of
+   * their disk would vote twice (A3.12).
+   */
   configurationToChange: (configuration: Configuration): Configuration => configuration,
-  /** A leader that removed itself steps down. */
+  /** Whether the leader has removed itself from the voters and must step down. */
   isRemoved: ({ configuration, id }: State): boolean => !isVoter(configuration, id),
-  /** While leadership is handed over nothing is appended: the target, which was told to campaign, would lack it. */
+  /**
+   * Whether a leadership transfer is in progress. Nothing may be appended meanwhile, because the transferee would
+   * campaign without that entry.
+   */
   isHandingOver: ({ transferee }: State): boolean => transferee !== undefined,
-  /** Only a member with the whole log is told to take over. */
+  /** Whether a transferee may be told to campaign, which requires that it has the whole log. */
   mayTakeOver: (core: State, heir: NodeId): boolean => core.progress.get(heir)?.matchIndex === core.log.lastIndex,
 
   // ── reads ───────────────────────────────────────────────────────────────────────────────────
 
-  /** Before an entry of its term is committed, a leader does not know what is committed (Raft §8). */
+  /**
+   * Whether an entry of the leader's term is committed. Before that, the leader does not know what is committed (Raft
+   * §8).
+   */
   isTermCommitted: ({ commitIndex, termStartIndex }: State): boolean => commitIndex >= termStartIndex,
-  /** A leader that was replaced does not know it: a quorum has to confirm that it still leads. */
+  /**
+   * Whether a quorum has confirmed that this member is still leader. A replaced leader does not know that it was
+   * replaced.
+   */
   isConfirmed: (core: State, hasConfirmed: (id: NodeId) => boolean): boolean => core.quorum(hasConfirmed),
-  /** The ids of reads restart with the process: an answer to the process before is not for this one (A3.5). */
+  /**
+   * Whether a read id belongs to this process. Read ids restart with each process, so a response to the previous one
+   * must be ignored (A3.5).
+   */
   isOfThisProcess: (id: number, { from, count }: { from: number; count: number }): boolean =>
     id >= from && id < from + count,
-  /** How long a lease lasts after the heartbeat that a quorum has confirmed. */
+  /** Returns how long a lease lasts after the heartbeat that a quorum confirmed. */
   leaseMs: ({ config }: State): number => config.leaseMs ?? 0,
-  /** A transfer ends the lease before its message leaves: the heir may be elected while this leader still counts on the lease (A3.6). */
+  /**
+   * Whether a leadership transfer ends the lease. It does so before its message is sent, because the transferee may be
+   * elected while this leader still relies on the lease (A3.6).
+   */
   isLeaseGivenUp: (_core: State): boolean => true,
-  /** For this many ticks a member that may have confirmed a lease votes for nobody. */
+  /** Returns the number of ticks for which a member that may have confirmed a lease votes for nobody. */
   promisedTicks: (ticks: number): number => ticks,
 };
 
 export type Safeguards = typeof SAFEGUARDS;
 
-/** Returns true if a vote for a log that is up to date cannot harm an entry, or a lease, that this member has vouched for. */
+/**
+ * Returns true if voting for an up-to-date log cannot endanger an entry or a lease that this member has acknowledged.
+ */
 function mayVote(core: State, message: Vote): boolean {
   const { transfer } = message;
   if (isInDoubt(core) && core.doubt !== undefined && endsBefore(core.doubt, message)) {
@@ -178,16 +251,16 @@ function mayVote(core: State, message: Vote): boolean {
   const isWhole = !core.impaired || hasLostEntries(core, message);
   if (!isWhole) core.mark('raft: no vote of a damaged member');
   else if (core.impaired) core.mark('raft: vote of a damaged member for a log that has what it lost');
-  // A leader that hands over has given up its lease.
+  // A leader that transfers leadership has given up its lease.
   const isFree = core.tick >= core.promisedTick || transfer;
   if (!isFree) core.mark('raft: no vote while a lease may be held');
   return isWhole && isFree;
 }
 
 /**
- * Returns true if a candidate's log is at least as up to date as the log of this member was before the damage: then it has all
- * that was committed with this member's help (Raft §5.4.1). Where there are two voters, only the damaged one can elect the other,
- * which is to refill it.
+ * Returns true if a candidate's log is at least as up to date as this member's log was before the damage. The candidate
+ * then has every entry that was committed with this member's acknowledgement (Raft §5.4.1). A damaged member must be
+ * able to vote for such a log: with two voters, only it can elect the other, which must then repair it.
  */
 function hasLostEntries(core: State, { lastLogTerm, lastLogIndex }: Vote): boolean {
   const { repairTerm, repairTo } = core;

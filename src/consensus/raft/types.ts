@@ -1,6 +1,7 @@
 /**
- * The data that crosses the borders of the consensus core: what is stored and what is sent. Plain objects of numbers, strings, booleans and
- * bytes, which msgpack carries as they are. Indexes and terms are integers below 2^53; index 0 and term 0 mean "before the first entry".
+ * The public data types of the Raft core: what is stored and what is sent. They are plain objects of numbers, strings,
+ * booleans and bytes, which msgpack encodes directly. Indexes and terms are integers below 2^53; index 0 and term 0
+ * mean "before the first entry".
  */
 export type NodeId = string;
 
@@ -12,24 +13,33 @@ export type Entry = {
   data: Uint8Array;
 };
 
-/** Durable before any reply that depends on it leaves (Raft §5.2, figure 2). */
+/** The Raft state that must be durable before any reply that depends on it is sent (Raft §5.2, figure 2). */
 export type HardState = {
   currentTerm: number;
   votedFor: NodeId | undefined;
-  /** Highest index known committed; a hint after restart, and the line between torn tail and corruption. */
+  /**
+   * The highest index known to be committed. After a restart it is a hint, and it separates a torn tail from
+   * corruption.
+   */
   commitIndex: number;
 };
 
-/** Joint consensus (Raft §6): while `votersOutgoing` is not empty both majorities are needed. */
+/**
+ * The members of a Raft group. While `votersOutgoing` is not empty, the configuration is joint and both majorities are
+ * needed (Raft §6).
+ */
 export type Configuration = {
   voters: NodeId[];
   votersOutgoing: NodeId[];
   learners: NodeId[];
   /** Peer addresses (host:port) by id, of every member. */
   addresses: Record<NodeId, string>;
-  /** The human-readable reason for the change that made it. */
+  /** The human-readable reason for the change that produced this configuration. */
   reason?: string;
-  /** The ids of removed members, oldest first. They may not come back: a copy of their disk would vote twice (A3.12). */
+  /**
+   * The ids of removed members, oldest first. They may never return, because a copy of their disk would vote twice
+   * (docs/developers/raft-traps.md A3.12).
+   */
   removed?: NodeId[];
 };
 
@@ -38,11 +48,11 @@ export type SnapshotMeta = {
   index: number;
   term: number;
   configuration: Configuration;
-  /** Index of the entry that made `configuration`. */
+  /** The index of the entry that established `configuration`. */
   configurationIndex: number;
 };
 
-/** The messages between nodes. Each of them names the sender's term. */
+/** The Raft messages between nodes. Each carries the sender's term. */
 export type Message =
   | {
       type: 'vote';
@@ -51,9 +61,15 @@ export type Message =
       lastLogIndex: number;
       lastLogTerm: number;
       transfer: boolean;
-      /** Up to here the sender's log equals that of the receiver. Absent: the sender does not take the message `missing`. */
+      /**
+       * The index up to which the sender's log matches the receiver's. Absent if the sender does not accept `missing`
+       * messages.
+       */
       commitIndex?: number;
-      /** In a pre-vote: the sender does not campaign, it wants to know where the log ends (doubt.ts). */
+      /**
+       * The inquiry number, if this pre-vote only asks where the receiver's log ends and the sender is not campaigning
+       * (doubt.ts).
+       */
       inquiry?: number;
     }
   | {
@@ -62,20 +78,26 @@ export type Message =
       preVote: boolean;
       granted: boolean;
       inquiry?: number;
-      /** The answer to an inquiry; absent when this member does not know what it had. */
+      /**
+       * The end of the sender's log, in response to an inquiry. Absent if the sender has lost entries and does not know
+       * what it had.
+       */
       lastLogIndex?: number;
       lastLogTerm?: number;
-      /** With that answer: the members that may vote according to this log. Older releases leave it out. */
+      /**
+       * In response to an inquiry: the members that may be voters according to the sender's log. Older releases omit
+       * it.
+       */
       voters?: NodeId[];
     }
-  /** From a voter, in the place of a refusal: the entries behind `prevIndex` that the candidate lacks (elections.ts). */
+  /** A voter's reply in place of a refusal: the entries after `prevIndex` that the candidate lacks (elections.ts). */
   | {
       type: 'missing';
       term: number;
       prevIndex: number;
       prevTerm: number;
       entries: Entry[];
-      /** Where the sender's log ends. */
+      /** The index and term of the sender's last log entry. */
       lastLogIndex: number;
       lastLogTerm: number;
     }
@@ -86,35 +108,49 @@ export type Message =
       prevTerm: number;
       entries: Entry[];
       commitIndex: number;
-      /** How often the leader had restarted sending to this member; the answer repeats it. */
+      /** The number of times that the leader has restarted replication to this member. The response echoes it. */
       generation?: number;
     }
   | {
       type: 'appendReply';
       term: number;
       rejected: boolean;
-      /** Accepted: the follower's log equals the leader's up to here, durably. Rejected: the prevIndex that did not fit. */
+      /**
+       * If accepted: the index up to which the follower's log durably matches the leader's. If rejected: the prevIndex
+       * that did not match.
+       */
       index: number;
-      /** Rejected: where the logs may still agree (the follower's last index of at most that term). */
+      /**
+       * If rejected: where the logs may still match, which is the follower's last index with at most the append's
+       * prevTerm.
+       */
       hintIndex: number;
       hintTerm: number;
-      /** From the append that is answered; without one the answer is about the log as it is. */
+      /** The generation of the append being answered. If absent, the response describes the log's current state. */
       generation?: number;
-      /** Rejected by a member that has lost acknowledged entries: what the leader knew of its log no longer holds. */
+      /**
+       * True if the rejection comes from a member that has lost acknowledged entries, so the leader's match index for
+       * it is no longer valid.
+       */
       impaired?: boolean;
     }
-  /** `context` is the newest ReadIndex round; an answer confirms all rounds up to it. */
+  /** A heartbeat. `context` is the newest ReadIndex round; a response confirms all rounds up to it. */
   | {
       type: 'heartbeat';
       term: number;
       commitIndex: number;
-      /** The term of the entry at `commitIndex`: a member with another entry there has a disk that lost what it had acknowledged. */
+      /**
+       * The term of the entry at `commitIndex`. If the member has a different entry there, its disk has lost
+       * acknowledged data.
+       */
       commitTerm?: number;
       context: number;
-      /** While nothing happens the next heartbeat comes after this many ticks, unless something does. */
+      /** While the cluster is idle: the extra ticks by which the next heartbeat may be delayed. */
       restTicks?: number;
     }
-  /** `stalled`: the member's disk hangs. The replica sets and reads it. */
+  /**
+   * A heartbeat response. `stalled` means that the member's disk hangs; the replica, not the core, sets and reads it.
+   */
   | { type: 'heartbeatReply'; term: number; context: number; stalled?: boolean }
   | { type: 'timeoutNow'; term: number }
   | { type: 'readIndex'; term: number; id: number }
@@ -128,31 +164,37 @@ export type ConfigurationChange = (
   | { type: 'demote'; id: NodeId }
   | { type: 'remove'; id: NodeId }
   | { type: 'setAddress'; id: NodeId; address: string }
-  /** Exactly these vote afterwards; the other voters become learners. All at once, through one joint configuration (Raft §6). */
+  /**
+   * Makes exactly these members voters; the other voters become learners. The change takes one joint configuration
+   * (Raft §6).
+   */
   | { type: 'setVoters'; voters: NodeId[] }
 ) & {
-  /** Kept in the log with the change; at most REASON_LENGTH_MAX characters. */
+  /** The reason for the change, which is stored with it in the log. At most REASON_LENGTH_MAX characters. */
   reason?: string;
 };
 
-/** The work that the caller has to do now. Readies are persisted in the order in which they were given. */
+/** The work that the caller must do now. Readies must be persisted in the order in which they were produced. */
 export type Ready = {
-  /** To be given to `persisted`; ascending. */
+  /** An ascending id, to be passed to `persisted`. */
   id: number;
-  /** Present when term, vote or entries have to be durable; carries the commit index along. */
+  /**
+   * The state to persist. Present if the term, the vote or entries must be made durable; it also carries the commit
+   * index.
+   */
   hardState: HardState | undefined;
-  /** Entries to append. Where the log has an entry at such an index already, it is cut there first. */
+  /** The entries to append. If the log already has an entry at such an index, it is truncated there first. */
   entries: Entry[];
-  /** Messages that may leave at once, before this member's disk has synced. */
+  /** Messages that may be sent immediately, before this member's disk has synced. */
   messages: { to: NodeId; message: Message }[];
-  /** Messages that may leave only when this ready and all before it are durable. */
+  /** Messages that may be sent only once this Ready and all earlier ones are durable. */
   messagesAfterPersist: { to: NodeId; message: Message }[];
   /** Entries to apply, in order; call `applied` afterwards. */
   committed: Entry[];
-  /** Reads that are confirmed: answer them once `index` is applied. */
+  /** Confirmed reads, each of which may be answered once its `index` is applied. */
   reads: { id: number; index: number }[];
-  /** Members that need entries which are compacted away: send them a snapshot, then call `snapshotSent`. */
+  /** The members that need compacted entries. Send each a snapshot, then call `snapshotSent`. */
   snapshotsFor: NodeId[];
-  /** Present when role, leader or term have changed. */
+  /** The volatile state. Present only if the role, the leader or the term has changed. */
   soft: { role: Role; leader: NodeId | undefined; term: number } | undefined;
 };

@@ -1,4 +1,4 @@
-/** The view that others have of a member: the replica, its status, the simulator's checkers. Nothing here changes anything. */
+/** A read-only view of a Raft member, for the replica, its status, and the simulator's checkers. */
 import { holdsLease } from './confirming.ts';
 import { Core, type RaftOptions, type RaftConfig } from './core.ts';
 import { isInDoubt } from './doubt.ts';
@@ -37,21 +37,21 @@ export class RaftView {
   get commitIndex(): number {
     return this.core.commitIndex;
   }
-  /** Committed entries up to here were handed out in a Ready. */
+  /** The index up to which committed entries have been delivered in a Ready. */
   get handedIndex(): number {
     return this.core.handedIndex;
   }
   get appliedIndex(): number {
     return this.core.appliedIndex;
   }
-  /** Only on the leader: by member, without the leader itself. */
+  /** The replication progress of each member other than the leader. Only the leader has any. */
   get progress(): ReadonlyMap<NodeId, Progress> {
     return this.core.progress;
   }
   get configuration(): Configuration {
     return this.core.configuration;
   }
-  /** The member to which this leader hands over; proposals are refused meanwhile. */
+  /** The target of the leadership transfer in progress. Proposals are rejected meanwhile. */
   get transferee(): NodeId | undefined {
     return this.core.transferee;
   }
@@ -61,26 +61,30 @@ export class RaftView {
   }
 
   /**
-   * The disk of this member has lost some of the entries up to `repairTo` that it had acknowledged (docs/developers/raft-traps.md A3.18). Until the
-   * leader has refilled it, it does not campaign, and votes only for a log that has everything it may have lost. So no majority
-   * with this vote elects a leader without an entry that was committed with this member's help. Entries that it writes meanwhile are
-   * durable and count like any other's. Its stored term and vote have to be whole (they are kept twice): only they keep it from voting
-   * again, once refilled, in a term in which it has voted.
+   * Whether this member's disk has lost acknowledged entries, up to `repairTo` (docs/developers/raft-traps.md A3.18).
+   *
+   * Raft assumes that a voter still has every entry that it acknowledged. A damaged voter that voted by its shortened
+   * log could help elect a leader that lacks a committed entry. So until the leader has resent the entries, this member
+   * does not campaign, and votes only for a log that has everything it may have lost. Entries that it writes in the
+   * meantime are durable and count like any other member's. Its stored term and vote must be intact (they are stored
+   * twice), because only they keep it from voting again, after the repair, in a term in which it has already voted.
    */
   get impaired(): boolean {
     return this.core.impaired;
   }
-  /** While the member is impaired: no lost entry is behind this one. */
+  /** While the member is impaired: the last entry that it may have lost. */
   get lostTo(): { index: number; term: number } {
     return { index: this.core.repairTo, term: this.core.repairTerm };
   }
 
-  /** The last write before the start, of which a part is missing, went up to this entry; undefined when nothing hangs on it any more. */
+  /** The last entry of the torn final write before this start, or undefined once that doubt is resolved. */
   get doubt(): { index: number; term: number } | undefined {
     return isInDoubt(this.core) ? this.core.doubt : undefined;
   }
 
-  /** The doubt was not settled in time: the missing part may have been acknowledged. */
+  /**
+   * True if the doubt about the last write was not resolved in time, so the missing part may have been acknowledged.
+   */
   get doubtGivenUp(): boolean {
     return this.core.doubtGivenUp;
   }
@@ -92,7 +96,7 @@ export class RaftView {
     );
   }
 
-  /** Ticks since the last contact from the leader; 0 on the leader, which has a quorum. */
+  /** The ticks since the last contact with the leader; 0 on the leader itself, which has a quorum. */
   get silentTicks(): number {
     return this.core.role === 'leader' ? 0 : this.core.electionElapsed;
   }

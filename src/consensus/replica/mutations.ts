@@ -1,6 +1,6 @@
 /**
- * Mistakes that tests and the simulator plant in a replica (docs/developers/raft-traps.md), in addition to those in its core,
- * its log and its store. Each takes the place of a method of one part.
+ * Bugs that tests and the simulator can plant in a replica (docs/developers/raft-traps.md), in addition to those in its
+ * Raft core, log and store. Each replaces a method of one component.
  */
 import { RAFT_MUTATIONS, type RaftMutation } from '#src/consensus/raft/raft.ts';
 import { STORE_MUTATIONS, type StoreMutation } from '#src/consensus/store/store.ts';
@@ -24,7 +24,7 @@ const MISTAKES = {
     reads.confirm = (freshness, options) =>
       confirm(freshness.type === 'linearizable' ? { type: 'atLeast', revision: 0 } : freshness, options);
   },
-  /** A change of members counts as done when its index is applied, whatever the term of the entry there (A3.20). */
+  /** A membership change counts as done when its index is applied, whatever the term of the entry there (A3.20). */
   'result-by-index-only': ({ members }) => {
     members.isApplied = (place, entry) => place.index === entry.index;
   },
@@ -45,18 +45,18 @@ const MISTAKES = {
   'disk-hang-ignored': ({ consensus }) => {
     consensus.pauseForDisk = () => false;
   },
-  /** Entries of a voter are written while a snapshot is being installed (A3.30). */
+  /** Entries sent by a voter are written while a snapshot is being installed (A3.30). */
   'missing-during-snapshot': ({ consensus }) => {
     consensus.writesToLog = ({ type }) => type === 'append';
   },
-  /** Where every timer is late, an election that is due waits for a timer that is not. */
+  /** A due election always waits for a punctual timer, so it never starts where every timer is late. */
   'late-timers-wait-for-ever': ({ consensus }) => {
     consensus.ticker.isPutOff = () => true;
   },
 } satisfies Record<string, (parts: Parts) => void>;
 
 export type OwnMutation = keyof typeof MISTAKES;
-/** Everything that the simulator must find. */
+/** The name of any planted bug that the simulator must find in a replica. */
 export type ReplicaMutation = RaftMutation | StoreMutation | OwnMutation | WalMutation;
 
 const OWN_MUTATIONS = Object.keys(MISTAKES) as readonly OwnMutation[];

@@ -1,7 +1,8 @@
 /**
- * What all parts of one replica share. Each part is given it as a record with the other parts, and names at its top what it uses of them.
+ * The context that all components of one replica share. Each component receives it in one record together with the
+ * other components, and declares at its top which of them it uses.
  * Imports go one way: consensus/ ← state/ ← writes/ and reads/ ← members/ ← replica.ts.
- * A constructor only keeps the record: the parts that are made after it do not exist yet.
+ * A constructor may only store the record, because the components created after it do not exist yet.
  */
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -20,24 +21,27 @@ export interface Shared {
   readonly random: Random;
   readonly disk: Disk;
   readonly log: Log;
-  /** The bytes that the log and its snapshots take on the disk. */
+  /** The directory that holds the log and its snapshots. */
   readonly directory: string;
   readonly peers: Peers;
   readonly settings: ReplicaSettings;
   readonly mark: (mark: ReplicaMark) => void;
 
-  /** The consensus core. Only `consensus.drive` changes it; every part may read it. */
+  /** The Raft core. Every component may read it, but only `consensus.drive` changes it. */
   readonly raft: Raft;
   readonly wal: Wal;
   readonly store: Store;
 
-  /** Between `start` and the end. */
+  /** True from `start` until the replica stops. */
   readonly isRunning: boolean;
-  /** This replica cannot continue: it stops, and notifies the process. */
+  /** Stops the replica after a fatal error, and notifies the process. */
   fail(error: unknown): void;
 }
 
-/** Rare situations of a replica that a search of the simulator has to meet. Each is reported where it happens. */
+/**
+ * Coverage marks: rare situations in a replica that the simulator's search must reach. Each is reported where it
+ * happens.
+ */
 export const REPLICA_MARKS = [
   'replica: leadership given up over a hung disk',
   'replica: command version proposed',

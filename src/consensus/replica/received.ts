@@ -1,7 +1,8 @@
 /**
- * Checks what other members send before it is used. The wire proves who has sent a message, not that it makes sense. A message of a member
- * with another release, with broken memory, or in the hands of an attacker is refused (REPLICA_MESSAGE) and does not stop this node. Only
- * the form is checked: Raft does not withstand a member that keeps to it and lies.
+ * Validates messages from other members before they are used. The peer links prove who sent a message, not that it is
+ * well formed. A malformed message from another release, from broken memory or from an attacker is rejected
+ * (REPLICA_MESSAGE) and does not stop this node. Only the form is checked: Raft does not tolerate a member that sends
+ * well-formed lies.
  */
 import { MEMBERS_MAX, REASON_LENGTH_MAX, REMOVED_MAX } from '#src/consensus/raft/configuration.ts';
 import type { Message, SnapshotMeta } from '#src/consensus/raft/types.ts';
@@ -23,18 +24,21 @@ import { checkItem, type CommandRange } from '#src/consensus/store/codec.ts';
 import type { CommandVersion } from '#src/base/store/command.ts';
 import type { SnapshotOffer } from '#src/consensus/wal/wal.ts';
 
-/** The length of a name of a node or session, in characters. */
+/** The maximum length of a node or session name, in characters. */
 const NAME_MAX = 253;
 const HASH_MAX = 128;
-/** One frame of the wire holds fewer items. */
+/** The maximum length of a list in a message. A single frame cannot hold this many items. */
 const ITEMS_MAX = 65_536;
 
-/** Between members that compare their states. `report`: to the leader. `diverged`: to a member whose state at the index is not the majority's. */
+/**
+ * A message of the state comparison. `report` goes to the leader; `diverged` goes to a member whose state at the index
+ * differs from the majority's.
+ */
 export type CheckMessage =
   | { type: 'report'; index: number; term: number; hash: string }
   | { type: 'diverged'; index: number; term: number; hash: string; expected: string };
 
-/** The request of a member to the leader, by `replica.propose`: encoded items, or a session to open. */
+/** A member's `replica.propose` request to the leader: encoded batch items, or a session to open. */
 export type ProposalMessage = {
   items: Uint8Array[];
   open?: string;
@@ -42,12 +46,15 @@ export type ProposalMessage = {
   version?: CommandVersion;
 };
 
-/** What a member can apply. `hold`: an operator has lowered the version, so this member wants no higher one. */
+/**
+ * The command versions that a member supports. `hold` is set if an operator has lowered the version, so that this
+ * member blocks any higher one.
+ */
 export type Release = { commands: CommandRange; hold?: number };
 
-/** The header of the stream of a snapshot. */
+/** The header of a snapshot stream. */
 export type SnapshotHeader = { term: number; meta: SnapshotMeta } & SnapshotOffer;
-/** The header of the request for a state, which must have at least these entries. */
+/** The header of a request for the leader's state, which must include the entries up to `atLeast`. */
 export type RefillHeader = { atLeast: number };
 
 const ENTRY: Shape = {
@@ -163,7 +170,7 @@ function judged<T>(what: string, value: unknown, shape: Shape): T {
   return value as T;
 }
 
-/** Check the value by the shape for its `type`. */
+/** Validates a value against the field checks for its `type`. */
 function judgedBy<T>(what: string, value: unknown, shapes: Readonly<Record<string, Shape>>): T {
   const type = typeof value === 'object' && value !== null ? (value as { type?: unknown }).type : undefined;
   const shape = typeof type === 'string' && Object.hasOwn(shapes, type) ? shapes[type] : undefined;
@@ -175,7 +182,8 @@ export const checkedRaft = (value: unknown): Message => judgedBy('a message of c
 export const checkedCheck = (value: unknown): CheckMessage => judgedBy('a message about states', value, CHECK);
 
 /**
- * Check a proposal. An entry that cannot be decoded would stop every member, and again at each start, so its items are checked here first.
+ * Validates a proposal, including its items. A committed entry that cannot be decoded would stop every member, and
+ * would do so again at every restart.
  */
 export function checkedProposal(value: unknown): ProposalMessage {
   const message = judged<ProposalMessage>('a proposal', value, PROPOSAL);

@@ -1,4 +1,4 @@
-/** Reads what a replica has on its disk, and makes log, state machine and consensus core of it. */
+/** Reads a replica's files from disk, and builds its log, state machine and Raft core from them. */
 import { type Fault, isFault } from '#src/base/fault.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
@@ -26,9 +26,9 @@ import { LEASE_OF_ELECTION, type ReplicaSettings, RESTING_HEARTBEATS, settingsFo
 export interface ReplicaConfig {
   /** Settings that differ from DEFAULT_SETTINGS. */
   settings?: Partial<ReplicaSettings>;
-  /** The group that the first node of a cluster begins. It is used only when the log is empty. */
+  /** The initial Raft group of a new cluster's first node. It is used only if the log is empty. */
   bootstrap?: { voters: NodeId[]; addresses: Record<NodeId, string> };
-  /** For experiments: rules of the core that differ from today's. */
+  /** For experiments: Raft rules that override the defaults. */
   rules?: Partial<RaftRules> | undefined;
   /** The size of the log's segments; tests use small ones. */
   walSegmentBytes?: number;
@@ -36,22 +36,28 @@ export interface ReplicaConfig {
 
 export interface ReplicaOptions {
   ports: Pick<Ports, 'clock' | 'random' | 'disk' | 'log'>;
-  /** The bytes that the log and its snapshots take on the disk. */
+  /** The directory that holds the log and its snapshots. */
   directory: string;
   clusterId: string;
   self: NodeId;
   peers: Peers;
   config: ReplicaConfig;
   mutations?: ReadonlySet<ReplicaMutation>;
-  /** Tests of mixed releases: the command versions of the release that this replica plays. */
+  /** For tests of mixed releases: the command versions of the release that this replica simulates. */
   release?: { commands: CommandRange };
-  /** For the simulator's coverage: called with the name of a rare situation, from the `parts.ts` of raft, wal, store or replica. */
+  /**
+   * A callback for the simulator's coverage. It receives the name of each rare situation that the Raft core, log, store
+   * or replica reaches.
+   */
   mark?: ((mark: string) => void) | undefined;
-  /** This replica has stopped by itself: its disk failed or an entry could not be applied. The process should end. */
+  /**
+   * Called when the replica has stopped itself because its disk failed or an entry could not be applied. The process
+   * should exit.
+   */
   onFatal: (fault: Fault) => void;
 }
 
-/** The state that a start finds on its disk. */
+/** The log, store and Raft core as recovered from disk at startup. */
 export interface Found {
   wal: Wal;
   store: Store;
@@ -59,7 +65,10 @@ export interface Found {
   recovered: Recovered;
 }
 
-/** The part of a start that reads the disk; checkers use it to ask what a start would find. Faults: those of openWal. */
+/**
+ * Recovers a replica's state from disk without starting it. Checkers use it to see what a restart would find. Faults:
+ * those of openWal.
+ */
 export async function recoverReplica(
   options: Omit<ReplicaOptions, 'ports' | 'peers' | 'onFatal'> & {
     ports: Pick<Ports, 'clock' | 'disk' | 'log'> & { random: Pick<Ports['random'], 'below'> };
@@ -95,7 +104,7 @@ export async function recoverReplica(
       electionTimeoutTicks: ticks(settings.electionMs),
       electionSpread: settings.electionSpread,
       heartbeatTicks: ticks(settings.heartbeatMs),
-      // One heartbeat may be lost before the leader doubts its quorum, which has two election timeouts to answer.
+      // One idle heartbeat may be lost without failing check-quorum, which allows two election timeouts for a response.
       restingHeartbeatTicks: Math.min(RESTING_HEARTBEATS * ticks(settings.heartbeatMs), ticks(settings.electionMs)),
       appendBytesMax: settings.appendBytesMax,
       uncommittedBytesMax: settings.uncommittedBytesMax,
@@ -112,7 +121,7 @@ export async function recoverReplica(
   return { wal, store, raft, recovered };
 }
 
-/** The first start of the first node writes the configuration of the group as its first entry. */
+/** On the first node's first start, writes the group's configuration as the first log entry. */
 async function bootstrapped(wal: Wal, recovered: Recovered, config: ReplicaConfig): Promise<Recovered> {
   const fresh = wal.lastIndex === 0 && recovered.hardState.currentTerm === 0;
   if (config.bootstrap === undefined || !fresh) return recovered;
@@ -122,7 +131,10 @@ async function bootstrapped(wal: Wal, recovered: Recovered, config: ReplicaConfi
   return { ...begin, snapshot: undefined };
 }
 
-/** A start continues despite damage that other members can repair (docs/developers/raft-traps.md A3.18). */
+/**
+ * Opens the log and restores the store, continuing despite damage that other members can repair
+ * (docs/developers/raft-traps.md A3.18).
+ */
 async function openAndRestore(options: WalOptions, store: Store): Promise<{ wal: Wal; recovered: Recovered }> {
   const opened = await openWal({ ...options, repair: { distrustSnapshots: false } });
   try {
@@ -133,7 +145,7 @@ async function openAndRestore(options: WalOptions, store: Store): Promise<{ wal:
   }
   await opened.wal.close();
   const repaired = await openWal({ ...options, repair: { distrustSnapshots: true } });
-  // It has a snapshot when the damage could be mended.
+  // The reopened log still has a snapshot if the damage could be repaired.
   await restoreStore(repaired.wal, store, repaired.recovered);
   return repaired;
 }

@@ -1,10 +1,11 @@
 /**
- * One member of the consensus group: binds the core (raft), the durable log (wal), the links to the other members (wire) and the state
- * machine (store).
- * Owns: the way of writes and reads to the leader and back, the drive loop of the core, snapshots, changes of members.
+ * One member of the Raft group. It connects the Raft core (raft), the durable log (wal), the links to the other members
+ * (wire) and the state machine (store).
+ * Owns: the path of writes and reads to the leader and back, the loop that drives the core, snapshots, membership
+ * changes.
  * Imports: std, ports, raft, wal, wire, store. Never: Kubernetes types, HTTP.
- * Read next: parts.ts, then a folder for each part: writes/ (writes.ts), consensus/ (consensus.ts), state/ (state.ts), reads/ (reads.ts)
- * and members/ (members.ts).
+ * Read next: parts.ts, then one folder per component: writes/ (writes.ts), consensus/ (consensus.ts), state/
+ * (state.ts), reads/ (reads.ts) and members/ (members.ts).
  */
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -39,40 +40,52 @@ export type { ReplicaOptions } from './recovery.ts';
 export { REPLICA_MUTATIONS, type ReplicaMutation } from './mutations.ts';
 export { type Found, recoverReplica } from './recovery.ts';
 
-/** Deadlines, retries and duties are looked at this often. */
+/** The interval for checking deadlines, retries and periodic work. */
 const HOUSEKEEPING_MS = 20;
-/** A disk that hangs must not hold up the end of the process. Writes that are not durable were not promised. */
+/**
+ * The time limit for closing the log, so that a hung disk does not block process exit. Writes that are not durable were
+ * never acknowledged.
+ */
 const CLOSE_TIMEOUT_MS = 2000;
 
-/** The interface of a member of the group for its node. */
+/** The interface through which a node uses its member of the Raft group. */
 export interface Replica {
   readonly writes: Pick<Writes, 'propose' | 'proposeEncoded'>;
   readonly reads: Pick<Reads, keyof Reader>;
   readonly members: Pick<Members, keyof Membership>;
-  /** The state machine itself, for backups and checkers: hashes, applied index. */
+  /** The state machine itself, for backups and checkers that need its hashes and applied index. */
   readonly store: Store;
   /** The consensus core itself, for checkers that compare nodes. */
   readonly raft: Raft;
-  /** The disk and the memory of the past; for the search, the snapshot that is being installed. */
+  /**
+   * Operations that remove old data from disk and memory, and the snapshot receiver, which the simulator's search
+   * inspects.
+   */
   readonly state: Pick<State, 'purge' | 'forgetHistory' | 'snapshotReceiver'>;
-  /** False before `start`, and from the moment that it fails or halts for its end. */
+  /** False before `start`, and from the moment that the replica fails or begins to stop. */
   readonly isRunning: boolean;
-  /** The revisions of this state at moments of the past, the oldest first: one a second in which something was written. */
+  /**
+   * Returns samples of the store's past revisions, oldest first: one for each second in which something was written.
+   */
   moments(): readonly Moment[];
-  /** The leaders that this process has seen lost and replaced, the oldest first. */
+  /** Returns the leader losses that this process has observed, oldest first. */
   lostLeaders(): readonly LostLeader[];
-  /** Begin to tick, vote and answer. */
+  /** Starts ticking, voting and responding to other members. */
   start(): void;
   /**
-   * The first step of a clean end, while this member still serves. When it resolves, another member leads and can write, if this one led.
-   * This one does not lead again unless the others elect it. It resolves also without a successor and when it fails; bounded in time.
+   * The first step of a clean shutdown, while this member still serves. If it was leader, another member leads and can
+   * write by the time this resolves. This member does not lead again unless the others elect it. The promise also
+   * resolves if there is no successor or the transfer fails, and does so within a bounded time.
    */
   handOver(): Promise<void>;
-  /** Clean end; `transfer`: hand leadership over first, if this member has it. Bounded in time. */
+  /** Stops the replica cleanly within a bounded time. With `transfer`, a leader first transfers its leadership. */
   stop(options: { transfer: boolean }): Promise<void>;
 }
 
-/** Recover what the disk holds; `start` makes the replica take part. Faults: those of openWal (WAL_CORRUPT, WAL_FOREIGN …). */
+/**
+ * Recovers a replica from disk; it joins the group once `start` is called. Faults: those of openWal (WAL_CORRUPT,
+ * WAL_FOREIGN …).
+ */
 export async function createReplica(options: ReplicaOptions): Promise<Replica> {
   const found = await recoverReplica(options);
   return new Member(options, found, await notedDivergence(options.ports.disk, options.directory));
@@ -97,7 +110,7 @@ class Member implements Replica, Shared {
   readonly state: State;
   readonly members: Members;
   readonly #onFatal: (fault: Fault) => void;
-  /** Why an earlier process did not trust its state; undefined when it did. */
+  /** The reason why an earlier process distrusted its state, or undefined if it did not. */
   readonly #diverged: string | undefined;
   #stage: 'created' | 'running' | 'stopped' = 'created';
   #tickedAt = 0;
@@ -190,7 +203,10 @@ class Member implements Replica, Shared {
     this.reads.stop(fault);
   }
 
-  /** Before this last write the log knows only what was committed at the write before. A reader of the directory then knows it all. */
+  /**
+   * Writes the final commit index and closes the log. Without this write, the log would record only the commit index as
+   * of the previous write, and a tool that reads the directory would miss the last commits.
+   */
   async #closeLog(): Promise<void> {
     const { currentTerm, votedFor, commitIndex, log } = this.raft;
     const hardState = { currentTerm, votedFor, commitIndex: Math.min(commitIndex, log.persistedIndex) };

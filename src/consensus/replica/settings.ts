@@ -1,63 +1,69 @@
-/** The named limits of a replica, and the settings an operator may change. */
+/** The fixed limits of a replica, and the settings that an operator may change. */
 import type { Clock } from '#src/base/ports/clock.ts';
 
-/** Milliseconds unless the name says otherwise. */
+/** The settings of a replica. Times are in milliseconds unless the name says otherwise. */
 export interface ReplicaSettings {
   tickMs: number;
   heartbeatMs: number;
   /**
-   * How linearizable reads are confirmed: by a round of heartbeats for the reads of each turn, or under the leader's lease. A lease relies
-   * on clocks that run at about the same speed (LEASE_OF_ELECTION) and never stop. Clocks of real machines do, and there it is
-   * always a round. All members must have the same.
+   * How linearizable reads are confirmed: by one heartbeat round for each turn's reads, or under the leader's lease. A
+   * lease relies on clocks that run at about the same speed (`LEASE_OF_ELECTION`) and never stop. Real machines' clocks
+   * can stop, so they always use a heartbeat round. All members must use the same mode.
    */
   reads: 'index' | 'lease';
-  /** An election starts after this long without a leader, and … */
+  /** The minimum time without a leader before an election starts. */
   electionMs: number;
-  /** … a random time of up to this many times `electionMs`. */
+  /** The maximum random addition to the election timeout, as a multiple of `electionMs`. */
   electionSpread: number;
   /** A leader whose disk write takes longer than this steps down (hashicorp/raft #503). A short spike must not cost the leadership. */
   diskHangMs: number;
   /**
-   * After a power cut, a node whose last write was cut off waits this long for voters that may have the entry: as long as machines that got
-   * their power back together may start apart. When the others continue without an absent voter, entries are lost that only it has and that
-   * this disk has lost. But a disk loses an entry only if it breaks its sync promise, and a majority without a leader is an
-   * outage: etcd does not wait.
+   * After a power failure, how long a node with a torn last write waits for voters that may have the entry. It covers
+   * the difference in boot time between machines whose power returned together. If the others continue without an
+   * absent voter, entries that only that voter has, and that this disk lost, are gone. But a disk loses an entry only
+   * if it breaks its sync guarantee, whereas a majority without a leader is an outage; etcd does not wait at all.
    */
   doubtMs: number;
-  /** A call waits this long for an election; less when no majority is in contact that could elect a leader (consensus/ticker.ts). */
+  /**
+   * How long a call waits for an election. It waits less if no majority that could elect a leader is in contact
+   * (consensus/leader-wait.ts).
+   */
   leaderWaitMs: number;
-  /** History is kept this long … */
+  /** How long the event history is retained, unless `retainBytes` is reached first. */
   retainMs: number;
-  /** … or this many bytes of events, whichever is less. */
+  /** The maximum size of the retained event history. */
   retainBytes: number;
   compactionIntervalMs: number;
   /**
-   * A snapshot is taken when the log since the last one has more entries than this, or more bytes than this and than the last snapshot: a
-   * large state is not written again for a few changes.
+   * A snapshot is taken when the log since the last one exceeds `snapshotEntries`, or exceeds both `snapshotBytes` and
+   * the last snapshot's size, so that a large state is not rewritten for a few changes.
    */
   snapshotEntries: number;
   snapshotBytes: number;
-  /** A snapshot goes to a member at this pace, so that writes keep the disk and the network. */
+  /** The rate limit for sending a snapshot to a member, which leaves disk and network capacity for writes. */
   snapshotBytesPerSecond: number;
-  /** Entries and bytes kept in memory behind a snapshot for followers that are a little slow. */
+  /** The entries and bytes before a snapshot that stay in memory for slightly slow followers. */
   trailingEntries: number;
   trailingBytes: number;
   /**
-   * Bytes of the log kept in memory for a member that is catching up, whether there is a snapshot or not. Otherwise, under sustained
-   * writes, it would come out of each snapshot behind the log, and need another one forever.
+   * The bytes of log that stay in memory for a member that is catching up, regardless of snapshots. Without this, under
+   * sustained writes the member would already be behind the log after each snapshot, and would need another one
+   * forever.
    */
   laggingBytes: number;
-  /** The outcomes of a session are forgotten when it was not used for this long, far above every deadline of a write. */
+  /**
+   * A session's outcomes are discarded once it has been unused for this long, which is far above any write's deadline.
+   */
   sessionIdleMs: number;
-  /** The states of the replicas are compared after this … */
+  /** The interval at which the replicas' states are compared, unless `checkEntries` is reached first. */
   checkMs: number;
-  /** … or after this many entries, whichever is first; not when nothing was applied. */
+  /** The number of applied entries after which the states are compared. No comparison runs if nothing was applied. */
   checkEntries: number;
-  /** All bytes are compared after this, instead of the running hash. */
+  /** The interval at which a hash of all bytes is compared instead of the running hash. */
   deepCheckMs: number;
-  /** A leader refuses proposals when this many bytes are not committed yet. */
+  /** A leader rejects proposals while this many bytes are uncommitted. */
   uncommittedBytesMax: number;
-  /** The size of one message with entries; a single larger entry travels alone. */
+  /** The maximum size of the entries in one append message. A larger entry is sent alone. */
   appendBytesMax: number;
 }
 
@@ -87,135 +93,184 @@ export const DEFAULT_SETTINGS: ReplicaSettings = {
   appendBytesMax: 1024 * 1024,
 };
 
-/** The bounds on memory that a server with this much of it can afford. From 8 GiB on they are the defaults. */
+/** Returns the memory limits that suit a server with this much memory. From 8 GiB on, they equal the defaults. */
 export function settingsForMemory(memoryBytes: number): Partial<ReplicaSettings> {
   const within = (name: 'retainBytes' | 'trailingBytes' | 'snapshotBytes' | 'laggingBytes', part: number): number =>
     Math.min(DEFAULT_SETTINGS[name], Math.floor(memoryBytes * part));
   return {
     retainBytes: within('retainBytes', 1 / 32),
     trailingBytes: within('trailingBytes', 1 / 64),
-    // A start reads the whole log since the last snapshot.
+    // This limit affects memory too, because startup reads the whole log since the last snapshot.
     snapshotBytes: within('snapshotBytes', 1 / 16),
     laggingBytes: within('laggingBytes', 1 / 16),
   };
 }
 
-/** The settings, as far as this clock allows them. */
+/** Returns the settings with their defaults. Lease reads are disabled unless the clock never stops. */
 export function settingsFor(clock: Clock, given: Partial<ReplicaSettings> = {}): ReplicaSettings {
   const settings = { ...DEFAULT_SETTINGS, ...given };
   return clock.neverStops === true ? settings : { ...settings, reads: 'index' };
 }
 
-/** While nothing happens heartbeats are this many times further apart: an idle node wakes for little else. */
+/**
+ * The factor by which the heartbeat interval grows while the cluster is idle. Heartbeats are most of what wakes an idle
+ * node.
+ */
 export const RESTING_HEARTBEATS = 4;
 
-/** A lease lasts this part of the shortest election timeout: a quarter of it for clocks that drift. */
+/**
+ * The duration of a leader lease, as a fraction of the shortest election timeout. The remaining quarter allows for
+ * clock drift.
+ */
 export const LEASE_OF_ELECTION = 0.75;
 
-/** The size of one entry; a single larger transaction travels alone. */
+/** The maximum size of one log entry. A single larger transaction gets an entry of its own. */
 export const ENTRY_BYTES_MAX = 1024 * 1024;
-/** The size of one `propose` call; above it REPLICA_TOO_LARGE. Objects are at most 1.5 MiB, as with etcd. */
+/**
+ * The maximum size of one `propose` call; larger ones fail with REPLICA_TOO_LARGE. Objects are at most 1.5 MiB, as with
+ * etcd.
+ */
 export const PROPOSAL_BYTES_MAX = 2 * 1024 * 1024;
-/** The number of transactions in one item. It bounds the results that one sequence stores. */
+/**
+ * The maximum number of transactions in one batch item. It bounds the results that are stored for one sequence number.
+ */
 export const ITEM_TRANSACTIONS_MAX = 1024;
-/** The number of calls, and their bytes, that wait on this node, with those in flight; above it REPLICA_OVERLOADED. */
+/**
+ * The maximum number and total size of this node's pending write calls, including those in flight. Further calls fail
+ * with REPLICA_OVERLOADED.
+ */
 export const QUEUE_CALLS_MAX = 20_000;
 export const QUEUE_BYTES_MAX = 64 * 1024 * 1024;
-/** The number of items in flight: far below the session's window of 1024 sequences, and few, so that waiting calls are joined. */
+/**
+ * The maximum number of batch items in flight. It is far below the session's window of 1024 sequence numbers, and
+ * small, so that waiting calls are batched.
+ */
 export const IN_FLIGHT_ITEMS_MAX = 64;
 /**
- * Calls whose transactions have this many bytes on average are large. They enter the log only while those of this node that are in
- * flight stay within IN_FLIGHT_LARGE_BYTES_MAX, or alone. The log is applied in order, so that is all a small write may find before it.
+ * The average transaction size from which a call counts as large. Large calls enter the log only while this node's
+ * large calls in flight stay within IN_FLIGHT_LARGE_BYTES_MAX, or one at a time. The log is applied in order, so this
+ * bounds what a small write has to wait behind.
  */
 export const LARGE_TRANSACTION_BYTES = 32 * 1024;
 export const IN_FLIGHT_LARGE_BYTES_MAX = 1024 * 1024;
-/** Newest minus oldest sequence in flight; an item stuck in retries must not fall out of the session's window. */
+/**
+ * The maximum distance between the newest and oldest sequence number in flight, so that an item stuck in retries does
+ * not fall out of the session's window.
+ */
 export const IN_FLIGHT_SPAN_MAX = 512;
-/** The number of transactions in flight: far below the results that a session remembers (SESSION_RESULTS_MAX). */
+/**
+ * The maximum number of transactions in flight. It is far below the number of results that a session remembers
+ * (SESSION_RESULTS_MAX).
+ */
 export const IN_FLIGHT_TRANSACTIONS_MAX = 8192;
-/** Bytes of entries that this leader has proposed and not yet applied; above it proposals of other members get REPLICA_OVERLOADED. */
+/**
+ * The maximum bytes of entries that the leader has proposed but not yet applied. Above it, members' proposals fail with
+ * REPLICA_OVERLOADED.
+ */
 export const UNAPPLIED_BYTES_MAX = 32 * 1024 * 1024;
-/** At most this many bytes of waiting writes go with the first entry of a new leader. */
+/** The maximum bytes of waiting writes that are sent together with a new leader's first entry. */
 export const FIRST_WRITES_BYTES_MAX = 256 * 1024;
-/** The leader acknowledges a proposal of another member at once, so silence for this long means a lost link. */
+/**
+ * The timeout for forwarding a proposal to the leader. The leader acknowledges it immediately, so this much silence
+ * means a lost link.
+ */
 export const FORWARD_TIMEOUT_MS = 1000;
-/** After a refusal or a loss, try again after this. */
+/** The delay before a retry after a rejection or a lost message. */
 export const RETRY_PAUSE_MS = 20;
-/** The leader has this long to answer a round of reads. */
+/** The time that the leader has to answer a ReadIndex request. */
 export const READ_INDEX_TIMEOUT_MS = 1000;
-/** The number of rounds of reads under way from this node; later readers wait for the next. */
+/** The maximum number of ReadIndex rounds in flight from this node. Later readers wait for the next round. */
 export const READ_ROUNDS_MAX = 4;
-/** The number of readers that wait on this node. */
+/** The maximum number of pending reads on this node. */
 export const READERS_MAX = 20_000;
-/** Applying yields to other work after this. */
+/** The time after which applying entries yields to other work. */
 export const APPLY_SLICE_MS = 8;
-/** On a small disk the history may take this part of the space: it goes into each snapshot, two of which have to fit alongside the log. */
+/**
+ * The fraction of a small disk that the event history may use. The history is part of each snapshot, and two snapshots
+ * must fit next to the log.
+ */
 export const RETAIN_PART_OF_SCARCE = 1 / 32;
 export const RETAIN_BYTES_MIN = 1024 * 1024;
-/** Under load the leader checks whether to compact each time that this part of `retainBytes` has been written. */
+/** Under load, the leader checks whether to compact each time that this fraction of `retainBytes` has been written. */
 export const RETAIN_SLACK = 1 / 8;
-/** Retention samples, one a second, cover the longest retention. */
+/** The interval and maximum number of retention samples. Together they cover the longest retention time. */
 export const SAMPLE_INTERVAL_MS = 1000;
 export const SAMPLES_MAX = 3600;
 /** The shortest timer delay: a shorter one could vanish when added to the time, and the timer would refire forever. */
 export const REST_MS = 0.1;
-/** When a member was silent for this long, the log that it needs may have left the memory, and it gets a snapshot. */
+/**
+ * Once a member has been unresponsive for this long, the entries that it needs may be dropped from memory, and it is
+ * then sent a snapshot.
+ */
 export const AWAY_MS = 60_000;
-/** The log never grows beyond this without a snapshot, however big the state. */
+/** The maximum size of the log without a snapshot, however large the state is. */
 export const LOG_BYTES_MAX = 512 * 1024 * 1024;
-/** Bytes of a received snapshot that are checked, decoded and written in one turn: a few ms of work. */
+/**
+ * The bytes of a received snapshot that are checked, decoded and written in one event-loop turn, which takes a few ms.
+ */
 export const SNAPSHOT_TURN_BYTES = 256 * 1024;
 /**
- * A start reads the snapshot and then the log. When little has been written for SNAPSHOT_IDLE_MS, and the log is longer
- * than SNAPSHOT_IDLE_BYTES and this part of the last snapshot, there is time to make the next start short.
+ * Thresholds for taking a snapshot while idle, which shortens the next startup because less log must be replayed. One
+ * is taken if little was written for SNAPSHOT_IDLE_MS, and the log exceeds both SNAPSHOT_IDLE_BYTES and
+ * SNAPSHOT_IDLE_PART of the last snapshot.
  */
 export const SNAPSHOT_IDLE_MS = 1000;
 export const SNAPSHOT_IDLE_BYTES = 8 * 1024 * 1024;
 export const SNAPSHOT_IDLE_PART = 1 / 4;
 /**
- * Two snapshots have to fit on the disk while a new one is taken. The log may take this part of the rest before a snapshot is due; the
- * remaining space is for writes meanwhile. The space is looked at after this many bytes of log, or this part of the last snapshot.
+ * Two snapshots must fit on the disk while a new one is written. The log may use this fraction of the remaining space
+ * before a snapshot is due; the rest is for writes in the meantime. Free space is checked after every
+ * `SPACE_LOOK_BYTES` of log, or `SPACE_LOOK_PART` of the last snapshot's size if that is more.
  */
 export const LOG_PART_OF_SPACE = 1 / 4;
 export const SPACE_LOOK_BYTES = 1024 * 1024;
 export const SPACE_LOOK_PART = 1 / 8;
-/** When fewer bytes than this are written in SNAPSHOT_IDLE_MS, there is time for a snapshot. */
+/** The replica counts as idle if fewer than this many bytes are written in SNAPSHOT_IDLE_MS. */
 export const SNAPSHOT_IDLE_WRITES = 256 * 1024;
-/** Used instead of SNAPSHOT_REST_MS when there is little else to do. */
+/** The pause between snapshot chunks on an idle replica, used instead of `SNAPSHOT_REST_MS`. */
 export const SNAPSHOT_IDLE_REST_MS = 1;
 /**
- * The rest between two chunks (256 KiB, a few ms of work) of a snapshot that is being taken. The snapshot may last seconds, a write may
- * not.
+ * The pause between two chunks (256 KiB, a few ms of work) of a snapshot that is being taken. A snapshot may take
+ * seconds, but a write must not.
  */
 export const SNAPSHOT_REST_MS = 4;
-/** The leader asks members for their release, while the cluster's command version is below its own. */
+/**
+ * The interval at which the leader asks members for their supported versions, while the cluster's command version is
+ * below its own.
+ */
 export const RELEASE_POLL_MS = 2000;
 export const RELEASE_ASK_TIMEOUT_MS = 1000;
-/** The leader looks for expired leases; LEASE_TTL_MS_MIN is a few of these. */
+/** The interval at which the leader checks for expired store leases. LEASE_TTL_MS_MIN is a few of these intervals. */
 export const LEASE_LOOK_MS = 200;
-/** The number of leases that one proposal revokes; the next look takes more. */
+/** The maximum number of leases that one proposal revokes. The next check revokes more. */
 export const LEASE_REVOKES_MAX = 256;
 export const LEASE_REVOKE_DEADLINE_MS = 2000;
-/** The deadline for writing the floors of the kinds (store/snapshot-records.ts), before history is given up. */
+/** The deadline for writing the per-kind compaction floors (store/floors.ts) before the history is compacted. */
 export const FLOORS_DEADLINE_MS = 5000;
-/** A comparison of states waits this long for the reports of the members. */
+/** How long a state comparison waits for the members' reports. */
 export const CHECK_ROUND_MS = 10_000;
-/** The number of comparisons under way, and of remembered reports. */
+/** The maximum number of state comparisons in progress, and of remembered reports. */
 export const CHECK_ROUNDS_MAX = 8;
-/** Rest between two chunks of a deep hash. */
+/** The pause between two chunks while hashing the whole state. */
 export const CHECK_REPORT_REST_MS = 15;
-/** A diverged member asks for the leader's state again after this. */
+/** The delay before a diverged member requests the leader's state again. */
 export const REFILL_RETRY_MS = 200;
-/** The time from the leader's first byte until the own log has everything that the leader's state holds. */
+/**
+ * How long a diverged member that has received the leader's state waits for its own log to reach that state's index.
+ */
 export const REFILL_TIMEOUT_MS = 60_000;
 /**
- * The time between two signs of life of a snapshot's stream. A link may be dead without either side noticing, and a member that waits for
- * it refuses every other snapshot. The receiver's last answer comes when its disk has everything.
+ * The longest time that a snapshot stream may make no progress, and the longer time for the receiver's final response,
+ * which comes once everything is on its disk. A link can die without either side noticing, and a member that waits for
+ * it rejects every other snapshot.
  */
 export const SNAPSHOT_STALL_MS = 10_000;
 export const SNAPSHOT_ANSWER_MS = 60_000;
-/** The size of a received snapshot. A second one at the same time is refused. */
+/** The maximum size of a received snapshot. Only one is received at a time. */
 export const SNAPSHOT_BYTES_MAX = 4 * 1024 * 1024 * 1024;
-/** The pause after the second failure in a row to give a member a snapshot. It doubles with each further failure, up to the maximum. */
+/**
+ * The delay after the second consecutive failure to send a member a snapshot. It doubles with each further failure, up
+ * to the maximum.
+ */
 export const SNAPSHOT_RETRY_MS = 50;
 export const SNAPSHOT_RETRY_MS_MAX = 2000;

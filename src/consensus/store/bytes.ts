@@ -1,18 +1,21 @@
-/** A byte writer that grows, and a checked reader, for the formats of log entries and snapshots. Little endian, LEB128. */
+/**
+ * A growable byte writer and a bounds-checked reader, for the formats of log entries and snapshots. Numbers are little
+ * endian or LEB128.
+ */
 import { assert } from '#src/base/fault.ts';
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { fatal: false, ignoreBOM: true });
 const EMPTY = new Uint8Array(0);
 const WRITER_BYTES_INITIAL = 512;
-/** For shorter strings a loop over the characters is quicker than the text codec of the platform. */
+/** Below this string length, a loop over the characters is faster than the platform's text codec. */
 const SHORT_STRING_LENGTH = 96;
 
 export class ByteWriter {
   #bytes: Uint8Array;
   #length = 0;
 
-  /** A capacity, or memory to begin in; when that is full, the writer moves to memory of its own. */
+  /** Takes an initial capacity, or a buffer to start in. When that is full, the writer allocates its own memory. */
   constructor(capacity: number | Uint8Array = WRITER_BYTES_INITIAL) {
     this.#bytes = typeof capacity === 'number' ? new Uint8Array(capacity) : capacity;
   }
@@ -21,26 +24,26 @@ export class ByteWriter {
     return this.#length;
   }
 
-  /** The written bytes; valid until the next write. */
+  /** Returns a view of the written bytes, which is valid until the next write. */
   view(): Uint8Array {
     return this.#bytes.subarray(0, this.#length);
   }
 
-  /** The written bytes, which the caller keeps: the writer starts over. */
+  /** Returns a copy of the written bytes and resets the writer. */
   take(): Uint8Array {
     const taken = this.#bytes.slice(0, this.#length);
     this.#length = 0;
     return taken;
   }
 
-  /** Drop the first bytes; the others move to the front. */
+  /** Drops the first `length` bytes and moves the rest to the front. */
   drop(length: number): void {
     assert(length <= this.#length, 'dropping % of % bytes', length, this.#length);
     this.#bytes.copyWithin(0, length, this.#length);
     this.#length -= length;
   }
 
-  /** Write a u32 over the bytes at this place. */
+  /** Overwrites the four bytes at this offset with a u32. */
   patchU32(at: number, value: number): void {
     assert(at + 4 <= this.#length, 'patching % of % bytes', at, this.#length);
     this.#bytes[at] = value & 0xff;
@@ -62,7 +65,7 @@ export class ByteWriter {
     this.#bytes[this.#length++] = value;
   }
 
-  /** A whole number in [0, 2^53). */
+  /** Writes an integer in [0, 2^53) as a varint. */
   varint(value: number): void {
     assert(Number.isSafeInteger(value) && value >= 0, '% is not a whole number in [0, 2^53)', value);
     this.reserve(8);
@@ -74,7 +77,7 @@ export class ByteWriter {
     this.#bytes[this.#length++] = rest;
   }
 
-  /** A whole number in (-2^53, 2^53): sign, then magnitude. */
+  /** Writes an integer in (-2^53, 2^53) as a sign byte followed by the magnitude. */
   signed(value: number): void {
     this.byte(value < 0 ? 1 : 0);
     this.varint(Math.abs(value));
@@ -105,7 +108,10 @@ export class ByteWriter {
     this.#length += value.length;
   }
 
-  /** Write the text if it is ASCII. Its length is below 128 and takes one byte, so nothing has to be moved. */
+  /**
+   * Writes the text if it is ASCII, and returns whether it did. Its length must be below 128, so the length prefix
+   * takes one byte and nothing has to be moved.
+   */
   #ascii(text: string): boolean {
     this.reserve(text.length + 1);
     const start = this.#length + 1;
@@ -120,18 +126,18 @@ export class ByteWriter {
   }
 }
 
-/** The size of an arena's buffer; larger pieces have memory of their own. */
+/** The size of an arena's buffer. Large pieces get their own allocation. */
 const ARENA_BYTES = 64 * 1024;
 const PIECE_BYTES_MAX = ARENA_BYTES / 8;
 
 /**
- * Memory for many small pieces that live shortly, and about as long as each other. V8 counts memory outside of its heap by buffers: above a
- * bound it marks its heap for each new one, which takes milliseconds.
+ * An allocator for many small, short-lived pieces with similar lifetimes. V8 accounts for off-heap memory per buffer:
+ * above a threshold, each new buffer triggers heap marking, which takes milliseconds.
  */
 export class Arena {
   #memory = EMPTY;
 
-  /** Space for one piece; `keep` reports how much of it was used, before the next piece is asked for. */
+  /** Returns space for one piece. Before the next call, `keep` must report how much of it was used. */
   room(length: number): Uint8Array {
     if (length > PIECE_BYTES_MAX) return new Uint8Array(length);
     if (this.#memory.length < length) this.#memory = new Uint8Array(ARENA_BYTES);
@@ -143,7 +149,10 @@ export class Arena {
   }
 }
 
-/** Reads the bytes of a ByteWriter. Running past the end is an assertion failure. Bytes are given as views, not copies. */
+/**
+ * Reads the output of a ByteWriter. Reading past the end is an assertion failure. Byte ranges are returned as views,
+ * not copies.
+ */
 export class ByteReader {
   readonly #bytes: Uint8Array;
   #at: number;
@@ -199,7 +208,8 @@ export class ByteReader {
       while (at < end && this.#bytes[at]! < 0x80) at++;
       if (at === end) {
         this.#at = end;
-        // Made at once: a string that grows by characters is a chain of pieces, which have to be joined when it is looked up.
+        // Create the string in one call. A string built character by character is a rope, which must be flattened when
+        // it is used as a key.
         return String.fromCharCode.apply(null, this.#bytes.subarray(from, end) as unknown as number[]);
       }
     }
@@ -210,12 +220,12 @@ export class ByteReader {
     return this.raw(this.varint());
   }
 
-  /** A view of the bytes that are left. */
+  /** Returns a view of the remaining bytes. */
   rest(): Uint8Array {
     return this.#bytes.subarray(this.#at, this.#end);
   }
 
-  /** Pass over bytes that are not needed. */
+  /** Skips bytes that are not needed. */
   skip(length: number): void {
     assert(this.#at + length <= this.#end, '% bytes run past the end at byte %', length, this.#at);
     this.#at += length;

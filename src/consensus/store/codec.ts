@@ -1,6 +1,6 @@
 /**
- * The bytes of a log entry. One version byte, one type byte, then the body; a replica that
- * does not know a version stops, since skipping would make it differ from the others.
+ * The binary format of a log entry: one version byte, one type byte, then the body. A replica that does not support an
+ * entry's version stops, since skipping the entry would make it diverge.
  *
  *   batch       │1│1│ (u32 length, item)*       item: session, sequence, transactions
  *   openSession │1│2│ session
@@ -8,9 +8,9 @@
  *   setVersion  │2│4│ to
  *   checkpoint  │2│5│ deep
  *
- * A batch has version 2 when an item has operations or conditions of version 2. Version 3 adds nothing to the entries: in a
- * cluster of version 3 every member can read values that are stored encrypted (SEALED_KEY in command.ts).
- * Items are framed, so that a leader joins items that proposers have encoded, without decoding them.
+ * A batch has version 2 if an item has operations or conditions of version 2. Version 3 adds nothing to the entries; it
+ * means that every member can read values that are stored encrypted (`SEALED_KEY` in command.ts). Items are
+ * length-prefixed, so that a leader can concatenate the proposers' encoded items without decoding them.
  */
 import { Fault, assert, unreachable } from '#src/base/fault.ts';
 import { ByteReader, ByteWriter, type Arena } from './bytes.ts';
@@ -25,14 +25,14 @@ const OPEN_SESSION = 2;
 const COMPACT = 3;
 const SET_VERSION = 4;
 const CHECKPOINT = 5;
-/** The bytes of a batch without its items, and of an item without its content. */
+/** The header sizes of a batch and of each item in it. */
 export const BATCH_HEADER_BYTES = 2;
 export const ITEM_HEADER_BYTES = 4;
 
 /** The command versions that a release can apply, both ends included. */
 export type CommandRange = { min: number; max: number };
 
-/** The lowest command version that has everything these transactions use. */
+/** Returns the lowest command version that supports everything that these transactions use. */
 export function versionNeeded(transactions: readonly Transaction[]): CommandVersion {
   for (const { conditions, operations } of transactions) {
     for (const { type } of conditions) if (type === 'leaseRenewed') return 2;
@@ -64,20 +64,22 @@ export function encodeItem(item: BatchItem): Uint8Array {
   return writer.take();
 }
 
-/** Encode transactions one after the other, for `assembleItem`: their size is known before they have a sequence. */
+/**
+ * Encodes transactions back to back for `assembleItem`, so that their size is known before they get a sequence number.
+ */
 export function encodeTransactions(transactions: readonly Transaction[], arena?: Arena): Uint8Array {
   const hint = sizeHint(transactions);
   const writer = new ByteWriter(arena?.room(hint) ?? hint);
   for (const transaction of transactions) writeTransaction(writer, transaction);
-  // The caller keeps the writer's memory, since a copy may be large.
+  // Return the writer's own memory, because a copy may be large.
   const encoded = writer.view();
   arena?.keep(encoded);
   return encoded;
 }
 
 /**
- * Check that `bytes` are `count` transactions of version 1, as `encodeTransactions` makes them, without decoding them. Returns the number
- * of their operations. Fails with an assertion.
+ * Verifies, without decoding them, that `bytes` are `count` version 1 transactions as `encodeTransactions` writes them.
+ * Returns their number of operations. Invalid bytes cause an assertion failure.
  */
 export function checkTransactions(bytes: Uint8Array, count: number): number {
   const reader = new ByteReader(bytes);
@@ -86,7 +88,10 @@ export function checkTransactions(bytes: Uint8Array, count: number): number {
   return operations;
 }
 
-/** Check that an entry of this version can hold `bytes` as an item of a proposer, without decoding them. Fails with an assertion. */
+/**
+ * Verifies, without decoding them, that `bytes` are a valid proposer's item for an entry of this version. Invalid bytes
+ * cause an assertion failure.
+ */
 export function checkItem(bytes: Uint8Array, version: CommandVersion): void {
   const reader = new ByteReader(bytes);
   reader.skip(reader.varint());
@@ -96,7 +101,7 @@ export function checkItem(bytes: Uint8Array, version: CommandVersion): void {
   assert(reader.remaining === 0, 'batch item has % bytes too many', reader.remaining);
 }
 
-/** Make one batch item of the bytes of `encodeTransactions`; `count`: the number of transactions in all of them. */
+/** Builds one batch item from outputs of `encodeTransactions`. `count` is the total number of transactions in them. */
 export function assembleItem(options: {
   session: string;
   sequence: number;
@@ -111,7 +116,9 @@ export function assembleItem(options: {
   return writer.view();
 }
 
-/** The data of a batch entry with these encoded items, in this order; `version`: the highest that an item needs. */
+/**
+ * Builds the data of a batch entry from encoded items, in order. `version` is the highest version that any item needs.
+ */
 export function joinItems(items: readonly Uint8Array[], version: CommandVersion = 1): Uint8Array {
   let length = BATCH_HEADER_BYTES;
   for (const item of items) length += ITEM_HEADER_BYTES + item.length;
@@ -159,7 +166,7 @@ export function isSetVersion(data: Uint8Array): boolean {
   return data[0] === 2 && data[1] === SET_VERSION;
 }
 
-/** Returns true if a program of this range can apply the entry. */
+/** Returns true if a release that supports this version range can apply the entry. */
 export function isKnown(data: Uint8Array, range: CommandRange): boolean {
   return data[0] !== undefined && data[0] >= range.min && data[0] <= range.max;
 }
@@ -178,8 +185,9 @@ function checkCommandVersion(version: number, { min, max }: CommandRange): void 
 }
 
 /**
- * Faults: COMMAND_VERSION when this program does not know the version: the replica must stop, and not skip the entry (docs/developers/raft-traps.md
- * A3.21). An unknown type is an assertion failure.
+ * Decodes a log entry's command. Faults: COMMAND_VERSION if this release does not support its version; the replica must
+ * then stop rather than skip the entry (docs/developers/raft-traps.md A3.21). An unknown command type is an assertion
+ * failure.
  */
 export function decodeCommand(data: Uint8Array, range: CommandRange = COMMAND_VERSIONS): Command {
   const reader = new ByteReader(data);
@@ -228,7 +236,7 @@ function writeItem(writer: ByteWriter, item: BatchItem): void {
   for (const transaction of item.transactions) writeTransaction(writer, transaction);
 }
 
-/** The size of the item, roughly, for one allocation; the writer grows when it is not enough. */
+/** Estimates an item's encoded size, so that one allocation usually suffices. The writer grows if it does not. */
 function sizeHint(transactions: readonly Transaction[]): number {
   let bytes = 64;
   for (const { conditions, operations } of transactions) {

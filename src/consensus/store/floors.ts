@@ -1,23 +1,31 @@
 /**
- * Knows how far back a watch of one kind may begin. History is given up for all keys at one revision, but a kind in which nothing was
- * written up to there has lost nothing. So the newest revision that is given up is remembered for each kind: its own floor.
+ * Per-kind compaction floors, which determine how far back a watch of one kind may start.
  *
- * The floors are counters, which every release replicates and has in its snapshots: data directories stay as they are, and members of an
- * older release take part without knowing. The leader writes the floors before it compacts (replica/state/snapshots.ts). A leader that does
- * not know of them leaves a gap between `through` and the compacted revision; below that gap nothing is promised.
+ * History is compacted for all keys at one revision, but a kind with no writes in the compacted span has lost no
+ * events. Without floors, a watch that resumes on a quiet kind would expire and force a needless relist. So the store
+ * remembers each kind's newest compacted revision as its floor. A watch may resume at or above it, and cannot miss an
+ * event.
+ *
+ * The floors are store counters, which every release replicates and includes in its snapshots. The data format is
+ * therefore unchanged, and members of older releases take part without knowing. The leader writes the floors before it
+ * compacts (replica/state/retention.ts). A leader that does not know about floors leaves a gap between `through` and
+ * the compacted revision, and nothing is guaranteed below that gap.
  */
 import type { Key, Operation, Transaction } from '#src/base/store/command.ts';
 import type { StoreState } from './state.ts';
 
 const PREFIX = '/kontiki/floors/';
-/** Floors cover everything written above `since` and up to `through`. */
+/** The counters that bound the floors' validity: they cover everything written after `since` and up to `through`. */
 const SINCE: Key = `${PREFIX}since`;
 const THROUGH: Key = `${PREFIX}through`;
 const OF = `${PREFIX}of`;
 
-/** At most this many kinds have a floor of their own. Above it those that were quiet longest are forgotten, and count as written. */
+/**
+ * The maximum number of kinds with their own floor. Above it, the kinds that have been quiet longest lose theirs and
+ * count as written.
+ */
 export const FLOORS_MAX = 4096;
-/** At most this many restores are distinguished; above it everything before the last one is forgotten. */
+/** The maximum number of restores that are tracked. Above it, everything before the last restore is forgotten. */
 const LIVES_MAX = 64;
 
 const lifeKeys = (life: number): { known: Key; begins: Key } => ({
@@ -28,7 +36,10 @@ const lifeKeys = (life: number): { known: Key; begins: Key } => ({
 type Counters = ReadonlyMap<Key, number>;
 type Range = { from: Key; to: Key };
 
-/** `/registry/apps/deployments/` of every key below it; undefined for keys that belong to no kind. */
+/**
+ * Returns the prefix of a key's kind, such as `/registry/apps/deployments/`, or undefined for a key that belongs to no
+ * kind.
+ */
 export function kindPrefixOf(key: Key): string | undefined {
   let at = 0;
   for (let slashes = 1; slashes < 4; slashes++) {
@@ -49,7 +60,10 @@ export function isQuietSince(state: StoreState, { from, to }: Range, revision: n
   return revision >= floor && !isOfLostLife(counters, revision);
 }
 
-/** Returns true if a revision may have been given out after the backup with which a later life of the cluster began. */
+/**
+ * Returns true if a revision may have been issued after a backup from which the cluster was later restored, so that its
+ * write may be lost.
+ */
 function isOfLostLife(counters: Counters, revision: number): boolean {
   for (let life = 1; ; life++) {
     const { known, begins } = lifeKeys(life);
@@ -60,20 +74,22 @@ function isOfLostLife(counters: Counters, revision: number): boolean {
 }
 
 /**
- * The transaction that must be written before `through` becomes the compacted revision; undefined when the store knows all of it already.
+ * Returns the transaction that updates the floors before history is compacted up to `through`, or undefined if they are
+ * already up to date.
  */
 export function floorsThrough(state: StoreState, through: number): Transaction | undefined {
   const raised = raisedFloors(state, through);
   if (raised === undefined) return undefined;
   const operations = [...raised].map(([key, revision]): Operation => {
     const before = state.counters.get(key) ?? 0;
-    // Floors only rise. If another leader was faster, the sum is above the maximum and nothing happens.
+    // Floors only rise. If another leader raised this one first, the sum exceeds the maximum and the transaction has no
+    // effect.
     return { type: 'addBounded', key, delta: revision - before, max: Math.max(revision, before) };
   });
   return { conditions: [], operations };
 }
 
-/** The counters that change, with their new values; 0 removes one. */
+/** Returns the floor counters that change, with their new values. A value of 0 removes a counter. */
 function raisedFloors(
   { counters, compactedRevision, history }: StoreState,
   through: number,
@@ -89,7 +105,7 @@ function raisedFloors(
   };
   for (let revision = Math.max(known, compactedRevision) + 1; revision <= through; revision++) {
     const { key } = history.at(revision)!;
-    // Writes of one kind often come together, so the prefix of the last key is tried first.
+    // Writes of one kind often come together, so the previous key's prefix is tried first.
     if (!key.startsWith(prefix)) {
       note();
       newest = 0;
@@ -122,8 +138,8 @@ function forgetQuietest(counters: Counters, raised: Map<Key, number>): void {
 }
 
 /**
- * The counters of a new life of the cluster, which begins at revision `begins` with this state. Up to `known` both lives have the same
- * history; writes that clients saw after it may never have happened.
+ * Returns the counters for a restored cluster that starts at revision `begins` with this state. Up to `known`, the old
+ * and the restored cluster have the same history; writes that clients saw after it may be lost.
  */
 export function countersOfNextLife(
   state: StoreState,

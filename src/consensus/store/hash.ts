@@ -1,4 +1,7 @@
-/** A 32-bit hash (in the manner of FNV-1a) to compare replicas. It finds divergence, not attackers. */
+/**
+ * A 32-bit FNV-1a-style hash for comparing replicas. It detects accidental divergence and is not cryptographically
+ * secure.
+ */
 import { FNV_START, fnvStep, fnvText } from '#src/base/fnv1a.ts';
 
 export const HASH_START = FNV_START;
@@ -29,7 +32,7 @@ export class DeepHash {
     [this.#high, this.#low] = [high, low];
   }
 
-  /** 16 hexadecimal digits. */
+  /** Returns the hash as 16 hexadecimal digits. */
   digest(): string {
     return [this.#high, this.#low].map((half) => (half >>> 0).toString(16).padStart(8, '0')).join('');
   }

@@ -1,16 +1,16 @@
 /**
- * The retained events in order of revision. Every revision is one event, so an event is found by subtraction. Compaction removes events
- * from the front, a few at a time.
+ * The retained events in revision order. Every revision is exactly one event, so an event's position is found by
+ * subtraction. Compaction removes events from the front, a few at a time.
  */
 import { assert } from '#src/base/fault.ts';
 import type { VersionEvent } from './version.ts';
 
-/** The array is moved down when at least this many places at its front are empty, and these are most of it. */
+/** The array is shifted down once at least this many slots at its front are empty and they make up most of it. */
 const EMPTY_PLACES_MAX = 4096;
 
 export class History {
   #events: (VersionEvent | undefined)[] = [];
-  /** The number of empty places at the front. */
+  /** The number of empty slots at the front of the array. */
   #head = 0;
   #first: number;
 
@@ -18,7 +18,7 @@ export class History {
     this.#first = first;
   }
 
-  /** The revision of the oldest event held, or of the next one when none is. */
+  /** The revision of the oldest retained event, or of the next event if there is none. */
   get first(): number {
     return this.#first;
   }

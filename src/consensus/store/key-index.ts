@@ -1,28 +1,28 @@
 /**
- * Keys in code-unit order: a list of sorted chunks, each counting its live keys and their bytes, so that a sum over
- * a range costs one step a chunk. A separate Map answers single keys.
+ * The store's ordered key index: a list of sorted chunks in code-unit order. Each chunk counts its live keys and their
+ * bytes, so a sum over a range costs one step per chunk. A separate Map serves single-key lookups.
  */
 import { assert } from '#src/base/fault.ts';
 import { type Key, storedBytesOf } from '#src/base/store/command.ts';
 import type { KeyRecord, Version } from './version.ts';
 
-/** A chunk is split in two above this; 100,000 keys make about 300 chunks. */
+/** A chunk with more keys than this is split in two. 100,000 keys make about 300 chunks. */
 const CHUNK_KEYS_MAX = 512;
 
 type Chunk = { records: KeyRecord[]; live: number; bytes: number };
 
-/** What a record adds to the sums of its chunk. A tombstone adds nothing. */
+/** A record's contribution to its chunk's key and byte counts. A tombstone contributes nothing. */
 const liveOf = ({ latest }: KeyRecord): number => (latest.deleted ? 0 : 1);
 const bytesOf = ({ key, latest }: KeyRecord): number => (latest.deleted ? 0 : storedBytesOf(key, latest.bytes.length));
 
 export class KeyIndex {
   /**
-   * The keys that were written or looked up. Those of a snapshot are found by their place the first time: to hash them all takes a tenth of
-   * the time in which a snapshot is read, and most are not asked for soon.
+   * The keys that have been written or looked up. Keys loaded from a snapshot are first found by binary search: hashing
+   * them all would take a tenth of the time to read a snapshot, and most are not needed soon.
    */
   readonly #known = new Map<Key, KeyRecord>();
   readonly #chunks: Chunk[] = [{ records: [], live: 0, bytes: 0 }];
-  /** The chunk in which a key was looked for last. */
+  /** The index of the chunk that was searched last. */
   #last = 0;
   #size = 0;
   #bytes = 0;
@@ -32,7 +32,7 @@ export class KeyIndex {
     return this.#bytes;
   }
 
-  /** The number of keys, also of those that have only a tombstone. */
+  /** The number of keys, including those that have only a tombstone. */
   get size(): number {
     return this.#size;
   }
@@ -53,9 +53,9 @@ export class KeyIndex {
     this.#known.set(record.key, record);
   }
 
-  /** The same for a key of a snapshot. */
+  /** Like `insert`, for a key from a snapshot, which is not added to the lookup Map. */
   load(record: KeyRecord): void {
-    // The keys of a snapshot come in order: then one comparison is enough.
+    // A snapshot's keys arrive in order, so one comparison is usually enough.
     const end = this.#chunks.length - 1;
     const last = this.#chunks[end]!.records.at(-1);
     const isLast = last === undefined || record.key > last.key;
@@ -85,7 +85,7 @@ export class KeyIndex {
     if (chunk.records.length === 0 && this.#chunks.length > 1) this.#chunks.splice(at, 1);
   }
 
-  /** Give a key another newest version. */
+  /** Replaces a key's newest version. */
   setLatest(record: KeyRecord, version: Version): void {
     const chunk = this.#chunks[this.#chunkOf(record.key)]!;
     this.#count(chunk, record, -1);
@@ -100,7 +100,7 @@ export class KeyIndex {
     this.#bytes += bytes;
   }
 
-  /** Live keys in [from, to). */
+  /** Counts the live keys in [from, to). */
   countLive(from: Key, to: Key): number {
     return this.#sum('live', from, to);
   }
@@ -141,9 +141,9 @@ export class KeyIndex {
     }
   }
 
-  /** The last chunk whose first key is at or below `key`; the first chunk when there is none. */
+  /** Returns the last chunk whose first key is at or below `key`, or the first chunk if there is none. */
   #chunkOf(key: Key): number {
-    // Writes of a kind come together, and a key is looked up before it is added.
+    // Try the last chunk first: writes of one kind come together, and a key is looked up before it is added.
     if (this.#isIn(key, this.#last)) return this.#last;
     this.#last = this.#search(key);
     return this.#last;
@@ -169,7 +169,7 @@ export class KeyIndex {
 
   #split(at: number): void {
     const chunk = this.#chunks[at]!;
-    // Keys often come in order (restore, generated names): then leave the full chunk nearly full.
+    // Keys often arrive in order (restores, generated names). In that case, leave the lower chunk nearly full.
     const ascending = at === this.#chunks.length - 1;
     const upper = chunk.records.splice(ascending ? Math.floor(CHUNK_KEYS_MAX * 0.8) : CHUNK_KEYS_MAX >>> 1);
     const next: Chunk = { records: upper, live: 0, bytes: 0 };
@@ -181,7 +181,7 @@ export class KeyIndex {
   }
 }
 
-/** The place of the first record at or above `key`. */
+/** Returns the position of the first record at or above `key`. */
 function lowerBound(records: readonly KeyRecord[], key: Key): number {
   let low = 0;
   let high = records.length;

@@ -1,23 +1,26 @@
 /**
- * Leases: keys are deleted when nobody keeps their lease alive (docs/developers/raft-traps.md A3.22). The store knows no time: it keeps the index of
- * the entry that renewed a lease last. The leader watches its own clock and proposes the revoke, on condition of its term and of that
- * index. So the order of the log decides everything here.
+ * Store leases: a key is deleted when nobody keeps its lease alive (docs/developers/raft-traps.md A3.22). The store has
+ * no clock, and records only the index of the entry that last renewed a lease. The leader times leases with its own
+ * clock and proposes a revocation that is conditional on its term and on that index. So the log order alone decides the
+ * outcome.
  */
 import { assert } from '#src/base/fault.ts';
 import type { Key, LeaseId } from '#src/base/store/command.ts';
 
-/** The store has at most this many leases; a grant above fails. */
+/** The maximum number of leases in the store. Granting another one fails. */
 export const LEASES_MAX = 10_000;
-/** A lease has at most this many keys; a put above fails. This bounds what one revoke deletes. */
+/** The maximum number of keys per lease; a put that exceeds it fails. This bounds what one revocation deletes. */
 export const LEASE_KEYS_MAX = 10_000;
 export const LEASE_ID_LENGTH_MAX = 128;
-/** A leader checks leases a few times a second, so less than this cannot be promised. */
+/**
+ * The shortest lease TTL. The leader checks leases only a few times a second, so a shorter one could not be honoured.
+ */
 export const LEASE_TTL_MS_MIN = 1000;
 export const LEASE_TTL_MS_MAX = 7 * 24 * 3600 * 1000;
 
 export type Lease = {
   readonly ttlMs: number;
-  /** The index of the entry that granted the lease or kept it alive last. */
+  /** The index of the entry that granted or last renewed the lease. */
   renewedAt: number;
   readonly keys: Set<Key>;
 };
@@ -43,7 +46,7 @@ export class Leases {
     return this.#leases.entries();
   }
 
-  /** False when the lease exists already, or is out of bounds. */
+  /** Creates a lease. Returns false if it already exists or a limit is exceeded. */
   grant(id: LeaseId, ttlMs: number, index: number): boolean {
     const fits = id.length > 0 && id.length <= LEASE_ID_LENGTH_MAX;
     if (!fits || ttlMs < LEASE_TTL_MS_MIN || ttlMs > LEASE_TTL_MS_MAX) return false;
@@ -52,7 +55,7 @@ export class Leases {
     return true;
   }
 
-  /** Remove a lease that has no keys, or bring it back when a revoke is undone. */
+  /** Removes a lease that has no keys. */
   remove(id: LeaseId): void {
     const lease = this.#leases.get(id);
     assert(lease !== undefined && lease.keys.size === 0, `lease ${id} is not there or has keys`);
@@ -64,7 +67,9 @@ export class Leases {
     for (const key of lease.keys) this.#byKey.set(key, id);
   }
 
-  /** Attach a key to a lease, or to none. The lease must exist and not be full (`mayAttach`). */
+  /**
+   * Attaches a key to a lease, or detaches it if `id` is undefined. The lease must exist and not be full (`mayAttach`).
+   */
   attach(key: Key, id: LeaseId | undefined): void {
     const before = this.#byKey.get(key);
     if (before === id) return;
@@ -82,7 +87,10 @@ export class Leases {
     return lease !== undefined && lease.keys.size < LEASE_KEYS_MAX;
   }
 
-  /** A copy in the order of ids, with keys in order: the same on all replicas, however they got their state. */
+  /**
+   * Returns a copy of all leases, sorted by id and with sorted keys, so that it is identical on all replicas however
+   * they got their state.
+   */
   capture(): { id: LeaseId; ttlMs: number; renewedAt: number; keys: Key[] }[] {
     const captured = [...this.#leases].map(([id, { ttlMs, renewedAt, keys }]) => {
       return { id, ttlMs, renewedAt, keys: [...keys].sort() };

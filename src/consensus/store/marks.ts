@@ -1,4 +1,7 @@
-/** Rare situations of the store that a search of the simulator has to meet. Each is reported where it happens. */
+/**
+ * Coverage marks: rare situations in the store that the simulator's search must reach. Each is reported where it
+ * happens.
+ */
 
 export const STORE_MARKS = [
   'store: repeated sequence answered',

@@ -1,4 +1,6 @@
-/** Mistakes that tests and the simulator plant in the store (docs/developers/raft-traps.md). Each takes the place of a safeguard. */
+/**
+ * Bugs that tests and the simulator can plant in the store (docs/developers/raft-traps.md). Each replaces a safeguard.
+ */
 import type { Operation, Outcome, Transaction } from '#src/base/store/command.ts';
 import { isKnown } from './codec.ts';
 import { UNKNOWN } from './outcome.ts';
@@ -23,7 +25,7 @@ class HastyHub extends WatchHub {
   }
 }
 
-/** The result of an entry depends on how often this node was read. */
+/** A planted bug that makes an entry's result depend on how often this node was read. */
 function swaying(): Pick<Safeguards, 'latestOf' | 'transactionsOf'> {
   let reads = 0;
   const longer = (operation: Operation): Operation =>
@@ -43,11 +45,11 @@ const MISTAKES = {
   'no-dedup': () => ({ isAnswered: (known): known is Outcome => known === UNKNOWN }),
   /** A watch misses an event now and then. */
   'lost-watch-event': () => ({ openHub: (state, mark) => new LossyHub(state, mark) }),
-  /** A bookmark names a revision whose event still waits for the reader (etcd #15220). */
+  /** A bookmark reports a revision whose event has not been delivered yet (etcd #15220). */
   'bookmark-overtakes-events': () => ({ openHub: (state, mark) => new HastyHub(state, mark) }),
-  /** Compaction removes keys that were not written for long. */
+  /** Compaction removes live keys that have not been written recently. */
   'compaction-drops-live-key': () => ({ isGone: () => true }),
-  /** After a snapshot was installed its last revision is given out again. */
+  /** After a snapshot is installed, its last revision is issued again. */
   'revision-reset-after-install': () => ({
     restore(reader) {
       const state = SAFEGUARDS.restore(reader);
@@ -67,7 +69,7 @@ const MISTAKES = {
 export type StoreMutation = keyof typeof MISTAKES;
 export const STORE_MUTATIONS = Object.keys(MISTAKES) as readonly StoreMutation[];
 
-/** The safeguards of a store in which these mistakes are planted. */
+/** Returns the safeguards for a store with these bugs planted. */
 export function safeguardsWith(mutations: ReadonlySet<StoreMutation> = new Set()): Safeguards {
   return Object.assign({}, SAFEGUARDS, ...[...mutations].map((name) => MISTAKES[name]())) as Safeguards;
 }

@@ -1,6 +1,6 @@
 /**
- * Outcomes as bytes, for sessions and snapshots. A thousand transactions of one item are five thousand objects, which V8 would copy, mark
- * and free for an answer that is hardly ever asked for again.
+ * Encodes batch item outcomes as bytes, for sessions and snapshots. As objects, the results of a thousand transactions
+ * would be five thousand allocations that V8 must copy, mark and free, for a response that is rarely needed again.
  */
 import type { Outcome, TransactionResult } from '#src/base/store/command.ts';
 import type { ByteReader, ByteWriter } from './bytes.ts';
@@ -24,7 +24,7 @@ export function writeOutcome(writer: ByteWriter, outcome: Outcome): void {
   }
 }
 
-/** Pass over an outcome without decoding it. Returns the number of its results. */
+/** Skips an outcome without decoding it, and returns its number of results. */
 export function passOutcome(reader: ByteReader): number {
   if (reader.byte() === 0) return 0;
   const results = reader.varint();

@@ -1,6 +1,7 @@
 /**
- * The decisions on which it hangs that all replicas have the same state and that clients see each write once. Each is a small function of
- * its own, so that a mistake can take its place (mutations.ts): tests and the simulator have to find each mistake.
+ * The decisions that keep all replicas' states equal and make clients see each write exactly once. Each is a separate
+ * small function, so that a planted bug can replace it (mutations.ts). The tests and the simulator must find every such
+ * bug.
  */
 import type { Command, Key, Outcome, Transaction } from '#src/base/store/command.ts';
 import { type CommandRange, decodeCommand } from './codec.ts';
@@ -11,19 +12,22 @@ import type { Version } from './version.ts';
 import { WatchHub } from './watch.ts';
 
 export const SAFEGUARDS = {
-  /** A replica that cannot read an entry stops: skipping it would make its state differ from the others (docs/developers/raft-traps.md A3.21). */
+  /**
+   * Decodes an entry. A replica that cannot decode one stops, because skipping it would make its state diverge
+   * (docs/developers/raft-traps.md A3.21).
+   */
   readCommand: (data: Uint8Array, commands: CommandRange): Command => decodeCommand(data, commands),
-  /** A sequence that has an outcome is not executed again. */
+  /** A sequence number that already has an outcome is not executed again. */
   isAnswered: (known: Outcome | undefined): known is Outcome => known !== undefined,
-  /** A read changes nothing. */
+  /** Returns a key's newest version. A read must have no side effects. */
   latestOf: (state: StoreState, key: Key): Version | undefined => state.index.get(key)?.latest,
-  /** The result of an entry depends on nothing but the entry and the state. */
+  /** An entry's result must depend only on the entry and the state. */
   transactionsOf: (transactions: Transaction[]): Transaction[] => transactions,
   /** Compaction removes a key only when its newest version is a deletion. */
   isGone: isDeletion,
-  /** The state of a snapshot continues from its revision: none is given out twice. */
+  /** A restored state continues from the snapshot's revision, so that no revision is issued twice. */
   restore: (reader: SnapshotReader): StoreState => reader.finish(),
-  /** Watches get every event, and get a progress notification only when they have got it. */
+  /** Watches receive every event, and a progress notification only after the events that it covers. */
   openHub: (state: StoreState, mark: (mark: StoreMark) => void): WatchHub => new WatchHub(state, mark),
 };
 

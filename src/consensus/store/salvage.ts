@@ -1,8 +1,9 @@
 /**
- * Finds what is left of a damaged snapshot, for `kontiki recover`: when it is the last copy, one wrong byte must not cost all of it. Every
- * record has its length in front, and a value contains its own revision, so a record proves itself. After a damaged place the
- * stream resumes at the next record that does. History is lost; of each key the newest version that can be read stays.
- * Imports: std, this folder. The format of the stream: snapshot.ts.
+ * Salvages what is left of a damaged snapshot, for `kontiki recover`. If the snapshot is the last copy, one wrong byte
+ * must not lose all of it. Every record is length-prefixed and every value contains its own revision, so a record can
+ * be validated on its own. After a damaged region, reading resumes at the next valid record. History is lost; the
+ * newest readable version of each key is kept.
+ * Imports: std, this folder. The stream format: snapshot.ts.
  */
 import { ByteReader, ByteWriter } from './bytes.ts';
 import { COMMAND_VERSIONS } from './codec.ts';
@@ -10,14 +11,20 @@ import type { Key } from '#src/base/store/command.ts';
 import { passOutcome } from './outcome.ts';
 import { BASE, COUNTER, END, EVENT, FRAME_BYTES, HEADER, LEASE, SESSION, SnapshotReader } from './snapshot.ts';
 
-/** No record is longer: an object of 1.5 MiB, or a session with its outcomes. A longer length is damage. */
+/**
+ * The maximum length of a record, enough for an object of 1.5 MiB or a session with its outcomes. A greater length
+ * indicates damage.
+ */
 const RECORD_BYTES_MAX = 16 * 1024 * 1024;
 const NOTHING: Uint8Array = new Uint8Array(0);
 
 export interface SnapshotDamage {
-  /** The number of records that were written and cannot be read; undefined when the end is missing, so that it is unknown. */
+  /**
+   * The number of records that were written but cannot be read. Undefined if the snapshot's end is missing, so that the
+   * number is unknown.
+   */
   lost: number | undefined;
-  /** Keys that are written or deleted where the damage is: their value or their name may have changed. */
+  /** The keys that are written or deleted in a damaged region, whose value or name may therefore be wrong. */
   doubtful: Key[];
 }
 
@@ -28,9 +35,12 @@ interface Header {
   isDoubtful: boolean;
 }
 
-/** Feed it the stream from its beginning, and say of each piece what is known of it; then call `finish`. */
+/**
+ * Salvages a snapshot stream. Push the stream from its start, stating for each piece whether it is intact, and then
+ * call `finish`.
+ */
 export class SnapshotSalvage {
-  /** The known sessions; entries of others are not executed. */
+  /** The sessions found in the snapshot. Log entries of other sessions are not executed. */
   readonly sessions = new Set<string>();
   #held = NOTHING;
   /** The position of `#held` in the stream. */
@@ -58,8 +68,8 @@ export class SnapshotSalvage {
   }
 
   /**
-   * `appliedIndex`: from the log's record of this snapshot, in case the header is damaged. `isMended`: the damage was put right, and that
-   * is proven.
+   * Builds the salvaged state. `appliedIndex` comes from the log's record of this snapshot, in case the header is
+   * damaged. `isMended` means that the damage was verifiably repaired.
    */
   finish(
     appliedIndex: number,
@@ -84,7 +94,7 @@ export class SnapshotSalvage {
     };
     record(HEADER, (writer) => {
       writer.byte(header.version);
-      // Everything counts as compacted: the rest of the history has gaps.
+      // Mark all history as compacted, because what remains of it has gaps.
       for (const revision of [header.revision, header.revision, header.revision + 1]) writer.varint(revision);
       writer.varint(header.appliedIndex);
       writer.u32(0);
@@ -96,18 +106,21 @@ export class SnapshotSalvage {
     }
     record(END, (writer) => writer.varint(count + 1));
     const lost = this.#written === undefined ? undefined : Math.max(0, this.#written - this.#count);
-    // Keys that are gone come last: most of them were really deleted.
+    // List the keys that no longer exist last, since most of them were really deleted.
     const doubtful = [true, false].flatMap((isThere) =>
       [...this.#doubtful].filter((key) => this.#values.has(key) === isThere),
     );
     return { reader, damage: { lost, doubtful } };
   }
 
-  /** Read records one behind the other. After a damaged place, look byte by byte for the next one. `isEnd`: no more bytes will come. */
+  /**
+   * Reads consecutive records. After a damaged region, it searches byte by byte for the next record. `isEnd` means that
+   * no more bytes will arrive.
+   */
   #read(isEnd: boolean): void {
     const bytes = this.#held;
     let at = 0;
-    /** While searching: the place of a possible record whose end has not come yet. */
+    /** While searching: the offset of a possible record whose end has not arrived yet. */
     let candidate: number | undefined;
     while (bytes.length - at > FRAME_BYTES) {
       const length = new DataView(bytes.buffer, bytes.byteOffset + at, FRAME_BYTES).getUint32(0, true);
@@ -131,14 +144,14 @@ export class SnapshotSalvage {
     this.#position += rest;
   }
 
-  /** False when the bytes are no record. */
+  /** Tries to parse and keep one record. Returns false if the bytes are not a valid record. */
   #take(record: Uint8Array, at: number): boolean {
     const from = this.#position + at;
     const isDoubtful = this.#damaged.some((one) => one.from < from + FRAME_BYTES + record.length && from < one.to);
     try {
       this.#keep(record[0]!, record.subarray(1), isDoubtful);
     } catch {
-      // The decoder ran past the end, or a value is not what it says: no record begins here.
+      // The decoder ran past the end, or a value is inconsistent, so no record starts here.
       return false;
     }
     this.#count += 1;
@@ -156,7 +169,7 @@ export class SnapshotSalvage {
         const appliedIndex = reader.varint();
         reader.u32();
         must(reader.remaining === 0);
-        // With a revision that is too low, some would be given out again.
+        // Remember whether the header is doubtful: if its revision is too low, some revisions would be issued twice.
         this.#header = { version, revision, appliedIndex, isDoubtful };
         return;
       }
@@ -201,7 +214,7 @@ export class SnapshotSalvage {
     this.#others.push({ type, body: body.slice() });
   }
 
-  /** Copy a lease without the keys that are gone: a lease that ends deletes its keys. */
+  /** Copies a lease without its keys that no longer exist, because an expiring lease deletes its keys. */
   #copyLease(reader: ByteReader, writer: ByteWriter): void {
     writer.string(reader.string());
     writer.varint(reader.varint());
@@ -213,7 +226,7 @@ export class SnapshotSalvage {
   }
 }
 
-/** The revision of a version. Every value has it in its bytes, where the version says. */
+/** Reads a version and returns its revision, which must also appear in the value's bytes at the recorded offset. */
 function revisionOf(reader: ByteReader): number {
   const created = reader.varint();
   const modified = reader.varint();

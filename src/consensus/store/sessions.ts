@@ -1,35 +1,48 @@
 /**
- * Exactly once: the outcomes of each session's recent sequences, part of the replicated state
- * (Raft §8). Everything is decided by the order of the log, so all replicas agree.
+ * Exactly-once execution of writes (Raft §8).
+ *
+ * After a leader change, a proposer cannot know whether its write was committed, so it sends the write again. The log
+ * may then contain it twice, and executing both copies would, for example, add to a counter twice or fail a create that
+ * had succeeded. So the outcomes of each session's recent sequence numbers are part of the replicated state, and a
+ * repeated sequence number gets its first outcome instead of being executed. A sequence number that is too old to have
+ * an outcome is answered `unknown` and never executed. Everything, including what is forgotten, is decided by the log
+ * order, so all replicas agree.
  */
 import { assert } from '#src/base/fault.ts';
 import type { Outcome } from '#src/base/store/command.ts';
 import { ByteReader, ByteWriter } from './bytes.ts';
 import { readOutcome, UNKNOWN, writeOutcome } from './outcome.ts';
 
-/** The store remembers this many sequences of a session; a proposer keeps fewer in flight. */
+/**
+ * The number of sequence numbers per session whose outcomes the store remembers. A proposer keeps fewer than this in
+ * flight.
+ */
 export const SESSION_WINDOW_SEQUENCES = 1024;
 /**
- * Proposers stay far below this. The leader moves the window of an abandoned session by a sequence from here on
- * (replica/state/state.ts).
+ * An upper bound that proposers' sequence numbers stay far below. The leader moves an abandoned session's window with a
+ * sequence number above it (replica/state/state.ts).
  */
 export const SEQUENCES_MAX = 2 ** 40;
-/** The store remembers this many transaction results of a session, whatever the number of sequences. */
+/**
+ * The maximum number of transaction results that the store remembers per session, regardless of the number of
+ * sequences.
+ */
 export const SESSION_RESULTS_MAX = 16_384;
 /**
- * The store remembers this many sessions; above it the one that was used longest ago is forgotten. One proposer process opens one or a few.
+ * The maximum number of sessions; above it, the least recently used one is discarded. A proposer process opens one or a
+ * few.
  */
 export const SESSIONS_MAX = 512;
 
-/** An outcome as outcome.ts writes it, and the number of results in it. */
+/** An outcome as encoded by outcome.ts, and its number of results. */
 export type SavedOutcome = { results: number; bytes: Uint8Array };
 
 export type Session = {
-  /** Sequences below this are answered `unknown`. */
+  /** The start of the session's window. Lower sequence numbers are answered with `unknown`. */
   low: number;
   /** The number of transaction results in `outcomes`. */
   results: number;
-  /** The log index of the last use, for forgetting. */
+  /** The log index of the session's last use, which decides the session to discard first. */
   usedAt: number;
   outcomes: Map<number, SavedOutcome>;
 };
@@ -46,7 +59,7 @@ export class Sessions {
     return this.#sessions.entries();
   }
 
-  /** Opening a session again changes nothing: a repeated openSession must not forget outcomes. */
+  /** Opens a session. Opening it again keeps its outcomes, because openSession may be repeated. */
   open(session: string, index: number): void {
     const known = this.#sessions.get(session);
     if (known !== undefined) {
@@ -57,7 +70,10 @@ export class Sessions {
     this.#sessions.set(session, { low: 1, results: 0, usedAt: index, outcomes: new Map() });
   }
 
-  /** The answer to a sequence that is not to be executed; undefined: execute it and `record` its outcome. */
+  /**
+   * Returns the outcome for a sequence number that must not be executed. Undefined means that the caller executes it
+   * and calls `record`.
+   */
   judge(session: string, sequence: number): Outcome | undefined {
     const known = this.#sessions.get(session);
     if (known === undefined || sequence < known.low) return UNKNOWN;
@@ -75,7 +91,7 @@ export class Sessions {
     session.outcomes.set(options.sequence, { results, bytes: this.#writer.take() });
     session.results += results;
     slide(session, Math.max(session.low, options.sequence - SESSION_WINDOW_SEQUENCES + 1));
-    // The newest outcome always stays: its proposer is waiting for it.
+    // Always keep the newest outcome, because its proposer is waiting for it.
     while (session.results > SESSION_RESULTS_MAX && session.outcomes.size > 1) slide(session, session.low + 1);
   }
 
@@ -88,7 +104,7 @@ export class Sessions {
     return captured;
   }
 
-  /** Take over a session from a snapshot. */
+  /** Adds a session from a snapshot. */
   adopt(id: string, session: Session): void {
     this.#sessions.set(id, session);
   }
@@ -105,7 +121,10 @@ export class Sessions {
   }
 }
 
-/** Make the window begin at `low`. A far jump goes through the outcomes in memory, not through all the numbers that it skips. */
+/**
+ * Moves the window's start to `low`. For a long jump, it iterates over the stored outcomes rather than over all skipped
+ * numbers.
+ */
 function slide(session: Session, low: number): void {
   if (low - session.low > session.outcomes.size) {
     for (const [sequence, outcome] of session.outcomes) {

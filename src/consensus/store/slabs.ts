@@ -1,28 +1,33 @@
 /**
- * Memory for values: small ones share one buffer. A buffer of its own costs about 300 bytes in addition to the value, and a visit
- * of the garbage collector, which V8 makes in the middle of an allocation: with many buffers a turn takes tens of milliseconds.
+ * A slab allocator that packs small values into shared buffers. A separate buffer costs about 300 bytes in addition to
+ * the value, plus a visit by the garbage collector, which V8 makes in the middle of an allocation. With many buffers,
+ * an event-loop turn then takes tens of milliseconds.
  *
- * A shared buffer lives as long as any value in it: a Pod that is written once among a thousand Leases would keep the memory of them all.
- * So each slab knows its values, and the last ones are moved out when most have left.
+ * A shared buffer stays alive as long as any value in it: one Pod written among a thousand Leases would retain the
+ * memory of them all. So each slab tracks its values, and the remaining ones are moved out once most have been freed.
  */
 
-/** The size of a shared buffer. From 128 KiB on, glibc gives it back to the system when it is freed (MEMORY_SETTINGS in cli/processes). */
+/**
+ * The size of a shared buffer. From 128 KiB on, glibc returns freed memory to the system (`MEMORY_SETTINGS` in
+ * cli/local/processes.ts).
+ */
 export const SLAB_BYTES = 128 * 1024;
-/** Longer values get a buffer of their own. */
+/** Values longer than this get their own buffer. */
 const SHARED_BYTES_MAX = 16 * 1024;
 /**
- * When less than this part of a slab is in use, its values are moved out, so the memory is at most three times what is needed. Most values
- * leave in the order in which they came: those of a slab that is half empty are about to leave, too, and are not worth moving.
+ * When less than this fraction of a slab is in use, its values are moved out, so memory use is at most three times what
+ * is needed. Most values are freed in allocation order, so those in a half-empty slab are about to be freed too and are
+ * not worth moving.
  */
 const SPARSE = 1 / 3;
-/** Values begin at a multiple of this: the checksum of a value holds for its place in a word. */
+/** Values start at a multiple of this offset, because a value's checksum depends on its word alignment. */
 const ALIGNMENT = 4;
 
-/** A value in a slab. Its bytes may be moved, and never change; a reader of the old ones may read on. */
+/** A value in a slab. Its bytes may be moved but never change, so a reader of the old location can continue safely. */
 export interface Tenant {
   bytes: Uint8Array;
   slab: Slab | undefined;
-  /** The value's place in the list of its slab. */
+  /** The value's index in its slab's list of values. */
   place: number;
 }
 
@@ -48,14 +53,15 @@ export class Slabs {
     return this.#heldBytes;
   }
 
-  /** Zeroed bytes for one value. The value that keeps them is passed to `settle` before anything else is taken. */
+  /** Allocates zeroed bytes for one value. That value must be passed to `settle` before the next allocation. */
   take(length: number): Uint8Array {
     if (length > SHARED_BYTES_MAX) return new Uint8Array(length);
     if (this.#current === undefined || this.#current.used + length > SLAB_BYTES) {
       const full = this.#current;
       this.#current = new Slab(new Uint8Array(SLAB_BYTES));
       this.#heldBytes += SLAB_BYTES;
-      // Most values may have left while the slab was filled, as writes that were taken back do; the last ones may stay forever.
+      // Most values may have been freed while the slab was being filled, as rolled-back writes are, and the remaining
+      // ones may stay forever.
       if (full !== undefined && isSparse(full)) this.#empty(full);
     }
     const from = this.#current.used;
@@ -63,7 +69,10 @@ export class Slabs {
     return this.#current.memory.subarray(from, from + length);
   }
 
-  /** Make a slab of memory that already holds values. Each is moved by `aligned`, and settles there; then `adopted` is called. */
+  /**
+   * Turns memory that already holds values into a slab. Each value is then moved by `aligned` and passed to `settle`,
+   * and finally `adopted` is called.
+   */
   adopt(memory: Uint8Array): Slab {
     this.#heldBytes += memory.length;
     return new Slab(memory);
@@ -82,7 +91,7 @@ export class Slabs {
     slab.live += roomOf(tenant.bytes.length);
   }
 
-  /** The store no longer needs the value. Idempotent. */
+  /** Frees a value that the store no longer needs. Idempotent. */
   leave(tenant: Tenant): void {
     const { slab, place } = tenant;
     if (slab === undefined) return;
@@ -108,7 +117,10 @@ export class Slabs {
   }
 }
 
-/** Move a value in its own memory to where a value may begin. It takes the place of up to three bytes before it, which must be free. */
+/**
+ * Moves a value back to the previous aligned offset in its buffer. It overwrites up to three preceding bytes, which
+ * must be unused.
+ */
 export function aligned(bytes: Uint8Array): Uint8Array {
   const excess = bytes.byteOffset % ALIGNMENT;
   if (excess === 0) return bytes;
@@ -117,7 +129,7 @@ export function aligned(bytes: Uint8Array): Uint8Array {
   return moved;
 }
 
-/** The length with the gap to the next value, so that the values of a sparse slab fit into a new one. */
+/** Returns a value's length including alignment padding, so that the values of a sparse slab fit into a new one. */
 function roomOf(length: number): number {
   return Math.ceil(length / ALIGNMENT) * ALIGNMENT;
 }

@@ -1,4 +1,4 @@
-/** The records in a snapshot of the store: versions, events, sessions and leases, as bytes and back. */
+/** Encodes and decodes the records of a store snapshot: versions, events, sessions and leases. */
 import type { Key } from '#src/base/store/command.ts';
 import { ByteReader, type ByteWriter } from './bytes.ts';
 import { passOutcome } from './outcome.ts';
@@ -15,7 +15,7 @@ export function writeVersion(writer: ByteWriter, version: Version): void {
   writer.bytes(version.bytes);
 }
 
-/** `slab`: the memory of the reader, if the value may stay in it. */
+/** Decodes a key's version. `slab` is the reader's own memory, if the value may stay there instead of being copied. */
 export function readVersion(
   reader: ByteReader,
   at: { deleted: boolean; older: Version | undefined; slabs: Slabs; slab: Slab | undefined },
@@ -26,12 +26,12 @@ export function readVersion(
   const revisionLength = reader.varint();
   const stored = reader.bytes();
   const { deleted, older, slabs, slab } = at;
-  // The numbers above were read from the bytes before it.
+  // Aligning may overwrite the preceding bytes, which held the numbers that were just read.
   const bytes = slab === undefined ? copied(stored, slabs) : aligned(stored);
   return new Version({ bytes, revisionAt, revisionLength, modRevision, createRevision, deleted, older, slabs, slab });
 }
 
-/** The value must not keep the chunk alive. (A Buffer's `slice` would not copy.) */
+/** Copies a value into a slab, so that it does not keep the chunk alive. (A Buffer's `slice` would not copy.) */
 function copied(stored: Uint8Array, slabs: Slabs): Uint8Array {
   const bytes = slabs.take(stored.length);
   bytes.set(stored);
@@ -57,7 +57,8 @@ export function readEvent(reader: ByteReader, state: StoreState, slab: Slab | un
   if (record === undefined) state.index.insert({ key, latest: value });
   else state.index.setLatest(record, value);
   const revision = value.modRevision;
-  // The value that was deleted at the floor is below it and is gone. Watches begin above the floor, so none of them shows this event.
+  // For a deletion exactly at the compaction floor, the previous value has been compacted. Watches start above the
+  // floor, so none shows this event.
   const event: VersionEvent = deleted
     ? { type: 'delete', key, revision, value, previous: previous ?? value }
     : { type: 'put', key, revision, value, previous };
@@ -79,7 +80,7 @@ export function writeSession(writer: ByteWriter, id: string, session: Session): 
 export function readSession(reader: ByteReader, state: StoreState): void {
   const id = reader.string();
   const session: Session = { low: reader.varint(), results: 0, usedAt: reader.varint(), outcomes: new Map() };
-  // The chunk's memory is used again.
+  // Copy the bytes, because the chunk's memory is reused.
   const saved = new ByteReader(new Uint8Array(reader.rest()));
   for (let left = saved.varint(); left > 0; left--) {
     const sequence = saved.varint();

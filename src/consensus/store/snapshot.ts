@@ -1,12 +1,12 @@
 /**
- * The whole state as bytes, and back. Framed records in this order:
+ * Serializes the whole store state, and reads it back. The stream consists of framed records in this order:
  *
  *   (u32 length, type, body)*    header · base* · event* · counter* · session* · lease* · end
  *
- * `base` is the newest value of a key below the first event, in key order; `event` is a write at or above the
- * floor, tombstones included, in revision order. The stream is cut into chunks anywhere.
- * The format's version is the cluster's command version, so that what a release can apply it can also install:
- * version 2 has the command version in its header, and leases.
+ * A `base` record is a key's newest value before the first event, in key order. An `event` record is a write at or
+ * above the compaction floor, including tombstones, in revision order. The stream may be split into chunks anywhere.
+ * The format's version is the cluster's command version, so a release can install any snapshot whose commands it can
+ * apply. Version 2 adds the command version to the header, and leases.
  */
 import { assert, Fault } from '#src/base/fault.ts';
 import { ByteReader, ByteWriter } from './bytes.ts';
@@ -28,11 +28,14 @@ import type { Session } from './sessions.ts';
 import { StoreState } from './state.ts';
 import { isIntact, type Version } from './version.ts';
 
-/** Chunks are at most this long. */
+/** The maximum size of a snapshot chunk. */
 export const SNAPSHOT_CHUNK_BYTES_MAX = 256 * 1024;
-/** Keys that are looked at between two searches in the index, which may have changed meanwhile. */
+/** The number of keys that are scanned before searching the index again, since it may have changed in the meantime. */
 const SCAN_KEYS = 256;
-/** A chunk ends early after this many versions: a key that is written all the time has many, and none of them may be needed. */
+/**
+ * A chunk ends early after visiting this many versions. A frequently written key has many, and possibly none of them is
+ * needed.
+ */
 const SCAN_VERSIONS = 8192;
 export const FRAME_BYTES = 4;
 const NOTHING: Uint8Array = new Uint8Array(0);
@@ -49,15 +52,24 @@ export interface StoreSnapshot {
   readonly revision: number;
   readonly appliedIndex: number;
   /**
-   * The encoded state in chunks of at most 256 KiB, some of them short or empty; it can be read once. Each chunk is a few ms of work, and
-   * entries may be applied between chunks. The end releases the snapshot. Faults: STATE_ROTTEN, at a value that is not what was written.
+   * Yields the encoded state in chunks of at most 256 KiB, some of them short or empty. It can be read only once, and
+   * reaching the end releases the snapshot. Each chunk takes a few ms, and entries may be applied between chunks.
+   * Faults: STATE_ROTTEN if a value fails its checksum.
    */
   chunks(): Generator<Uint8Array, void, void>;
-  /** Give up the snapshot early. Until this call, or the last chunk, compaction frees no memory. Idempotent. */
+  /** Releases the snapshot early. Until this call or the last chunk, compaction frees no memory. Idempotent. */
   release(): void;
 }
 
-/** Capture the state by a pin: versions never change, so everything that the snapshot needs stays while nothing is pruned. */
+/**
+ * Captures a consistent snapshot without copying the values or stopping writes.
+ *
+ * A snapshot must equal the state at exactly its log index, because the entries after that index are replayed on top of
+ * it. But encoding takes many event-loop turns, during which more entries are applied. This works because versions are
+ * immutable: a later write adds a version and leaves the older ones reachable. The capture pins the state, which stops
+ * pruning, and later reads each key as of the captured revision. Without the pin, a compaction could free versions that
+ * the snapshot has not written yet. Small mutable parts, such as sessions and leases, are copied immediately.
+ */
 export function captureSnapshot(
   state: StoreState,
   options: { jumpBy?: number; known?: number; unchecked?: boolean } = {},
@@ -66,7 +78,7 @@ export function captureSnapshot(
   const capture = {
     state,
     revision: state.revision + (jumpBy ?? 0),
-    // After a jump everything counts as compacted, and no proposer is left that waits for an outcome.
+    // After a revision jump, all history counts as compacted, and no proposer is still waiting for an outcome.
     floor: jumpBy === undefined ? state.compactedRevision : state.revision + jumpBy,
     appliedIndex: state.appliedIndex,
     hash: state.hash,
@@ -110,8 +122,8 @@ export type Capture = {
 };
 
 /**
- * Cut the stream of records into chunks. Each chunk has memory of its own, since that of the writer is used again. A chunk that ends early
- * says that a pause is due.
+ * Splits the stream of records into chunks. Each chunk is a copy, since the writer's memory is reused. A short chunk
+ * signals that a pause is due.
  */
 function* cut(capture: Capture): Generator<Uint8Array, void, void> {
   const out = new ByteWriter(SNAPSHOT_CHUNK_BYTES_MAX + SNAPSHOT_CHUNK_BYTES_MAX / 4);
@@ -126,7 +138,7 @@ function* cut(capture: Capture): Generator<Uint8Array, void, void> {
   if (out.length > 0) yield out.take();
 }
 
-/** Write framed records one behind the other. Yields when there is enough for a chunk (false) or a pause is due (true). */
+/** Writes the framed records. Yields false when there is enough for a chunk, and true when a pause is due. */
 function* records(capture: Capture, out: ByteWriter): Generator<boolean, void, void> {
   const { state, revision, floor } = capture;
   const check = (key: Key, version: Version): void => {
@@ -141,7 +153,7 @@ function* records(capture: Capture, out: ByteWriter): Generator<boolean, void, v
     out.byte(type);
     return out;
   };
-  /** Returns true if there is enough for a chunk. */
+  /** Finishes the current record. Returns true if there is enough data for a chunk. */
   const end = (): boolean => {
     out.patchU32(start, out.length - start - FRAME_BYTES);
     return out.length >= SNAPSHOT_CHUNK_BYTES_MAX;
@@ -188,7 +200,10 @@ function* records(capture: Capture, out: ByteWriter): Generator<boolean, void, v
   if (end()) yield false;
 }
 
-/** A snapshot with such a value would spread it to other nodes, or be all that is left after a restart. */
+/**
+ * Creates the fault for a value that fails its checksum. A snapshot with such a value would spread it to other nodes,
+ * or be the only copy after a restart.
+ */
 function rotten(key: Key, { modRevision }: Version): Fault {
   return new Fault(
     'STATE_ROTTEN',
@@ -198,7 +213,7 @@ function rotten(key: Key, { modRevision }: Version): Fault {
   );
 }
 
-/** The newest version of each key below the first event; undefined: a pause is due. */
+/** Yields each key's newest version before the first event. Yields undefined when a pause is due. */
 function* baseVersions(
   state: StoreState,
   firstEvent: number,
@@ -228,28 +243,31 @@ function* baseVersions(
 }
 
 /**
- * Builds a state from chunks that may be cut anywhere. A broken stream is an assertion failure: checksums are verified where it is stored
- * or sent.
+ * Builds a store state from snapshot chunks, which may be split anywhere. A malformed stream is an assertion failure,
+ * because checksums are verified where it is stored or sent.
  */
 export class SnapshotReader {
   #pending = NOTHING;
   #state: StoreState | undefined;
-  /** The memory of the chunk that is being read, if it was given. */
+  /** The slab made from the current chunk, if the caller handed over its memory. */
   #slab: Slab | undefined;
   #records = 0;
   #ended = false;
   readonly #commands: CommandRange;
   readonly #isWanted: (key: Key) => boolean;
 
-  /** `isWanted`: keys for which it says no are left out, apart from the newest events. Such a state is only for reading. */
+  /**
+   * Keys for which `isWanted` returns false are omitted, except in the newest events. Such a partial state is only for
+   * reading.
+   */
   constructor(options: { commands?: CommandRange; isWanted?: (key: Key) => boolean } = {}) {
     this.#commands = options.commands ?? COMMAND_VERSIONS;
     this.#isWanted = options.isWanted ?? (() => true);
   }
 
   /**
-   * `isGiven`: the memory of the chunk is the reader's from now on. The values stay in it, which saves a start the time to copy them to memory
-   * that the kernel has to clear first.
+   * Decodes a chunk. With `isGiven`, the reader takes ownership of the chunk's memory and the values stay in it. That
+   * saves startup the time to copy them into new memory, which the kernel must first zero.
    */
   push(chunk: Uint8Array, { isGiven } = { isGiven: false }): void {
     let at = this.#finishCutRecord(chunk);
@@ -265,7 +283,10 @@ export class SnapshotReader {
     this.#slab = undefined;
   }
 
-  /** Finish the record that the end of the last chunk has cut: only its missing part is copied. Returns where the next record begins. */
+  /**
+   * Completes the record that was split at the end of the previous chunk, copying only its missing part. Returns the
+   * offset of the next record.
+   */
   #finishCutRecord(chunk: Uint8Array): number {
     if (this.#pending.length === 0) return 0;
     let at = 0;
@@ -348,7 +369,10 @@ export class SnapshotReader {
   }
 }
 
-/** Faults: SNAPSHOT_VERSION, when the cluster is ahead of this program, or has left the versions behind that it can read. */
+/**
+ * Checks the snapshot's format version. Faults: SNAPSHOT_VERSION if it is newer or older than the versions that this
+ * release can read.
+ */
 function checkVersion(version: number, { min, max }: CommandRange): void {
   if (version >= min && version <= max) return;
   const which = version > max ? 'too old' : 'too new';

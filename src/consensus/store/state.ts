@@ -1,4 +1,7 @@
-/** The state of one replica, and the simplest writes on it. It is replaced as a whole when a snapshot is installed. */
+/**
+ * The store state of one replica, with the primitive writes on it. It is replaced as a whole when a snapshot is
+ * installed.
+ */
 import { assert } from '#src/base/fault.ts';
 import type { Key } from '#src/base/store/command.ts';
 import { HASH_START, mixNumber, mixString } from './hash.ts';
@@ -14,20 +17,23 @@ export class StoreState {
   readonly counters = new Map<Key, number>();
   readonly sessions = new Sessions();
   readonly leases = new Leases();
-  /** No command above this version is proposed: all members of the cluster know it. */
+  /** The cluster's command version, which all members support. No command above it is proposed. */
   commandVersion = 1;
   readonly slabs = new Slabs();
   readonly history: History;
-  /** The newest revision that was given out. */
+  /** The newest revision that has been issued. */
   revision: number;
-  /** The floor: older events were compacted. The event at the floor itself is kept (tombstone rule, raft-traps.md A3.23). */
+  /**
+   * The compaction floor: older events are compacted. The event at the floor itself is kept (tombstone rule,
+   * raft-traps.md A3.23).
+   */
   compactedRevision: number;
   appliedIndex = 0;
-  /** The bytes of all events in memory, also of those that wait to be pruned. */
+  /** The size of all events in memory, including those waiting to be pruned. */
   historyBytes = 0;
-  /** A hash of every effect of every entry; equal on replicas with an equal applied index. */
+  /** A running hash of every effect of every entry. It is equal on replicas with the same applied index. */
   hash = HASH_START;
-  /** The number of snapshots that are being read: while there are any, nothing is pruned. */
+  /** The number of snapshots being read. Nothing is pruned while there are any. */
   pins = 0;
 
   constructor(options: { revision: number; compactedRevision: number; historyFirst: number }) {
@@ -48,7 +54,7 @@ export class StoreState {
     return this.#append({ type: 'put', key, revision, value, previous });
   }
 
-  /** The key must be live. */
+  /** Deletes a key, which must exist. */
   delete(key: Key): VersionEvent {
     const record = this.index.get(key);
     assert(record !== undefined && !record.latest.deleted, 'key % is not there to delete', key);
@@ -59,7 +65,7 @@ export class StoreState {
     return this.#append({ type: 'delete', key, revision, value, previous });
   }
 
-  /** Take back the newest event, when the transaction that wrote it cannot happen. */
+  /** Undoes the newest event, when the transaction that wrote it fails. */
   undo(): void {
     const event = this.history.pop();
     this.historyBytes -= eventBytes(event);
@@ -76,18 +82,21 @@ export class StoreState {
     else this.index.setLatest(record, older);
   }
 
-  /** Mix what a finished transaction wrote into the hash, from this revision on. */
+  /** Mixes a finished transaction's writes, from this revision on, into the running hash. */
   seal(firstRevision: number): void {
     for (let revision = firstRevision; revision <= this.revision; revision++) {
       const event = this.history.at(revision)!;
       event.value.endsTransaction = revision === this.revision;
-      // The checksum replaces the bytes of the value, which are long.
+      // Hash the value's checksum instead of its bytes, which may be long.
       this.hash = mixNumber(mixString(mixNumber(this.hash, revision), event.key), event.value.checksum);
       if (event.type === 'delete') this.hash = mixNumber(this.hash, 1);
     }
   }
 
-  /** The number of live keys in [from, to) at a revision; undefined when more was written since than there are keys to scan. */
+  /**
+   * Counts the live keys in [from, to) at a revision. Returns undefined if there were more writes since then than there
+   * are keys to scan.
+   */
   countAt(from: Key, to: Key, revision: number): number | undefined {
     let count = this.index.countLive(from, to);
     if (this.revision - revision > count) return undefined;
@@ -100,7 +109,10 @@ export class StoreState {
     return count;
   }
 
-  /** Make `revision` the floor; memory is freed by `prune`. A floor never goes back nor past the newest revision. */
+  /**
+   * Makes `revision` the compaction floor; `prune` frees the memory later. The floor never decreases or passes the
+   * newest revision.
+   */
   compact(revision: number): void {
     const floor = Math.min(revision, this.revision);
     if (floor <= this.compactedRevision) return;
@@ -108,7 +120,10 @@ export class StoreState {
     this.hash = mixNumber(this.hash, floor);
   }
 
-  /** Drop at most `limit` events below the floor. Reads do not see the difference, so replicas may have pruned differently far. */
+  /**
+   * Frees at most `limit` events below the compaction floor. Reads cannot observe pruning, so replicas may have pruned
+   * to different points.
+   */
   prune(limit: number, isGone = isDeletion): void {
     for (let left = limit; left > 0 && this.pins === 0 && this.history.first < this.compactedRevision; left--) {
       const event = this.history.shift();

@@ -1,8 +1,8 @@
 /**
- * The replicated key-value state machine: transactions, revisions, history, watches, compaction.
+ * The replicated key-value state machine: transactions, revisions, history, watches and compaction.
  * Owns: key index, version history, counters, session outcomes, watch queues; the log's format.
  * Imports: std. Never: Kubernetes types, HTTP, clocks, randomness.
- * Read next: command.ts (what can happen), view.ts (what can be read), state.ts (what is kept), transaction.ts,
+ * Read next: command.ts (the commands), view.ts (the read interface), state.ts (the stored data), transaction.ts,
  * version.ts, watch.ts, snapshot.ts.
  */
 import { assert, unreachable, Fault } from '#src/base/fault.ts';
@@ -37,7 +37,10 @@ import { compacted, type WatchHub } from './watch.ts';
 export { SnapshotReader } from './snapshot.ts';
 export { STORE_MUTATIONS, type StoreMutation } from './mutations.ts';
 
-/** Each entry frees at most this many compacted events, so that compaction never blocks a turn. */
+/**
+ * The maximum number of compacted events that are freed per applied entry, so that compaction never blocks the event
+ * loop.
+ */
 const PRUNE_EVENTS_PER_ENTRY = 2048;
 
 /** The outcome of a batch item, for the proposer that waits for it. */
@@ -51,68 +54,87 @@ export interface Store extends StoreView {
   readonly commandVersion: number;
   /** The command versions that this program can apply. */
   readonly commands: CommandRange;
-  /** The leases, for the leader's clock. Read only. */
+  /** The leases, which the leader reads to expire them. Read only. */
   readonly leases: Iterable<[LeaseId, Readonly<Lease>]> & { readonly size: number };
-  /** Called while a checkpoint is applied: the state is exactly that of its index. */
+  /**
+   * Sets the handler that is called while a checkpoint is applied, when the state is exactly that of the checkpoint's
+   * index.
+   */
   onCheckpoint(handle: (checkpoint: Checkpoint) => void): void;
-  /** Reports the keys of counters that may have changed, which watches do not. Returns the function that ends it. */
+  /**
+   * Reports the keys of counters that may have changed, which watches do not cover. Returns a function that
+   * unsubscribes.
+   */
   watchCounters(handle: (key: Key) => void): () => void;
-  /** For tests: change a byte of a stored value, as a broken memory would; `sealed`: before its checksum was taken. */
+  /**
+   * For tests: changes a byte of a stored value, as faulty memory would. With `sealed`, the change happens before the
+   * checksum is computed.
+   */
   corrupt(key: Key, options?: { sealed: boolean }): void;
   /** The index of the newest entry that was applied. */
   readonly appliedIndex: number;
-  /** The number of keys in memory, also of deleted ones that the history still has. */
+  /** The number of keys in memory, including deleted keys that are still in the history. */
   readonly keyCount: number;
-  /** The bytes of all events in the history, roughly. */
+  /** The approximate size of all events in the history. */
   readonly historyBytes: number;
-  /** The bytes of all events written since this store was made, roughly; it only grows. For retention samples. */
+  /** The approximate size of all events written since this store was created, for retention samples. It only grows. */
   readonly writtenBytes: number;
   /** The number of open watches. */
   readonly watches: number;
   /**
-   * The transaction to propose before history up to `revision` is given up, so that quiet kinds lose nothing; undefined when none is needed
-   * (snapshot-records.ts).
+   * Returns the transaction to propose before compacting up to `revision`, so that watches of quiet kinds do not
+   * expire, or undefined if none is needed (floors.ts).
    */
   floorsThrough(revision: number): Transaction | undefined;
   /**
-   * Apply the command of a committed entry; indexes must ascend. One item per batch item, in order; for the
-   * opening of a session one of sequence 0. An entry this program cannot read is an assertion failure: stop, do not skip.
+   * Applies the command of a committed entry; indexes must ascend. Returns one outcome per batch item, in order, and
+   * one with sequence 0 for opening a session. An entry that this release cannot read is an assertion failure: the
+   * replica must stop, not skip it.
    */
   apply(entry: { index: number; term: number; data: Uint8Array }): AppliedItem[];
-  /** The outcome of a sequence: `unknown` below the window or without the session; undefined when it is not applied yet. */
+  /**
+   * Returns the outcome of a sequence number: `unknown` if it is below the window or the session does not exist, and
+   * undefined if it has not been applied yet.
+   */
   outcomeOf(session: string, sequence: number): Outcome | undefined;
   /** The sessions of proposers, with their remembered outcomes. */
   readonly sessions: Iterable<[string, Readonly<Session>]>;
-  /** Capture the whole state; applying may continue while it is read. */
+  /** Captures the whole state. Entries may still be applied while the snapshot is read. */
   snapshot(): StoreSnapshot;
-  /** Replace the state by that of a snapshot. Watches continue from its history, or fail with STORE_COMPACTED. */
+  /** Replaces the state with that of a snapshot. Watches continue from its history, or fail with STORE_COMPACTED. */
   restore(chunks: Iterable<Uint8Array>): void;
   /**
-   * The state for a new life of the cluster, from a backup or after a forced recovery: the revision is far ahead and
-   * everything before it compacted, so that no revision is used twice; sessions are gone.
-   * `known`: up to this revision the old cluster had the same history; by default none of it counts.
+   * Captures the state for a cluster that is restored from a backup or forcibly recovered. The revision jumps far ahead
+   * and everything before it is compacted, so that no revision is used twice, and sessions are dropped. `known` is the
+   * revision up to which the old cluster had the same history; by default none of it is trusted.
    */
   snapshotAfterJump(options?: { known: number }): StoreSnapshot;
   /**
-   * The same in steps: feed a SnapshotReader, then install it. `isDoubtful`: the state that is replaced was not that of the cluster, so all
-   * watches fail with STORE_COMPACTED.
+   * Like `restore`, with a SnapshotReader that was fed incrementally. `isDoubtful` means that the replaced state had
+   * diverged from the cluster's, so all watches fail with STORE_COMPACTED.
    */
   install(reader: SnapshotReader, options?: { isDoubtful: boolean }): void;
-  /** The hash of the state: equal on replicas with equal applied index. It is updated as entries are applied, so asking costs nothing. */
+  /**
+   * Returns the running hash of the state, which is equal on replicas with the same applied index. It is updated as
+   * entries are applied, so the call is free.
+   */
   stateHash(): number;
-  /** The hash of all bytes of a snapshot. It costs as much as a snapshot; for checkers. */
+  /** Returns a hash of all bytes of a snapshot, for checkers. It costs as much as taking a snapshot. */
   deepHash(): string;
 }
 
 export interface StoreOptions {
   mutations?: ReadonlySet<StoreMutation>;
-  /** Command versions of the release that this program plays; tests of mixed releases narrow it. */
+  /** The command versions that this store supports. Tests of mixed releases narrow the range. */
   commands?: CommandRange;
   /** Called with the name of a rare situation, for the simulator's coverage. */
   mark?: ((mark: StoreMark) => void) | undefined;
 }
 
-/** A cluster writes fewer revisions between a backup and its loss; millions of such jumps stay below 2^53. */
+/**
+ * The amount by which the revision jumps after a restore. A cluster writes fewer revisions than this between a backup
+ * and its loss, and millions of such jumps stay below 2^53.
+ */
 export const REVISION_JUMP = 1_000_000_000;
 
 export function createStore(options: StoreOptions = {}): Store {
@@ -206,7 +228,7 @@ class MemoryStore implements Store {
     const state = this.#state;
     assert(entry.index > state.appliedIndex, 'entry % comes after % was applied', entry.index, state.appliedIndex);
     const command = this.#safeguards.readCommand(entry.data, this.commands);
-    // Leaders take care of this. The state of a lower version has no place for what such an entry does.
+    // Leaders never propose such an entry, because a lower version's state cannot represent its effects.
     assert(
       command.version <= state.commandVersion || command.type === 'setVersion',
       'entry % has command version %, the cluster is at %',
@@ -256,7 +278,10 @@ class MemoryStore implements Store {
     return applied;
   }
 
-  /** The version goes down only when nothing of a higher version is left: then the state is one of the lower version as it is. */
+  /**
+   * Sets the command version. It is lowered only if no state of a higher version remains, so the state is then already
+   * valid for the lower version.
+   */
   #setVersion(to: number): void {
     const state = this.#state;
     const { min, max } = this.commands;
@@ -296,7 +321,7 @@ class MemoryStore implements Store {
     if (atRevision !== undefined) this.#checkRevision('read', atRevision);
     const revision = atRevision ?? this.#state.revision;
     const past = revision !== this.#state.revision;
-    // Undefined when every key has to be looked at.
+    // The count is undefined if every key in the range has to be visited.
     const counted = uncounted || limit === 0 ? undefined : this.#state.countAt(from, to, revision);
     const items: { key: Key; value: Value }[] = [];
     let seen = 0;

@@ -1,4 +1,7 @@
-/** Transactions as bytes and back: conditions and operations. Bytes of others are checked without making objects of them. */
+/**
+ * Encodes and decodes transactions, with their conditions and operations. Bytes from other members can be validated
+ * without creating objects.
+ */
 import { assert, unreachable } from '#src/base/fault.ts';
 import type { ByteReader, ByteWriter } from './bytes.ts';
 import type { CommandVersion, Condition, Operation, Transaction } from '#src/base/store/command.ts';
@@ -16,7 +19,7 @@ const OPERATION_CODES = {
   revokeLease: 8,
 } as const;
 
-/** Operations with higher codes are of version 2. */
+/** The highest operation code of command version 1. Higher codes belong to version 2. */
 const OPERATION_CODE_MAX_1 = 4;
 
 const CONDITION_CODE_MAX_1 = 4;
@@ -80,7 +83,8 @@ function writeOperation(writer: ByteWriter, operation: Operation): void {
 }
 
 export function readTransaction(reader: ByteReader, version: CommandVersion): Transaction {
-  // Most transactions have one condition and one operation, and a list that grows from nothing allocates seventeen.
+  // Start with a one-element array: most transactions have one condition and one operation, and an array that grows
+  // from empty allocates seventeen slots.
   let left = reader.varint();
   const conditions = left === 0 ? [] : [readCondition(reader, version)];
   while (--left > 0) conditions.push(readCondition(reader, version));
@@ -109,7 +113,7 @@ function readCondition(reader: ByteReader, version: CommandVersion): Condition {
   }
 }
 
-/** Pass over transactions. Returns the number of their operations. */
+/** Skips transactions without decoding them, and returns their number of operations. */
 export function skipTransactions(reader: ByteReader, count: number, version: CommandVersion): number {
   let passed = 0;
   for (let left = count; left > 0; left--) {

@@ -1,13 +1,24 @@
-/** Evaluates and executes one transaction: all of it happens, or nothing. */
+/** Evaluates and executes one transaction atomically. */
 import { unreachable } from '#src/base/fault.ts';
 import type { Condition, Key, LeaseId, Operation, Transaction, TransactionResult } from '#src/base/store/command.ts';
 import { mixNumber, mixString } from './hash.ts';
 import type { StoreState } from './state.ts';
 
-/** One deleteRange deletes no more keys than this, whatever its limit says. Its result has the number, and the caller continues. */
+/**
+ * The maximum number of keys that one deleteRange deletes, whatever its limit. Its result has the count, so the caller
+ * can continue.
+ */
 export const DELETE_RANGE_KEYS_MAX = 10_000;
 
-/** `entry`: the log entry of the transaction. The events are put at the end of the state's history. */
+/**
+ * Executes a transaction from the log entry `entry`, and appends its events to the state's history.
+ *
+ * All conditions are checked first. The operations are then applied directly to the state, one by one, because a later
+ * operation must see the effects of an earlier one. An operation can still fail, for example by deleting a missing key.
+ * In that case everything that the transaction did is undone, including its revisions, counters and lease changes.
+ * Otherwise a failed transaction would leave partial writes behind, and watchers would receive events for a write that
+ * the caller was told had failed.
+ */
 export function execute(state: StoreState, transaction: Transaction, entry: EntryPlace): TransactionResult {
   const { conditions, operations } = transaction;
   for (let index = 0; index < conditions.length; index++) {
@@ -43,7 +54,7 @@ function holds(state: StoreState, condition: Condition, entry: EntryPlace): bool
   }
 }
 
-/** The modRevision of the live value; 0 when the key is absent. */
+/** Returns the modRevision of a key's live value, or 0 if the key does not exist. */
 function revisionOf(state: StoreState, key: Key): number {
   const latest = state.index.get(key)?.latest;
   return latest === undefined || latest.deleted ? 0 : latest.modRevision;
@@ -51,7 +62,7 @@ function revisionOf(state: StoreState, key: Key): number {
 
 export type EntryPlace = { readonly index: number; readonly term: number };
 
-/** A change of a lease: how to take it back, and what goes into the hash. */
+/** A change to a lease: the function that undoes it, and the data to mix into the state hash. */
 type LeaseChange = { undo: () => void; text: string; number: number };
 
 class Run {
@@ -74,7 +85,7 @@ class Run {
     return this.#revisions ?? [];
   }
 
-  /** False when the operation cannot happen. */
+  /** Applies one operation. Returns false if it fails. */
   perform(operation: Operation): boolean {
     switch (operation.type) {
       case 'put':
@@ -101,7 +112,10 @@ class Run {
     }
   }
 
-  /** Most transactions write once, and a list that grows from nothing allocates seventeen. */
+  /**
+   * Records an operation's revision. Most transactions write once, and an array that grows from empty allocates
+   * seventeen slots.
+   */
   #wrote(revision: number): void {
     if (this.#revisions === undefined) this.#revisions = [revision];
     else this.#revisions.push(revision);
@@ -147,7 +161,7 @@ class Run {
     return this.#state.delete(key).revision;
   }
 
-  /** False when the lease does not exist or is full. */
+  /** Attaches a key to a lease. Returns false if the lease does not exist or is full. */
   #attach(key: Key, lease: LeaseId | undefined): boolean {
     const { leases } = this.#state;
     if (leases.size === 0) return lease === undefined;
@@ -200,7 +214,7 @@ class Run {
     const sum = (before ?? 0) + delta;
     if (sum < 0 || sum > max) return false;
     (this.#counters ??= []).push({ key, before });
-    // A counter at 0 is the same as none, so that counters of deleted things take no memory.
+    // A counter at 0 is removed, so that counters of deleted objects take no memory.
     if (sum === 0) this.#state.counters.delete(key);
     else this.#state.counters.set(key, sum);
     this.#wrote(0);

@@ -1,9 +1,12 @@
-/** One version of one key: what was put, or the tombstone of a deletion. */
+/** One version of one key: a written value, or the tombstone of a deletion. */
 import type { Key, StoreEvent, Value } from '#src/base/store/command.ts';
 import { checksum } from './checksum.ts';
 import type { Slab, Slabs, Tenant } from './slabs.ts';
 
-/** A version; those of a key are chained, the newest first. Its value never changes, but its bytes may be moved. */
+/**
+ * One version of a key. A key's versions form a chain, newest first. The value never changes, but its bytes may be
+ * moved.
+ */
 export class Version implements Value, Tenant {
   bytes: Uint8Array;
   slab: Slab | undefined;
@@ -15,7 +18,7 @@ export class Version implements Value, Tenant {
   readonly deleted: boolean;
   /** The checksum of the bytes as they were written. */
   checksum: number;
-  /** The version before this one; compaction cuts it off. */
+  /** The previous version of the key. Compaction removes this link. */
   older: Version | undefined;
   /** True if this is the last write of its transaction: watches deliver whole transactions. */
   endsTransaction = false;
@@ -28,9 +31,9 @@ export class Version implements Value, Tenant {
     createRevision: number;
     deleted: boolean;
     older: Version | undefined;
-    /** The slabs from which `bytes` were just taken. */
+    /** The allocator from which `bytes` was just allocated. */
     slabs: Slabs;
-    /** The slab that holds them, if it is one that was adopted. */
+    /** The slab that holds `bytes`, if it is an adopted one. */
     slab?: Slab | undefined;
     isIntact?: boolean;
   }) {
@@ -51,12 +54,14 @@ function checksumOf({ bytes, slab }: Version): number {
   return checksum(bytes, slab?.words);
 }
 
-/** Returns true if the bytes are still those that were written: memory may lose a bit, and no other copy is asked. */
+/**
+ * Returns true if a value's bytes still match its checksum. Memory can flip a bit, and reads consult no other replica.
+ */
 export function isIntact(version: Version): boolean {
   return checksumOf(version) === version.checksum;
 }
 
-/** For tests: as if these bytes had been written. */
+/** For tests: recomputes the checksum, as if the current bytes had been written. */
 export function sealAgain(version: Version): void {
   version.checksum = checksumOf(version);
 }
@@ -67,10 +72,13 @@ export type KeyRecord = { readonly key: Key; latest: Version };
 /** An event of the history; `value` is the version itself. */
 export type VersionEvent = StoreEvent & { value: Version };
 
-/** The bytes that an event costs in addition to its key and value: objects, pointers. For bounds, not for accounting. */
+/**
+ * The estimated memory overhead per event, for its objects and pointers. It is used for limits, not for exact
+ * accounting.
+ */
 const EVENT_BYTES_OVERHEAD = 160;
 
-/** The bytes that keeping this event costs, roughly: the measure of retention and of watch queues. */
+/** Returns the approximate memory cost of retaining an event, by which retention and watch queues are limited. */
 export function eventBytes(event: StoreEvent): number {
   return event.value.bytes.length + event.key.length + EVENT_BYTES_OVERHEAD;
 }
@@ -82,7 +90,10 @@ export function versionAt(latest: Version, revision: number): Version | undefine
   return version;
 }
 
-/** The value `head` ‖ decimal revision ‖ `tail`, in bytes of its own: a small value must not keep the buffer of its entry alive. */
+/**
+ * Creates the version with the value `head` ‖ decimal revision ‖ `tail`. The bytes are copied, because a small value
+ * must not keep its log entry's buffer alive.
+ */
 export function putVersion(
   head: Uint8Array,
   tail: Uint8Array,
@@ -105,7 +116,7 @@ export function putVersion(
   });
 }
 
-/** The tombstone of a version: its value with the deletion's revision in the gap. */
+/** Creates the tombstone of a version: its last value, with the deletion's revision inserted. */
 export function tombstone(version: Version, at: { revision: number; slabs: Slabs }): Version {
   const { revision } = at;
   const head = version.bytes.subarray(0, version.revisionAt);
@@ -124,7 +135,7 @@ export function tombstone(version: Version, at: { revision: number; slabs: Slabs
     deleted: true,
     older: version,
     slabs: at.slabs,
-    // The bytes that were copied may have changed since they were written.
+    // Carry over the integrity state, because the copied bytes may have been corrupted since they were written.
     isIntact: isIntact(version),
   });
 }

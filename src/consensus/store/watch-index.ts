@@ -1,6 +1,7 @@
 /**
- * Finds the ranges that hold a key. The ranges are sorted by their start, each with the greatest end of all ranges before it, so that the
- * search goes back only while a range may still hold the key. Equal ranges share one place.
+ * An interval index that finds the watches whose key range contains a key. Ranges are sorted by their start, and each
+ * stores the greatest end of all ranges up to it, so a search walks back only while an earlier range may still contain
+ * the key. Equal ranges share one slot.
  */
 import type { Key } from '#src/base/store/command.ts';
 
@@ -9,7 +10,7 @@ type Place<T> = { from: Key; to: Key; members: Set<T> };
 
 export class WatchIndex<T extends Ranged> {
   #places: Place<T>[] = [];
-  /** The greatest `to` of places[0..i]. */
+  /** The greatest `to` among `#places[0..i]`, for each i. */
   #greatestTo: Key[] = [];
 
   add(member: T): void {
@@ -33,7 +34,7 @@ export class WatchIndex<T extends Ranged> {
     this.#correctFrom(at);
   }
 
-  /** Visit the members whose range holds `key`. A visit may remove the visited member. */
+  /** Visits the members whose range contains `key`. A visit may remove the visited member. */
   match(key: Key, visit: (member: T) => void): void {
     const places = this.#places;
     const ends = this.#greatestTo;
@@ -43,7 +44,7 @@ export class WatchIndex<T extends Ranged> {
     }
   }
 
-  /** The last place with from <= key, or -1. */
+  /** Returns the index of the last slot with from <= key, or -1. */
   #lastStartingAt(key: Key): number {
     let low = 0;
     let high = this.#places.length;
@@ -55,7 +56,7 @@ export class WatchIndex<T extends Ranged> {
     return low - 1;
   }
 
-  /** The place of this range, or where it belongs. */
+  /** Returns the index of this range's slot, or where it would be inserted. */
   #find({ from, to }: Ranged): number {
     let low = 0;
     let high = this.#places.length;
@@ -69,8 +70,8 @@ export class WatchIndex<T extends Ranged> {
   }
 
   /**
-   * Correct the greatest ends from this place on. Each follows from the one before, so the first that is right ends this: with thousands of
-   * watches, going through all of them would cost their square.
+   * Recomputes the greatest ends from this slot on. Each value follows from the previous one, so the update stops at
+   * the first that is already correct. With thousands of watches, always going to the end would take quadratic time.
    */
   #correctFrom(at: number): void {
     for (let place = at; place < this.#places.length; place++) {

@@ -1,7 +1,12 @@
 /**
- * Watches. A watch gives each event once, in order, by whole transactions, and never with a silent gap; it can be resumed. It first catches
- * up from the history, at its reader's pace. Then it is live, and events are pushed into its bounded queue. All watches share one event
- * object.
+ * Store watches. A watch delivers each event exactly once, in revision order and in whole transactions, and can be
+ * resumed.
+ *
+ * It never skips an event silently. Clients keep caches that they update only from events, so one missed event would
+ * leave a cache wrong indefinitely. A watch that cannot deliver every event therefore fails, with STORE_COMPACTED or
+ * STORE_WATCH_OVERFLOW. For the same reason, its reported progress never passes an event that is still queued, because
+ * a client resumes from that revision. A watch first catches up from the history, at its reader's pace. Then it is
+ * live, and events are pushed into its bounded queue. All watches share the same event objects.
  */
 import { assert, Fault } from '#src/base/fault.ts';
 import type { Key, StoreEvent } from '#src/base/store/command.ts';
@@ -12,19 +17,25 @@ import type { StoreState } from './state.ts';
 import { eventBytes, type VersionEvent } from './version.ts';
 import { WatchIndex } from './watch-index.ts';
 
-/** One `next` takes this many events from the history, up to the end of the transaction in which it stops. */
+/**
+ * The number of events that one `next` reads from the history. It continues to the end of the transaction in which it
+ * stops.
+ */
 const CATCH_UP_EVENTS_MAX = 1024;
 
 export type WatchOptions = { from: Key; to: Key; afterRevision: number; queueBytesMax: number };
 
 type Waiter = { resolve: (events: StoreEvent[] | undefined) => void; reject: (fault: Fault) => void };
 
-/** `catchingUp`: it reads the history from `cursor`; `live`: events are pushed to it; `ended`: it was cancelled, or failed with `fault`. */
+/**
+ * The phase of a watch. `catchingUp`: it reads the history from `cursor`. `live`: events are pushed to it. `ended`: it
+ * was cancelled, or failed with `fault`.
+ */
 type WatchPhase = { phase: 'catchingUp' } | { phase: 'live' } | { phase: 'ended'; fault: Fault | undefined };
 
 export class WatchHub {
   readonly #live = new WatchIndex<Watch>();
-  /** Watches with events for a waiting reader, to be woken at the end of the entry. */
+  /** The watches that have new events for a waiting reader. They are woken at the end of the log entry. */
   #touched: Watch[] = [];
   readonly #open = new Set<Watch>();
   readonly mark: (mark: StoreMark) => void;
@@ -45,7 +56,7 @@ export class WatchHub {
     return watch;
   }
 
-  /** Give an event of a finished transaction to the live watches. */
+  /** Delivers an event of a finished transaction to the matching live watches. */
   publish(event: VersionEvent): void {
     this.#live.match(event.key, (watch) => this.deliver(watch, event));
   }
@@ -54,12 +65,17 @@ export class WatchHub {
     if (watch.push(event)) this.#touched.push(watch);
   }
 
-  /** How far a watch has come that has read up to `reached`: not past an event that still waits for its reader. */
+  /**
+   * Returns the progress of a watch that has read up to `reached`. It never passes an event that is still queued for
+   * the reader.
+   */
   progressOf(queued: VersionEvent | undefined, reached: number): number {
     return queued === undefined ? reached : queued.revision - 1;
   }
 
-  /** Wake the readers. This is called after the last event of an entry, so that none of them sees half of it. */
+  /**
+   * Wakes the waiting readers. It is called after an entry's last event, so that no reader sees only part of the entry.
+   */
   flush(): void {
     if (this.#touched.length === 0) return;
     const touched = this.#touched;
@@ -68,8 +84,9 @@ export class WatchHub {
   }
 
   /**
-   * A snapshot was installed: every watch continues from the new history, or fails when that begins too late for its kind. All
-   * fail when the state before `isDoubtful`: events that they got from it may not have happened.
+   * Switches to the state of an installed snapshot. Each watch continues from the new history, or fails if that starts
+   * too late for its kind. With `isDoubtful`, all watches fail, because events that they received from the old state
+   * may never have happened.
    */
   replaceState(state: StoreState, { isDoubtful }: { isDoubtful: boolean }): void {
     const oldRevision = this.state.revision;
@@ -82,11 +99,14 @@ export class WatchHub {
         watch.expire(oldRevision);
       else if (!watch.isWaiting) watch.fallBehind(oldRevision);
     }
-    // The watches that are left have lost nothing below the floor.
+    // The remaining watches have missed no event below the compaction floor.
     if (!isDoubtful) this.#publishSince(isLost ? state.compactedRevision : oldRevision);
   }
 
-  /** Give the waiting watches the events that are new to them, event by event: watch by watch, each would go through the whole history. */
+  /**
+   * Delivers the events after `revision` to the waiting watches. It goes event by event, because going watch by watch
+   * would scan the whole history for each.
+   */
   #publishSince(revision: number): void {
     const { history, revision: newest } = this.state;
     let beginsTransaction = true;
@@ -120,7 +140,7 @@ export class Watch implements StoreWatch {
   readonly #hub: WatchHub;
   readonly #queueBytesMax: number;
   #phase: WatchPhase = { phase: 'catchingUp' };
-  /** While it catches up: events up to this revision were read from the history. */
+  /** While catching up: the revision up to which events have been read from the history. */
   #cursor: number;
   #queue: VersionEvent[] = [];
   #queueBytes = 0;
@@ -156,11 +176,14 @@ export class Watch implements StoreWatch {
     this.#end(undefined);
   }
 
-  /** Queue a live event; true when the reader is to be woken for it. A waiting reader cannot be too slow. */
+  /**
+   * Queues a live event, and returns true if the reader must be woken. The queue limit does not apply while the reader
+   * is waiting, since it is then not too slow.
+   */
   push(event: VersionEvent): boolean {
     const bytes = eventBytes(event);
     if (this.#waiter === undefined && this.#queueBytes + bytes > this.#queueBytesMax) {
-      // A watch without a queue would claim to have given all events, this one too.
+      // Move the progress back first; with an empty queue, the watch would otherwise report this event as delivered.
       if (this.#queue.length === 0) this.fallBehind(event.revision - 1);
       this.#overflow();
       return false;
@@ -177,17 +200,17 @@ export class Watch implements StoreWatch {
     waiter.resolve(this.#take());
   }
 
-  /** Returns true if the reader waits. It has then read everything, so the watch is live. */
+  /** Returns true if the reader is waiting. It has then read everything, so the watch is live. */
   get isWaiting(): boolean {
     return this.#waiter !== undefined;
   }
 
-  /** Returns true if as much is queued as one `next` takes from the history. */
+  /** Returns true if the queue holds as much as one `next` reads from the history. */
   get isFull(): boolean {
     return this.#queue.length >= CATCH_UP_EVENTS_MAX || this.#queueBytes >= this.#queueBytesMax;
   }
 
-  /** The watch is no longer live: from `revision` on it reads the history, at its reader's pace. */
+  /** Switches a live watch back to reading the history from `revision`, at its reader's pace. */
   fallBehind(revision: number): void {
     if (this.#phase.phase !== 'live') return;
     this.#hub.leave(this, 'live');
@@ -195,9 +218,9 @@ export class Watch implements StoreWatch {
     this.#cursor = revision;
   }
 
-  /** The events after `revision` are gone: the watch ends. */
+  /** Ends the watch, because the events after `revision` have been compacted. */
   expire(revision: number): void {
-    // Without this it would claim to have given all events of the new state.
+    // Move the progress back first, or the watch would report all events of the new state as delivered.
     this.fallBehind(revision);
     this.#hub.mark('store: watch overtaken by compaction');
     this.#end(compacted('watch', revision, this.#hub.state.compactedRevision));
@@ -212,7 +235,7 @@ export class Watch implements StoreWatch {
     return events;
   }
 
-  /** Read from the history until there is something to deliver or all was read; then go live. */
+  /** Reads from the history until there is something to deliver, or goes live once everything is read. */
   #catchUp(): void {
     const { state } = this.#hub;
     if (this.#cursor + 1 < state.history.first) {
@@ -258,7 +281,7 @@ export class Watch implements StoreWatch {
   }
 }
 
-/** STORE_COMPACTED, worded for a `read` or a `watch`. */
+/** Creates the STORE_COMPACTED fault, worded for a `read` or a `watch`. */
 export function compacted(what: 'read' | 'watch', revision: number, floor: number): Fault {
   return new Fault(
     'STORE_COMPACTED',

@@ -1,4 +1,4 @@
-/** The records of one batch. A start finds either all of them or none. */
+/** Builds the records of one log batch. Recovery finds either all of a batch's records or none. */
 import type { Entry, HardState } from '#src/consensus/raft/types.ts';
 import { batchBytesOf, type LogRecord, sectorBytes, type SnapshotRecord } from './format.ts';
 
@@ -13,7 +13,10 @@ export interface LogState {
   snapshot: SnapshotRecord | undefined;
 }
 
-/** The records for what is written together: entries and snapshots, and the term and vote when they have changed. */
+/**
+ * Returns the records for the parts that are written together: entries, snapshots, and the term and vote if they have
+ * changed.
+ */
 export function recordsOf(
   parts: readonly BatchPart[],
   before: LogState & { lastIndex: number },
@@ -31,10 +34,11 @@ export function recordsOf(
       records.push({ type: 'snapshot', snapshot });
     }
   }
-  // The log knows of a snapshot that is being installed before consensus does.
+  // Raise the commit index to the snapshot's, because the log learns of an installed snapshot before the Raft core
+  // does.
   const committed = snapshot?.meta.index ?? 0;
   if (hardState.commitIndex < committed) hardState = { ...hardState, commitIndex: committed };
-  // One hard state is enough for a batch, since a start finds all of it or none.
+  // One hard state record per batch is enough, since recovery finds the whole batch or nothing.
   const last = records.findLast((record) => record.type === 'entry')?.entry;
   const mayTear = last !== undefined && batchBytesOf(records) > sectorBytes;
   if (mayTear) records.unshift({ type: 'logEnd', index: last.index, term: last.term });

@@ -1,7 +1,10 @@
 /**
- * When the last batch was cut off, it may have been acknowledged: a disk may lose a write that it had called safe. The next write takes its
- * place, so how far it went is noted before. The note stays, through any number of starts, until the other members have shown that no
- * acknowledged entry was in it (raft's doubt.ts).
+ * Persists the doubt about a torn last batch. Such a batch may have been acknowledged, because a disk can lose a write
+ * that it reported as durable. The next write overwrites the torn batch, which is the only evidence of how far the log
+ * went. After another restart, the node would then treat its shortened log as complete, and could vote for a candidate
+ * that lacks a committed entry. So the batch's last index and term are first saved in a marker file. The marker
+ * survives any number of restarts, until the other members have shown that the batch contained no acknowledged entry
+ * (raft/doubt.ts).
  */
 import { isFault, messageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -16,23 +19,26 @@ interface LogEnd {
   term: number;
 }
 
-/** What a start has read of the log. */
+/** The log contents that recovery has read. */
 interface Read {
   hardState: HardState;
   snapshot: { meta: SnapshotMeta } | undefined;
   entries: readonly Entry[];
-  /** The last batch was cut off, and was to go up to this entry. */
+  /** The last entry that the final batch was meant to contain, if that batch was torn. */
   cutOff: LogEnd | undefined;
 }
 
-/** The end of the batch that was cut off, before this start or an earlier one; undefined when there is none. */
+/**
+ * Saves the doubt marker if the last batch was torn. Returns the last entry of a torn batch from this start or an
+ * earlier one, or undefined if there is none.
+ */
 export async function noteDoubt(
   place: { disk: Disk; directory: string; log: Log },
   { cutOff, entries, snapshot, hardState }: Read,
 ): Promise<LogEnd | undefined> {
   const path = notePath(place.directory, NOTE);
   const note = await readNote<LogEnd>(place.disk, path);
-  // A damaged note does not say how far the batch went, but it was of no newer term than this.
+  // A damaged marker does not say how far the batch went, but its term was not newer than the current one.
   const unknown = { index: Number.MAX_SAFE_INTEGER, term: hardState.currentTerm };
   const earlier = note === undefined ? undefined : 'says' in note ? note.says : unknown;
   const last = entries.at(-1) ?? snapshot?.meta ?? { index: 0, term: 0 };
@@ -52,11 +58,7 @@ export async function noteDoubt(
   return { index, term };
 }
 
-/**
- * When the last batch was cut off, it may have been acknowledged: a disk may lose a write that it had called safe. The next write takes its
- * place, so how far it went is noted before. The note stays, through any number of starts, until the other members have shown that no
- * acknowledged entry was in it (raft's notes.ts).
- */
+/** Removes the doubt marker, once the other members have shown that the torn batch contained no acknowledged entry. */
 export async function endDoubt({ disk, directory }: { disk: Disk; directory: string }): Promise<void> {
   await removeNote(disk, notePath(directory, NOTE));
 }

@@ -1,4 +1,4 @@
-/** The log on the disk. A batch is written behind the last one, or as the first of a new segment. */
+/** The on-disk log. Each batch is written after the previous one, or as the first batch of a new segment. */
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -26,10 +26,10 @@ export class DurableLog {
   #hardState: HardState;
   #snapshot: SnapshotRecord | undefined;
   #epoch: number;
-  /** The newest batch may be the only one that names the snapshot. */
+  /** True if the newest batch may be the only one that refers to the snapshot. */
   #endsWithSnapshot: boolean;
   #chain: number;
-  /** Where the next batch goes, as an offset in the newest segment. */
+  /** The offset in the newest segment at which the next batch is written. */
   #end: number;
   #syncs = 0;
   #lastSyncMs = 0;
@@ -40,7 +40,7 @@ export class DurableLog {
     segments: Segments;
     found: Found;
     clock: Clock | undefined;
-    /** A new segment was begun. */
+    /** Called after a new segment was started. */
     onRoll: () => void;
   }) {
     const { place, segments, found, clock, onRoll } = from;
@@ -73,7 +73,7 @@ export class DurableLog {
     return { lastSyncMs: this.#lastSyncMs, syncSinceMs: this.#syncSinceMs, syncs: this.#syncs };
   }
 
-  /** A plan that begins with what is on the disk. */
+  /** Returns a `LogPlan` that starts from the current on-disk state. */
   plan(): LogPlan {
     const terms = this.#terms;
     const hardState = this.#hardState;
@@ -81,7 +81,7 @@ export class DurableLog {
     return new LogPlan({ terms, hardState, snapshotIndex });
   }
 
-  /** Write one batch; it is durable when this resolves. */
+  /** Writes one batch, which is durable when this resolves. */
   async write(parts: readonly BatchPart[]): Promise<void> {
     const before = { hardState: this.#hardState, snapshot: this.#snapshot, lastIndex: this.#terms.lastIndex };
     const { records, hardState, snapshot } = this.#place.safeguards.recordsOf(parts, before);
@@ -107,7 +107,10 @@ export class DurableLog {
     }
   }
 
-  /** A new segment begins with hard state and snapshot, so that older segments are needed for their entries only. */
+  /**
+   * Starts a new segment with these records. It first repeats the hard state and the snapshot record, so that older
+   * segments are needed only for their entries.
+   */
   async #roll(records: LogRecord[], epoch: number): Promise<void> {
     const repeated: LogRecord[] = [{ type: 'hardState', hardState: this.#hardState }];
     if (this.#snapshot !== undefined) {
@@ -135,13 +138,13 @@ export class DurableLog {
   }
 }
 
-/** The log as it will be when everything that is queued has been written. New entries are checked against it. */
+/** The state that the log will have once all queued writes are on disk. New entries are validated against it. */
 export class LogPlan {
   readonly #terms: LogTerms;
   #hardState: HardState;
   #snapshotIndex: number;
 
-  /** The plan begins with what is on the disk. */
+  /** Starts from the current on-disk state. */
   constructor(durable: { terms: LogTerms; hardState: HardState; snapshotIndex: number }) {
     this.#terms = durable.terms.copy();
     this.#hardState = durable.hardState;
@@ -157,7 +160,7 @@ export class LogPlan {
     return this.#snapshotIndex;
   }
 
-  /** Breaking the rules that are checked here would lose entries silently. */
+  /** Validates an append and adds it to the plan. Violating the asserted rules would silently lose entries. */
   append(hardState: HardState | undefined, entries: readonly Entry[]): void {
     let last = this.lastIndex;
     const [first] = entries;
@@ -179,7 +182,10 @@ export class LogPlan {
     for (const entry of entries) this.#terms.append(entry);
   }
 
-  /** Returns true if the log behind the snapshot stays: it has the same entry there. */
+  /**
+   * Adds a snapshot to the plan. Returns true if the entries after it are kept, because the log has the snapshot's last
+   * entry.
+   */
   snapshot(meta: SnapshotMeta): boolean {
     const keepsLog = this.#terms.snapshot(meta);
     this.#snapshotIndex = meta.index;
@@ -189,9 +195,12 @@ export class LogPlan {
   }
 }
 
-/** Long enough that a busy log writes no notes, short against the life of a machine. */
+/**
+ * The idle time after which the end marker is written. It is long enough that a busy log writes none, and short
+ * compared with a machine's uptime.
+ */
 const noteDelayMs = 50;
-/** A note that fails this often in a row is retried at the longer interval. */
+/** After this many consecutive failures, writing the end marker is retried at the longer interval. */
 const quickNotesMax = 4;
 const slowNoteDelayMs = 1000;
 
@@ -213,7 +222,13 @@ interface EndNotesHost {
 }
 
 /**
- * Notes where the log ends. Under load the next batch proves that the last one was synced; when none follows for a while, this note does.
+ * Writes the end marker, which records the last synced batch outside the log.
+ *
+ * At recovery, an invalid last batch looks the same whether it was torn by a power failure or was synced, acknowledged
+ * and damaged later. Only in the first case may it be dropped. Under load, a valid later batch proves that the earlier
+ * one had been synced. But the newest batch of an idle log has no successor, possibly for a long time, so damage to it
+ * would be mistaken for a torn tail and acknowledged entries would be dropped. The marker supplies the missing proof,
+ * and is written only when no batch follows for a while.
  */
 export class EndNotes {
   readonly #clock: Clock | undefined;
@@ -229,7 +244,7 @@ export class EndNotes {
     this.#host = options.host;
   }
 
-  /** Write a note when nothing has been written for a while; without a clock at once. */
+  /** Writes the end marker once nothing has been written for a while, or immediately if there is no clock. */
   whenIdle(): void {
     if (this.#clock === undefined) {
       this.#writing ??= this.#write();
@@ -244,14 +259,17 @@ export class EndNotes {
     });
   }
 
-  /** Write the last note, unless the end of the log is not known. */
+  /** Writes the final end marker, unless the log's end is unknown. */
   async close({ isKnown }: { isKnown: boolean }): Promise<void> {
     await this.#writing;
     if (isKnown) await this.#write();
     this.#timer?.cancel();
   }
 
-  /** Another note follows if this one fails, or if a batch was written meanwhile: the next append may be long in coming. */
+  /**
+   * Writes the end marker. It is written again if this attempt fails or a batch was written meanwhile, because the next
+   * append may be a long time away.
+   */
   async #write(): Promise<void> {
     const end = this.#host.end();
     try {
@@ -259,7 +277,8 @@ export class EndNotes {
       if (this.#failures > 0) this.#log.problems.ended(NOT_NOTED);
       this.#failures = 0;
     } catch (error) {
-      // The note only helps a later start to distinguish damage from a torn tail; the log itself is whole.
+      // This is not fatal. The marker only helps a later start distinguish damage from a torn tail; the log itself is
+      // intact.
       if (this.#failures === 0) this.#log.warn('could not note the end of the log', { reason: messageOf(error) });
       this.#log.problems.failed(NOT_NOTED, messageOf(error));
       this.#failures += 1;

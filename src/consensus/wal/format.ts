@@ -1,15 +1,15 @@
 /**
- * The bytes of the log: pure encoding and decoding, little-endian.
+ * The on-disk format of the write-ahead log: pure encoding and decoding, little-endian.
  *
- *   segment   = header sector (512 B), then batches, then zeros or what a recycled file held before
- *   batch     = records written and synced together, starting at a sector border; the last is marked
+ *   segment   = header sector (512 B), then batches, then zeros or the old content of a recycled file
+ *   batch     = records written and synced together, starting at a sector boundary; the last is marked
  *   record    = length u32 | type u8 | last u8 | 0 u16 | epoch u64 | previous u32 | crc u32 | payload | pad to 8
  *
- * `epoch` numbers the batches of the log's whole life. Batch e+1 is begun only when batch e is synced, so a
- * valid record of epoch e+2 proves that batch e+1 had been on the disk: that distinguishes damage from a torn tail.
- * `crc` is seeded with the segment's id and owners, so nothing an earlier life of the file held validates;
- * `previous` is the crc of the record before, so nothing can be missing between two records.
- * A batch never rewrites a sector that holds an acknowledged record.
+ * `epoch` numbers the batches over the log's whole lifetime. Batch e+1 is started only after batch e is synced, so a
+ * valid record of epoch e+2 proves that batch e+1 had been on disk. That distinguishes damage from a torn tail.
+ * `crc` is seeded with the segment id, cluster id and node id, so old records in a recycled file never validate.
+ * `previous` is the crc of the preceding record, so no record can go missing between two others unnoticed.
+ * A batch never rewrites a sector that holds an acknowledged record, so a torn write cannot damage one.
  */
 import { crc32c } from '#src/base/crc32c.ts';
 import { assert } from '#src/base/fault.ts';
@@ -19,28 +19,31 @@ export const formatVersion = 1;
 export const sectorBytes = 512;
 export const recordHeaderBytes = 24;
 const entryHeadBytes = 24;
-/** Longer data is written without a copy; shorter data is copied, which is cheaper than one more chunk. */
+/**
+ * Entry data up to this size is copied into the batch buffer, which is cheaper than an extra chunk. Larger data is
+ * written without a copy.
+ */
 const copyBytesMax = 4096;
-const segmentMagic = 0x314c574b; // 'KWL1'
-const slotMagic = 0x3154534b; // 'KST1'
+const segmentMagic = 0x314c574b; // The ASCII text 'KWL1'.
+const slotMagic = 0x3154534b; // The ASCII text 'KST1'.
 
 const recordTypes = { hardState: 1, logEnd: 1, entry: 2, snapshot: 3 } as const;
-/** The byte of a hard state that says whether it has a vote. */
+/** The values of the byte in a hard state record that says whether it has a vote or is a log-end record. */
 const votedForNobody = 0;
 const votedForSomebody = 1;
 const isLogEnd = 2;
 const entryTypes = ['noop', 'command', 'configuration'] as const;
 
-/** The record of the newest snapshot file. */
+/** The log record that refers to the newest snapshot file. */
 export interface SnapshotRecord {
   meta: SnapshotMeta;
-  /** True if the log had the snapshot's last entry, so that the entries behind it still count (Raft §7). */
+  /** True if the log had the snapshot's last entry, so that the entries after it remain valid (Raft §7). */
   keepsLog: boolean;
-  /** Name of the file in the log's directory. */
+  /** The name of the snapshot file in the log's directory. */
   file: string;
-  /** Bytes of the snapshot itself, without the framing of the file. */
+  /** The size of the snapshot data, without the file's framing. */
   bytes: number;
-  /** Lower-case hex. */
+  /** The SHA-256 of the snapshot data, in lower-case hex. */
   sha256: string;
   /** The chained crc of the file's last block. */
   chain: number;
@@ -49,9 +52,10 @@ export interface SnapshotRecord {
 export type LogRecord =
   | { type: 'hardState'; hardState: HardState }
   /**
-   * Where the log ends. In a batch without entries it says how far the batch before went, should that be damaged. In front of a batch with
-   * entries that is longer than a sector it says how far this batch was to go, should it be cut off. On the disk it is a hard state of its
-   * own kind. The real hard state always follows in the same batch, and older programs see that one.
+   * A record of where the log ends. In a batch without entries, it says how far the previous batch went, in case that
+   * one gets damaged. At the start of a batch that has entries and spans several sectors, it says how far this batch is
+   * meant to go, in case it gets torn. On disk it is a special kind of hard state record. The real hard state always
+   * follows in the same batch, and that is the one that older releases use.
    */
   | { type: 'logEnd'; index: number; term?: number }
   | { type: 'entry'; entry: Entry }
@@ -62,9 +66,11 @@ export interface SegmentHeader {
   segmentId: number;
   clusterId: string;
   nodeId: string;
-  /** The index that the next new entry had when the segment was begun. */
+  /** The index of the next new entry at the time that the segment was started. */
   firstIndex: number;
-  /** Where the segment before ended: its id (0 when there was none), the offset behind its last batch, and its last crc. */
+  /**
+   * The end of the previous segment: its id (0 if there was none), the offset after its last batch, and its last crc.
+   */
   previousId: number;
   previousEnd: number;
   previousChain: number;
@@ -74,12 +80,12 @@ export function alignTo(position: number, unit: number): number {
   return Math.ceil(position / unit) * unit;
 }
 
-/** The start value of every crc in a segment. */
+/** Returns the seed of every crc in a segment. */
 export function segmentSeed(header: Pick<SegmentHeader, 'segmentId' | 'clusterId' | 'nodeId'>): number {
   return crc32c(new TextEncoder().encode(`${header.segmentId} ${header.clusterId} ${header.nodeId}`));
 }
 
-/** One sector. Ids are at most 200 bytes of UTF-8 together. */
+/** Encodes a segment header as one sector. The cluster and node ids may take at most 400 bytes as JSON in UTF-8. */
 export function encodeHeader(header: SegmentHeader): Uint8Array {
   const sector = new Uint8Array(sectorBytes);
   putU32(sector, 0, segmentMagic);
@@ -95,7 +101,7 @@ export function encodeHeader(header: SegmentHeader): Uint8Array {
   return sector;
 }
 
-/** Undefined when the bytes are no segment header, or a damaged one. */
+/** Decodes a segment header. Returns undefined if the bytes are not a valid header. */
 export function decodeHeader(sector: Uint8Array): SegmentHeader | undefined {
   if (sector.length < sectorBytes) return undefined;
   const crc = crc32c(sector.subarray(0, sectorBytes - 4));
@@ -119,20 +125,20 @@ export function decodeHeader(sector: Uint8Array): SegmentHeader | undefined {
 
 export interface EncodedBatch {
   chunks: Uint8Array[];
-  /** The length in bytes, in whole sectors. */
+  /** The batch's length in bytes, rounded up to whole sectors. */
   bytes: number;
   /** The crc of the last record. */
   chain: number;
 }
 
-/** An upper bound of the length, to decide whether a batch fits before it is encoded. */
+/** Returns an upper bound of a batch's encoded length, to decide whether it fits before encoding it. */
 export function batchBytesOf(records: LogRecord[]): number {
   let bytes = 0;
   for (const record of records) bytes += alignTo(recordHeaderBytes + payloadBytesOf(record), 8);
   return alignTo(bytes, sectorBytes);
 }
 
-/** Encode records that are synced together; the chunks hold the entries' own data where it is large. */
+/** Encodes records that are synced together. Large entry data appears in the chunks without being copied. */
 export function encodeBatch(records: LogRecord[], at: { seed: number; epoch: number; previous: number }): EncodedBatch {
   assert(records.length > 0, 'a batch holds at least one record');
   let smallBytes = sectorBytes;
@@ -140,7 +146,7 @@ export function encodeBatch(records: LogRecord[], at: { seed: number; epoch: num
   const small = new Uint8Array(smallBytes);
   const chunks: Uint8Array[] = [];
   let chain = at.previous;
-  let from = 0; // of `small`: what is not yet in a chunk
+  let from = 0; // The start of the part of `small` that is not yet in a chunk.
   let to = 0;
   let bytes = 0;
   for (const [i, record] of records.entries()) {
@@ -181,11 +187,11 @@ export interface FoundRecord {
   previous: number;
   crc: number;
   payload: Uint8Array;
-  /** The offset behind the record: of the next record, or of the next batch when this is the last. */
+  /** The offset after the record: that of the next record, or of the next batch if this record is the batch's last. */
   end: number;
 }
 
-/** The record that starts at `offset`, when there is a whole and undamaged one of this segment. */
+/** Returns the record that starts at `offset`, if it is complete, undamaged and belongs to this segment. */
 export function findRecord(segment: Uint8Array, offset: number, seed: number): FoundRecord | undefined {
   if (offset + recordHeaderBytes > segment.length) return undefined;
   const length = getU32(segment, offset);
@@ -203,7 +209,10 @@ export function findRecord(segment: Uint8Array, offset: number, seed: number): F
   return { typeCode, last: last === 1, epoch, previous: getU32(segment, offset + 16), crc, payload, end };
 }
 
-/** The end of a record at `offset` that may not be whole. When its head does not continue from `chain`, the end of the head. */
+/**
+ * Returns where a possibly incomplete record at `offset` claims to end. If its header does not continue from `chain`,
+ * returns the end of the header.
+ */
 export function claimedEnd(segment: Uint8Array, offset: number, chain: number): number {
   const headEnd = offset + recordHeaderBytes;
   const isNext = headEnd <= segment.length && getU32(segment, offset + 16) === chain;
@@ -211,9 +220,10 @@ export function claimedEnd(segment: Uint8Array, offset: number, chain: number): 
 }
 
 /**
- * How far a batch that is not whole was to go: as its first record says, or as far as the heads of its entries can be read. Undefined when
- * its front is missing, or it had no entries. The checksum of a record does not cover a part of it, but a head that continues
- * from `previous` in the very next epoch is of this batch.
+ * Returns the last entry that an incomplete batch was meant to contain, from its first record or from the readable
+ * headers of its entries. Returns undefined if the batch's start is missing or it had no entries. A partial record
+ * cannot be verified by its checksum, but a header that continues from `previous` in the very next epoch must belong to
+ * this batch.
  */
 export function claimedLogEnd(
   segment: Uint8Array,
@@ -233,7 +243,7 @@ export function claimedLogEnd(
     if (typeCode !== recordTypes.entry && !isEnd) return found;
     const claim = { index: getNumber(segment, payload + index), term: getNumber(segment, payload + term) };
     if (!Number.isSafeInteger(claim.index) || !Number.isSafeInteger(claim.term)) return found;
-    // In a batch without entries this record is about the batch before.
+    // In a batch without entries, this record describes the previous batch.
     if (isEnd) return claim.term === 0 ? found : claim;
     found = claim;
     chain = getU32(segment, at + 20);
@@ -241,7 +251,10 @@ export function claimedLogEnd(
   }
 }
 
-/** Undefined for a type that this version does not know. The data of an entry stays a view of `payload`. */
+/**
+ * Decodes a record, or returns undefined for a type that this release does not know. An entry's data remains a view of
+ * `payload`.
+ */
 export function decodeRecord({ typeCode, payload }: FoundRecord): LogRecord | undefined {
   if (typeCode === recordTypes.entry) {
     const type = entryTypes[payload[16]!];
@@ -267,7 +280,9 @@ export function decodeRecord({ typeCode, payload }: FoundRecord): LogRecord | un
   return undefined;
 }
 
-/** A note next to the log: batches up to this epoch have been synced. */
+/**
+ * Encodes the end marker, which is stored next to the log and says that all batches up to this epoch have been synced.
+ */
 export function encodeSlot(slot: { epoch: number; index: number }, seed: number): Uint8Array {
   const sector = new Uint8Array(sectorBytes);
   putU32(sector, 0, slotMagic);
@@ -285,7 +300,7 @@ export function decodeSlot(sector: Uint8Array, seed: number): { epoch: number; i
 
 const noData = new Uint8Array(0);
 
-/** Write the fields of a record, without its data, over zeros. Returns where they end. */
+/** Writes a record's fields, without its data, into zeroed bytes. Returns the offset after them. */
 function putHead(bytes: Uint8Array, at: number, record: LogRecord): number {
   if (record.type === 'entry') {
     const { index, term, type } = record.entry;
@@ -308,7 +323,10 @@ function putHead(bytes: Uint8Array, at: number, record: LogRecord): number {
   return putText(bytes, at + 17, votedFor ?? '');
 }
 
-/** Names are short and mostly ASCII, and nearly every batch has one: a loop is quicker there than the text codec of the platform. */
+/**
+ * Writes a text as UTF-8. Node names are short, mostly ASCII and in nearly every batch, and for those a loop is faster
+ * than the platform's text codec.
+ */
 function putText(bytes: Uint8Array, at: number, text: string): number {
   let done = 0;
   if (text.length <= shortTextLength)
@@ -344,7 +362,7 @@ function smallBytesOf(record: LogRecord): number {
   return alignTo(recordHeaderBytes + (large ? entryHeadBytes : payloadBytesOf(record)), 8) + 8;
 }
 
-// Written by hand: a DataView for each record takes longer than everything that is read through it.
+// Writes a u32 byte by byte, because creating a DataView for each record costs more than all accesses through it.
 function putU32(bytes: Uint8Array, at: number, value: number): void {
   bytes[at] = value;
   bytes[at + 1] = value >>> 8;
@@ -356,7 +374,7 @@ function getU32(bytes: Uint8Array, at: number): number {
   return (bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)) >>> 0;
 }
 
-/** Integers below 2^53 as eight bytes. */
+/** Writes an integer below 2^53 as eight bytes. */
 function putNumber(bytes: Uint8Array, at: number, value: number): void {
   assert(Number.isSafeInteger(value) && value >= 0, '% is no index, term, offset or id', value);
   putU32(bytes, at, value >>> 0);

@@ -1,14 +1,14 @@
-/** The interface of the log; `openWal` gives it. */
+/** The interface of the write-ahead log, which `openWal` returns. */
 import type { Entry, HardState, SnapshotMeta } from '#src/consensus/raft/types.ts';
 import type { Chunks } from './snapshot-file.ts';
 
 export interface WalStats {
   /** The duration of the last sync. */
   lastSyncMs: number;
-  /** Set while a sync is on its way: the clock's monotonic time at its start. For a watchdog of hung disks. */
+  /** The monotonic start time of the sync in progress, if any. A watchdog uses it to detect hung disks. */
   syncSinceMs: number | undefined;
   syncs: number;
-  /** Bytes of appends that wait for the sync after the present one. */
+  /** The bytes of the appends that are waiting for the next sync. */
   queuedBytes: number;
   segments: number;
   failed: boolean;
@@ -17,18 +17,19 @@ export interface WalStats {
 export interface SnapshotReader {
   meta: SnapshotMeta;
   bytes: number;
-  /** Lower-case hex, of all bytes. */
+  /** The SHA-256 of the whole snapshot, in lower-case hex. */
   sha256: string;
   /**
-   * Verified blocks of at most 1 MiB, each with memory of its own. Faults: WAL_CORRUPT. A snapshot replaced meanwhile can be read to its end.
+   * Yields verified blocks of at most 1 MiB, each in its own memory. A snapshot that is replaced meanwhile can still be
+   * read to its end. Faults: WAL_CORRUPT.
    */
   read(): AsyncIterable<Uint8Array>;
 }
 
-/** The facts that a leader gives about the snapshot that it sends. */
+/** The length and hash of the snapshot that a leader offers to send. */
 export interface SnapshotOffer {
   bytes: number;
-  /** Lower-case hex, of all bytes. */
+  /** The SHA-256 of the whole snapshot, in lower-case hex. */
   sha256: string;
 }
 
@@ -39,61 +40,68 @@ export interface PartialSnapshot {
 
 export interface Wal {
   /**
-   * Append entries, and store the hard state. Both are durable when this resolves. Entries are contiguous; they begin at most one behind
-   * the last entry and above the snapshot. An entry at or below the last index replaces the one there and all behind it. A start finds
-   * either everything of a call or nothing. Calls made in one turn, or during a sync, share the next sync.
-   * Faults: DISK_FULL (nothing of this call, or of those queued behind it, is kept; the log continues when there is space), WAL_BUSY (too
-   * much is queued), WAL_FAILED (the disk refused a write or sync, and its content is unknown until it is read again, so the process
-   * must end), WAL_CLOSED.
+   * Appends entries and stores the hard state; both are durable when this resolves. The entries must be contiguous,
+   * start above the snapshot, and leave no gap after the last entry. An entry at or below the last index replaces the
+   * entry there and all later ones. Recovery finds either everything from a call or nothing. Calls made in one
+   * event-loop turn, or during a sync, share the next sync.
+   * Faults: DISK_FULL (nothing from this call or from those queued after it is kept; the log continues once there is
+   * space), WAL_BUSY (too much is queued), WAL_FAILED (a write or sync failed, and the disk's content is unknown until
+   * it is read again, so the process must exit), WAL_CLOSED.
    */
   append(batch: { hardState?: HardState; entries?: Entry[] }): Promise<void>;
   /**
-   * Take a snapshot into the log: file, sync, rename, sync of the directory, verification, record
-   * with hard state, and only then release of the older snapshot and of segments below (trap 13).
-   * A snapshot at or below the present one is ignored. Where the log has another entry or none at
-   * `meta.index`, the log is emptied (a snapshot from a leader). Faults as `append`.
+   * Saves a snapshot. The steps are: write the file, sync it, rename it, sync the directory, verify the file, and
+   * append a log record for it with the hard state. Only then are the older snapshot and the covered segments released.
+   * Releasing them earlier would let a crash leave neither the entries nor a usable snapshot
+   * (docs/developers/raft-traps.md A3.13). A snapshot at or below the current one is ignored. If the log has a
+   * different entry or none at `meta.index`, as with a snapshot from a leader, the log is emptied. Faults: as for
+   * `append`.
    *
-   * With an `offer` it comes from a leader: what came before a failure is kept for `partialSnapshot`, with whose bytes the
-   * chunks of the next attempt begin. WAL_SNAPSHOT_MISMATCH when the whole has another length or hash.
+   * With an `offer`, the snapshot comes from a leader. Bytes received before a failure are kept for `partialSnapshot`,
+   * and the next attempt's chunks must start with them. WAL_SNAPSHOT_MISMATCH means that the result has a different
+   * length or hash than offered.
    */
   saveSnapshot(meta: SnapshotMeta, chunks: Chunks, offer?: SnapshotOffer): Promise<void>;
-  /**
-   * The next snapshot will take this many bytes, and the disk is small: until the snapshot is saved or has failed, the log leaves them
-   * free.
-   */
+  /** On a small disk, keeps this many bytes free for the next snapshot until it has been saved or has failed. */
   keepForSnapshot(bytes: number): void;
-  /** The verified beginning of a snapshot whose receipt was cut off, also by a crash; 0 bytes when nothing is left of it. */
+  /**
+   * Returns the verified start of a snapshot whose transfer was interrupted, possibly by a crash. It has 0 bytes if
+   * nothing is left.
+   */
   partialSnapshot(offer: SnapshotOffer): Promise<PartialSnapshot>;
   openSnapshot(): Promise<SnapshotReader | undefined>;
-  /** The space that the log takes on the disk, with its snapshot, and the space that is free. Faults: those of the disk. */
+  /**
+   * Returns the disk space available to the log: what it and its snapshot occupy, plus the free space. Faults: those of
+   * the disk.
+   */
   spaceBytes(): Promise<number>;
-  /** Release segments all of whose entries are at or below both `index` and the snapshot. */
+  /** Releases the segments whose entries are all at or below both `index` and the snapshot. */
   compact(index: number): Promise<void>;
-  /** Index of the last entry appended, durable or not; the snapshot's when there is none behind it. */
+  /** The index of the last appended entry, durable or not, or the snapshot's index if there is no entry after it. */
   readonly lastIndex: number;
   /**
-   * The index of the newest snapshot, also while its record is on its way to the disk; 0 when there is none. Entries at or below it are no
-   * longer taken.
+   * The index of the newest snapshot, even while its record is still being written; 0 if there is none. Entries at or
+   * below it are no longer accepted.
    */
   readonly snapshotIndex: number;
   /**
-   * From the next write on the log uses new files, and removes the older ones when it releases them. Returns false when there is no
-   * space for that now.
+   * Makes the log use new files from the next write on, and delete the older ones instead of recycling them. Returns
+   * false if there is currently no space for that.
    */
   renewFiles(): Promise<boolean>;
   readonly lastSyncMs: number;
-  /** Set on a small disk: the space that the log had when it was opened. */
+  /** On a small disk: the space that was available to the log when it was opened. Undefined otherwise. */
   readonly scarceBytes: number | undefined;
   stats(): WalStats;
   /**
-   * The disk has lost entries up to this one, which it had called safe, and nothing on the disk shows it. This is noted, and the next start
-   * takes it for a repair that is under way.
+   * Records that the disk has lost synced entries up to this one, although nothing on the disk shows it. The next start
+   * then treats the log as being under repair.
    */
   beginRepair(lost: { index: number; term: number }): Promise<void>;
-  /** The leader has refilled what was lost to damage. */
+  /** Ends the repair, once the leader has resent the lost entries. */
   endRepair(): Promise<void>;
-  /** It no longer matters whether the write that was cut off had been acknowledged. */
+  /** Removes the doubt marker, once it no longer matters whether the torn write had been acknowledged. */
   endDoubt(): Promise<void>;
-  /** Finish what was queued and close the files. */
+  /** Finishes the queued writes and closes the files. */
   close(): Promise<void>;
 }

@@ -1,4 +1,7 @@
-/** Rare situations of the log that a search of the simulator has to meet. Each is reported where it happens. */
+/**
+ * Coverage marks: rare situations in the write-ahead log that the simulator's search must reach. Each is reported where
+ * it happens.
+ */
 
 export const WAL_MARKS = [
   'wal: torn tail cut',

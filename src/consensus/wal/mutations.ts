@@ -1,11 +1,12 @@
 /**
- * Mistakes that tests and the simulator plant in the log. Each takes the place of a safeguard, and a test shows for each that it is found
- * (test/consensus/wal/mutations.test.ts). The core has an `ack-before-sync`, too: there the answer comes too early, here the promise.
+ * Bugs that tests and the simulator can plant in the write-ahead log. Each replaces a safeguard, and a test shows that
+ * each is found (test/consensus/wal/mutations.test.ts). The Raft core also has an `ack-before-sync` bug: there the
+ * reply is sent too early, and here the append's promise resolves too early.
  */
 import { SAFEGUARDS, type Safeguards } from './safeguards.ts';
 
 const MISTAKES = {
-  /** After a failed sync the log tries again, and believes the disk (Rebello et al., ATC 2020). */
+  /** The log retries a failed sync and trusts the result (Rebello et al., ATC 2020). */
   'retry-failed-sync': {
     async syncBatch(file) {
       try {
@@ -15,14 +16,14 @@ const MISTAKES = {
       }
     },
   },
-  /** Damage in the middle of the newest segment is cut like a torn tail (Alagappan et al., FAST 2018). */
+  /** Damage in the middle of the newest segment is truncated like a torn tail (Alagappan et al., FAST 2018). */
   'damage-cut-like-torn-tail': { isMissing: () => false },
-  /** The note that distinguishes damage in the newest batch from a torn tail is lost in a power cut. */
-  // The doubt about a batch that was cut off guards against the same loss, and would hide that this guard is missing.
+  /** The end marker, which distinguishes damage in the newest batch from a torn tail, is lost in a power failure. */
+  // The doubt marker is disabled too, because it guards against the same loss and would hide this bug.
   'note-not-synced': { syncNote: () => undefined, noteDoubt: () => Promise.resolve(undefined) },
-  /** The name of a new segment is not durable when entries in it are acknowledged. */
+  /** A new segment's directory entry is not durable when entries in it are acknowledged. */
   'rename-without-directory-sync': { syncNames: () => Promise.resolve() },
-  /** The older snapshot and the segments go before the log names the new snapshot. */
+  /** The older snapshot and segments are released before the log records the new snapshot. */
   'release-before-snapshot-durable': {
     async replaceSnapshot(record, release) {
       await release();
@@ -41,7 +42,7 @@ const MISTAKES = {
   },
 } satisfies Record<string, Partial<Safeguards>>;
 
-/** A member is told that a batch is durable when the disk has not synced it. */
+/** A planted bug that reports a batch as durable before the disk has synced it. */
 const ACK_BEFORE_SYNC: Partial<Safeguards> = {
   async syncBatch(file, parts) {
     for (const part of parts) if ('resolve' in part) (part.resolve as () => void)();
@@ -52,7 +53,7 @@ const ACK_BEFORE_SYNC: Partial<Safeguards> = {
 export type WalMutation = keyof typeof MISTAKES;
 export const WAL_MUTATIONS = Object.keys(MISTAKES) as readonly WalMutation[];
 
-/** The safeguards of a log in which these mistakes are planted; names of mistakes in other parts are passed over. */
+/** Returns the safeguards for a log with these bugs planted. Names of bugs in other components are ignored. */
 export function safeguardsWith(mutations: ReadonlySet<string> = new Set()): Safeguards {
   const all: Record<string, Partial<Safeguards>> = { ...MISTAKES, 'ack-before-sync': ACK_BEFORE_SYNC };
   return Object.assign({}, SAFEGUARDS, ...[...mutations].map((name) => all[name])) as Safeguards;

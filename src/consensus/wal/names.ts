@@ -1,4 +1,4 @@
-/** The names in the log's directory. */
+/** The names of the files in the log's directory. */
 
 export const slotFile = 'synced';
 export const reserveFile = 'reserve';
@@ -6,7 +6,7 @@ export const temporarySuffix = '.tmp';
 
 const digits = 16;
 
-/** Sorted by name is sorted by id. */
+/** Returns a segment's file name. The id is zero-padded, so sorting by name sorts by id. */
 export function segmentName(id: number): string {
   return `segment-${String(id).padStart(digits, '0')}`;
 }
@@ -16,7 +16,7 @@ export function segmentIdOf(name: string): number | undefined {
   return id === undefined ? undefined : Number(id);
 }
 
-/** A pre-written file without meaning, waiting to become a segment. */
+/** Returns the name of a spare: a preallocated file without valid content that will become a segment. */
 export function spareName(id: number): string {
   return `spare-${String(id).padStart(digits, '0')}`;
 }
@@ -25,14 +25,17 @@ export function isSpare(name: string): boolean {
   return name.startsWith('spare-');
 }
 
-/** The ending of a spare that an orderly end has left: nothing was ever written to it for a segment that is still to come. */
+/**
+ * The suffix of a spare left by a clean shutdown, which guarantees that nothing was ever written to it for a future
+ * segment.
+ */
 export const unusedSuffix = '.unused';
 
 export function snapshotName(meta: { index: number; term: number }): string {
   return `snapshot-${String(meta.index).padStart(digits, '0')}-${meta.term}`;
 }
 
-/** The last entry of a snapshot, by the name of its file. */
+/** Parses the index and term of a snapshot's last entry from its file name. */
 export function snapshotIdOf(name: string): { index: number; term: number } | undefined {
   const [, index, term] = /^snapshot-(\d{16})-(\d+)$/.exec(name) ?? [];
   return index === undefined ? undefined : { index: Number(index), term: Number(term) };
@@ -42,7 +45,7 @@ export function isSnapshot(name: string): boolean {
   return name.startsWith('snapshot-') && !name.endsWith(temporarySuffix);
 }
 
-/** The file with the part that has come of a snapshot which a leader offers, under the hash of the whole. */
+/** Returns the name of the file for a partly received snapshot, derived from the hash of the whole snapshot. */
 export function partialName(sha256: string): string {
   return `partial-${sha256.slice(0, 32)}`;
 }
@@ -51,11 +54,16 @@ export function isPartial(name: string): boolean {
   return name.startsWith('partial-');
 }
 
-/** Directories of a repair (repair.ts): the damaged files, and the log that takes their place. */
+/**
+ * The subdirectories used by a repair (repair.ts): one for the damaged files, and one for the log that replaces them.
+ */
 export const damagedDirectory = 'damaged';
 export const repairedDirectory = 'repaired';
 
-/** Returns true if a file with this name is one of the log's; a directory that is a disk of its own has others. */
+/**
+ * Returns true if a file with this name belongs to the log. A directory that is its own file system also contains other
+ * entries.
+ */
 export function isOfLog(name: string): boolean {
   return /^(?:(?:segment|spare|snapshot|partial)-|(?:synced|reserve|repair|diverged|doubt)(?:\.|$))/.test(name);
 }

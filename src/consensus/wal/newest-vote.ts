@@ -1,7 +1,12 @@
 /**
- * Finds the newest term and vote among the readable records of a damaged log, and decides whether a newer one can be hidden in the
- * damage. The newest readable one is not enough: a segment begins by repeating the previous hard state, also in a batch that ends with a
- * new one, and a disk can be damaged in several places.
+ * Finds the newest term and vote among the readable records of a damaged log, and decides whether a newer one could be
+ * hidden in the damage.
+ *
+ * Lost entries can be fetched from the leader again, but a lost vote cannot. A node that restarted with an older term
+ * and vote could vote for a second candidate in the same term, and two leaders could be elected. The newest readable
+ * hard state is not enough proof: a segment starts by repeating the previous hard state, even in a batch that ends with
+ * a new one, and a disk can be damaged in several places. So it is trusted only if the crc chain is unbroken from it to
+ * the end of the last batch known to be synced.
  */
 import type { HardState } from '#src/consensus/raft/types.ts';
 import type { FoundRecord } from './format.ts';
@@ -9,7 +14,10 @@ import type { FoundRecord } from './format.ts';
 type Link = Pick<FoundRecord, 'crc' | 'epoch' | 'last'>;
 
 export class NewestVote {
-  /** By the crc of the record before. A torn batch and the one that replaced it follow the same record. */
+  /**
+   * The records that follow each crc. There can be several, because a torn batch and the batch that replaced it follow
+   * the same record.
+   */
   readonly #successors = new Map<number, Link[]>();
   #newest: (Link & { value: HardState; isAmbiguous: boolean }) | undefined;
   #epochMax = 0;
@@ -18,7 +26,7 @@ export class NewestVote {
     return this.#newest;
   }
 
-  /** Takes every readable record, in any order and any number of times. */
+  /** Adds a readable record. Records may be added in any order and repeatedly. */
   add({ crc, epoch, last, previous }: FoundRecord, hardState: HardState | undefined): void {
     const known = this.#successors.get(previous) ?? [];
     if (known.some((one) => one.crc === crc)) return;
@@ -32,8 +40,9 @@ export class NewestVote {
   }
 
   /**
-   * True if the records are unbroken from the newest hard state to the end of the last batch that is known to have been synced: by the
-   * log's note (`notedEpoch`), by a batch behind it, or because it begins a segment.
+   * Returns true if the records are unbroken from the newest hard state to the end of the last batch known to be
+   * synced. A batch is known to be synced from the end marker (`notedEpoch`), from a later batch, or because it starts
+   * a segment.
    */
   isCertain(notedEpoch: number): boolean {
     const newest = this.#newest;

@@ -1,6 +1,6 @@
 /**
- * Notes next to the log that have to outlive the process: what is wrong with the data on this disk. A note is one line of JSON with its
- * checksum, written whole or not at all. A repair of the log leaves the notes where they are.
+ * Marker files next to the log that record, across restarts, what is wrong with the data on this disk. A marker is one
+ * line of JSON with its checksum, and is written atomically. Repairing the log leaves the markers in place.
  * Imports: ports, std.
  */
 import { crc32c } from '#src/base/crc32c.ts';
@@ -11,11 +11,11 @@ import { openWorn } from './worn-file.ts';
 const NOTE_BYTES_MAX = 64 * 1024;
 const suffix = '.json';
 
-/** Notes are kept in the directory of the log. */
+/** Returns the path of a marker file in the log's directory. */
 export const notePath = (directory: string, name: string): string => `${directory}/${name}${suffix}`;
 export const isNote = (name: string): boolean => name.endsWith(suffix);
 
-/** `broken`: there is a note, and it cannot be read. */
+/** The content of a marker file. `broken` means that the file exists but cannot be read. */
 export type Note<T> = { says: T } | { broken: true };
 
 export async function readNote<T>(disk: Disk, path: string): Promise<Note<T> | undefined> {
@@ -23,14 +23,14 @@ export async function readNote<T>(disk: Disk, path: string): Promise<Note<T> | u
   const file = await openWorn(disk, path);
   try {
     const [text = '', checksum] = new TextDecoder().decode(await file.read(0, NOTE_BYTES_MAX)).split('\n');
-    // The checksum is needed: with a wrong digit the text would still be JSON.
+    // Verify the checksum, because text with a wrong digit would still be valid JSON.
     return checksum === checksumOf(text) ? { says: JSON.parse(text) as T } : { broken: true };
   } finally {
     await file.close();
   }
 }
 
-/** The note is durable when this resolves. */
+/** Writes a marker file, which is durable when this resolves. */
 export async function writeNote(disk: Disk, path: string, says: object): Promise<void> {
   const text = JSON.stringify(says);
   await writeWhole(disk, path, `${text}\n${checksumOf(text)}\n`);

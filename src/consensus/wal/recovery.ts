@@ -1,7 +1,12 @@
 /**
- * Reads the log after a start: which entries it has, where writing resumes, and whether missing entries may have been acknowledged. A torn
- * tail (the batch that was being written when the power went) is cut. Anything else that does not validate stops the start, since an
- * acknowledged entry may be in it (Alagappan et al., "Protocol-aware recovery", FAST 2018).
+ * Reads the log at startup: which entries it has, where writing resumes, and whether missing entries may have been
+ * acknowledged.
+ *
+ * Only a torn tail is discarded, which is the batch that was being written when the power failed. Anything else that
+ * does not validate is reported as corruption. The simple approach of truncating at the first bad record is unsafe for
+ * Raft: that record may be an acknowledged entry that was damaged later, and a node that silently drops it can help
+ * elect a leader that lacks committed data (Alagappan et al., "Protocol-aware recovery", FAST 2018). A bad batch counts
+ * as damage if a later batch, a later segment or the end marker proves that it had been synced.
  * Imports: ports, std, ./format.ts. Writes nothing.
  */
 import { SAFEGUARDS, type Place } from './safeguards.ts';
@@ -27,7 +32,7 @@ import { type Hole, readWorn } from './worn-file.ts';
 /** The state of the log after its records were replayed. */
 export type Replayed = Pick<Found, 'entries' | 'snapshot' | 'hardState'>;
 
-/** Read the whole log. Faults: WAL_CORRUPT, WAL_FOREIGN, WAL_VERSION, and the disk's. */
+/** Reads and validates the whole log. Faults: WAL_CORRUPT, WAL_FOREIGN, WAL_VERSION, and those of the disk. */
 export async function recoverLog(place: Place, names: string[]): Promise<Found> {
   const found: Found = {
     hardState: { currentTerm: 0, votedFor: undefined, commitIndex: 0 },
@@ -62,13 +67,14 @@ interface ReadSegment {
   header: SegmentHeader;
   bytes: Uint8Array;
   holes: readonly Hole[];
-  /** Where the segment must end, as the header of the next one says; undefined for the newest. */
+  /** Where the segment must end according to the next segment's header; undefined for the newest segment. */
   ends: { offset: number; chain: number } | undefined;
 }
 
 /**
- * The segments from the newest back, as far as they are linked. A segment before a gap was released, and its name came back after a crash.
- * The one before is mostly the next older one, so its bytes come while those of this one are awaited.
+ * Reads the segments from the newest backwards, as far as their headers link them. A segment before a gap had been
+ * released, and its directory entry reappeared after a crash. The predecessor is usually the next older file, so that
+ * one is prefetched.
  */
 async function readSegments(place: Place, names: string[]): Promise<ReadSegment[]> {
   const ids = names.map(segmentIdOf).filter((id) => id !== undefined);
@@ -85,7 +91,7 @@ async function readSegments(place: Place, names: string[]): Promise<ReadSegment[
     while (ids.includes(id)) {
       const reading = begin(id);
       const older = ids.filter((one) => one < id);
-      // Its failure is reported when it turns out to be the one before.
+      // Ignore a prefetch error here; it is reported if this file turns out to be the predecessor.
       if (older.length > 0) begin(Math.max(...older)).catch(() => undefined);
       const { bytes, holes } = await reading;
       const header = checkHeader(place, id, bytes);
@@ -121,7 +127,7 @@ function checkHeader(place: Place, id: number, bytes: Uint8Array): SegmentHeader
   return header;
 }
 
-/** Replay the batches up to the end of the segment. Only whole batches count, since the others were never acknowledged. */
+/** Replays the batches up to the end of the segment. Only complete batches are replayed. */
 function replaySegment(place: Place, found: Found, { header, bytes, holes, ends }: ReadSegment): void {
   const segment = segmentName(header.segmentId);
   const seed = segmentSeed(header);
@@ -188,8 +194,8 @@ export function readBatch(
 }
 
 /**
- * Returns true if the disk cannot read what follows the last whole batch, at `position`. A torn tail can be read, so this may
- * have been acknowledged.
+ * Returns true if the disk cannot read what follows the last complete batch, at `position`. A torn tail is readable, so
+ * unreadable data may have been acknowledged.
  */
 export function isUnreadable(
   bytes: Uint8Array,
@@ -209,8 +215,8 @@ export function isUnreadable(
 }
 
 /**
- * Examines what follows the last whole batch. Records of the next batch, in any shape, are a torn tail. A record of a later batch
- * proves that the next one had been acknowledged.
+ * Examines what follows the last complete batch. Records of the next batch, in any state, are a torn tail. A record of
+ * a later batch proves that the next one had been synced and acknowledged, so the log is corrupt.
  */
 function checkTail(
   place: Place,
@@ -222,7 +228,7 @@ function checkTail(
     const record = findRecord(at.bytes, offset, at.seed);
     if (record === undefined) continue;
     torn = torn || record.epoch === found.epoch + 1;
-    // Its batch was begun when the one before was synced.
+    // This record's batch was started only after the previous batch had been synced.
     if ((place.safeguards ?? SAFEGUARDS).isMissing(found.epoch, record.epoch - 1)) {
       place.mark?.('wal: damage told from a torn tail by a later batch');
       const why = `the batch here does not validate, but batch ${record.epoch} behind it at offset ${offset} does`;
@@ -240,8 +246,9 @@ function checkTail(
 }
 
 /**
- * Segments before the snapshot are released, so the oldest that are left may begin with snapshots
- * and entries that do not meet. Only what the newest snapshot leaves must be without a gap.
+ * Applies one record to the replayed log. Segments before the snapshot are released, so the oldest remaining ones may
+ * start with snapshots and entries that are not contiguous. Only the entries after the newest snapshot must have no
+ * gap.
  */
 export function replayRecord(found: Replayed, record: LogRecord): void {
   const { entries } = found;
@@ -264,7 +271,7 @@ function lastIndexOf({ entries, snapshot }: Found): number {
   return entries.at(-1)?.index ?? snapshot?.meta.index ?? 0;
 }
 
-/** Checks what holds for any log that this program has written. */
+/** Checks the invariants that hold for any log that this program has written. */
 function checkContents(place: Place, found: Found): void {
   const { hardState, snapshot, entries, end, segments } = found;
   const wanted = (snapshot?.meta.index ?? 0) + 1;
@@ -282,7 +289,7 @@ function checkContents(place: Place, found: Found): void {
   for (const entry of entries) found.terms.append(entry);
 }
 
-/** Both sectors are written in turn, so one of them is whole. */
+/** Reads the end marker. Its two sectors are written alternately, so at least one is intact. */
 export async function readSlot(place: Place, names: string[]): Promise<{ epoch: number; index: number }> {
   const none = { epoch: 0, index: 0 };
   if (!names.includes(slotFile)) return none;
@@ -292,7 +299,10 @@ export async function readSlot(place: Place, names: string[]): Promise<{ epoch: 
   return slots.reduce((best, slot) => (slot.epoch > best.epoch ? slot : best), none);
 }
 
-/** The fault says only what is wrong. What to do depends on the caller: a start repairs the log, a tool shows what is left of it. */
+/**
+ * Creates the WAL_CORRUPT fault. It says only what is wrong, because the remedy depends on the caller: a node repairs
+ * the log, and a tool shows what is left of it.
+ */
 export function corrupt(
   place: Pick<Place, 'directory'>,
   at: { segment: string; offset: number; index: number; why: string },

@@ -1,9 +1,13 @@
 /**
- * Makes a sound log of a damaged one. The new log lacks entries, and a durable note says how far it may have acknowledged them: until the
- * leader has refilled it up to there, this node does not campaign, and votes only for members that have everything (raft's
- * `impaired`). The damaged files are kept in `<directory>/damaged`, those of one repair. Every step can be repeated after a crash:
+ * Builds a valid log from a damaged one.
  *
- *   new log in <directory>/repaired → note {stage: 'built'} → old files to damaged/ → new files up → {stage: 'refilling'}
+ * The new log lacks entries that this node may have acknowledged, yet it looks intact. If the node forgot that, it
+ * could vote for a candidate without a committed entry. So before the files are swapped, a durable marker records how
+ * far the node may have acknowledged. Until the leader has resent the entries up to there, the node does not campaign,
+ * and votes only for candidates that have them all (`impaired` in raft). The damaged files of the latest repair are
+ * kept in `<directory>/damaged`. Every step can be repeated after a crash:
+ *
+ *   new log in <directory>/repaired → marker {stage: 'built'} → old files to damaged/ → new files up → {stage: 'refilling'}
  */
 import type { Disk } from '#src/base/ports/disk.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
@@ -18,7 +22,10 @@ import type { Place } from './safeguards.ts';
 const NOTE = 'repair';
 const ASIDE = damagedDirectory;
 const FRESH = repairedDirectory;
-/** The advice: this directory may be the last copy, so it is given up only where others have everything. */
+/**
+ * The advice for a log that cannot be repaired. This directory may be the last copy, so it should be given up only if
+ * other nodes have everything.
+ */
 const REMEDY =
   "While other nodes have a leader, end its membership (kontiki member remove) and let it rejoin ('kontiki join --anew' keeps volumes); " +
   "otherwise 'kontiki recover DIR' shows what is intact, and creates a new cluster from it";
@@ -26,14 +33,20 @@ const REMEDY =
 export interface RepairNote {
   stage: 'built' | 'refilling';
   repairTo: number;
-  /** The term in which this node was: no entry that was lost is of a newer one. Notes of older programs do not have it. */
+  /** The node's term at the time of the repair; no lost entry has a newer term. Markers from older releases lack it. */
   repairTerm?: number;
   why: string;
-  /** The number of this repair; it names the mark that says that the damaged files are all aside. */
+  /**
+   * The sequence number of this repair. It is part of the name of the file that shows that all damaged files have been
+   * moved aside.
+   */
   generation: number;
 }
 
-/** The note of a repair under way; undefined when there is none. Faults: WAL_CORRUPT when it is damaged itself. */
+/**
+ * Reads the marker of a repair in progress, or returns undefined if there is none. Faults: WAL_CORRUPT if the marker
+ * itself is damaged.
+ */
 export async function readRepairNote({
   disk,
   directory,
@@ -49,8 +62,8 @@ export async function readRepairNote({
 }
 
 /**
- * Note that entries up to this one are missing. No damage shows it, only the leader has reported it. Without the note the next
- * start would take the log for whole, and vote with it.
+ * Writes a repair marker for missing entries up to this one, which only the leader has reported. The disk shows no
+ * damage, so without the marker the next start would treat the log as intact and vote with it.
  */
 export async function noteLoss(place: Place, { index, term }: { index: number; term: number }): Promise<void> {
   const earlier = await readRepairNote(place);
@@ -58,7 +71,7 @@ export async function noteLoss(place: Place, { index, term }: { index: number; t
     await note(place, {
       stage: 'refilling',
       repairTo: Math.max(index, earlier?.repairTo ?? 0),
-      // JSON has no Infinity.
+      // Clamp the term, because JSON cannot represent Infinity.
       repairTerm: Math.max(Math.min(term, Number.MAX_SAFE_INTEGER), earlier?.repairTerm ?? 0),
       why: 'the disk had lost entries that it had synced, according to the leader',
       generation: earlier?.generation ?? 0,
@@ -69,7 +82,7 @@ export async function noteLoss(place: Place, { index, term }: { index: number; t
   }
 }
 
-/** The leader has refilled this node: it is whole again. The damaged files go too. */
+/** Ends a repair after the leader has resent the lost entries, removing the marker and the damaged files. */
 export async function endRepair({ disk, directory }: Pick<Place, 'disk' | 'directory'>): Promise<void> {
   await removeNote(disk, notePath(directory, NOTE));
   await removeAll(disk, `${directory}/${ASIDE}`);
@@ -81,21 +94,25 @@ export async function endRepair({ disk, directory }: Pick<Place, 'disk' | 'direc
   }
 }
 
-/** Another log will begin in this directory: nothing of this one stays, and nothing of its repairs. */
+/** Deletes the log and the leftovers of its repairs, so that a new log can start in this directory. */
 export async function removeLog({ disk, directory }: Pick<Place, 'disk' | 'directory'>): Promise<void> {
   for (const inner of [ASIDE, FRESH]) await removeAll(disk, `${directory}/${inner}`);
   for (const name of await disk.list(directory)) if (isOfLog(name)) await disk.remove(`${directory}/${name}`);
   await disk.syncDirectory(directory);
 }
 
-/** Faults: WAL_CORRUPT when no other member could refill this node, or its vote is not certain; the directory is unchanged then. */
+/**
+ * Replaces a damaged log with its salvageable part. Faults: WAL_CORRUPT if no other member could resend the lost
+ * entries, or if the node's vote is uncertain; the directory is then unchanged.
+ */
 export async function repairLog(
   place: Place,
   options: { why: string; distrustSnapshots: boolean; makeLog: (directory: string) => Promise<Wal> },
 ): Promise<void> {
   const { disk, directory } = place;
   const salvage = await salvageLog(place, await disk.list(directory), options);
-  // When not even the members can be read, there may be others; the damaged files are kept in any case.
+  // If not even the configuration is readable, assume that there may be other voters. The damaged files are kept in any
+  // case.
   const others = salvage.configuration?.voters.filter((id) => id !== place.nodeId);
   const refusal =
     others?.length === 0
@@ -110,7 +127,7 @@ export async function repairLog(
   await disk.syncDirectory(directory);
   await fill(place, salvage, await options.makeLog(`${directory}/${FRESH}`));
   const repairTo = Math.max(salvage.repairTo, earlier?.repairTo ?? 0);
-  // Only the files of one repair are kept: a second damage while the log is being refilled takes the place of the first.
+  // Only one repair's damaged files are kept, so new damage during a repair replaces the earlier files.
   await removeAll(disk, `${directory}/${ASIDE}`);
   await disk.syncDirectory(directory);
   await note(place, {
@@ -123,14 +140,18 @@ export async function repairLog(
   await finishRepair(place);
 }
 
-/** Finish a repair that was built, also after a crash in the middle of it. Without one nothing happens. */
+/**
+ * Swaps in the log that a repair has built, also after a crash partway through. Does nothing if no repair is at that
+ * stage.
+ */
 export async function finishRepair(place: Place): Promise<void> {
   const { disk, directory } = place;
   const built = await readRepairNote(place);
   if (built?.stage !== 'built') return;
   const fresh = await disk.list(`${directory}/${FRESH}`);
   const isMoving = (name: string): boolean => isOfLog(name) && !isNote(name);
-  // Once the first new file is up, the old ones are all aside; names may be equal.
+  // This file shows that all old files have been moved aside. It is needed after a crash, because new and old files can
+  // have the same names.
   const mark = `${directory}/${ASIDE}/complete-${built.generation}`;
   const moved = await disk.exists(mark);
   if (moved) place.mark?.('wal: repair finished after a crash');

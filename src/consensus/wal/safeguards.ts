@@ -1,6 +1,6 @@
 /**
- * The decisions on which the durability of the log hangs. Each is a small function of its own, so that a mistake can take its place
- * (mutations.ts): tests and the simulator have to find each mistake.
+ * The decisions on which the durability of the log depends. Each is a separate small function, so that a planted bug
+ * can replace it (mutations.ts). The tests and the simulator must find every such bug.
  */
 import type { Log } from '#src/base/ports/log.ts';
 import type { Disk, DiskFile } from '#src/base/ports/disk.ts';
@@ -14,39 +14,45 @@ export interface Place {
   directory: string;
   clusterId: string;
   nodeId: string;
-  /** Absent: the safeguards of safeguards.ts. */
+  /** The safeguards to use. The default is `SAFEGUARDS` in this file. */
   safeguards?: Safeguards;
   mark?: ((mark: WalMark) => void) | undefined;
 }
 
-/** The place of a log that is written. */
+/** The context of a log that is open for writing. */
 export interface OpenPlace extends Place {
   safeguards: Safeguards;
 }
 
 export const SAFEGUARDS = {
   /**
-   * Sync a batch that was written; its parts are acknowledged when this resolves. It is never tried again: a failed sync may have lost pages
-   * that the kernel now calls clean (Rebello et al., ATC 2020).
+   * Syncs a written batch; its parts are acknowledged when this resolves. A failed sync is never retried. After a
+   * failure, the kernel may mark the unwritten pages as clean, so a second sync would succeed although the data never
+   * reached the disk (Rebello et al., ATC 2020). The node would then acknowledge entries that exist only in the page
+   * cache, and lose them at the next power failure. Instead the log fails and the process exits, and the next start
+   * rewrites the newest batch before trusting it (docs/developers/raft-traps.md A3.17).
    */
   async syncBatch(file: DiskFile, _parts: readonly BatchPart[]): Promise<void> {
     await file.sync();
   },
-  /** The name of a new segment is durable before entries in it are acknowledged. */
+  /** Syncs the directory, so that a new segment's name is durable before entries in it are acknowledged. */
   syncNames: (disk: Disk, directory: string): Promise<void> => disk.syncDirectory(directory),
-  /** The note that distinguishes damage in the newest batch from a torn tail has to outlive a power cut. */
+  /**
+   * Syncs the end marker, which distinguishes damage in the newest batch from a torn tail and must survive a power
+   * failure.
+   */
   syncNote: (slot: DiskFile | undefined): Promise<void> | undefined => slot?.sync(),
   /**
-   * Returns true if a batch was on the disk that the log does not have: then it is damaged, since the batch may have been
-   * acknowledged, and not just torn (Alagappan et al., FAST 2018).
+   * Returns true if a batch that is known to have been synced is missing from the log. The log is then damaged rather
+   * than just torn, since the batch may have been acknowledged (Alagappan et al., FAST 2018).
    */
   isMissing: (foundEpoch: number, syncedEpoch: number): boolean => syncedEpoch > foundEpoch,
-  /** The older snapshot and the segments below the new one go when the log names the new one. */
+  /** Releases the older snapshot and the covered segments only after the log has recorded the new snapshot. */
   async replaceSnapshot(record: () => Promise<void>, release: () => Promise<void>): Promise<void> {
     await record();
     await release();
   },
-  /** Term and vote are in every batch that changes them. */
+  /** Builds a batch's records, which include the term and vote whenever they change. */
   recordsOf,
   noteDoubt,
 };

@@ -1,6 +1,6 @@
 /**
- * Finds what can be believed of a damaged log: the sound part before the damage, and, from the records behind it, the newest term and vote
- * and the highest index that may have been acknowledged. Reads only.
+ * Determines what can be trusted in a damaged log: the intact part before the damage and, from the records after it,
+ * the newest term and vote and the highest index that may have been acknowledged. It writes nothing.
  * Imports: ports, std, ./format.ts.
  */
 import type { Configuration, Entry, HardState } from '#src/consensus/raft/types.ts';
@@ -25,19 +25,22 @@ import { readWorn } from './worn-file.ts';
 
 export interface Salvage {
   hardState: HardState;
-  /** The damage may hold a newer term and vote: with this one the node could vote twice in a term. */
+  /**
+   * True if a newer term and vote may be hidden in the damage, so that with `hardState` the node could vote twice in
+   * one term.
+   */
   isVoteUncertain: boolean;
   /**
-   * The newest verified snapshot; in the last copy of a cluster a damaged one is taken, too. Undefined when none was taken, or none is
-   * whole.
+   * The newest verified snapshot, or a damaged one if this is the cluster's last copy. Undefined if there is no usable
+   * snapshot.
    */
   snapshot: SnapshotRecord | undefined;
   isSnapshotDamaged: boolean;
-  /** The entries behind the snapshot, without a gap. */
+  /** The contiguous entries after the snapshot. */
   entries: Entry[];
   /** The highest index that this node may have acknowledged. */
   repairTo: number;
-  /** The newest configuration seen anywhere, to know whether others can refill this node. */
+  /** The newest configuration found anywhere in the log, which shows whether other members can repair this node. */
   configuration: Configuration | undefined;
 }
 
@@ -49,15 +52,21 @@ interface Seen {
   snapshots: SnapshotRecord[];
   highestIndex: number;
   configuration: { epoch: number; value: Configuration } | undefined;
-  /** The epoch of the last sound batch before the damage. */
+  /** The epoch of the last intact batch before the damage. */
   soundEpoch: number;
-  /** The last crc of that batch, from which the next segment has to continue; undefined before the first segment. */
+  /** The last crc of that batch, from which the next segment must continue. Undefined before the first segment. */
   soundChain: number | undefined;
-  /** The id of the last segment. When the end of another one is missing, the segment behind it shows that. */
+  /**
+   * The id of the newest segment. If an older segment's end is missing, the header of the following segment reveals
+   * that.
+   */
   newestId: number | undefined;
 }
 
-/** An undamaged log is given back whole. `lastCopy`: there is no other copy, so a damaged snapshot is better than none. */
+/**
+ * Salvages a log; an undamaged one is returned in full. `lastCopy` means that no other copy exists, so a damaged
+ * snapshot is better than none.
+ */
 export async function salvageLog(
   place: Place,
   names: readonly string[],
@@ -81,7 +90,7 @@ export async function salvageLog(
     sound = (await readSegment(place, seen, { id, ends, replay: sound })) && sound;
   }
   const newest = seen.vote.hardState;
-  // Damage behind the newest hard state may also be in a batch whose sync was not noted.
+  // Damage after the newest hard state may also be in a batch that the end marker does not cover.
   const isVoteUncertain = !seen.vote.isCertain(slot.epoch) || (!sound && (newest?.epoch ?? 0) <= seen.soundEpoch);
   const hardState = newest?.value ?? seen.log.hardState;
   const whole = options.distrustSnapshots ? undefined : await wholeSnapshot(place, names, seen);
@@ -90,8 +99,9 @@ export async function salvageLog(
   const replayed = seen.log.entries;
   const entries = replayed[0] === undefined || replayed[0].index > first ? [] : replayed;
   const behind = entries.filter(({ index }) => index >= first);
-  // The snapshot may have come from a leader after these entries, and have replaced them (Raft §7). Then they are of an older term than its
-  // last entry: that entry is committed, and a member that lacked it never led again.
+  // The snapshot may have come from a leader after these entries and replaced them (Raft §7). In that case their term
+  // is older than that of the snapshot's last entry, because that entry is committed and a member that lacked it could
+  // never lead again.
   const kept = (behind[0]?.term ?? 0) < (snapshot?.meta.term ?? 0) ? [] : behind;
   const last = kept.at(-1)?.index ?? snapshot?.meta.index ?? 0;
   return {
@@ -111,7 +121,10 @@ export async function salvageLog(
   };
 }
 
-/** The ids from the newest back without a gap, oldest first; a name before a gap is that of a released file. */
+/**
+ * Returns the contiguous run of segment ids that ends at the newest, oldest first. A file before a gap had been
+ * released.
+ */
 function contiguousIds(names: readonly string[]): number[] {
   const ids = new Set(names.map(segmentIdOf).filter((id) => id !== undefined));
   const result: number[] = [];
@@ -119,7 +132,10 @@ function contiguousIds(names: readonly string[]): number[] {
   return result;
 }
 
-/** Where a segment ended when the log continued in the next one, as the header of that one says. A torn batch may follow. */
+/**
+ * Where a segment ended when the log continued in the next one, according to that one's header. A torn batch may follow
+ * this point.
+ */
 interface End {
   offset: number;
   chain: number;
@@ -137,7 +153,8 @@ function isOwn(place: Place, id: number, header: SegmentHeader | undefined): boo
 }
 
 /**
- * Replays the batches while everything is sound, and after the damage only inspects them. Returns whether the segment was sound to its end.
+ * Replays a segment's batches up to the first damage, and only inspects the records after it. Returns whether the
+ * segment was intact to its end.
  */
 async function readSegment(
   place: Place,
@@ -147,10 +164,11 @@ async function readSegment(
   const { bytes, holes } = await readWorn(place.disk, `${place.directory}/${segmentName(id)}`);
   const header = decodeHeader(bytes);
   const own = isOwn(place, id, header);
-  // The seed does not need the header, so the records behind a damaged header can still be read.
+  // The seed can be computed without the header, so the records after a damaged header are still readable.
   const seed = segmentSeed({ segmentId: id, clusterId: place.clusterId, nodeId: place.nodeId });
   let position = sectorBytes;
-  // The last batch of the segment before may be damaged: no record behind it in that segment would show it.
+  // Check the link to the previous segment, whose last batch may be damaged without any later record in that segment
+  // showing it.
   const follows = seen.soundChain === undefined || header?.previousChain === seen.soundChain;
   let sound = replay && own && follows;
   if (sound && header !== undefined) {
@@ -170,12 +188,12 @@ async function readSegment(
       position = batch.end;
     }
     seen.soundChain = chain;
-    // The batch behind was being written when the node stopped once, and did not count at the start after that.
+    // Any batch after this point was torn in an earlier crash, and was discarded at the following start.
     if (isEnd()) return true;
     if (id === seen.newestId && isUnreadable(bytes, holes, { position, seed, chain })) sound = false;
   }
   for (let offset = position; offset < bytes.length; offset += sectorBytes) {
-    // Records of a batch follow each other without sector borders.
+    // The records within a batch follow each other without sector alignment.
     for (let record = findRecord(bytes, offset, seed); record !== undefined;) {
       const decoded = decodeRecord(record);
       if (decoded !== undefined) note(seen, decoded, record);
@@ -220,7 +238,7 @@ async function wholeSnapshot(place: Place, names: readonly string[], seen: Seen)
   return undefined;
 }
 
-/** Any snapshot, also a damaged one, or one whose record is lost in the damage. */
+/** Returns any snapshot, even a damaged one or one whose log record was lost in the damage. */
 async function anySnapshot(place: Place, names: readonly string[], seen: Seen): Promise<SnapshotRecord | undefined> {
   const recorded = seen.snapshots.findLast(({ file }) => names.includes(file));
   const file = names.findLast((name) => snapshotIdOf(name) !== undefined);

@@ -1,11 +1,11 @@
 /**
- * The files of the log: the segment being written, older ones, pre-written spares and the reserve.
- * Owns: every name in the log's directory except snapshots. `roll` and the writes may run concurrently with
- * `release` and `prepareSpare`, of which writer.ts lets one run at a time.
+ * Manages the log's files: the active segment, older segments, preallocated spares, and the reserve file.
+ * Owns: every name in the log's directory except snapshots. `roll` and the writes may run concurrently with `release`
+ * and `prepareSpare`, of which writer.ts runs only one at a time.
  * Imports: ports, std.
  *
- * Files are filled with zeros and synced before they are used, and used again when released: an
- * overwrite changes no metadata, which halves the time of a sync (docs: reference measurements).
+ * Files are filled with zeros and synced before use, and are recycled when released. Overwriting changes no file
+ * metadata, which halves the time of a sync (docs: reference measurements).
  */
 import type { DiskFile } from '#src/base/ports/disk.ts';
 import { assert, Fault, isFault, messageOf } from '#src/base/fault.ts';
@@ -32,14 +32,20 @@ import type { OpenPlace, Place } from './safeguards.ts';
 import type { Entry, HardState, SnapshotMeta } from '#src/consensus/raft/types.ts';
 import type { Hole } from './worn-file.ts';
 
-/** How many spares are kept: as many as are used between two snapshots of a busy log (about 160 MB). Others are removed. */
+/**
+ * The maximum number of spare files: as many as a busy log uses between two snapshots (about 160 MB). Further released
+ * segments are deleted.
+ */
 const sparesMax = 10;
 /** A small disk keeps fewer spares, since the log needs the space. */
 const sparesMaxSmall = 1;
-/** The end of each segment is for snapshot records only: a full disk then still takes the snapshot that frees it. */
+/**
+ * The space at the end of each segment that is reserved for snapshot records, so that a full disk can still record the
+ * snapshot that frees space.
+ */
 const snapshotRoomBytes = 4096;
 const zeros = new Uint8Array(256 * 1024);
-/** A new file is synced in parts of this size: a sync of the log, or the end of the process, waits for no more than one part. */
+/** A new file is synced in parts of this size, so that a log sync or process exit waits for at most one part. */
 const partBytes = 1024 * 1024;
 
 export interface NextSegment {
@@ -84,7 +90,7 @@ export class Segments {
     return active;
   }
 
-  /** The start value of the checksums in the segment that is being written. */
+  /** The checksum seed of the active segment. */
   get seed(): number {
     const { id } = this.active;
     if (this.#seed?.id !== id) this.#seed = { id, value: segmentSeed({ segmentId: id, ...this.#place }) };
@@ -92,17 +98,20 @@ export class Segments {
   }
 
   readonly firstBatchOffset = sectorBytes;
-  /** Segments up to this id are not written any more, and are removed instead of used again. */
+  /** Segments up to this id are no longer written, and are deleted instead of recycled. */
   #renewedUntil = 0;
-  /** The space that a snapshot under way still needs on a small disk: the log makes no new files of it, and waits. */
+  /**
+   * The space that a snapshot in progress still needs on a small disk. The log creates no new files in that space, and
+   * waits instead.
+   */
   keptBytes = 0;
 
-  /** The segment being written now holds an entry of this index. */
+  /** Records that the active segment now contains an entry with this index. */
   noteEntry(index: number): void {
     this.active.maxIndex = Math.max(this.active.maxIndex, index);
   }
 
-  /** Offset up to which the present segment may be filled. */
+  /** Returns the offset up to which the active segment may be filled. */
   roomFor(snapshot: boolean): number {
     if (this.#list.length === 0 || this.active.id <= this.#renewedUntil) return 0;
     return this.active.bytes - (snapshot ? 0 : Math.min(snapshotRoomBytes, this.#segmentBytes / 4));
@@ -117,7 +126,7 @@ export class Segments {
     return this.#file;
   }
 
-  /** Remove files that a stopped node has left unfinished, and open the files that are written. */
+  /** Removes the files that a stopped node left unfinished, and opens the files for writing. */
   async start(names: string[]): Promise<void> {
     const unused = names.filter((name) => isSpare(name) && name.endsWith(unusedSuffix));
     for (const name of names) {
@@ -125,7 +134,8 @@ export class Segments {
       if (isLeft) await this.#place.disk.remove(this.#path(name));
     }
     for (const name of unused) await this.#takeOver(name);
-    // Only one snapshot is received at a time: more than one partial file is left of crashes, and the newest is not known.
+    // Only one snapshot is received at a time. Several partial files are leftovers of crashes, and it is unknown which
+    // is the newest.
     const partial = names.filter((name) => isPartial(name));
     if (partial.length > 1) for (const name of partial) await this.#place.disk.remove(this.#path(name));
     const known = new Set(this.#list.map(({ id }) => segmentName(id)));
@@ -136,10 +146,13 @@ export class Segments {
     await this.#roomForNotes(this.#slot);
     if (this.#list.length > 0) {
       this.#file = await this.#place.disk.open(this.#path(segmentName(this.active.id)));
-      // After kill -9 the kernel may hold data that was just read and believed, and that is not on the disk: it is made durable before it
-      // is used. After a failed sync the kernel may even hold it as clean, and a sync alone would not write it (Rebello, ATC 2020).
+      // Rewrite and sync the newest batch before relying on it. After kill -9, recovery may have read that batch from
+      // the page cache although it never reached the disk. The node would then acknowledge those entries, and a later
+      // power failure would lose them. A sync alone is not enough: if the previous process's sync failed, the kernel
+      // may have marked the pages as clean and would not write them again (Rebello, ATC 2020). Older batches need no
+      // rewrite, because each was synced before the next one started.
       if (this.#newest.bytes.length > 0) await this.#file.write(this.#newest.offset, [this.#newest.bytes]);
-      // A disk puts another sector in the place of a bad one when that is written.
+      // Overwrite unreadable sectors, because a disk remaps a bad sector when it is written.
       for (const { from, to } of this.#holes) await this.#file.write(from, [zeros.subarray(0, to - from)]);
       await this.#file.sync();
     }
@@ -147,8 +160,13 @@ export class Segments {
   }
 
   /**
-   * Begin a new segment with its first batch. It gets its name only when both are durable, so a
-   * segment found at a start always holds at least one whole batch.
+   * Starts a new segment with its first batch.
+   *
+   * The header and the batch are written to a spare file and synced, and only then is the file renamed to its segment
+   * name. So a segment found at startup always contains at least one complete batch, and recovery can treat a bad
+   * header or first batch as damage rather than as a torn write. The directory is synced before this resolves.
+   * Otherwise a power failure could undo the rename, and recovery would not find entries that had been acknowledged in
+   * the new segment.
    */
   async roll(next: NextSegment, encode: (header: SegmentHeader) => Uint8Array[]): Promise<void> {
     const { disk, clusterId, nodeId } = this.#place;
@@ -166,7 +184,8 @@ export class Segments {
       await disk.rename(this.#path(from), this.#path(segmentName(segmentId)));
       await this.#syncNewest();
     } catch (error) {
-      // Where files are not overwritten in place (btrfs, a thin volume) the disk may be full even here. The log continues.
+      // On storage that does not overwrite in place (btrfs, a thin volume), the disk can be full even here. Remove the
+      // file, and the log continues.
       await file.close();
       await disk.remove(this.#path(from));
       throw error;
@@ -177,8 +196,8 @@ export class Segments {
   }
 
   /**
-   * A failure here ends the process, unlike that of an append: the next start may find this segment, and would then not look for what has
-   * been written to the segment before it meanwhile.
+   * Syncs the directory after a new segment was renamed. Unlike for an append, a full disk is fatal here: the next
+   * start may find the new segment, and would then ignore anything written to the previous segment in the meantime.
    */
   async #syncNewest(): Promise<void> {
     const { disk, directory, safeguards } = this.#place;
@@ -195,7 +214,7 @@ export class Segments {
     }
   }
 
-  /** Notes are written even if the disk is full: their two sectors exist from the beginning. */
+  /** Preallocates the end marker's two sectors, so that it can be written even when the disk is full. */
   async #roomForNotes(slot: DiskFile): Promise<void> {
     const size = await slot.size();
     if (size >= 2 * sectorBytes) return;
@@ -205,8 +224,8 @@ export class Segments {
   }
 
   /**
-   * Note that everything up to this batch is on the disk. The note is synced, since the power may go as well: without it the next start
-   * takes damage in the newest batch for a torn tail.
+   * Writes the end marker, which says that everything up to this batch is on disk. The marker is synced, because after
+   * a power failure without it, the next start would mistake damage in the newest batch for a torn tail.
    */
   async note(synced: { epoch: number; index: number }): Promise<void> {
     const at = (this.#slotWrites++ % 2) * sectorBytes;
@@ -214,7 +233,10 @@ export class Segments {
     await this.#place.safeguards.syncNote(this.#slot);
   }
 
-  /** Release the segments in front whose entries all are at or below `index`; some become spares. */
+  /**
+   * Releases the oldest segments whose entries are all at or below `index`. Some become spares, and the rest are
+   * deleted.
+   */
   async release(index: number): Promise<void> {
     const { disk, directory } = this.#place;
     const fresh: string[] = [];
@@ -232,25 +254,29 @@ export class Segments {
         await disk.remove(path);
       }
     }
-    // Before the new names are durable a file could come back under its old name, with other contents.
+    // Sync the renames before reusing the files, or after a crash a file could reappear under its old name with new
+    // contents.
     await disk.syncDirectory(directory);
     this.#spares.push(...fresh);
     await this.fillReserve();
   }
 
-  /** The next write begins a new segment in a new file: spares may hold what was in older segments. */
+  /**
+   * Makes the next write start a new segment in a new file. Existing spares are deleted, because they may contain data
+   * of older segments.
+   */
   async renew(): Promise<boolean> {
     const older = this.#spares;
     this.#spares = [];
     for (const name of older) await this.#place.disk.remove(this.#path(name));
     await this.prepareSpare();
-    // Without a file that is ready the next write could fail for lack of space.
+    // Without a prepared file, the next write could fail for lack of space.
     if (this.#spares.length === 0 || this.#list.length === 0) return false;
     this.#renewedUntil = this.active.id;
     return true;
   }
 
-  /** Have a spare ready before it is needed, so that rolling does not wait for it. */
+  /** Prepares a spare file in advance, so that starting a new segment does not wait for one. */
   async prepareSpare(): Promise<void> {
     if (this.#spares.length > 0 || this.keptBytes > 0) return;
     await this.#whenThereIsSpace('a spare log file', async () => {
@@ -258,7 +284,10 @@ export class Segments {
     });
   }
 
-  /** Make a reserve for a full disk: without it the snapshot that would free space could not be written. */
+  /**
+   * Creates the reserve file, which is deleted when the disk is full. Without it, the snapshot that would free space
+   * could not be written.
+   */
   async fillReserve(): Promise<void> {
     if (this.#hasReserve || this.keptBytes > 0) return;
     await this.#whenThereIsSpace('the reserve of the log', async () => {
@@ -268,13 +297,13 @@ export class Segments {
     });
   }
 
-  /** The bytes of all files, with spares and reserve. */
+  /** The total size of the log's files, including spares and the reserve. */
   get bytes(): number {
     const prepared = (this.#spares.length + (this.#hasReserve ? 1 : 0)) * this.#segmentBytes;
     return this.#list.reduce((sum, { bytes }) => sum + bytes, prepared);
   }
 
-  /** Give up spares and reserve. Returns whether that freed anything. */
+  /** Deletes the spares and the reserve file. Returns whether that freed anything. */
   async freeReserve(): Promise<boolean> {
     const names = [...this.#spares, ...(this.#hasReserve ? [reserveFile] : [])];
     this.#spares = [];
@@ -283,15 +312,18 @@ export class Segments {
     return names.length > 0;
   }
 
-  /** The log ends: files that are only made ready for later are given up. */
+  /** Signals that the log is closing, which aborts the preparation of spare and reserve files. */
   end(): void {
     this.#isEnding = true;
   }
 
-  /** `isOrderly`: nothing has failed, and nothing is under way. */
+  /**
+   * Closes the files. `isOrderly` means that nothing has failed and nothing is in progress, so the spares can be kept
+   * for the next start.
+   */
   async close({ isOrderly }: { isOrderly: boolean }): Promise<void> {
     const spares = this.#spares;
-    // A snapshot that is being saved may still need space.
+    // Forget the spares first, because a snapshot that is still being saved may try to free space.
     this.#spares = [];
     const { disk } = this.#place;
     if (isOrderly) for (const name of spares) await disk.rename(this.#path(name), this.#path(name + unusedSuffix));
@@ -300,8 +332,8 @@ export class Segments {
   }
 
   /**
-   * Take over a spare of the process before, if it is like those of this one. After a crash no spare is taken over: the beginning of the
-   * next segment may have been written to it, and could be taken for a part of that segment one day.
+   * Reuses a spare from the previous process if it has the right size. After a crash no spare is reused: the start of
+   * the next segment may have been written to it, and could later be mistaken for part of that segment.
    */
   async #takeOver(name: string): Promise<void> {
     const { disk } = this.#place;
@@ -312,7 +344,7 @@ export class Segments {
       await disk.remove(this.#path(name));
       return;
     }
-    // It gets another name before it is used, so that the next start does not take it for an unused one.
+    // Rename the spare before using it, so that the next start does not treat it as unused.
     const spare = this.#spareFile();
     await disk.rename(this.#path(name), this.#path(spare));
     this.#place.mark?.('wal: spare of the last life used again');
@@ -328,7 +360,10 @@ export class Segments {
     return spareName(this.#spareCount);
   }
 
-  /** Faults: those of the disk; WAL_CLOSED when the file is for later and the log ends. */
+  /**
+   * Creates a preallocated, synced file. Faults: those of the disk; WAL_CLOSED if the file is only for later use and
+   * the log is closing.
+   */
   async #makeFile(
     name: string,
     bytes: number,
@@ -361,7 +396,7 @@ export class Segments {
     return name;
   }
 
-  /** Do work that only improves things: a full disk is reported, and the log continues without it. */
+  /** Runs optional work. If the disk is full, a warning is logged and the log continues without it. */
   async #whenThereIsSpace(what: string, work: () => Promise<void>): Promise<void> {
     try {
       await work();
@@ -373,7 +408,10 @@ export class Segments {
   }
 }
 
-/** Noise by xorshift (Marsaglia 2003): file systems that compress (btrfs, ZFS) would reserve no space for zeros. */
+/**
+ * Generates incompressible bytes with xorshift (Marsaglia 2003). Compressing file systems (btrfs, ZFS) would reserve no
+ * space for zeros.
+ */
 function noise(bytes: number): Uint8Array {
   let state = 0x9e3779b9;
   const words = new Int32Array(Math.ceil(bytes / 4));
@@ -388,7 +426,7 @@ function noise(bytes: number): Uint8Array {
 
 export interface FoundSegment {
   id: number;
-  /** The highest index of an entry in it; 0 when it has none. */
+  /** The highest entry index in the segment, or 0 if it has no entries. */
   maxIndex: number;
   bytes: number;
 }
@@ -396,20 +434,20 @@ export interface FoundSegment {
 export interface Found {
   hardState: HardState;
   snapshot: SnapshotRecord | undefined;
-  /** The entries behind the snapshot, without a gap. */
+  /** The contiguous entries after the snapshot. */
   entries: Entry[];
   terms: LogTerms;
-  /** The segments, oldest first; the last is written on. A new log has none. */
+  /** The segments, oldest first; the last is the active one. A new log has none. */
   segments: FoundSegment[];
-  /** Where the next batch goes. */
+  /** The offset in the active segment at which the next batch is written. */
   end: number;
   epoch: number;
   chain: number;
-  /** The newest batch in the segment that is written on: the only one whose sync may have failed. */
+  /** The newest batch in the active segment, which is the only one whose sync may have failed. */
   newest: { offset: number; bytes: Uint8Array };
-  /** Places behind the end of the segment that is written on which cannot be read. They do not matter before they are written. */
+  /** The unreadable ranges after the last batch in the active segment. They do not matter until they are written. */
   holes: readonly Hole[];
-  /** The last batch was cut off, and was to go up to this entry. */
+  /** The last entry that the final batch was meant to contain, if that batch was torn. */
   cutOff: { index: number; term: number } | undefined;
 }
 
@@ -418,8 +456,9 @@ export function slotSeed({ clusterId, nodeId }: Pick<Place, 'clusterId' | 'nodeI
 }
 
 /**
- * The terms of the log as runs, which take a few numbers for any length: the writer needs them of entries that it no longer holds.
- * Invariant: runs rise in index and in term.
+ * The terms of the log's entries, run-length encoded so that a log of any length takes a few numbers. The writer needs
+ * the terms of entries that it no longer holds.
+ * Invariant: runs increase in index and in term.
  */
 export class LogTerms {
   #runs: { index: number; term: number }[] = [];
@@ -432,7 +471,7 @@ export class LogTerms {
     return copied;
   }
 
-  /** An entry at or below the last index replaces it and everything behind it. */
+  /** Adds an entry. An entry at or below the last index replaces the entry there and all later ones. */
   append({ index, term }: Pick<Entry, 'index' | 'term'>): void {
     while (this.#runs.length > 0 && (this.#runs.at(-1)?.index ?? 0) >= index) this.#runs.pop();
     if (this.#runs.at(-1)?.term !== term) this.#runs.push({ index, term });
@@ -445,8 +484,8 @@ export class LogTerms {
   }
 
   /**
-   * A snapshot replaces the log up to its index. The entries behind it are kept only when the log has the same entry there; otherwise they
-   * belong to another history (Raft §7). Returns whether they were kept.
+   * Replaces the log up to a snapshot's index. Later entries are kept only if the log has the snapshot's last entry;
+   * otherwise they belong to a conflicting history (Raft §7). Returns whether they were kept.
    */
   snapshot({ index, term }: Pick<SnapshotMeta, 'index' | 'term'>): boolean {
     const kept = this.termAt(index) === term;

@@ -1,7 +1,7 @@
 /**
- * Snapshot files: blocks of `length u32 | crc u32 | bytes`, the crc chained from block to block,
- * so that a reader gets verified bytes only and cannot miss a block unnoticed. The record in the
- * log holds the length, the last crc and the SHA-256 of the whole.
+ * The format of snapshot files: blocks of `length u32 | crc u32 | bytes`. Each crc is chained from the previous
+ * block's, so a reader gets only verified bytes and cannot miss a block unnoticed. The snapshot's log record holds its
+ * length, last crc and SHA-256.
  * Imports: ports, std.
  */
 import { crc32c, wrongByte } from '#src/base/crc32c.ts';
@@ -13,26 +13,31 @@ import { openWorn, type WornFile } from './worn-file.ts';
 
 const headerBytes = 8;
 /**
- * The file is synced after each part of this size. The kernel would otherwise write a whole snapshot to the disk at once in the end, and
- * the syncs of the log, for which writers wait, would queue behind it.
+ * The file is synced after every this many bytes. Otherwise the kernel would flush a whole snapshot at the end, and the
+ * log's syncs, which writers wait for, would queue behind it.
  */
 const syncBytes = 8 * 1024 * 1024;
-/** The event loop turns between blocks: hashing one of this size takes a few milliseconds. */
+/**
+ * The maximum block size. The event loop runs between blocks, and hashing one of this size takes a few milliseconds.
+ */
 const blockBytesMax = 1024 * 1024;
 
-/** The usual length of the store's blocks. */
+/** The usual size of the blocks that the store produces. */
 const usualBlockBytes = 256 * 1024;
-/** This many reads are under way while the caller works on a block. */
+/** The number of reads that are in flight while the caller processes a block. */
 const readsAhead = 2;
 
 export type Chunks = AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
-/** Does work that needs space, and makes space when there is none. A new name needs some, too. */
+/**
+ * Runs work that needs disk space, and frees space for it if the disk is full. Even a new directory entry needs space.
+ */
 export type FindingRoom = <T>(work: () => Promise<T>) => Promise<T>;
 export type FileFacts = Pick<SnapshotRecord, 'bytes' | 'sha256' | 'chain'>;
 
 /**
- * Write and sync the file. `over`: the chunks begin with the bytes that readPartialFile gave of an earlier attempt. They are written once
- * more, since it is unknown which of them the disk has. Faults: those of the disk, and of the source of the chunks.
+ * Writes and syncs a snapshot file. With `over`, the chunks start with the bytes that `readPartialFile` returned from
+ * an earlier attempt. These are written again, since it is unknown which of them reached the disk. Faults: those of the
+ * disk and of the chunks' source.
  */
 export async function writeSnapshotFile(
   disk: Disk,
@@ -40,7 +45,7 @@ export async function writeSnapshotFile(
   chunks: Chunks,
   { over = false, finding = (work) => work() }: { over?: boolean; finding?: FindingRoom } = {},
 ): Promise<FileFacts> {
-  // The file of a failed attempt may be longer than this one will be.
+  // Remove the file of a failed attempt, which may be longer than this one will be.
   if (!over) await disk.remove(path);
   const file = await finding(() => disk.open(path, { create: true }));
   try {
@@ -73,7 +78,7 @@ export async function writeSnapshotFile(
   }
 }
 
-/** The verified bytes, block by block. Faults: WAL_CORRUPT at the first block that does not fit. */
+/** Yields a snapshot file's verified blocks. Faults: WAL_CORRUPT at the first block that fails its checksum. */
 export async function* readSnapshotFile(disk: Disk, path: string, facts: FileFacts): AsyncGenerator<Uint8Array> {
   const file = await openWorn(disk, path);
   const ahead = new Ahead(file);
@@ -96,7 +101,7 @@ export async function* readSnapshotFile(disk: Disk, path: string, facts: FileFac
   }
 }
 
-/** The blocks of an attempt that was cut off, up to the first that does not fit or would lead beyond `bytesMax`. */
+/** Yields the blocks of an interrupted transfer, up to the first that is invalid or would exceed `bytesMax`. */
 export async function* readPartialFile(disk: Disk, path: string, bytesMax: number): AsyncGenerator<Uint8Array> {
   if (!(await disk.exists(path))) return;
   const file = await openWorn(disk, path);
@@ -119,7 +124,10 @@ export async function* readPartialFile(disk: Disk, path: string, bytesMax: numbe
   }
 }
 
-/** The facts that the log would have about a file, when its record is lost. For a damaged file they do not fit, so that it is salvaged. */
+/**
+ * Computes a snapshot file's length and checksums when its log record is lost. For a damaged file the result
+ * deliberately does not match, so that the file is salvaged.
+ */
 export async function measureSnapshotFile(disk: Disk, path: string): Promise<FileFacts> {
   const hash = disk.sha256?.() ?? createSha256();
   let offset = 0;
@@ -140,14 +148,20 @@ export async function measureSnapshotFile(disk: Disk, path: string): Promise<Fil
   }
 }
 
-/** Behind a damaged block the next checksum may continue from either of two: the sum that is written there, or that of its bytes. */
+/**
+ * The number of checksum chains that are tried. After a damaged block, the next checksum may continue from the stored
+ * checksum or from that of the block's bytes.
+ */
 const chainsMax = 2;
 
-/** At most this many blocks with a wrong byte each are put right; they are held in memory until the whole is proven. */
+/**
+ * The maximum number of blocks, each with one wrong byte, that are repaired. They are held in memory until the whole
+ * file is verified.
+ */
 const mendedBlocksMax = 64;
 
 export interface SalvagedBlock {
-  /** The bytes of the block. When one wrong byte explains the checksum, it is put right in them. */
+  /** The block's bytes. If a single wrong byte explains the checksum mismatch, it has been corrected. */
   bytes: Uint8Array;
   /** True if the bytes are certainly those that were written. */
   isSound: boolean;
@@ -155,7 +169,7 @@ export interface SalvagedBlock {
   offset: number;
 }
 
-/** All blocks of a damaged file. It ends early where nobody can say where the next one begins. */
+/** Yields all blocks of a damaged file. It ends early if the start of the next block cannot be determined. */
 export async function* salvageSnapshotFile(disk: Disk, path: string, facts: FileFacts): AsyncGenerator<SalvagedBlock> {
   const file = await openWorn(disk, path);
   try {
@@ -186,12 +200,15 @@ export async function* salvageSnapshotFile(disk: Disk, path: string, facts: File
 
 interface Guess {
   bytes: Uint8Array;
-  /** A sum for each checksum from which it may continue. */
+  /** The block's checksum for each chain value from which it may continue. */
   sums: number[];
   fits: boolean;
 }
 
-/** Read a block whose length may be wrong: the length that fits the checksum is taken, or else the first. */
+/**
+ * Reads a block whose stored length may be wrong. It uses the candidate length that matches the checksum, or else the
+ * first.
+ */
 async function readGuessed(
   file: WornFile,
   offset: number,
@@ -217,8 +234,8 @@ function mended(bytes: Uint8Array, sums: readonly number[], wanted: number): Uin
 }
 
 /**
- * Put a wrong byte right in the file itself, or several in different blocks: most damage of disks and memory is a single bit. Returns true
- * when the whole is what was written, by its SHA-256; otherwise nothing is changed.
+ * Repairs a snapshot file in place if each damaged block has a single wrong byte; most disk and memory errors are a
+ * single bit. Returns true if the result matches the SHA-256, and otherwise changes nothing.
  */
 export async function mendSnapshotFile(disk: Disk, path: string, facts: FileFacts): Promise<boolean> {
   const hash = disk.sha256?.() ?? createSha256();
@@ -242,15 +259,16 @@ export async function mendSnapshotFile(disk: Disk, path: string, facts: FileFact
 }
 
 /**
- * Reads blocks one behind the other. Most are as long as the one before, so the next ones are read while the caller works on this one: on
- * other threads, which also get the memory for them from the kernel. A single block of another length changes nothing for those behind it.
+ * Reads consecutive blocks with read-ahead. Most blocks are as long as the previous one, so the next ones are read
+ * while the caller processes the current one. Those reads run on other threads, which also allocate their memory from
+ * the kernel. A single block of a different length does not change the predicted length.
  */
 class Ahead {
   readonly #file: WornFile;
   readonly #reads: Promise<Uint8Array>[] = [];
-  /** The offset of the first of them. */
+  /** The file offset of the first read in flight. */
   #next = 0;
-  /** A block with its header, as the last two had it that were equally long. */
+  /** The predicted length of a block with its header: that of the last two consecutive blocks of equal length. */
   #length = headerBytes + usualBlockBytes;
   #lastLength = 0;
 
@@ -258,7 +276,7 @@ class Ahead {
     this.#file = file;
   }
 
-  /** The whole block at this offset. What comes back is shorter at the end of the file, or longer than the block. */
+  /** Reads the block at this offset. The result may be longer than the block, or shorter at the end of the file. */
   async read(offset: number, lengthOf: (header: Uint8Array) => number): Promise<Uint8Array> {
     if (offset !== this.#next) await this.end();
     for (let at = this.#reads.length; at <= readsAhead; at += 1) this.#begin(offset + at * this.#length);
@@ -273,7 +291,7 @@ class Ahead {
     return length <= bytes.length ? bytes : await this.#file.read(offset, length);
   }
 
-  /** Nothing is read any more, so that the file can be closed. */
+  /** Waits for the reads in flight and discards them, so that the file can be closed. */
   async end(): Promise<void> {
     await Promise.allSettled(this.#reads);
     this.#reads.length = 0;
@@ -281,13 +299,13 @@ class Ahead {
 
   #begin(offset: number): void {
     const bytes = this.#file.read(offset, this.#length);
-    // A failure is reported to the caller that reaches this position.
+    // A read error is reported to the caller that reaches this position.
     bytes.catch(() => undefined);
     this.#reads.push(bytes);
   }
 }
 
-/** Undefined when there is no whole block that fits. */
+/** Reads and verifies one block. Returns undefined if there is no complete block with a matching checksum. */
 async function readBlock(
   file: Ahead,
   { offset, chain, bytesLeft }: { offset: number; chain: number; bytesLeft: number },
@@ -307,7 +325,7 @@ async function readBlock(
   return bytes.length === length && next === wanted ? { bytes, chain: next } : undefined;
 }
 
-/** Read the whole file once, as a later start will. */
+/** Verifies a snapshot file by reading it completely, as a later start will. */
 export async function verifySnapshotFile(disk: Disk, path: string, facts: FileFacts): Promise<void> {
   const hash = disk.sha256?.() ?? createSha256();
   for await (const block of readSnapshotFile(disk, path, facts)) hash.update(block);

@@ -1,4 +1,4 @@
-/** The files of snapshots next to the log: written under another name, verified, and then renamed. */
+/** Manages the snapshot files next to the log. Each is written under a temporary name, verified, and then renamed. */
 import { Fault, isFault } from '#src/base/fault.ts';
 import type { SnapshotRecord } from './format.ts';
 import type { PartialSnapshot, SnapshotOffer, SnapshotReader } from './interface.ts';
@@ -40,7 +40,7 @@ export class SnapshotFiles {
     const { disk, directory } = this.#place;
     const name = offer === undefined ? file + temporarySuffix : partialName(offer.sha256);
     const temporary = this.#path(name);
-    // A partial file of another snapshot, which nobody will offer again once this one exists.
+    // Remove partial files of other snapshots, which nobody will offer again once this one exists.
     for (const other of await disk.list(directory))
       if (isPartial(other) && other !== name) await disk.remove(this.#path(other));
     let isKept = offer !== undefined;
@@ -52,13 +52,14 @@ export class SnapshotFiles {
       isKept = false;
       if (offer !== undefined && (facts.bytes !== offer.bytes || facts.sha256 !== offer.sha256))
         throw mismatch(offer, facts);
-      // Verified by its checksums, as a later start will do. A snapshot from a leader has been compared with its hash above.
+      // Read the file back and verify its checksums, as a later start will. A snapshot from a leader has also been
+      // compared with its hash above.
       for await (const block of readSnapshotFile(disk, temporary, facts)) void block;
       await this.#finding(() => disk.rename(temporary, this.#path(file)));
       await disk.syncDirectory(directory);
       return facts;
     } catch (error) {
-      // The part that has come is kept for the next attempt, unless the disk needs the space or the part is wrong.
+      // Keep the received part for the next attempt, unless the disk needs the space or the data is wrong.
       if (!isKept || isFault(error, 'DISK_FULL')) await disk.remove(temporary);
       throw error;
     }

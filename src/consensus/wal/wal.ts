@@ -1,10 +1,11 @@
 /**
- * The durable log of one node: entries, hard state and snapshots, on the Disk port.
- * Owns: the files in its directory, group commit, and what "acknowledged" means: when the
- * promise of `append` or `saveSnapshot` resolves, a power cut does not lose it.
+ * The write-ahead log of one node: entries, hard state and snapshots, on the Disk port.
+ * Owns: the files in its directory, group commit, and the meaning of "acknowledged": once the promise of `append` or
+ * `saveSnapshot` resolves, a power failure does not lose the data.
  * Imports: std, ports, raft's types. Never: consensus, clocks of its own, the network.
  * Read next: interface.ts, format.ts (the bytes), writer.ts and durable-log.ts (group commit), segments.ts and
- * interface.ts (the files), recovery.ts (torn tail or damage), repair.ts and salvage.ts (a damaged log), notes.ts.
+ * snapshot-files.ts (the files), recovery.ts (torn tail or damage), repair.ts and salvage.ts (a damaged log),
+ * marker-files.ts.
  */
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -24,7 +25,10 @@ import { LogWriter } from './writer.ts';
 
 export type { SnapshotOffer, SnapshotReader, Wal } from './interface.ts';
 
-/** The default size of a segment, and of the reserve that is given up on a full disk. On a small disk both are smaller. */
+/**
+ * The default size of a segment, and of the reserve file that is deleted when the disk is full. On a small disk both
+ * are smaller.
+ */
 export const segmentBytesDefault = 16 * 1024 * 1024;
 const segmentBytesMin = 1024 * 1024;
 const segmentsOfSpace = 16;
@@ -32,21 +36,21 @@ const segmentsOfSpace = 16;
 export interface WalOptions {
   disk: Disk;
   log: Log;
-  /** The directory of the log on the disk; it is made when absent. */
+  /** The log's directory, which is created if it does not exist. */
   directory: string;
   clusterId: string;
   nodeId: string;
-  /** Bytes of a segment, at least 4096. Default: `segmentBytesDefault`, on a small disk less. */
+  /** The size of a segment, at least 4096. The default is `segmentBytesDefault`, or less on a small disk. */
   segmentBytes?: number;
   /** The clock for the times in `stats`; without it they stay 0. */
   clock?: Clock;
-  /** Mistakes to plant, for tests and the simulator, which must find each (safeguards.ts). */
+  /** The bugs to plant for tests and the simulator, which must find each of them (safeguards.ts). */
   mutations?: ReadonlySet<string>;
   /** Called with the name of a rare situation, for the simulator's coverage. */
   mark?: ((mark: WalMark) => void) | undefined;
   /**
-   * Makes a sound log of a damaged one where other nodes can refill it (see repair.ts), instead of refusing to start.
-   * `distrustSnapshots`: a snapshot was found damaged when it was read.
+   * If set, a damaged log is repaired where other nodes can resend the lost entries (see repair.ts), instead of failing
+   * the start. `distrustSnapshots` means that a snapshot turned out to be damaged when it was read.
    */
   repair?: { distrustSnapshots: boolean };
 }
@@ -54,19 +58,22 @@ export interface WalOptions {
 export interface Recovered {
   hardState: HardState;
   snapshot: SnapshotMeta | undefined;
-  /** The entries behind the snapshot (or from index 1), without a gap. */
+  /** The contiguous entries after the snapshot, or from index 1 if there is none. */
   entries: Entry[];
-  /** The log was damaged: entries up to here may have been acknowledged, and are not all here (raft's `repairTo`). */
+  /**
+   * Set if the log was damaged: entries up to this index may have been acknowledged, and some are missing (`repairTo`
+   * in raft).
+   */
   repairTo?: number;
-  /** None of those entries is of a newer term than this. */
+  /** The highest term that any of the missing entries can have. */
   repairTerm?: number;
-  /** The last write before this start, or an earlier one, was cut off, and went up to this entry (raft's notes.ts). */
+  /** The last entry of a torn final write, found at this start or an earlier one (raft/doubt.ts). */
   doubt?: { index: number; term: number };
 }
 
 /**
- * Open the log, or make a new one. Faults: WAL_CORRUPT (the message names segment, offset, index
- * and the remedy), WAL_FOREIGN (another node's or cluster's directory), WAL_VERSION, the disk's.
+ * Opens the log, or creates a new one. Faults: WAL_CORRUPT (the message names the segment, offset and index),
+ * WAL_FOREIGN (the directory belongs to another node or cluster), WAL_VERSION, and those of the disk.
  */
 export async function openWal(options: WalOptions): Promise<{ wal: Wal; recovered: Recovered }> {
   const { disk, directory, clusterId, nodeId, repair } = options;
@@ -101,8 +108,9 @@ export async function openWal(options: WalOptions): Promise<{ wal: Wal; recovere
 }
 
 /**
- * Put wrong bytes right where the checksums allow it. This is done also when other members could refill this node: until they had, it would
- * not vote, and with another member away there would be no quorum.
+ * Repairs wrong bytes in the newest snapshot where the checksums allow it. This is tried even if other members could
+ * resend the data, because until then this node's vote would be restricted, and with another member down there would be
+ * no quorum.
  */
 async function mendNewest(place: Place): Promise<boolean> {
   const { snapshot } = await recoverLog(place, await place.disk.list(place.directory));
@@ -146,7 +154,7 @@ async function openSound(place: OpenPlace, options: WalOptions): Promise<{ wal: 
   writer.maintain();
   writer.noteStart();
   const { hardState, entries, snapshot } = found;
-  // This is noted before anything is written over the batch that was cut off.
+  // Save the doubt marker before anything overwrites the torn batch.
   const doubt = await place.safeguards.noteDoubt(place, found);
   if (replaced.length > 0) {
     await writer.removeSnapshots(replaced);
@@ -158,7 +166,10 @@ async function openSound(place: OpenPlace, options: WalOptions): Promise<{ wal: 
   };
 }
 
-/** A small disk has space for at least three segments, and for a snapshot in addition to the log and the snapshot before it. */
+/**
+ * Chooses the segment size. A small disk must have space for at least three segments, and for a new snapshot in
+ * addition to the log and the previous snapshot.
+ */
 function segmentBytesFor(space: number): number {
   let bytes = segmentBytesDefault;
   while (bytes > segmentBytesMin && bytes * segmentsOfSpace > space) bytes /= 2;
@@ -166,8 +177,8 @@ function segmentBytesFor(space: number): number {
 }
 
 /**
- * The file that the log names must be there; others are left from a save that did not finish. Newer ones are removed here.
- * Returns the older ones, which the writer removes.
+ * Checks that the snapshot file named in the log exists. Other snapshot files are left from an unfinished save: newer
+ * ones are removed here, and older ones are returned for the writer to remove.
  */
 async function checkSnapshots(place: Place, found: Found, names: string[]): Promise<string[]> {
   const wanted = found.snapshot;

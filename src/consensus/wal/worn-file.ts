@@ -1,28 +1,31 @@
 /**
- * Reads a file that may have bad sectors. A disk answers for those with an error, and not with wrong bytes. Here zeros replace them, so
- * that the checksums find them like any other damage, and the data around them still counts.
+ * Reads a file that may have bad sectors. A disk returns an error for those rather than wrong bytes. They are replaced
+ * with zeros here, so that the checksums detect them like any other damage and the data around them remains usable.
  * Imports: ports, std.
  */
 import { isFault } from '#src/base/fault.ts';
 import type { Disk, DiskFile } from '#src/base/ports/disk.ts';
 
-/** The least that the kernel reads at once: one bad sector costs as much. */
+/** The kernel's smallest read unit. One bad sector makes this much unreadable. */
 const pageBytes = 4096;
-/** At most this many in one file (1 MiB). With more the disk does not work, and each may take it seconds. */
+/**
+ * The maximum number of unreadable pages in one file (1 MiB). With more, the disk is considered broken, and each one
+ * may take seconds to fail.
+ */
 const holesMax = 256;
 
-/** A page that cannot be read; `to` is not included, and may be beyond the end of the file. */
+/** An unreadable page. `to` is exclusive, and may be beyond the end of the file. */
 export interface Hole {
   from: number;
   to: number;
 }
 
 export interface WornFile extends Pick<DiskFile, 'read' | 'size' | 'close'> {
-  /** The bad places found so far. */
+  /** The unreadable pages found so far. */
   readonly holes: readonly Hole[];
 }
 
-/** Open a file only to read it. Faults: those of the disk. */
+/** Opens a file for reading, tolerating bad sectors. Faults: those of the disk. */
 export async function openWorn(disk: Disk, path: string): Promise<WornFile> {
   const file = await disk.open(path);
   const holes: Hole[] = [];
@@ -41,7 +44,7 @@ export async function openWorn(disk: Disk, path: string): Promise<WornFile> {
   };
 }
 
-/** Read the whole file, or its beginning. */
+/** Reads the whole file, or its first `length` bytes, tolerating bad sectors. */
 export async function readWorn(
   disk: Disk,
   path: string,
@@ -59,7 +62,7 @@ async function readAround(file: DiskFile, holes: Hole[], part: Hole): Promise<Ui
   const bytes = new Uint8Array(Math.max(0, part.to - part.from));
   const firstPage = Math.floor(part.from / pageBytes) * pageBytes;
   for (let page = firstPage; page < part.to; page += pageBytes) {
-    // The disk would try for seconds each time.
+    // Skip pages already known to be bad, because the disk would retry for seconds each time.
     if (holes.some((hole) => hole.from === page)) continue;
     const from = Math.max(part.from, page);
     try {

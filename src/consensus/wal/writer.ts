@@ -1,6 +1,6 @@
 /**
- * The writing side of the log: a queue, with one write and one sync at a time for everything that waits, and the order in which a snapshot
- * replaces the entries that it covers.
+ * The writing side of the log. It implements group commit, with one write and one sync at a time for everything that is
+ * queued, and the order in which a snapshot replaces the entries that it covers.
  * Imports: ports, std.
  */
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -18,9 +18,12 @@ import type { Chunks } from './snapshot-file.ts';
 import type { OpenPlace } from './safeguards.ts';
 import { SnapshotFiles } from './snapshot-files.ts';
 
-/** One sync takes this much of what waits; a single larger append goes alone. */
+/** The maximum bytes of queued appends in one batch. A single larger append is written alone. */
 const batchBytesMax = 8 * 1024 * 1024;
-/** Appends are refused when more than this waits: the disk is slower than the network, and memory is not the buffer. */
+/**
+ * Appends are rejected while more than this many bytes are queued, so that a disk that is slower than the network
+ * cannot fill memory.
+ */
 const queueBytesMax = 64 * 1024 * 1024;
 
 interface Request extends BatchPart {
@@ -48,16 +51,16 @@ export class LogWriter implements Wal {
   #queue: Request[] = [];
   #queuedBytes = 0;
   #running: Promise<void> | undefined;
-  /** Maintenance of files, one task after the other, concurrently with the appends. */
+  /** The chain of file maintenance tasks, which run one at a time, concurrently with appends. */
   #background: Promise<void> = Promise.resolve();
-  /** The last note of entries that the disk has lost: they are written one after the other. */
+  /** The latest write of the repair marker for lost entries. These writes are chained so that they run in order. */
   #noted: Promise<void> = Promise.resolve();
   readonly #notes: EndNotes;
   readonly #files: SnapshotFiles;
   #savingSnapshot = false;
 
   readonly #durable: DurableLog;
-  /** The log as it will be when the queue has been written. */
+  /** The state that the log will have once the queue has been written. */
   #plan: LogPlan;
 
   constructor({ place, segments, found, clock, scarceBytes }: WriterOptions) {
@@ -100,7 +103,10 @@ export class LogWriter implements Wal {
     };
   }
 
-  /** This does not wait for other work in the background: until the loss is noted, a restart forgets it. */
+  /**
+   * Writes the repair marker without waiting for other background work, because a restart before it is written would
+   * forget the loss.
+   */
   beginRepair(lost: { index: number; term: number }): Promise<void> {
     const noted = this.#noted.then(() => noteLoss(this.#place, lost));
     this.#noted = noted.catch((error: unknown) => this.#fail(error));
@@ -138,7 +144,7 @@ export class LogWriter implements Wal {
     this.#checkOpen();
     if (meta.index <= (this.#durable.snapshot?.meta.index ?? 0)) {
       this.#place.log.info('ignored a snapshot that is not newer than ours', { index: meta.index });
-      for await (const chunk of chunks) void chunk; // any other reader of the stream gets all of it
+      for await (const chunk of chunks) void chunk; // Consume the stream anyway, so that any other reader of it gets all chunks.
       if (!this.#savingSnapshot) this.#segments.keptBytes = 0;
       return;
     }
@@ -168,8 +174,12 @@ export class LogWriter implements Wal {
   }
 
   /**
-   * Called before anything that the snapshot replaces is deleted. A disk may lose its last write; if that were the snapshot's
-   * record, the log would need what is deleted.
+   * Writes one more batch after a snapshot's record, before anything that the snapshot replaces is deleted.
+   *
+   * A disk may lose its last write even after reporting it as durable, and to recovery that looks like a torn tail. If
+   * that write were the snapshot's record, the log would refer to the previous snapshot again and need the old
+   * segments. Had those been deleted, the node would have lost its whole state rather than one batch. With another
+   * batch after it, the snapshot's record is no longer the last write (docs/developers/raft-traps.md A3.13).
    */
   async #writeAfterSnapshot(): Promise<void> {
     if (!this.#durable.endsWithSnapshot) return;
@@ -177,7 +187,7 @@ export class LogWriter implements Wal {
     try {
       await this.#enqueue({ hardState: undefined, entries: [], snapshot: undefined, bytes: 0 });
     } catch (error) {
-      // Only the deletion makes space.
+      // On a full disk, continue without the extra batch, because only the deletion can free space.
       if (!isFault(error, 'DISK_FULL')) throw error;
     }
   }
@@ -228,7 +238,7 @@ export class LogWriter implements Wal {
     await this.#background;
     await this.#noted;
     await this.#notes.close({ isKnown: !failed });
-    // A write that was under way may have failed meanwhile.
+    // Check again, because a write that was in flight may have failed in the meantime.
     await this.#segments.close({ isOrderly: !failed && !this.stats().failed });
   }
 
@@ -238,12 +248,12 @@ export class LogWriter implements Wal {
       await this.#segments.fillReserve();
       await this.#segments.prepareSpare();
     };
-    void this.#inBackground(work).catch(() => undefined); // noted by #fail
+    void this.#inBackground(work).catch(() => undefined); // `#fail` has already recorded the error.
   }
 
   /**
-   * The log that a start has found was synced once more. A note records that for later starts, since the next append may be
-   * long in coming.
+   * Schedules an end marker for the log found at startup, which has been synced again. Later starts need that record,
+   * since the next append may be a long time away.
    */
   noteStart(): void {
     if (this.#clock !== undefined) this.#notes.whenIdle();
@@ -258,7 +268,7 @@ export class LogWriter implements Wal {
   }
 
   async #run(): Promise<void> {
-    // The write begins after the callers of this turn, so that they share the first sync.
+    // Start writing only after this turn's other callers have queued their appends, so that they share the first sync.
     await Promise.resolve();
     while (this.#queue.length > 0) await this.#commitNext();
     this.#running = undefined;
@@ -313,7 +323,8 @@ export class LogWriter implements Wal {
       const freed = await this.#segments.freeReserve();
       if (freed) this.#place.mark?.('wal: reserve given up for a snapshot');
       if (freed) this.#place.log.warn('the disk is full; the reserve was given up to save a snapshot');
-      // This is tried also when nothing was left to give up: another part of the same batch, which did not fit, has been refused by now.
+      // Retry even if nothing was left to free: another part of the same batch, which did not fit, has been rejected by
+      // now.
       return await work();
     }
   }
@@ -327,16 +338,20 @@ export class LogWriter implements Wal {
         throw error;
       }
     });
-    this.#background = done.catch(() => undefined); // the next task learns of it from #state
+    this.#background = done.catch(() => undefined); // The next task learns of the failure from `#state`.
     return done;
   }
 
-  /** A failed sync may have lost pages that the kernel calls clean now; trying again would lie (Rebello, ATC 2020). */
+  /**
+   * Puts the log into the failed state for good. A failed sync may have lost pages that the kernel now considers clean,
+   * so a retry would falsely succeed (Rebello, ATC 2020).
+   */
   #fail(cause: unknown): void {
     if (this.#state.is === 'failed') return;
     this.#state = { is: 'failed', cause };
     this.#place.mark?.('wal: log ended by a failed write or sync');
-    // Another holder of the disk writes the log now, as after a change of the leader that held it: nothing is broken.
+    // DISK_LOCKED is not an error: another holder of the disk now writes the log, as after a change of the leader that
+    // held it.
     const isTaken = isFault(cause, 'DISK_LOCKED');
     this.#place.log[isTaken ? 'info' : 'error']('the log cannot be written any more', { reason: messageOf(cause) });
   }

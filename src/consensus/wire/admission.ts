@@ -1,6 +1,6 @@
 /**
- * Decides which processes are admitted when a link begins: nodes of this cluster with the right certificate, and one process of each
- * name. A refusal is a fault, which is sent to the other side and logged.
+ * Decides which processes are admitted when a link opens: nodes of this cluster with the right certificate, and only
+ * one process per node name. A rejection is a fault, which is sent to the other side and logged.
  */
 import { Fault } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -20,10 +20,10 @@ const TWICE: ExpiringProblemKind = {
   expiresMs: 60_000,
 };
 
-/** Processes of one name that are remembered as copies. */
+/** The maximum number of processes per node name that are remembered as running on a copy of the data directory. */
 const COPIES_MAX = 16;
 
-/** A process that wants to come in. */
+/** The identity of a process that requests admission: its start count, recent run ids and incarnation. */
 export interface Caller {
   boots: number;
   runs: string[];
@@ -32,16 +32,22 @@ export interface Caller {
 
 export type Refusal = (name: NodeName, process: Caller) => string | undefined;
 
-/** A process of another cluster whose certificate the same authority has signed: one of the two was restored from the other. */
+/**
+ * A process of another cluster whose certificate is signed by the same CA, which means that one cluster was restored
+ * from the other.
+ */
 export interface Relative {
   name: NodeName;
   clusterId: string;
   isAgent: boolean;
-  /** This node has dialed it, at an address that it knows. */
+  /** True if this node dialed the process, at an address that it knows. */
   isDialed: boolean;
 }
 
-/** A process that is refused with a reason that begins so must never come again. */
+/**
+ * The prefix of the rejection reason for a process that runs on a copied data directory. Such a process must never
+ * connect again.
+ */
 export const COPY = 'a copy of a data directory in use:';
 
 const copyOf = (name: NodeName): string => `${COPY} another process of node '${name}' lives`;
@@ -50,7 +56,10 @@ export function callerOf({ boots = 0, runs = '', incarnation }: Hello): Caller {
   return { boots, runs: runs === '' ? [] : runs.split(' '), incarnation };
 }
 
-/** `own`: the hello of this node. Faults: WIRE_PROTOCOL, WIRE_FOREIGN_CLUSTER, WIRE_NAME, WIRE_REFUSED. */
+/**
+ * Checks a peer's hello; `own` is this node's hello. Faults: WIRE_PROTOCOL, WIRE_FOREIGN_CLUSTER, WIRE_NAME,
+ * WIRE_REFUSED.
+ */
 export function admitPeer(
   link: Link,
   other: Hello,
@@ -86,7 +95,7 @@ export function admitPeer(
       `the certificate of ${address} names '${commonName}', its hello '${other.node}'`,
       'never',
     );
-  // The same authority signs the certificates of clients, which are no members.
+  // The same CA also signs the certificates of clients, which are not members.
   if (isClient(link)) throw new Fault('WIRE_NAME', `'${other.node}' at ${address} is a client`, 'never');
   const refused = refusal?.(other.node, callerOf(other));
   if (refused !== undefined) throw new Fault('WIRE_REFUSED', refused, 'never');
@@ -95,8 +104,9 @@ export function admitPeer(
 }
 
 /**
- * The first of two processes of one name stays. When it answers a question that was sent after the second had introduced itself,
- * both live at the same time, and the second one runs on a copy of the directory. Faults: WIRE_DUPLICATE, WIRE_REFUSED.
+ * Rejects a second process with the name of a connected peer; the first one stays. If the first answers a ping sent
+ * after the second's hello, both are alive at the same time, so the second runs on a copy of the data directory.
+ * Faults: WIRE_DUPLICATE, WIRE_REFUSED.
  */
 export function refuseSecondProcess(
   peer: Peer,
@@ -122,7 +132,10 @@ export function refuseSecondProcess(
   );
 }
 
-/** Of two leaders of a group the one with the newer term speaks for it. Faults: WIRE_DUPLICATE. */
+/**
+ * Rejects a group's former leader. Of two leaders, the one with the newer term represents the group. Faults:
+ * WIRE_DUPLICATE.
+ */
 function refuseFormerLeader({ name, link }: Peer, { boots = 0 }: Hello, established: PeerLink | undefined): void {
   if (!link?.hello || link === established || boots >= (link.hello.boots ?? 0)) return;
   const message = `a newer leader of '${name}' is connected (term ${link.hello.boots}, this one has ${boots})`;

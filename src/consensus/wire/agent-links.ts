@@ -1,29 +1,33 @@
 /**
- * Links of agents: nodes that hold only what concerns their Pods. Their certificates say so (organization `kontiki:agents`), and
- * others open to them only the methods named here: no consensus message, no change of members, no way into a container.
+ * Restricts the links of agents, which are nodes that hold only the objects that concern their Pods. An agent is
+ * recognized by its certificate (organization `kontiki:agents`), and may use only the methods listed here: no Raft
+ * messages, no membership changes, and no access to containers.
  */
 import type { Link } from '#src/base/ports/transport.ts';
 
 export const AGENT_ORGANIZATION = 'kontiki:agents';
 
-/** What an agent may ask of any node. */
+/** The request methods that an agent may call on any node. */
 const REQUESTS: ReadonlySet<string> = new Set([
   'agent.report',
-  // Nodes of one machine agree on who gives way when that has too little capacity.
+  // Lets the nodes of one machine agree which of them yields when the machine is short of capacity.
   'kubelet.shortage',
-  // The id of an image that no registry gives.
+  // Resolves the id of an image that is not in any registry.
   'kubelet.image.resolve',
-  // The records of replicated volumes, for the process that carries them.
+  // Reads the records of replicated volumes, for the volume process.
   'volumes.ask',
 ]);
-/** The streams that an agent may open, and who answers each. Where servers use the same method, agents get a handler of their own. */
+/**
+ * The stream methods that an agent may open, each mapped to its handler's name. Where servers use the same method,
+ * agents get a separate handler.
+ */
 const STREAMS: ReadonlyMap<string, string> = new Map([
   ['agent.api', 'agent.api'],
-  // An image that no registry gives.
+  // Downloads an image that is not in any registry.
   ['kubelet.image.save', 'kubelet.image.save.for-agent'],
-  // Connections to Services, where no routes lead to other machines.
+  // Connects to Services when there are no routes to other machines.
   ['kubelet.dial', 'kubelet.dial.for-agent'],
-  // It asks which of its Pods are scraped, and where metrics and logs are sent.
+  // Tells the agent which of its Pods are scraped, and where metrics and logs are sent.
   ['telemetry.cluster', 'telemetry.cluster'],
 ]);
 
@@ -31,6 +35,6 @@ export const isAgent = (link: Link): boolean => link.peer.organizations.includes
 
 export const mayRequest = (link: Link, method: string): boolean => !isAgent(link) || REQUESTS.has(method);
 
-/** The name of the handler for a stream on this link; undefined: the other side may not open it. */
+/** Returns the handler name for a stream on this link, or undefined if the peer may not open it. */
 export const streamHandlerOf = (link: Link, method: string): string | undefined =>
   isAgent(link) ? STREAMS.get(method) : method;

@@ -1,4 +1,4 @@
-/** Answers the requests that come over one peer link. */
+/** Serves the requests that arrive on one peer link. */
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
@@ -14,14 +14,14 @@ const HANDLER_FAILS: ExpiringProblemKind = {
 interface AnswersOptions {
   outbox: Outbox;
   log: Log;
-  /** The name of the other side. */
+  /** The name of the peer. */
   peer: string;
   onRequest: (method: string, payload: unknown) => Promise<unknown>;
-  /** Requests answered at the same time; above, they are refused. */
+  /** The maximum number of requests that are served concurrently. Further ones are rejected. */
   servesMax: number;
 }
 
-/** Returns the function that answers one request. */
+/** Returns the function that serves one request. */
 export function createAnswers({
   outbox,
   log,

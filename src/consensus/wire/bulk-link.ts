@@ -1,6 +1,6 @@
 /**
- * Streams over one bulk link, whichever side dialled it; the dialler opens them. While there are any, both sides ask
- * for a sign of life: a connection that the other side has lost would else keep them for as long as TCP has patience.
+ * Multiplexes streams over one bulk link. The side that dialed the link opens the streams. While any are open, both
+ * sides send pings; otherwise a connection that the peer has lost would keep its streams open until TCP times out.
  */
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
@@ -12,11 +12,14 @@ import { type BulkMessage, checkHello, decodeBulkFrame, encodeFrame, type Hello 
 import { PING_INTERVAL_MS, SILENCE_MAX_MS, SILENT } from './heartbeat.ts';
 
 /**
- * A ping is a stream that is never opened: a peer of any release answers that there is no such method, and so shows that it lives.
- * Real streams are counted from 1.
+ * A ping is a request to open a stream that does not exist. A peer of any release responds that there is no such
+ * method, which shows that it is alive. Real stream ids start at 1.
  */
 const PING = { id: 0, method: 'ping' };
-/** Counted, not timed: after a pause of this process what came meanwhile is still to be read. */
+/**
+ * The number of unanswered pings after which the link is dead. Pings are counted rather than timed, because after a
+ * pause of this process, frames that arrived meanwhile are still unread.
+ */
 const UNANSWERED_MAX = Math.round(SILENCE_MAX_MS / PING_INTERVAL_MS);
 export const STREAMS_PER_LINK_MAX = 1024;
 
@@ -24,7 +27,7 @@ export type StreamHandler = (header: unknown, stream: ByteStream) => Promise<voi
 
 export interface BulkLink {
   open(method: string, header: unknown): Promise<ByteStream>;
-  /** Asks for a sign of life even if there is no stream, and closes the link if none comes. */
+  /** Pings the peer even if no stream is open, and closes the link if there is no response. */
   probe(): void;
   close(reason: string): void;
   onClose(handle: () => void): void;
@@ -35,7 +38,7 @@ interface BulkLinkOptions {
   clock: Clock;
   hello: Hello;
   log: Log;
-  /** Faults refuse the link. */
+  /** Checks the peer's hello. A fault rejects the link. */
   admit: (hello: Hello) => void;
   handlerOf: (method: string) => StreamHandler | undefined;
 }
@@ -157,7 +160,10 @@ const once = (act: () => void): (() => void) => {
 
 const retryOf = (word: string): Fault['retry'] => (word === 'later' || word === 'elsewhere' ? word : 'never');
 
-/** The first byte either way accepts a stream; a handler that throws before refuses it with its own fault. */
+/**
+ * Wraps a stream so that the first byte in either direction accepts it. A handler that throws before that rejects the
+ * stream with its own fault.
+ */
 const acceptedByUse = (stream: ByteStream, accept: () => void): ByteStream => ({
   ...stream,
   write(chunk) {
@@ -174,11 +180,11 @@ const acceptedByUse = (stream: ByteStream, accept: () => void): ByteStream => ({
   },
 });
 
-/** Asks the other side for signs of life while there are streams. */
+/** Pings the peer while streams are open. */
 class StreamPings {
   readonly #clock: Clock;
   readonly #to: { ping: () => void; isNeeded: () => boolean; onSilence: (reason: string) => void };
-  /** Pings sent since the last frame came. */
+  /** The number of pings sent since the last frame arrived. */
   #unanswered = 0;
   #isProbing = false;
   #timer: Timer | undefined;
@@ -200,7 +206,8 @@ class StreamPings {
   }
 
   heard(): void {
-    // A frame that comes before the first ping may have been sent before the other side ended.
+    // A frame that arrives before the first ping does not end a probe, since it may have been sent before the peer
+    // died.
     if (this.#unanswered > 0) this.#isProbing = false;
     this.#unanswered = 0;
   }

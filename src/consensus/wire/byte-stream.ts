@@ -3,30 +3,30 @@ import { assert, Fault } from '#src/base/fault.ts';
 import type { ByteStream } from '#src/base/ports/peers.ts';
 import type { BulkMessage } from './frames.ts';
 
-/** Bytes that one side may send before the other has read them. */
+/** The flow-control window: the bytes that one side may send before the other has read them. */
 export const WINDOW_BYTES = 256 * 1024;
 const CHUNK_BYTES_MAX = 64 * 1024;
-/** Credit goes back in steps, not per chunk. */
+/** Flow-control credit is returned in steps of this size rather than per chunk. */
 const CREDIT_STEP_BYTES = 64 * 1024;
 
 export interface StreamEnd extends ByteStream {
-  /** Messages of this stream from the other side. */
+  /** Handles a message for this stream from the peer. */
   receive(message: BulkMessage): void;
-  /** The link has died or the other side gave up. */
+  /** Fails the stream because the link has closed or the peer cancelled it. */
   fail(fault: Fault): void;
 }
 
-/** Bytes from the other side that were not read yet. */
+/** A buffer of received bytes that have not been read yet. */
 class Incoming {
   readonly #chunks: Uint8Array[] = [];
   readonly #credit: (bytes: number) => void;
   #bytes = 0;
   #owedCredit = 0;
   #reader: PromiseWithResolvers<Uint8Array | undefined> | undefined;
-  /** The other side sends nothing more. */
+  /** True once the peer has finished sending. */
   isEnded = false;
 
-  /** `credit` allows the other side to send as many bytes more. */
+  /** `credit` is called to allow the peer to send that many more bytes. */
   constructor(credit: (bytes: number) => void) {
     this.#credit = credit;
   }
@@ -35,7 +35,7 @@ class Incoming {
   add(chunk: Uint8Array): boolean {
     this.#bytes += chunk.length;
     if (this.#bytes > WINDOW_BYTES) return false;
-    // A view of the frame: copied, or one chunk would pin all of it.
+    // Copy the chunk, because it is a view that would keep the whole frame in memory.
     this.#chunks.push(chunk.slice());
     if (this.#reader) this.#settle().resolve(this.take());
     return true;
@@ -85,8 +85,8 @@ class SendWindow {
   #writers: PromiseWithResolvers<void>[] = [];
 
   grow(bytes: number): void {
-    // The window never grows past its first size, whatever the other side promises: bytes that it does not take wait in our
-    // memory.
+    // Never grow the window beyond its initial size, whatever the peer grants, because bytes that it does not read wait
+    // in our memory.
     this.bytes = Math.min(WINDOW_BYTES, this.bytes + bytes);
     for (const writer of this.#writers.splice(0)) writer.resolve();
   }
@@ -126,7 +126,7 @@ export function createStreamEnd(id: number, send: (message: BulkMessage) => void
   }
 
   function receive(message: BulkMessage): void {
-    // The window bounds bytes; nothing would bound chunks without any.
+    // Ignore empty chunks: the window limits bytes, so nothing would limit their number.
     if (message[0] === 'd' && message[2].length > 0 && !incoming.add(message[2])) {
       send(['c', id, 'WIRE_CANCELLED', 'the sender ignored the window', 'never']);
       fail(new Fault('WIRE_LOST', 'the other side sent more than the window allows', 'never'));

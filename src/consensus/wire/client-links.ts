@@ -1,8 +1,8 @@
 /**
- * Links of clients: processes that are no members, with a certificate of the peers' authority that says
- * so (organization `kontiki:clients`). They may ask the methods opened to clients and nothing else: no
- * consensus message, no other request, no stream. Bounded in links, and in requests under way a link.
- * Owns: the client side's link too (`connectClient`), so that both ends share one handshake.
+ * The links of clients: processes that are not members, identified by a certificate from the peer CA with the
+ * organization `kontiki:clients`. A client may call only the methods that are opened to clients: no Raft messages, no
+ * other requests and no streams. The number of links and of requests in flight per link is limited.
+ * Owns: the client's side of the link too (`connectClient`), so that both ends share one handshake.
  */
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
@@ -12,11 +12,14 @@ import { FRAME_BYTES_MAX, type Hello, PROTOCOL_VERSION } from './frames.ts';
 import { createPeerLink, type PeerLink } from './peer-link.ts';
 
 export const CLIENT_ORGANIZATION = 'kontiki:clients';
-/** Links of clients at the same time; above, a new one is closed. */
+/** The maximum number of concurrent client links. Further links are closed. */
 const CLIENT_LINKS_MAX = 256;
-/** Requests of one client being answered; above, they are refused. */
+/** The maximum number of one client's requests that are served concurrently. Further ones are rejected. */
 const CLIENT_REQUESTS_MAX = 4096;
-/** A client that comes before this node has read its disk waits this long: less than until it takes the link for dead (SILENCE_MAX_MS). */
+/**
+ * How long a client that connects before this node has read its disk is kept waiting. It is shorter than the time after
+ * which the client considers the link dead (`SILENCE_MAX_MS`).
+ */
 const START_MS = 4000;
 const CONNECT_TIMEOUT_MS = 1500;
 
@@ -26,7 +29,7 @@ export function isClient(link: Link): boolean {
   return link.peer.organizations.includes(CLIENT_ORGANIZATION);
 }
 
-/** The rules of a client's hello; WIRE_PROTOCOL, WIRE_FOREIGN_CLUSTER, WIRE_NAME. */
+/** Checks a client's hello. Faults: WIRE_PROTOCOL, WIRE_FOREIGN_CLUSTER, WIRE_NAME. */
 function admitClient(link: Link, own: Hello, other: Hello): void {
   const refuse = (code: string, text: string): never => {
     throw new Fault(code, text, 'never');
@@ -52,16 +55,19 @@ export function createClientLinks(options: {
   clock: Clock;
   log: Log;
   hello: Hello;
-  /** Whether the certificate with this fingerprint was withdrawn. */
+  /** Whether the certificate with this fingerprint was revoked. */
   isWithdrawn?: ((fingerprint: string) => boolean) | undefined;
 }): ClientLinks {
   const { clock, log, hello, isWithdrawn } = options;
   const handlers = new Map<string, ClientHandler>();
   const links = new Set<PeerLink>();
-  /** Links that came before the first method was opened. */
+  /** The links that connected before the first method was registered. */
   const early = new Map<Link, Timer>();
 
-  /** A client that was refused while this node starts would try again and again, and each try is a TLS handshake. */
+  /**
+   * Accepts a client's link, holding it while this node starts. A rejected client would retry repeatedly, and each
+   * attempt is a TLS handshake.
+   */
   function adopt(link: Link): void {
     if (links.size + early.size >= CLIENT_LINKS_MAX) {
       link.close(`${CLIENT_LINKS_MAX} clients are connected already`);
@@ -90,7 +96,7 @@ export function createClientLinks(options: {
       log,
       hello,
       admit: (other) => admitClient(link, hello, other),
-      onMessage: () => undefined, // Fire and forget is between members; dropped unread.
+      onMessage: () => undefined, // One-way messages are only for members, so a client's are dropped unread.
       onRequest(method, payload) {
         if (isWithdrawn?.(link.peer.fingerprint ?? '') === true) {
           link.close('the certificate of this client was withdrawn');
@@ -112,7 +118,7 @@ export function createClientLinks(options: {
   return {
     on(method, handle) {
       handlers.set(method, handle);
-      // All methods are opened in one turn.
+      // Wait until the end of the turn, because all methods are registered in one turn.
       if (early.size > 0) clock.endOfTurn(() => [...early.keys()].forEach(serveEarly));
     },
     adopt,
@@ -128,18 +134,21 @@ export interface WireClient {
   close(): void;
 }
 
-/** A client's own end. Faults: NETWORK_*, and what the server says of the hello as a lost link. */
+/**
+ * Connects to a node as a client. Faults: NETWORK_*; if the server rejects the hello, its reason is reported as a lost
+ * link.
+ */
 export async function connectClient(options: {
   transport: Transport;
   clock: Clock;
   log: Log;
   identity: LinkIdentity;
   clusterId: string;
-  /** The common name of the certificate. */
+  /** The common name of the client's certificate. */
   name: string;
   incarnation: string;
   address: string;
-  /** The node expected there. */
+  /** The name of the node that is expected at that address. */
   node: string;
 }): Promise<WireClient> {
   const { transport, clock, log, identity, clusterId, name, incarnation } = options;
@@ -156,7 +165,7 @@ export async function connectClient(options: {
     clock,
     log,
     hello: { protocol: PROTOCOL_VERSION, clusterId, node: name, incarnation, version: 'client' },
-    admit: () => undefined, // The certificate has named the server already.
+    admit: () => undefined, // The server's certificate has already identified it.
     onMessage: () => undefined, // Nodes send no requests to clients.
     onRequest: (method) => Promise.reject(new Fault('WIRE_NO_METHOD', `clients serve nothing, not ${method}`, 'never')),
     onClose: (reason) => log.debug('disconnected', { node: options.node, reason: messageOf(reason) }),

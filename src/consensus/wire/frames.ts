@@ -1,6 +1,6 @@
 /**
- * The format of frames, in msgpack. A peer frame is an array of messages, all of one turn of the event loop; a bulk frame is one
- * stream message. Decoded bytes are views of the frame: code that keeps them has to copy them.
+ * The msgpack format of frames. A peer frame is an array of all messages from one event-loop turn; a bulk frame is one
+ * stream message. Decoded bytes are views of the frame, so code that keeps them must copy them.
  *
  *   hello    ['h', {protocol, clusterId, node, incarnation, version, boots, runs}]
  *   message  ['m', channel, payload]
@@ -14,23 +14,27 @@ import { Fault } from '#src/base/fault.ts';
 
 export const PROTOCOL_VERSION = 1;
 export const FRAME_BYTES_MAX = 8 * 1024 * 1024;
-/** Messages of one frame; the rest goes into the next. */
+/** The maximum number of messages in one frame. Further messages go into the next frame. */
 export const FRAME_MESSAGES_MAX = 4096;
-/** The length of the list of starts in a hello, in characters. */
+/** The maximum length of the list of run ids in a hello, in characters. */
 const RUNS_LENGTH_MAX = 8192;
 
 export interface Hello {
   protocol: number;
   clusterId: string;
   node: string;
-  /** New at each start of the process. */
+  /** An id that is new at each start of the process. */
   incarnation: string;
   version: string;
-  /** How often a process of this data directory has started, this one included. */
+  /** The number of times that a process has started on this data directory, including this one. */
   boots?: number;
-  /** The newest starts of that directory, oldest first, with a space between; this one is the last. */
+  /**
+   * The run ids of the directory's most recent starts, oldest first and separated by spaces. This start is the last.
+   */
   runs?: string;
-  /** It understands a pong with the time of day; programs of earlier releases end the link over one. */
+  /**
+   * Set if the sender understands a pong with the time of day. Earlier releases close the link when they receive one.
+   */
   clocks?: true;
 }
 
@@ -58,13 +62,14 @@ const packr = new Packr({
   mapsAsObjects: true,
   int64AsType: 'number',
   variableMapSize: true,
-  // Values that hold themselves, or one another many times: a few hundred bytes would be billions of things to visit.
+  // Disable references between values. With cyclic or heavily shared values, a few hundred bytes could expand to
+  // billions of items to visit.
   structuredClone: false,
 });
 
 /**
- * The bytes are valid until the next call: the encoder writes into one buffer again and again, and the transport copies what it
- * sends (ports/transport.ts).
+ * Encodes a frame. The bytes are valid only until the next call, because the encoder reuses one buffer; the transport
+ * copies what it sends (ports/transport.ts).
  */
 export function encodeFrame(messages: PeerMessage[] | BulkMessage): Uint8Array {
   return packr.pack(messages, RESET_BUFFER_MODE);
@@ -77,7 +82,8 @@ function broken(what: string): Fault {
 function decode(frame: Uint8Array): unknown {
   let values: unknown;
   try {
-    // Not `unpack`: when something follows the value, its error shows that value as JSON, of a large frame for seconds.
+    // Avoid `unpack`: if bytes follow the value, its error message formats that value as JSON, which takes seconds for
+    // a large frame.
     values = packr.unpackMultiple(frame);
   } catch (error) {
     throw new Fault('WIRE_FRAME', 'a frame that is not msgpack', 'never', error);
@@ -86,7 +92,7 @@ function decode(frame: Uint8Array): unknown {
   return values[0];
 }
 
-/** Returns true if each element of a message has its type; letters as in `shapes`. */
+/** Returns true if each element of a message has the type given by its letter in `shapes`. */
 function fits(message: unknown, shapes: ReadonlyMap<unknown, string>): boolean {
   if (!Array.isArray(message)) return false;
   const shape = shapes.get(message[0]);
@@ -110,11 +116,14 @@ function isA(letter: string | undefined, value: unknown): boolean {
   }
 }
 
-/** Maps, since a plain object has also what every object has: 'toString' would be a message. */
+/**
+ * The element types of each message. These are Maps because a plain object inherits properties, so 'toString' would be
+ * a valid message type.
+ */
 const PEER_SHAPES = new Map(Object.entries({ h: 'o', m: 's?', q: 'ns?', r: 'n?', f: 'nsss', p: 'n', o: 'n', t: 'nn' }));
 const BULK_SHAPES = new Map(Object.entries({ h: 'o', s: 'ns?', a: 'n', d: 'nb', w: 'nn', e: 'n', c: 'nsss' }));
 
-/** Faults: WIRE_FRAME. */
+/** Decodes and validates a peer frame. Faults: WIRE_FRAME. */
 export function decodePeerFrame(frame: Uint8Array): PeerMessage[] {
   const messages = decode(frame);
   if (!Array.isArray(messages) || messages.length > FRAME_MESSAGES_MAX) throw broken('not a list of messages');
@@ -122,14 +131,14 @@ export function decodePeerFrame(frame: Uint8Array): PeerMessage[] {
   return messages as PeerMessage[];
 }
 
-/** Faults: WIRE_FRAME. */
+/** Decodes and validates a bulk frame. Faults: WIRE_FRAME. */
 export function decodeBulkFrame(frame: Uint8Array): BulkMessage {
   const message = decode(frame);
   if (!fits(message, BULK_SHAPES)) throw broken('an unknown stream message');
   return message as BulkMessage;
 }
 
-/** Faults: WIRE_FRAME. */
+/** Validates the fields of a hello. Faults: WIRE_FRAME. */
 export function checkHello(value: unknown): Hello {
   const hello = value as Partial<Hello>;
   const texts = [hello.clusterId, hello.node, hello.incarnation, hello.version];

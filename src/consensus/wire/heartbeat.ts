@@ -1,22 +1,31 @@
-/** The pings of one peer link: whether the other side lives, how far away it is, and what its clock says. */
+/**
+ * The pings of one peer link, which measure whether the peer is alive, the round-trip time, and the peer's clock
+ * offset.
+ */
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 
 export const PING_INTERVAL_MS = 1000;
 /**
- * A ping that is due waits at least this long for a frame to go with. Sent alone, pings and their answers are more than a third
- * of what wakes an idle node.
+ * How long a due ping waits for another frame to travel with. Sent alone, pings and their responses cause more than a
+ * third of an idle node's wake-ups.
  */
 const PING_WAIT_MS = 250;
-/** A frame takes a ping along that is due so soon: every fourth heartbeat of an idle leader comes when one is due, or a moment before. */
+/**
+ * An outgoing frame also carries a ping that is due within this time. Every fourth heartbeat of an idle leader is sent
+ * when a ping is due, or just before.
+ */
 const PING_SOON_MS = 50;
 export const SILENCE_MAX_MS = 5000;
-/** A clock is read only from answers that came within this. */
+/** The peer's clock is read only from responses that arrive within this time. */
 const CLOCK_ROUND_TRIP_MAX_MS = 1000;
-/** This many round trips are remembered, one a second. */
+/** The number of round-trip samples that are kept, one per second. */
 const ANSWERS_KEPT = 60;
-/** An answer that takes this much longer than the quickest was late: TCP sends a lost packet again after 200 ms at the earliest. */
+/**
+ * A response that takes this much longer than the fastest counts as late. TCP retransmits a lost packet after 200 ms at
+ * the earliest.
+ */
 const LATE_MS = 150;
-/** The reason begins with this when a link is given up for its silence. */
+/** The prefix of the close reason for a link whose peer stopped responding. */
 export const SILENT = 'silent for';
 
 export class Heartbeat {
@@ -27,20 +36,20 @@ export class Heartbeat {
   #timer: Timer | undefined;
   #dueMs = Infinity;
   #heardMs: number;
-  /** The ping that measures the way, until its answer. */
+  /** The unanswered ping that measures the round-trip time. */
   #pinged: { id: number; atMs: number; busyMs: number } | undefined;
-  /** The caller that waits for a sign of life. */
+  /** The caller that is waiting for proof that the peer is alive. */
   #asked: { id: number; answered: () => void } | undefined;
   #rttMs: number | undefined;
-  /** The last round trips; the oldest is overwritten. */
+  /** A ring buffer of the latest round-trip times. */
   readonly #tookMs: number[] = [];
-  /** The same without the time in which this thread worked, and so could not see the answer. */
+  /** The same round-trip times, minus the time in which this thread was busy and could not see the response. */
   readonly #waitedMs: number[] = [];
   #answers = 0;
   #late = 0;
   #clockAheadMs: number | undefined;
 
-  /** `send` sends a ping, `onSilence` is called once, when no frame has come for too long. */
+  /** `send` sends a ping. `onSilence` is called once, when no frame has arrived for too long. */
   constructor(clock: Clock, send: (id: number) => void, onSilence: (reason: string) => void) {
     this.#clock = clock;
     this.#send = send;
@@ -52,7 +61,7 @@ export class Heartbeat {
     return this.#rttMs;
   }
 
-  /** How many of the last answers were late, as when packets are lost. */
+  /** The number of recent responses, and how many of them were late, as happens when packets are lost. */
   get late(): { answers: number; late: number } {
     return { answers: this.#tookMs.length, late: this.#late };
   }
@@ -75,18 +84,18 @@ export class Heartbeat {
     this.#timer?.cancel();
   }
 
-  /** A frame is about to leave: a ping that is due goes with it. */
+  /** Called when a frame is about to be sent, so that a due ping can travel with it. */
   ride(): void {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs >= this.#dueMs - PING_SOON_MS) this.#beat(nowMs);
   }
 
-  /** A frame has come. */
+  /** Records that a frame has arrived. */
   heard(): void {
     this.#heardMs = this.#clock.monotonicMs();
   }
 
-  /** A ping was answered, perhaps with the time of day over there. */
+  /** Handles the response to a ping, which may include the peer's wall-clock time. */
   answered(id: number, wallMs: number | undefined): void {
     if (this.#asked?.id === id) {
       const { answered: tell } = this.#asked;
@@ -101,12 +110,12 @@ export class Heartbeat {
     this.#tookMs[this.#answers++ % ANSWERS_KEPT] = tookMs;
     const usualMs = Math.min(...this.#tookMs);
     this.#late = this.#waitedMs.filter((ms) => ms - usualMs > LATE_MS).length;
-    // An answer that took long is imprecise: it was written at some moment of that time.
+    // Ignore the time in a slow response, because it could have been written at any moment of the round trip.
     if (wallMs !== undefined && tookMs <= CLOCK_ROUND_TRIP_MAX_MS)
       this.#clockAheadMs = Math.round(wallMs + tookMs / 2 - this.#clock.wallMs());
   }
 
-  /** Calls back once the other side has answered a ping that was sent after this call. Only one caller waits at a time. */
+  /** Calls back once the peer has answered a ping that was sent after this call. Only one caller can wait at a time. */
   whenAlive(answered: () => void): void {
     if (this.#asked === undefined) this.#asked = { id: this.#ping(), answered };
   }
@@ -118,7 +127,10 @@ export class Heartbeat {
     return id;
   }
 
-  /** All links check at the same moments, and pings do not put that off: Node wakes also for a timer that was cancelled. */
+  /**
+   * Schedules the next check. All links check at the same moments, and pings do not postpone that, because Node.js
+   * wakes up even for a cancelled timer.
+   */
   #wait(): void {
     const pauseMs = this.#clock.shared?.(PING_INTERVAL_MS) ?? PING_INTERVAL_MS;
     this.#timer = this.#clock.after(pauseMs, () => this.#look());

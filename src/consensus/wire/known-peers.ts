@@ -1,4 +1,4 @@
-/** The other nodes as this one knows them: address, links, and the outcome of the last dials. */
+/** This node's table of other nodes: their addresses, their links, and the outcome of the latest dial attempts. */
 import type { Timer } from '#src/base/ports/clock.ts';
 import { assert } from '#src/base/fault.ts';
 import type { BulkLink } from './bulk-link.ts';
@@ -10,31 +10,31 @@ const PEERS_MAX = 10_000;
 export interface Peer {
   name: NodeName;
   address: string | undefined;
-  /** Its last link showed the certificate of an agent (links.ts). */
+  /** True if the peer's last link presented an agent's certificate (agent-links.ts). */
   isAgent: boolean;
   link: PeerLink | undefined;
   bulk: Promise<BulkLink> | undefined;
-  /** Open links of each kind, those of a process that is being replaced included. */
+  /** The number of open links of each kind, including those of a process that is being replaced. */
   open: { peer: number; bulk: number };
-  /** Incarnations of processes that wanted to come in while another one of this name was seen to live. */
+  /** The incarnations of processes that tried to connect while another process with this name was proven alive. */
   copies: string[];
   dialing: boolean;
   failures: number;
-  /** Links in a row that ended before the other side had introduced itself. */
+  /** The number of consecutive links that closed before the peer had sent its hello. */
   unheard: number;
-  /** When the last link was made, monotonic ms. */
+  /** When the last link was established, in monotonic ms. */
   sinceMs: number;
-  /** When its last closed link last received data, monotonic ms. */
+  /** When the peer's last closed link last received data, in monotonic ms. */
   heardMs: number | undefined;
   retry: Timer | undefined;
-  /** The last reason in the log, so that a repeated one is not logged again and again. */
+  /** The last failure reason that was logged, so that a repeated reason is not logged again. */
   loggedReason: string;
-  /** Why its last link was refused; empty once one was let in. */
+  /** The reason why the peer's last link was rejected. Empty once a link has been admitted. */
   refusedFor: string;
 }
 
 export class KnownPeers extends Map<NodeName, Peer> {
-  /** The peer of this name, from now on known. */
+  /** Returns the peer with this name, adding it if it is new. */
   named(name: NodeName): Peer {
     let peer = this.get(name);
     if (!peer) {
@@ -62,7 +62,7 @@ export class KnownPeers extends Map<NodeName, Peer> {
   }
 }
 
-/** Closes the link of the streams that this node opened, if there is one. */
+/** Closes the bulk link that this node opened to a peer, if there is one. */
 export function closeBulk({ bulk }: Peer, reason: string): void {
   void bulk?.then(
     (link) => link.close(reason),

@@ -1,4 +1,7 @@
-/** The links of this node to others: taken in and dialed, one `peer` link for each pair and `bulk` links for streams. */
+/**
+ * This node's accepted and dialed links to other nodes: one `peer` link per pair of nodes, and `bulk` links for
+ * streams.
+ */
 import { backoffMs } from '#src/base/backoff.ts';
 import type { NodeName, Peers } from '#src/base/ports/peers.ts';
 import type { Link, LinkIdentity, LinkKind, Transport } from '#src/base/ports/transport.ts';
@@ -16,28 +19,37 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
 
 const CONNECT_TIMEOUT_MS = 1500;
-/** Links of a kind that one peer may have open here: it needs one, and those given up unheard take SILENCE_MAX_MS to go. */
+/**
+ * The maximum number of links of one kind that a peer may have open here. It needs only one, but abandoned links take
+ * `SILENCE_MAX_MS` to close.
+ */
 export const LINKS_PER_PEER_MAX = 32;
 
-/** What links are made with, and which peers they admit. */
+/** The dependencies for creating links, and the rules for admitting peers. */
 export interface LinkOptions {
   transport: Transport;
   clock: Clock;
   random: Random;
   log: Log;
   self: NodeName;
-  /** Why a process with a valid certificate may not come in: its member was removed, or it runs on an old copy of a disk. */
+  /**
+   * Returns why a process with a valid certificate must be rejected, such as that its member was removed or it runs on
+   * an old copy of a disk.
+   */
   refusal?: Refusal;
-  /** Whether a process of another cluster may come in: an agent whose cluster was restored, or the server that it finds. Absent: none. */
+  /**
+   * Whether to admit a process of another cluster: an agent whose cluster was restored, or the server that such an
+   * agent finds. If absent, none is admitted.
+   */
   isKin?: (relative: Relative) => boolean;
-  /** Called when a process has come in. */
+  /** Called when a process has been admitted. */
   onAdmitted?: (name: NodeName, process: Caller) => void;
   /**
-   * A name is that of a group whose leader speaks for it, and `boots` is the leader's term: the process with the newest one takes the place
-   * of others, instead of being refused as a second one.
+   * If true, each name stands for a group that its leader represents, and `boots` is that leader's term. A process with
+   * a newer term then replaces the connected one, instead of being rejected as a duplicate.
    */
   areGroups?: boolean;
-  /** The time that a peer link may take to open; absent: CONNECT_TIMEOUT_MS. */
+  /** The timeout for opening a peer link. The default is CONNECT_TIMEOUT_MS. */
   dialTimeoutMs?: number;
 }
 
@@ -45,7 +57,7 @@ interface LinksOptions extends LinkOptions {
   hello: Hello;
   handlers: Handlers;
   clients: ClientLinks;
-  /** The certificates that this node uses now. */
+  /** Returns the certificates that this node currently presents. */
   shown: () => LinkIdentity;
 }
 
@@ -53,7 +65,7 @@ export class Links {
   readonly peers = new KnownPeers();
   readonly dialer: Dialer;
   readonly #options: LinksOptions;
-  /** Bulk links that others have dialed. */
+  /** The bulk links that other nodes have dialed. */
   readonly #accepted = new Map<BulkLink, NodeName>();
   #closed = false;
 
@@ -66,7 +78,7 @@ export class Links {
     });
   }
 
-  /** A link that another process has dialed. */
+  /** Accepts a link that another process has dialed. */
   accept(link: Link, kind: LinkKind): void {
     const name = link.peer.commonName;
     if (this.#closed) link.close('stopping');
@@ -117,7 +129,7 @@ export class Links {
     });
   }
 
-  /** The other side has identified itself. Faults refuse it. */
+  /** Handles the peer's hello. Throwing a fault rejects the peer. */
   #introduced(
     peer: Peer,
     { link, isDialed, other, established }: { link: Link; isDialed: boolean; other: Hello; established: PeerLink },
@@ -150,7 +162,8 @@ export class Links {
     if (isBrief && peer.loggedReason === reason) log.debug('disconnected', { peer: name, reason });
     else log.info('disconnected', { peer: name, reason });
     peer.loggedReason = reason;
-    // The connections of streams are as dead, and nothing would notify the parts that wait for a byte.
+    // If the peer stopped responding, its bulk links are dead too, and nothing else would notify the code that is
+    // waiting on their streams.
     if (reason.startsWith(SILENT)) this.#dropStreams(peer, reason);
     else this.#probeBulkLinks(peer);
     handlers.disconnected(name, reason);
@@ -163,13 +176,14 @@ export class Links {
   }
 
   /**
-   * A machine that restarts before its silence is noticed has lost the bulk links, too. An idle one would stay here for ever: the next
-   * stream on it would fail, and those that the peer had dialed would add up to LINKS_PER_PEER_MAX.
+   * Pings a peer's bulk links. A machine that restarts before its silence is noticed has lost those too. An idle one
+   * would stay here forever: the next stream on it would fail, and those that the peer had dialed would add up to
+   * LINKS_PER_PEER_MAX.
    */
   #probeBulkLinks(peer: Peer): void {
     void peer.bulk?.then(
       (link) => link.probe(),
-      () => undefined, // The callers that wait for the link get the failure.
+      () => undefined, // The failure is reported to the callers that are waiting for the link.
     );
     for (const [link, from] of this.#accepted) if (from === peer.name) link.probe();
   }
@@ -205,7 +219,7 @@ export class Links {
     });
   }
 
-  /** The link for streams to this peer, made when the first stream needs it. Faults: WIRE_UNREACHABLE. */
+  /** Returns the bulk link to this peer, opening it when the first stream needs it. Faults: WIRE_UNREACHABLE. */
   bulkTo(peer: Peer): Promise<BulkLink> {
     return peer.bulk ?? this.#openBulk(peer);
   }
@@ -214,7 +228,7 @@ export class Links {
     const { address, name } = peer;
     if (address === undefined)
       throw new Fault('WIRE_UNREACHABLE', `the address of node '${name}' is not known here`, 'later');
-    // Callers that come meanwhile wait for this promise, so it has to fail with the wire's fault, not the transport's.
+    // Later callers share this promise, so it must reject with a WIRE fault rather than the transport's.
     const opening = this.#connect({ address, kind: 'bulk', name }).then(
       (link) => this.#bulkOf(link, true),
       (error: unknown) => {
@@ -235,7 +249,7 @@ export class Links {
     }
   }
 
-  /** Learn or change where a peer is; undefined forgets it and closes its links. */
+  /** Sets or changes a peer's address. Undefined clears the address and closes the peer's links. */
   setAddress(name: NodeName, address: string | undefined): void {
     const peer = this.peers.named(name);
     if (peer.address === address) return;
@@ -266,11 +280,11 @@ function closeLinks(peer: Peer, reason: string): void {
 
 const BACKOFF_MIN_MS = 50;
 const BACKOFF_MAX_MS = 1000;
-/** A link that ends this soon was not wanted over there: the next try waits as after a failure. */
+/** A link that closes within this time was rejected by the peer, so the next attempt backs off as after a failure. */
 const BRIEF_MS = 1000;
 /**
- * A peer whose links end this often before it has introduced itself probably belongs elsewhere. It is dialed less often, since each
- * try is a line in its log.
+ * A peer whose links close this many times before its hello probably belongs to another cluster. It is dialed less
+ * often, since each attempt adds a line to its log.
  */
 const UNHEARD_MAX = 5;
 const UNHEARD_RETRY_MS = 10_000;
@@ -284,10 +298,13 @@ interface DialerOptions {
   connected: (link: Link) => void;
 }
 
-/** Dials the peers: the lower name of a pair dials, so that a pair has one link; a failure is followed by a longer pause. */
+/**
+ * Dials the peers, with backoff after failures. Of each pair, the node with the lower name dials, so that the pair has
+ * one link.
+ */
 class Dialer {
   readonly #options: DialerOptions;
-  /** This node dials also the peers that would dial it: they may not know where it is. */
+  /** If true, this node also dials the peers that would normally dial it, because they may not know its address. */
   reachesOut = false;
   #stopped = false;
 
@@ -307,7 +324,7 @@ class Dialer {
     } catch (error) {
       peer.failures += 1;
       if (peer.loggedReason !== messageOf(error)) {
-        // A peer that is down says so elsewhere; certificates do not mend themselves.
+        // Warn only about certificate errors, which do not fix themselves. A peer that is down is reported elsewhere.
         const level = isFault(error, 'NETWORK_CERTIFICATE') ? 'warn' : 'debug';
         this.#options.log[level]('cannot connect; trying again', { peer: peer.name, error: messageOf(error) });
       }
@@ -319,15 +336,15 @@ class Dialer {
   }
 
   /**
-   * A link ended before both sides had introduced themselves. This counts as if it had never been made; the other side does not
-   * dial again.
+   * Schedules a redial after a link closed before both sides had sent their hello. The link counts as never
+   * established, and the other side does not dial again.
    */
   endedUnheard(peer: Peer): void {
     peer.unheard += 1;
     this.#dialIn(peer, peer.unheard > UNHEARD_MAX ? UNHEARD_RETRY_MS : this.#backoffOf(peer));
   }
 
-  /** The link to a peer ended. Returns whether it had lasted only a moment. */
+  /** Records that the link to a peer has closed. Returns whether it was only briefly open. */
   noteEnd(peer: Peer): boolean {
     const isBrief = this.#options.clock.monotonicMs() - peer.sinceMs < BRIEF_MS;
     peer.failures = isBrief ? peer.failures + 1 : 0;
@@ -355,7 +372,7 @@ class Dialer {
   }
 }
 
-/** The handlers that the parts of this node have registered: for messages, requests, streams, and links that end. */
+/** The handlers that this node's components have registered for messages, requests, streams and closed links. */
 export class Handlers {
   readonly messages = new Map<string, Parameters<Peers['onMessage']>[1]>();
   readonly requests = new Map<string, Parameters<Peers['onRequest']>[1]>();

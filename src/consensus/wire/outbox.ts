@@ -3,7 +3,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Link } from '#src/base/ports/transport.ts';
 import { encodeFrame, FRAME_MESSAGES_MAX, type PeerMessage } from './frames.ts';
 
-/** A rough size of a value in a frame, so that frames can be cut without encoding twice. */
+/** Estimates the encoded size of a value, so that messages can be split into frames without encoding them twice. */
 export function estimateBytes(value: unknown, depth = 0): number {
   if (value instanceof Uint8Array) return value.length + 4;
   if (typeof value === 'string') return value.length + 4;
@@ -14,11 +14,14 @@ export function estimateBytes(value: unknown, depth = 0): number {
   return size;
 }
 
-/** Requests and answers are not dropped: a peer that lets this much of them wait does not read, and the link ends. */
+/**
+ * Requests and responses are never dropped. If this many bytes are waiting to be sent, the peer is not reading and the
+ * link is closed.
+ */
 const UNREAD_BYTES_MAX = 64 * 1024 * 1024;
-/** A new frame is started above this, so that a heartbeat does not wait behind a large one. */
+/** A new frame is started above this size, so that a heartbeat does not wait behind a large frame. */
 const FRAME_BYTES_TARGET = 256 * 1024;
-/** A frame up to this is as quick as a ping alone, also on a slow link. */
+/** A frame up to this size arrives as quickly as a ping alone, even on a slow link. */
 const SMALL_FRAME_BYTES = 1024;
 
 export class Outbox {
@@ -35,9 +38,9 @@ export class Outbox {
   constructor(options: {
     link: Link;
     clock: Clock;
-    /** Called when the other side does not read. */
+    /** Called when the peer has stopped reading. */
     onUnread: (reason: string) => void;
-    /** Called before a small frame leaves: what is posted then goes with it. */
+    /** Called just before a small frame is sent. Messages that the callback posts are included in that frame. */
     onSmallFrame: () => void;
   }) {
     this.#link = options.link;
@@ -46,7 +49,7 @@ export class Outbox {
     this.#onSmallFrame = options.onSmallFrame;
   }
 
-  /** Sends the message at the end of this turn. `bytes` is its size, roughly. */
+  /** Sends the message at the end of this event-loop turn. `bytes` is its estimated size. */
   post(message: PeerMessage, bytes: number): void {
     if (this.#isClosed) return;
     const isFull = this.#messages.length >= FRAME_MESSAGES_MAX;

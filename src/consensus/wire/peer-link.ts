@@ -1,6 +1,4 @@
-/**
- * One peer link: hello, messages, requests.
- */
+/** A link to one peer: the hello handshake, one-way messages and requests. */
 import { PendingCalls } from '#src/base/pending-calls.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -11,7 +9,7 @@ import { checkHello, decodePeerFrame, type Hello, type PeerMessage } from './fra
 import { Heartbeat } from './heartbeat.ts';
 import { estimateBytes, Outbox } from './outbox.ts';
 
-/** Fire-and-forget messages are dropped above this; consensus sends them again. */
+/** Fire-and-forget messages are dropped while the send buffer exceeds this size; the consensus layer resends them. */
 const SEND_BUFFER_BYTES_MAX = 16 * 1024 * 1024;
 export const REQUESTS_MAX = 10_000;
 
@@ -20,14 +18,14 @@ export interface PeerLink {
   send(message: PeerMessage): void;
   request(method: string, payload: unknown, timeoutMs: number): Promise<unknown>;
   rttMs(): number | undefined;
-  /** How far the other side's wall clock is ahead of ours. */
+  /** How far the peer's wall clock is ahead of this node's. */
   clockAheadMs(): number | undefined;
-  /** Milliseconds since the last frame of the other side, which answers a ping every second. */
+  /** Milliseconds since the last frame from the peer. A healthy peer answers a ping every second. */
   heardAgoMs(): number;
   late(): { answers: number; late: number };
   /**
-   * Call back once the other side has answered a question that was asked after this call: then its process lives. Only one caller
-   * waits at a time.
+   * Calls back once the peer has responded to something sent after this call, which proves that its process is alive.
+   * Only one caller can wait at a time.
    */
   whenAlive(answered: () => void): void;
   close(reason: string): void;
@@ -38,14 +36,18 @@ export interface PeerLinkOptions {
   clock: Clock;
   log: Log;
   hello: Hello;
-  /** Check the other side's hello; a fault refuses the link. It may have come before this link is returned. */
+  /**
+   * Checks the peer's hello; throwing a Fault rejects the link. It may be called before `createPeerLink` has returned.
+   */
   admit: (hello: Hello, self: PeerLink) => void;
   onMessage: (channel: string, payload: unknown) => void;
   onRequest: (method: string, payload: unknown) => Promise<unknown>;
-  /** Requests answered at the same time; above, they are refused. */
+  /** The maximum number of requests served concurrently; further requests are rejected. */
   servesMax?: number;
   onClose: (reason: string, self: PeerLink) => void;
-  /** Whether this refusal is in the log already: a removed member that still runs asks again and again. */
+  /**
+   * Whether this rejection has already been logged. A removed member that is still running reconnects again and again.
+   */
   isRefusalReported?: (reason: string) => boolean;
 }
 
@@ -138,14 +140,15 @@ export function createPeerLink(options: PeerLinkOptions): PeerLink {
     close: end,
   };
 
-  // Before everything else, also before answers to frames that came early.
+  // The hello must be the first message, ahead of responses to any frames that arrived early.
   outbox.post(['h', options.hello], 128);
   link.onFrame((frame) => {
     heartbeat.heard();
     try {
       for (const message of decodePeerFrame(frame)) if (!closed) handle(message);
     } catch (error) {
-      // Our own mistakes are not a peer's: they must stop the node, not the link.
+      // An error that is not a Fault is a bug in this node, not in the peer. It must stop the node instead of closing
+      // the link.
       if (!isFault(error)) throw error;
       const level = options.isRefusalReported?.(error.message) === true ? 'debug' : 'warn';
       log[level]('a peer link is refused', { peer, code: error.code, error: error.message });

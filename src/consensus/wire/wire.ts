@@ -1,9 +1,11 @@
 /**
- * Messages, requests and byte streams between nodes: one `peer` link per pair for what is small,
- * `bulk` links for streams, so that a snapshot never delays a heartbeat.
- * Owns: links, their handshake, reconnection, batching. Imports: std, ports, msgpackr.
+ * Messages, requests and byte streams between nodes. Each pair of nodes has one `peer` link for small messages and
+ * separate `bulk` links for streams, so that a snapshot never delays a heartbeat.
+ * Owns: links, their handshake, reconnection, batching.
+ * Imports: std, ports, msgpackr.
  * Never: what the messages mean.
- * Read next: transport.ts (what others see), links.ts, admission.ts (who may come in), frames.ts (the format).
+ * Read next: transport.ts (the public interface), links.ts, admission.ts (which peers may connect), frames.ts (the
+ * format).
  */
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -22,32 +24,38 @@ export { LINKS_PER_PEER_MAX } from './links.ts';
 
 export interface WireOptions extends LinkOptions {
   clusterId: string;
-  /** New at each start of the process. */
+  /** An id that changes each time the process starts. */
   incarnation: string;
   version: string;
-  /** How often a process of this data directory has started. */
+  /** The number of times that a process has started on this data directory. */
   boots?: number;
-  /** The newest starts, this one the last; cluster/identity.ts. */
+  /** The run ids of the most recent starts, ending with the current one. See cluster/identity.ts. */
   runs?: readonly string[];
   identity: LinkIdentity;
-  /** Whether the certificate of a client (admission.ts) with this fingerprint was withdrawn; absent: none ever is. */
+  /**
+   * Whether the client certificate (admission.ts) with this fingerprint has been revoked. If absent, no certificate
+   * counts as revoked.
+   */
   isWithdrawn?: (fingerprint: string) => boolean;
   listen: { host: string; port: number };
-  /** Links at the same port that are not of this wire. */
+  /** Handles links that arrive on the same port but do not belong to this wire. */
   guests?: Guests | undefined;
 }
 
 export interface Wire extends Peers {
   readonly port: number;
-  /** Open a method to clients (admission.ts), which may call nothing else. */
+  /** Registers a method that clients (admission.ts) may call. Clients cannot call any other method. */
   onClientRequest(method: string, handle: ClientHandler): void;
-  /** Dial also the peers that would dial us: they may not know where we are. */
+  /** While on, this node also dials the peers that would normally dial it, because they may not know its address. */
   reachOut(on: boolean): void;
-  /** This node belongs to another cluster from the next link on; open links stay open. */
+  /** Changes the cluster id that new links announce. Open links stay open. */
   belongTo(clusterId: string): void;
-  /** Ask `refusal` about the peers that were admitted before it could decide. */
+  /**
+   * Runs the `refusal` check again for connected peers, which may have been admitted before it could decide, and closes
+   * rejected links.
+   */
   judgeAgain(): void;
-  /** Present and check other certificates from the next link on; open links stay open. */
+  /** Replaces the certificates that new links present and verify. Open links stay open. */
   renew(identity: LinkIdentity): void;
   close(): Promise<void>;
 }
@@ -79,7 +87,7 @@ function stateOf({ name, address, link, isAgent, heardMs }: Peer, nowMs: number)
   };
 }
 
-/** Listen and be ready for `setAddress`. Faults: NETWORK_ADDRESS_IN_USE. */
+/** Starts listening and returns a wire that is ready for `setAddress`. Faults: NETWORK_ADDRESS_IN_USE. */
 export async function createWire(given: WireOptions): Promise<Wire> {
   const options = { ...given, log: given.log.scope('wire') };
   const { transport, clock, self, isWithdrawn } = options;
@@ -137,7 +145,7 @@ export async function createWire(given: WireOptions): Promise<Wire> {
   };
 }
 
-/** The asking half of the wire. Messages of a node to itself use no link. */
+/** The sending side of the wire. Messages from a node to itself use no link. */
 function talkOf(options: {
   clock: Clock;
   self: NodeName;
@@ -174,8 +182,8 @@ function talkOf(options: {
 }
 
 /**
- * A stream from a node to itself: two ends in one process, each message a turn later, as over a link.
- * Resolves when the handler first uses its end; rejects when it fails before that.
+ * Opens a stream from a node to itself. Both ends are in one process, and each message is delivered one event-loop turn
+ * later, as over a link. Resolves when the handler first uses its end; rejects if the handler fails before that.
  */
 export function openToSelf(clock: Clock, handle: StreamHandler, header: unknown): Promise<ByteStream> {
   const later = (deliver: () => void): void => clock.soon(deliver);

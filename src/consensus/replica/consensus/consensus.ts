@@ -1,8 +1,8 @@
 /**
- * The consensus core (src/consensus/raft) at work. Ticks, messages, proposals and finished disk writes go into the core. The output of the
- * core goes to the disk, to the other members and, once committed, to the state. There is one round a turn of the event loop, so
- * that everything of a turn shares a message and a disk sync.
- * Read next: log-writes.ts (the disk, which messages may wait), ticker.ts (time).
+ * Drives the Raft core (src/consensus/raft). Ticks, messages, proposals and completed disk writes go into the core. Its
+ * output goes to the disk, to the other members and, once committed, to the state machine. The output is processed once
+ * per event-loop turn, so that everything from one turn shares a message and a disk sync.
+ * Read next: log-writes.ts (the disk, and which messages must wait for it), ticker.ts (time).
  */
 import { hasQuorum, membersOf } from '#src/consensus/raft/configuration.ts';
 import type { Raft } from '#src/consensus/raft/raft.ts';
@@ -25,16 +25,19 @@ import { LogWrites } from './log-writes.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { READ_INDEX_TIMEOUT_MS } from '../settings.ts';
 
-/** A read under a lease is asked again when this process was paused longer than this within one turn. */
+/** A lease read is retried if this process was paused for longer than this within one event-loop turn. */
 const LEASE_PAUSE_MS_MAX = 20;
 
-/** A leader whose load stretches the election timeout this many times works half of the time or more (load-meter.ts). */
+/**
+ * The election timeout factor from which a leader counts as busy. It corresponds to working at least half of the time
+ * (load-meter.ts).
+ */
 const BUSY_TIMEOUTS = 4;
 
-/** The position of an entry in the log of this leader. It is not committed yet. */
+/** The index and term of a proposed entry in the leader's log. The entry is not committed yet. */
 export type EntryPlace = { index: number; term: number };
 
-/** The parts that depend on this one: what it notifies them of, and what it asks them. */
+/** The other replica components that this one notifies and queries. */
 interface Parts extends Shared {
   readonly consensus: Consensus;
   readonly state: {
@@ -49,12 +52,12 @@ interface Parts extends Shared {
     readonly leadership: { changed(): void };
     readonly versions: { allowed(): number };
   };
-  /** Deadlines, retries and duties: called after each wake-up of the ticker. */
+  /** Handles deadlines, retries and periodic work. Called after each wake-up of the ticker. */
   tick(): void;
 }
 
 export class Consensus {
-  /** How long calls wait for a leader. */
+  /** Decides how long calls wait for a leader. */
   readonly leaderWait: LeaderWait;
   readonly logTail: LogTail;
   readonly logRepair: LogRepair;
@@ -71,13 +74,13 @@ export class Consensus {
   #isRoundDue = false;
   #isStopped = false;
   #isLeaderLinkLost = false;
-  /** When the leader was last heard. */
+  /** The time of the last message from the leader. */
   #leaderHeardMs = 0;
-  /** This leader has told another member to take over. */
+  /** True once this leader has told another member to take over. */
   #isHandingOver = false;
   /** When the core's time was last updated. */
   #reportedMs = -Infinity;
-  /** The state that was last reported to the other parts. */
+  /** The role, term and leader that were last reported to the other components. */
   #seen = { role: '', term: 0, leader: undefined as NodeId | undefined };
 
   constructor(parts: Parts, damage: Damage) {
@@ -109,7 +112,7 @@ export class Consensus {
       tickMs: settings.tickMs,
       untilDue: () => raft.ticksUntilDue(),
       busy: () => this.#readRounds.size > 0 || this.#logWrites.underWay || parts.writes.busy || parts.reads.busy,
-      // The time of the store's leases is looked at more often.
+      // A sole member may sleep longer only if the store has no leases, whose expiry must be checked more often.
       alone: () =>
         raft.role === 'leader' && membersOf(raft.configuration).length === 1 && parts.store.leases.size === 0,
       judges: () => raft.role !== 'leader',
@@ -120,7 +123,8 @@ export class Consensus {
     peers.onDisconnect((name) => {
       if (this.#isStopped) return;
       if (name === raft.leader) {
-        // The random wait begins now. Counted from the last heartbeat it may be over for all followers, and they would split the vote.
+        // Start the random election wait now. Counted from the last heartbeat, it may already be over for all
+        // followers, which would split the vote.
         this.ticker.catchUp();
         this.#isLeaderLinkLost = true;
         this.#adaptElectionTimeout(false);
@@ -150,16 +154,22 @@ export class Consensus {
     return leader === undefined ? undefined : { id: leader, term: currentTerm };
   }
 
-  /** Why this log takes nothing, when that lasts longer than a slow disk may (docs/developers/raft-traps.md A3.19). */
+  /**
+   * The reason why the log accepts no writes, if that has lasted longer than a slow disk would explain
+   * (docs/developers/raft-traps.md A3.19).
+   */
   get stalled(): string | undefined {
     return this.#diskHangs ? this.#logWrites.trouble() : undefined;
   }
 
   // ── what a leader puts into its log ─────────────────────────────────────────────────────────
 
-  /** Undefined when this node does not lead, or when the command is of a version that is not in force. */
+  /**
+   * Proposes a command. Returns undefined if this node is not the leader, or if the command's version is above the
+   * cluster's.
+   */
   propose(command: Uint8Array): EntryPlace | undefined {
-    // The one command above the cluster's version is the one that raises it.
+    // The only command allowed above the cluster's version is the one that raises the version.
     if (!isSetVersion(command) && command[0]! > this.#parts.members.versions.allowed()) {
       this.#parts.mark('replica: proposal of too high a command version refused');
       return undefined;
@@ -168,7 +178,7 @@ export class Consensus {
     return proposal.accepted ? { index: proposal.firstIndex, term: proposal.term } : undefined;
   }
 
-  /** @throws REPLICA_NOT_LEADER, REPLICA_CHANGE_IN_FLIGHT */
+  /** Proposes a membership change. @throws REPLICA_NOT_LEADER, REPLICA_CHANGE_IN_FLIGHT */
   proposeChange(change: ConfigurationChange): EntryPlace {
     const proposal = this.drive((raft) => raft.proposeConfiguration(change));
     if (proposal.accepted) return { index: proposal.firstIndex, term: proposal.term };
@@ -178,21 +188,25 @@ export class Consensus {
     throw new Fault('REPLICA_CHANGE_IN_FLIGHT', message, 'later');
   }
 
-  /** Why this node refuses what only a leader can do. */
+  /** Creates the fault for a request that only the leader can handle. */
   notLeader(): Fault {
     const { id, leader, currentTerm, role } = this.#raft;
     const who = leader === undefined || leader === id ? 'no other leader is known' : `the leader is ${leader}`;
     return new Fault('REPLICA_NOT_LEADER', `${id} is ${role} in term ${currentTerm}; ${who}`, 'elsewhere');
   }
 
-  /** A caller on this member waits for the entry at `index`: the member is notified at once when the entry is committed. */
+  /**
+   * Records that a caller on the given member is waiting for the entry at `index`, so that the member is notified as
+   * soon as it is committed.
+   */
   awaits(member: NodeId, index: number): void {
     this.#outgoing.awaits(member, index);
   }
 
   /**
-   * An index that was committed when this was called, confirmed by the leader, wherever it is.
-   * @throws REPLICA_NO_LEADER when there is no leader, or it changes, or it is silent for too long.
+   * Returns a ReadIndex: an index that covers everything committed at the time of the call, confirmed by the leader,
+   * which may be another node.
+   * @throws REPLICA_NO_LEADER if there is no leader, the leader changes, or it does not respond in time.
    */
   readIndex(): Promise<number> {
     return this.#readRounds.begin((id) => {
@@ -201,7 +215,7 @@ export class Consensus {
     });
   }
 
-  /** Change the core, and carry out what follows from it at the end of this turn. */
+  /** Runs `act` on the Raft core, and processes the resulting Ready at the end of this event-loop turn. */
   drive<T>(act: (raft: Raft) => T): T {
     try {
       return act(this.#raft);
@@ -218,12 +232,15 @@ export class Consensus {
     return this.#pace.usualSyncMs;
   }
 
-  /** To the slowest member of the quickest majority of voters, and back. */
+  /** The round-trip time to the slowest member of the fastest majority of voters. */
   get roundTripMs(): number {
     return this.#pace.quorumRoundTripMs(this.#raft.configuration);
   }
 
-  /** The writes of this round of the core, and of all before it, are durable; the disk took `tookMs` for them. */
+  /**
+   * Notifies the core that the writes of this Ready and all earlier ones are durable. `tookMs` is the time that the
+   * disk needed.
+   */
   durable(readyId: number, tookMs: number): void {
     this.#pace.synced(tookMs);
     this.#guard(() => this.#raft.persisted(readyId));
@@ -246,10 +263,10 @@ export class Consensus {
     const { state, writes, reads } = this.#parts;
     this.#advanceTime();
     const { role, currentTerm } = this.#raft;
-    // Before the first entry of this leader has left: writes that wait here can go with it.
+    // Propose waiting writes before the new leader's first entry is sent, so that they go out with it.
     if (role === 'leader' && (this.#seen.role !== 'leader' || this.#seen.term !== currentTerm)) writes.elected();
     for (let ready = this.#raft.ready(); ready !== undefined && !this.#isStopped; ready = this.#raft.ready()) {
-      // The followers write at the same time as this leader: these messages do not wait for its disk.
+      // Send these messages without waiting for the leader's disk, so that the followers write in parallel with it.
       this.#outgoing.send(ready.messages);
       this.#logWrites.persist(ready);
       if (ready.reads.length > 0 && this.#pausedSinceAdvance()) {
@@ -259,14 +276,15 @@ export class Consensus {
       for (const { id, index } of ready.reads) this.#readRounds.confirm(id, index);
       for (const to of ready.snapshotsFor) void state.giveSnapshot(to);
       this.#noticeChange();
-      // Entries that this member has to acknowledge come first, unless a caller waits here for those that were committed before.
+      // Applying may wait while this member has new entries to acknowledge, unless a local caller is waiting for the
+      // committed ones.
       const mayWait = ready.entries.length > 0 && !writes.busy && !reads.busy;
       if (ready.committed.length > 0) state.applier.enqueue(ready.committed, { mayWait });
     }
     this.#noticeChange();
   }
 
-  /** Notifies the other parts when this member's role, the term or the leader has changed. */
+  /** Notifies the other components when this member's role, the term or the leader has changed. */
   #noticeChange(): void {
     const { role, currentTerm: term, leader } = this.#raft;
     const seen = this.#seen;
@@ -274,7 +292,7 @@ export class Consensus {
     const { log, members, writes, reads } = this.#parts;
     if (seen.leader !== leader || seen.role !== role)
       log.info('consensus', { role, term, leader, why: this.#whyLeaderless() });
-    // The leader that was asked leads no more. The readers ask again, under fresh ids.
+    // Fail the pending ReadIndex requests, since their leader is gone. The readers retry with fresh ids.
     if (leader !== seen.leader || term !== seen.term) this.#readRounds.failAll('the leader changed');
     if (leader !== seen.leader || term !== seen.term) this.#noteLoss();
     this.#seen = { role, term, leader };
@@ -284,7 +302,7 @@ export class Consensus {
     reads.leaderChanged();
   }
 
-  /** The leader that was seen last leads no more, or another one is known. */
+  /** Records the loss of the last known leader, after it has stopped leading or another leader became known. */
   #noteLoss(): void {
     const { leader, term } = this.#seen;
     const atMs = this.#parts.clock.monotonicMs();
@@ -294,7 +312,10 @@ export class Consensus {
     this.#isHandingOver = false;
   }
 
-  /** Undefined for a handover, in which the leader is heard until its end. */
+  /**
+   * Returns why the leader was lost, or undefined for a leadership transfer, in which the leader stays in contact to
+   * the end.
+   */
   #causeOfLoss(leader: NodeId, nowMs: number): LostLeader['cause'] | undefined {
     const { self, settings } = this.#parts;
     const silence = this.#pace.loadTimeouts >= BUSY_TIMEOUTS ? 'busy' : 'silent';
@@ -303,7 +324,7 @@ export class Consensus {
     return nowMs - this.#leaderHeardMs >= settings.electionMs ? silence : undefined;
   }
 
-  /** For the log, when this member has just given up its leader and asks for votes. */
+  /** Returns why this member has just given up its leader and is requesting votes, for the log message. */
   #whyLeaderless(): string | undefined {
     const { leader } = this.#seen;
     if (leader === undefined || this.#raft.role !== 'preCandidate') return undefined;
@@ -335,7 +356,10 @@ export class Consensus {
     this.#guard(() => this.#raft.stepDown());
   }
 
-  /** Returns true if the core may write entries of this message. They would not fit to a snapshot that is being installed. */
+  /**
+   * Returns true if the core may write entries from this message. Such entries would not match a snapshot that is being
+   * installed.
+   */
   writesToLog(message: Message): boolean {
     return 'entries' in message;
   }
@@ -363,7 +387,7 @@ export class Consensus {
     this.#guard(() => this.#raft.setElectionTimeout(ticks));
   }
 
-  /** Leases depend on the time. The core's time is updated right before anything that a lease may vouch for. */
+  /** Updates the core's time. Leases depend on it, so this runs right before anything that relies on a lease. */
   #advanceTime(): void {
     if (this.#parts.settings.reads !== 'lease') return;
     this.#reportedMs = this.#parts.clock.monotonicMs();
@@ -376,12 +400,18 @@ export class Consensus {
     return settings.reads === 'lease' && clock.monotonicMs() - this.#reportedMs > LEASE_PAUSE_MS_MAX;
   }
 
-  /** Under load a write also waits for other writes and for snapshots, and would do so on the next leader. */
+  /**
+   * Whether the oldest write has waited too long. The limit grows with load, since a write then also waits for other
+   * writes and snapshots, as it would on any other leader.
+   */
   get #diskHangs(): boolean {
     return this.#logWrites.waitedMs() > this.#parts.settings.diskHangMs * this.#pace.loadTimeouts;
   }
 
-  /** While the disk hangs, or is full, the core gets no ticks: this node sends no heartbeats and is no candidate. */
+  /**
+   * Returns true while the disk hangs or is full. The core then gets no ticks, so this node sends no heartbeats and
+   * does not campaign.
+   */
   pauseForDisk(): boolean {
     if (!this.#diskHangs) return false;
     const { role, currentTerm: term } = this.#raft;
@@ -403,7 +433,7 @@ export class Consensus {
   }
 }
 
-/** Copies the bytes of the entries: those of a received frame are valid only during the call. */
+/** Copies the data of a message's entries, because the bytes of a received frame are valid only during the call. */
 function owned(message: Message): Message {
   if ((message.type !== 'append' && message.type !== 'missing') || message.entries.length === 0) return message;
   return { ...message, entries: message.entries.map((entry) => ({ ...entry, data: new Uint8Array(entry.data) })) };
@@ -411,7 +441,7 @@ function owned(message: Message): Message {
 
 type ReadRound = { resolve: (index: number) => void; reject: (fault: Fault) => void; beganMs: number };
 
-/** The read indexes that this node has asked the leader for, and that are not answered yet (Raft §8). */
+/** The ReadIndex requests that this node has sent to the leader and that are still unanswered (Raft §8). */
 class ReadRounds {
   readonly #clock: Clock;
   readonly #rounds = new Map<number, ReadRound>();
@@ -426,8 +456,8 @@ class ReadRounds {
   }
 
   /**
-   * Begin a round; `ask` sends its id to the leader. The id is fresh for every attempt, so that a late answer to another attempt
-   * is never taken for the answer to this one (docs/developers/raft-traps.md A3.5).
+   * Starts a ReadIndex request; `ask` sends its id to the leader. Every attempt gets a fresh id, so that a late
+   * response to another attempt is never mistaken for the response to this one (docs/developers/raft-traps.md A3.5).
    */
   begin(ask: (id: number) => void): Promise<number> {
     const id = ++this.#lastId;
@@ -452,7 +482,7 @@ class ReadRounds {
     for (const id of [...this.#rounds.keys()]) this.fail(id, why);
   }
 
-  /** The core forgets rounds whose messages were lost. */
+  /** Fails requests that have timed out, because the core does not retry those whose messages were lost. */
   expire(): void {
     const now = this.#clock.monotonicMs();
     for (const [id, { beganMs }] of this.#rounds) {

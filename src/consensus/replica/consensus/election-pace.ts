@@ -1,7 +1,7 @@
 /**
- * Adapts the election timeout, the silence after which a follower asks for votes: a slow disk, here or at the leader, a slow
- * network, load and the garbage collection of a large state must not look like a lost leader. The core keeps the timeout within its
- * bounds.
+ * Adapts the election timeout, which is how long a follower waits for its leader before requesting votes. A slow disk
+ * on this node or the leader, a slow network, high load, or garbage collection of a large state must not look like a
+ * lost leader. The core keeps the timeout within its bounds.
  */
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
@@ -9,19 +9,22 @@ import type { Configuration } from '#src/consensus/raft/types.ts';
 import type { ReplicaSettings } from '../settings.ts';
 import type { LoadMeter } from './load-meter.ts';
 
-/** The election timeout allows for this many of the slowest recent write. */
+/** The election timeout is at least this many times the slowest recent write. */
 const SYNCS_IN_ELECTION = 4;
-/** It also allows for this many round trips to a majority, for several rounds of heartbeats and pre-votes (etcd's tuning guide: ten). */
+/**
+ * The election timeout is also at least this many round trips to a majority, to allow several rounds of heartbeats and
+ * pre-votes (etcd's tuning guide: ten).
+ */
 const ROUND_TRIPS_IN_ELECTION = 10;
 /**
- * It is at least this long for each thousand keys. The leader holds the same state, and the pauses of its garbage collector grow with
- * it: with 35,000 keys on a loaded machine they were up to 500 ms.
+ * The minimum election timeout per thousand keys. The leader holds the same state, and its garbage collection pauses
+ * grow with it: with 35,000 keys on a loaded machine they were up to 500 ms.
  */
 const PAUSE_MS_PER_THOUSAND_KEYS = 30;
 const SLOW_SYNC_FORGOTTEN_MS = 10_000;
-/** Links measure their round trips once a second. */
+/** How long a round-trip figure is reused. Links measure their round trips once a second. */
 const ROUND_TRIPS_KEPT_MS = 1000;
-/** The usual write time is the median of this many. */
+/** The number of recent writes whose median is the typical write time. */
 const SYNCS_KEPT = 15;
 
 export class ElectionPace {
@@ -31,10 +34,10 @@ export class ElectionPace {
   readonly #load: LoadMeter;
   #loadTimeouts = 1;
   #ticks: number;
-  /** The slowest write of late; it is halved from time to time. */
+  /** The duration of the slowest recent write. It is halved periodically. */
   #slowestSyncMs = 0;
   #slowestNotedMs = 0;
-  /** How long the last writes took; the oldest is overwritten. */
+  /** A ring buffer with the durations of the latest writes. */
   readonly #lastSyncsMs: number[] = [];
   #syncs = 0;
   #roundTripMs = 0;
@@ -53,18 +56,18 @@ export class ElectionPace {
     return this.#loadTimeouts;
   }
 
-  /** The slowest disk write of late. */
+  /** The duration of the slowest recent disk write. */
   get slowestSyncMs(): number {
     return this.#slowestSyncMs;
   }
 
-  /** How long a disk write of this node usually takes; undefined until there were some. */
+  /** The typical duration of a disk write on this node, or undefined until enough writes have been measured. */
   get usualSyncMs(): number | undefined {
     if (this.#lastSyncsMs.length < SYNCS_KEPT) return undefined;
     return this.#lastSyncsMs.toSorted((a, b) => a - b)[SYNCS_KEPT >> 1];
   }
 
-  /** A disk write of this node took this long. */
+  /** Records the duration of a disk write. */
   synced(tookMs: number): void {
     this.#lastSyncsMs[this.#syncs % SYNCS_KEPT] = tookMs;
     this.#syncs += 1;
@@ -74,8 +77,8 @@ export class ElectionPace {
   }
 
   /**
-   * The new election timeout in ticks, or undefined when it stays as it is. Load counts only while there is a leader to be patient
-   * with: it explains no closed link, and must not slow down an election.
+   * Returns the new election timeout in ticks, or undefined if it is unchanged. Load counts only while there is a
+   * leader, because it does not explain a closed link and must not slow down an election.
    */
   adapted(configuration: Configuration, keyCount: number, hasLeader: boolean): number | undefined {
     const now = this.#clock.monotonicMs();
@@ -102,12 +105,15 @@ export class ElectionPace {
     return ticks;
   }
 
-  /** The round trip to the slowest member of the quickest majority: one far member must not slow down the others. */
+  /**
+   * Returns the round-trip time to the slowest member of the fastest majority, so that one distant member does not slow
+   * down the others.
+   */
   quorumRoundTripMs({ voters }: Configuration): number {
     const times: number[] = [];
     for (const { name, rttMs = 0 } of this.#peers.states())
       if (rttMs > 0 && name !== this.#peers.self && voters.includes(name)) times.push(rttMs);
-    // This member counts as near, and so do members that were not measured yet.
+    // This member counts as having zero latency, and so do members that have not been measured yet.
     const near = voters.length - times.length;
     return times.sort((a, b) => a - b)[Math.floor(voters.length / 2) - near] ?? 0;
   }

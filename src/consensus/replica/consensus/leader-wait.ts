@@ -1,15 +1,22 @@
 /**
- * Decides how long calls wait for a leader. An election takes about a second, and callers should not notice it. A node that is cut
- * off, or a cluster without a quorum, gets no leader by waiting: callers get an error within seconds, not at their deadline.
+ * Decides how long calls wait for a leader. An election takes about a second, and callers should not notice it. But
+ * waiting does not help on a partitioned node or in a cluster without quorum, so callers there get an error within
+ * seconds rather than at their deadline.
  */
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 
-/** Calls fail when there was no leader for this long, and no majority was in contact that could elect one. */
+/** Calls fail once there has been no leader for this long and no contact with a majority that could elect one. */
 export const LEADERLESS_MS = 2000;
-/** Where elections take long, calls wait for this many of the longest election timeouts: a member is silent in between, and a message may be lost. */
+/**
+ * Where elections are slow, calls wait for this many maximum election timeouts, because a member sends nothing between
+ * attempts and a message may be lost.
+ */
 const ELECTIONS_MIN = 2;
-/** A call that comes after that still waits this long: a leader may just be coming, and callers must not ask in a tight loop. */
+/**
+ * The minimum wait of a call that arrives later in an outage. A leader may be about to appear, and callers must not
+ * retry in a tight loop.
+ */
 export const LEADERLESS_WAIT_MS = 1000;
 
 export interface LeaderWaitSetup {
@@ -17,7 +24,7 @@ export interface LeaderWaitSetup {
   self: NodeId;
   /** Calls wait this long while a majority is in contact, which may still elect a leader. */
   leaderWaitMs: number;
-  /** The longest election timeout of now, which slow disks and links stretch. */
+  /** Returns the current maximum election timeout, which slow disks and links lengthen. */
   electionMsMax: () => number;
   /** Returns true if the members for which `isThere` holds can elect a leader. */
   isQuorum: (isThere: (id: NodeId) => boolean) => boolean;
@@ -25,9 +32,9 @@ export interface LeaderWaitSetup {
 
 export class LeaderWait {
   readonly #setup: LeaderWaitSetup;
-  /** Since when there is no leader; undefined while there is one. */
+  /** The time since which there has been no leader, or undefined while there is one. */
   #leaderlessSinceMs: number | undefined;
-  /** When each member was last in contact since then. */
+  /** The time of each member's last message since the leader was lost. */
   readonly #heard = new Map<NodeId, number>();
 
   constructor(setup: LeaderWaitSetup) {
@@ -35,13 +42,13 @@ export class LeaderWait {
     this.#leaderlessSinceMs = setup.clock.monotonicMs();
   }
 
-  /** This node has learned of another leader, or of the loss of the last one. */
+  /** Records that this node has learned of a new leader or has lost its leader. */
   changed(isLed: boolean): void {
     this.#leaderlessSinceMs = isLed ? undefined : (this.#leaderlessSinceMs ?? this.#setup.clock.monotonicMs());
     if (isLed) this.#heard.clear();
   }
 
-  /** A consensus message has come: while nobody leads, each member asks the others for votes again and again. */
+  /** Records a Raft message from a member. While there is no leader, every live member keeps requesting votes. */
   heard(from: NodeId): void {
     if (this.#leaderlessSinceMs !== undefined) this.#heard.set(from, this.#setup.clock.monotonicMs());
   }
@@ -55,7 +62,7 @@ export class LeaderWait {
     return nowMs >= since + waitMs && !this.#mayElect(nowMs - waitMs);
   }
 
-  /** Returns true if enough voters for an election were in contact since then. */
+  /** Returns true if enough voters for an election have been in contact since `sinceMs`. */
   #mayElect(sinceMs: number): boolean {
     const { self, isQuorum } = this.#setup;
     return isQuorum((id) => id === self || (this.#heard.get(id) ?? -Infinity) > sinceMs);

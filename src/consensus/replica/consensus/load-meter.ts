@@ -1,19 +1,26 @@
 /**
- * Says how many election timeouts of silence the load explains. A busy leader stalls for several hundred milliseconds when it
- * also competes for processors. A member measures its own thread, and the leader reports its figure, since it may be busy alone.
+ * Estimates by what factor the current load should lengthen the election timeout. A busy leader stalls for several
+ * hundred milliseconds when it also competes for CPUs. Each member measures its own thread, and the leader reports its
+ * figure, since it may be the only busy one.
  */
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { ELECTION_STRETCH_MAX, type Raft } from '#src/consensus/raft/raft.ts';
 
-/** Members of earlier releases do not listen. */
+/** The channel on which the leader reports its load. Members of earlier releases ignore it. */
 const LOAD_CHANNEL = 'replica.load';
-/** One timeout for each such share of the time that the thread works. */
+/** Each such share of the time that the thread is busy adds one election timeout. */
 const BUSY_SHARE_PER_TIMEOUT = 1 / 8;
 const WINDOW_MS = 500;
-/** Load counts at least so long, which is more than the longest timeout: nothing is measured or reported while the leader is stalled. */
+/**
+ * The minimum time for which a measured load applies. It exceeds the longest timeout, because nothing is measured or
+ * reported while the leader is stalled.
+ */
 const HOLD_MS_MIN = 3000;
-/** Each busy window adds to that, because the garbage of a long load is collected well after its end. */
+/**
+ * The time that each busy window adds to the hold time, because the garbage from a long load is collected well after it
+ * ends.
+ */
 const HOLD_MS_PER_WINDOW = 1000;
 const HOLD_MS_MAX = 60_000;
 
@@ -36,7 +43,7 @@ export class LoadMeter {
     });
   }
 
-  /** To be called several times a second. */
+  /** Returns the factor by which load lengthens the election timeout. Must be called several times a second. */
   timeouts(nowMs: number): number {
     if (this.#window === undefined || nowMs - this.#window.beganMs >= WINDOW_MS) this.#endWindow(nowMs);
     return nowMs < this.#peak.untilMs ? this.#peak.timeouts : 1;

@@ -1,25 +1,28 @@
 /**
- * Watches over a log that was found damaged, cut off, or without entries that its disk had called safe. When the leader has
- * refilled the log, or the doubt about its end is settled, the note of it is removed from the disk.
+ * Tracks the repair of a log that is damaged, has a torn last write, or has lost entries that its disk had reported as
+ * durable. Once the leader has resent the entries, or the doubt about the last write is resolved, the repair marker is
+ * removed from the disk.
  */
 import type { Parts } from './log-writes.ts';
 
-/** The damage that a start has found in its log. */
+/** The log damage that was found at startup. */
 export interface Damage {
-  /** Entries up to here may have been acknowledged and lost; undefined when there is nothing to repair. */
+  /** The highest index that may have been acknowledged and lost, or undefined if there is nothing to repair. */
   repairTo?: number | undefined;
-  /** The last entry may have been acknowledged, and is not whole. */
+  /** The last entry of a torn write, which may have been acknowledged. */
   doubt?: { index: number; term: number } | undefined;
 }
 
 export class LogRepair {
   readonly #parts: Parts;
-  /** The leader has to refill the log up to here. */
+  /** The index up to which the leader must resend entries. */
   #to: number | undefined;
-  /** Entries up to here are known to have been lost. */
+  /** The index up to which entries are known to have been lost. */
   #lostTo: number;
   #doubt: Damage['doubt'];
-  /** The end of the log when the doubt was settled: the note stays until the log is durable up to here. */
+  /**
+   * The last log index when the doubt was resolved. The marker stays on disk until the log is durable up to this index.
+   */
   #settledAt: number | undefined;
 
   constructor(parts: Parts, { repairTo, doubt }: Damage) {
@@ -39,7 +42,10 @@ export class LogRepair {
     this.#parts.wal.endRepair().catch((error: unknown) => this.#parts.fail(error));
   }
 
-  /** The leader reports a loss while this node runs. The disk shows nothing of it, and the next start would take the log for whole. */
+  /**
+   * Writes a repair marker when the leader's heartbeat reveals lost entries at runtime. The disk shows no sign of the
+   * loss, so the next start would otherwise treat the log as intact.
+   */
   #noticeLoss(): void {
     const { lostTo, log } = this.#parts.raft;
     if (lostTo.index <= this.#lostTo) return;
@@ -48,7 +54,7 @@ export class LogRepair {
       'the disk had lost entries that it had synced, or holds an older copy of them: check it and its write cache. Until the leader has refilled this node, it does not vote',
       { upTo: lostTo.index },
     );
-    // Most losses are refilled before this looks.
+    // Most losses are already repaired by the time this check runs.
     if (!this.#parts.raft.impaired && log.persistedIndex >= lostTo.index) return;
     this.#to = lostTo.index;
     this.#parts.wal.beginRepair(lostTo).catch((error: unknown) => this.#parts.fail(error));

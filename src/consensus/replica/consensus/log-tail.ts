@@ -1,12 +1,12 @@
 /**
- * Decides how much of the log stays in memory behind the last snapshot: what members still need, within named bounds. The disk keeps
- * the log since that snapshot.
+ * Decides how much of the log stays in memory before the last snapshot: the entries that members still need, within
+ * configured bounds. The disk keeps the log since that snapshot.
  */
 import { neededAfter } from '#src/consensus/raft/progress.ts';
 import { AWAY_MS } from '../settings.ts';
 import type { Parts } from './log-writes.ts';
 
-/** The log in memory is cut back to its bounds when it is this many times as long. */
+/** The in-memory log is trimmed to its bounds once it exceeds them by this factor. */
 const TRIM_FROM = 1.25;
 
 export class LogTail {
@@ -17,16 +17,16 @@ export class LogTail {
   }
 
   /**
-   * A snapshot has everything up to this index. A member that is away can have that snapshot; a member that is catching up needs
-   * the entries behind its own log.
+   * Compacts the log after a snapshot up to this index. An unreachable member can be sent that snapshot later, but a
+   * member that is catching up still needs the entries after its own log.
    */
   compact(index: number): void {
     this.#cut(index, 2 * this.#parts.raft.electionTicks);
   }
 
   /**
-   * Snapshots may be far apart, so entries that all members have leave the memory before the next one. A member that needs
-   * entries which are gone gets a snapshot.
+   * Drops entries that all members have, without waiting for the next snapshot, since snapshots may be far apart. A
+   * member that needs dropped entries is sent a snapshot.
    */
   trim(appliedIndex: number): void {
     const { log } = this.#parts.raft;
@@ -36,7 +36,7 @@ export class LogTail {
     this.#cut(appliedIndex, AWAY_MS / tickMs);
   }
 
-  /** Drop entries up to this index, except those that a member needs which responded within `silentTicksMax`. */
+  /** Drops entries up to this index, except those needed by a member that responded within `silentTicksMax`. */
   #cut(index: number, silentTicksMax: number): void {
     const { log, progress } = this.#parts.raft;
     let cutTo = index;
@@ -46,7 +46,7 @@ export class LogTail {
     if (keepFrom >= log.firstIndex) this.#parts.consensus.drive((raft) => raft.compact(keepFrom));
   }
 
-  /** The index up to which entries must go, so that no more than `laggingBytes` are held. */
+  /** Returns the index up to which entries must be dropped to keep at most `laggingBytes` in memory. */
   #overflow(): number {
     const { log } = this.#parts.raft;
     let index = log.firstIndex - 1;
@@ -55,7 +55,7 @@ export class LogTail {
     return index;
   }
 
-  /** Keep a little more, for a follower that is a little slow. */
+  /** Moves a compaction index back to keep some trailing entries for a slightly slow follower. */
   #behind(index: number): number {
     const { trailingEntries, trailingBytes } = this.#parts.settings;
     const { log } = this.#parts.raft;

@@ -1,6 +1,7 @@
 /**
- * Writes to the log what the core wants durable, in order. Messages that promise something to other members (a vote, an
- * acknowledgement) leave only when the writes before them are durable. A full disk is waited for, since the log has no gaps.
+ * Writes the core's hard state and entries to the write-ahead log, in order. Messages that promise something to other
+ * members (a vote, an acknowledgement) are sent only once all earlier writes are durable. If the disk is full, writes
+ * wait and retry, because the log must not have gaps.
  */
 import { isFault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
@@ -10,15 +11,19 @@ import type { Shared } from '../parts.ts';
 import { RAFT_CHANNEL } from './outgoing.ts';
 import { RunningTime, type Look } from './running-time.ts';
 
-/** A full disk is tried again after this. */
+/** The delay before retrying a write on a full disk. */
 const DISK_FULL_PAUSE_MS = 200;
 /**
- * Messages that wait for the disk: twice what a leader has under way to one member. The leader asks again with every heartbeat,
- * and a disk may be full for days, so messages beyond this number are dropped, as a network would drop them.
+ * The maximum number of messages waiting for the disk: twice what a leader has in flight to one member. The leader
+ * probes again with every heartbeat, and a disk may be full for days, so further messages are dropped, as a network
+ * might drop them.
  */
 const PROMISES_MAX = 512;
 
-/** The core, which these parts change, and the state, which may be saving a snapshot into the log. */
+/**
+ * The dependencies of the log writer: the Raft driver, and the state machine, which may be writing a snapshot into the
+ * log.
+ */
 export interface Parts extends Shared {
   readonly consensus: { drive(act: (raft: Raft) => void): void; durable(readyId: number, tookMs: number): void };
   readonly state: { refusesAppends(term: number): boolean };
@@ -26,14 +31,14 @@ export interface Parts extends Shared {
 
 export class LogWrites {
   readonly #parts: Parts;
-  /** The time in which this process was paused does not count as the disk's. */
+  /** The clock for timing writes, which excludes the time in which this process was paused. */
   readonly #time: RunningTime;
-  /** When each write under way began, by #time, oldest first. */
+  /** The start time of each write in flight, by `#time`, oldest first. */
   #writes: Look[] = [];
   #lastWrite: Promise<boolean> = Promise.resolve(true);
   /** True from a write that found no space until all writes that waited are done. */
   #diskFull = false;
-  /** Messages that wait for the disk. */
+  /** The number of messages waiting for the disk. */
   #promises = 0;
   #stopped = false;
 
@@ -46,7 +51,7 @@ export class LogWrites {
     return this.#writes.length > 0;
   }
 
-  /** Must be called every few ticks while a write is under way (running-time.ts). */
+  /** Records a timer wake-up. Must be called every few ticks while a write is in flight (running-time.ts). */
   woke(): void {
     this.#time.woke();
   }
@@ -68,7 +73,7 @@ export class LogWrites {
     this.#stopped = true;
   }
 
-  /** Write the hard state and the entries of `ready`, and send its promises when they are durable. */
+  /** Writes the hard state and the entries of `ready`, and sends its `messagesAfterPersist` once they are durable. */
   persist(ready: Ready): void {
     const { hardState, messagesAfterPersist } = ready;
     if (hardState !== undefined) {
@@ -83,21 +88,24 @@ export class LogWrites {
     const count = messagesAfterPersist.length;
     if (count === 0 || this.#promises >= PROMISES_MAX) return;
     this.#promises += count;
-    // This waits also when `ready` has nothing to write: its promises may rest on writes that are still under way.
+    // Wait for the last write even if this Ready has nothing to write. Its messages may depend on earlier writes that
+    // are still in flight. For example, a follower that receives a duplicate append finds all entries already in memory
+    // and acknowledges them without writing anything. If that acknowledgement were sent immediately, the leader could
+    // commit the entries while they are not yet on this disk, and a power failure could lose an acknowledged write.
     void this.#lastWrite.then((durable) => {
       this.#promises -= count;
       if (durable && !this.#stopped) this.#send(messagesAfterPersist);
     });
   }
 
-  /** True when the write is durable; false when this replica has stopped before. */
+  /** Returns true once the write is durable, or false if the replica stopped first. */
   async #write({ id, hardState, entries }: Ready, before: Promise<boolean>): Promise<boolean> {
-    // A write behind one that found the disk full waits for it: the log has no gaps.
+    // If an earlier write found the disk full, this one waits for it, because the log must not have gaps.
     let waits = this.#diskFull;
     let left = entries;
     for (;;) {
       if (waits && !(await before)) return false;
-      // A snapshot that is being written into the log decides which entries may follow.
+      // Wait while a snapshot is being written into the log, since it determines which entries may follow.
       while (waits && this.#parts.state.refusesAppends(0) && !this.#stopped)
         await pause(this.#parts.clock, DISK_FULL_PAUSE_MS);
       if (waits) left = this.#notOvertaken(left);
@@ -112,7 +120,10 @@ export class LogWrites {
     return true;
   }
 
-  /** While entries waited, a snapshot may have covered them, or another leader may have replaced them. */
+  /**
+   * Returns the entries that still need writing. While they waited, a snapshot may have covered them or another leader
+   * may have replaced them.
+   */
   #notOvertaken(entries: Entry[]): Entry[] {
     const { raft, wal, mark } = this.#parts;
     const left = entries.filter(({ index, term }) => index > wal.snapshotIndex && raft.log.matches(index, term));
@@ -124,7 +135,10 @@ export class LogWrites {
     for (const { to, message } of messages) this.#parts.peers.send(to, RAFT_CHANNEL, message);
   }
 
-  /** False when nothing was appended: try again, unless this replica has stopped. */
+  /**
+   * Appends a batch. Returns false if nothing was appended, in which case the caller retries unless the replica has
+   * stopped.
+   */
   async #append(batch: Pick<Ready, 'hardState' | 'entries'>): Promise<boolean> {
     if (this.#stopped) return false;
     try {

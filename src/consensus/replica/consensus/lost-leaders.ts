@@ -1,19 +1,19 @@
 /**
- * The elections that this member has seen, each with the reason why the leader before it was lost. A handover is no loss, and neither
- * is a leader that this member hears again in the same term.
+ * Records the elections that this member has seen, each with the reason why the previous leader was lost. A leadership
+ * transfer does not count as a loss, and neither does a leader that makes contact again in the same term.
  */
 import type { NodeId } from '#src/consensus/raft/types.ts';
 
-/** The newest ones are kept. */
+/** The number of most recent losses that are kept. */
 const LOSSES_MAX = 100;
 
 export interface LostLeader {
-  /** Monotonic time of this member. */
+  /** The time of the loss, on this member's monotonic clock. */
   atMs: number;
   leader: NodeId;
   /**
-   * `link`: its link closed, as when its process ends. `disk`: it gave up over a disk that hung. `busy`: it fell silent under load.
-   * `silent`: it fell silent without load.
+   * Why the leader was lost. `link`: its link closed, as when its process exits. `disk`: it stepped down because its
+   * disk hung. `busy`: it stopped responding under load. `silent`: it stopped responding without load.
    */
   cause: 'link' | 'disk' | 'busy' | 'silent';
 }
@@ -31,7 +31,7 @@ export class LostLeaders {
     this.#open = { loss, term };
   }
 
-  /** A leader of this term is known. */
+  /** Records that a leader of this term is known, which confirms a pending loss if the term is newer. */
   found(term: number): void {
     if (this.#open !== undefined && term > this.#open.term) this.#losses.push(this.#open.loss);
     if (this.#losses.length > LOSSES_MAX) this.#losses.shift();

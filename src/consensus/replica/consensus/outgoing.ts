@@ -1,42 +1,37 @@
-/**
- * Decides which messages of the core leave at once, and which wait a moment to travel with others. Entries go to all members in
- * the turn that made them: the quicker half of the members decides when a write is done. A message that only carries the commit
- * index waits for the next entries, which carry the index along. Under load they follow within a millisecond, and a message of its
- * own, with its answer, would double the work of all members. Any message may be late in Raft, so nothing depends on this. A member
- * on which a caller waits for the index is notified at once.
- */
+/** Decides which Raft messages are sent immediately, and which wait briefly to be combined with others. */
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Message, NodeId, Ready } from '#src/consensus/raft/types.ts';
 import { REST_MS } from '../settings.ts';
 import type { ReadRoute } from './read-route.ts';
 
-/** The channel of the core's messages between members. */
+/** The peer channel that carries Raft messages. */
 export const RAFT_CHANNEL = 'raft';
-/** A commit index waits no longer than this. */
+/** The longest time that a commit-index-only message is held back. */
 const HOLD_MS = 2;
 
 /**
- * Decides which messages of the core leave at once, and which wait a moment to travel with others. Entries go to all members in
- * the turn that made them: the quicker half of the members decides when a write is done. Entries that go to the quickest majority
- * first, and to the others 5 ms later, save a third of the messages and made no write faster. A message that only carries the commit
- * index waits for the next entries, which carry the index along. Under load they follow within a millisecond, and a message of its
- * own, with its answer, would double the work of all members. Any message may be late in Raft, so nothing depends on this. A member
- * on which a caller waits for the index is notified at once.
+ * Sends the core's messages. Entries go to all members in the turn that produced them, since the faster half of the
+ * members determines a write's latency. Sending them to the fastest majority first and to the others 5 ms later saves a
+ * third of the messages but makes no write faster. A message that carries only the commit index waits for the next
+ * entries, which also carry it. Under load these follow within a millisecond, and a separate message with its response
+ * would double the work of all members. Raft tolerates any message being late, so safety does not depend on this. A
+ * member on which a caller waits for the index is notified immediately.
  *
- * A single client still writes more slowly than with etcd, and it is not for messages or system calls: for one write the three processes
- * make 14 reads, 15 writes and 3 syncs and wait 21 times, those of etcd make 21, 14 and 4 and wait 90 times (strace -c -f, /proc). But
- * outside the kernel ours need 2.0 ms of processor time, etcd's 1.1. With a hundred clients it is less than 0.1 ms, so nearly all of it is
- * what it costs to wake a process for a message. A small frame and its answer take both processes 0.05 ms over TCP, 0.1 over TLS and 0.2 as
- * messages when one follows the other at once, but 0.4, 0.5 and 0.8 when both have slept for 5 ms in between.
+ * A single client still writes more slowly than with etcd, and messages or system calls are not the cause. For one
+ * write, the three processes make 14 reads, 15 writes and 3 syncs and wait 21 times; etcd's make 21, 14 and 4 and wait
+ * 90 times (strace -c -f, /proc). But outside the kernel, Kontiki needs 2.0 ms of CPU time and etcd 1.1 ms. With a
+ * hundred clients it needs less than 0.1 ms per write, so nearly all of it is the cost of waking a process for a
+ * message. A small frame and its response cost both processes 0.05 ms over TCP, 0.1 ms over TLS and 0.2 ms as messages
+ * when sent back to back, but 0.4, 0.5 and 0.8 ms when both processes have slept for 5 ms in between.
  */
 export class Outgoing {
   readonly #clock: Clock;
   readonly #deliver: (to: NodeId, message: Message) => void;
   readonly #heartbeats: ReadRoute['send'];
-  /** By member: the newest message without entries, which waits. */
+  /** The newest held-back message without entries, for each member. */
   readonly #held = new Map<NodeId, { message: Message; sinceMs: number }>();
   #timer: Timer | undefined;
-  /** By member: the index that a caller on it waits for. */
+  /** The index that a caller is waiting for, for each member. */
   readonly #awaited = new Map<NodeId, number>();
 
   constructor(options: {
@@ -53,7 +48,10 @@ export class Outgoing {
     this.#timer?.cancel();
   }
 
-  /** A caller on this member waits for the entry at `index`: the member is notified at once when the entry is committed. */
+  /**
+   * Records that a caller on the given member is waiting for the entry at `index`, so that the member is notified as
+   * soon as it is committed.
+   */
   awaits(member: NodeId, index: number): void {
     this.#awaited.set(member, index);
   }

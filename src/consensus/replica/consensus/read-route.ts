@@ -1,7 +1,8 @@
 /**
- * Decides which members a leader asks to confirm its reads (Ongaro thesis §6.4). A quorum is enough, so those that answered first the last
- * time are asked alone, and the others when these are late. That spares a follower the waking, and the leader its answer.
- * Safety does not rest on this: the core counts the answers, and any message may be late in Raft.
+ * Decides which members the leader asks to confirm its reads (Ongaro thesis §6.4). A quorum is enough, so only the
+ * members that responded fastest last time are asked, and the others only if these are late. That saves a follower a
+ * wake-up, and the leader a response to process. Safety does not depend on this: the core counts the responses, and
+ * Raft tolerates any message being late.
  */
 import { hasQuorum } from '#src/consensus/raft/configuration.ts';
 import type { Configuration, Message, NodeId } from '#src/consensus/raft/types.ts';
@@ -10,13 +11,13 @@ import { REST_MS } from '../settings.ts';
 
 type Heartbeat = Message & { type: 'heartbeat' };
 
-/** The members that are asked alone have this long to answer. */
+/** How long the fastest members have to respond before the others are asked too. */
 const LATE_MS = 4;
-/** This often all are asked, to see who answers first now. */
+/** The interval at which all members are asked, to find out which are currently fastest. */
 const RACE_MS = 1000;
 /**
- * Each member hears from its leader at least this often while there are reads: a heartbeat that was due may have gone with a
- * round of them.
+ * The longest time that a member goes without a heartbeat while there are reads, since a regular heartbeat may have
+ * been merged into a read round.
  */
 const SILENCE_MS = 20;
 
@@ -26,19 +27,19 @@ export class ReadRoute {
   readonly #configuration: () => Configuration;
   readonly #deliver: (to: NodeId, message: Message) => void;
   #term = 0;
-  /** The newest round of the term. */
+  /** The number of the newest read round in this term. */
   #context = 0;
-  /** The last round for which all were asked to see who is quick. */
+  /** The last round that was sent to all members to find the fastest. */
   #race = { context: 0, atMs: 0 };
-  /** Undefined until a quorum has answered that round. */
+  /** The fastest members in that round. Undefined until a quorum has responded to it. */
   #quickest: ReadonlySet<NodeId> | undefined;
-  /** By member: the newest round that it has confirmed. */
+  /** The newest round that each member has confirmed. */
   readonly #confirmed = new Map<NodeId, number>();
-  /** By member: when a heartbeat last left for it. */
+  /** The time at which a heartbeat was last sent to each member. */
   readonly #sentMs = new Map<NodeId, number>();
-  /** By member: the newest heartbeat, which has not left. */
+  /** The newest held-back heartbeat for each member. */
   readonly #held = new Map<NodeId, Heartbeat>();
-  /** The oldest round without a quorum for which they are held. */
+  /** The oldest unconfirmed round for which heartbeats are being held back. */
   #waiting = { context: 0, sinceMs: 0 };
   #timer: Timer | undefined;
 
@@ -58,7 +59,7 @@ export class ReadRoute {
     this.#timer?.cancel();
   }
 
-  /** The heartbeats of one turn, to all members. */
+  /** Sends or holds back one turn's heartbeats, which the core addresses to all members. */
   send(heartbeats: readonly { to: NodeId; message: Heartbeat }[]): void {
     const [first] = heartbeats;
     if (first === undefined) return;
@@ -71,7 +72,7 @@ export class ReadRoute {
     }
   }
 
-  /** A member has confirmed all rounds up to `context`. */
+  /** Records that a member has confirmed all rounds up to `context`. */
   answered(from: NodeId, { term, context }: Message & { type: 'heartbeatReply' }): void {
     if (term !== this.#term) return;
     this.#confirmed.set(from, Math.max(context, this.#confirmed.get(from) ?? 0));
@@ -84,7 +85,10 @@ export class ReadRoute {
     else this.#waiting = { context: this.#context, sinceMs: this.#clock.monotonicMs() };
   }
 
-  /** Returns true if a round of reads begins with this heartbeat. One with the number of an older round is sent for its time, to all. */
+  /**
+   * Returns true if this heartbeat starts a new read round. A heartbeat with an older round's number is a regular one,
+   * and goes to all members.
+   */
   #begins({ term, context }: Heartbeat): boolean {
     if (term !== this.#term) {
       [this.#term, this.#context, this.#quickest] = [term, 0, undefined];
@@ -97,7 +101,7 @@ export class ReadRoute {
     return isNew;
   }
 
-  /** Returns true if all are asked, to see who is quick. */
+  /** Returns true if this round goes to all members, to find the fastest. */
   #races(nowMs: number): boolean {
     const quickest = this.#quickest;
     if (quickest === undefined) return true;
@@ -128,7 +132,7 @@ export class ReadRoute {
     this.#timer ??= this.#clock.after(LATE_MS, () => this.#askOthers());
   }
 
-  /** Those that were asked alone are late. */
+  /** Sends the held-back heartbeats, because the fastest members have not responded in time. */
   #askOthers(): void {
     this.#timer = undefined;
     if (this.#held.size === 0) return;

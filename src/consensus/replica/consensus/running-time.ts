@@ -1,19 +1,23 @@
 /**
- * Measures how long this process was able to receive its disk's answers. A monotonic clock advances while a process is stopped or
- * its thread is busy. The process cannot take the disk's answer in that time, so the time does not count against the disk.
+ * Measures the time in which this process was able to receive disk completions. A monotonic clock also advances while
+ * the process is stopped or its thread is busy. The process cannot receive a completion then, so that time must not
+ * count against the disk.
  */
 import type { Clock } from '#src/base/ports/clock.ts';
 
-/** While a write is under way a replica looks every two ticks, and a loaded machine makes that late by tens of milliseconds. */
+/**
+ * The longest gap between samples that counts as running time. While a write is in flight, a replica samples every two
+ * ticks, which a loaded machine delays by tens of milliseconds.
+ */
 const RUNNING_MS_MAX = 250;
-/** Wake-ups that are further apart than this, and than `POLLING_TICKS_MAX`, had other work of the thread between them. */
+/** If two wake-ups are further apart than this and than `POLLING_TICKS_MAX`, the thread did other work in between. */
 const POLLING_MS_MAX = 50;
 const POLLING_TICKS_MAX = 3;
 
 export interface Look {
-  /** The time without the pauses of the process. */
+  /** The elapsed time, excluding pauses of the process. */
   readonly runningMs: number;
-  /** The time without long turns of the event loop, too. A write needs several turns, however fast the disk is. */
+  /** The elapsed time, also excluding long event-loop turns. A write needs several turns, however fast the disk is. */
   readonly pollingMs: number;
 }
 
@@ -31,7 +35,7 @@ export class RunningTime {
     this.#lookedMs = this.#wokeMs = clock.monotonicMs();
   }
 
-  /** The times so far. They are exact as long as looks and wake-ups follow each other closely. */
+  /** Samples the elapsed times. They are exact as long as samples and wake-ups are frequent. */
   look(): Look {
     const nowMs = this.#clock.monotonicMs();
     this.#runningMs += Math.min(nowMs - this.#lookedMs, RUNNING_MS_MAX);
@@ -40,7 +44,7 @@ export class RunningTime {
     return { runningMs: this.#runningMs, pollingMs };
   }
 
-  /** To be called when the replica's timer fires, which it does at most once in a turn of the event loop. */
+  /** Must be called when the replica's timer fires, which happens at most once per event-loop turn. */
   woke(): void {
     this.#pollingMs = this.look().pollingMs;
     this.#wokeMs = this.#lookedMs;

@@ -1,6 +1,9 @@
 /**
- * A member whose disk hangs answers heartbeats but acknowledges nothing. A leader that hears a quorum only with such members
- * commits nothing, and its followers refuse to vote for a candidate who could (docs/developers/raft-traps.md A3.19).
+ * Detects a leader that blocks progress because of its followers' disks. A member whose disk hangs still answers
+ * heartbeats, but acknowledges no entries. A leader whose quorum depends on such members passes check-quorum and yet
+ * commits nothing. Meanwhile its followers consider it alive, and refuse to vote for a candidate that could form a
+ * working majority. Without intervention the cluster would stay unavailable although enough healthy members exist, so
+ * such a leader steps down (docs/developers/raft-traps.md A3.19).
  */
 import { hasQuorum } from '#src/consensus/raft/configuration.ts';
 import type { Raft } from '#src/consensus/raft/raft.ts';
@@ -15,7 +18,10 @@ export class StalledMembers {
     this.#raft = raft;
   }
 
-  /** Takes a member's answer to a heartbeat. Returns true if this leader cannot commit, and the other members might. */
+  /**
+   * Records a member's heartbeat response. Returns true if this leader cannot commit but the other members might be
+   * able to.
+   */
   isLeaderInTheWay(from: NodeId, isStalled: boolean): boolean {
     const raft = this.#raft;
     // A disk may have recovered since this member last led.

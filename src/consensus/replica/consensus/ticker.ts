@@ -1,31 +1,37 @@
 /**
- * Gives the core its ticks. They are counted when something is due, not one by one, so that an idle node wakes for heartbeats
- * and deadlines only. A timer that fires late means that this process was paused, not that the others were silent. An election
- * that falls due with such a timer waits for the next timer, so that messages of the others are seen first. It waits only once:
- * on a loaded machine every timer is late, and a leader must be elected there, too.
+ * Supplies ticks to the Raft core. Ticks are delivered in batches when something is due, so that an idle node wakes
+ * only for heartbeats and deadlines.
+ *
+ * A timer that fires late means that this process was paused, not that the other members were silent. Their messages
+ * may already be waiting in the socket, and starting an election first would needlessly give up a healthy leader. So an
+ * election that falls due on a late timer is postponed to the next timer. It is postponed only once, because on a
+ * loaded machine every timer is late, and a leader must still be elected there (docs/developers/raft-traps.md A3.26).
  */
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 
 /**
- * The longest sleep, in ticks: the replica's housekeeping is done in between, mostly with a message. It is longer than a follower waits for
- * the heartbeats of a leader at rest, so that these wake it, and not its timer as well. Node wakes also for a timer that was cancelled.
+ * The longest sleep, in ticks. Housekeeping happens in between, usually when a message arrives. The sleep is longer
+ * than an idle leader's heartbeat interval, so that a follower is woken by the heartbeats and not also by its timer.
+ * Node.js wakes up even for a cancelled timer.
  */
 const SLEEP_TICKS_MAX = 50;
-/** The same for a member that nobody waits for: neither a call nor another member. */
+/** The longest sleep of a member on which no call and no other member is waiting. */
 const ALONE_SLEEP_TICKS = 50;
-/** The same while calls wait on this replica. */
+/** The longest sleep while calls are waiting on this replica. */
 const BUSY_SLEEP_TICKS_MAX = 2;
-/** Where ticks are short, both sleeps last at least this many ms: deadlines do not come sooner. */
+/** The minimum durations of the idle and the busy sleep when ticks are short. No deadline needs finer resolution. */
 const SLEEP_MS = 20;
 const BUSY_SLEEP_MS = 8;
 /**
- * The last housekeeping before an election is this many ticks earlier: it notes when the leader made contact, which the core
- * then forgets.
+ * The last housekeeping before an election runs this many ticks earlier, to record the time of the leader's last
+ * contact before the core forgets it.
  */
 const BEFORE_ELECTION_TICKS = 5;
-/** A message that comes this many ticks after the last housekeeping triggers the next one, and the timer is postponed. */
+/**
+ * A message that arrives this many ticks after the last housekeeping triggers the next one, and the timer is postponed.
+ */
 const HOUSEKEEPING_TICKS = 15;
-/** A timer later than this is late. */
+/** A timer that is delayed by more than this many ticks counts as late. */
 const LATE_TICKS = 2;
 
 export class Ticker {
@@ -42,11 +48,14 @@ export class Ticker {
   #timerAtMs = Infinity;
   /** When the last housekeeping was done. */
   #wokeMs = 0;
-  /** The core was given the ticks up to here. */
+  /** The time up to which the core has been given ticks. */
   #tickedMs = 0;
-  /** The tick with which something falls due has passed and was not given yet: the next timer gives it, unless a message puts it off. */
+  /**
+   * True if the tick that triggers a deadline has passed but was withheld. The next timer delivers it, unless a message
+   * postpones the deadline.
+   */
   #owesTick = false;
-  /** A late timer has left that tick to the next timer, which gives it however late it is. */
+  /** True if a late timer has already deferred that tick. The next timer then delivers it, however late it is. */
   #hasWaited = false;
   #running = false;
 
@@ -55,9 +64,12 @@ export class Ticker {
     tickMs: number;
     untilDue: () => number;
     busy: () => boolean;
-    /** Returns true if this member leads nobody but itself, so that its heartbeats reach no one. */
+    /** Returns true if this member is a leader without other members, so that its heartbeats reach no one. */
     alone: () => boolean;
-    /** Returns true if what falls due next blames others for their silence, as an election does; a heartbeat does not. */
+    /**
+     * Returns true if the next deadline concludes from silence that others have failed, as an election does; a
+     * heartbeat does not.
+     */
     judges: () => boolean;
     pass: (count: number) => void;
     woke: () => void;
@@ -83,12 +95,12 @@ export class Ticker {
     this.#timer?.cancel();
   }
 
-  /** To be called before an input that may put something off: the time before it counts, but nothing falls due by it. */
+  /** Delivers the elapsed ticks without triggering a deadline. Call it before an input that may postpone one. */
   catchUp(): void {
     if (this.#running) this.#advance(this.#ticksLeft() - 1);
   }
 
-  /** To be called after anything that may have made something due sooner. */
+  /** Reschedules the timer. Call it after anything that may have moved a deadline earlier. */
   arm(): void {
     this.#useWakeUp();
     if (!this.#running) return;
@@ -99,7 +111,9 @@ export class Ticker {
     this.#timer = this.#clock.after(Math.max(0, dueMs - this.#clock.monotonicMs()), () => this.#wake());
   }
 
-  /** This member is awake for something else, and uses that for its housekeeping. A timer that has more to do stays. */
+  /**
+   * Runs housekeeping while the member is awake for something else. A timer that has other work to do is left in place.
+   */
   #useWakeUp(): void {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs - this.#wokeMs < HOUSEKEEPING_TICKS * this.#tickMs || nowMs >= this.#timerAtMs) return;
@@ -133,14 +147,14 @@ export class Ticker {
   }
 
   /**
-   * Returns true if what was due has been postponed, with `ticksLeft` ticks until something is due: the tick that is owed does not
-   * count then.
+   * Returns true if the deadline has been postponed, given `ticksLeft` until the next one. The withheld tick is then
+   * discarded.
    */
   isPutOff(ticksLeft: number): boolean {
     return ticksLeft > 1;
   }
 
-  /** Ticks until something is due; at least 1. */
+  /** Returns the ticks until the next deadline, at least 1. */
   #ticksLeft(): number {
     const left = this.#untilDue();
     if (this.isPutOff(left)) this.#owesTick = this.#hasWaited = false;
@@ -149,12 +163,12 @@ export class Ticker {
 
   #advance(most: number): void {
     const nowMs = this.#clock.monotonicMs();
-    // The ticks never run ahead of the clock, except by what sums of fractions lose: leases rest on them.
+    // Ticks never run ahead of the clock, apart from floating-point rounding, because leases depend on them.
     const passed = Math.floor((nowMs - this.#tickedMs) / this.#tickMs + 1e-6);
     const elapsed = passed + (this.#owesTick ? 1 : 0);
     if (elapsed <= 0) return;
     const count = Math.min(elapsed, most);
-    // The time beyond what is due is dropped: a paused process could not hear from the others.
+    // Discard the time beyond the deadline, because a paused process could not have received messages during it.
     this.#tickedMs = elapsed > most ? nowMs : this.#tickedMs + passed * this.#tickMs;
     this.#owesTick = elapsed > most;
     if (count > 0) this.#pass(count);

@@ -1,10 +1,12 @@
 /**
- * Hands leadership over to another voter: on request, and as the first step of a clean end (docs/developers/raft-traps.md A3.24).
+ * Transfers leadership to another voter, on request and as the first step of a clean shutdown
+ * (docs/developers/raft-traps.md A3.24).
  *
- * Until the new leader has answered a write, five messages and two disk writes follow each other: the votes and the first entry, each on two
- * disks at once. Nothing else holds it up: its other work in that time comes in pieces of a few milliseconds. To put off
- * telemetry's check of the targets after a change of leader makes no difference. Where three nodes share two cores, each step
- * takes one to three milliseconds, since most of its code runs for the first time in the process; that is the distance to etcd.
+ * Before the new leader can answer a write, five messages and two disk writes happen in sequence. The writes are the
+ * votes and the first entry, each on two disks in parallel. Nothing else delays it: its other work during that time
+ * comes in pieces of a few milliseconds, and postponing telemetry's target check after a leader change makes no
+ * difference. When three nodes share two cores, each step takes one to three milliseconds, since most of its code runs
+ * for the first time in the process. That accounts for the gap to etcd.
  */
 import { pause } from '#src/base/loop.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
@@ -14,17 +16,20 @@ import type { Shared } from '../parts.ts';
 import type { Consensus } from '../consensus/consensus.ts';
 import type { Reads } from '../reads/reads.ts';
 
-/** A member that answered within this time is alive. */
+/** A member that responded within this time counts as alive. */
 export const LIVE_MS = 1000;
-/** A transfer that has not happened after this has failed. */
+/** A leadership transfer that has not completed within this time has failed. */
 const TRANSFER_TIMEOUT_MS = 2000;
 const POLL_MS = 5;
-/** After its election the new leader may take this long until it can write. */
+/** How long the new leader may take after its election until it can write. */
 const SUCCESSOR_MS = 1000;
-/** Long enough for a vote to be written to a disk and to come back. */
+/** How long a stopping candidate waits for its votes: long enough for a vote to be written to disk and returned. */
 const VOTES_MS = 200;
 
-/** `late`: members that were asked to take over and did not within an election timeout. */
+/**
+ * A leadership transfer. `late` holds the members that were asked to take over and did not do so within an election
+ * timeout.
+ */
 type Transfer = { to: NodeId | undefined; late: Set<NodeId> };
 
 interface Parts extends Shared {
@@ -40,14 +45,14 @@ export class Handover {
   readonly #parts: Parts;
   /** The last transfer for which a member was asked to take over. */
   #transfer: Transfer | undefined;
-  /** Why leadership was not handed over the last time. */
+  /** The reason why the last leadership transfer failed. */
   #keptFor: string | undefined;
 
   constructor(parts: Parts) {
     this.#parts = parts;
   }
 
-  /** Before this member stops: see `Replica.handOver`. */
+  /** Transfers leadership before this member stops; see `Replica.handOver`. */
   async beforeStop(): Promise<void> {
     const { members, raft, reads, log } = this.#parts;
     members.availability.announceStop();
@@ -56,14 +61,15 @@ export class Handover {
     try {
       await this.transfer();
     } catch (error) {
-      // The others elect a leader after their timeout, if they can. Each step of a clean end tries the transfer again.
+      // The other members elect a leader after their timeout, if they can. Each step of a clean shutdown retries the
+      // transfer.
       const why = messageOf(error);
       if (why !== this.#keptFor) log.info('leadership was not handed over', { why });
       this.#keptFor = why;
       return;
     }
-    // The new leader's first entry needs a majority, and the third voter may be busy or away. A read is answered when that entry is
-    // committed.
+    // Stay until the new leader's first entry is committed, because it needs a majority and the third voter may be busy
+    // or unreachable. A linearizable read completes once that entry is committed.
     let isOver = false;
     const end = (): void => void (isOver = true);
     reads.confirm({ type: 'linearizable' }, { deadlineMs: SUCCESSOR_MS }).then(end, end);
@@ -78,7 +84,7 @@ export class Handover {
     try {
       return await this.#handOver(transfer, { self, before });
     } catch (error) {
-      // The transfer of another call may be under way.
+      // Abort only this call's transfer; another call may have started its own.
       if (this.#transfer === transfer) consensus.drive((raft) => raft.keepLeadership());
       throw error;
     }
@@ -93,7 +99,8 @@ export class Handover {
     for (;;) {
       const { leader, currentTerm: term, transferee } = raft;
       const leads = raft.role === 'leader';
-      // It is not enough that this member leads no more: it may just have lost its quorum.
+      // Require a new leader in a later term. It is not enough that this member stopped leading, since it may just have
+      // lost its quorum.
       if (term > before && leader !== undefined) {
         if (leader === (to ?? leader) && leader !== self) return leader;
         throw transferFailed(`${leader} leads now, not ${target}`);
@@ -106,7 +113,7 @@ export class Handover {
         );
       if (leads && !availability.stays(target)) target = this.#offer(transfer);
       else if (leads && transferee === undefined && to === undefined && !late.has(target)) {
-        // The process of the target may be paused, or just be slow: without another candidate it is waited for.
+        // The target's process may be paused or just slow, so keep waiting for it unless there is another candidate.
         late.add(target);
         if (this.#successor(late) !== undefined) target = this.#offer(transfer);
       }
@@ -115,7 +122,7 @@ export class Handover {
     }
   }
 
-  /** Ask the live voter with the longest log to take over, unless the caller has named one. */
+  /** Asks the member named by the caller to take over, or else the live voter with the longest log. */
   #offer(transfer: Transfer): NodeId {
     const { consensus, members, self } = this.#parts;
     const { to, late } = transfer;
@@ -133,7 +140,10 @@ export class Handover {
     return bestSuccessor(members.status(), (id) => members.availability.stays(id) && except?.has(id) !== true);
   }
 
-  /** A member that has just been asked to lead has the votes of the others. If it stopped with them, nobody would lead for a while. */
+  /**
+   * Waits for this member's own election to finish. A member that was just asked to take over holds the others' votes,
+   * and if it stopped now there would be no leader for a while.
+   */
   async #votesCounted(): Promise<void> {
     const { clock, raft, members } = this.#parts;
     const deadlineAt = clock.monotonicMs() + VOTES_MS;

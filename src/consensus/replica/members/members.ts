@@ -1,5 +1,6 @@
 /**
- * The members of the group: who they are, changes of them, and which of them leads. Each change waits until it is applied here.
+ * The members of the Raft group: who they are, membership changes, and which of them is leader. Each change waits until
+ * it is applied on this node.
  * Read next: handover.ts, versions.ts (which commands all members understand), status.ts.
  */
 import type { Peers } from '#src/base/ports/peers.ts';
@@ -16,12 +17,12 @@ import { membersOf } from '#src/consensus/raft/configuration.ts';
 import type { RaftLog } from '#src/consensus/raft/log.ts';
 import { pause } from '#src/base/loop.ts';
 
-/** A change that is not applied after this is reported as of unknown outcome. */
+/** A membership change that is not applied within this time is reported as having an unknown outcome. */
 const CHANGE_TIMEOUT_MS = 10_000;
 const POLL_LEARNER_MS = 50;
 const POLL_CHANGE_MS = 5;
 
-/** A change in the log, and the caller that waits until it is applied. */
+/** A proposed membership change, and the caller that waits for it to be applied. */
 type Awaited = EntryPlace & { settle: (fault: Fault | undefined) => void };
 
 interface Parts extends Shared {
@@ -31,32 +32,35 @@ interface Parts extends Shared {
   readonly members: Members;
 }
 
-/** The members of the consensus group and their changes, as `cluster` and the node see them. */
+/** The interface through which `cluster` and the node inspect and change the members of the Raft group. */
 export interface Membership {
   status(): ReplicaStatus;
   /**
-   * Leader only: other members answer with the fault REPLICA_NOT_LEADER, which names the leader. One change at a time:
-   * REPLICA_CHANGE_IN_FLIGHT.
+   * Adds a learner. Like all membership changes it works only on the leader; other members throw REPLICA_NOT_LEADER,
+   * which names the leader. A change while another is in progress throws REPLICA_CHANGE_IN_FLIGHT.
    */
   addLearner(id: NodeId, address: string, reason?: string): Promise<void>;
-  /** Waits until the learner has caught up and is live, bounded by the deadline. */
+  /** Promotes a learner to voter, first waiting until the deadline for it to be live and caught up. */
   promote(id: NodeId, options: { deadlineMs: number; reason?: string }): Promise<void>;
   demote(id: NodeId, reason?: string): Promise<void>;
-  /** Exactly these vote afterwards, in one joint change. */
+  /** Makes exactly these members the voters, in one joint change. */
   setVoters(voters: NodeId[], reason?: string): Promise<void>;
   remove(id: NodeId, reason?: string): Promise<void>;
   setAddress(id: NodeId, address: string): Promise<void>;
-  /** Resolves with the new leader once it is known here. Faults: REPLICA_NO_SUCCESSOR, REPLICA_TRANSFER_FAILED. */
+  /**
+   * Transfers leadership, and resolves with the new leader once this node knows it. Faults: REPLICA_NO_SUCCESSOR,
+   * REPLICA_TRANSFER_FAILED.
+   */
   transferLeadership(to?: NodeId): Promise<NodeId>;
   /**
-   * Leader only: raise or lower the cluster's command version. It rises by itself; it is lowered to go back to an older program, and then
-   * stays down until the nodes are restarted. Faults: REPLICA_NOT_LEADER, REPLICA_VERSION (which member cannot, or what prevents it),
-   * REPLICA_OUTCOME_UNKNOWN.
+   * Raises or lowers the cluster's command version; leader only. The version rises automatically. It is lowered before
+   * a downgrade to an older release, and then stays low until the nodes are restarted. Faults: REPLICA_NOT_LEADER,
+   * REPLICA_VERSION (which says what prevents the change), REPLICA_OUTCOME_UNKNOWN.
    */
   changeCommandVersion(to: number): Promise<void>;
   /**
-   * Calls `handle` with the term when the no-op of that term is applied here as leader, and with undefined when this member leads no more.
-   * Returns a function that ends this.
+   * Calls `handle` with the term once this member is leader and has applied that term's no-op, and with undefined when
+   * it stops leading. Returns a function that unsubscribes.
    */
   onLeadership(handle: (term: number | undefined) => void): () => void;
 }
@@ -156,13 +160,13 @@ export class Members implements Membership {
 
   // ── what the other parts tell ───────────────────────────────────────────────────────────────
 
-  /** Passes the members' addresses to the wire. */
+  /** Passes the members' addresses to the peer links. */
   announceAddresses(): void {
     const { raft } = this.#parts;
     this.#addresses.announce(raft.log, raft.commitIndex);
   }
 
-  /** Entries were applied here, up to `appliedIndex`. */
+  /** Called after entries up to `appliedIndex` were applied on this node. */
   applied(entries: readonly Entry[], appliedIndex: number): void {
     this.versions.applied();
     for (const entry of entries) {
@@ -176,7 +180,10 @@ export class Members implements Membership {
     if (entries.some(({ type }) => type === 'configuration')) this.announceAddresses();
   }
 
-  /** Returns true if the entry at the place of a change is that change: another leader may have put another one there. */
+  /**
+   * Returns true if the applied entry is the proposed change. The term must match too, because another leader may have
+   * put a different entry at that index.
+   */
   isApplied(place: EntryPlace, entry: Entry): boolean {
     return place.index === entry.index && place.term === entry.term;
   }
@@ -211,8 +218,9 @@ export class Members implements Membership {
   }
 
   /**
-   * Returns true if a joint configuration is in force, or the configuration after it is not committed: the change proceeds by
-   * itself. Until then a removed member may be needed for a quorum, and the next change would be refused.
+   * Returns true while a joint configuration is in force or the configuration after it is uncommitted. The change
+   * completes by itself, but until then a removed member may be needed for a quorum, and the next change would be
+   * rejected.
    */
   #isChanging(): boolean {
     const { configuration, log, commitIndex } = this.#parts.raft;
@@ -233,26 +241,30 @@ function lost(): Fault {
 }
 
 /**
- * Passes the members' addresses to the wire. While a change of members is not committed, the members before and after it count: the next
- * leader may never have heard of the change, and a member that leaves may be needed for the quorum that decides it.
+ * Passes the members' addresses to the peer links. While a membership change is uncommitted, the members from both
+ * before and after it are included: the next leader may not have the change, and a leaving member may be needed for the
+ * quorum that commits it.
  */
 export class Addresses {
   readonly #peers: Pick<Peers, 'self' | 'setAddress'>;
-  /** The addresses that were last passed to the wire. */
+  /** The addresses that were last passed to the peer links. */
   #announced: Record<NodeId, string> = {};
 
   constructor(peers: Pick<Peers, 'self' | 'setAddress'>) {
     this.#peers = peers;
   }
 
-  /** To be called after a start, and whenever a configuration was applied or came with a snapshot. */
+  /**
+   * Updates the peer addresses. Call it after startup, and whenever a configuration was applied or arrived in a
+   * snapshot.
+   */
   announce(log: Pick<RaftLog, 'configurationsSince'>, commitIndex: number): void {
     const inForce = log.configurationsSince(commitIndex).map((configuration) => configuration.addresses);
     const addresses: Record<NodeId, string> = Object.assign({}, ...inForce);
     for (const [id, address] of Object.entries(addresses)) {
       if (id !== this.#peers.self && this.#announced[id] !== address) this.#peers.setAddress(id, address);
     }
-    // Without an address the wire refuses a member that was removed, and tells it why.
+    // Clear the addresses of removed members, so that the peer links reject them and tell them why.
     for (const id of Object.keys(this.#announced))
       if (addresses[id] === undefined) this.#peers.setAddress(id, undefined);
     this.#announced = addresses;
@@ -260,8 +272,8 @@ export class Addresses {
 }
 
 /**
- * Reports when this member gains and loses leadership. Duties of a leader begin when the no-op of its term is applied here: only
- * then does it know everything that the leaders before it have committed.
+ * Reports when this member gains and loses leadership. Work that only the leader does starts once the no-op of its term
+ * is applied here, because only then does its state contain everything that earlier leaders committed.
  */
 class Leadership {
   readonly #parts: Parts;
@@ -288,7 +300,7 @@ class Leadership {
     if (entry.type === 'noop') this.#noopTerm = entry.term;
   }
 
-  /** To be called when role, term or the last no-op may be another. */
+  /** Must be called whenever the role, the term or the last applied no-op may have changed. */
   changed(): void {
     const { raft, members, state } = this.#parts;
     const leads = !this.#isStopped && raft.role === 'leader' && this.#noopTerm === raft.currentTerm;
@@ -306,16 +318,20 @@ class Leadership {
   }
 }
 
-/** On this channel a member says that it stops, without an answer. Members of earlier releases do not listen. */
+/**
+ * The channel on which a member announces that it is shutting down. There is no response, and members of earlier
+ * releases ignore it.
+ */
 const STOPPING_CHANNEL = 'replica.stops';
 
 /**
- * Knows which members can take over leadership: those that neither stop nor are gone. A leader that stops hands over to one of them.
- * When a whole cluster is stopped there is none, and nobody waits for a successor; silence alone would show that a second late.
+ * Tracks which members could take over leadership: those that are neither shutting down nor disconnected. A leader that
+ * shuts down transfers leadership to one of them. When a whole cluster is stopped there is none, and nobody waits for a
+ * successor; timeouts alone would reveal that a second later.
  */
 class Availability {
   readonly #parts: Parts;
-  /** Processes that have announced their shutdown, for as long as their link is open. */
+  /** The members that have announced their shutdown, for as long as their link is open. */
   readonly #stopping = new Set<NodeId>();
   /** Members whose link has closed, and from which nothing was received since. */
   readonly #gone = new Set<NodeId>();
@@ -333,7 +349,7 @@ class Availability {
     });
   }
 
-  /** Tell the other members that this process stops. */
+  /** Tells the other members that this process is shutting down. */
   announceStop(): void {
     if (this.#isStopAnnounced) return;
     this.#isStopAnnounced = true;
@@ -341,8 +357,8 @@ class Availability {
   }
 
   /**
-   * Returns true if this member refuses to lead, since it stops. A leader that asks did not know: its link was down, and it is
-   * notified again.
+   * Returns true if this member refuses a leadership transfer because it is shutting down. The requesting leader must
+   * have missed the announcement while its link was down, so it is notified again.
    */
   refusesOffice(from: NodeId): boolean {
     if (this.#isStopAnnounced) this.#notify(from);
@@ -353,12 +369,12 @@ class Availability {
     this.#gone.delete(from);
   }
 
-  /** Returns true if a member neither stops nor is gone, as far as this node knows. */
+  /** Returns true if, as far as this node knows, a member is neither shutting down nor disconnected. */
   stays(id: NodeId): boolean {
     return !this.#stopping.has(id) && (!this.#gone.has(id) || this.#isBack(id));
   }
 
-  /** Returns true if no voter other than this one stays. */
+  /** Returns true if all other voters are shutting down or disconnected. */
   isAlone(): boolean {
     const { self, raft } = this.#parts;
     return !raft.configuration.voters.some((id) => id !== self && this.stays(id));
@@ -368,7 +384,10 @@ class Availability {
     this.#parts.peers.send(id, STOPPING_CHANNEL, null);
   }
 
-  /** A member that is back may stay silent for long: followers have nothing to say to each other. */
+  /**
+   * Checks whether a member's link is connected again. A reconnected member may send nothing for a long time, since
+   * followers exchange no messages.
+   */
   #isBack(id: NodeId): boolean {
     return this.#parts.peers.states().some(({ name, connected }) => name === id && connected);
   }

@@ -15,40 +15,58 @@ export interface ReplicaStatus {
   revision: number;
   compactedRevision: number;
   voters: NodeId[];
-  /** While voters are being changed: the voters before the change, of which a majority must agree, too. */
+  /** During a voter change: the previous voters, whose majority must also agree. */
   votersOutgoing: NodeId[];
   learners: NodeId[];
-  /** Members that leave when the change under way is committed. Until then each may be needed for that, and is let in. */
+  /**
+   * The members that will leave when the change in progress is committed. Until then they may be needed to commit it,
+   * so their connections are still accepted.
+   */
   leaving: NodeId[];
   addresses: Record<NodeId, string>;
-  /** The disk has lost acknowledged entries. Until the leader has refilled this member, it votes only for members that have all of them. */
+  /**
+   * True if the disk has lost acknowledged entries. Until the leader has resent them, this member votes only for
+   * candidates that have them all.
+   */
   impaired: boolean;
-  /** The reason of the last change of members, and the ids of members that were removed and may not come back. */
+  /** The reason for the last membership change, and the ids of removed members, which may never return. */
   reason: string | undefined;
   removed: NodeId[];
-  /** Only on the leader, by member: its matchIndex, whether that is enough to become a voter, and ms since it last answered. */
+  /**
+   * Only on the leader: each member's matchIndex, whether that is enough to become a voter, and the ms since its last
+   * response.
+   */
   progress: Record<NodeId, { matchIndex: number; caughtUp: boolean; lastContactMs: number }>;
-  /** Monotonic ms since a quorum last confirmed this state (leader: contact; follower: heartbeat). */
+  /**
+   * The monotonic ms since a quorum last confirmed this state. The leader measures this by member responses, and a
+   * follower by heartbeats.
+   */
   confirmedAgoMs: number | undefined;
   /**
-   * Problems that an operator must know, in sentences that begin with a stable name. `diverged`: this node's own state is not to
-   * be trusted.
+   * Problems that an operator must know about, each a sentence that starts with a stable name. `diverged` means that
+   * this node's own state cannot be trusted.
    */
   alarms: string[];
   diverged: boolean;
-  /** Why the log of this node takes nothing now. It cannot follow, and clients should ask another node. This is among the alarms, too. */
+  /**
+   * The reason why this node's log currently accepts no writes. The node cannot keep up, and clients should use another
+   * one. The reason is also among the alarms.
+   */
   stalled: string | undefined;
-  /** The disk is full, and the log continues only in files that it has already. Nodes report it; a replica alone does not know. */
+  /**
+   * Set if the disk is full and the log can continue only in files that it already has. The node sets this; the replica
+   * itself does not know.
+   */
   isDiskFull?: true;
-  /** While nobody leads: why this node may be of no help in an election. */
+  /** While there is no leader: the reason why this node may be unable to help in an election. */
   hindered?: string | undefined;
-  /** After this silence the node asks for votes at the earliest: as configured, or stretched for slow disks and links. */
+  /** The current minimum election timeout: the configured value, or a longer one for slow disks and links. */
   electionMs: number;
-  /** The slowest of the last writes to this node's disk; absent from earlier releases. */
+  /** The duration of the slowest recent write to this node's disk. Earlier releases do not report it. */
   slowestSyncMs?: number;
-  /** The usual one; absent from earlier releases, and until there were some writes. */
+  /** The typical duration of a disk write. Absent in earlier releases, and until some writes have been measured. */
   usualSyncMs?: number;
-  /** From here to the slowest member of the quickest majority of voters and back; absent from earlier releases. */
+  /** The round-trip time to the slowest member of the fastest majority of voters. Earlier releases do not report it. */
   roundTripMs?: number;
   /** The cluster's command version, and the versions that this program can apply. */
   commandVersion: number;
@@ -56,7 +74,8 @@ export interface ReplicaStatus {
 }
 
 /**
- * A learner this close behind has caught up (docs/developers/raft-traps.md A3.11). The number of entries alone says little: one may hold a megabyte.
+ * A learner that is at most this far behind counts as caught up (docs/developers/raft-traps.md A3.11). Bytes are
+ * limited as well as entries, because one entry may hold a megabyte.
  */
 const CAUGHT_UP_ENTRIES = 64;
 const CAUGHT_UP_BYTES = 8 * 1024 * 1024;
@@ -71,11 +90,11 @@ export function statusOf(options: {
   roundTripMs: number;
   stopped: boolean;
   stalled: string | undefined;
-  /** Why this node's own state is in doubt. */
+  /** The reason why this node's own state is not trusted. */
   ownAlarm: string | undefined;
-  /** The differences between the states of the members, as far as this leader knows. */
+  /** A description of the differences between the members' states, as far as this leader knows. */
   alarm: string | undefined;
-  /** Why this leader cannot give other members the snapshot that they need. */
+  /** The reason why this leader cannot send other members the snapshot that they need. */
   withholds: string | undefined;
 }): ReplicaStatus {
   const { raft, store, tickMs } = options;
@@ -124,7 +143,10 @@ export function statusOf(options: {
   };
 }
 
-/** A quorum may be there and elect nobody for as long as the member with the missing entries is away. */
+/**
+ * Explains that this member's log is damaged. A quorum may be present and still elect nobody while the member that has
+ * the missing entries is unreachable.
+ */
 function damageOf(raft: Raft): string | undefined {
   if (!raft.impaired) return undefined;
   return (
@@ -133,7 +155,10 @@ function damageOf(raft: Raft): string | undefined {
   );
 }
 
-/** A quorum may be there and elect nobody for minutes: the status must not say that a leader is about to be elected. */
+/**
+ * Explains that this member's last write was torn. A quorum may be present and still elect nobody for minutes, so the
+ * status must not promise an imminent election.
+ */
 function doubtOf(raft: Raft): string | undefined {
   if (raft.leader !== undefined || raft.doubt === undefined) return undefined;
   return (
@@ -147,7 +172,8 @@ function leavingOf({ voters, votersOutgoing, learners }: Configuration): NodeId[
 }
 
 function hasCaughtUp({ log, commitIndex }: Raft, matchIndex: number): boolean {
-  // It has never answered. In a young cluster it would get a vote all the same, and take the majority with it if it never does.
+  // The member has never acknowledged anything. In a young cluster it would pass the checks below and be promoted, and
+  // the quorum would be lost if it never responded.
   if (matchIndex === 0) return false;
   if (matchIndex + CAUGHT_UP_ENTRIES < commitIndex || matchIndex < log.firstIndex - 1) return false;
   let bytes = 0;

@@ -1,8 +1,12 @@
 /**
- * The cluster's command version (docs/developers/raft-traps.md A3.21): which commands the log may hold. The leader asks every member what its
- * program can apply, and raises the version, by a replicated command, when all of them can apply the next one. Proposals never go above
- * it. An operator may lower it to go back to an older program. Every node that saw this holds back the next raise until its process
- * ends, so that the nodes can be restarted with the older program one by one.
+ * Manages the cluster's command version, which determines the commands that the log may contain
+ * (docs/developers/raft-traps.md A3.21).
+ *
+ * A replica that cannot decode a committed entry must stop, because skipping it would make its state diverge. So during
+ * a rolling upgrade, no proposal may use a version that some member lacks. The leader asks every member which versions
+ * its release supports, and raises the version with a replicated command once all support the next one. An operator may
+ * lower the version before a downgrade. Every node that applied the lowering then blocks the next raise until its
+ * process exits, so that the nodes can be restarted with the older release one by one.
  */
 import { pause } from '#src/base/loop.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
@@ -17,7 +21,7 @@ import { RELEASE_ASK_TIMEOUT_MS, RELEASE_POLL_MS } from '../settings.ts';
 import { membersOf } from '#src/consensus/raft/configuration.ts';
 
 const RELEASE_METHOD = 'replica.release';
-/** A change that is not applied here after this is of unknown outcome. */
+/** A version change that is not applied here within this time has an unknown outcome. */
 const CHANGE_TIMEOUT_MS = 5000;
 const POLL_MS = 10;
 
@@ -34,7 +38,10 @@ export class Versions {
   #pollAt = 0;
   #polling = false;
   #reported = '';
-  /** Set while a lower version is in this leader's log and not applied: nothing above it may follow. */
+  /**
+   * Set while a command that lowers the version is in this leader's log but not yet applied. No command of a higher
+   * version may follow it.
+   */
   #lowering: { to: number; index: number } | undefined;
 
   constructor(parts: Parts) {
@@ -49,15 +56,15 @@ export class Versions {
   }
 
   /**
-   * The highest version that this leader may propose. It is 1 until all entries before its term are applied here: the leader before may
-   * have lowered the version with one of them.
+   * Returns the highest version that this leader may propose. It is 1 until all entries from before its term are
+   * applied here, because one of them may lower the version.
    */
   allowed(): number {
     if (this.#term === undefined) return 1;
     return Math.min(this.#parts.store.commandVersion, this.#lowering?.to ?? Infinity);
   }
 
-  /** See `Leadership`: the term in which this member leads, or undefined. */
+  /** Called with the term in which this member leads, or undefined when it stops leading; see `Leadership`. */
   leads(term: number | undefined): void {
     this.#term = term;
     this.#lowering = undefined;
@@ -67,20 +74,24 @@ export class Versions {
 
   applied(): void {
     const { commandVersion } = this.#parts.store;
-    // Until it is applied it may still take effect, however long ago it was proposed.
+    // A lowering may still take effect until its index is applied, however long ago it was proposed.
     if (this.#lowering !== undefined && this.#parts.state.applier.appliedIndex >= this.#lowering.index)
       this.#lowering = undefined;
     if (commandVersion === this.#seen) return;
     const lowered = commandVersion < this.#seen;
     this.#parts.log.info('command version of the cluster', { was: this.#seen, is: commandVersion });
     this.#seen = commandVersion;
-    // The members may know the next version as well: a new cluster comes to the newest at once.
+    // Poll again immediately, because the members may support the next version too. A new cluster thus reaches the
+    // newest version at once.
     if (!lowered) this.#pollAt = 0;
     this.#hold = lowered ? commandVersion : undefined;
     if (lowered) this.#parts.state.snapshotSoon();
   }
 
-  /** A snapshot was installed. Its version was decided while this node was away, so a lower one is no operator's wish to hold back. */
+  /**
+   * Called after a snapshot was installed. Its version was decided while this node was behind, so a lower version is
+   * not treated as an operator's request to block upgrades.
+   */
   installed(): void {
     this.#seen = this.#parts.store.commandVersion;
   }
@@ -95,8 +106,8 @@ export class Versions {
   }
 
   /**
-   * An operator's change; leader only.
-   * @throws REPLICA_NOT_LEADER, REPLICA_VERSION (why not), REPLICA_OUTCOME_UNKNOWN
+   * Changes the version at an operator's request; leader only.
+   * @throws REPLICA_NOT_LEADER, REPLICA_VERSION (with the reason), REPLICA_OUTCOME_UNKNOWN
    */
   async change(to: number): Promise<void> {
     const { commandVersion, leases } = this.#parts.store;
@@ -149,7 +160,10 @@ export class Versions {
     return this.#parts.consensus.propose(encodeCommand({ version: 2, type: 'setVersion', to }));
   }
 
-  /** A member that does not answer counts as one that knows version 1 only: programs that do not know the question are such. */
+  /**
+   * Asks all members which versions they support. A member that does not respond is assumed to support only version 1,
+   * like the releases that do not know this request.
+   */
   #releases(): Promise<(Release & { id: NodeId })[]> {
     return Promise.all(
       membersOf(this.#parts.raft.configuration).map(async (id) => {

@@ -1,7 +1,11 @@
 /**
- * Reading, as a caller on this node sees it. The reads of a turn are joined into one round: the leader is asked for its commit index
- * (Raft §8; Ongaro thesis §6.4), and the reads are answered when this node has applied entries up to it. A read never joins a round
- * that began before it (docs/developers/raft-traps.md A3.5). To answer a hundred readers in bursts, so that their clients begin while the others still
+ * Serves reads for callers on this node. The linearizable reads of one event-loop turn share one round: the leader is
+ * asked for its commit index (Raft §8; Ongaro thesis §6.4), and the reads are answered once this node has applied
+ * entries up to it.
+ *
+ * A read never joins a round that started before it (docs/developers/raft-traps.md A3.5). That round's index may have
+ * been fixed before a write that was acknowledged just before the read arrived, so the read would miss the write and
+ * break linearizability. Answering a hundred readers in bursts, so that some clients proceed while the others still
  * wait, makes none of them faster.
  */
 import { Fault, messageOf } from '#src/base/fault.ts';
@@ -12,7 +16,7 @@ import * as limits from '../settings.ts';
 import type { Freshness, Reader, StoreView } from '#src/base/store/view.ts';
 import type { Raft } from '#src/consensus/raft/raft.ts';
 
-/** A read that waits for its answer. */
+/** A pending read. */
 type Waiting = {
   beganAt: number;
   deadlineAt: number;
@@ -29,9 +33,9 @@ interface Parts extends Shared {
 export class Reads implements Reader {
   readonly #parts: Parts;
   readonly #confirmation: Confirmation;
-  /** Reads that are in no round yet. */
+  /** The reads that have not been assigned to a round yet. */
   #unasked: Waiting[] = [];
-  /** Reads in a round that the leader has not answered. */
+  /** The reads in a round that the leader has not answered yet. */
   #asking: Waiting[] = [];
   /** Reads that wait until this node has applied the index that the leader has confirmed. */
   #byIndex: { index: number; readers: Waiting[] }[] = [];
@@ -41,7 +45,7 @@ export class Reads implements Reader {
   #rounds = 0;
   #scheduled = false;
   #retryAt = 0;
-  /** Counts changes of leader. */
+  /** The number of leader changes so far. */
   #leaderChanges = 0;
   #lastTrouble = 'no round was begun';
   #stopped: Fault | undefined;
@@ -79,7 +83,7 @@ export class Reads implements Reader {
       const reader: Waiting = { beganAt, deadlineAt, resolve, reject, settled: false };
       if (freshness.type === 'atLeast') {
         this.#byRevision.push({ revision: freshness.revision, reader });
-        // An idle replica sleeps for longer than a deadline may be late.
+        // Rearm the ticker, because an idle replica could otherwise sleep well past this read's deadline.
         this.#parts.consensus.ticker.arm();
       } else {
         this.#unasked.push(reader);
@@ -92,7 +96,7 @@ export class Reads implements Reader {
     return this.#count > 0;
   }
 
-  /** Entries were applied, or a snapshot was installed. */
+  /** Resumes waiting reads after entries were applied or a snapshot was installed. */
   applied(): void {
     if (this.#count === 0) return;
     const { appliedIndex } = this.#parts.state.applier;
@@ -123,7 +127,8 @@ export class Reads implements Reader {
     for (const reader of this.#asking) this.#expire(reader, now);
     for (const { readers } of this.#byIndex) for (const reader of readers) this.#expire(reader, now);
     for (const { revision, reader } of this.#byRevision) {
-      // Thousands of reads wait when a node is behind. Their fault is made at the deadline, not at every look.
+      // Create the fault lazily at the deadline rather than at every check, because thousands of reads may be waiting
+      // on a lagging node.
       this.#expire(reader, now, () => {
         const message = `revision ${revision} was asked for, this node has ${this.#parts.store.revision}`;
         return new Fault('REPLICA_FUTURE_REVISION', message, 'later');
@@ -175,7 +180,7 @@ export class Reads implements Reader {
     try {
       index = await this.#parts.consensus.readIndex();
     } catch (error) {
-      // After any failure the readers ask again until their deadline, and then get the last reason.
+      // After any failure the readers retry until their deadline, and then get the last error.
       this.#lastTrouble = messageOf(error);
     }
     this.#rounds--;
@@ -184,7 +189,7 @@ export class Reads implements Reader {
     const left = readers.filter(({ settled }) => !settled);
     if (index === undefined) {
       this.#unasked = [...left, ...this.#unasked];
-      // The new leader was not asked yet.
+      // Retry immediately if there is a new leader, which has not been asked yet.
       if (leaderChanges !== this.#leaderChanges) this.#roundLater();
       else this.#retryAt = this.#parts.clock.monotonicMs() + limits.RETRY_PAUSE_MS;
     } else if (left.length > 0) {
@@ -202,7 +207,7 @@ export class Reads implements Reader {
   }
 
   #expire(reader: Waiting, now: number, fault?: () => Fault): void {
-    // A read that waits for a revision fails at its deadline because this node has not reached it.
+    // A read that waits for a revision does not depend on a leader, so it fails only at its deadline.
     const isOver = fault === undefined && this.#parts.consensus.leaderWait.isOver(reader.beganAt, now);
     if (reader.settled || (reader.deadlineAt > now && !isOver)) return;
     const message = `the read was not confirmed by a leader before the deadline (${this.#lastTrouble}); try again`;
@@ -217,18 +222,25 @@ export class Reads implements Reader {
   }
 }
 
-/** `note` is called every few ticks. When it was not called for this long, this process was paused. */
+/**
+ * A gap of this length between calls of `note`, which is called every few ticks, means that this process was paused.
+ */
 const STOOD_STILL_MS = 1000;
-/** Messages that arrive this soon after a pause were queued during it, for an unknown time. */
+/** Messages that arrive this soon after a pause were queued during it, so their age is unknown. */
 const OLD_NEWS_MS = 100;
 
-/** Knows how old the local state may be: the time since a quorum last confirmed it, also while no leader is known. */
+/**
+ * Tracks how stale the local state may be: the time since a quorum last confirmed it, even while no leader is known.
+ */
 class Confirmation {
   readonly #parts: Parts;
   /** When a quorum last confirmed the state, in monotonic ms. */
   #at: number | undefined;
   #notedAt: number;
-  /** Contact before this time proves nothing: ticks do not count the time in which this process was paused. */
+  /**
+   * Leader contact before this time proves nothing, because ticks do not count the time in which this process was
+   * paused.
+   */
   #doubtedTo = -Infinity;
 
   constructor(parts: Parts) {
@@ -236,13 +248,13 @@ class Confirmation {
     this.#notedAt = parts.clock.monotonicMs();
   }
 
-  /** Undefined when no quorum has confirmed anything since this process began. */
+  /** Returns the ms since the last confirmation, or undefined if there was none since this process started. */
   ageMs(): number | undefined {
     this.note();
     return this.#at === undefined ? undefined : this.#parts.clock.monotonicMs() - this.#at;
   }
 
-  /** Note the last contact while the core knows it: without a leader it forgets. */
+  /** Records the last contact while the core still has it; the core forgets it when the leader is lost. */
   note(): void {
     const now = this.#parts.clock.monotonicMs();
     if (now - this.#notedAt > STOOD_STILL_MS) this.#doubtedTo = now + OLD_NEWS_MS;
@@ -258,8 +270,8 @@ class Confirmation {
 }
 
 /**
- * On the leader: how long ago the slowest member of the quickest majority answered. On a follower: how long ago the leader
- * made contact.
+ * Returns the ms since a quorum confirmed the state. On the leader, this is since the slowest member of the fastest
+ * majority responded; on a follower, since the leader made contact.
  */
 export function confirmedAgoMs(raft: Raft, tickMs: number): number | undefined {
   if (raft.role !== 'leader') return raft.leader === undefined ? undefined : raft.silentTicks * tickMs;

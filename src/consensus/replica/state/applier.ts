@@ -1,15 +1,24 @@
-/** Applies committed entries to the store, in order and in slices, so that a long run of them delays no heartbeat. */
+/**
+ * Applies committed entries to the store, in order and in time slices, so that a long run of entries does not delay
+ * heartbeats.
+ */
 import { assert } from '#src/base/fault.ts';
 import type { Entry } from '#src/consensus/raft/types.ts';
 import type { AppliedItem } from '#src/consensus/store/store.ts';
 import { APPLY_SLICE_MS } from '../settings.ts';
 import type { Parts } from './checks.ts';
 
-/** The clock is read after this many entries … */
+/** The number of entries after which the clock is checked. */
 const ENTRIES_PER_LOOK = 8;
-/** … or this many bytes: under load one entry holds hundreds of transactions, and a short one may delete large values. */
+/**
+ * The number of bytes after which the clock is checked. Both limits are needed: under load one entry holds hundreds of
+ * transactions, and a short entry may delete large values.
+ */
 const BYTES_PER_LOOK = 64 * 1024;
-/** A slice ends here whatever the clock says: in virtual time it does not advance during a turn. */
+/**
+ * The maximum number of entries per slice, regardless of the clock, which does not advance during a turn in virtual
+ * time.
+ */
 const SLICE_ENTRIES_MAX = 512;
 
 export class Applier {
@@ -26,20 +35,23 @@ export class Applier {
     this.#appliedIndex = appliedIndex;
   }
 
-  /** The last entry that was applied; entries that are no commands count. */
+  /** The index of the last applied entry, including entries that are not commands. */
   get appliedIndex(): number {
     return this.#appliedIndex;
   }
 
-  /** The number of entries that wait. */
+  /** The number of committed entries waiting to be applied. */
   get waiting(): number {
     return this.#queue.length - this.#at;
   }
 
-  /** Take committed entries, which follow those given before. The first slice runs at once, or in the next turn when they `mayWait`. */
+  /**
+   * Queues committed entries, which must follow the earlier ones. The first slice is applied immediately, or in the
+   * next turn with `mayWait`.
+   */
   enqueue(entries: readonly Entry[], { mayWait = false } = {}): void {
     for (const entry of entries) {
-      // Entries that an installed snapshot covers may still come.
+      // Skip entries that an installed snapshot already covers.
       if (entry.index > this.#appliedIndex) this.#queue.push(entry);
     }
     if (this.#running || this.#paused) return;
@@ -47,14 +59,14 @@ export class Applier {
     else this.#slice();
   }
 
-  /** The store was replaced by a snapshot up to this index. */
+  /** Skips ahead after the store was replaced by a snapshot up to this index. */
   skipTo(index: number): void {
     this.#queue = this.#queue.slice(this.#at).filter((entry) => entry.index > index);
     this.#at = 0;
     this.#appliedIndex = index;
   }
 
-  /** Apply nothing until `resume`; entries wait. */
+  /** Stops applying until `resume`. Entries are queued in the meantime. */
   pause(): void {
     this.#paused = true;
   }
@@ -103,7 +115,7 @@ export class Applier {
       this.#queue = [];
       this.#at = 0;
     } else {
-      // Under load the queue is not empty for hours, and applied entries must not stay in memory that long.
+      // Drop applied entries from the queue now, because under load it may not become empty for hours.
       if (this.#at >= SLICE_ENTRIES_MAX && this.#at * 2 >= this.#queue.length) {
         this.#queue = this.#queue.slice(this.#at);
         this.#at = 0;

@@ -1,8 +1,12 @@
 /**
- * Compares the states of the replicas. The leader puts a checkpoint into the log, and every replica reports the hash of its state at that
- * entry. A state that a majority of the voters does not share has diverged. A `deep` checkpoint hashes all bytes, in slices, since the
- * running hash cannot see what a broken memory changes later. Each value is compared with its checksum on the way, so that a replica
- * finds by itself what its memory has lost.
+ * Detects replicas whose state has diverged.
+ *
+ * Raft guarantees equal logs, but not equal states: a nondeterministic bug or a memory error can change one replica,
+ * which would then serve wrong data and pass it on in snapshots. So the leader puts a checkpoint into the log, and
+ * every replica reports the hash of its state at that entry. A state that differs from that of a majority of the voters
+ * has diverged. A `deep` checkpoint hashes all bytes, in time slices, since the running hash cannot see memory
+ * corruption that happens later. It also verifies each value's checksum, so that a replica detects its own corrupted
+ * memory.
  */
 import { type Fault, isFault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
@@ -18,10 +22,10 @@ import { CHECK_REPORT_REST_MS, CHECK_ROUND_MS, CHECK_ROUNDS_MAX } from '../setti
 
 export const CHECK_CHANNEL = 'replica.check';
 
-/** The reports about one checkpoint; `isReported`: the difference was logged. */
+/** The reports for one checkpoint. `isReported` is true once a difference has been logged. */
 type Round = { term: number; sinceMs: number; reports: Map<NodeId, string>; isReported: boolean };
 
-/** The state that is compared and applied to. */
+/** The dependencies of the state comparison. */
 export interface Parts extends Shared {
   readonly consensus: Consensus;
   readonly state: {
@@ -32,7 +36,7 @@ export interface Parts extends Shared {
 }
 
 export class Checks {
-  /** The differences that this leader knows of; undefined when all states agree. */
+  /** A description of the state differences that this leader knows of, or undefined if all states agree. */
   alarm: string | undefined;
   readonly #parts: Parts;
   #term: number | undefined;
@@ -41,9 +45,12 @@ export class Checks {
   #deepAt = 0;
   #hashing = false;
   #stopped = false;
-  /** Counts replacements of the state: a hash that was begun before one says nothing about the new state. */
+  /**
+   * The number of times that the state was replaced. A hash that was started before a replacement says nothing about
+   * the new state.
+   */
   #generation = 0;
-  /** The hashes that this replica has reported lately, by index: a leader may find that one of them is wrong. */
+  /** The hashes that this replica has recently reported, by index. The leader may later declare one of them wrong. */
   #mine = new Map<number, { term: number; hash: string }>();
   #rounds = new Map<number, Round>();
 
@@ -53,7 +60,7 @@ export class Checks {
     parts.peers.onMessage(CHECK_CHANNEL, (from, message) => this.receive(from, checkedCheck(message)));
   }
 
-  /** See `Leadership`: the term in which this member leads, or undefined. */
+  /** Called with the term in which this member leads, or undefined when it stops leading; see `Leadership`. */
   leads(term: number | undefined): void {
     this.alarm = undefined;
     this.#term = term;
@@ -63,7 +70,7 @@ export class Checks {
     this.#deepAt = now;
   }
 
-  /** The state was replaced: reports about the one before are void. */
+  /** Discards this replica's earlier reports after its state was replaced. */
   replaced(): void {
     this.#generation++;
     this.#mine.clear();
@@ -95,7 +102,7 @@ export class Checks {
       this.#reported(from, message);
       return;
     }
-    // Only the leader compares, and only what this replica has reported itself.
+    // Accept a divergence verdict only from the leader, and only for a hash that this replica really reported.
     const mine = this.#mine.get(message.index);
     if (this.#parts.consensus.leader?.id !== from || mine?.term !== message.term || mine.hash !== message.hash) return;
     this.#parts.state.refill.begin(
@@ -111,7 +118,10 @@ export class Checks {
     else this.#report(index, term, running);
   }
 
-  /** Reports go one at a time. A checkpoint that comes meanwhile is not reported, and so not compared. */
+  /**
+   * Computes and reports a deep hash, one at a time. A checkpoint that arrives in the meantime is not reported, and so
+   * not compared.
+   */
   async #reportDeep(index: number, term: number, running: string): Promise<void> {
     if (this.#hashing) return;
     this.#hashing = true;
@@ -190,7 +200,10 @@ export class Checks {
     }
   }
 
-  /** No more reports are awaited. Without a majority nobody can say which state is right: there is an alarm, and no state is thrown away. */
+  /**
+   * Ends a comparison without waiting for more reports. Without a majority the correct state is unknown, so an alarm is
+   * raised and no state is discarded.
+   */
   #close(index: number, { reports }: Round): void {
     this.#rounds.delete(index);
     const hashes = new Set(reports.values());
@@ -201,7 +214,7 @@ export class Checks {
     this.alarm = message;
   }
 
-  /** The hash that more than half of all voters have. */
+  /** Returns the hash that more than half of all voters reported, if any. */
   #majority(reports: ReadonlyMap<NodeId, string>): string | undefined {
     const { voters } = this.#parts.raft.configuration;
     const counts = new Map<string, number>();

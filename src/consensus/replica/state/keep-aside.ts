@@ -5,7 +5,10 @@ import type { Disk } from '#src/base/ports/disk.ts';
 import { isOfLog } from '../../wal/names.ts';
 
 const COPY_BYTES = 1024 * 1024;
-/** The copy is not worth that the log, or another user of the disk, finds the disk full. */
+/**
+ * The free space that must remain after the copy. The copy is not worth filling the disk for the log or for other
+ * programs.
+ */
 const ROOM_LEFT_BYTES = 256 * 1024 * 1024;
 
 interface Wanted {
@@ -18,7 +21,7 @@ interface Wanted {
   isStopped: () => boolean;
 }
 
-/** Keeps one copy, and none when the disk has no space for it. */
+/** Makes the diagnostic copy. Only one copy is kept, and none is made if the disk lacks space. */
 export async function keepAside(wanted: Wanted): Promise<void> {
   const { disk, log, directory, index } = wanted;
   const aside = `${directory}.diverged`;
@@ -31,13 +34,13 @@ export async function keepAside(wanted: Wanted): Promise<void> {
     await disk.syncDirectory(aside);
     log.info('log and snapshot were kept aside', { directory: aside, index });
   } catch (error) {
-    // The copy is for diagnosis; the cluster needs this replica to continue.
+    // Only warn: the copy is just for diagnosis, and the cluster needs this replica to continue.
     log.warn('log and snapshot could not be kept aside', { directory: aside, why: messageOf(error) });
     await removeAll(wanted, aside);
   }
 }
 
-/** Half a copy is useless, and its space is needed. */
+/** Removes an incomplete copy, which is useless and takes space. */
 async function removeAll({ disk, log }: Wanted, directory: string): Promise<void> {
   try {
     for (const name of await disk.list(directory)) await disk.remove(`${directory}/${name}`);

@@ -1,12 +1,14 @@
 /**
- * Replaces a state that has diverged by the leader's. The log of this replica is sound, only what was made of it is not, so
- * consensus continues meanwhile and no entry is lost.
+ * Replaces a diverged state with the leader's. This replica's log is correct, and only the state built from it is not,
+ * so Raft continues meanwhile and no entry is lost. The steps are:
  *
- *   sound → aside (a copy of log and snapshot is kept for later diagnosis) → asking (nothing is applied, reads are refused)
- *   → installed, as soon as the own log has everything that the leader's state holds → sound
+ * 1. A copy of the log and the snapshot is saved for later diagnosis.
+ * 2. The replica requests the leader's state. It applies nothing and rejects reads meanwhile.
+ * 3. It installs that state as soon as its own log has every entry that the state contains.
  *
- * A diverged leader hands over first. The snapshot on disk may have been made of the diverged state. A note next to the log says so until
- * there is another snapshot, and a start that finds the note begins here again.
+ * A diverged leader first transfers its leadership. The snapshot on disk may have been taken from the diverged state,
+ * and a restart from it would silently bring the divergence back. So a marker file stays next to the log until there is
+ * a new snapshot, and a start that finds the marker repeats these steps.
  */
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
@@ -25,14 +27,17 @@ import { acknowledgeSnapshot, receiveSnapshot, sendSnapshot } from './snapshot-s
 export const REFILL_METHOD = 'replica.refill';
 const NOTE = 'diverged';
 
-/** The note of an earlier process about damage of its state, as `begin` takes it; undefined when there was none. */
+/**
+ * Reads the divergence marker of an earlier process, and returns its reason in the form that `begin` takes, or
+ * undefined if there is none.
+ */
 export async function notedDivergence(disk: Disk, directory: string): Promise<string | undefined> {
   const note = await readNote<{ why: string }>(disk, notePath(directory, NOTE));
   if (note === undefined) return undefined;
   return 'says' in note ? note.says.why : 'diverged, and the note of how is damaged';
 }
 
-/** The state that is replaced, and the members, of which another has to lead. */
+/** The dependencies of the repair: the state to replace, and the membership, since another member must lead. */
 interface Parts extends Shared {
   readonly state: {
     readonly applier: Applier;
@@ -49,7 +54,7 @@ export class Refill {
   #reason: string | undefined;
   #sending = false;
   #stopped = false;
-  /** The last change of the note: they are made one after the other. */
+  /** The latest change of the marker file. Changes are chained so that they run in order. */
   #noted: Promise<void> = Promise.resolve();
 
   constructor(parts: Parts) {
@@ -57,7 +62,7 @@ export class Refill {
     parts.peers.onStream(REFILL_METHOD, (_from, header, stream) => this.#give(header, stream));
   }
 
-  /** Why this replica's state is not to be trusted. */
+  /** The reason why this replica's state cannot be trusted, if any. */
   get reason(): string | undefined {
     return this.#reason;
   }
@@ -66,7 +71,10 @@ export class Refill {
     this.#stopped = true;
   }
 
-  /** The state differs from that of the majority, as of `index`. Does nothing while it is being replaced already. */
+  /**
+   * Starts replacing the state, which differs from the majority's as of `index`. Does nothing if a replacement is
+   * already in progress.
+   */
   begin(index: number, why: string): void {
     if (this.#reason !== undefined || this.#stopped) return;
     this.#reason = `STATE_DIVERGED: the state of ${this.#parts.self} has ${why}; it is being replaced by the leader's`;
@@ -75,7 +83,7 @@ export class Refill {
     void this.#run(index, why);
   }
 
-  /** A snapshot of the sound state is on the disk, and the one before it is gone. */
+  /** Removes the marker once a snapshot of the repaired state is on disk and the previous snapshot is gone. */
   renewed(): void {
     if (this.#reason === undefined) void this.#note(undefined);
   }
@@ -125,7 +133,8 @@ export class Refill {
         reader.push(chunk);
       }
       await acknowledgeSnapshot(stream);
-      // The leader had applied at least as much as this replica: behind the last command of its state there were only other entries.
+      // The leader had applied at least as much as this replica, so any entries after the last command in its state are
+      // not commands.
       index = Math.max(stood, reader.finish().appliedIndex);
     } catch (error) {
       stream.cancel(messageOf(error));
@@ -143,11 +152,14 @@ export class Refill {
       }
       await pause(this.#parts.clock, REFILL_RETRY_MS / 10);
     }
-    // Consensus may have installed a snapshot meanwhile, which came from a leader, too.
+    // Skip the installation if Raft has installed a snapshot in the meantime, since that also came from a leader.
     if (this.#parts.state.applier.appliedIndex === stood) this.#parts.state.refilled(reader, index);
   }
 
-  /** The leader's side: one member at a time, and never from a state that is in doubt itself. */
+  /**
+   * Sends the leader's state to a diverged member. It serves one member at a time, and never while its own state is
+   * distrusted.
+   */
   async #give(header: unknown, stream: ByteStream): Promise<void> {
     const { atLeast } = checkedRefill(header);
     const applied = this.#parts.state.applier.appliedIndex;
@@ -181,7 +193,8 @@ export class Refill {
     this.#noted = this.#noted
       .then(() => (why === undefined ? removeNote(this.#parts.disk, path) : writeNote(this.#parts.disk, path, { why })))
       .catch((error: unknown) => {
-        // A restart without the note takes the state for sound until the next comparison; with an old note it replaces a sound state.
+        // This is only a warning. Without the marker, a restart trusts the state until the next comparison; with a
+        // stale marker, it needlessly replaces a correct state.
         this.#parts.log.warn('the note of the diverged state could not be changed', { why: messageOf(error) });
       });
     return this.#noted;

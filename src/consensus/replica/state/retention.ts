@@ -1,6 +1,6 @@
 /**
- * Decides how far back history is given up. Every replica takes samples of (revision, time, bytes written). The leader's decision becomes a
- * `compact` command, so that all replicas agree.
+ * Decides how much event history to compact. Every replica samples (revision, time, bytes written). The leader's
+ * decision becomes a `compact` command, so that all replicas agree.
  */
 import type { Transaction } from '#src/base/store/command.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
@@ -14,13 +14,16 @@ import {
 } from '../settings.ts';
 import type { Parts } from './snapshots.ts';
 
-/** When the floors of the kinds (store/snapshot-records.ts) could not be written this often in a row, history is given up without them. */
+/**
+ * After this many consecutive failures to write the per-kind compaction floors (store/floors.ts), the history is
+ * compacted without them.
+ */
 const FLOOR_ATTEMPTS_MAX = 5;
 
-/** The newest revision at a moment. */
+/** A sample of the store's newest revision at a point in time. */
 export interface Moment {
   revision: number;
-  /** Monotonic ms of this replica. */
+  /** The time of the sample, on this replica's monotonic clock. */
   atMs: number;
 }
 
@@ -29,7 +32,9 @@ export type RetentionSample = Moment & {
   writtenBytes: number;
 };
 
-/** Add a sample, unless nothing was written since the last one. The oldest go when there are too many. */
+/**
+ * Adds a sample, unless nothing was written since the last one. The oldest sample is dropped when there are too many.
+ */
 export function addSample(samples: RetentionSample[], sample: RetentionSample): void {
   if (samples.at(-1)?.revision === sample.revision) return;
   samples.push(sample);
@@ -37,8 +42,8 @@ export function addSample(samples: RetentionSample[], sample: RetentionSample): 
 }
 
 /**
- * The revision up to which history can be given up; undefined when that is nothing new. Events stay that are younger than `retainMs` and
- * within the last `retainBytes`.
+ * Returns the revision up to which history can be compacted, or undefined if there is nothing new to compact. Events
+ * are kept if they are younger than `retainMs` and within the last `retainBytes`.
  */
 export function compactionTarget(options: {
   samples: readonly RetentionSample[];
@@ -60,19 +65,19 @@ export function compactionTarget(options: {
 }
 
 /**
- * Takes samples and proposes to compact: after a time, and under load after a number of bytes. In ten seconds a busy cluster writes several
- * times what it retains, and all of that would go into every snapshot.
+ * Takes samples and proposes compactions, periodically and, under load, after a number of bytes. In ten seconds a busy
+ * cluster writes several times what it retains, and all of that would go into every snapshot.
  */
 export class Retention {
   readonly #parts: Parts;
   readonly #retainBytes: number;
-  /** The floors of the kinds are being written. */
+  /** True while the per-kind compaction floors are being written. */
   #noting = false;
   #failures = 0;
   #samples: RetentionSample[] = [];
   #sampleAt = 0;
   #compactAt = 0;
-  /** `store.writtenBytes` when the leader last looked whether to compact. */
+  /** The value of `store.writtenBytes` when the leader last checked whether to compact. */
   #compactedBytes = 0;
 
   constructor(parts: Parts) {
@@ -86,7 +91,7 @@ export class Retention {
     return this.#samples;
   }
 
-  /** The state was replaced: the samples count bytes that this store has not written itself. */
+  /** Discards the samples after the state was replaced, since their byte counts do not apply to the new state. */
   replaced(): void {
     this.#samples = [];
   }
@@ -109,12 +114,12 @@ export class Retention {
     if (target !== undefined && !this.#noting) void this.#compact(target);
   }
 
-  /** Gives up the history up to this revision at once; leader only. */
+  /** Compacts the history up to this revision immediately; leader only. */
   forget(revision: number): void {
     if (revision > this.#parts.store.compactedRevision && !this.#noting) void this.#compact(revision);
   }
 
-  /** Returns true if the floors are applied here. */
+  /** Proposes the compaction floors, and returns true once they are applied here. */
   async #write(floors: Transaction): Promise<boolean> {
     const [result] = await this.#parts.writes.propose([floors], { deadlineMs: FLOORS_DEADLINE_MS });
     return result?.ok === true;
@@ -127,7 +132,8 @@ export class Retention {
       const isWritten = await this.#write(floors).catch(() => false);
       this.#noting = false;
       this.#failures = isWritten ? 0 : this.#failures + 1;
-      // Memory must stay bounded. Without its floor each kind counts as written, and its watches end.
+      // Eventually compact even without the floors, because memory must stay bounded. Every kind then counts as
+      // written, so its watches expire.
       if (!isWritten && this.#failures < FLOOR_ATTEMPTS_MAX) return;
     }
     this.#parts.consensus.propose(encodeCommand({ version: 1, type: 'compact', revision }));

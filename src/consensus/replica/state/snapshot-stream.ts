@@ -1,7 +1,8 @@
 /**
- * Sends and receives snapshots over a byte stream, in two forms. A state that is read from memory has its CRC-32C behind it (four bytes,
- * big endian). A snapshot file, whose length and SHA-256 were sent with the offer, begins where the receiver says that it was cut off
- * before (eight bytes, big endian). The receiver answers both with one byte when everything is installed.
+ * Sends and receives snapshots over a byte stream, in two forms. A state that is read from memory is followed by its
+ * CRC-32C (four bytes, big endian). A snapshot file, whose length and SHA-256 were sent with the offer, resumes at the
+ * offset that the receiver sends first (eight bytes, big endian). In both cases the receiver responds with one byte
+ * once everything is installed.
  */
 import { backoffMs } from '#src/base/backoff.ts';
 import { crc32c } from '#src/base/crc32c.ts';
@@ -37,7 +38,7 @@ const NOT_INSTALLED: ExpiringProblemKind = {
 const TRAILER_BYTES = 4;
 const RECEIVED = 1;
 
-/** Send all chunks and wait for the receiver's answer. Rejects with the stream's fault. */
+/** Sends all chunks and waits for the receiver's acknowledgement. Rejects with the stream's fault. */
 export async function sendSnapshot(
   stream: ByteStream,
   chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
@@ -55,8 +56,8 @@ export async function sendSnapshot(
 }
 
 /**
- * The received chunks, without the checksum. This ends normally only when the checksum fits, and else with REPLICA_SNAPSHOT_BROKEN, so that
- * no torn snapshot is ever made durable.
+ * Yields the received chunks without the trailing checksum. It ends normally only if the checksum matches, and
+ * otherwise throws REPLICA_SNAPSHOT_BROKEN, so that a corrupt snapshot is never made durable.
  */
 export async function* receiveSnapshot(stream: ByteStream): AsyncGenerator<Uint8Array, void, void> {
   let held: Uint8Array = new Uint8Array(0);
@@ -82,13 +83,13 @@ export async function* receiveSnapshot(stream: ByteStream): AsyncGenerator<Uint8
   }
 }
 
-/** Tell the sender that the snapshot is durable here. */
+/** Tells the sender that the snapshot is durable on this node. */
 export async function acknowledgeSnapshot(stream: ByteStream): Promise<void> {
   await stream.write(Uint8Array.of(RECEIVED));
   stream.end();
 }
 
-/** Wait for an answer. When it does not come in time the stream is cancelled, so that both sides know. */
+/** Waits for a stream operation. On timeout the stream is cancelled, so that both sides notice. */
 async function within<T>(stream: ByteStream, clock: Clock, wait: Promise<T>, ms: number): Promise<T> {
   const timer = clock.after(ms, () => stream.cancel(`no data was received for ${ms} ms`));
   try {
@@ -99,17 +100,20 @@ async function within<T>(stream: ByteStream, clock: Clock, wait: Promise<T>, ms:
 }
 
 const OFFSET_BYTES = 8;
-/** The bytes that are sent at once; between two such parts the pace is looked at. */
+/** The number of bytes sent between two checks of the rate limit. */
 const PACED_BYTES = 256 * 1024;
 
-/** Tell the sender how many bytes were already received: this comes first. */
+/** Tells the sender how many bytes have already been received. This is the first message on the stream. */
 async function askFrom(stream: ByteStream, offset: number): Promise<void> {
   const word = new Uint8Array(OFFSET_BYTES);
   new DataView(word.buffer).setBigUint64(0, BigInt(offset));
   await stream.write(word);
 }
 
-/** Send a snapshot file from where the receiver wants it, no faster than allowed, and wait for its answer. */
+/**
+ * Sends a snapshot file from the offset that the receiver requests, within the rate limit, and waits for its
+ * acknowledgement.
+ */
 async function sendSnapshotFile(
   stream: ByteStream,
   file: { bytes: number; read(): AsyncIterable<Uint8Array> },
@@ -158,7 +162,10 @@ async function readOffset(stream: ByteStream, bytes: number): Promise<number> {
   return from;
 }
 
-/** The bytes of a snapshot file behind `offset`. REPLICA_SNAPSHOT_BROKEN when more or fewer come than were offered. */
+/**
+ * Yields the bytes of a snapshot file after `offset`. Throws REPLICA_SNAPSHOT_BROKEN if more or fewer arrive than were
+ * offered.
+ */
 async function* receiveSnapshotFile(
   stream: ByteStream,
   { bytes, offset, clock }: { bytes: number; offset: number; clock: Clock },
@@ -175,26 +182,31 @@ async function* receiveSnapshotFile(
     throw new Fault('REPLICA_SNAPSHOT_BROKEN', `${came} of ${bytes} bytes came; the rest is asked for later`, 'later');
 }
 
-/** The state that is given or replaced. */
+/** The dependencies of sending and installing snapshots. */
 interface Parts extends Shared {
   readonly consensus: Consensus;
   readonly state: {
     readonly snapshots: Snapshots;
     readonly snapshotReceiver: SnapshotReceiver;
     readonly isSaving: boolean;
-    /** Why the state is not to be trusted. */
+    /** The reason why the state cannot be trusted, if any. */
     readonly alarm: string | undefined;
     install(meta: SnapshotMeta, reader: SnapshotReader, from: NodeId): boolean;
   };
 }
 
-/** The snapshot that is being taken may be older than the log in memory; the next one is not. */
+/**
+ * The number of attempts to get a usable snapshot. One that is already being taken may be older than the log in memory,
+ * but the next one is not.
+ */
 const SEND_TRIES = 3;
 
-/** Gives snapshots to members that are behind the log, ever more rarely to a member that cannot take them. */
+/**
+ * Sends snapshots to members that need compacted entries, with increasing backoff for a member that cannot accept them.
+ */
 export class SnapshotGiver {
   readonly #parts: Parts;
-  /** By member: failures in a row. */
+  /** The number of consecutive failures for each member. */
   readonly #failures = new Map<NodeId, number>();
 
   constructor(parts: Parts) {
@@ -202,8 +214,9 @@ export class SnapshotGiver {
   }
 
   /**
-   * Returns true if the member has it. After the second failure in a row this answers after a pause, which doubles each time: a
-   * member whose disk is full refuses at once, and the core asks again as soon as it learns of the failure.
+   * Sends a snapshot, and returns true if the member installed it. From the second consecutive failure on, it returns
+   * only after a delay that doubles each time: a member with a full disk rejects immediately, and the core retries as
+   * soon as it learns of the failure.
    */
   async give(to: NodeId): Promise<boolean> {
     if (await this.#send(to)) {
@@ -219,10 +232,11 @@ export class SnapshotGiver {
     return false;
   }
 
-  /** True when the newest snapshot is on the disk of the member. */
+  /** Returns true once the newest snapshot is on the member's disk. */
   async #send(to: NodeId): Promise<boolean> {
     const { clock, log, peers, raft, settings, state } = this.#parts;
-    // Read before the first await: a node that leads no more must not offer a snapshot in the term of another leader.
+    // Read the term before the first await, because a node that has stopped leading must not offer a snapshot in
+    // another leader's term.
     const term = raft.currentTerm;
     try {
       const newest = await this.#newest(to);
@@ -239,15 +253,18 @@ export class SnapshotGiver {
       }
       return true;
     } catch (error) {
-      // The snapshot on this disk is damaged. The next one is made of the state in memory.
+      // The snapshot on this disk is damaged, so the next one is taken from the state in memory.
       if (isFault(error, 'WAL_CORRUPT')) state.snapshots.distrustSaved();
-      // The core asks again; the member may just be away.
+      // The core will retry; the member may just be unreachable.
       log.warn('snapshot not sent', { to, why: messageOf(error) });
       return false;
     }
   }
 
-  /** A snapshot from which the log in memory continues. The log may begin behind the snapshot on disk: then another one is taken. */
+  /**
+   * Returns a snapshot that the in-memory log directly continues. If the log starts after the snapshot on disk, a new
+   * snapshot is taken.
+   */
   async #newest(to: NodeId): Promise<SavedSnapshot> {
     const { mark, raft, state, wal } = this.#parts;
     const { snapshots } = state;
@@ -273,13 +290,18 @@ export class SnapshotGiver {
 const SNAPSHOT_METHOD = 'replica.snapshot';
 
 /**
- * Installs a snapshot that the leader gives. The order (docs/developers/raft-traps.md A3.13): all bytes are received and checked → they are durable in
- * the directory of the log → the store has them → the consensus core knows.
+ * Receives and installs a snapshot from the leader.
+ *
+ * The order matters (docs/developers/raft-traps.md A3.13). First all bytes are received and verified. Then they are
+ * made durable in the log's directory. Only then is the store replaced, and finally the Raft core is told, which
+ * acknowledges the snapshot's index to the leader. If the core or the store changed first, a crash could leave a member
+ * that has acknowledged an index but has neither the snapshot nor the entries on disk. Appends are refused during the
+ * transfer, because they would not follow the log on disk.
  */
 export class SnapshotReceiver {
   readonly #parts: Parts;
   #installing: { from: NodeId; term: number; meta: SnapshotMeta; stream: ByteStream } | undefined;
-  /** The last snapshot that was offered and that this node has no space for, or cannot read. */
+  /** The last offered snapshot that this node has no space for or cannot read, with the reason. */
   #untaken: { index: number; why: string } | undefined;
   #isStopped = false;
 
@@ -293,13 +315,19 @@ export class SnapshotReceiver {
     return this.#installing;
   }
 
-  /** Why this replica cannot come to what a leader's snapshot has; `appliedIndex`: how far it is. */
+  /**
+   * Returns why this replica, which has applied up to `appliedIndex`, cannot install the leader's snapshot, or
+   * undefined if nothing prevents it.
+   */
   lacking(appliedIndex: number): string | undefined {
     const untaken = this.#untaken;
     return untaken !== undefined && appliedIndex < untaken.index ? untaken.why : undefined;
   }
 
-  /** Returns true if a snapshot of the leader of `term`, or of an older leader, is being received. */
+  /**
+   * Returns true if a snapshot is being received, during which appends are refused. A transfer from a leader older than
+   * `term` is cancelled first.
+   */
   refusesAppends(term: number): boolean {
     this.#giveUpBefore(term);
     return this.#installing !== undefined;
@@ -309,7 +337,10 @@ export class SnapshotReceiver {
     this.#isStopped = true;
   }
 
-  /** The snapshot of an older leader may never come to its end. The bytes that have come are kept for the next offer. */
+  /**
+   * Cancels a transfer from a leader older than `term`, since it may never finish. The bytes already received are kept
+   * for the next offer.
+   */
   #giveUpBefore(term: number): void {
     if (this.#installing === undefined || this.#installing.term >= term) return;
     this.#parts.mark('replica: snapshot of an older leader given up for a newer one');
@@ -348,9 +379,10 @@ export class SnapshotReceiver {
     } catch (error) {
       stream.cancel(messageOf(error));
       log.warn('snapshot not installed', { from, index: meta.index, why: messageOf(error) }, NOT_INSTALLED);
-      // A member that gets snapshots gets no entries, so no other write would notice that the log has failed.
+      // A member that is being sent snapshots receives no entries, so no other write would notice that the log has
+      // failed.
       if (isFault(error, 'WAL_FAILED')) this.#parts.fail(error);
-      // A link that broke is no lasting reason.
+      // Record only lasting causes; a broken link is not one.
       const why = isFault(error, 'DISK_FULL') ? noRoom(bytes) : whyNever(error);
       if (why !== undefined) this.#untaken = { index: meta.index, why };
       throw error;
@@ -372,7 +404,7 @@ export class SnapshotReceiver {
         'never',
       );
     if (this.#parts.consensus.drive((raft) => raft.offersSnapshot(from, term, meta))) return undefined;
-    // The offer was delayed on the way, or is of an old leader (etcd #18055): this log is past it.
+    // The offer was delayed, or comes from an old leader (etcd #18055), and this log is already past it.
     const message = `snapshot at index ${meta.index} of term ${term} is not wanted here any more`;
     return new Fault('REPLICA_SNAPSHOT_REFUSED', message, 'later');
   }
@@ -390,7 +422,10 @@ async function* joined(...parts: AsyncIterable<Uint8Array>[]): AsyncGenerator<Ui
   for (const part of parts) yield* part;
 }
 
-/** Decodes the chunks on their way to the disk. Chunks that have come already are taken in a row, so other work gets its turn in between. */
+/**
+ * Decodes the chunks as they are written to disk. Buffered chunks would be processed back to back, so it yields to
+ * other work in between.
+ */
 async function* fed(
   reader: SnapshotReader,
   chunks: AsyncIterable<Uint8Array>,

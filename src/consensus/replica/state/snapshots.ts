@@ -1,6 +1,6 @@
 /**
- * Saves the state in snapshots, so that the log can be cut. One is taken when the log has grown over its bounds, when the disk has little
- * space for more log, or when there is time for it.
+ * Saves the state in snapshots, so that the log can be compacted. A snapshot is taken when the log exceeds its limits,
+ * when the disk has little space for more log, or when the replica is idle.
  */
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import type { Proposer } from '#src/base/store/command.ts';
@@ -22,7 +22,9 @@ import {
 } from '../settings.ts';
 import type { Applier } from './applier.ts';
 
-/** The state that is saved, and the way of the leader's decisions into the log. */
+/**
+ * The dependencies of taking snapshots and compacting history: the state to save, and the means to propose commands.
+ */
 export interface Parts extends Shared {
   readonly consensus: Consensus;
   readonly state: {
@@ -35,28 +37,34 @@ export interface Parts extends Shared {
 }
 
 export class Snapshots {
-  /** Members that need a snapshot for which there is no space on this disk. */
+  /** The members that need a snapshot for which this disk has no space. */
   readonly awaitedBy = new Set<NodeId>();
   readonly #parts: Parts;
-  /** The log since the last snapshot. */
+  /** The number of entries and bytes in the log since the last snapshot. */
   #entriesSince = 0;
   #bytesSince = 0;
   /** The size of the last snapshot that was taken or installed. */
   #lastBytes = 0;
   /**
-   * The next snapshot comes earlier by this part of its bound. Replicas apply the same entries, so without it they would reach their
-   * bounds together, and a write needs a majority that is not busy with its disk. Once apart they stay so, for the bounds are alike.
+   * The fraction of the log limit by which the next snapshot comes early. All replicas apply the same entries, so
+   * without this offset they would snapshot at the same time, and a write needs a majority that is not busy with its
+   * disk. Once staggered they stay so, because their limits are equal.
    */
   #earlier: number | undefined;
-  /** When `tick` last looked how much was written, and what had been written then. */
+  /** The time at which `tick` last checked the write volume, and the bytes written by then. */
   #lookedAt = 0;
   #lookedBytes = 0;
-  /** When `#bytesSince` is above this, the space for a snapshot is looked at. */
+  /** The value of `#bytesSince` above which the free disk space is checked again. */
   #spaceLookAt = SPACE_LOOK_BYTES;
   #taking: Promise<void> | undefined;
-  /** Counts states: a snapshot that is being saved while another state takes the place of this one is of the old state. */
+  /**
+   * The number of times that the state was replaced. A snapshot that is being saved during a replacement belongs to the
+   * old state.
+   */
   #generation = 0;
-  /** The state of which the snapshot on disk is. Below `#generation` that snapshot is not to be trusted. */
+  /**
+   * The generation of the state in the snapshot on disk. If it is below `#generation`, that snapshot cannot be trusted.
+   */
   #savedGeneration = 0;
   #foundNoRoom = false;
   #isStopped = false;
@@ -69,17 +77,20 @@ export class Snapshots {
     return this.#taking !== undefined;
   }
 
-  /** The last snapshot found no space on this disk. */
+  /** Whether the last snapshot failed because the disk was full. */
   get foundNoRoom(): boolean {
     return this.#foundNoRoom;
   }
 
-  /** Returns true if the snapshot on disk may be given to other members. */
+  /** Returns true if the snapshot on disk may be sent to other members. */
   get isSavedTrusted(): boolean {
     return this.#savedGeneration === this.#generation;
   }
 
-  /** The snapshot on disk is damaged, or was made of a diverged state whose place another has taken. */
+  /**
+   * Marks the snapshot on disk as untrusted, because it is damaged or was taken from a diverged state that has since
+   * been replaced.
+   */
   distrustSaved(): void {
     this.#generation += 1;
   }
@@ -88,7 +99,7 @@ export class Snapshots {
     this.#isStopped = true;
   }
 
-  /** Entries were applied; take a snapshot when the log has grown over its bounds. */
+  /** Counts applied entries, and takes a snapshot if the log has exceeded its limits. */
   applied(entries: readonly Entry[]): void {
     this.#entriesSince += entries.length;
     for (const { data } of entries) this.#bytesSince += data.length;
@@ -105,7 +116,7 @@ export class Snapshots {
     void this.take();
   }
 
-  /** A snapshot of the leader was installed: the log begins behind it. */
+  /** Resets the log counters after a snapshot from the leader was installed. */
   installed(bytes: number): void {
     this.#lastBytes = bytes;
     this.#logBegins();
@@ -121,7 +132,10 @@ export class Snapshots {
     return Math.max(SPACE_LOOK_BYTES, SPACE_LOOK_PART * this.#lastBytes);
   }
 
-  /** The log may grow to its bounds only while there is space left for the snapshot that shortens it. */
+  /**
+   * Checks the free disk space. The log may grow to its limits only while there is still space for the snapshot that
+   * shortens it.
+   */
   #lookForSpace(): void {
     this.#spaceLookAt += this.#spaceStep();
     if (this.#parts.state.isSaving || this.#isStopped) return;
@@ -130,14 +144,16 @@ export class Snapshots {
         const bound = (space - 2 * this.#lastBytes) * LOG_PART_OF_SPACE;
         if (this.#bytesSince < bound || this.#parts.state.isSaving || this.#isStopped) return;
         this.#parts.wal.keepForSnapshot(this.#lastBytes + this.#bytesSince);
-        // Without rests: writes may have to wait until it is done.
+        // Take the snapshot without pauses, because writes may have to wait until it is done.
         void this.take(0);
       },
-      () => undefined, // The next write fails with a better message.
+      () => undefined, // Ignore the error; the next write fails with a better message.
     );
   }
 
-  /** Called often while no snapshot is under way: a quiet time after many writes is the time to save them. */
+  /**
+   * Takes a snapshot when the replica is idle after many writes. Called frequently while no snapshot is in progress.
+   */
   tick(nowMs: number): void {
     if (nowMs - this.#lookedAt < SNAPSHOT_IDLE_MS || this.#isStopped) return;
     const written = this.#bytesSince - this.#lookedBytes;
@@ -149,7 +165,7 @@ export class Snapshots {
     void this.take(SNAPSHOT_IDLE_REST_MS);
   }
 
-  /** Take a snapshot now, or wait for the one that is being taken; resolves when the log has been cut behind it. */
+  /** Takes a snapshot now, or waits for the one in progress. Resolves once the log has been compacted up to it. */
   take(restMs = SNAPSHOT_REST_MS): Promise<void> {
     this.#taking ??= this.#take(restMs).finally(() => {
       this.#taking = undefined;
@@ -163,7 +179,7 @@ export class Snapshots {
     const { log, store, wal, state, consensus } = this.#parts;
     const meta = this.#metaNow();
     const generation = this.#generation;
-    // The log keeps the snapshot that it has when this one is not newer.
+    // The log keeps its existing snapshot if this one is not newer.
     const isNewer = meta.index > wal.snapshotIndex;
     const capture = store.snapshot();
     try {
@@ -177,7 +193,7 @@ export class Snapshots {
       if (!this.#isStopped) consensus.logTail.compact(meta.index);
       log.info('snapshot saved', { index: meta.index, revision: capture.revision });
     } catch (error) {
-      // A full disk is not the end: the log continues in its reserve, and the snapshot is tried again.
+      // A full disk is not fatal: the log continues in its reserved space, and the snapshot is retried.
       this.#foundNoRoom = isFault(error, 'DISK_FULL');
       if (this.#foundNoRoom) log.error('snapshot not saved', { why: messageOf(error) });
       else if (isFault(error, 'STATE_ROTTEN')) state.rotten(error);
@@ -187,11 +203,11 @@ export class Snapshots {
     }
   }
 
-  /** The chunks with a rest between them, so that encoding a large state delays nothing else. */
+  /** Yields the chunks with a pause between them, so that encoding a large state does not delay other work. */
   async *#paced(chunks: Iterable<Uint8Array>, restMs: number): AsyncGenerator<Uint8Array, void, void> {
     let bytes = 0;
     for (const chunk of chunks) {
-      // Otherwise the end of the process would wait for the disk.
+      // Abort, or process exit would have to wait for the disk.
       if (this.#isStopped) throw new Fault('REPLICA_STOPPED', 'this replica stopped', 'later');
       bytes += chunk.length;
       yield chunk;
@@ -203,7 +219,7 @@ export class Snapshots {
     this.#lastBytes = bytes;
   }
 
-  /** The position in the log that a snapshot of the present store represents. */
+  /** Returns the log position that a snapshot of the current store represents. */
   #metaNow(): SnapshotMeta {
     const { raft, state } = this.#parts;
     const index = state.applier.appliedIndex;
@@ -211,7 +227,10 @@ export class Snapshots {
     return { index, term: raft.log.termAt(index) ?? 0, configuration, configurationIndex };
   }
 
-  /** This member's place among all, in [0, 1), so that each begins its snapshots at another time. */
+  /**
+   * Returns this member's rank among all members as a fraction in [0, 1), so that each starts its snapshots at a
+   * different time.
+   */
   #place(): number {
     const members = membersOf(this.#parts.raft.configuration).toSorted();
     return Math.max(0, members.indexOf(this.#parts.self)) / Math.max(1, members.length);

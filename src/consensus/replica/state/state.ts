@@ -1,8 +1,8 @@
 /**
- * The replicated state of this member: committed entries are applied to it, snapshots save it, and it is replaced when it is not to be
- * trusted.
- * Read next: checks.ts (applying, and comparing with the others), snapshots.ts (saving), snapshot-stream.ts (members that are behind),
- * refill.ts (a state that differs).
+ * This member's replicated state. Committed entries are applied to it, snapshots save it, and it is replaced if it
+ * cannot be trusted.
+ * Read next: applier.ts (applying), checks.ts (comparing with other members), snapshots.ts (saving), snapshot-stream.ts
+ * (members that are behind), refill.ts (a diverged state).
  */
 import { pause } from '#src/base/loop.ts';
 import type { Entry, NodeId, SnapshotMeta } from '#src/consensus/raft/types.ts';
@@ -23,7 +23,7 @@ import { LEASE_LOOK_MS, LEASE_REVOKE_DEADLINE_MS, LEASE_REVOKES_MAX } from '../s
 
 const PURGE_LOOK_MS = 100;
 
-/** The parts that depend on this one: what it notifies them of. Some of its own work is a write like those of callers. */
+/** The other replica components that this one notifies. Some of its own work is proposed like any caller's write. */
 interface Parts extends Shared {
   readonly consensus: Consensus;
   readonly state: State;
@@ -48,7 +48,7 @@ export class State {
   readonly #leases: LeaseClock;
   readonly #sessions: SessionSweep;
   readonly #parts: Parts;
-  /** A snapshot is to be taken for a reason other than the size of the log. */
+  /** True if a snapshot is needed for a reason other than the size of the log. */
   #isSnapshotOwed = false;
 
   constructor(parts: Parts) {
@@ -70,12 +70,12 @@ export class State {
 
   // ── whether it can be used ──────────────────────────────────────────────────────────────────
 
-  /** Why this state is not to be trusted; undefined when it is. */
+  /** The reason why this state cannot be trusted, or undefined if it can. */
   get alarm(): string | undefined {
     return this.refill.reason;
   }
 
-  /** Why this state cannot be read now. */
+  /** Returns why this state cannot be read right now, or undefined if it can. */
   notReady(): string | undefined {
     const { installing } = this.snapshotReceiver;
     if (installing !== undefined) {
@@ -84,12 +84,15 @@ export class State {
     return this.alarm === undefined ? undefined : `${this.alarm}; ask another node`;
   }
 
-  /** Why nothing is applied here now, though the other members continue. */
+  /** The reason why this node currently applies nothing although the other members continue. */
   get stalled(): string | undefined {
     return this.#parts.consensus.stalled ?? this.snapshotReceiver.lacking(this.applier.appliedIndex);
   }
 
-  /** Why other members stay behind this leader. A member that is away waits for more than a snapshot. */
+  /**
+   * The reason why this leader cannot send a snapshot that members need. Unreachable members are not counted, since a
+   * snapshot alone would not help them.
+   */
   get withholds(): string | undefined {
     const { raft } = this.#parts;
     const waiting = [...this.snapshots.awaitedBy].filter((id) => {
@@ -100,14 +103,16 @@ export class State {
     return `DISK_FULL: there is no room here to save the snapshot without which ${waiting.join(', ')} cannot follow; free some, and it resumes automatically`;
   }
 
-  /** While a snapshot is being installed, new entries are not taken: they would not fit to the log on disk. */
+  /**
+   * Whether appends are refused because a snapshot is being installed; new entries would not follow the log on disk.
+   */
   refusesAppends(term: number): boolean {
     return this.snapshotReceiver.refusesAppends(term);
   }
 
   // ── what happens to it ──────────────────────────────────────────────────────────────────────
 
-  /** The applier has applied some entries; `items` are the outcomes of proposals in them. */
+  /** Called after the applier has applied entries. `items` are the outcomes of the proposals in them. */
   applied({ items, entries }: { items: AppliedItem[]; entries: readonly Entry[] }): void {
     const { consensus, writes, reads, members } = this.#parts;
     const index = this.applier.appliedIndex;
@@ -118,7 +123,7 @@ export class State {
     this.snapshots.applied(entries);
   }
 
-  /** See `Leadership`: the term in which this member leads, or undefined. */
+  /** Called with the term in which this member leads, or undefined when it stops leading; see `Leadership`. */
   leads(term: number | undefined): void {
     this.#leases.leads(term);
     this.checks.leads(term);
@@ -132,7 +137,7 @@ export class State {
     this.checks.tick();
     this.#sessions.tick();
     if (!this.isSaving && this.alarm === undefined) {
-      // The log takes no snapshot that is not newer than the one it has.
+      // The log accepts only a snapshot that is newer than its current one.
       const isDue = this.#isSnapshotOwed && this.applier.appliedIndex > wal.snapshotIndex;
       if (isDue) void this.snapshots.take();
       else this.snapshots.tick(nowMs);
@@ -151,7 +156,7 @@ export class State {
 
   // ── snapshots ───────────────────────────────────────────────────────────────────────────────
 
-  /** A snapshot is being taken or received. */
+  /** Whether a snapshot is being taken or received. */
   get isSaving(): boolean {
     return this.snapshots.isTaking || this.snapshotReceiver.installing !== undefined;
   }
@@ -160,20 +165,20 @@ export class State {
     this.#isSnapshotOwed = true;
   }
 
-  /** The leader gives up the history up to this revision, younger than it usually does. */
+  /** Compacts the history up to this revision earlier than usual. It has an effect only on the leader. */
   forgetHistory(revision: number): void {
     if (this.#parts.raft.role === 'leader') this.#retention.forget(revision);
   }
 
   /**
-   * Saves a snapshot and removes everything older from the disk, also files that the log would use again. Returns false when that was
-   * not possible now.
+   * Saves a snapshot and removes everything older from the disk, including files that the log would reuse. Returns
+   * false if that is not possible right now.
    */
   async purge(): Promise<boolean> {
     const { wal, clock } = this.#parts;
     if (!(await wal.renewFiles())) return false;
     const { lastIndex } = wal;
-    // The log takes no snapshot that is not newer than the one it has.
+    // The log accepts only a snapshot that is newer than its current one.
     const isDue = (): boolean =>
       !this.isSaving && this.applier.appliedIndex >= lastIndex && this.applier.appliedIndex > wal.snapshotIndex;
     while (this.#parts.isRunning && !isDue()) await pause(clock, PURGE_LOOK_MS);
@@ -182,13 +187,16 @@ export class State {
     return wal.snapshotIndex >= lastIndex && !this.snapshots.foundNoRoom;
   }
 
-  /** Give a snapshot to a member that needs entries which the log in memory no longer has. */
+  /** Sends a snapshot to a member that needs entries which are no longer in the in-memory log. */
   async giveSnapshot(to: NodeId): Promise<void> {
     const isGiven = await this.#snapshotGiver.give(to);
     if (this.#parts.isRunning) this.#parts.consensus.drive((raft) => raft.snapshotSent(to, isGiven));
   }
 
-  /** A snapshot from the leader is durable: store, applier and core change in one turn. False when it is no longer wanted. */
+  /**
+   * Installs a durable snapshot from the leader, updating the store, the applier and the core in one turn. Returns
+   * false if the snapshot is already out of date.
+   */
   install(meta: SnapshotMeta, reader: SnapshotReader, from: NodeId): boolean {
     const { raft, consensus } = this.#parts;
     const isWanted = meta.index > raft.commitIndex;
@@ -201,8 +209,8 @@ export class State {
   // ── a state that is not to be trusted ───────────────────────────────────────────────────────
 
   /**
-   * A byte of this state was lost in memory. Another voter has a sound state. Without one, this node has its log and its last
-   * snapshot, and a restart reads them again.
+   * Handles a checksum mismatch in the in-memory state. If there is another voter, its state replaces this one.
+   * Otherwise this node still has its log and last snapshot, which a restart reads again.
    */
   rotten(fault: Fault): void {
     if (!this.#parts.isRunning) return;
@@ -212,23 +220,26 @@ export class State {
     else this.refill.begin(this.applier.appliedIndex, `lost a byte: ${fault.message}`);
   }
 
-  /** Returns true if no other member could give its state. */
+  /** Returns true if there is no other voter that could provide its state. */
   isOnlyVoter(): boolean {
     const { raft, self } = this.#parts;
-    // A damaged log may name the voters of long ago.
+    // A damaged log may list outdated voters.
     if (raft.impaired) return false;
     const { voters, votersOutgoing } = raft.configuration;
     return ![...voters, ...votersOutgoing].some((id) => id !== self);
   }
 
-  /** The leader's state takes the place of this one. The log stays: only what was made of it was wrong. */
+  /** Replaces this state with the leader's. The log is kept, because only the state built from it was wrong. */
   refilled(reader: SnapshotReader, index: number): void {
     this.#replace(reader, index);
     this.#parts.consensus.drive((raft) => raft.applied(index));
     this.#installed();
   }
 
-  /** This state is sound again. The snapshot on disk may have been made of the state before, so another one is taken. */
+  /**
+   * Resumes applying after the state was repaired. The snapshot on disk may have been taken from the diverged state, so
+   * a new one is scheduled.
+   */
   soundAgain(): void {
     this.snapshots.distrustSaved();
     this.#isSnapshotOwed = true;
@@ -243,7 +254,10 @@ export class State {
     this.#retention.replaced();
   }
 
-  /** The core knows the new state, too. Changes of members may be among the entries that it covers. */
+  /**
+   * Notifies the other components once the core also has the new state. The entries that it covers may include
+   * membership changes.
+   */
   #installed(): void {
     const { members, writes, reads } = this.#parts;
     members.announceAddresses();
@@ -252,26 +266,27 @@ export class State {
   }
 }
 
-/** How often the leader looks within `sessionIdleMs`. */
+/** The number of times that the leader checks the sessions within `sessionIdleMs`. */
 const LOOKS = 4;
 
 /**
- * Forgets the outcomes of writers that are gone. Each process that has ended leaves a session with up to a thousand outcomes, in the memory
- * and in the snapshots of every member. The leader sees which sessions are not used, and moves their window far ahead, by an item without
- * transactions. A writer that was only idle is told that its next sequence is unknown, and opens another session.
+ * Discards the stored outcomes of abandoned sessions. Each process that has exited leaves a session with up to a
+ * thousand outcomes in every member's memory and snapshots. The leader finds unused sessions and moves their window far
+ * ahead, with an item that has no transactions. A writer that was merely idle is told that its next sequence number is
+ * unknown, and opens a new session.
  */
 class SessionSweep {
   readonly #parts: Parts;
   #leads = false;
   #lookedAt = 0;
-  /** By session: since when it was not used, as far as this leader has seen. */
+  /** For each session, the time since which this leader has seen it unused. */
   #unused = new Map<string, { usedAt: number; sinceMs: number }>();
 
   constructor(parts: Parts) {
     this.#parts = parts;
   }
 
-  /** See `Leadership`: the term in which this member leads, or undefined. */
+  /** Called with the term in which this member leads, or undefined when it stops leading; see `Leadership`. */
   leads(term: number | undefined): void {
     this.#leads = term !== undefined;
     this.#unused.clear();
@@ -290,7 +305,7 @@ class SessionSweep {
       const sinceMs = before?.usedAt === usedAt ? before.sinceMs : now;
       unused.set(session, { usedAt, sinceMs });
       if (now - sinceMs >= settings.sessionIdleMs) {
-        // A writer never gets as far as this sequence: it would take the outcome of this item for its own.
+        // Use a sequence number that no writer can reach, or a writer could mistake this item's outcome for its own.
         items.push({ session, sequence: low + SEQUENCES_MAX, transactions: [] });
       }
     }
@@ -304,10 +319,13 @@ class SessionSweep {
 type Watched = { renewedAt: number; expiresAt: number; ttlMs: number };
 
 /**
- * Ends leases of the store that are not kept alive (docs/developers/raft-traps.md A3.22). Only the leader watches them, on its monotonic clock, from
- * when it saw the last renewal applied; a new leader gives every lease its full time again. An expired lease is revoked by a proposal with
- * two conditions: the term of this leader, so that the revoke of an old leader changes nothing, and the renewal that it saw, so that a
- * keep-alive which was faster wins.
+ * Expires store leases that are not kept alive (docs/developers/raft-traps.md A3.22).
+ *
+ * Applying an entry must not depend on a clock, so only the leader times leases. It uses its monotonic clock, starting
+ * when it saw the last renewal applied, and a new leader gives every lease its full time again. An expired lease is
+ * revoked by a proposal with two conditions. The first is this leader's term: a proposal can be retried through a later
+ * leader, and a former leader must not revoke a lease that its successor considers alive. The second is the renewal
+ * that this leader saw, so that a keep-alive that reached the log first wins.
  */
 export class LeaseClock {
   readonly #parts: Parts;
@@ -320,7 +338,7 @@ export class LeaseClock {
     this.#parts = parts;
   }
 
-  /** See `Leadership`: the term in which this member leads, or undefined. */
+  /** Called with the term in which this member leads, or undefined when it stops leading; see `Leadership`. */
   leads(term: number | undefined): void {
     this.#term = term;
     this.#watched.clear();
@@ -334,7 +352,8 @@ export class LeaseClock {
     this.#lookedAt = now;
     const { leases } = this.#parts.store;
     if (leases.size === 0 && this.#watched.size === 0) return;
-    // While this process was paused it could not receive keep-alives, so that time does not count. An idle replica may miss one check.
+    // Time in which this process was paused does not count, because it could not receive keep-alives. An idle replica
+    // may skip one check, which is not a pause.
     const pause = elapsed > 3 * LEASE_LOOK_MS ? elapsed - LEASE_LOOK_MS : 0;
     if (pause > 0) this.#parts.mark('replica: pause of the leader not counted against leases');
     const expired: Transaction[] = [];
@@ -369,7 +388,7 @@ export class LeaseClock {
     try {
       await this.#parts.writes.propose(transactions, { deadlineMs: LEASE_REVOKE_DEADLINE_MS });
     } catch {
-      // There is no leader, or too much waits: the next look revokes leases that are still expired.
+      // There is no leader, or the queue is full. The next check revokes the leases that are still expired.
     } finally {
       this.#revoking = false;
     }

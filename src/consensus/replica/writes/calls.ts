@@ -1,4 +1,4 @@
-/** The callers on this node that wait for the outcome of a write, and how many there may be. */
+/** Tracks the callers on this node that are waiting for the outcome of a write, and limits their number. */
 import { Fault } from '#src/base/fault.ts';
 import type { CommandVersion, TransactionResult } from '#src/base/store/command.ts';
 import {
@@ -9,14 +9,17 @@ import {
   QUEUE_CALLS_MAX,
 } from '../settings.ts';
 
-/** A call up to this size, such as a node's Lease, is taken also while large ones fill the queue's bytes. */
+/**
+ * A call up to this size, such as a node's Lease renewal, is accepted even while large calls have used up the queue's
+ * byte limit.
+ */
 const SMALL_BYTES = 2048;
 
-/** One call of `propose`. */
+/** One pending call of `propose`. */
 export type Call = {
   /** The encoded transactions. */
   body: Uint8Array;
-  /** The command version that they need. */
+  /** The command version that the transactions need. */
   version: CommandVersion;
   /** The number of transactions in the body. */
   count: number;
@@ -41,7 +44,10 @@ export class Calls {
     return this.#bytes;
   }
 
-  /** Why one more call, with `count` transactions in `body`, is refused; undefined when it is not. */
+  /**
+   * Returns the fault with which a new call of `count` transactions in `body` must be rejected, or undefined if it is
+   * accepted.
+   */
   refusalOf(body: Uint8Array, count: number): Fault | undefined {
     if (count > ITEM_TRANSACTIONS_MAX) {
       const message = `${count} transactions in one proposal, the limit is ${ITEM_TRANSACTIONS_MAX}; split it`;

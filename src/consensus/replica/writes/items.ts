@@ -1,6 +1,7 @@
 /**
- * Items: what travels to the leader and is executed once. An item joins calls of this node under a session and a sequence number.
- * The store remembers the outcome of each sequence, so an item may be sent again.
+ * Batch items: the units that are sent to the leader and executed exactly once. An item combines calls from this node
+ * under a session and a sequence number. The store remembers the outcome of each sequence number, so an item can safely
+ * be resent.
  */
 import type { CommandVersion } from '#src/base/store/command.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
@@ -11,23 +12,28 @@ import { type Call, isLarge } from './calls.ts';
 
 export type Item = {
   session: string;
-  /** 0 for the item that opens the session. */
+  /** The item's sequence number; 0 for the item that opens the session. */
   sequence: number;
   calls: Call[];
   bytes: Uint8Array;
   version: CommandVersion;
   transactions: number;
   progress: { state: 'unsent'; notBefore: number } | { state: 'sent' | 'accepted'; leader: NodeId; term: number };
-  /** How often the item was sent and not certainly refused: each time it may have come into a log. */
+  /**
+   * The number of times that the item was sent without a definite rejection. Each such attempt may have reached a log.
+   */
   uncertainAttempts: number;
 };
 
-/** The items without an outcome yet, and how many there may be. */
+/** Tracks the batch items that have no outcome yet, and limits their number. */
 export class ItemsInFlight {
-  /** By sequence, in ascending order. */
+  /** The items in flight, keyed by sequence number in ascending order. */
   readonly #items = new Map<number, Item>();
   #transactions = 0;
-  /** Goes on over sessions, so that a sequence names an item in flight whatever its session. */
+  /**
+   * The next sequence number. It continues across sessions, so that it identifies an item in flight regardless of its
+   * session.
+   */
   #nextSequence = 1;
 
   get size(): number {
@@ -43,12 +49,12 @@ export class ItemsInFlight {
     return item?.session === session ? item : undefined;
   }
 
-  /** The first item of a session, which opens it. */
+  /** Adds a session's first item, which opens the session. */
   openSession(session: string): void {
     this.#add({ session, sequence: 0, calls: [], bytes: new Uint8Array(0), version: 1, transactions: 0 });
   }
 
-  /** Join calls into items, as far as the bounds on items in flight allow. Returns the calls that are left. */
+  /** Combines calls into items, as far as the in-flight limits allow. Returns the calls that did not fit. */
   join(session: string, calls: Call[]): Call[] {
     let taken = 0;
     while (taken < calls.length && this.hasRoom()) {
@@ -60,7 +66,7 @@ export class ItemsInFlight {
     return calls.slice(taken);
   }
 
-  /** The large calls among these that must wait for earlier ones. Small calls overtake them. */
+  /** Returns the large calls that must wait for earlier large ones. Small calls overtake them. */
   heldBack(calls: readonly Call[]): Call[] {
     const large = calls.filter(isLarge);
     if (large.length === 0) return large;
@@ -84,8 +90,8 @@ export class ItemsInFlight {
   }
 
   /**
-   * Take calls that were answered out of an item which is in no log: a caller that was told that nothing was proposed must be
-   * right.
+   * Removes already answered calls from an item that is in no log. A caller that was told that nothing was proposed
+   * must be able to rely on that.
    */
   leaveOutSettled(item: Item): void {
     item.calls = item.calls.filter(({ settled }) => !settled);
@@ -107,7 +113,9 @@ export class ItemsInFlight {
   }
 }
 
-/** Groups for messages of about one entry and of one version, with at least one item each. */
+/**
+ * Groups items into messages of about one log entry in size, each with a single command version and at least one item.
+ */
 export function grouped(items: readonly Item[]): Item[][] {
   const groups: Item[][] = [];
   let bytes = Infinity;
@@ -131,7 +139,7 @@ export function messageOf(items: readonly Item[]): ProposalMessage {
   return message;
 }
 
-/** The calls from `start` on that fit into one item; at least one. */
+/** Returns the calls from `start` on that fit into one item, at least one. */
 function firstItemOf(calls: readonly Call[], start: number): Call[] {
   const joined: Call[] = [];
   let bytes = 0;

@@ -1,4 +1,7 @@
-/** The leader's side of writing: items of all members are joined into log entries, one a turn as far as they fit. */
+/**
+ * The leader's side of a write: items from all members are combined into log entries, one per event-loop turn as far as
+ * they fit.
+ */
 import { Fault } from '#src/base/fault.ts';
 import type { CommandVersion } from '#src/base/store/command.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
@@ -25,7 +28,7 @@ interface Parts extends Shared {
 export class LeaderBatch {
   readonly #parts: Parts;
   #waiting: Taken[] = [];
-  /** Entries that were proposed here and are not applied yet, by index. */
+  /** The entries that this leader has proposed but not yet applied, in index order. */
   #unapplied: { index: number; bytes: number }[] = [];
   #unappliedBytes = 0;
 
@@ -34,18 +37,20 @@ export class LeaderBatch {
     parts.peers.onRequest(PROPOSE_METHOD, async (from, payload) => {
       if (!parts.isRunning) throw parts.consensus.notLeader();
       const message = checkedProposal(payload);
-      // Copied: the bytes of a received frame may be gone by the end of the turn. (A Buffer's `slice` would not copy.)
+      // Copy the items, because a received frame's bytes may be reused before the turn ends. (A Buffer's `slice` would
+      // not copy.)
       await this.accept(from, { ...message, items: message.items.map((item) => new Uint8Array(item)) });
       return null;
     });
   }
 
   /**
-   * Resolves when the items are in this leader's log; their bytes must stay until then.
-   * @throws REPLICA_NOT_LEADER, REPLICA_OVERLOADED: nothing was proposed.
+   * Resolves when the items are in this leader's log; their bytes must stay valid until then.
+   * @throws REPLICA_NOT_LEADER or REPLICA_OVERLOADED, in which case nothing was proposed.
    */
   accept(from: NodeId, message: ProposalMessage): Promise<void> {
-    // When applying lags, proposals are held back here, so that heartbeats are not (docs/developers/raft-traps.md A3.26).
+    // When applying lags behind, reject proposals here, so that heartbeats are not delayed
+    // (docs/developers/raft-traps.md A3.26).
     if (this.#unappliedBytes > UNAPPLIED_BYTES_MAX) {
       const why = `${this.#unappliedBytes} bytes of entries are proposed and not applied on the leader; try again later`;
       return Promise.reject(new Fault('REPLICA_OVERLOADED', why, 'later'));
@@ -61,7 +66,7 @@ export class LeaderBatch {
     });
   }
 
-  /** Entries up to this index were applied. */
+  /** Records that the entries up to this index were applied. */
   applied(index: number): void {
     let done = 0;
     for (; done < this.#unapplied.length && this.#unapplied[done]!.index <= index; done++) {
@@ -70,13 +75,13 @@ export class LeaderBatch {
     if (done > 0) this.#unapplied = this.#unapplied.slice(done);
   }
 
-  /** This node has ceased to lead: its proposals may never be applied. */
+  /** Forgets the unapplied proposals after this node has stopped leading, since they may never be applied. */
   reset(): void {
     this.#unapplied = [];
     this.#unappliedBytes = 0;
   }
 
-  /** Put what was accepted in this turn into the log now, and not at the end of the turn. */
+  /** Appends the items accepted in this turn to the log now, rather than at the end of the turn. */
   flush(): void {
     const waiting = this.#waiting;
     if (waiting.length === 0) return;
@@ -85,7 +90,7 @@ export class LeaderBatch {
     let bytes = BATCH_HEADER_BYTES;
     for (const taken of waiting) {
       const size = taken.items.reduce((sum, item) => sum + ITEM_HEADER_BYTES + item.length, 0);
-      // Command versions are kept apart, so that one which must wait holds up nothing else.
+      // Keep command versions in separate entries, so that a version that has to wait blocks nothing else.
       const fits = bytes + size <= ENTRY_BYTES_MAX && group[0]?.version === taken.version;
       if (group.length > 0 && !fits) {
         this.#proposeGroup(group);

@@ -1,12 +1,15 @@
 /**
- * Writing, as a caller on this node sees it. The calls of a turn are joined into an item, which is sent to the leader, and sent again
- * until this node has applied it:
+ * Proposes writes for callers on this node. The calls of one event-loop turn are combined into an item, which is sent
+ * to the leader and resent until this node has applied it:
  *
  *   propose → waiting call → item: unsent ⇄ sent → accepted → applied here → answered
  *
- * Calls are independent and keep no order: small ones overtake large ones.
+ * Acceptance by a leader proves nothing, because a later leader may overwrite the entry. A failed send proves nothing
+ * either, because the entry may still commit. So a caller is answered only from this node's own applied state, and
+ * every resend carries the same session and sequence number, which keeps the store from executing the item twice
+ * (docs/developers/raft-traps.md A3.20). Calls are independent and unordered: small ones overtake large ones.
  *
- * Read next: items.ts (what is sent, how the leader puts items into its log).
+ * Read next: items.ts (what is sent), leader-batch.ts (how the leader appends items to its log).
  */
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import { assert, Fault, isFault } from '#src/base/fault.ts';
@@ -23,7 +26,7 @@ import { grouped, type Item, ItemsInFlight, messageOf } from './items.ts';
 import type { ProposalMessage } from '../received.ts';
 import { LeaderBatch, PROPOSE_METHOD } from './leader-batch.ts';
 
-/** After these refusals the leader's log certainly has nothing of the proposal. After all others it may have. */
+/** The fault codes after which the proposal is certainly not in the leader's log. After any other failure it may be. */
 const CERTAIN_REFUSALS = new Set(['REPLICA_NOT_LEADER', 'REPLICA_OVERLOADED', 'REPLICA_MESSAGE', 'WIRE_UNREACHABLE']);
 
 interface Parts extends Shared {
@@ -32,16 +35,16 @@ interface Parts extends Shared {
 }
 
 export class Writes implements Proposer {
-  /** The part that takes items of all members while this node leads. */
+  /** The component that accepts all members' items while this node is leader. */
   readonly leaderBatch: LeaderBatch;
   readonly #parts: Parts;
   readonly #calls = new Calls();
-  /** Calls that are in no item yet. */
+  /** The calls that have not been put into an item yet. */
   #waiting: Call[] = [];
   readonly #items = new ItemsInFlight();
   #session: { id: string; isOpen: boolean } | undefined;
   #isFlushDue = false;
-  /** Holds the bodies until they are copied into an item. */
+  /** The memory for the calls' encoded transactions until they are copied into an item. */
   readonly #arena = new Arena();
   #stopped: Fault | undefined;
 
@@ -58,8 +61,8 @@ export class Writes implements Proposer {
   }
 
   /**
-   * The same for the bytes of store/codec's `encodeTransactions`, with `count` transactions. The caller has checked that they decode,
-   * and that nothing in them needs a command version above `version` (1 by default).
+   * Like `propose`, for `count` transactions already encoded by `encodeTransactions` (store/codec.ts). The caller must
+   * have checked that they decode and need no command version above `version` (1 by default).
    */
   proposeEncoded(
     body: Uint8Array,
@@ -79,14 +82,14 @@ export class Writes implements Proposer {
     });
   }
 
-  /** Returns true if calls wait, or retries are due. */
+  /** Returns true if calls are pending or items are in flight. */
   get busy(): boolean {
     return this.#calls.count > 0 || this.#items.size > 0;
   }
 
   // ── what the other parts tell ───────────────────────────────────────────────────────────────
 
-  /** This node has applied entries up to `index`; `items` are the outcomes. */
+  /** Called when this node has applied entries up to `index`; `items` are their outcomes. */
   applied(items: readonly AppliedItem[], index: number): void {
     this.leaderBatch.applied(index);
     for (const { session, sequence, outcome } of items) {
@@ -95,12 +98,15 @@ export class Writes implements Proposer {
     }
   }
 
-  /** A snapshot was installed. The entries that it covers are not applied one by one, so the store is asked for the outcomes. */
+  /**
+   * Called after a snapshot was installed. Its entries are not applied individually, so the outcomes of pending items
+   * are looked up in the store.
+   */
   installed(): void {
     const { store } = this.#parts;
     for (const item of this.#items.all()) {
       if (item.sequence === 0) {
-        // No sequence is that high: unknown can only mean that there is no such session.
+        // No sequence number is that high, so `unknown` can only mean that the session does not exist.
         const isOpen = store.outcomeOf(item.session, Number.MAX_SAFE_INTEGER)?.type !== 'unknown';
         if (isOpen) this.#settle(item, { type: 'done', results: [] });
         continue;
@@ -108,15 +114,16 @@ export class Writes implements Proposer {
       const outcome = store.outcomeOf(item.session, item.sequence);
       if (outcome?.type === 'unknown') {
         this.#items.remove(item);
-        // An attempt may have been executed before the session was forgotten: no entry says that it was not.
+        // An earlier attempt may have been executed before the session was discarded, and no entry shows otherwise.
         this.#sessionLost(item, item.uncertainAttempts > 0);
       } else if (outcome !== undefined) this.#settle(item, outcome);
     }
   }
 
   /**
-   * This node leads, and its first entry has not left yet. Writes that wait here go with it, which saves a round to the others. Large
-   * ones would hold it up, and with it everything that was not committed before.
+   * Called when this node has become leader and has not sent its first entry yet. Waiting writes go out with that
+   * entry, which saves a round trip. Large writes are left out, because they would delay it, and with it all earlier
+   * uncommitted entries.
    */
   elected(): void {
     if (this.#calls.bytes > limits.FIRST_WRITES_BYTES_MAX) return;
@@ -125,7 +132,7 @@ export class Writes implements Proposer {
     this.leaderBatch.flush();
   }
 
-  /** Items that the old leader had are sent to the new one. */
+  /** Resends the items that were sent to the old leader to the new one. */
   leaderChanged(): void {
     if (this.#parts.raft.role !== 'leader') this.leaderBatch.reset();
     const { leader } = this.#parts.consensus;
@@ -138,7 +145,7 @@ export class Writes implements Proposer {
     this.#flushLater();
   }
 
-  /** Look at deadlines and due retries; every few ms. */
+  /** Checks deadlines and due retries. Called every few ms. */
   tick(): void {
     const { clock, consensus } = this.#parts;
     const now = clock.monotonicMs();
@@ -157,7 +164,7 @@ export class Writes implements Proposer {
     if (isDue || this.#waiting.length > 0) this.#flushLater();
   }
 
-  /** Nothing more is proposed. The outcome of an item that may be in a log is unknown. */
+  /** Stops proposing and fails all pending calls. An item that may be in a log fails with an unknown outcome. */
   stop(fault: Fault): void {
     this.#stopped = fault;
     for (const call of this.#waiting) this.#calls.fail(call, fault);
@@ -198,7 +205,7 @@ export class Writes implements Proposer {
     });
   }
 
-  /** Join the calls that wait, and send all items that are due. */
+  /** Combines the waiting calls into items, and sends all items that are due. */
   #flush(): void {
     if (this.#session === undefined && this.#waiting.length > 0) {
       this.#session = { id: this.#parts.random.uuid(), isOpen: false };
@@ -219,7 +226,10 @@ export class Writes implements Proposer {
     for (const group of grouped(due)) void this.#send(leader.id, group);
   }
 
-  /** Command versions are kept apart: the leader may refuse the higher one for a while, and everything that goes with it. */
+  /**
+   * Combines waiting calls into items, keeping command versions separate. The leader may reject the higher version for
+   * a while, along with everything in the same item.
+   */
   #joinCalls(session: string): void {
     if (this.#waiting.length === 0 || !this.#items.hasRoom()) return;
     const held = new Set(this.#items.heldBack(this.#waiting));
@@ -228,11 +238,14 @@ export class Writes implements Proposer {
     const others = due.filter((call) => call.version !== version);
     const same = others.length === 0 ? due : due.filter((call) => call.version === version);
     const left = this.#items.join(session, same);
-    // The version that comes last this time is first the next.
+    // Alternate the order, so that the version that came last this time comes first next time.
     this.#waiting = [...this.#items.join(session, others), ...left, ...held];
   }
 
-  /** The cluster's version may have been lowered since the call: the leader would refuse the item until its deadline. */
+  /**
+   * Fails an item whose command version is no longer allowed. The cluster's version may have been lowered since the
+   * call, and the leader would reject the item until its deadline.
+   */
   #endOutdated(item: Item): boolean {
     const refusal = this.#refusalOfVersion(item.version);
     if (refusal === undefined) return false;
@@ -246,11 +259,11 @@ export class Writes implements Proposer {
     try {
       await this.#handOver(leader, messageOf(items));
       for (const [at, item] of items.entries()) {
-        // A change of leader may have begun another attempt meanwhile, which is settled by its own reply.
+        // A leader change may have started another attempt in the meantime, which is settled by its own reply.
         if (item.progress === attempt[at] && item.progress.state === 'sent') item.progress.state = 'accepted';
       }
     } catch (error) {
-      // Refused or uncertain, the item is sent again. Only the answer at the deadline differs.
+      // The item is resent whether it was definitely rejected or not. Only the error reported at the deadline differs.
       const isCertain = isFault(error) && CERTAIN_REFUSALS.has(error.code);
       const notBefore = this.#parts.clock.monotonicMs() + limits.RETRY_PAUSE_MS;
       for (const [at, item] of items.entries()) {
@@ -260,7 +273,7 @@ export class Writes implements Proposer {
     }
   }
 
-  /** Resolves when the items are in the leader's log, which is no promise that they stay there. */
+  /** Resolves when the items are in the leader's log, which does not guarantee that they will be committed. */
   async #handOver(leader: NodeId, message: ProposalMessage): Promise<void> {
     const { self, peers } = this.#parts;
     if (leader === self) await this.leaderBatch.accept(self, message);
@@ -277,7 +290,7 @@ export class Writes implements Proposer {
       return;
     }
     if (outcome.type === 'done') this.#answer(item, outcome.results);
-    // An entry has shown it: with one attempt there is no other that may have been executed.
+    // This entry shows that one attempt was not executed, so the outcome is uncertain only if there were more attempts.
     else this.#sessionLost(item, item.uncertainAttempts > 1);
     if (this.#waiting.length > 0) this.#flushLater();
   }
@@ -292,7 +305,10 @@ export class Writes implements Proposer {
     assert(from === results.length, '% results for % transactions', results.length, from);
   }
 
-  /** The store has forgotten the session: another one is opened, and calls that were certainly not executed go there. */
+  /**
+   * Handles a session that the store has discarded. A new session is opened, and calls that were certainly not executed
+   * are resent in it.
+   */
   #sessionLost(item: Item, isUncertain: boolean): void {
     if (this.#session?.id === item.session) this.#session = undefined;
     const open = item.calls.filter(({ settled }) => !settled);
