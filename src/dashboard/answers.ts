@@ -1,16 +1,16 @@
-/** The answers of the routes below /ui/api, for both the node and the page. Imports nothing. */
+/** The response types of the routes below /ui/api, shared by the node and the web page. Imports nothing. */
 
 export interface Trouble {
-  /** 'bad' needs attention; 'wait' may pass by itself. */
+  /** 'bad' needs attention; 'wait' may resolve by itself. */
   severity: 'bad' | 'wait';
   kind: string;
   namespace?: string;
   name: string;
-  /** The state in the words of Kubernetes: CrashLoopBackOff, Unschedulable. */
+  /** The state as Kubernetes names it, such as CrashLoopBackOff or Unschedulable. */
   state: string;
   /** The reason, in one sentence. */
   reason: string;
-  /** The number of Pods with this trouble, if the object owns them. */
+  /** The number of affected Pods, if the object owns Pods. */
   pods?: number;
   sinceMs: number;
 }
@@ -42,7 +42,7 @@ export interface NodeRoom {
 
 export interface ObjectsNow {
   atMs: number;
-  /** The worst troubles come first; a workload with many failing Pods is listed once. */
+  /** Current issues, the most severe first. A workload with many failing Pods is listed once. */
   troubles: Trouble[];
   /** The changes of the last hour, the newest first. */
   changes: Change[];
@@ -62,7 +62,7 @@ export interface Found {
   name: string;
 }
 
-/** Where a browser finds a port of a Pod: the address with this path works once. */
+/** The port and single-use path at which a browser can open a forwarded port of a Pod. */
 export interface Door {
   port: number;
   path: string;
@@ -71,7 +71,7 @@ export interface Door {
 /** The objects that are deleted together with an object. */
 export interface Along {
   kinds: { kind: string; count: number; names: string[] }[];
-  /** There may be more, of kinds that the user may not list. */
+  /** Set if the result may be incomplete, because the user may not list some kinds. */
   isInPart?: true;
 }
 
@@ -101,60 +101,66 @@ export interface MemberStatus {
   zones: Record<string, string>;
 }
 
-/** The state of the cluster from the view of its leader. */
+/** The state of the cluster as its leader sees it. */
 export interface MembersNow {
   by: string;
   nodes: MemberStatus[];
-  /** The reason for each member without a status, by member. */
+  /** For each member that reported no status, the reason, keyed by member name. */
   silent: Record<string, string>;
   /** The failures that the cluster survives; null if there is no leader. */
   survival: string | null;
-  /** The failures that it would survive if this member were lost as well, by member. */
+  /** For each member, the failures that the cluster would still survive after losing that member. */
   ifLost?: Record<string, string>;
 }
 
-/** The revisions that lists can still be read at (`resourceVersionMatch=Exact`), for the page 'Time'. */
+/** The revisions at which lists can still be read (`resourceVersionMatch=Exact`), for the dashboard's 'Time' page. */
 export interface MomentsNow {
-  /** The clock of the node, by which the times are given. */
+  /** The current time on the node's clock, which all times in this response use. */
   nowMs: number;
-  /** The oldest first. Each revision was the newest from its time until the next one. */
+  /**
+   * Revisions with their times, the oldest first. Each revision was current from its time until the time of the next
+   * entry.
+   */
   moments: { atMs: number; revision: number }[];
 }
 
-/** A field that differs; without `from` or `to` it was or is absent, without both its values are not kept. */
+/**
+ * A changed field. A missing `from` or `to` means that the field was added or removed; if both are missing, its values
+ * were not recorded.
+ */
 export interface ChangedField {
   path: string;
   from?: string;
   to?: string;
 }
 
-/** An object that is not as it was. */
+/** An object that differs between two points in time. */
 export interface ChangedObject extends Found {
   what: 'made' | 'deleted' | 'changed' | 'made anew';
   firstMs: number;
   lastMs: number;
-  /** The first fields that differ, and the number of others. */
+  /** The first few changed fields; `more` counts the remaining ones. */
   fields: ChangedField[];
   more: number;
-  /** Nothing but its status differs. */
+  /** True if only the object's status changed. */
   isStatus: boolean;
-  /** Another object made it, such as a Deployment its Pods. */
+  /** True if another object created this one, as a Deployment creates its Pods. */
   isOwned: boolean;
-  /** The reason why its content is not kept. */
+  /** The reason why the object's content was not recorded. */
   unkept?: string;
 }
 
-/** What differs between two moments. */
+/** The differences in the cluster between two points in time. */
 export interface ChangedThen {
   fromMs: number;
-  /** The history does not reach back to the requested time; `fromMs` is the first known moment. */
+  /** True if the history does not reach back to the requested time; `fromMs` is then the start of the history. */
   isShort?: boolean;
   untilMs: number;
-  /** Since then the objects of any moment are known. */
+  /** The start of the recorded history. Objects can be read as of any later time. */
   sinceMs: number;
-  /** What users have changed comes first. */
+  /** The changed objects, with changes made by users first. */
   changed: ChangedObject[];
-  /** The number of objects that came and went in between. */
+  /** The number of objects that were both created and deleted within the interval. */
   passed: number;
   isCut: boolean;
 }
@@ -162,11 +168,11 @@ export interface ChangedThen {
 /** Another cluster that the page can show. */
 export interface OtherCluster {
   name: string;
-  /** How it is reached: as a member of the same federation, or by a kubeconfig that is kept here. */
+  /** How the cluster is reached: as a member of the same federation, or through a kubeconfig stored in this cluster. */
   by: 'federation' | 'kubeconfig';
 }
 
-/** A repository of Helm that an administrator has named, with its versions of one chart. */
+/** A Helm repository that an administrator has configured, with the versions that it offers of one chart. */
 export interface ChartRepository {
   name: string;
   url: string;

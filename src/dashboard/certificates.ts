@@ -1,4 +1,4 @@
-/** The certificates that Ingresses and Gateways show to browsers, and what is wrong with them. */
+/** Reads the TLS certificates that Ingresses and Gateways serve, and finds problems with them. */
 import { isApiError } from '#src/api/api-error.ts';
 import { formatTime, type KubeObject } from '#src/api/object.ts';
 import type { Event } from '#src/api/objects/event.ts';
@@ -11,20 +11,23 @@ import type { Client } from '#src/client/client.ts';
 import type { Gateway } from '#src/network/ingress/gateway/objects.ts';
 import type { Change, Trouble } from './answers.ts';
 
-/** Authorities renew long before; two weeks are left to find out why this one was not renewed. */
+/**
+ * A certificate is reported this long before it expires. Renewal normally happens much earlier, and two weeks leave
+ * time to find out why it failed.
+ */
 const SOON_MS = 14 * 86_400_000;
-/** A certificate with a short life is late when this part of it is left. */
+/** The renewal of a short-lived certificate is overdue when only this fraction of its lifetime remains. */
 const LATE_PART = 0.15;
-/** A Secret is read again after this time. */
+/** How long a certificate is cached before its Secret is read again. */
 const FRESH_MS = 15_000;
 
-/** A certificate, and the object whose clients get it. */
+/** A certificate, together with the Ingress or Gateway that serves it. */
 export interface Served {
   kind: 'Ingress' | 'Gateway';
   namespace: string;
   name: string;
   uid: string | undefined;
-  /** The name of its Secret, with the namespace if that is another one. */
+  /** The name of the certificate's Secret, including the namespace if it differs from the object's. */
   secret: string;
   dnsNames: readonly string[];
   notBeforeMs: number;
@@ -46,7 +49,7 @@ export function createCertificateReader(of: { client: Client; clock: Clock; cryp
       const { data } = await client.get<Secret>(SECRETS, name, { namespace, resourceVersion: '0' });
       return crypto.describeCertificate(atob(data?.['tls.crt'] ?? ''));
     } catch (error) {
-      // A Secret that is missing, or holds no certificate, is reported in the object's Events.
+      // A Secret that is missing or holds no certificate is already reported in the Events of the Ingress or Gateway.
       if (isApiError(error) && error.status !== 404) throw error;
       return undefined;
     }
@@ -92,7 +95,10 @@ function usersOf(ingresses: readonly Ingress[], gateways: readonly Gateway[]) {
   ];
 }
 
-/** `events`: those about the objects that are there; some say why a certificate could not be renewed. */
+/**
+ * Finds problems with the served certificates. `events` are the Events of existing objects; some explain why a
+ * certificate could not be renewed.
+ */
 export function certificateTroubles(served: readonly Served[], events: readonly Event[], nowMs: number): Trouble[] {
   const refusals = refusalsIn(events);
   const troubles = served.flatMap((one): Trouble[] => {
@@ -125,7 +131,7 @@ export function certificateTroubles(served: readonly Served[], events: readonly 
 
 const dayOf = (ms: number): string => formatTime(ms).slice(0, 10);
 
-/** A certificate that ended within the last hour. Callers leave out what is older. */
+/** Lists expired certificates as changes, dated at their expiry. Callers drop those that are more than an hour old. */
 export const certificateChanges = (served: readonly Served[], nowMs: number): Change[] =>
   served.flatMap(({ kind, namespace, name, secret, notAfterMs }) =>
     notAfterMs > nowMs
@@ -133,7 +139,10 @@ export const certificateChanges = (served: readonly Served[], nowMs: number): Ch
       : [{ atMs: notAfterMs, kind, namespace, name, what: `has an expired certificate (Secret ${secret})` }],
   );
 
-/** What an authority or a proxy says of a certificate until a later Event tells that there is one. */
+/**
+ * Event reasons with which a certificate authority or proxy reports a failure. The failure counts until a later Event
+ * reports an issued certificate.
+ */
 const REFUSED = ['CertificateFailed', 'CertificateRefused', 'NoAuthority'];
 export const CERTIFICATE_EVENTS: readonly string[] = [...REFUSED, 'CertificateIssued'];
 

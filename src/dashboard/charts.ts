@@ -1,8 +1,8 @@
 /**
- * Charts from the repositories that an administrator has named. A node asks no other server for its users, so that the dashboard does not open
- * its network to them.
- *   GET /ui/api/charts?chart=NAME                                  the versions of a chart in each repository
- *   GET /ui/api/chart?repository=NAME&chart=NAME&version=VERSION   the archive of one
+ * Fetches charts from the Helm repositories that an administrator has configured. A node contacts no other server on
+ * behalf of its users, so that the dashboard does not give them access to the node's network.
+ *   GET /ui/api/charts?chart=NAME: the versions of a chart in each repository
+ *   GET /ui/api/chart?repository=NAME&chart=NAME&version=VERSION: the archive of one version
  */
 import { ApiError, isApiError } from '#src/api/api-error.ts';
 import { messageOf } from '#src/base/fault.ts';
@@ -17,14 +17,14 @@ import { OWN_IDENTITY } from './lists.ts';
 
 const REPOSITORIES_MAX = 10;
 const INDEX = { bytesMax: 20 * 1024 * 1024, timeoutMs: 15_000 };
-/** Helm keeps a chart in a Secret, which has at most 1 MB. */
+/** Download limits for a chart archive. Helm stores a chart in a Secret, which holds at most 1 MB. */
 const ARCHIVE = { bytesMax: 10 * 1024 * 1024, timeoutMs: 30_000 };
 const ARCHIVES_AT_ONCE_MAX = 8;
 const REDIRECTS_MAX = 3;
-/** An index is asked for once in this time, however many users look. */
+/** A repository index is fetched at most once in this interval, however many users request it. */
 const FRESH_MS = 60_000;
 
-/** Neither a password nor anything that a shell would read: the page shows the URL in a command. */
+/** A repository URL may contain neither a password nor shell metacharacters, because the page shows it in a command. */
 const ADDRESS = /^https?:\/\/[\w.:[\]-]+(?:\/[\w.~%+/-]*)?$/;
 
 interface Repository {
@@ -32,7 +32,9 @@ interface Repository {
   url: string;
 }
 
-/** @throws Error that names the entry, its value and what is right. */
+/**
+ * Parses the configured Helm repositories. @throws Error that names the invalid entry, its value and the expected form.
+ */
 export function repositoriesIn(data: Readonly<Record<string, string>> = {}): Repository[] {
   const all = Object.entries(data).map(([name, text]) => {
     const url = text.trim().replace(/\/+$/, '');
@@ -48,9 +50,12 @@ export function repositoriesIn(data: Readonly<Record<string, string>> = {}): Rep
 }
 
 export interface Charts {
-  /** What one repository does not answer stands in its `problem`. @throws ApiError 400, 503. */
+  /**
+   * Lists the versions of a chart in each repository. If a repository fails, its `problem` field holds the reason.
+   * @throws ApiError 400, 503.
+   */
   versions(chart: string): Promise<ChartRepository[]>;
-  /** @throws ApiError 404, 429, 503. */
+  /** Downloads the archive of one chart version. @throws ApiError 404, 429, 503. */
   archive(asked: { repository: string; chart: string; version: string }): Promise<Uint8Array>;
 }
 
@@ -65,12 +70,15 @@ export function createCharts(of: { registry: Registry; http: Pick<Http, 'fetch'>
     try {
       return repositoriesIn(found?.data);
     } catch {
-      // Users may not read the object, and the reason has its text.
+      // The error message quotes the configuration object, which users may not read, so it is not passed on.
       throw unavailable(`${found?.place} is invalid; an administrator sees the reason when applying it`);
     }
   }
 
-  /** Only the administrator's own server may have a local address. @throws Error */
+  /**
+   * Downloads a URL and follows redirects. Only the origin of the configured repository (`home`) may have a local
+   * address. @throws Error
+   */
   async function fetched(first: URL, home: URL, { bytesMax, timeoutMs }: typeof INDEX): Promise<Uint8Array> {
     const endMs = clock.monotonicMs() + timeoutMs;
     let url = first;

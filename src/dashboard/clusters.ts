@@ -1,8 +1,9 @@
 /**
- * Other clusters on the page. Those of the federation are reached through the API (`clusters/NAME/proxy`). Others by a kubeconfig that an
- * administrator has put into a Secret: anyone who may read it can use that cluster with the kubeconfig's permissions.
- *   GET /ui/api/clusters     the clusters that the user can look at
- *   …   /ui/clusters/NAME/…  a request to the API of one with a kubeconfig
+ * Lets the dashboard show other clusters. Federation members are reached through the API (`clusters/NAME/proxy`). Other
+ * clusters are reached through a kubeconfig that an administrator has stored in a Secret: anyone who may read that
+ * Secret can use the cluster with the kubeconfig's permissions.
+ *   GET /ui/api/clusters: the clusters that the user can view
+ *   ANY /ui/clusters/NAME/…: a request to the API of a cluster that has a kubeconfig
  */
 import { ApiError, isApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
@@ -18,7 +19,10 @@ import { answeredHeaders, passedOn } from '#src/server/apiserver/far-clusters.ts
 import type { Registry } from '#src/server/registry/registry.ts';
 import type { OtherCluster } from './answers.ts';
 
-/** Only administrators write there, so no other user can make a node contact an arbitrary server. */
+/**
+ * Where kubeconfig Secrets are stored. Only administrators write to this namespace, so no other user can make a node
+ * contact an arbitrary server.
+ */
 export const KUBECONFIGS = { namespace: 'kube-system', type: 'kontiki.io/kubeconfig', entry: 'kubeconfig' } as const;
 const ANSWER_MS_MAX = 30_000;
 const FAR_GROUP = 'cluster.karmada.io';
@@ -26,9 +30,9 @@ const PATH = /^\/clusters\/([a-z0-9][-.a-z0-9]{0,252})(\/[\x21-\x7e]*)$/;
 
 export interface Clusters {
   list(identity: Identity): Promise<OtherCluster[]>;
-  /** The cluster and the path in it that this path below /ui is about. */
+  /** Splits a path below /ui into the cluster name and the API path in that cluster. */
   read(path: string): { name: string; path: string } | undefined;
-  /** @throws ApiError 403, 404, 422, 503. */
+  /** Forwards a request to the other cluster's API. @throws ApiError 403, 404, 422, 503. */
   pass(identity: Identity, request: HttpRequest, response: HttpResponse): Promise<void>;
 }
 
@@ -71,7 +75,7 @@ export function createClusters({ registry, http }: { registry: Registry; http: P
       const asked = read(path);
       if (asked === undefined) throw new ApiError(404, 'NotFound', `there is no cluster at ${path}`);
       const { namespace, type, entry } = KUBECONFIGS;
-      // With the rights of the user: a Secret that he may not read leads him nowhere.
+      // The Secret is read with the user's permissions, so a user who may not read it cannot reach the cluster.
       const secret = await consulting(registry, () =>
         registry.clientFor(identity).get<Secret>(SECRETS, asked.name, { namespace }),
       );
@@ -110,7 +114,7 @@ export function createClusters({ registry, http }: { registry: Registry; http: P
         }
         response.end();
       } catch (error) {
-        // Only a cut connection tells the client that the answer is not whole.
+        // Aborting the connection is the only way to signal to the client that the response is incomplete.
         response.abort(messageOf(error));
       }
     },
@@ -123,7 +127,10 @@ type Access = Pick<
   'authorityPem' | 'systemAuthorities' | 'certificatePem' | 'privateKeyPem' | 'serverName'
 >;
 
-/** What the current context of a kubeconfig says. Files of another machine and programs that make tokens cannot be used here. */
+/**
+ * Reads the server and credentials of a kubeconfig's current context. File references and exec credential plugins are
+ * not supported.
+ */
 export function accessIn(name: string, bytes: Uint8Array): Access & { server: string; headers: HttpHeaders } {
   const wrong = (why: string): ApiError => new ApiError(422, 'Invalid', `the kubeconfig of cluster ${name} ${why}`);
   const config = fieldsOf(parseYaml(bytes).value);

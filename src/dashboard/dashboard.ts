@@ -1,24 +1,24 @@
 /**
- * Serves /ui on every node: the files of the dashboard, its sessions, and answers that are not objects of the API.
- *   GET  /ui/…            the page and its parts; anybody may read them, since they contain nothing of the cluster
- *   POST /ui/login        returns a short-lived login for a browser to the owner of a client certificate (`kontiki ui`)
+ * Serves /ui on every node: the dashboard's static files, its sessions, and data that is not available as API objects.
+ *   GET  /ui/…            the page and its assets; public, since they contain no cluster data
+ *   POST /ui/login        issues a short-lived browser login to the owner of a client certificate (`kontiki ui`)
  *   POST /ui/session      exchanges a login for a session
  *   POST /ui/logout       ends a session on all nodes; with a client certificate, all sessions of its owner
- *   GET  /ui/openid…      the company's login (openid.ts)
- *   …    /ui/clusters/…   other clusters on the page (clusters.ts)
+ *   GET  /ui/openid…      single sign-on (openid.ts)
+ *   …    /ui/clusters/…   requests to other clusters (clusters.ts)
  *   GET  /ui/api/overview problems, recent changes and free capacity, from the objects that the user may list
  *   GET  /ui/api/find     finds objects by a part of their name
  *   GET  /ui/api/namespaces lists the namespaces in which the user may read something
  *   POST /ui/api/open     opens a port of a Pod in the browser (port-forwards.ts)
  *   GET  /ui/api/along    counts the objects that are deleted together with an object
- *   GET  /ui/api/network  Services with their endpoints, the ways into the cluster, and who may talk to whom
- *   GET  /ui/api/reach    tells whether one Pod may reach another, or a Service, and the rule that decides
+ *   GET  /ui/api/network  Services with their endpoints, external routes, and the traffic that policies allow
+ *   GET  /ui/api/reach    whether a Pod may reach another Pod or a Service, and the rule that decides
  *   GET  /ui/api/storage  claims with the Pods that use them, volumes and classes
  *   GET  /ui/api/moments  the revisions of the last minutes, at which lists can still be read
- *   GET  /ui/api/changed  tells what differs between two moments of the last day (past/past.ts)
- *   GET  /ui/api/then     the objects of a kind, or one object, as they were at a moment
- *   GET  /ui/api/charts   the versions of a chart in the repositories of Helm that are named (charts.ts)
- *   GET  /ui/api/chart    the archive of one
+ *   GET  /ui/api/changed  the differences between two times within the last day (past/past.ts)
+ *   GET  /ui/api/then     the objects of a kind, or one object, as of a past time
+ *   GET  /ui/api/charts   the versions of a chart in the configured Helm repositories (charts.ts)
+ *   GET  /ui/api/chart    the archive of one chart version
  *   GET  /ui/api/members  the state of consensus, and the effect of losing a node; the user needs a role for this path
  * Owns: the routes below /ui. The page itself is in page/, a separate program for browsers.
  * Imports: std, ports, api, client, registry, the apiserver's authentication.
@@ -97,11 +97,11 @@ const TYPES: Record<string, string> = {
   svg: 'image/svg+xml',
 };
 const PAGE = 'index.html';
-/** This mark in the page is replaced by the nonce for styles that scripts create. */
+/** A placeholder in the HTML page that is replaced by the CSP nonce, which styles created by scripts need. */
 const NONCE_MARK = 'NONCE';
 const NONCE_BYTES = 16;
 
-/** Opening a port is the right of `kubectl port-forward`, and is recorded as that. */
+/** Opening a port needs the same permission as `kubectl port-forward`, and is recorded as a port-forward. */
 const toForward: Permissions = ({ query }) => [
   {
     verb: 'create',
@@ -116,7 +116,10 @@ export function createDashboard(options: DashboardOptions): Route[] {
   const { registry, random, files, sessions, openid, clusters } = options;
   const turns = new UserTurns();
 
-  /** The door needs a session that it can ask about later; who has shown a certificate gets one for it. */
+  /**
+   * A forwarded port needs a session that it can check on later requests, so a user who authenticated with a
+   * certificate gets a session for it.
+   */
   async function openDoor({ request, identity, query }: Call): Promise<unknown> {
     const [namespace = '', name = ''] = valuesIn(query, 'namespace', 'pod');
     const port = Number(query.get('port'));
@@ -126,7 +129,7 @@ export function createDashboard(options: DashboardOptions): Route[] {
     return await options.doors.open(identity, { namespace, name, port, token });
   }
 
-  /** @throws ApiError 410. */
+  /** Returns the object history. @throws ApiError 410 if this node keeps no history. */
   function pastOf(): Past {
     if (options.past !== undefined) return options.past;
     throw new ApiError(410, 'Gone', 'this node keeps no history: its setting telemetry is false');
@@ -150,7 +153,7 @@ export function createDashboard(options: DashboardOptions): Route[] {
     response.head(200, {
       ...pageHeaders(nonce),
       'content-type': type,
-      // The names of all other files change with their content, so browsers may keep them.
+      // The names of all other files change with their content, so browsers may cache them.
       'cache-control': name === PAGE ? 'no-store' : 'public, max-age=31536000, immutable',
       ...(file.isBrotli ? { 'content-encoding': 'br', vary: 'accept-encoding' } : {}),
     });
@@ -170,7 +173,7 @@ export function createDashboard(options: DashboardOptions): Route[] {
   return [
     pageRoute('* ', 'open', answerPage),
     pageRoute('* /*', 'open', answerPage),
-    // These check a certificate, a login or a session themselves.
+    // These routes check a certificate, a login or a session themselves.
     pageRoute('POST /login', 'open', ({ request }) => sessions.login(request)),
     pageRoute('POST /session', 'open', ({ request }) => sessions.open(bearerOf(request))),
     pageRoute('POST /logout', 'open', ({ request }) => sessions.close(request)),
@@ -232,13 +235,13 @@ const valuesIn = (query: URLSearchParams, ...names: string[]): string[] => names
 
 const lasting = (route: Route): Route => ({ ...route, lasts: true });
 
-/** `what`: the method and the path below /ui. */
+/** Builds a dashboard route. `what` is the HTTP method and the path below /ui. */
 function pageRoute(what: `${string} ${string}`, needs: Need, answer: Route['answer']): Route {
   const [method = '', path = ''] = what.split(' ');
   return { method, path: ROOT + path, needs, credentials: ofOwnPage, refusal, answer };
 }
 
-/** @throws ApiError 403. */
+/** Rejects cross-site requests. @throws ApiError 403. */
 function ofOwnPage(request: HttpRequest): HttpRequest {
   if (isFromOtherSite(request)) throw new ApiError(403, 'Forbidden', 'the dashboard answers its own page only');
   return request;
@@ -248,8 +251,9 @@ const refusal = (error: unknown): Reply | undefined =>
   isApiError(error) ? undefined : { status: 503, body: { message: messageOf(error) } };
 
 /**
- * The security headers of the page: a browser may only run the page's own scripts and send requests to its own node. Nothing else is
- * loaded or sent, and no other page may embed it, so that text in an object can do no harm even if the page had a mistake.
+ * The security headers of the page: a browser may only run the page's own scripts and send requests to its own node.
+ * Nothing else is loaded or sent, and no other page may embed it, so that text in an object can do no harm even if the
+ * page has a bug.
  */
 function pageHeaders(nonce: string): Record<string, string> {
   const policy = [

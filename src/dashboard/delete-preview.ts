@@ -1,4 +1,7 @@
-/** GET /ui/api/along?uid=…&uid=…&in=…|namespace=…: what is deleted together with objects. */
+/**
+ * GET /ui/api/along?uid=…&uid=…&in=…|namespace=…: previews the dependents that would be deleted together with the given
+ * objects.
+ */
 import type { Kind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Identity } from '#src/client/client.ts';
@@ -11,8 +14,8 @@ const NAMES_MAX = 5;
 const DEPTH_MAX = 5;
 
 /**
- * Counts the objects of every kind that these own, directly or through others. `namespace` is that of the owners: they own nothing
- * elsewhere. Without one they may own objects in all namespaces.
+ * Counts, by kind, the objects that the given owners own directly or indirectly. `namespace` is the owners' namespace,
+ * outside of which they cannot own anything. Cluster-scoped owners may own objects in all namespaces.
  */
 export async function owned(
   registry: Registry,
@@ -31,7 +34,7 @@ export async function owned(
   return { ...ownedBy(uids, objects), ...(lists.hidden.length === 0 ? {} : { isInPart: true }) };
 }
 
-/** Each kind once, although some have several versions or groups. */
+/** The kinds that can be dependents. A kind with several versions or groups is listed once. */
 function ownedKinds(registry: Registry): Kind[] {
   const kinds = new Map(registry.kinds.all().map((kind) => [kind.storagePrefix, kind]));
   return [...kinds.values()].filter(
@@ -39,7 +42,10 @@ function ownedKinds(registry: Registry): Kind[] {
   );
 }
 
-/** An object with several owners stays as long as one of them does. */
+/**
+ * Finds the objects that are deleted with the given owners. An object with several owners remains as long as any of
+ * them does.
+ */
 export function ownedBy(uids: readonly string[], objects: readonly KubeObject[]): Along {
   const chosen = new Set(uids);
   const gone = new Set(uids);

@@ -11,7 +11,7 @@ import { askedListingOf, listingOf } from './listing.ts';
 import { type Found } from './answers.ts';
 
 const FOUND_MAX = 60;
-/** Namespaces about which a webhook for permissions is asked. */
+/** The maximum number of namespaces that are checked with the authorization webhook. */
 const ASKED_MAX = 100;
 /** Kinds that users look for most often; they are listed first. */
 const FIRST = [
@@ -25,7 +25,10 @@ const FIRST = [
   'ingresses',
   'configmaps',
 ];
-/** Kinds whose objects come and go by themselves, and are not searched for by name. */
+/**
+ * Kinds that are excluded from the search: their objects are created and deleted automatically, and nobody looks for
+ * them by name.
+ */
 const NEVER = ['events', 'leases', 'endpointslices', 'endpoints', 'controllerrevisions'];
 
 const RULES = { group: 'authorization.k8s.io', version: 'v1', resource: 'selfsubjectrulesreviews' };
@@ -33,8 +36,8 @@ const RULES_A_TURN = 20;
 const READING = ['get', 'list', 'watch', '*'];
 
 /**
- * GET /ui/api/namespaces: the namespaces in which the user may read something, for users who may not list the namespaces themselves.
- * With `?group=…&resource=…` those in which they may list that resource.
+ * GET /ui/api/namespaces: the namespaces in which the user may read something, for users who may not list the
+ * namespaces themselves. With `?group=…&resource=…`, returns the namespaces in which the user may list that resource.
  */
 export async function namespacesOf(
   { registry, view, clock }: { registry: Registry; view: () => StoreView; clock?: Clock },
@@ -53,13 +56,16 @@ export async function namespacesOf(
   const found: string[] = [];
   for (const [at, name] of names.entries()) {
     if (may(name) || (await mayReadIn(registry, identity, name))) found.push(name);
-    // The rules of many namespaces take longer than others should wait.
+    // Checking the rules of many namespaces would block the event loop for too long, so the loop yields regularly.
     if (clock !== undefined && at % RULES_A_TURN === 0) await new Promise<void>((resolve) => clock.soon(resolve));
   }
   return found;
 }
 
-/** One question about all rules of a namespace, where one for each kind would take long. */
+/**
+ * Whether the user may read anything in a namespace. One SelfSubjectRulesReview is much faster than a check for each
+ * kind.
+ */
 async function mayReadIn(registry: Registry, identity: Identity, namespace: string): Promise<boolean> {
   const review = {
     apiVersion: 'authorization.k8s.io/v1',
@@ -94,7 +100,8 @@ export function createFind(of: { registry: Registry; clock: Clock; view: () => S
     const kinds = new Map(registry.kinds.all().map((kind) => [kind.storagePrefix, kind]));
     for (const kind of kinds.values()) {
       if (!kind.verbs.includes('list') || NEVER.includes(kind.resource)) continue;
-      // A webhook is asked about a few kinds only: for each search all would be too many.
+      // The authorization webhook is called only for the common kinds; calling it for all kinds on each search would be
+      // too many requests.
       const isAsked = FIRST.includes(kind.resource);
       const may = isAsked ? await askedListingOf(registry, identity, kind) : listingOf(registry, identity, kind);
       for (const [namespace, name] of namesOf(kind, view())) {
@@ -120,7 +127,10 @@ function* namesOf(kind: Kind, view: StoreView): Generator<[namespace: string | u
   }
 }
 
-/** Each word must occur in the name, the namespace or the kind, and at least one in the name. Returns undefined if they do not. */
+/**
+ * Ranks an object for a search. Each search term must occur in the name, the namespace or the kind, and at least one in
+ * the name; otherwise the result is undefined.
+ */
 function rankOf(
   kind: Kind,
   { namespace = '', name, words }: { namespace: string | undefined; name: string; words: readonly string[] },

@@ -1,4 +1,7 @@
-/** The machines and tables of states as data, by kind, for the charts in the page. The build reads this file; nodes do not. */
+/**
+ * Exports the state machines and state tables as data, by kind, for the dashboard's state diagrams. Only the build
+ * reads this file; nodes do not.
+ */
 import { type Graph, graphOf } from '#actors/chart.ts';
 import { containerMachine } from '#actors/container/container.ts';
 import { DAEMON_SET_STATES } from '#actors/daemonset/daemon-sets.ts';

@@ -4,7 +4,10 @@ import { consulting } from '#src/server/apiserver/consult.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 
-/** The same, after the webhook for permissions has been asked about all namespaces, and about this one. */
+/**
+ * Like `listingOf`, but first queries the authorization webhook for all namespaces and, if that is denied, for the
+ * given one.
+ */
 export async function askedListingOf(
   registry: Registry,
   identity: Identity,

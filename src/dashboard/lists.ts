@@ -1,4 +1,7 @@
-/** Lists for one answer, each with the rights of the user who asks. What the user may not list is left out, and named. */
+/**
+ * Lists objects for one dashboard response, with the permissions of the requesting user. Resources that the user may
+ * not list are omitted and reported in `hidden`.
+ */
 import { isApiError } from '#src/api/api-error.ts';
 import { consulting } from '#src/server/apiserver/consult.ts';
 import type { KubeObject } from '#src/api/object.ts';
@@ -7,9 +10,12 @@ import type { Client, Identity } from '#src/client/client.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 
 export interface Lists {
-  /** Objects in the namespace of these lists, or in all. Empty for a kind that this cluster does not have. */
+  /**
+   * Lists the objects in the chosen namespace, or in all namespaces. The result is empty for a kind that this cluster
+   * does not have.
+   */
   read<T extends KubeObject>(resource: ResourceRef): Promise<T[]>;
-  /** The resources that were refused. */
+  /** The resources that the user was not allowed to list. */
   hidden: string[];
 }
 
@@ -25,7 +31,7 @@ export function listsFor(registry: Registry, identity: Identity, namespace: stri
       if (kind === undefined) return [];
       const place = kind.namespaced && namespace !== '' ? { namespace } : {};
       try {
-        // The local state is as new as a watch would be.
+        // The node's local state is as fresh as a watch would be.
         const list = () => client.list<T>(kind, { ...place, resourceVersion: '0', isLean: true });
         return (await consulting(registry, list)).items;
       } catch (error) {
@@ -37,7 +43,10 @@ export function listsFor(registry: Registry, identity: Identity, namespace: stri
   };
 }
 
-/** For answers that name only what their user was found to be allowed to see. */
+/**
+ * The API server's own privileged identity. Use it only for responses that mention nothing but what the user has been
+ * authorized to see.
+ */
 export const OWN_IDENTITY: Identity = {
   user: 'system:apiserver',
   groups: ['system:masters', 'system:authenticated'],
@@ -45,10 +54,10 @@ export const OWN_IDENTITY: Identity = {
 
 export const ownLists = (registry: Registry): Lists => listsFor(registry, OWN_IDENTITY, '');
 
-/** The rows of each list in one response. With more, users choose a namespace. */
+/** The maximum number of rows per list in one response. If there are more, the user has to choose a namespace. */
 const ROWS_MAX = 500;
 
-/** Cuts the lists of an answer; `cut` has the whole length of those that were longer. */
+/** Truncates the lists of a response. `cut` holds the full length of each list that was truncated. */
 export function cutTo<T extends Record<string, readonly unknown[]>>(lists: T): T & { cut: Record<string, number> } {
   const all = Object.entries(lists);
   const cut = Object.fromEntries(all.flatMap(([name, { length }]) => (length > ROWS_MAX ? [[name, length]] : [])));

@@ -1,4 +1,4 @@
-/** Finds what is wrong now, with the reason that the objects themselves state. Pure. */
+/** Finds current problems in the cluster, with the reasons that the objects themselves report. Pure. */
 import type { HorizontalPodAutoscaler } from '#src/api/objects/autoscaling-v2.ts';
 import type { Event } from '#src/api/objects/event.ts';
 import type { Ingress } from '#src/api/objects/networking.ts';
@@ -13,7 +13,7 @@ import { type Trouble } from './answers.ts';
 import { OWN_NETWORK_REASONS, problemsOf } from '#src/api/node-problems.ts';
 import { problemText } from '#src/base/problems.ts';
 
-/** The objects from which the overview is made; only those that the user may list. */
+/** The objects from which the overview is built, limited to those that the user may list. */
 export interface Seen {
   pods: Pod[];
   nodes: Node[];
@@ -24,11 +24,11 @@ export interface Seen {
   replicaSets: ReplicaSet[];
   ingresses: Ingress[];
   autoscalers: HorizontalPodAutoscaler[];
-  /** Only those about scaling, nodes that left, and certificates. */
+  /** Only the Events about scaling, removed nodes and certificates. */
   events: Event[];
 }
 
-/** The time that a Pod has to start, or to end, before it counts as a trouble. */
+/** How long a Pod may take to start or terminate before it is reported as an issue. */
 const START_MS = 30_000;
 const CRASHES = 'CrashLoopBackOff';
 const UNDER_WAY = ['ContainerCreating', 'PodInitializing'];
@@ -72,7 +72,7 @@ function nodeTroubles({ nodes }: Seen): Trouble[] {
       const state = ready?.status === 'False' ? 'NotReady' : 'Silent';
       return [{ ...named, severity: 'bad', state, reason, sinceMs: timeOf(ready?.lastTransitionTime, node) }];
     }
-    // A shortage has its own condition, below.
+    // Resource pressure has its own node condition, which is handled below.
     const problems = problemsOf(node)
       .filter(({ part }) => part !== 'pressure')
       .map((problem): Trouble => ({
@@ -104,7 +104,7 @@ function nodeTroubles({ nodes }: Seen): Trouble[] {
 
 type PodTrouble = Pick<Trouble, 'severity' | 'state' | 'reason' | 'sinceMs'>;
 
-/** Pods of one workload that fail for the same reason count as one trouble. */
+/** Finds issues of Pods. Pods of one workload that fail for the same reason count as one issue. */
 function podTroubles(seen: Seen, nowMs: number): Trouble[] {
   const found = new Map<string, Trouble>();
   const workloadOf = workloadFinder(seen.replicaSets);
@@ -121,7 +121,7 @@ function podTroubles(seen: Seen, nowMs: number): Trouble[] {
   }
   const all = [...found.values()];
   const bad = new Set(all.flatMap((one) => (one.severity === 'bad' ? [nameOf(one)] : [])));
-  // Restarts of its containers are left out if the object already has a worse trouble.
+  // Container restarts are omitted if the object already has a more severe issue.
   return all.filter((one) => one.severity === 'bad' || !bad.has(nameOf(one)));
 }
 
@@ -166,7 +166,7 @@ function containerTrouble(pod: Pod, statuses: readonly ContainerStatus[], nowMs:
     if (reason !== '' && !UNDER_WAY.includes(reason)) {
       const last = lastState?.terminated;
       const ended = last && `exited with code ${last.exitCode} (${last.reason ?? 'Error'})`;
-      // For a container that fails again and again, the message only says so; how it ended says more.
+      // For a crash-looping container the message only mentions the back-off, so its last exit status is more useful.
       const why = reason === CRASHES ? (ended ?? message) : message || ended;
       return { severity: 'bad', state: reason, reason: `${name}: ${why || reason}`, sinceMs: timeOf(undefined, pod) };
     }
@@ -197,7 +197,7 @@ const endOf = (statuses: readonly ContainerStatus[]): string | undefined => {
   return ended && `${ended.name} exited with code ${exitCode} (${reason})`;
 };
 
-/** Finds workloads that get no Pods, or have fewer than they want although no Pod shows a reason. */
+/** Finds workloads that cannot create Pods, or have fewer than desired although no Pod reports a reason. */
 function workloadTroubles({ deployments, statefulSets, daemonSets }: Seen, known: readonly Trouble[]): Trouble[] {
   const reported = new Set(known.map(nameOf));
   const found: Trouble[] = [];

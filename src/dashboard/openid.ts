@@ -1,11 +1,12 @@
 /**
- * Single sign-on for the page: OpenID Connect with the authorization code and PKCE (RFC 7636), at the issuer whose tokens the API takes
- * (docs/access.md).
- *   GET /ui/openid        tells whether there is one
- *   GET /ui/openid/begin  leads to the issuer
- *   GET /ui/openid/back   the issuer leads back here; the page gets a login like that of `kontiki ui`
- * Nothing is kept on the node: what belongs to one attempt is in a cookie of its browser, so any node can end what another has begun. The
- * cookie is gone after the attempt. The session itself is a token in the tab, which no other site can make a browser send.
+ * Single sign-on for the dashboard: OpenID Connect with the authorization code flow and PKCE (RFC 7636), using the
+ * issuer whose tokens the API accepts (docs/access.md).
+ *   GET /ui/openid        reports whether an issuer is configured
+ *   GET /ui/openid/begin  redirects to the issuer
+ *   GET /ui/openid/back   the issuer redirects back here; the page gets a login like that of `kontiki ui`
+ * The node stores nothing: the state of a login attempt is in a browser cookie, so any node can finish an attempt that
+ * another began. The cookie is deleted after the attempt. The session itself is a token in the browser tab, which no
+ * other site can make the browser send.
  */
 import { ApiError } from '#src/api/api-error.ts';
 import { messageOf } from '#src/base/fault.ts';
@@ -19,9 +20,11 @@ import { decodeJwt } from '#src/server/registry/tokens/jwt.ts';
 import type { Opened } from './sessions.ts';
 import type { OidcSettings } from '#src/server/registry/config.ts';
 
-/** Users look for their phone, and change their password. */
+/** How long a login attempt stays valid. Users may need time to find their phone or change their password. */
 const ATTEMPT_SECONDS = 15 * 60;
-/** `__Host-`: browsers take it from this address alone, over TLS, and from no neighbour of its domain. */
+/**
+ * With the `__Host-` prefix, browsers accept the cookie only from this host over TLS, and not from sibling subdomains.
+ */
 const COOKIE = '__Host-kontiki-openid';
 const FETCH_MS_MAX = 10_000;
 const BYTES_MAX = 1024 * 1024;
@@ -30,10 +33,10 @@ const SECRET_BYTES = 32;
 const SCOPES = ['openid', 'profile', 'email'];
 
 export interface OpenId {
-  /** The host of the issuer, which users know; undefined if there is none. */
+  /** The issuer's host name, which users recognize; undefined if no issuer is configured. */
   readonly issuer: string | undefined;
   begin(request: HttpRequest, response: HttpResponse): Promise<void>;
-  /** Any error is shown on the page. */
+  /** Handles the redirect back from the issuer. Any error is shown on a page. */
   back(request: HttpRequest, response: HttpResponse): Promise<void>;
 }
 
@@ -48,7 +51,7 @@ export function createOpenId(of: {
   clock: Clock;
   random: Random;
   judge: Registry['judgeToken'];
-  /** `untilMs`: the end of the ID token. */
+  /** Issues a login. `untilMs` is the expiry time of the ID token. */
   login: (identity: Identity, untilMs: number) => Promise<Opened>;
 }): OpenId {
   const { settings, http, clock, random, judge, login } = of;
@@ -56,7 +59,7 @@ export function createOpenId(of: {
 
   async function fetched(url: string, form?: URLSearchParams): Promise<Record<string, unknown>> {
     const { authorityPem, clientId, clientSecret } = required();
-    // RFC 6749 §2.3.1: both are encoded as in a form before they are joined.
+    // RFC 6749 §2.3.1: the client id and secret are form-encoded before they are joined.
     const basic = (secret: string): string => btoa(`${encodeURIComponent(clientId)}:${encodeURIComponent(secret)}`);
     const answer = await http.fetch({
       method: form === undefined ? 'GET' : 'POST',
@@ -79,7 +82,7 @@ export function createOpenId(of: {
     return said;
   }
 
-  /** @throws ApiError 404. */
+  /** Returns the OIDC settings. @throws ApiError 404 if no issuer is configured. */
   function required(): OidcSettings {
     if (settings !== undefined) return settings;
     throw new ApiError(404, 'NotFound', 'this cluster has no OpenID issuer (authentication.oidc in its settings)');
@@ -120,7 +123,7 @@ export function createOpenId(of: {
     if (typeof token !== 'string') throw new Error('the issuer gave no ID token');
     const judged = await judge?.(token, []);
     if (judged?.ok !== true) throw new Error(judged?.why ?? 'the API takes no tokens');
-    // The judge has verified it.
+    // `judge` has already verified the token.
     const claims = decodeJwt(token, required().signingAlgorithms)?.claims ?? {};
     if (claims['nonce'] !== nonce) throw new Error('the ID token belongs to another attempt');
     return await login(judged.identity, Number(claims['exp']) * 1000);
@@ -156,7 +159,7 @@ export function createOpenId(of: {
     async back(request, response) {
       try {
         const { token } = await loginFrom(request);
-        // Browsers send no server what stands behind the #.
+        // The login goes into the URL fragment, which browsers never send to a server.
         redirect(response, `/ui/#login=${token}`, cookie('', 0));
       } catch (error) {
         refuse(response, messageOf(error));
@@ -165,10 +168,13 @@ export function createOpenId(of: {
   };
 }
 
-/** The address must be registered at the issuer, which compares it letter by letter. */
+/** The redirect URI. It must be registered with the issuer, which requires an exact match. */
 const backTo = ({ headers }: HttpRequest): string => `https://${headers['host'] ?? ''}/ui/openid/back`;
 
-/** `Lax`: the browser comes from the issuer, and a stricter cookie would stay behind. */
+/**
+ * The cookie is `SameSite=Lax` because the browser returns from the issuer's site, and would not send a stricter
+ * cookie.
+ */
 const cookie = (value: string, seconds: number): string =>
   `${COOKIE}=${value}; Path=/; Max-Age=${seconds}; HttpOnly; Secure; SameSite=Lax`;
 
@@ -187,7 +193,7 @@ function redirect(response: HttpResponse, location: string, setCookie: string): 
   response.end();
 }
 
-/** A separate page: a reason in the URL could be forged. */
+/** Shows the error on a page of its own, because a reason passed in the URL could be forged. */
 function refuse(response: HttpResponse, why: string): void {
   response.head(403, {
     'content-type': 'text/html; charset=utf-8',

@@ -40,10 +40,16 @@ const REVISION = 'deployment.kubernetes.io/revision';
 const SCALED = 'ScalingReplicaSet';
 const RESCALED = 'SuccessfulRescale';
 const REMOVED = 'RemovingNode';
-/** The Events from which changes are read, since no object shows them any more. */
+/**
+ * The reasons of the Events from which changes are derived, because the objects themselves no longer show these
+ * changes.
+ */
 const SHOWN_EVENTS: readonly string[] = [SCALED, RESCALED, REMOVED];
 
-/** The changes of the last hour that the stored objects show: new versions, new objects, containers that ended. Pure. */
+/**
+ * The changes of the last hour that the stored objects show: new Deployment revisions, new objects and exited
+ * containers. Pure.
+ */
 export function changesOf(seen: Seen, nowMs: number, certificates: readonly Served[] = []): Change[] {
   const isNew = (ms: number): boolean => nowMs - ms < LATELY_MS;
   const changes = [
@@ -72,7 +78,7 @@ function born(kind: string, objects: readonly KubeObject[], what: string): Chang
     });
 }
 
-/** The first version is left out: it comes with its Deployment, which is listed as a new object. */
+/** The first revision is omitted, because its Deployment is already listed as a new object. */
 function versionOf(set: Seen['replicaSets'][number]): Change[] {
   const owner = controllerOf(set);
   const { annotations, namespace = '', creationTimestamp = '' } = set.metadata;
@@ -102,7 +108,7 @@ function untakenOf(pod: Seen['pods'][number]): Change[] {
   ];
 }
 
-/** The time in which a new node gets ready. */
+/** The time that a new node needs to become ready. */
 const BEGINNING_MS = 60_000;
 
 function nodeChanges({ metadata, spec, status }: Node): Change[] {
@@ -133,8 +139,8 @@ const timeOf = ({ lastTimestamp, eventTime, metadata }: Omit<Event, 'involvedObj
 const SCALE = /^Scaled (?:up|down) replica set (\S+) from (\d+) to (\d+)$/;
 
 /**
- * A Deployment's Events report each step by which one of its versions grows and another shrinks. It was scaled if the total
- * number of Pods differs afterwards.
+ * Derives scaling changes from a Deployment's Events, which report each step by which one ReplicaSet grows and another
+ * shrinks. The Deployment was scaled if the total number of Pods differs afterwards.
  */
 function scalesIn({ events, deployments }: Seen): Change[] {
   const steps = events
@@ -158,7 +164,7 @@ function scalesIn({ events, deployments }: Seen): Change[] {
     return own.flatMap(({ atMs, of, set, to }): Change[] => {
       sizes.set(set, to);
       const after = sum();
-      // While two versions have Pods, the one takes the place of the other.
+      // While two ReplicaSets have Pods, a rollout is in progress and one is replacing the other.
       const isUnderWay = [...sizes.values()].filter((size) => size > 0).length > 1;
       if (isUnderWay || after === before) return [];
       const what = `was scaled from ${before} to ${after}`;
@@ -184,7 +190,10 @@ const RESOURCES = {
   events: EVENTS,
 } as const;
 const READ_EVENTS = new Set([...SHOWN_EVENTS, ...CERTIFICATE_EVENTS]);
-/** A busy cluster has thousands of others, and their texts would fill the memory. */
+/**
+ * Only Events with these reasons are cached. A busy cluster has thousands of others, whose messages would fill the
+ * memory.
+ */
 const only = {
   index: (event: KubeObject): string[] => (READ_EVENTS.has((event as Event).reason ?? '') ? ['read'] : []),
   key: 'read',
@@ -198,9 +207,15 @@ type Views = Record<keyof Seen, Informer<KubeObject>>;
 
 export interface Objects {
   overview(identity: Identity): Promise<ObjectsNow>;
-  /** The objects that the user may list, and the resources of which there may be more in this namespace; absent: in all. */
+  /**
+   * Returns the objects that the user may list. `hidden` names the resources that may be incomplete in this namespace,
+   * or in all namespaces if none is given.
+   */
   look(identity: Identity, namespace?: string): Promise<{ seen: Seen; hidden: string[] }>;
-  /** Every object, for answers that name only what their user may see. */
+  /**
+   * Returns every object without a permission check. Use it only for responses that mention nothing but what the user
+   * may see.
+   */
   all(): Promise<Seen>;
 }
 
@@ -209,7 +224,7 @@ export function createObjects(of: { cache: Cache; clock: Clock; crypto: Crypto; 
   const certificatesOf = createCertificateReader({ ...of, client: registry.clientFor(OWN_IDENTITY) });
   const viewOf = (resource: ResourceRef): Informer<KubeObject> =>
     cache.whole<KubeObject>(resource, resource === EVENTS ? { only } : {});
-  // Asked for before anything starts, since the cache decides then what it keeps in memory.
+  // The views are requested before anything starts, because the cache decides at that point what it keeps in memory.
   for (const resource of Object.values(RESOURCES)) viewOf(resource);
   let views: Views | undefined;
   let unused: Timer | undefined;
@@ -225,7 +240,8 @@ export function createObjects(of: { cache: Cache; clock: Clock; crypto: Crypto; 
     ) as Views;
     const current = views;
     await Promise.all(Object.values(current).map((view) => view.synced()));
-    // Not earlier: who still waits for a view that was stopped would never be answered.
+    // The idle timer starts only after the views have synced. Stopping a view earlier would leave callers waiting for
+    // it forever.
     unused?.cancel();
     unused = clock.after(UNUSED_MS, () => {
       for (const view of Object.values(current)) view.stop();
@@ -255,7 +271,9 @@ export function createObjects(of: { cache: Cache; clock: Clock; crypto: Crypto; 
     return { seen, hidden };
   }
 
-  /** Gateways are custom resources, which a cluster need not have, so that there is no view of them. */
+  /**
+   * Lists Gateways directly. They have no cached view, because they are custom resources that a cluster need not have.
+   */
   async function gatewaysFor(identity: Identity): Promise<Gateway[]> {
     const kind = registry.kinds.all().find(({ group, resource }) => group === GROUP && resource === GATEWAYS.resource);
     if (kind === undefined) return [];

@@ -1,8 +1,8 @@
 /**
- * POST /ui/api/open: a port of a Pod in the browser. Each gets a port of its own on this node, so that browsers keep its page apart from
- * the dashboard, and its links, cookies and WebSockets work as if it were alone.
- * Only the browser that opened it gets in: by an address that works once, and then by a cookie. Each request needs the right of
- * `kubectl port-forward`, and ends with the session behind it.
+ * POST /ui/api/open: forwards a port of a Pod to the browser. Each forward gets its own port on this node, so that
+ * browsers isolate its pages from the dashboard, and its links, cookies and WebSockets work unchanged.
+ * Only the browser that opened the forward has access: first through a single-use URL, and then through a cookie. Each
+ * request needs the permission for `kubectl port-forward`, and access ends with the dashboard session.
  */
 import { ApiError } from '#src/api/api-error.ts';
 import { findKind } from '#src/api/kinds.ts';
@@ -29,14 +29,14 @@ import { isOwnCookie } from '#src/base/own-cookies.ts';
 const UNUSED_MS = 30 * 60_000;
 const PER_USER_MAX = 8;
 const ALL_MAX = 64;
-/** What a server may take to answer the question whether it speaks HTTP. */
+/** The timeout of the test request that checks whether a port speaks HTTP. */
 const TRIAL_MS = 3_000;
-/** Answers that have begun continue for this time after a door was closed. */
+/** Responses in progress may continue for this long after a forwarded port is closed. */
 const GRACE_MS = 1_000;
 const SECRET_BYTES = 24;
 const ENTRY = '/.kontiki/';
 const HTTPS_PORTS = [443, 8443];
-/** They concern a single connection (RFC 9110 §7.6.1). */
+/** Headers that apply to a single connection and are not forwarded (RFC 9110 §7.6.1). */
 const HOP_BY_HOP = ['connection', 'keep-alive', 'proxy-connection', 'te', 'trailer', 'transfer-encoding', 'upgrade'];
 
 interface Place {
@@ -50,19 +50,21 @@ interface OpenDoor {
   user: string;
   place: Place;
   isTls: boolean;
-  /** The bearer token of the session that opened it. */
+  /** The bearer token of the session that opened the forward. */
   token: string;
-  /** In the address that works once; '' after that. */
+  /** The secret in the single-use URL; '' once it has been used. */
   entry: string;
   secret: string;
   server: HttpServer | undefined;
   usedMs: number;
-  /** Connections that last, such as WebSockets. */
+  /** The number of long-lived connections, such as WebSockets. */
   lasting: number;
 }
 
 export interface Doors {
-  /** @throws ApiError 400 if the port speaks no HTTP, 403, 404, 429, 503. */
+  /**
+   * Opens a forward to a port of a Pod. @throws ApiError 400 if the port does not speak HTTP, and 403, 404, 429 or 503.
+   */
   open(identity: Identity, asked: Place & { token: string }): Promise<Door>;
 }
 
@@ -73,16 +75,16 @@ export function createDoors(of: {
   registry: Registry;
   gate: () => Gate;
   streams: ForwardTarget['streams'];
-  /** Where the API listens. */
+  /** The address on which the API server listens. */
   host: string;
-  /** The ports to choose from; absent: any. */
+  /** The local ports to choose from; if absent, any free port is used. */
   ports?: readonly number[] | undefined;
   certificate: () => Promise<Pick<HttpServerIdentity, 'certificatePem' | 'privateKeyPem'>>;
 }): Doors {
   const { http, clock, random, registry, streams, host } = of;
   const doors = new Map<string, OpenDoor>();
 
-  /** @throws ApiError 403, 404. */
+  /** Checks the port-forward permission and reads the Pod. @throws ApiError 403, 404. */
   async function podFor(identity: Identity, { namespace, name }: Place): Promise<Pod> {
     const kind = findKind(PODS);
     if (kind === undefined) throw new ApiError(503, 'ServiceUnavailable', 'there are no Pods');
@@ -93,7 +95,7 @@ export function createDoors(of: {
   /** Returns whether the port speaks HTTP over TLS. @throws ApiError 400. */
   async function tried(pod: Pod, port: number): Promise<boolean> {
     const isHttp = async (isTls: boolean): Promise<boolean> => {
-      // A port that is there, and speaks no TLS, refuses the second try.
+      // A port that is open but does not speak TLS fails the second attempt.
       const stream = await dialPod({ streams, pod }, port, isTls).catch((error: unknown) => {
         if (isTls) return undefined;
         throw error;
@@ -105,7 +107,7 @@ export function createDoors(of: {
           ['Host', `${pod.status?.podIP ?? 'pod'}:${port}`],
           ['Connection', 'close'],
         ];
-        // Servers that speak TLS answer a plain question with 400.
+        // A TLS server answers a plain HTTP request with 400.
         return (await askOver(stream, { method: 'HEAD', target: '/', headers })).status !== 400 || isTls;
       } catch {
         return false;
@@ -137,7 +139,9 @@ export function createDoors(of: {
     void door.server?.close(GRACE_MS);
   }
 
-  /** The key in the cookie stands for the session that opened the door. @throws ApiError 403. */
+  /**
+   * Authenticates a request by its cookie, which represents the session that opened the forward. @throws ApiError 403.
+   */
   function withSession(door: OpenDoor, request: HttpRequest): HttpRequest {
     if (isFromOtherSite(request)) throw new ApiError(403, 'Forbidden', 'this address answers its own pages only');
     if (!hasKey(door, request)) throw notInvited();
@@ -150,7 +154,7 @@ export function createDoors(of: {
     const { namespace, name } = door.place;
     const refusal = (error: unknown): Reply => {
       const status = error instanceof ApiError ? error.status : 502;
-      // The session is over.
+      // The session has ended.
       if (status === 401) close(door);
       return { status, body: `${messageOf(error)}\n` };
     };
@@ -194,7 +198,7 @@ export function createDoors(of: {
       }
       response.end();
     } catch (error) {
-      // Only a cut connection tells the client that the answer is not whole.
+      // Aborting the connection is the only way to signal to the client that the response is incomplete.
       response.abort(messageOf(error));
     }
     stream.cancel('the answer is whole');
@@ -231,14 +235,14 @@ export function createDoors(of: {
     const serve = (port: number): Promise<HttpServer> =>
       http.serve({
         ...own,
-        // No client certificate is by this authority, so that browsers ask their users for none.
+        // This authority has issued no client certificates, so browsers do not prompt users to choose one.
         clientAuthorityPem: own.certificatePem,
         listen: [{ host, port }],
         ...of.gate().port(routesOf(door)),
       });
     if (of.ports === undefined) return await serve(0);
     for (const port of of.ports) {
-      const server = await serve(port).catch(() => undefined); // This node or another has opened it.
+      const server = await serve(port).catch(() => undefined); // Listening fails if this node or another one already uses the port; then the next port is tried.
       if (server !== undefined) return server;
     }
     throw new ApiError(
@@ -284,12 +288,13 @@ export function createDoors(of: {
   };
 }
 
-/** The address that works once gives the browser its key. @throws ApiError 403. */
+/** Handles the single-use URL, which gives the browser its access cookie. @throws ApiError 403. */
 function enter(door: OpenDoor, { request, response }: Call): void {
   if (door.entry !== '' && request.url === ENTRY + door.entry) door.entry = '';
   else if (!hasKey(door, request)) throw notInvited();
   const cookie = `${cookieOf(door)}=${door.secret}; Path=/; HttpOnly; Secure; SameSite=Strict`;
-  // A page that continues by itself: browsers send a strict cookie only to requests that this address began.
+  // A meta refresh is used instead of a redirect, because browsers send a `SameSite=Strict` cookie only with requests
+  // that this site started.
   response.head(200, { 'set-cookie': cookie, 'content-type': 'text/html', 'referrer-policy': 'no-referrer' });
   response.end(
     new TextEncoder().encode('<!doctype html><title>…</title><meta http-equiv="refresh" content="0;url=/">'),
@@ -302,7 +307,7 @@ const hasKey = (door: OpenDoor, request: HttpRequest): boolean =>
 const notInvited = (): ApiError =>
   new ApiError(403, 'Forbidden', 'this address opens from the dashboard only, in the browser that asked for it');
 
-/** Cookies belong to all ports of a host, so that each door needs a name of its own. */
+/** Cookies are shared by all ports of a host, so each forward needs its own cookie name. */
 const cookieOf = ({ server }: OpenDoor): string => `kontiki-door-${server?.ports[0] ?? 0}`;
 
 const cookiesIn = ({ headers }: HttpRequest): [name: string, value: string][] =>
@@ -311,7 +316,10 @@ const cookiesIn = ({ headers }: HttpRequest): [name: string, value: string][] =>
     return [one.slice(0, at).trim(), one.slice(at + 1)];
   });
 
-/** The Pod gets what the browser sent, without the access keys of forwarded ports: one Pod must not reach another's. */
+/**
+ * The Pod receives the browser's headers without the access cookies of forwarded ports, so that one Pod cannot reach
+ * another Pod's forward.
+ */
 function headersFor(request: HttpRequest): HeaderList {
   const named = (request.headers['connection'] ?? '').split(',').map((name) => name.trim().toLowerCase());
   const cookies = cookiesIn(request).filter(([name]) => name !== '' && !isOwnCookie(name));

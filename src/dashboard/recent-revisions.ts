@@ -2,14 +2,14 @@
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { MomentsNow } from './answers.ts';
 
-/** With a longer history, moments are left out evenly. */
+/** The maximum number of revisions returned. A longer history is thinned out evenly. */
 const MOMENTS_MAX = 600;
 
 export interface MomentFacts {
   clock: Clock;
-  /** The times are monotonic ms; the oldest first. */
+  /** Recent revisions with their monotonic times in milliseconds, the oldest first. */
   moments: () => readonly { atMs: number; revision: number }[];
-  /** Objects of older revisions are gone. */
+  /** The store no longer has the objects of revisions older than this one. */
   compactedRevision: () => number;
 }
 

@@ -1,7 +1,8 @@
 /**
- * Sessions of users at the dashboard. `kontiki ui` shows a client certificate and gets a login that is valid for minutes; the browser
- * exchanges it once for a session. Each is signed with the cluster's key, so that every node accepts it, even if the node that gave it
- * is gone. What ends before its time, a used login or a session after a sign-out, is in the store, and so ends on all nodes.
+ * Dashboard sessions. `kontiki ui` presents a client certificate and gets a login token that is valid for minutes; the
+ * browser exchanges it once for a session token. Both are signed with the cluster's key, so every node accepts them,
+ * even if the issuing node is down. Tokens that are invalidated before they expire (used logins and signed-out
+ * sessions) are recorded in the store, so they become invalid on all nodes.
  */
 import { ApiError } from '#src/api/api-error.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
@@ -14,12 +15,15 @@ import type { Registry } from '#src/server/registry/registry.ts';
 import { issuePersonToken, type Person, readPersonToken } from '#src/server/registry/tokens/person.ts';
 import type { TokenKeys } from '#src/server/registry/tokens/tokens.ts';
 
-/** The time in which the address that `kontiki ui` prints can be opened. */
+/** How long the login URL that `kontiki ui` prints stays valid. */
 export const LOGIN_MS = 2 * 60_000;
-/** The length of a long working day. A session never outlives the certificate or ID token behind it. */
+/**
+ * The lifetime of a session: one long working day. A session never outlives the certificate or ID token that it was
+ * issued for.
+ */
 export const SESSION_MS = 12 * 3_600_000;
 
-/** Enough for the last 10,000 logins, which this node remembers by itself. */
+/** The size of this node's in-memory cache of used logins, enough for the last 10,000. */
 const USED_BYTES_MAX = 8 * MIB;
 
 export interface Opened {
@@ -28,15 +32,16 @@ export interface Opened {
 }
 
 export interface Sessions {
-  /** @throws ApiError 401 without a certificate. */
+  /** Issues a login to the owner of a client certificate. @throws ApiError 401 without a certificate. */
   login(request: HttpRequest): Promise<Opened>;
-  /** A login for a user of an OpenID issuer. Its session ends with the ID token, at `untilMs`. */
+  /** Issues a login to an OpenID user. The resulting session expires with the ID token, at `untilMs`. */
   loginOf(identity: Identity, untilMs: number): Promise<Opened>;
-  /** @throws ApiError 401 for a login that has expired or was used already. */
+  /** Exchanges a login for a session. @throws ApiError 401 if the login has expired or was already used. */
   open(login: string): Promise<Opened>;
   /**
-   * Ends a session on all nodes, or with a certificate alone all sessions of its owner. A browser may show a certificate beside the
-   * session that it ends. A token of another kind, such as that of a ServiceAccount, stays.
+   * Ends a session on all nodes. A request with only a certificate ends all sessions of its owner; a browser may
+   * present a certificate in addition to the session that it ends. Other kinds of tokens, such as ServiceAccount
+   * tokens, stay valid.
    */
   close(request: HttpRequest): Promise<void>;
 }
@@ -49,7 +54,10 @@ export function createSessions(of: {
 }): Sessions {
   const { clock, random, registry } = of;
   const usedHere = new BoundedCache<string, true>({ bytesMax: USED_BYTES_MAX });
-  /** Without a leader nothing can be written, and users need the page most. Then a login can be used once at each node. */
+  /**
+   * Marks a login as used. Without a leader nothing can be written, yet that is when users need the dashboard most, so
+   * a login can then be used once on each node.
+   */
   async function isFirstUse(login: Person): Promise<boolean> {
     if (usedHere.get(login.id)) return false;
     usedHere.set(login.id, true);

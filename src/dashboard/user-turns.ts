@@ -1,20 +1,20 @@
 /**
- * Limits how many requests to the dashboard are answered at the same time. They do not pass through the API's queues, and each of them
- * reads many objects.
+ * Limits the number of concurrent dashboard requests. They bypass the API server's queues, and each of them reads many
+ * objects.
  */
 import { ApiError } from '#src/api/api-error.ts';
 
-/** The limit for one user, who may have several pages open. */
+/** The limit on concurrent requests for one user, who may have several pages open. */
 export const ANSWERS_PER_USER_MAX = 16;
-/** The limit for all users together. */
+/** The limit on concurrent requests for all users together. */
 const ANSWERS_MAX = 256;
 
-/** Limits how many requests to the dashboard are answered at the same time: each takes one seat, and reads many objects. */
+/** Counts the dashboard requests in progress, per user and in total, and rejects requests above the limits. */
 export class UserTurns {
   readonly #running = new Map<string, number>();
   #all = 0;
 
-  /** @throws ApiError 429 if a limit is reached. */
+  /** Runs one request within the limits. @throws ApiError 429 if a limit is reached. */
   async take<T>(user: string, answer: () => Promise<T>): Promise<T> {
     const own = this.#running.get(user) ?? 0;
     if (own >= ANSWERS_PER_USER_MAX || this.#all >= ANSWERS_MAX)

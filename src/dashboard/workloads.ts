@@ -10,7 +10,7 @@ export interface Workload {
   uid: string | undefined;
 }
 
-/** Returns a function that gives the Pod itself if nothing controls it. */
+/** Returns a function that finds a Pod's workload. A Pod without a controller is its own workload. */
 export function workloadFinder(replicaSets: readonly ReplicaSet[]): (pod: Pod) => Workload {
   const deploymentOf = new Map(replicaSets.map((set) => [set.metadata.uid, controllerOf(set)]));
   return (pod) => {

@@ -1,6 +1,7 @@
 /**
- * The arguments of chart functions. Go checks their number and types, and so does `typed`. Each reader accepts only the values for which
- * test/dashboard/helm/functions.test.ts finds the same result as Helm; all others are refused.
+ * Argument checking for chart template functions. Go checks the number and types of arguments, and so does `typed`.
+ * Each reader accepts only the values for which test/dashboard/helm/functions.test.ts finds the same result as Helm;
+ * all others are rejected.
  */
 import type { Call } from '#src/base/go-template/go.ts';
 import {
@@ -18,7 +19,7 @@ export type ValueMap = Record<string, Value>;
 type Reader<T> = (value: Value) => T;
 type Readers<T extends unknown[]> = { [At in keyof T]: Reader<T[At]> };
 
-/** For what Helm may be able to do, but this renderer is not known to do in the same way. */
+/** Throws for a feature that Helm may support, but for which this renderer is not known to give the same result. */
 export function unsupported(what: string): never {
   throw new TemplateProblem(`the dashboard does not support ${what}`);
 }
@@ -37,7 +38,7 @@ export const typed =
     return call(...(values.map((value, at) => (readers[at] as Reader<unknown>)(value)) as T));
   };
 
-/** Takes at least `least` arguments, all of one type. */
+/** Defines a template function that takes at least `least` arguments, all of one type. */
 export const variadic =
   <T>(least: number, read: Reader<T>, call: (values: T[]) => Value): Call =>
   (_, ...values) =>
@@ -58,7 +59,10 @@ export const list: Reader<readonly Value[]> = (value) => {
   return isList(content) ? content : wrong('a list', value);
 };
 
-/** Lists and maps whose elements have one type in Go, such as `[]string`. `nil`: it is the nil value of that type. */
+/**
+ * The Go types of lists and maps whose elements all have one type, such as `[]string`. `isNil` marks the nil value of
+ * that type.
+ */
 export const GO_TYPES = new WeakMap<object, { type: string; isNil: boolean }>();
 
 export function ofType<T extends object>(type: string, value: T, isNil = false): T {
@@ -69,7 +73,7 @@ export const strings = (items: readonly string[]): Value => ofType('[]string', [
 export const isNil = (value: Value): boolean =>
   value === undefined || (typeof value === 'object' && GO_TYPES.get(value)?.isNil === true);
 
-/** A value without structs in it; Go prints and compares their private fields. */
+/** Accepts only a value that contains no structs, because Go prints and compares their private fields. */
 export function data(value: Value): Value {
   if (value instanceof Struct)
     return value.text === '' || value instanceof Bytes ? unsupported('this object here') : value;
@@ -77,7 +81,7 @@ export function data(value: Value): Value {
   return value;
 }
 
-/** As Sprig's `toString`. */
+/** Converts a value to a string as Sprig's `toString` does. */
 export const stringified: Reader<string> = (value) => (value instanceof Bytes ? value.string : printed(data(value)));
 
 const ITEMS_MAX = 1_000_000;
@@ -87,7 +91,7 @@ export const bounded = (count: number): number =>
 const INT64_BITS = 64;
 export const int64 = (value: bigint): bigint => BigInt.asIntN(INT64_BITS, value);
 
-/** As `cast.ToInt64`: a string that is not an integer gives 0. */
+/** Converts a value to an integer as Go's `cast.ToInt64` does: a string that is not an integer gives 0. */
 export function toInt(value: Value): bigint {
   if (typeof value === 'bigint') return value;
   if (typeof value === 'boolean') return BigInt(value);
@@ -99,7 +103,7 @@ export function toInt(value: Value): bigint {
   return /^[+-]?(0[bBoOxX][\w.]*|[\d_]{19,}|\d*_[\d_.]*)$/.test(value) ? unsupported(`the number '${value}'`) : 0n;
 }
 
-/** As `cast.ToFloat64`. */
+/** Converts a value to a float as Go's `cast.ToFloat64` does. */
 export function toFloat(value: Value): number {
   if (typeof value === 'number') return value;
   if (typeof value === 'bigint' || typeof value === 'boolean') return Number(value);
@@ -108,7 +112,7 @@ export function toFloat(value: Value): number {
   return /^[+-]?(inf|nan|0x|[\d.]+[e_])/i.test(value) ? unsupported(`the number '${value}'`) : 0;
 }
 
-/** The order of Go's strings: by bytes, which is by code points. */
+/** Compares strings in Go's order: by UTF-8 bytes, which equals the order of code points. */
 export function byBytes(a: string, b: string): number {
   let at = 0;
   while (at < a.length && a[at] === b[at]) at += 1;

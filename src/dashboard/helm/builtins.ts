@@ -30,7 +30,7 @@ function order(a: Value, b: Value): number {
   return a < b ? -1 : a > b ? 1 : 0;
 }
 
-/** What a map gives for a key that it lacks. */
+/** The value that a Go map returns for a missing key. */
 export const missingIn = (container: object): Value =>
   GO_TYPES.get(container)?.type === 'map[string]string' ? '' : undefined;
 
@@ -44,7 +44,7 @@ function itemOf(container: Value, key: Value): Value {
   return int(key) >= 0 && int(key) < content.length ? content[int(key)] : fail(`index out of range: ${int(key)}`);
 }
 
-/** Sprig replaces Go's `slice` by one for lists only. */
+/** Sprig replaces Go's `slice` function with a version that accepts only lists. */
 function slice([all, from = 0n, to]: Value[]): Value {
   if (!isList(all)) return fail(`cannot slice ${printed(all)}`);
   if (all.length === 0) return undefined;
@@ -64,7 +64,7 @@ function directiveText([whole, flag, width, places, verb]: RegExpExecArray, valu
   if (isBare && value === undefined && /[sdq]/.test(verb ?? '')) return `%!${verb}(<nil>)`;
   if (isBare && typeof value === 'string' && verb === 's') return value;
   if (isBare && typeof value === 'string' && verb === 'q') return quoted(string(value));
-  // A wrong verb for a float or a string is a frequent mistake in charts, and is printed as such.
+  // A wrong format verb for a float or a string is a frequent mistake in charts, and is printed the way Go prints it.
   const verbs = { string: isBare ? 'dx' : '', boolean: isBare ? 'ts' : '', bigint: 'd', number: isBare ? 'gsd' : '' }[
     typeof value as 'string'
   ];

@@ -12,7 +12,7 @@ export function stringOf(bytes: Uint8Array): string {
   try {
     return decoder.decode(bytes);
   } catch {
-    // Not UTF-8.
+    // The bytes are not valid UTF-8.
     return Array.from(bytes, (byte) => String.fromCharCode(byte < 0x80 ? byte : ESCAPED + byte)).join('');
   }
 }

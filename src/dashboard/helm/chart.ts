@@ -21,7 +21,7 @@ export interface Chart {
   values: Fields;
   /** All files below templates/. */
   templates: ChartFile[];
-  /** The others, which templates may read. */
+  /** All other files of the chart, which templates may read. */
   files: ChartFile[];
   schema?: ChartFile;
   lock?: Fields;
@@ -30,12 +30,12 @@ export interface Chart {
 
 export class ChartProblem extends Error {}
 
-/** Unpacked; Helm has the same limit. */
+/** The size limit of an unpacked chart. Helm has the same limit. */
 const BYTES_MAX = 100 * 1024 * 1024;
 const DEPTH_MAX = 10;
 const BLOCK = 512;
 
-/** @throws ChartProblem for an archive that holds no chart. */
+/** Reads a chart from its archive. @throws ChartProblem if the archive contains no chart. */
 export async function readChart(archive: Uint8Array<ArrayBuffer>, depth = 0): Promise<Chart> {
   if (depth > DEPTH_MAX) throw new ChartProblem(`more than ${DEPTH_MAX} charts are inside each other`);
   const files = filesIn(await unpacked(archive)).map(({ name, data }) => ({
@@ -116,7 +116,7 @@ async function chartOf(all: readonly ChartFile[], depth: number): Promise<Chart>
   };
 }
 
-/** Charts of apiVersion v1 list their dependencies in a file of their own. */
+/** Charts of apiVersion v1 list their dependencies in a separate file. */
 function metadataIn(chart: Fields = {}, requirements: Fields = {}): Fields {
   const { deprecated, dependencies, ...metadata } = {
     ...chart,
@@ -131,7 +131,7 @@ function metadataIn(chart: Fields = {}, requirements: Fields = {}): Fields {
   };
 }
 
-/** Helm first reads `appVersion: 1.10` as a number, and then makes the string "1.1" of it. */
+/** Helm first reads `appVersion: 1.10` as a number, and then converts it to the string "1.1". */
 function asStrings(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(asStrings);
   if (isRecord(value))
@@ -143,7 +143,7 @@ function asStrings(value: unknown): unknown {
   return String(value);
 }
 
-/** Each is a folder or an archive. */
+/** Reads the subcharts, each of which is a folder or an archive. */
 async function dependenciesIn(files: readonly ChartFile[], depth: number): Promise<Chart[]> {
   const charts: Chart[] = [];
   const byFolder = Map.groupBy(files, ({ name }) => name.split('/')[1] ?? '');
@@ -174,12 +174,12 @@ export function readFields(text: string, name: string): Fields {
     throw new ChartProblem(`${name} cannot be read: ${messageOf(error)}`, { cause: error });
   }
   if (!documents.every(isRecord)) throw new ChartProblem(`${name} is not a map of names and values`);
-  // Helm's numbers are floats.
+  // Helm represents all numbers as floats.
   const plain = JSON.stringify(documents, (_, one: unknown) => (typeof one === 'bigint' ? Number(one) : one));
   return (JSON.parse(plain) as Fields[]).reduce((base, next) => over(next, base, true), {});
 }
 
-/** Puts `own` over `base`, as a new map. A null removes a value of the base. */
+/** Merges `own` over `base` into a new map. A null in `own` removes the value from the base. */
 function over(own: Fields, base: Fields, keepsNull = false): Fields {
   const all: Fields = { ...own };
   for (const [name, value] of Object.entries(base)) {
@@ -214,7 +214,7 @@ function coalesced(chart: Chart, own: Fields, keepsNull: boolean): Fields {
     if (!isRecord(given)) throw new ChartProblem(`the value ${name} must be a map, because a subchart has that name`);
     values[name] = coalesced(part, withGlobals(given, values), keepsNull);
   }
-  // No two charts share a map: templates can change them.
+  // The values are deep-copied because templates can modify maps, so no two charts may share one.
   return JSON.parse(JSON.stringify(values)) as Fields;
 }
 
@@ -222,7 +222,7 @@ function withGlobals(own: Fields, parent: Fields): Fields {
   const { [GLOBAL]: inner = {} } = own;
   const { [GLOBAL]: outer = {} } = parent;
   if (!isRecord(inner) || !isRecord(outer)) return own;
-  // Where only one of the two is a map, Helm keeps the subchart's value.
+  // If a global is a map in only one of the two charts, Helm keeps the subchart's value.
   const fitting = Object.entries(outer).filter(
     ([name, one]) => !Object.hasOwn(inner, name) || isRecord(one) === isRecord(inner[name]),
   );
@@ -270,7 +270,7 @@ function enabled(chart: Chart, given: Fields, path: string): Chart {
 function subchartFor({ name, alias, version = '' }: Dependency, { dependencies }: Chart): Chart {
   const fits = ({ metadata }: Chart): boolean => {
     try {
-      // Without a version Helm ignores the alias.
+      // Helm ignores the alias of a dependency that has no version.
       return metadata.name === name && (version === '' ? !alias : isInRange(version, metadata.version));
     } catch (error) {
       throw new ChartProblem(`the dependency ${name}: ${messageOf(error)}`, { cause: error });

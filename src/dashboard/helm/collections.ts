@@ -20,7 +20,7 @@ import {
   type ValueMap,
 } from './arguments.ts';
 
-/** As `reflect.DeepEqual`: 1 and 1.0 differ. */
+/** Compares two values as Go's `reflect.DeepEqual` does: the integer 1 and the float 1.0 differ. */
 export function isSame(a: Value, b: Value): boolean {
   if (typeof a !== 'object' || typeof b !== 'object') return a === b;
   if (a instanceof Struct || b instanceof Struct) return unsupported('this comparison');
@@ -49,7 +49,7 @@ function put(target: ValueMap, key: string, value: Value): ValueMap {
 
 const own = (from: ValueMap, key: string): Value => (Object.hasOwn(from, key) ? from[key] : undefined);
 
-/** Source: the behaviour of dario.cat/mergo 1. */
+/** Merges `source` into `target`. Source: the behaviour of dario.cat/mergo 1. */
 function mergeInto(target: ValueMap, source: ValueMap, overwrites: boolean): ValueMap {
   for (const [key, value] of Object.entries(source)) {
     const known = own(target, key);
@@ -128,7 +128,7 @@ export const COLLECTIONS: Functions = {
       .filter((one) => Object.hasOwn(one, string(key)))
       .map((one) => one[string(key)]),
   ),
-  // Go gives these two in a random order; this is one of them.
+  // Go returns `keys` and `values` in random order, so sorted order is a valid result.
   keys: variadic(0, map, (maps) => strings(maps.flatMap(sortedKeys))),
   values: typed([map], (from) => sortedKeys(from).map((key) => from[key])),
   pick: selecting(true),

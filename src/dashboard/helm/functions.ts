@@ -1,6 +1,7 @@
 /**
- * The functions that templates of charts can use. Each gives what Helm gives, or refuses: test/dashboard/helm/functions.test.ts compares
- * them with Helm itself. Charts that need others, such as those that make certificates, are left to Helm.
+ * The functions available to chart templates. Each either returns what Helm returns or throws;
+ * test/dashboard/helm/functions.test.ts compares them with Helm itself. Charts that need other functions, such as
+ * certificate generation, must be installed with Helm.
  * Sources: helm.sh/helm/v4, pkg/engine/funcs.go; Masterminds/sprig 3.
  */
 import type { Call, Functions } from '#src/base/go-template/go.ts';
@@ -29,7 +30,10 @@ import { isInRange, versionOf } from './semver.ts';
 import { capital, TEXTS } from './texts.ts';
 import { toYaml } from './to-yaml.ts';
 
-/** Template values from those of YAML or JSON, whose numbers are all floats in Go. `integers`: whole numbers are integers. */
+/**
+ * Converts parsed YAML or JSON to a template value. All numbers become floats, as in Go, unless `integers` is set: then
+ * whole numbers become integers.
+ */
 export function valueOf(value: unknown, integers = false): Value {
   if (value === null || value === undefined) return undefined;
   if (Array.isArray(value)) return value.map((one) => valueOf(one, integers));
@@ -39,7 +43,9 @@ export function valueOf(value: unknown, integers = false): Value {
   return Object.fromEntries(Object.entries(value).map(([name, one]) => [name, valueOf(one, integers)]));
 }
 
-/** As Go's encoding/json: keys in order, and `<`, `>` and `&` escaped unless `isRaw`. */
+/**
+ * Encodes a value as Go's encoding/json does: keys are sorted, and `<`, `>` and `&` are escaped unless `isRaw` is set.
+ */
 function jsonOf(value: Value, how: { isRaw?: boolean; indent?: string }): string {
   if (isNil(value)) return 'null';
   if (value instanceof Struct) return unsupported('this object in JSON');
@@ -65,7 +71,7 @@ function jsonOf(value: Value, how: { isRaw?: boolean; indent?: string }): string
 const LETTERS = 'abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ';
 const DIGITS = '0123456789';
 
-/** `numbers` returns random ones, up to 2^32. */
+/** Builds the template functions that need randomness. `numbers` returns random integers below 2^32. */
 export function randomFunctions(numbers: (count: number) => Uint32Array): Functions {
   const from = (letters: string): Call =>
     typed([int], (count) => Array.from(numbers(bounded(count)), (one) => letters[one % letters.length]).join(''));
@@ -75,14 +81,14 @@ export function randomFunctions(numbers: (count: number) => Uint32Array): Functi
     randNumeric: from(DIGITS),
     uuidv4() {
       const hex = Array.from(numbers(4), (one) => one.toString(16).padStart(8, '0')).join('');
-      // RFC 9562 §5.4: the version, and the variant.
+      // Sets the version and variant bits of the UUID (RFC 9562 §5.4).
       const variant = '89ab'[Number.parseInt(hex[16] ?? '0', 16) % 4];
       return `${hex.slice(0, 8)}-${hex.slice(8, 12)}-4${hex.slice(13, 16)}-${variant}${hex.slice(17, 20)}-${hex.slice(20)}`;
     },
   };
 }
 
-/** Go has `int` and `int64`, which are one type here. */
+/** The Go type name of a value. Integers are unsupported, because Go's `int` and `int64` are one type here. */
 function typeOf(value: Value): string {
   if (value === undefined) return '<nil>';
   if (typeof value === 'bigint' || value instanceof Struct) return unsupported('the type of an integer or a struct');
@@ -99,7 +105,10 @@ const comparing = (nameOf: (value: Value) => string): Call =>
     typeof value === 'bigint' && !name.startsWith('int') ? false : nameOf(value) === name,
   );
 
-/** Helm returns the message of its parser for a text that it cannot read; that message is not reproduced. */
+/**
+ * For text that it cannot parse, Helm returns its parser's error message. This renderer does not reproduce that message
+ * and throws instead.
+ */
 const reading = (read: (text: string) => unknown, wantsList: boolean): Call =>
   typed([string], (text) => {
     try {
@@ -115,7 +124,7 @@ const reading = (read: (text: string) => unknown, wantsList: boolean): Call =>
 const readYaml = (text: string): unknown =>
   /[^\P{Cc}\t\n\r]|\r(?!\n)|^[ -]*\t/mu.test(text) ? unsupported('control characters in YAML') : readDocuments(text)[0];
 
-/** Other parts of Go's layouts, such as the day of the year, are refused. */
+/** The supported parts of Go's time layouts. Other parts, such as the day of the year, are rejected. */
 const LAYOUT =
   /^(?:January|Jan|Monday|Mon|MST|2006|Z07:00|Z0700|-0700|0[1-6]|15|PM|[ :/TZ]|[-.](?!0[07])|[12](?![\d]))*$/;
 
@@ -177,13 +186,16 @@ const OTHERS: Functions = {
     const seconds = time instanceof Struct ? time.fields['Unix'] : undefined;
     return typeof seconds === 'function' ? String(seconds() as bigint) : fail('expected a time');
   }),
-  // By default Helm returns no address either.
+  // By default Helm does not resolve host names either.
   getHostByName: typed([string], (_host: string) => ''),
 };
 
 const ALL: Functions = { ...BUILTINS, ...TEXTS, ...NUMBERS, ...COLLECTIONS, ...OTHERS };
 
-/** These have a second name, under which Helm fails where the first returns nothing. Here both fail. */
+/**
+ * Functions that also have a `must…` variant. In Helm that variant fails where the plain one returns nothing; here both
+ * fail.
+ */
 const STRICT =
   /^(regex(?!Quote)|(toJson|toRawJson|toPrettyJson|toYaml|fromJson|first|last|rest|initial|append|push|prepend|reverse|uniq|without|has|compact|slice|chunk|merge|mergeOverwrite|deepCopy)$)/;
 

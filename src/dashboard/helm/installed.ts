@@ -18,7 +18,10 @@ export interface Installed {
   manifest?: string;
 }
 
-/** `next` lends its subcharts, which Helm's records leave out. @throws ChartProblem with the first line that differs. */
+/**
+ * Checks that this renderer reproduces the installed revision. Subcharts are taken from `next`, because Helm's records
+ * omit them. @throws ChartProblem with the first line that differs.
+ */
 export async function checkInstalled(installed: Installed, next: Chart, cluster: Cluster): Promise<void> {
   const { chart, isCompared } = chartOf(installed, next);
   const stored = linesOf(installed.manifest ?? '', isCompared);
@@ -50,7 +53,10 @@ export async function checkInstalled(installed: Installed, next: Chart, cluster:
   );
 }
 
-/** 1 year, 1 month, 1 day, 1 hour, 1 minute and 1 second after 1970 began: every part of a date differs. */
+/**
+ * 1 year, 1 month, 1 day, 1 hour, 1 minute and 1 second after the Unix epoch, so that every date field differs from the
+ * epoch's.
+ */
 const OTHER_TIME_MS = Date.UTC(1971, 1, 2, 1, 1, 1);
 const OTHER_RANDOM = 0x11111111;
 
@@ -91,7 +97,7 @@ function chartOf({ chart = {} }: Installed, next: Chart): { chart: Chart; isComp
   };
 }
 
-/** By the path of the template. */
+/** The lines of a manifest, keyed by template path. */
 type Lines = Map<string, string[]>;
 
 function linesOf(manifest: string, isCompared: (source: string) => boolean): Lines {
@@ -104,7 +110,10 @@ function linesOf(manifest: string, isCompared: (source: string) => boolean): Lin
   return all;
 }
 
-/** Lines that differ between two of our own renderings depend on chance, the time or the revision, and are not compared. */
+/**
+ * Finds the first line that differs from Helm's stored manifest. Lines that differ between our own two renderings
+ * depend on randomness, the time or the revision, and are skipped.
+ */
 function differenceOf(stored: Lines, rendered: Lines, varied: Lines): string | undefined {
   for (const source of new Set([...stored.keys(), ...rendered.keys()])) {
     const [helm = [], ours = [], other = []] = [stored.get(source), rendered.get(source), varied.get(source)];

@@ -67,7 +67,7 @@ export function manifestOf(pages: ReadonlyMap<string, string>): Pick<Rendered, '
   return { manifest: inOrder.map(({ text }) => `---\n${text}\n`).join(''), hooks };
 }
 
-/** Some have only a comment. */
+/** Parses one YAML document of a rendered template. A document may contain only a comment. */
 function documentIn(text: string, path: string): Document {
   try {
     const [value] = readDocuments(text);

@@ -22,7 +22,10 @@ function until(from: number, to: number, step: number): bigint[] {
   return Array.from({ length: bounded(Math.ceil((to - from) / step)) }, (_, at) => BigInt(from + at * step));
 }
 
-/** Sprig computes these in decimal, so `addf 0.1 0.2` is 0.3. A number is `digits / 10^places`. */
+/**
+ * A decimal number with the value `digits / 10^places`. Sprig does float arithmetic in decimal, so `addf 0.1 0.2` is
+ * 0.3.
+ */
 interface Decimal {
   digits: bigint;
   places: number;

@@ -1,5 +1,5 @@
 /**
- * Makes the objects of a chart, as `helm template` does: templates with values become the manifest of a release.
+ * Renders a chart as `helm template` does: its templates and values become the manifest of a release.
  * Source: helm.sh/helm/v4, pkg/engine, pkg/action and pkg/release/v1/util.
  */
 import type { Functions } from '#src/base/go-template/go.ts';
@@ -17,22 +17,22 @@ import { toYaml } from './to-yaml.ts';
 import { type Rendered, manifestOf } from './manifest.ts';
 
 export interface Cluster {
-  /** Such as v1.36.0. */
+  /** The Kubernetes version, such as v1.36.0. */
   version: string;
-  /** 'apps/v1' and 'apps/v1/Deployment'. */
+  /** The available APIs, in the forms 'apps/v1' and 'apps/v1/Deployment'. */
   apis: readonly string[];
-  /** One object, or a list of them without a name; {} when there is none. */
+  /** Reads one object, or a list if the name is empty. Returns {} if nothing is found. */
   lookup: (apiVersion: string, kind: string, namespace: string, name: string) => Promise<Fields>;
 }
 
 interface Asked {
-  /** With the values of the release; see withValues. */
+  /** The chart with the release's values applied; see `withValues`. */
   chart: Chart;
   values: Fields;
   release: { name: string; namespace: string; revision: number; isInstall?: boolean };
   cluster: Cluster;
   nowMs: number;
-  /** Random numbers, up to 2^32. */
+  /** Returns random integers below 2^32. */
   random: (count: number) => Uint32Array;
 }
 
@@ -46,10 +46,13 @@ const MANNER: Manner = {
   nothing: NO_VALUE,
   isStrict: true,
 };
-/** The most questions of templates to the cluster. */
+/** The maximum number of `lookup` calls that a chart's templates may make to the cluster. */
 const LOOKUPS_MAX = 200;
 
-/** Thrown through a template that asks for an object: it is run again when the object is there. */
+/**
+ * Thrown out of a template that looks up an object which has not been fetched yet. Rendering restarts once the object
+ * is fetched.
+ */
 class Wanted extends Error {
   readonly question: readonly [string, string, string, string];
 
@@ -59,7 +62,7 @@ class Wanted extends Error {
   }
 }
 
-/** @throws ChartProblem with the template and the reason. */
+/** Renders a chart's templates. @throws ChartProblem that names the template and the reason. */
 export async function renderChart(asked: Asked): Promise<Rendered> {
   const known = new Map<string, Value>();
   for (;;) {
@@ -76,7 +79,7 @@ export async function renderChart(asked: Asked): Promise<Rendered> {
 interface Template {
   path: string;
   file: ChartFile;
-  /** What the template sees as its dot. */
+  /** The value of the dot (`.`) in the template. */
   data: { [name: string]: Value };
 }
 
@@ -104,7 +107,7 @@ function rendered(asked: Asked, known: ReadonlyMap<string, Value>): Rendered {
   )
     throw new ChartProblem(`the chart requires Kubernetes ${kubeVersion}, and the cluster is ${asked.cluster.version}`);
   const templates = templatesOf(asked);
-  // Those of an outer chart win over those of the charts in it.
+  // Template definitions of a parent chart override those of its subcharts.
   const depth = ({ path }: Template): number => path.split('/').length;
   const read = templates
     .toSorted((a, b) => depth(b) - depth(a) || byBytes(b.path, a.path))
@@ -179,7 +182,7 @@ function templatesOf({ chart, values, release, cluster }: Asked): Template[] {
       parts[part.metadata.name] = add(part, isMap(given) ? given : {}, `${path}/charts/${part.metadata.name}`);
     }
     for (const file of one.templates) {
-      // A library only lends its parts.
+      // A library chart contributes only its partials (files that start with `_`).
       if (one.metadata['type'] === 'library' && !file.name.split('/').at(-1)?.startsWith('_')) continue;
       const place = { Name: `${path}/${file.name}`, BasePath: `${path}/templates` };
       all.push({ path: place.Name, file, data: { ...data, Template: place } });
@@ -204,7 +207,7 @@ const CHART_STRINGS = [
   'Type',
 ];
 
-/** The fields of Chart.yaml under the names that Go gives them; those that are missing are empty. */
+/** The fields of Chart.yaml under their Go names. Missing fields are empty. */
 function chartData({ metadata }: Chart, isRoot: boolean): Struct {
   const fieldsOf = (from: Fields, names: readonly string[]): ValueMap =>
     Object.fromEntries(
@@ -239,7 +242,7 @@ function filesData(files: readonly (readonly [name: string, content: Bytes])[]):
     const byName = Object.fromEntries(
       files.map(([name, content]) => [name.split('/').at(-1) ?? '', encode(content.string)]),
     );
-    // Helm keeps one of them by chance.
+    // Among files with the same name, Helm keeps a random one.
     return Object.keys(byName).length === files.length
       ? toYaml(byName)
       : unsupported('files with the same name in one map');
@@ -258,7 +261,7 @@ function filesData(files: readonly (readonly [name: string, content: Bytes])[]):
   );
 }
 
-/** `*` stops at a slash, `**` does not. */
+/** Compiles a glob pattern: `*` stops at a slash, `**` does not. */
 function globOf(pattern: string): RegExp {
   const source = pattern.replaceAll(/\*\*|\*|\?|\{([^{}]*)\}|\[!?[^\]]*\]|[\\.+^$()|]/g, (one, choice?: string) => {
     if (one === '**') return '.*';

@@ -1,16 +1,19 @@
-/** Reads the index of a repository of Helm charts. A node uses it: chart.ts and render.ts are the browser's. Source: helm.sh/helm/v4, pkg/repo/v1/index.go. */
+/**
+ * Reads the index of a Helm chart repository. This file runs on the node, unlike chart.ts and render.ts, which run in
+ * the browser. Source: helm.sh/helm/v4, pkg/repo/v1/index.go.
+ */
 import { parse } from 'yaml';
 
-/** Helm writes the newest first. */
+/** The maximum number of versions read for a chart. Helm lists the newest first. */
 const VERSIONS_MAX = 200;
 export const CHART_NAME = /^[A-Za-z0-9][\w.-]{0,249}$/;
-/** Nothing that a shell would read: the page shows it in a command. */
+/** A version may not contain shell metacharacters, because the page shows it in a command. */
 const VERSION = /^\w[\w.+-]{0,99}$/;
 
-/** One version of a chart, as the index of a repository has it. */
+/** One version of a chart in a repository index. */
 interface Entry {
   version: string;
-  /** May be relative to the repository. */
+  /** The URL of the archive, which may be relative to the repository. */
   url: string;
   appVersion?: string | undefined;
   digest?: string | undefined;
@@ -19,8 +22,8 @@ interface Entry {
 const FIELDS = /^(?:version|appVersion|digest|urls):/;
 
 /**
- * The versions of one chart. Only its own lines are read as YAML, and of these the fields that are needed: a whole index takes seconds, in
- * which the node would do nothing else. @throws Error for a text that is no index.
+ * Reads the versions of one chart from a repository index. Only the needed fields of that chart are parsed as YAML,
+ * because parsing a whole index would block the node for seconds. @throws Error if the text is not an index.
  */
 export function versionsIn(index: string, chart: string): Entry[] {
   if (!CHART_NAME.test(chart)) return [];
@@ -52,7 +55,7 @@ export function versionsIn(index: string, chart: string): Entry[] {
     if (isNext || /^[^\s-]/.test(field)) isKept = FIELDS.test(field);
     if (isKept) items.push(`${items.pop() ?? ''}${field}\n`);
   }
-  // Without types: a version such as 1.10 is no number.
+  // The failsafe schema reads all scalars as strings, so that a version such as 1.10 does not become a number.
   return items.flatMap((text) => entryOf(parse(text, { schema: 'failsafe', logLevel: 'error' })));
 }
 

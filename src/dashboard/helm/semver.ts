@@ -17,7 +17,7 @@ export function versionOf(text: string): Version {
   return { major: Number(major), minor: Number(minor), patch: Number(patch), pre };
 }
 
-/** Below 0 if `a` is older. A version before a release is older than that. */
+/** Compares versions; the result is negative if `a` is older. A pre-release is older than its release. */
 function byAge(a: Version, b: Version): number {
   const numbers = a.major - b.major || a.minor - b.minor || a.patch - b.patch;
   if (numbers !== 0 || a.pre === b.pre) return numbers;
@@ -37,14 +37,17 @@ function byAge(a: Version, b: Version): number {
 
 const RANGE = /([<>=!~^]*)\s*v?(\d+|[xX*])(?:\.(\d+|[xX*]))?(?:\.(\d+|[xX*]))?(?:-([\w.-]+))?(?:\+[\w.-]+)?/g;
 
-/** Whether a version is in one of the ranges between `||`, of which all parts have to fit. */
+/**
+ * Whether a version satisfies a range. Alternatives are separated by `||`, and all constraints of one alternative must
+ * match.
+ */
 export function isInRange(range: string, text: string): boolean {
   const version = versionOf(text);
   return range.split('||').some((all) => {
     const parts = [...all.replaceAll(/(\S+)\s+-\s+(\S+)/g, '>=$1 <=$2').matchAll(RANGE)];
     if (parts.length === 0 || !/^[\s,]*$/.test(all.replaceAll(' - ', ' ').replaceAll(RANGE, '')))
       unsupported(`the range '${range}'`);
-    // A pre-release counts only in a range that names one.
+    // A pre-release matches only a range that itself names a pre-release.
     const isExcluded = version.pre !== '' && parts.every((part) => part[5] === undefined);
     if (isExcluded && parts.some(([, sign]) => sign === '!=')) unsupported(`the range '${range}' for a pre-release`);
     return parts.map((part) => fits(version, part)).every(Boolean) && !isExcluded;
@@ -56,7 +59,7 @@ function fits(version: Version, [, sign = '', ...given]: readonly (string | unde
   const [major = 0, minor = 0, patch = 0] = numbers;
   const pre = given[3] ?? '';
   const from = { major, minor, patch, pre };
-  /** The first version after those that the given numbers stand for. */
+  /** The first version above all versions that start with the given numbers. */
   const after = (kept: number): Version => ({
     major: kept === 0 ? major + 1 : major,
     minor: kept === 1 ? minor + 1 : kept === 0 ? 0 : minor,

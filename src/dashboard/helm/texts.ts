@@ -26,7 +26,7 @@ const SPACE = String.raw`[\t-\r \u0085\u00A0\u1680\u2000-\u200A\u2028\u2029\u202
 const OUTER_SPACE = new RegExp(`^${SPACE}+|(?<!${SPACE})${SPACE}+$`, 'g');
 export const trimSpace = (text: string): string => text.replaceAll(OUTER_SPACE, '');
 
-/** Go maps one character at a time, so `ß` stays. */
+/** Changes the case of a text. Go maps one character at a time, so `ß` is unchanged. */
 const cased = (text: string, change: (one: string) => string): string =>
   Array.from(text, (one) =>
     (one < '\u0530' && change(one).length !== 1) || /[\u1F80-\u1FFF\uFB00-\uFB17]/.test(one)
@@ -50,7 +50,10 @@ function stringsOf(value: Value): string[] {
   return value === undefined ? [] : typeof value === 'object' ? unsupported('a map here') : [stringified(value)];
 }
 
-/** Only letters and single connectors: Sprig's rules for digits and punctuation are not reproduced. */
+/**
+ * Splits a text into words for case conversion. Only letters and single separators are supported; Sprig's rules for
+ * digits and punctuation are not reproduced.
+ */
 function words(text: string): string[] {
   if (!/^(?:[A-Za-z]+(?:[ _-][A-Za-z]+)*)?$/.test(text)) unsupported(`the case of '${text}'`);
   return text
@@ -86,7 +89,7 @@ function expanded(pattern: string, text: string, replacement: string, { start, e
     /\$(?:(\$)|\{(\w+)\}|(\w+))/g,
     (_, dollar?: string, braced?: string, plain?: string) => {
       if (dollar !== undefined) return dollar;
-      // The groups are found without the text before the match.
+      // The capture groups are matched without the text that precedes the match.
       const groups = compileRegexp(pattern).groups(text.slice(start)) ?? [];
       if (
         groups[0] !== text.slice(start, end) ||
@@ -114,7 +117,7 @@ function regexSplit(pattern: string, text: string, most: number): Value {
   return strings(last === text.length ? parts : [...parts, text.slice(from)]);
 }
 
-/** As Go's `path.Clean`. */
+/** Normalizes a path as Go's `path.Clean` does. */
 function clean(path: string): string {
   const parts: string[] = [];
   for (const part of path.split('/').filter((one) => one !== '' && one !== '.')) {

@@ -1,6 +1,7 @@
 /**
- * `toYaml`, to the letter: charts hash its output into annotations, so another line break restarts Pods. Helm's library folds long
- * strings after column 80, sorts numbers in keys by value, and picks among four styles of string.
+ * Helm's `toYaml`, byte for byte: charts hash its output into annotations, so even a different line break restarts
+ * Pods. Helm's library folds long strings after column 80, sorts numbers in keys by value, and chooses among four
+ * string styles.
  * Source: the behaviour of sigs.k8s.io/yaml 1.6 over go-yaml 2.
  */
 import { floatText, isList, isMap, Struct, type Value } from '#src/base/go-template/values.ts';
@@ -14,16 +15,16 @@ export const toYaml = (value: Value): string =>
   `${block(value, { column: 0, indent: 0, isRoot: true })}`.replace(/\n$/, '');
 
 interface Place {
-  /** Where the value begins. */
+  /** The column at which the value begins. */
   column: number;
-  /** The indentation of its further lines. */
+  /** The indentation of the value's continuation lines. */
   indent: number;
   isRoot?: boolean;
 }
 
 const isFilled = (value: Value): boolean => (isList(value) || isMap(value)) && Object.keys(value).length > 0;
 
-/** The value from the current column on, with its final line break. */
+/** Formats a value starting at the current column, including its final line break. */
 function block(value: Value, place: Place): string {
   const { indent } = place;
   const blanks = ' '.repeat(indent);
@@ -67,7 +68,7 @@ const TIME =
 function isTimestamp(text: string): boolean {
   if (TIME.test(text)) return true;
   if (!/^\d{4}-\d\d?-\d\d?(?:[Tt ]+\d\d?:\d\d?:\d.*)?$/.test(text)) return false;
-  // The last days of a month, or parts with one digit.
+  // The remaining cases are dates at the end of a month, and fields with a single digit.
   const [date = ''] = /^\d{4}-\d\d-\d\d/.exec(text) ?? [];
   const isDay = !Number.isNaN(Date.parse(date)) && new Date(date).toISOString().startsWith(date);
   return (isDay && TIME.test(`2000-01-01${text.slice(date.length)}`)) || unsupported(`the string '${text}' in YAML`);
@@ -134,7 +135,7 @@ function folded(text: string, { column: start, indent }: Place, isDouble: boolea
   return result;
 }
 
-/** At the first difference letters come last, and runs of digits compare as numbers. */
+/** Orders map keys. At the first differing character, letters sort last and runs of digits compare as numbers. */
 function byKey(first: string, second: string): number {
   const a = Array.from(first);
   const b = Array.from(second);

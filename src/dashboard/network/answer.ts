@@ -1,4 +1,6 @@
-/** The answers of GET /ui/api/network and /ui/api/reach, for both the node and the page. Imports nothing. */
+/**
+ * The response types of GET /ui/api/network and /ui/api/reach, shared by the node and the web page. Imports nothing.
+ */
 
 export interface Place {
   kind: string;
@@ -10,17 +12,17 @@ export interface ServiceNow {
   namespace: string;
   name: string;
   type: string;
-  /** The address inside of the cluster, or the name for which the Service stands. */
+  /** The Service's cluster IP, or the external name that it is an alias for. */
   address: string;
   ports: { port: number; name?: string; protocol: string; target: string; nodePort?: number }[];
-  /** Addresses outside of the cluster. */
+  /** The Service's addresses outside the cluster. */
   outside: string[];
-  /** At most ENDPOINTS_MAX; `count` has all of them. */
+  /** At most ENDPOINTS_MAX endpoints; `count` holds the totals. */
   endpoints: { address: string; pod?: string; node?: string; isReady: boolean }[];
   count: { ready: number; all: number };
-  /** Each node answers by itself, as for names. */
+  /** Set if each node serves this Service itself, as with cluster DNS. */
   isAtNodes?: true;
-  /** Why nobody answers. */
+  /** The reason why the Service has no ready endpoint. */
   trouble?: string;
 }
 
@@ -31,9 +33,9 @@ export interface Way {
   gateway?: Place;
   host: string;
   path: string;
-  /** Absent if a browser cannot open it, as for a host with a wildcard. */
+  /** The URL of the route. Absent if a browser cannot open it, as for a wildcard host. */
   url?: string;
-  /** Where requests arrive; the name of the host must lead there. */
+  /** The addresses at which requests arrive. The host name must resolve to them. */
   addresses: string[];
   services: { namespace: string; name: string; port: string }[];
   trouble?: string;
@@ -41,40 +43,40 @@ export interface Way {
 
 /** One side of a connection. */
 export interface Party {
-  /** The rule in words: 'everybody', 'Pods app=web in namespaces team=shop', '10.0.0.0/8'. */
+  /** A description of the rule's selector: 'everybody', 'Pods app=web in namespaces team=shop', '10.0.0.0/8'. */
   text: string;
-  /** The workloads that have such Pods now; at most WORKLOADS_MAX. */
+  /** The workloads that currently have matching Pods; at most WORKLOADS_MAX. */
   workloads: (Place & { pods: number })[];
   more: number;
 }
 
-/** Who may talk to whom, by one rule. */
+/** The traffic that one NetworkPolicy rule allows. */
 export interface Talk {
   direction: 'ingress' | 'egress';
   from: Party;
   to: Party;
-  /** Empty: every port. */
+  /** The allowed ports; empty means every port. */
   ports: string[];
-  /** Absent where no policy limits this direction. */
+  /** The NetworkPolicy that contains the rule. Absent if no policy restricts this direction. */
   policy?: { namespace: string; name: string };
 }
 
 export interface NetworkNow {
   services: ServiceNow[];
   ways: Way[];
-  /** Empty unless they were asked for (`talks=true`). */
+  /** The allowed traffic. Empty unless the request has `talks=true`. */
   talks: Talk[];
   /** The resources that this user may not list here. */
   hidden: string[];
-  /** Lists that were cut, with the number of all. */
+  /** The full length of each list that was truncated. */
   cut: Record<string, number>;
 }
 
 export interface Reach {
   passes: boolean;
-  /** From the sender to the receiver, a sentence each. */
+  /** The steps from the sender to the receiver, one sentence each. */
   steps: string[];
   decides: string;
-  /** The Pod that was taken for the sender. */
+  /** The Pod that was used as the sender, as NAMESPACE/NAME. */
   from: string;
 }

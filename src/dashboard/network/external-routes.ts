@@ -1,4 +1,7 @@
-/** The ways into the cluster: the hosts and paths of Ingresses and of the routes of Gateways, as addresses that a browser can open. Pure. */
+/**
+ * The external routes into the cluster: the hosts and paths of Ingresses and Gateway routes, as URLs that a browser can
+ * open. Pure.
+ */
 import { findCondition } from '#src/api/object.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Ingress, IngressBackend, IngressLoadBalancerIngress } from '#src/api/objects/networking.ts';
@@ -48,7 +51,7 @@ function waysOfIngress(ingress: Ingress): Way[] {
   ];
 }
 
-/** A certificate for *.shop.example covers one more label. */
+/** Whether a certificate name covers a host. A wildcard such as *.shop.example covers exactly one more label. */
 const covers = (secured: string, host: string): boolean =>
   secured === host || (secured.startsWith('*.') && host.slice(host.indexOf('.')) === secured.slice(1));
 
@@ -65,14 +68,14 @@ function urlOf(of: {
 }): string | undefined {
   const { scheme, host, path, entry } = of;
   if (entry === undefined || host.includes('*')) return undefined;
-  // A proxy lists them in this order: HTTP, HTTPS.
+  // A proxy lists its ports in this order: HTTP, HTTPS.
   const port = entry.ports?.[scheme === 'https' ? 1 : 0]?.port ?? USUAL[scheme];
   return addressOfPage({ scheme, host: host || addressText({ ...entry, ports: [] }), port, path });
 }
 
 function addressOfPage(of: { scheme: Scheme; host: string; port: number; path: string }): string | undefined {
   const { scheme, host, port, path } = of;
-  // Where the path is a pattern, the start of the site is what users can open.
+  // If the path is a pattern, the URL points to the root of the site instead.
   const plain = /^\/[\w./~%-]*$/.test(path) ? path : '/';
   const text = `${scheme}://${host}${port === USUAL[scheme] ? '' : `:${port}`}${plain}`;
   return /^[\w.:[\]-]+$/.test(host) && URL.canParse(text) ? text : undefined;
@@ -129,7 +132,8 @@ function troubleOf(route: AnyRoute, parent: ParentReference, gateway: Gateway | 
   const own = route.status?.parents?.find(
     ({ parentRef }) => parentRef.name === parent.name && parentRef.sectionName === parent.sectionName,
   );
-  // A user of one namespace may not see the Gateway; the route's own status says whether it is served.
+  // A user limited to one namespace may not be able to see the Gateway, so the route's own status decides whether it is
+  // served.
   if (own === undefined)
     return gateway === undefined ? `There is no Gateway ${parent.name} that you may see.` : 'No controller serves it.';
   const refused = ['Accepted', 'ResolvedRefs']

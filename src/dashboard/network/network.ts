@@ -1,5 +1,6 @@
 /**
- * GET /ui/api/network and GET /ui/api/reach: Services with their endpoints, the ways into the cluster, and who may talk to whom.
+ * GET /ui/api/network and GET /ui/api/reach: Services with their endpoints, the external routes into the cluster, and
+ * the traffic that NetworkPolicies allow.
  * Read next: external-routes.ts.
  */
 import type { Namespace } from '#src/api/objects/namespace.ts';
@@ -21,13 +22,19 @@ import { waysOf } from './external-routes.ts';
 const gatewayKind = (resource: string) => ({ group: GROUP, version: 'v1', resource });
 
 export interface Network {
-  /** `withTalks`: who may talk to whom, which takes longest. */
+  /**
+   * Summarizes the network. `withTalks` adds the traffic that NetworkPolicies allow, which is the slowest part to
+   * compute.
+   */
   now(identity: Identity, of: { namespace: string; withTalks: boolean }): Promise<NetworkNow>;
-  /** @throws ApiError 400, 403. */
+  /** Checks whether one Pod can reach another Pod or a Service. @throws ApiError 400, 403. */
   reach(identity: Identity, question: ReachQuestion): Promise<Reach>;
 }
 
-/** A route may name a Gateway of another namespace. Who may not list all gets those of this one. */
+/**
+ * Lists Gateways in all namespaces, since a route may refer to a Gateway elsewhere. A user who may not do that gets
+ * only the Gateways of the given namespace.
+ */
 async function gatewaysFor(registry: Registry, identity: Identity, namespace: string): Promise<Gateway[]> {
   const everywhere = listsFor(registry, identity, '');
   const gateways = await everywhere.read<Gateway>(gatewayKind('gateways'));

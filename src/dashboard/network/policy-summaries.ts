@@ -1,6 +1,8 @@
 /**
- * Who may talk to whom, by NetworkPolicy: each rule in words, with the workloads that it means now. Pure.
- * A connection needs both sides: the sender's egress and the receiver's ingress; reach.ts joins them for one question.
+ * Summarizes the traffic that NetworkPolicies allow: a description of each rule, with the workloads that it currently
+ * selects. Pure.
+ * A connection must be allowed by both the sender's egress and the receiver's ingress rules; reach.ts combines them for
+ * a single connection.
  */
 import type { Namespace } from '#src/api/objects/namespace.ts';
 import type { NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort } from '#src/api/objects/networking.ts';
@@ -11,12 +13,12 @@ import { type Direction, directionsOf } from '#src/network/policy-rules.ts';
 import type { Workload } from '../workloads.ts';
 import type { Party, Talk } from './answer.ts';
 
-/** The workloads of one side that the page names. */
+/** The maximum number of workloads that the page lists for one side of a rule. */
 const WORKLOADS_MAX = 8;
 
 interface TalkFacts {
   policies: readonly NetworkPolicy[];
-  /** Those that the user may see. */
+  /** The Pods that the user may see. */
   pods: readonly Pod[];
   namespaces: readonly Namespace[];
   workloadOf: (pod: Pod) => Workload;
@@ -27,9 +29,12 @@ const ANYWHERE: Party = { text: 'anywhere', workloads: [], more: 0 };
 const NOBODY: Party = { text: 'nobody', workloads: [], more: 0 };
 const NOWHERE: Party = { text: 'nowhere', workloads: [], more: 0 };
 
-/** Pods of one workload with the same labels, which selectors cannot tell apart: thousands of Pods are a few of these. */
+/**
+ * A group of Pods of one workload with the same labels, which selectors cannot tell apart. Thousands of Pods reduce to
+ * a few groups.
+ */
 interface Alike {
-  /** The same object for all Pods of a workload. */
+  /** The workload; all of its Pods share this one object, so it can be compared by identity. */
   workload: Workload;
   namespace: string | undefined;
   labels: Pod['metadata']['labels'];
@@ -41,10 +46,7 @@ interface Known {
   namespaces: readonly Namespace[];
 }
 
-/**
- * Who may talk to whom, by NetworkPolicy: each rule in words, with the workloads that it means now. Pure.
- * A connection needs both sides: the sender's egress and the receiver's ingress; network.ts joins them for one question.
- */
+/** Describes each NetworkPolicy rule, with the workloads that it currently selects. Pure. */
 export function talksOf({ policies, pods, namespaces, workloadOf }: TalkFacts, namespace: string): Talk[] {
   const known = { alike: alikeOf(pods, workloadOf), namespaces };
   const limited = new Set<Alike>();
@@ -60,7 +62,10 @@ export function talksOf({ policies, pods, namespaces, workloadOf }: TalkFacts, n
   return talks;
 }
 
-/** Pods in the network of their node are no subject of policies. */
+/**
+ * Groups Pods by workload and labels. Pods that use the host network are skipped, because policies do not apply to
+ * them.
+ */
 function alikeOf(pods: readonly Pod[], workloadOf: TalkFacts['workloadOf']): Alike[] {
   const found = new Map<string, Alike>();
   const workloads = new Map<string, Workload>();

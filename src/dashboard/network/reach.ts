@@ -1,4 +1,7 @@
-/** GET /ui/api/reach: may A reach B at a port, and which rule decides? With the functions of `kontiki net why`. */
+/**
+ * GET /ui/api/reach: reports whether one Pod may reach another Pod or a Service on a port, and which rule decides. Uses
+ * the same functions as `kontiki net why`.
+ */
 import { ApiError } from '#src/api/api-error.ts';
 import { findKind } from '#src/api/kinds.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -10,7 +13,9 @@ import type { Registry } from '#src/server/registry/registry.ts';
 import { type Workload, workloadFinder } from '../workloads.ts';
 import type { Reach } from './answer.ts';
 
-/** The answer names Pods, endpoints and policies of both sides, so the user must be able to see them. */
+/**
+ * The response names Pods, endpoints and policies of both sides, so the user must be allowed to list these resources.
+ */
 const NEEDED = [PODS, SERVICES, NETWORK_POLICIES];
 
 interface End {
@@ -23,11 +28,14 @@ export interface ReachQuestion {
   from: string;
   /** NAMESPACE/NAME of a Service, a Pod or a workload. */
   to: string;
-  /** A number or a name; '' stands for the only port. */
+  /** A port number or name; '' selects the target's only port. */
   port: string;
 }
 
-/** @throws ApiError 400 for an invalid question, 403 if the user may not see one of the sides. */
+/**
+ * Parses the source and the destination of a query. @throws ApiError 400 for an invalid query, 403 if the user may not
+ * see one of the sides.
+ */
 export function askedEnds(question: ReachQuestion): { from: End; to: End } {
   return { from: endOf('from', question.from), to: endOf('to', question.to) };
 }
@@ -62,7 +70,10 @@ export function reachOf(
   return { ...verdict, from: `${sender.namespace}/${sender.name}` };
 }
 
-/** Takes a Pod of a workload, a ready one if there is one: policies select by labels, which its Pods share. */
+/**
+ * Resolves a name to a Pod. For a workload any of its Pods will do, preferably a ready one, because policies select by
+ * labels, which these Pods share.
+ */
 function podFor(pods: readonly Pod[], end: End, workloadOf: (pod: Pod) => Workload): End {
   const here = pods.filter(({ metadata }) => metadata.namespace === end.namespace);
   if (here.some(({ metadata }) => metadata.name === end.name)) return end;

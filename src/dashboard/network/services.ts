@@ -6,13 +6,13 @@ import { formatLabels, labelMapMatcher } from '#src/api/selectors.ts';
 import { isAnsweredByNodes, SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
 import type { ServiceNow } from './answer.ts';
 
-/** The endpoints of one Service that the page lists. */
+/** The maximum number of endpoints that the page lists for one Service. */
 const ENDPOINTS_MAX = 20;
 
 export function servicesNow(of: {
   services: readonly Service[];
   slices: readonly EndpointSlice[];
-  /** Undefined: the user may not see all that the Services may select. */
+  /** Undefined if the user may not see all the Pods that the Services could select. */
   pods: readonly Pod[] | undefined;
 }): ServiceNow[] {
   const slicesOf = Map.groupBy(
@@ -65,7 +65,10 @@ function outsideOf({ spec, status }: Service): string[] {
   return [...balanced, ...(spec?.externalIPs ?? [])].filter((address) => address !== '');
 }
 
-/** Of a Service with two families each Pod is in slices of both, and is counted once. */
+/**
+ * The endpoints of a Service. Each Pod of a dual-stack Service appears in the slices of both IP families, but is
+ * counted once.
+ */
 function endpointsOf({ spec }: Service, slices: readonly EndpointSlice[]): ServiceNow['endpoints'] {
   const family = spec?.ipFamilies?.[0] ?? slices[0]?.addressType;
   const found = new Map<string, ServiceNow['endpoints'][number]>();

@@ -1,10 +1,11 @@
 /**
- * The cluster at any moment of the last day, and what has changed between two moments:
- *   GET /ui/api/changed?since=…&until=…&namespace=…    what differs, with the fields
- *   GET /ui/api/then?at=…&group=…&resource=…&namespace=…[&name=…]  the objects of a kind as a table, or one object
- * Each server keeps the changes that it has seen (recorder.ts). If this one does not reach back so far, another one is asked; if none does,
- * `changed` begins with the first moment that is known, and `then` is refused. Who may list a kind at present may also see its past;
- * a right in one namespace reaches back to the creation of that namespace.
+ * The cluster's objects at any time within the last day, and the changes between two times:
+ *   GET /ui/api/changed?since=…&until=…&namespace=…: the changed objects, with their changed fields
+ *   GET /ui/api/then?at=…&group=…&resource=…&namespace=…[&name=…]: the objects of a kind as a table, or one object
+ * Each server records the changes that it has seen (recorder.ts). If this server's history is too short, another server
+ * is queried. If no history is long enough, `changed` starts at the earliest recorded time and `then` is rejected. A
+ * user who may list a kind now may also see its history; a permission in a single namespace reaches back only to the
+ * creation of that namespace.
  */
 import { ApiError } from '#src/api/api-error.ts';
 import type { Kind } from '#src/api/kinds.ts';
@@ -38,22 +39,28 @@ const ASK_MS_MAX = 20_000;
 const REACH_MS_MAX = 3_000;
 const CHANGED_MAX = 500;
 const ROWS_MAX = 500;
-/** The most ranges of keys in one question. Who may read single kinds in hundreds of namespaces has to choose one. */
+/**
+ * The maximum number of key ranges in one query. A user who may read individual kinds in hundreds of namespaces has to
+ * choose a namespace.
+ */
 const RANGES_MAX = 900;
-/** Kinds about which a webhook for permissions is asked. */
+/** The maximum number of kinds that are checked with the authorization webhook. */
 const ASKED_MAX = 100;
 
 export interface Past {
-  /** From the first moment on that a node knows. @throws ApiError 410 when that is later than the whole time. */
+  /**
+   * Lists the changes in an interval, starting no earlier than the recorded history. @throws ApiError 410 if the
+   * history starts after the end of the interval.
+   */
   changed(identity: Identity, query: URLSearchParams): Promise<ChangedThen>;
-  /** @throws ApiError 403, 404, 410. */
+  /** Returns the objects of a kind, or one object, as of a past time. @throws ApiError 403, 404, 410. */
   objects(identity: Identity, query: URLSearchParams): Promise<Table | KubeObject>;
 }
 
 export interface PastOptions {
   registry: Registry;
   clock: Clock;
-  /** The store with its encrypted values opened. */
+  /** A view of the store that decrypts encrypted values. */
   view: () => StoreView;
   nodeName: string;
   servers: () => string[];
@@ -68,8 +75,8 @@ export function createPast(options: PastOptions): Past {
   const { registry, clock, view, nodeName, askAll } = options;
 
   /**
-   * Asks this node, or the one that reaches back farthest. If none knows the moment `atMs`, the first known one up to `latestMs` takes its
-   * place. @throws ApiError 410, 503.
+   * Queries this node, or the node whose history reaches back farthest. If no history covers `atMs`, the earliest
+   * recorded time is used instead, provided that it is not after `latestMs`. @throws ApiError 410, 503.
    */
   async function askWhoKnows(
     { atMs, latestMs = atMs }: { atMs: number; latestMs?: number },
@@ -101,7 +108,7 @@ export function createPast(options: PastOptions): Past {
     return { answer: found.answer, fromMs, sinceMs };
   }
 
-  /** Each kind once, in the version that is preferred. */
+  /** The listable kinds by storage prefix, each in its preferred version. */
   function kindsByPrefix(): Map<string, Kind> {
     const kinds = new Map<string, Kind>();
     for (const kind of registry.kinds.all())
@@ -127,7 +134,10 @@ export function createPast(options: PastOptions): Past {
     return ranges;
   }
 
-  /** Returns the life of a namespace to which the user's view of this kind is limited; undefined if it is not limited. */
+  /**
+   * Returns a function that gives the lifetime of the namespace to which the user's view of a kind is limited, or
+   * undefined if the view is not limited.
+   */
   function limitsOf(identity: Identity): (kind: Kind, namespace: string) => NamespaceLife | undefined {
     const isUnlimited = new Map<Kind, boolean>();
     return (kind, namespace) => {
@@ -201,7 +211,7 @@ export function createPast(options: PastOptions): Past {
   };
 }
 
-/** @throws ApiError 400. */
+/** Parses a time from a query parameter. @throws ApiError 400. */
 const timeIn = (query: URLSearchParams, name: string, nowMs: number): number =>
   Math.floor(momentOf(name, query.get(name) ?? '', nowMs) / 1000);
 
@@ -215,7 +225,10 @@ function namespacesIn(view: StoreView): string[] {
 
 const isSecret = ({ group, resource }: Kind): boolean => group === '' && resource === 'secrets';
 
-/** The object as the past has it, too: without the values of Secrets. Undefined for what the store encrypts. */
+/**
+ * Decodes a current object in the same form as the history stores it, without the values of Secrets. Returns undefined
+ * for an encrypted value.
+ */
 function presentOf(kind: Kind, value: Value | undefined): KubeObject | undefined {
   if (value === undefined || isSealed(value)) return undefined;
   const object = objectOf(kind, value, true);
@@ -225,7 +238,7 @@ function presentOf(kind: Kind, value: Value | undefined): KubeObject | undefined
 const pastOf = (kind: Kind, { text }: Was): KubeObject | undefined =>
   text === null ? undefined : foundRaw(kind, parseExactJson(new TextEncoder().encode(text)) as KubeObject).object(true);
 
-/** Undefined for a version of an object that is older than its namespace. */
+/** Returns the object, or undefined if this version of it is older than its namespace. */
 const within = (life: NamespaceLife | undefined, object: KubeObject | undefined): KubeObject | undefined =>
   life === undefined || Number(object?.metadata?.resourceVersion) > life.revision ? object : undefined;
 
@@ -237,7 +250,8 @@ function changeOf(
   const before = within(life, pastOf(kind, one.before));
   const after = within(life, one.after === undefined ? presentOf(kind, view.get(one.key)) : pastOf(kind, one.after));
   const unkept = one.before.unkept ?? one.after?.unkept;
-  // Without a version of this life, even the name may be one of the predecessor.
+  // Without a version from the current namespace's lifetime, even the object's name may come from an earlier namespace
+  // of the same name.
   if (life !== undefined && before === undefined && after === undefined && one.firstMs < life.ownSinceMs)
     return undefined;
   if (before === undefined && after === undefined && unkept === undefined) return 'passed';
@@ -260,18 +274,18 @@ function changeOf(
     return { ...common, what: before === undefined ? 'made' : 'deleted', fields: [], more: 0, isStatus: false };
   const isAnew = before.metadata?.uid !== after.metadata?.uid;
   const changes = fieldChanges(before, after, one.entries);
-  // It is again as it was.
+  // The object was changed and then changed back.
   if (!isAnew && changes.fields.length === 0) return undefined;
   return { ...common, what: isAnew ? 'made anew' : 'changed', ...changes };
 }
 
-/** What users have done comes before what followed from it, and the newest first. */
+/** Sorts changes made by users before the changes that followed from them, and the newest first within each group. */
 function byImportance(a: ChangedObject, b: ChangedObject): number {
   const rank = ({ isOwned, isStatus }: ChangedObject): number => Number(isOwned) + Number(isStatus);
   return rank(a) - rank(b) || b.lastMs - a.lastMs;
 }
 
-/** The present, with what has changed since as it was. */
+/** Reconstructs past objects: starts from the current ones, and reverts each object that has changed since. */
 function objectsThen(
   kind: Kind,
   of: {
@@ -298,18 +312,18 @@ function objectsThen(
   return objects;
 }
 
-/** The most fields of one object in a list; the full diff is a click away. */
+/** The maximum number of changed fields listed per object; the full diff is a click away. */
 const FIELDS_MAX = 4;
 const TEXT_CHARS_MAX = 80;
-/** They differ after every change. */
+/** Fields that are ignored because they differ after every change. */
 const COUNTERS = new Set(['resourceVersion', 'generation', 'managedFields', 'observedGeneration']);
 
-/** Says in which fields an object differs from what it was, in the words of its YAML. Pure. */
+/** The fields in which an object differs from its earlier version, named by their YAML paths. */
 export interface FieldChanges {
   fields: ChangedField[];
   /** The number of other fields that differ. */
   more: number;
-  /** Nothing differs but the status. */
+  /** True if only the status differs. */
   isStatus: boolean;
 }
 
@@ -318,7 +332,7 @@ export function fieldChanges(before: KubeObject, after: KubeObject, entries: rea
   const found: ChangedField[] = entries.map((name) => ({ path: `data.${name}` }));
   compare(before, after, '', found);
   const wanted = found.filter(({ path }) => !path.startsWith('status.'));
-  // Labels and annotations say less than what an object is to do.
+  // Metadata changes are listed last, because labels and annotations are less informative than the spec.
   const isBeside = ({ path }: ChangedField): number => Number(path.startsWith('metadata.'));
   const shown = wanted.length > 0 ? wanted.toSorted((a, b) => isBeside(a) - isBeside(b)) : found;
   return {
@@ -344,7 +358,7 @@ function compare(before: unknown, after: unknown, path: string, found: ChangedFi
   found.push({ path, ...(from !== undefined && { from: cut(from) }), ...(to !== undefined && { to: cut(to) }) });
 }
 
-/** Containers, variables, ports and conditions have names, by which users know them. */
+/** Compares lists by the names of their items, since users know containers, variables, ports and conditions by name. */
 function compareLists(before: unknown[], after: unknown[], path: string, found: ChangedField[]): void {
   const names = ['name', 'type', 'key'].find((field) =>
     [...before, ...after].every((one) => isRecord(one) && typeof one[field] === 'string'),

@@ -1,8 +1,8 @@
 /**
- * Sends this node's telemetry process the previous version of each changed object (src/telemetry/objects/). Writes are not
- * slowed: every few seconds the changes are read from the store's own history, and of several changes to one object the first
- * counts. After a restart it resumes where it was. If the store has compacted changes that were not sent, the history starts
- * over; other nodes then know more.
+ * Sends the previous version of each changed object to this node's telemetry process (src/telemetry/objects/). Writes
+ * are not slowed down: every few seconds the changes are read from the store's own history, and only the first of
+ * several changes to an object counts. After a restart the recorder resumes where it stopped. If the store has
+ * compacted changes that were not sent, the history starts over, and other nodes then have a longer one.
  */
 import type { KubeObject } from '#src/api/object.ts';
 import { messageOf } from '#src/base/fault.ts';
@@ -18,9 +18,9 @@ import { skimManagedFields } from '#src/server/registry/skim-metadata.ts';
 import type { Added, Reach, Was } from '#src/telemetry/object-questions.ts';
 
 const EVERY_MS = 5_000;
-/** An idle cluster only renews leases; the absence of other changes is reported this often. */
+/** How often the recorder reports that nothing has changed. An idle cluster only renews Leases. */
 const CALM_MS = 30_000;
-/** A busy store soon gives up its history, so it is read more often. */
+/** A busy store compacts its history sooner, so it is read more often. */
 const BUSY_EVERY_MS = 1_000;
 const BUSY_CHANGES = 2_000;
 /** Yields to other work after this many bytes of objects. */
@@ -32,24 +32,24 @@ const QUEUE_BYTES_MAX = 8 * 1024 * 1024;
 const ASK_MS_MAX = 10_000;
 const ALL = { from: '/registry/', to: '/registry0' };
 
-/** Events and leases are no state of anything: they come and go with every breath of the cluster. */
+/** Events, Leases and Endpoints are not recorded: they change constantly and are not state that users manage. */
 const NOT_KEPT =
   /^\/registry\/(?:core\/events|events\.k8s\.io\/events|coordination\.k8s\.io\/leases|core\/endpoints)\//;
 const SECRETS = '/registry/core/secrets/';
-/** Nodes tell again and again that nothing has changed. */
+/** Heartbeat and probe timestamps, which nodes update regularly even when nothing has changed. */
 const HEARTBEATS = /"last(?:Heartbeat|Probe)Time":"[^"]*",?/g;
 
 export interface Recorder {
   start(): void;
   stop(): void;
-  /** Tells at once what has changed until now. */
+  /** Immediately sends all changes up to now. */
   record(): Promise<void>;
 }
 
 export interface RecorderOptions {
   clock: Clock;
   log: Log;
-  /** The store with its encrypted values opened. */
+  /** A view of the store that decrypts encrypted values. */
   view: () => StoreView;
   /** The revisions of the last minutes with their monotonic times, the oldest first. */
   moments: () => readonly { atMs: number; revision: number }[];
@@ -59,20 +59,20 @@ export interface RecorderOptions {
 interface Change {
   revision: number;
   before: Value | undefined;
-  /** Undefined if it was deleted. */
+  /** The new value; undefined if the object was deleted. */
   after: Value | undefined;
 }
 
 export function createRecorder({ clock, log, view, moments, ask }: RecorderOptions): Recorder {
-  /** The running round. A caller that arrives meanwhile gets the next one. */
+  /** The round in progress. A caller that arrives during it waits for the next round. */
   let running: Promise<number> | undefined;
-  /** The revision up to which all changes are sent; undefined until the process has been asked. */
+  /** The revision up to which all changes have been sent; undefined until the telemetry process has been queried. */
   let known: number | undefined;
   let reportedMs = -Infinity;
 
   const send = (question: string, body: unknown): Promise<unknown> => ask(question, body, { timeoutMs: ASK_MS_MAX });
 
-  /** The revision up to which everything is sent, after starting over if necessary. */
+  /** Returns the revision up to which all changes have been sent, restarting the history if necessary. */
   async function sentRevision(): Promise<number> {
     const { revision, compactedRevision } = view();
     if (known !== undefined && known >= compactedRevision && known <= revision) return known;
@@ -118,7 +118,7 @@ export function createRecorder({ clock, log, view, moments, ask }: RecorderOptio
     await running?.catch(() => undefined);
     running ??= round()
       .catch((error: unknown) => {
-        // The process may have started over.
+        // The telemetry process may have restarted its history.
         known = undefined;
         throw error;
       })
@@ -146,7 +146,10 @@ export function createRecorder({ clock, log, view, moments, ask }: RecorderOptio
   };
 }
 
-/** What has changed after one revision, up to another: of each object its first state and its last. Faults: STORE_COMPACTED. */
+/**
+ * The changes after revision `from` up to `until`, with the first and the last state of each object. Faults:
+ * STORE_COMPACTED.
+ */
 async function changesIn(
   view: StoreView,
   { from, until }: { from: number; until: number },
@@ -159,7 +162,7 @@ async function changesIn(
     for (let isLast = false; !isLast;) {
       const coming = watch.next();
       isLast = watch.progress() >= until;
-      // Where nothing is left it would wait for the next change.
+      // With no changes left, the watch would block until the next change.
       if (isLast) watch.cancel();
       for (const event of (await coming) ?? []) if (!NOT_KEPT.test(event.key)) events.push(event);
     }
@@ -183,7 +186,7 @@ function note(changes: Map<string, Change>, event: StoreEvent): void {
   else known.after = after;
 }
 
-/** Undefined if nothing of interest has changed. */
+/** Builds the history record of an object's previous version. Returns undefined if nothing of interest has changed. */
 function wasOf(key: string, { before, after }: Change, hasRoom: boolean): Was | undefined {
   if (before === undefined) return after === undefined ? undefined : { text: null };
   if (isSealed(before) || (after !== undefined && isSealed(after))) return { text: null, unkept: 'encrypted' };
@@ -193,7 +196,7 @@ function wasOf(key: string, { before, after }: Change, hasRoom: boolean): Was | 
   return hasRoom ? { text } : { text: null, unkept: 'too much' };
 }
 
-/** Of Secrets only the names of their entries leave the store, and which of them were set again. */
+/** For a Secret, only the names of its keys are recorded, along with which of them got a new value. */
 function secretWas(before: Value, after: Value | undefined): Was {
   const [was, is] = [decodeValue(before, true), after && decodeValue(after, true)] as [Secret, Secret | undefined];
   const names = new Set([...Object.keys(was.data ?? {}), ...Object.keys(is?.data ?? {})]);
@@ -203,7 +206,7 @@ function secretWas(before: Value, after: Value | undefined): Was {
 
 type Secret = KubeObject & { data?: Record<string, string> };
 
-/** `kubectl apply` keeps a copy of the whole Secret in its annotation. */
+/** `kubectl apply` keeps a copy of the whole Secret in this annotation. */
 const APPLIED = 'kubectl.kubernetes.io/last-applied-configuration';
 
 export function withoutValues<T extends KubeObject>(secret: T): T {
@@ -232,7 +235,8 @@ const plain = (text: string): string => text.replace(/"resourceVersion":"\d*"/, 
 function timesOf(moments: readonly { atMs: number; revision: number }[], clock: Clock): (revision: number) => number {
   const aheadMs = clock.wallMs() - clock.monotonicMs();
   return (revision) => {
-    // A moment is the newest revision at its time, so the change came before the first moment that has it.
+    // Each entry of `moments` holds the newest revision at its time, so a change happened before the first entry that
+    // includes it.
     let low = 0;
     let high = moments.length;
     while (low < high) {

@@ -1,26 +1,26 @@
-/** The answer of GET /ui/api/storage, for both the node and the page. Imports nothing. */
+/** The response type of GET /ui/api/storage, shared by the node and the web page. Imports nothing. */
 
 export interface ClaimNow {
   namespace: string;
   name: string;
-  /** Pending, Bound or Lost; Terminating while it waits for its Pods to end. */
+  /** The claim's state: Pending, Bound or Lost, or Terminating while it waits for its Pods to end. */
   state: string;
-  /** Bytes: what the claim asks for, and what its volume has. */
+  /** The size that the claim requests; `hasBytes` is the capacity of its volume. */
   askedBytes: number;
   hasBytes?: number;
   storageClass: string;
   volume?: string;
   accessModes: string[];
-  /** The Pods that use it; at most PODS_MAX of `podCount`. */
+  /** The Pods that use the claim; at most PODS_MAX, out of `podCount`. */
   pods: string[];
   podCount: number;
 }
 
-/** Of a replicated volume. */
+/** The state of the copies of a replicated volume. */
 export interface CopiesNow {
   copies: { node: string; state: 'whole' | 'behind'; isThere: boolean }[];
   wanted: number;
-  /** What the loss of a node would cost. */
+  /** A description of what losing a node would mean for the volume. */
   loss: string;
   snapshots: number;
 }
@@ -31,13 +31,13 @@ export interface VolumeNow {
   bytes: number;
   storageClass: string;
   claim?: { namespace: string; name: string };
-  /** Delete or Retain: what happens to it when its claim is deleted. */
+  /** The reclaim policy, Delete or Retain: what happens to the volume when its claim is deleted. */
   afterwards: string;
-  /** The driver or the kind of source. */
+  /** The CSI driver, or the type of the volume source. */
   source: string;
-  /** The nodes that can use it, as its affinity names them; empty: every node. */
+  /** The nodes that can use the volume according to its node affinity; empty means every node. */
   nodes: string[];
-  /** Of a replicated volume. */
+  /** The state of the volume's copies; present only for a replicated volume. */
   replicated?: CopiesNow;
 }
 
@@ -45,7 +45,7 @@ export interface ClassNow {
   name: string;
   provisioner: string;
   isDefault: boolean;
-  /** The volume is made where the first Pod runs. */
+  /** True if a volume is provisioned on the node where its first Pod runs. */
   waitsForPod: boolean;
   afterwards: string;
   mayGrow: boolean;
@@ -57,6 +57,6 @@ export interface StorageNow {
   classes: ClassNow[];
   /** The resources that this user may not list here. */
   hidden: string[];
-  /** Lists that were cut, with the number of all. */
+  /** The full length of each list that was truncated. */
   cut: Record<string, number>;
 }

@@ -19,7 +19,7 @@ export type StorageView = (identity: Identity, namespace: string) => Promise<Sto
 export function createStorage(options: {
   registry: Registry;
   objects: Objects;
-  /** Undefined if it is no replicated volume. */
+  /** Returns the state of a volume's copies, or undefined if the volume is not replicated. */
   copiesOf?: (volume: PersistentVolume) => CopiesNow | undefined;
 }): StorageView {
   const { registry, objects, copiesOf = () => undefined } = options;
@@ -80,7 +80,7 @@ export function claimsNow(claims: readonly PersistentVolumeClaim[], pods: readon
   });
 }
 
-/** The members of a volume's spec that are no source. */
+/** The fields of a PersistentVolume's spec that are not volume sources. */
 const NO_SOURCE = [
   'accessModes',
   'capacity',
