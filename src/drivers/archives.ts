@@ -1,10 +1,13 @@
-/** A directory as a tar archive and back, by the machine's `tar`: GNU's, BSD's or that of BusyBox. Owners, modes, times and links are kept. */
+/**
+ * Packs a directory into a tar archive and unpacks it, using the machine's `tar` (GNU, BSD or BusyBox). Owners, modes,
+ * times and links are preserved.
+ */
 import { spawn, type ChildProcessWithoutNullStreams } from 'node:child_process';
 import { Fault } from '#src/base/fault.ts';
 import type { Archives } from '#src/base/ports/volumes.ts';
 
 const ERROR_LENGTH_MAX = 64 * 1024;
-/** GNU tar exits with 1 when a program wrote meanwhile. The archive is whole all the same. */
+/** GNU tar exits with 1 and these messages when files change while it reads them. The archive is still complete. */
 const CHANGED = /changed as we read it|removed before we read it|File shrank by|socket ignored/;
 
 export const ARCHIVES: Archives = {
@@ -20,7 +23,7 @@ export const ARCHIVES: Archives = {
   },
   async unpack(path, archive) {
     const { child, failure } = start('tar', ['-x', '-p', '-f', '-', '--numeric-owner', '-C', path]);
-    child.stdin.on('error', () => undefined); // tar may end before the zeros that pad an archive; its exit code tells the rest.
+    child.stdin.on('error', () => undefined); // tar may exit before it has read the archive's zero padding, so write errors are ignored and its exit code decides.
     try {
       for await (const chunk of archive) await new Promise((resolve) => child.stdin.write(chunk, resolve));
     } catch (error) {

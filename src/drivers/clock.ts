@@ -1,18 +1,22 @@
 /**
- * The machine's clocks and Node's timers behind the Clock port.
- * Owns: nothing but the timers it was asked for. Imports: ports.
+ * Implements the Clock port with the machine's clocks and Node's timers.
+ * Owns: only the timers that callers have set.
+ * Imports: ports.
  */
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 
-/** setTimeout fires at once above this (2^31-1 ms, 24.8 days); longer waits are walked in steps of it. */
+/**
+ * Above this delay (2^31-1 ms, 24.8 days) setTimeout fires immediately, so longer waits are split into steps of this
+ * length.
+ */
 const timeoutMsMax = 2_147_483_647;
 
-/** The most rounds of callbacks at the end of a turn before input is read again. */
+/** The maximum number of callback rounds at the end of an event-loop turn before I/O is polled again. */
 const settleRoundsMax = 8;
 
 /**
- * The real Clock. Timers keep the process alive, as anything still to be done should;
- * Node orders timers of one length only, so equal due times of different lengths may swap by a millisecond.
+ * The real Clock. Its timers keep the process alive, as pending work should. Node only orders timers of equal duration,
+ * so timers with different durations and the same due time may swap order by a millisecond.
  */
 export function createClock(): Clock {
   return {
@@ -26,7 +30,7 @@ export function createClock(): Clock {
   };
 }
 
-/** For loops that look periodically: their timers keep no process alive. */
+/** A clock for polling loops. Its timers do not keep the process alive. */
 export const quietClock: Pick<Clock, 'after' | 'monotonicMs' | 'shared'> = {
   monotonicMs: () => performance.now(),
   shared: (pauseMs) => sharedPause(pauseMs, performance.now()),
@@ -36,12 +40,16 @@ export const quietClock: Pick<Clock, 'after' | 'monotonicMs' | 'shared'> = {
   },
 };
 
-/** Only periodic timers are coalesced: shorter pauses wait for something, and longer ones cost nothing. */
+/**
+ * The range of delays that are coalesced, which covers periodic timers. Shorter delays wait for something specific, and
+ * longer ones cost nothing.
+ */
 const SHARED_MS = { min: 250, max: 60_000 };
 
 /**
- * Ends at a multiple of the pause, so that loops of 1, 2 and 10 seconds meet. A moment that has just passed, or comes right now, counts as
- * this one. The multiples are those of this process: nodes that were started one at a time do not all wake at once.
+ * Adjusts a delay to end at a multiple of itself, so that loops of 1, 2 and 10 seconds wake together. A multiple that
+ * is less than a quarter of the delay away is skipped. Multiples are measured on this process's clock, so nodes that
+ * started at different times do not all wake at once.
  */
 export function sharedPause(pauseMs: number, nowMs: number): number {
   if (pauseMs < SHARED_MS.min || pauseMs > SHARED_MS.max) return pauseMs;
@@ -50,10 +58,10 @@ export function sharedPause(pauseMs: number, nowMs: number): number {
 }
 
 /**
- * All callbacks of a turn share one immediate. It comes after everything that this poll of the event loop brought in, so that a
- * turn needs one frame and one sync. Callbacks that these callbacks add (a proposal becomes an entry, the entry a frame), also
- * through promises, run in the same immediate: with one each, the event loop would poll four times between a call and its first
- * frame.
+ * Runs all end-of-turn callbacks in one `setImmediate`. It fires after all I/O from this poll of the event loop, so
+ * that a turn needs only one frame and one fsync. Callbacks that these callbacks add (a proposal becomes an entry, the
+ * entry a frame), directly or through promises, run in the same immediate. With one immediate each, the event loop
+ * would poll four times between a call and its first frame.
  */
 function turnEnds(): (fire: () => void) => void {
   let waiting: (() => void)[] = [];
@@ -67,7 +75,8 @@ function turnEnds(): (fire: () => void) => void {
         try {
           fire();
         } catch (error) {
-          // Stops the process, as a mistake in a callback does; if it does not, the others are not lost.
+          // Rethrowing stops the process, as any bug in a callback does. If the process survives, the remaining
+          // callbacks still run.
           waiting = [...ready.slice(at + 1), ...waiting];
           state = waiting.length > 0 ? 'scheduled' : 'idle';
           if (waiting.length > 0) setImmediate(end);
@@ -76,7 +85,7 @@ function turnEnds(): (fire: () => void) => void {
       }
     }
   }
-  /** Runs after all promises that could be settled were. */
+  /** Runs after all pending promise reactions. */
   function settle(): void {
     if (state !== 'ending') return;
     if (waiting.length === 0) {
@@ -105,13 +114,19 @@ function turnEnds(): (fire: () => void) => void {
   };
 }
 
-/** Node runs ticks when no promise reaction is left, so one asked for by a reaction comes after all of them. */
+/**
+ * Node runs `nextTick` callbacks only when no promise reaction is left, so a tick requested from a reaction runs after
+ * all of them.
+ */
 function afterPromises(then: () => void): void {
   queueMicrotask(() => process.nextTick(then));
 }
 
 const LAG_MS = 30_000;
-/** The most by which timers were late since a time, and in the interval before: other work held the event loop for this long. */
+/**
+ * The largest timer delay since `sinceMs`, and in the interval before it. Other work blocked the event loop for that
+ * long.
+ */
 const lag = { sinceMs: 0, mostMs: 0, beforeMs: 0 };
 
 function noteLag(nowMs: number, lateMs: number): void {
@@ -120,13 +135,14 @@ function noteLag(nowMs: number, lateMs: number): void {
   if (lateMs > lag.mostMs) lag.mostMs = lateMs;
 }
 
-/** The longest that the event loop of this process was late in about the last minute. It needs no timer of its own. */
+/** The largest event-loop lag of this process in about the last minute. Measuring it needs no extra timer. */
 export const loopLagSeconds = (): number => Math.max(lag.mostMs, lag.beforeMs) / 1000;
 
 function afterReal(delayMs: number, fire: () => void): Timer {
   if (delayMs <= timeoutMsMax) {
     const dueMs = performance.now() + delayMs;
-    // Node truncates fractions, so most timers would fire too early, and their callers would have to set another.
+    // Node truncates fractional delays, so without rounding up most timers would fire early and their callers would
+    // have to set another.
     const timeout = setTimeout(() => {
       const nowMs = performance.now();
       noteLag(nowMs, nowMs - dueMs);

@@ -1,4 +1,4 @@
-/** Processes beside the node, over the socket that Node opens between a process and its child. */
+/** Starts the node's helper processes and communicates with them over Node's IPC channel. */
 import { spawn } from 'node:child_process';
 import { mkdirSync } from 'node:fs';
 import type { Socket } from 'node:net';
@@ -9,17 +9,21 @@ import { onChildEnd } from '#src/base/child-process.ts';
 import type { Companions } from '#src/base/ports/companions.ts';
 
 /**
- * Little is kept for long, and all memory counts that stands by. Functions that V8 optimizes earlier or later (`--invocation-count-for-…`,
- * `--always-sparkplug`, `--no-use-osr`) make no difference to the first query of metrics.
+ * V8 flags that keep a helper process small: it has few long-lived objects, and idle memory still counts. Making V8
+ * optimize functions earlier or later (`--invocation-count-for-…`, `--always-sparkplug`, `--no-use-osr`) makes no
+ * difference to the first metrics query.
  */
 const COMPANION_FLAGS = ['--min-semi-space-size=1', '--max-semi-space-size=2', '--v8-pool-size=1'];
-/** As a node has them. */
+/** V8 flags for busy helper processes: the same semi-space sizes as a node. */
 const BUSY_FLAGS = ['--min-semi-space-size=8', '--max-semi-space-size=8'];
-/** Threads that compile and collect garbage beside the main one have memory of their own. */
+/**
+ * V8 flags for minimal memory use. Background threads for compilation and garbage collection are disabled, because they
+ * need memory of their own.
+ */
 export const SMALL_FLAGS = ['--min-semi-space-size=2', '--max-semi-space-size=2', '--single-threaded'];
-/** The most characters that are kept of a companion's error output. */
+/** The maximum number of characters kept from a helper process's stderr. */
 const SAID_CHARS_MAX = 500;
-/** The time between asking a companion to end and killing it, where its needs name none. */
+/** The default time between asking a helper process to exit and killing it. */
 const END_MS_USUAL = 15_000;
 
 export function createCompanions({ directory }: { directory: string }): Companions {
@@ -34,7 +38,7 @@ export function createCompanions({ directory }: { directory: string }): Companio
         stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
         cwd: needs.folder === undefined ? undefined : folderOf(join(directory, needs.folder)),
         serialization: needs.hasBytes ? 'advanced' : 'json',
-        // A supervisor's socket is the node's alone.
+        // The supervisor's notification socket is for the node only, so helper processes do not inherit it.
         env: { ...process.env, NOTIFY_SOCKET: undefined, NODE_OPTIONS: undefined },
       });
       if (needs.isSecondary) setNiceness(child.pid, constants.priority.PRIORITY_BELOW_NORMAL);
@@ -52,7 +56,7 @@ export function createCompanions({ directory }: { directory: string }): Companio
         end() {
           isOver = true;
           if (needs.isSecondary) {
-            // It writes what it has, as fast as it may, and the node does not wait for that.
+            // The helper flushes its data at normal priority, and the node does not wait for it.
             setNiceness(child.pid, constants.priority.PRIORITY_NORMAL);
             (child.stderr as Socket | null)?.unref();
           }
@@ -72,16 +76,16 @@ function folderOf(path: string): string {
   try {
     mkdirSync(path, { recursive: true, mode: 0o700 });
   } catch {
-    // As above.
+    // The failure is reported when the process does not start.
   }
   return path;
 }
 
-/** Only root may raise a priority again. */
+/** Sets a process's priority if possible. Only root may raise a priority again. */
 export function setNiceness(pid: number | undefined, priority: number): void {
   try {
     if (pid !== undefined) setPriority(pid, priority);
   } catch {
-    // It stays as it is, or has ended, which its `close` event tells.
+    // The process keeps its priority, or it has exited, which its `close` event reports.
   }
 }

@@ -1,13 +1,13 @@
 /**
- * The folders of a node in which collectors of logs find its containers, laid out as Kubernetes has them:
+ * The directories in which log collectors find a node's container logs, in the Kubernetes layout:
  *
  *   pods/NAMESPACE_POD_UID/CONTAINER/ATTEMPT.log        the file that the engine writes
  *   containers/POD_NAMESPACE_CONTAINER-ID.log           a link to it
  *
- * The first is a second name of the same file (a hard link), so that a Pod which has only these folders mounted can read it. An
- * engine that rotates a log continues in a new file, which gets the name then; the file before is ATTEMPT.log.1, for those who have
- * not read all of it. Where there can be no second name (another disk, a node that is not root) it is a symbolic link: collectors
- * mount the engine's folder, too.
+ * The first path is a hard link to the engine's file, so that a Pod that mounts only these directories can read it.
+ * When the engine rotates a log, the link moves to the new file, and the previous file stays available as ATTEMPT.log.1
+ * for readers that have not finished it. Where a hard link is impossible (another disk, or a node that is not root), a
+ * symbolic link is used; collectors mount the engine's directory too.
  */
 import {
   existsSync,
@@ -40,34 +40,37 @@ const NOT_LINKED: ExpiringProblemKind = {
 const HOST_FOLDER = '/var/log';
 const PODS = 'pods';
 const CONTAINERS = 'containers';
-/** The interval at which rotated log files are looked for, to give the new file its name. */
+/** How often the node checks for rotated log files, in order to link the new file. */
 const LOOK_MS = 1000;
 
 export function createContainerLogs(options: {
-  /** The folder of this node. */
+  /** This node's log directory. */
   directory: string;
-  /** The only node of its machine shows them in the machine's own folders, too, for programs outside of the cluster. */
+  /**
+   * True if this is the only node on its machine. The logs are then also linked into the machine's own log directory,
+   * for programs outside the cluster.
+   */
   isAlone: boolean;
   log: Log;
-  /** The folder of the machine. */
+  /** The machine's log directory; /var/log by default. */
   hostFolder?: string;
 }): ContainerLogs {
   const { directory, isAlone, log, hostFolder = HOST_FOLDER } = options;
-  /** The engine's file, by its name below `directory`. */
+  /** The paths of the engine's log files, keyed by their names below `directory`. */
   let files = new Map<string, string>();
-  /** Links, by their names below `directory`. */
+  /** The symbolic links, keyed by their names below `directory`. */
   let links = new Map<string, string>();
   let hostTexts = new Set<string>();
   let isKnown = false;
   const once = createOnce(log);
 
-  /** A container whose file does not exist yet is named at the next look. */
+  /** A container whose log file does not exist yet is linked at the next check. */
   const follow = (): void => {
     for (const [name, path] of files)
       once('the log of a container has no place among those of its node', () => giveName(path, join(directory, name)));
   };
 
-  /** As `directory` has it; only names that are ours are touched. */
+  /** Mirrors names from `directory` in the machine's log directory. Only links that this node created are changed. */
   const publish = (names: readonly string[]): void => {
     for (const name of names) {
       const at = join(hostFolder, name);
@@ -116,7 +119,7 @@ export function createContainerLogs(options: {
   };
 }
 
-/** A log that is not known at the moment keeps the place that it has. */
+/** Computes the files and links for the given logs. A log whose path is currently unknown keeps its existing link. */
 function namesOf(
   logs: readonly ContainerLog[],
   before: ReadonlyMap<string, string>,
@@ -148,7 +151,7 @@ function giveName(path: string, name: string): void {
   const named = lstatSync(name, { throwIfNoEntry: false });
   if (file !== undefined && named?.ino === file.ino && named.dev === file.dev) return;
   if (named?.isSymbolicLink() && readlinkSync(name) === path) return;
-  // The engine makes it when the container begins, and takes it away with the container.
+  // The engine creates the file when the container starts, and removes it with the container.
   if (file === undefined && existsSync(dirname(path))) return;
   mkdirSync(dirname(name), { recursive: true, mode: 0o755 });
   const made = `${name}.new`;
@@ -162,7 +165,8 @@ function giveName(path: string, name: string): void {
     const before = `${name}${ROTATED}`;
     rmSync(before, { force: true });
     try {
-      // After several rotations since the last look, the engine's own file before is newer than the one with the name.
+      // After several rotations since the last check, the engine's own rotated file is newer than the file that is
+      // currently linked.
       linkSync(path + ROTATED, before);
     } catch {
       linkSync(name, before);
@@ -178,14 +182,14 @@ function namesBelow(directory: string): string[] {
     .map((entry) => join(entry.parentPath, entry.name).slice(directory.length + 1));
 }
 
-/** Removes a name, and the folders that are empty then. */
+/** Removes a link and any directories that become empty. */
 function forget(directory: string, name: string): void {
   for (const end of ['', ROTATED]) rmSync(join(directory, name + end), { force: true });
   for (let folder = dirname(name); folder.includes('/'); folder = dirname(folder)) {
     try {
       rmdirSync(join(directory, folder));
     } catch {
-      return; // The log of another container is there, or it was empty before.
+      return; // The directory still holds another container's log, or was already removed.
     }
   }
 }
@@ -194,7 +198,7 @@ function removeOwnLink(path: string, text: string): void {
   if (linkText(path) === text) rmSync(path, { force: true });
 }
 
-/** Removes links of earlier lives of this node, and of nodes whose data was deleted. */
+/** Removes links left by earlier runs of this node, and by nodes whose data was deleted. */
 function removeDangling(hostFolder: string, directory: string): void {
   for (const folder of [PODS, CONTAINERS]) {
     const at = join(hostFolder, folder);
@@ -206,14 +210,14 @@ function removeDangling(hostFolder: string, directory: string): void {
   }
 }
 
-/** Runs it; a failure is logged once, and the node continues without it. */
+/** Returns a function that runs an action. A failure is logged only once, and the node continues. */
 function createOnce(log: Log): (what: string, act: () => void) => void {
   const reported = new Set<string>();
   return (what, act) => {
     try {
       act();
     } catch (error) {
-      // Without root the host's folder is out of reach: a limit, not a failure.
+      // Without root the machine's log directory is not writable, which is an expected limitation and not a failure.
       const isLimit = (error as NodeJS.ErrnoException).code === 'EACCES' && process.getuid?.() !== 0;
       if (!isLimit) log.problems.failed(NOT_LINKED, `${what}: ${messageOf(error)}`);
       if (reported.has(what)) return;

@@ -1,7 +1,7 @@
 /**
- * Decides who may use the images that this node has pulled (KEP-2535): users with a login that a registry has accepted for
- * the image, and everyone if it needed none. The records are kept in a file, so that a restart of the node opens no image to
- * others. Nodes of a local cluster share an engine, so each reads the records of all.
+ * Decides who may use the images that this node has pulled (KEP-2535): users with credentials that a registry has
+ * accepted for the image, or everyone if it needed none. The records are kept in a file, so that a restart of the node
+ * does not expose an image to others. The nodes of a local cluster share an engine, so each reads the records of all.
  */
 import { createHmac, randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
@@ -10,36 +10,40 @@ import { Fault, messageOf } from '#src/base/fault.ts';
 import { fullImageName, repositoryOf } from '#src/base/image-reference.ts';
 import type { CredentialHolder, ImageVerification, RegistryCredentials } from '#src/base/ports/runtime.ts';
 
-/** The file of the notes in the `runtime` folder of a node's data directory. */
+/** The file with the access records, in the `runtime` folder of a node's data directory. */
 const FILE = 'image-access.json';
 /** The file that marks the folder with the data directories of a local cluster. */
 const SHAPE = 'cluster.json';
-/** The most logins that are kept of one repository. For further logins the registry is asked each time, as in Kubernetes. */
+/**
+ * The maximum number of credentials recorded per repository. Further credentials are checked with the registry each
+ * time, as in Kubernetes.
+ */
 const LOGINS_MAX = 100;
-/** The number of noted images above which those that the engine no longer has are dropped. */
+/** When more images than this are recorded, those that the engine no longer has are dropped. */
 const IMAGES_MAX = 1000;
 
-/** An image that is here, and how a Pod names it. */
+/** A locally present image, and the name by which a Pod refers to it. */
 export interface PresentImage {
   imageId: string;
   image: string;
-  /** It was loaded into the cluster under this name, whoever has pulled it under another. */
+  /** True if the image was loaded into the cluster under this name, regardless of who pulled it under another name. */
   isLoaded?: boolean;
 }
 
 export interface ImageAccess {
   mayUse(present: PresentImage, logins: readonly RegistryCredentials[]): boolean;
   /**
-   * Runs `pull`, and records who may use the image: holders of the login that the registry accepted, or everyone if there was
-   * none. During the pull, and after a crash in it, every use is checked. `before` is the id of the image that had the name;
-   * an image that the machine's owner loaded stays open to all. Faults: RUNTIME_IMAGE_PULL if the record cannot be written.
+   * Runs `pull`, and records who may use the image: holders of the credentials that the registry accepted, or everyone
+   * if none were needed. During the pull, and after a crash in it, every use is checked. `before` is the id of the
+   * image that previously had the name; an image that the machine's owner loaded stays open to all. Faults:
+   * RUNTIME_IMAGE_PULL if the record cannot be written.
    */
   whilePulling<T extends { imageId: string; login: RegistryCredentials | undefined }>(
     image: string,
     before: string | undefined,
     pull: () => Promise<T>,
   ): Promise<T>;
-  /** The owner of the machine has brought it again, for all. */
+  /** Opens an image to everyone, because the machine's owner has loaded it again. */
   open(present: PresentImage): void;
   /** Returns true if it is time to call `keepOnly` with the images that exist. */
   isFull(): boolean;
@@ -48,17 +52,20 @@ export interface ImageAccess {
 }
 
 interface KnownLogin {
-  /** The digest of name and password; absent: they are unknown. */
+  /** The digest of the user name and password; absent if they are unknown. */
   digest?: string;
   holder?: string;
 }
-/** The known logins by repository. */
+/** The accepted credentials, keyed by repository. */
 type Known = Record<string, { isForAll?: boolean; logins: KnownLogin[] }>;
 interface Notes {
   salt: string;
-  /** The notes by the engine's id of the image. */
+  /** The access records, keyed by the engine's image id. */
   images: Record<string, Known>;
-  /** The pulls under way by full name: the id of the image that had the name before and was for all. */
+  /**
+   * The pulls in progress, keyed by full image name. The value is the id of the image that previously had the name and
+   * was open to all.
+   */
   pulling: Record<string, string>;
 }
 
@@ -67,13 +74,17 @@ const holderText = ({ kind, namespace, name, uid }: CredentialHolder): string =>
 function knownLogin({ salt }: Notes, { username, password, holder }: RegistryCredentials): KnownLogin {
   const named = JSON.stringify([username, password]);
   return {
-    // Other nodes report only the holder of a login: without a user name the digest would be the same for all.
+    // Other nodes report only the holder of the credentials. Without a user name the digest would be the same for all,
+    // so it is omitted.
     ...(username === '' ? {} : { digest: createHmac('sha256', salt).update(named).digest('hex') }),
     ...(holder ? { holder: holderText(holder) } : {}),
   };
 }
 
-/** A Secret with a new password is still the one that was good; so is another one with the same. */
+/**
+ * Credentials are accepted if they come from a Secret that was accepted before, even with a new password, or if they
+ * equal accepted credentials from another Secret.
+ */
 const isAccepted = (known: readonly KnownLogin[], { digest, holder }: KnownLogin): boolean =>
   known.some(
     (one) => (digest !== undefined && one.digest === digest) || (holder !== undefined && one.holder === holder),
@@ -86,7 +97,7 @@ const isAllowed = (image: string, allowlist: readonly string[] = []): boolean =>
   );
 };
 
-/** `directory`: the `runtime` folder of the node; absent: nothing outlives the process. */
+/** `directory` is the node's `runtime` folder; without it the records are kept only in memory. */
 export function createImageAccess(
   directory: string | undefined,
   { policy, allowlist }: ImageVerification = { policy: 'NeverVerifyPreloadedImages' },
@@ -97,7 +108,7 @@ export function createImageAccess(
     images: {},
     pulling: {},
   };
-  /** The number of this process's pulls by full name. */
+  /** The number of pulls that this process is running, keyed by full image name. */
   const running = new Map<string, number>();
   const others = createNeighbours(directory);
 
@@ -120,13 +131,13 @@ export function createImageAccess(
     try {
       save();
     } catch {
-      // A full disk: this change is written with the next one. Until then the image counts as being pulled.
+      // The disk is full, so this change is written with the next one. Until then the image counts as being pulled.
     }
   };
 
   function add({ imageId, image }: PresentImage, login: RegistryCredentials | undefined): void {
     const known = ((own.images[imageId] ??= {})[repositoryOf(image)] ??= { logins: [] });
-    // A login of the node itself is that of all its Pods.
+    // The node's own credentials apply to all of its Pods.
     if (login?.holder === undefined) known.isForAll = true;
     else {
       const fresh = knownLogin(own, login);
@@ -188,7 +199,7 @@ export function createImageAccess(
   };
 }
 
-/** Returns true if a node has pulled the image. Other images were brought by the owner of the machine. */
+/** Returns true if a node has pulled the image. All other images were loaded by the machine's owner. */
 const isPulled = ({ imageId, image }: PresentImage, all: readonly Notes[]): boolean =>
   all.some(({ images, pulling }) => {
     const open = pulling[fullImageName(image)];
@@ -206,7 +217,7 @@ function readNotes(file: string): Notes | undefined {
   }
 }
 
-/** The notes of the other nodes of a local cluster, read again when they have changed. */
+/** Returns a reader for the records of the other nodes of a local cluster, which reloads them when they change. */
 function createNeighbours(directory: string | undefined): () => Notes[] {
   const data = dirname(directory ?? '');
   const cluster = dirname(data);
@@ -219,7 +230,7 @@ function createNeighbours(directory: string | undefined): () => Notes[] {
       if (known?.changed !== changed) kept.set(file, (known = { changed, notes: readNotes(file) }));
       return known.notes;
     } catch {
-      return undefined; // That node has pulled nothing, or is gone.
+      return undefined; // That node has pulled nothing, or no longer exists.
     }
   };
   return () => {

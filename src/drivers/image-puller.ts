@@ -1,4 +1,7 @@
-/** Images by pull policy, the same for all engines: who may use what is here, which logins are tried, and what is noted of it. */
+/**
+ * Applies image pull policies, in the same way for all engines: who may use a present image, which credentials are
+ * tried, and what is recorded.
+ */
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import { fullImageName, registryFailureOf } from '#src/base/image-reference.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -13,12 +16,12 @@ import type { PulledImages } from './engines/pulled-images.ts';
 import type { ImageAccess } from './image-access.ts';
 
 export interface ImageSource<Found extends EnsuredImage> {
-  /** Finds a present image; undefined if it is not here. */
+  /** Finds a locally present image; undefined if it is missing. */
   look(image: string): Promise<Found | undefined>;
-  /** Pulls an image with a login; undefined: anonymously. Faults: RUNTIME_IMAGE_PULL. */
+  /** Pulls an image with the given credentials, or anonymously if they are undefined. Faults: RUNTIME_IMAGE_PULL. */
   pull(image: string, login: RegistryCredentials | undefined): Promise<void>;
   list: Runtime['listImages'];
-  /** The names of what was in the archive. Faults: RUNTIME_IMAGE_LOAD. */
+  /** Loads an archive and returns the names of its images. Faults: RUNTIME_IMAGE_LOAD. */
   load(archive: AsyncIterable<Uint8Array>): Promise<string[]>;
 }
 
@@ -33,12 +36,12 @@ export function createImagePuller<Found extends EnsuredImage>(
   source: ImageSource<Found>,
   { access, pulled, receipts, log }: { access: ImageAccess; pulled: PulledImages; receipts: ImageReceipts; log: Log },
 ): ImagePuller<Found> {
-  /** The place of the login that was good; -1: none was needed. */
+  /** The pulls in progress. Each resolves with the index of the credentials that worked, or -1 if none were needed. */
   const pulling = new Map<string, Promise<number>>();
 
   /**
-   * Tries every login that fits, and only then none. The error is that of the first attempt that got past the registry's login, such
-   * as a missing tag. If none did, it is that of the first attempt.
+   * Tries each matching credential, and then an anonymous pull. On failure it throws the error of the first attempt
+   * that passed authentication, such as a missing tag, or else that of the first attempt.
    */
   async function pull(image: string, credentials: readonly RegistryCredentials[]): Promise<number> {
     const failures: unknown[] = [];
@@ -56,7 +59,10 @@ export function createImagePuller<Found extends EnsuredImage>(
     throw failures.find((error) => registryFailureOf(messageOf(error), image) !== 'login') ?? failures[0];
   }
 
-  /** Pods that start at once share one pull, if they have the same logins: who may have an image is for its registry to say. */
+  /**
+   * Pods that start together share one pull, but only if they have the same credentials, because the registry decides
+   * who may have an image.
+   */
   function pullOnce(image: string, credentials: readonly RegistryCredentials[]): Promise<number> {
     const key = JSON.stringify([image, credentials.map(({ username, password }) => [username, password])]);
     const running = pulling.get(key);
@@ -66,7 +72,10 @@ export function createImagePuller<Found extends EnsuredImage>(
     return started;
   }
 
-  /** The node may remove what it has brought. An image that has lost its name to a newer one is then known by its id. */
+  /**
+   * Records an image that this node fetched, so that it may remove it later. An image whose name moved to a newer image
+   * is then recorded by its id.
+   */
   function noteArrival(image: string, before: string | undefined, now: string | undefined): void {
     if (before === undefined) pulled.add(image);
     else if (before !== now && pulled.has(image)) pulled.add(before);
@@ -74,7 +83,7 @@ export function createImagePuller<Found extends EnsuredImage>(
 
   async function loadArchive(archive: AsyncIterable<Uint8Array>, choose: ChooseImages | undefined): Promise<string[]> {
     if (choose === undefined) return await source.load(archive);
-    // Loaded here: most nodes never get an archive.
+    // The module is loaded lazily, because most nodes never receive an archive.
     const { loadChosen } = await import('./engines/image-archive.ts');
     const before = new Map<string, string | undefined>();
     await loadChosen(archive, {

@@ -1,13 +1,16 @@
-/** The operating system's randomness behind the Random port. Imports: ports, std. */
+/** Implements the Random port with the operating system's randomness. Imports: ports, std. */
 import { randomFillSync, randomInt, randomUUID } from 'node:crypto';
 import { assert } from '#src/base/fault.ts';
 import type { Random } from '#src/base/ports/random.ts';
 
-/** Too short for a secret, these are drawn together: to ask the system for the five of a name costs more than to write it. */
+/**
+ * Requests this short are too small for secrets and are served from a pool, because a system call for the five bytes of
+ * a name costs more than writing the name.
+ */
 const SHORT_BYTES = 8;
 const POOL_BYTES = 4096;
 
-/** The real Random. */
+/** Creates the real implementation of the Random port. */
 export function createRandom(): Random {
   const pool = new Uint8Array(POOL_BYTES);
   let used = POOL_BYTES;

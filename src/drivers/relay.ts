@@ -3,9 +3,9 @@ import { connect, createServer, type Server, type Socket } from 'node:net';
 import type { Relay } from '#src/base/ports/relay.ts';
 import { listenOn } from './http/listen.ts';
 
-/** A server that is there answers within a round trip. */
+/** The timeout for connecting to a target. A running server responds within one round trip. */
 const CONNECT_MS = 1000;
-/** Connections at once, over all of one listener. */
+/** The maximum number of concurrent connections per listener. */
 const CONNECTIONS_MAX = 4096;
 const CHECK_MS = 1000;
 const KEEPALIVE_MS = 30_000;
@@ -70,7 +70,7 @@ export function createRelayServer(targets: () => readonly string[], targetsKnown
     await targetsKnown;
     for (const target of targets()) {
       const server = await dial(target).catch(() => undefined);
-      // It has gone while the server was dialed: its `close` event has passed.
+      // The client disconnected while the server was being dialled, so its `close` event has already fired.
       if (client.destroyed) return void server?.destroy();
       if (server !== undefined) return join(client, server, target);
     }

@@ -1,6 +1,6 @@
 /**
- * Chooses the runtime of a node: Docker if an engine answers, else plain processes of this host. The choice is kept with the
- * node's data, since its containers are.
+ * Chooses a node's container runtime: Docker if an engine responds, otherwise plain processes on this host. The choice
+ * is stored with the node's data, because its containers stay with that runtime.
  * The engine is the one that `docker` would use (docker/engine-address.ts).
  */
 import { hash } from 'node:crypto';
@@ -15,14 +15,19 @@ import type { ContainerEngine } from './engines/pod-files.ts';
 import { createProcessRuntime } from './process/process.ts';
 
 export interface RuntimeChoice {
-  /** `auto`: what the node has run with before; at first docker when its engine answers within three seconds, else process. */
+  /**
+   * The requested runtime. `auto` means the one that the node used before; on the first start it means docker if the
+   * engine responds within three seconds, otherwise process.
+   */
   wanted: 'auto' | 'docker' | 'containerd' | 'process';
   node: string;
   /** The node's data directory; the driver keeps its files in `runtime` below it. */
   directory: string;
-  /** The data plane can connect network namespaces (root); otherwise the engine gives addresses. */
+  /**
+   * True if the data plane can connect network namespaces, which needs root; otherwise the engine assigns addresses.
+   */
   routed: boolean;
-  /** The rules of that data plane for host ports. */
+  /** The hostPort rules of that data plane. */
   hostPorts?: HostPortRules | undefined;
   imageVerification?: ImageVerification | undefined;
   clock: Clock;
@@ -37,12 +42,12 @@ const PROCESS_LIMITS = [
 
 type Kind = 'docker' | 'containerd' | 'process';
 
-/** The file with the choice, below the data directory. */
+/** The file that records the chosen runtime, relative to the data directory. */
 const KEPT = 'runtime/chosen';
 
 /**
- * The runtime with which this node has run before, since its containers are there. In directories of versions that did not note
- * it, the files tell.
+ * The runtime that this node used before, which still has its containers. If an older version did not record it, it is
+ * inferred from the files in the directory.
  */
 function keptKind(directory: string): Kind | undefined {
   const at = (path: string): string => join(directory, path);
@@ -60,7 +65,10 @@ function keep(directory: string, kind: Kind): void {
   writeFileSync(join(directory, KEPT), `${kind}\n`);
 }
 
-/** Faults: RUNTIME_UNAVAILABLE, RUNTIME_PERMISSION when Docker was asked for by name. */
+/**
+ * Chooses and creates the runtime. Faults: RUNTIME_UNAVAILABLE or RUNTIME_PERMISSION if Docker was explicitly
+ * requested.
+ */
 export async function chooseRuntime(choice: RuntimeChoice): Promise<ContainerEngine> {
   const log = choice.log.scope('runtime');
   const kept = choice.wanted === 'auto' ? keptKind(choice.directory) : undefined;
@@ -78,13 +86,13 @@ async function makeRuntime(
     try {
       return { kind: 'docker', runtime: await dockerRuntime(choice, { log, isKept }) };
     } catch (error) {
-      // A mistake in the program must not look like a machine without an engine.
+      // A bug in this program must not be mistaken for a machine without an engine.
       if (choice.wanted === 'docker' || !isFault(error)) throw error;
       log.info('containers are processes of this host', { because: messageOf(error) });
     }
   }
   const runtime = createProcessRuntime({
-    // Containers are given its paths, and have their own working directory.
+    // The path is absolute, because containers receive paths below it and have their own working directory.
     directory: resolve(choice.directory, 'runtime'),
     namespaces: choice.routed,
     limits: PROCESS_LIMITS,
@@ -119,13 +127,13 @@ async function dockerRuntime(
   { node, directory, routed, hostPorts, imageVerification }: RuntimeChoice,
   { log, isKept }: { log: Log; isKept: boolean },
 ): Promise<ContainerEngine> {
-  // Loaded here: nodes without Docker do not pay for its client.
+  // The driver is loaded lazily, so that nodes without Docker do not load its client.
   const { connectEngine, createDockerRuntime, pingEngine } = await import('./docker/docker.ts');
   const docker = connectEngine();
   try {
     await pingEngine(docker, ENGINE_ANSWER_MS);
   } catch (error) {
-    // The node's containers run on in the engine, so the node waits for it, and is not ready meanwhile.
+    // The node's containers keep running in the engine, so the node waits for it and is not ready in the meantime.
     if (!isKept) throw error;
     log.warn('the containers of this node are with a Docker engine that does not answer; waiting for it', {
       because: messageOf(error),

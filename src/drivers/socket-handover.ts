@@ -1,6 +1,7 @@
 /**
- * Passes listening sockets from one process to its successor over a Unix socket (SCM_RIGHTS, unix(7)). The sockets never close, so clients
- * that connect meanwhile wait in their queues. Node passes descriptors only between a parent and its child, hence the calls of libc.
+ * Passes listening sockets from one process to its successor over a Unix socket (SCM_RIGHTS, unix(7)). The sockets
+ * never close, so clients that connect in the meantime wait in the accept queues. Node passes descriptors only between
+ * a parent and its child, so this calls libc directly.
  */
 import { once } from 'node:events';
 import { existsSync, rmSync } from 'node:fs';
@@ -10,9 +11,9 @@ import type { SocketHandover } from '#src/base/ports/socket-handover.ts';
 import { shortPath } from './plugins/socket-path.ts';
 import { loadFfi } from './system/ffi.ts';
 
-/** SCM_MAX_FD. The successor opens further sockets anew. */
+/** The kernel's limit SCM_MAX_FD. The successor reopens any further sockets itself. */
 const SOCKETS_MAX = 253;
-/** A predecessor that does not answer within this time hangs. */
+/** A predecessor that does not respond within this time is considered hung. */
 const ANSWER_MS = 10_000;
 const POLL_MS = 2;
 
@@ -24,7 +25,10 @@ const MSG_DONTWAIT = 0x40;
 const MSG_NOSIGNAL = 0x4000;
 const MSG_CMSG_CLOEXEC = 0x4000_0000;
 
-/** One block of memory holds struct msghdr, iovec and cmsghdr as they are with 64-bit pointers, the descriptors, and their names. */
+/**
+ * Offsets in one memory block that holds struct msghdr, iovec and cmsghdr (with 64-bit pointers), the descriptors, and
+ * their names.
+ */
 const HEADER = { parts: 16, partCount: 24, control: 32, controlBytes: 40 };
 const PART = { start: 56, bytes: 64 };
 const CONTROL = { bytes: 72, level: 80, type: 84, descriptors: 88 };
@@ -32,7 +36,7 @@ const CONTROL_HEAD_BYTES = CONTROL.descriptors - CONTROL.bytes;
 const TEXT_AT = 2048;
 const TEXT_BYTES_MAX = 16_384;
 
-/** Node does not document this member. */
+/** The file descriptor of a socket, read from an undocumented Node field. */
 export const descriptorOf = (socket: Server | Socket): number | undefined =>
   (socket as unknown as { _handle?: { fd?: number } | null })._handle?.fd;
 
@@ -40,11 +44,11 @@ export const socketHandover: SocketHandover<Server> = {
   async offer(path, { sockets, taken }) {
     rmSync(path, { force: true });
     const server = createServer({ pauseOnConnect: true }, (successor) => {
-      successor.on('error', () => undefined); // It has gone, and these sockets are given up all the same.
+      successor.on('error', () => undefined); // The successor has disconnected; the sockets are given up anyway.
       try {
         send(successor, sockets());
       } catch {
-        // This Node cannot call libc. The successor opens the ports anew, once they are closed here.
+        // This Node build cannot call libc. The successor reopens the ports once they are closed here.
       }
       server.close();
       taken();
@@ -52,7 +56,7 @@ export const socketHandover: SocketHandover<Server> = {
     });
     server.listen(await shortPath(path));
     await once(server, 'listening');
-    // A failed accept loses one successor, and must not end this process.
+    // A failed accept loses one successor, and must not crash this process.
     server.on('error', () => undefined).unref();
     return { isOpen: () => server.listening && existsSync(path), close: () => void server.close() };
   },
@@ -62,7 +66,7 @@ export const socketHandover: SocketHandover<Server> = {
     const predecessor = await dial(path);
     if (predecessor === undefined) return found;
     try {
-      // The end of the connection says that the predecessor has closed its ports.
+      // The predecessor closes the connection once it has closed its ports.
       for (const endMs = performance.now() + ANSWER_MS; performance.now() < endMs; await sleep(POLL_MS))
         if (receive(predecessor, found) === 'ended') break;
     } finally {
@@ -72,7 +76,10 @@ export const socketHandover: SocketHandover<Server> = {
   },
 };
 
-/** Makes the process that offers its sockets there close them, and then returns its pid. Undefined if there is none, or its pid is hidden. */
+/**
+ * Makes the process that offers its sockets at `path` close them, and returns its pid. Undefined if there is no such
+ * process or its pid is not visible.
+ */
 export async function dismissOffer(path: string): Promise<number | undefined> {
   const holder = await dial(path);
   if (holder === undefined) return undefined;
@@ -82,7 +89,10 @@ export async function dismissOffer(path: string): Promise<number | undefined> {
   return pid;
 }
 
-/** struct ucred begins with the pid, which is 0 for a process outside this pid namespace. */
+/**
+ * The pid of a Unix socket's peer. struct ucred begins with the pid, which is 0 for a process outside this pid
+ * namespace.
+ */
 function peerPidOf(socket: Socket): number | undefined {
   const block = new ArrayBuffer(UCRED_BYTES + 4);
   const memory = Buffer.from(block);
@@ -93,12 +103,12 @@ function peerPidOf(socket: Socket): number | undefined {
     const length = start + BigInt(UCRED_BYTES);
     library.functions['getsockopt']!(descriptorOf(socket) ?? -1, SOL_SOCKET, SO_PEERCRED, start, length);
   } catch {
-    // This Node cannot call libc.
+    // This Node build cannot call libc.
   }
   return memory.readInt32LE(0) || undefined;
 }
 
-/** The connection is paused: a plain read would drop the descriptors. */
+/** Connects to the predecessor. The connection is paused, because a plain read would drop the passed descriptors. */
 async function dial(path: string): Promise<Socket | undefined> {
   if (!existsSync(path)) return undefined;
   const socket = connect(await shortPath(path)).pause();
@@ -119,7 +129,7 @@ function send(to: Socket, sockets: ReadonlyMap<string, Server>): void {
   call('sendmsg', to, MSG_NOSIGNAL);
 }
 
-/** Adds the descriptors that have arrived. */
+/** Receives a message and adds its descriptors to `found`. */
 function receive(from: Socket, found: Map<string, number>): 'ended' | 'open' {
   const { memory, call } = createMessage(SOCKETS_MAX, TEXT_BYTES_MAX);
   const bytes = call('recvmsg', from, MSG_DONTWAIT | MSG_CMSG_CLOEXEC);
@@ -145,7 +155,7 @@ function openLibc() {
   return { ffi, library: ffi.dlopen(null, { sendmsg: signature, recvmsg: signature, getsockopt }) };
 }
 
-/** A message with room for this many descriptors and bytes of text. */
+/** Allocates a message with space for this many descriptors and bytes of text. */
 function createMessage(count: number, textBytes: number): Message {
   const { ffi, library } = (libc ??= openLibc());
   const block = new ArrayBuffer(TEXT_AT + textBytes);

@@ -1,7 +1,7 @@
 /**
- * The Transport port over ws on TLS 1.3 with certificates on both sides.
- * Masking is left out (all-zero mask): it protects proxies from browsers, and there are neither
- * on an authenticated link; it would cost twice the CPU on large frames.
+ * Implements the Transport port with ws over TLS 1.3 and mutual certificate authentication.
+ * WebSocket masking is disabled with an all-zero mask. It protects proxies from browsers, neither of which is on an
+ * authenticated link, and it would double the CPU cost of large frames.
  */
 import { createServer, type Server } from 'node:https';
 import type { AddressInfo } from 'node:net';
@@ -31,9 +31,9 @@ const LINKS_MAX = 2048;
 const DRAIN_ABOVE_BYTES = 1024 * 1024;
 /** The interval at which a full buffer is checked; ws has no drain event. */
 const DRAIN_POLL_MS = 5;
-/** Frames that arrive before a handler is set. */
+/** The maximum number of frames that are buffered before a handler is set. */
 const WAITING_FRAMES_MAX = 1024;
-/** Frames up to this are written in one piece with their header. */
+/** Frames up to this size are sent in one write together with their header. */
 const ONE_PIECE_BYTES_MAX = 32 * 1024;
 const PATHS: Record<LinkKind, string> = { peer: '/wire/peer', bulk: '/wire/bulk' };
 
@@ -60,9 +60,9 @@ function bytesOf(data: RawData): Uint8Array {
 }
 
 /**
- * A whole binary frame (RFC 6455 §5.2) in one buffer. `ws` writes header and payload one at a time, which costs the
- * streams and TLS below about as much again as the write itself. To read small frames past the receiver of `ws` saves 2 µs of each, which
- * no GET and no write shows.
+ * Builds a complete binary WebSocket frame (RFC 6455 §5.2) in one buffer. `ws` writes the header and the payload
+ * separately, which roughly doubles the cost in the streams and TLS below. Reading still goes through `ws`: bypassing
+ * it saves 2 µs per small frame, which does not show in any GET or write.
  */
 function framed(payload: Uint8Array, side: 'client' | 'server'): Buffer {
   const isLong = payload.length > 125;
@@ -72,7 +72,7 @@ function framed(payload: Uint8Array, side: 'client' | 'server'): Buffer {
   frame[0] = 0x82;
   frame[1] = (mask > 0 ? 0x80 : 0) | (isLong ? 126 : payload.length);
   if (isLong) frame.writeUInt16BE(payload.length, 2);
-  // A mask of zeros changes nothing; see above.
+  // An all-zero mask leaves the payload unchanged; see the file header.
   if (mask > 0) frame.fill(0, start - mask, start);
   frame.set(payload, start);
   return frame;
@@ -143,7 +143,7 @@ function linkOf(socket: WebSocket, peer: LinkPeer, stream: TLSSocket, side: 'cli
       handleDrain = handle;
     },
     close(reason) {
-      // 123 bytes is what a close frame holds (RFC 6455 §5.5).
+      // A close frame holds at most 123 bytes of reason (RFC 6455 §5.5).
       if (socket.readyState === WebSocket.OPEN) socket.close(1000, reason.slice(0, 120));
       else socket.terminate();
     },
@@ -157,7 +157,10 @@ const secureOptions = ({ certificatePem, privateKeyPem, authorityPem }: LinkIden
   minVersion: 'TLSv1.3',
 });
 
-/** To read certificates and key takes longer than a refused connection, and a node dials a peer that is down every second. */
+/**
+ * The cached TLS context for dialling. Parsing the certificates and key takes longer than a refused connection, and a
+ * node dials a peer that is down every second.
+ */
 let dialing: { text: string; context: SecureContext } | undefined;
 
 function dialContextOf(identity: LinkIdentity): SecureContext {
@@ -203,7 +206,8 @@ async function listen(options: Parameters<Transport['listen']>[0]): Promise<Link
       return;
     }
     const tls = request.socket as TLSSocket;
-    // A session that is taken up again brings the verdict about its certificate along, which another server may have passed.
+    // Resumed TLS sessions are rejected, because they carry over a certificate verdict that another server may have
+    // made.
     if (tls.isSessionReused()) {
       socket.destroy();
       return;
@@ -269,7 +273,7 @@ function connect(options: Parameters<Transport['connect']>[0]): Promise<Link> {
     const socket = new WebSocket(`wss://${address}${PATHS[options.kind]}`, {
       ...tlsOptions,
       ...(options.serverName === undefined ? {} : { servername: options.serverName }),
-      // Node names are no host names: the common name is compared below instead.
+      // Node names are not host names, so the common name is compared below instead.
       checkServerIdentity: (() => undefined) as unknown as () => boolean,
       handshakeTimeout: options.timeoutMs,
       perMessageDeflate: false,
@@ -288,7 +292,7 @@ function connect(options: Parameters<Transport['connect']>[0]): Promise<Link> {
       assert(tls !== undefined, 'a WebSocket is open that was never upgraded');
       const peer = peerOf(tls);
       if (options.expectedCommonName !== undefined && peer.commonName !== options.expectedCommonName) {
-        socket.on('error', () => undefined); // The socket is being closed for its name.
+        socket.on('error', () => undefined); // Errors are ignored, because the socket is being closed for having the wrong name.
         socket.terminate();
         reject(
           new Fault(

@@ -1,6 +1,7 @@
 /**
- * Which servers of others are believed, for every program of a node: without an authority of their own by those that the machine
- * trusts. Names and authorities are read as by Go, since users know them from there. And which servers a user may name.
+ * Decides which external servers a node's programs trust, and which hosts a user may point them at. Without an explicit
+ * certificate authority, the machine's authorities are trusted. Names and authorities are interpreted as in Go, whose
+ * behaviour users know.
  */
 import { lookup, type LookupAddress } from 'node:dns';
 import { isIP, type LookupFunction } from 'node:net';
@@ -9,15 +10,15 @@ import { localRangeOf } from '#src/base/local-addresses.ts';
 
 export interface Trusted {
   /**
-   * PEM of what alone is trusted: a root, an issuing authority, or the server's own certificate. Absent: the authorities of the
-   * machine.
+   * The only trusted certificate, in PEM: a root, an issuing authority, or the server's own certificate. If absent, the
+   * machine's authorities are trusted.
    */
   authorityPem?: string | undefined;
-  /** The name or address that the certificate must have; absent: that of the URL. */
+  /** The name or address that the certificate must have; by default the host of the URL. */
   serverName?: string | undefined;
 }
 
-/** Options for `tls.connect`, `https.request` and `createSecureContext`. */
+/** The TLS trust options for `tls.connect`, `https.request` and `createSecureContext`. */
 export function trustIn({ authorityPem, serverName }: Trusted): ConnectionOptions {
   if (authorityPem === undefined) trustMachine();
   return {
@@ -26,7 +27,10 @@ export function trustIn({ authorityPem, serverName }: Trusted): ConnectionOption
   };
 }
 
-/** An address is never sent as a server name (RFC 6066 §3), and Node refuses one there. */
+/**
+ * The TLS options that verify a server name. An IP address is never sent in SNI (RFC 6066 §3), and Node rejects one
+ * there.
+ */
 export function namedAs(serverName: string): ConnectionOptions {
   if (isIP(serverName) === 0) return { servername: serverName };
   return { servername: '', checkServerIdentity: (_, certificate) => checkServerIdentity(serverName, certificate) };
@@ -35,8 +39,8 @@ export function namedAs(serverName: string): ConnectionOptions {
 let isMachineTrusted = false;
 
 /**
- * By itself Node knows only the list that it brings along. The machine's own takes about 50 ms to read, so that is left to the first
- * connection that needs it.
+ * Adds the machine's certificate authorities to Node's bundled list. Reading them takes about 50 ms, so it is deferred
+ * to the first connection that needs them.
  */
 function trustMachine(): void {
   if (isMachineTrusted) return;
@@ -45,14 +49,18 @@ function trustMachine(): void {
   if (own.length > 0) setDefaultCACertificates([...new Set([...getCACertificates('default'), ...own])]);
 }
 
-/** Returns true for an address that no name or field of a user may lead to. A name is judged when it is looked up. */
+/**
+ * Returns true for a local IP address, which no user-supplied host may lead to. Host names are checked when they are
+ * resolved.
+ */
 export function isLocalAddress(ip: string): boolean {
   return isIP(ip) > 0 && localRangeOf(ip) !== undefined;
 }
 
 /**
- * Options for a connection to a host that a user has named. A name is judged at the moment of the connection, since it may lead
- * elsewhere at the next lookup. @throws what `refusal` returns, for a local address; for a name the connection fails with it.
+ * Connection options that keep a user-supplied host from reaching a local address. A name is checked at connect time,
+ * since it may resolve differently on each lookup. @throws the error from `refusal` for a local IP address; for a name,
+ * the connection fails with that error.
  */
 export function outsideOnly(
   host: string,

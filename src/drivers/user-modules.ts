@@ -1,6 +1,7 @@
 /**
- * Imports modules that users write: rules, policies, cores, controllers and invariants. `npm init` declares a project as CommonJS,
- * and Node then refuses `export` in its .ts and .js files. Here the syntax of such a file decides, whatever the project declares.
+ * Imports modules that users write: rules, policies, cores, controllers and invariants. `npm init` declares a project
+ * as CommonJS, and Node then rejects `export` in its .ts and .js files. Here each file's own syntax decides its format,
+ * whatever the project declares.
  */
 import { readFileSync } from 'node:fs';
 import { registerHooks, type ResolveFnOutput } from 'node:module';
@@ -18,7 +19,7 @@ export async function importUserModule(url: string): Promise<Record<string, unkn
   }
 }
 
-/** Packages keep the format that they declare. */
+/** Chooses the module format of a user's file. Files in node_modules keep the format that they declare. */
 export function withModuleFormat(found: ResolveFnOutput): ResolveFnOutput {
   const [, extension] = /^file:[^?]*\.(ts|js)(\?|$)/.exec(found.url) ?? [];
   if (extension === undefined || found.format?.startsWith('module') === true || found.url.includes('/node_modules/'))

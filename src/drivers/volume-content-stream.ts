@@ -1,9 +1,11 @@
 /**
- * A request about the content of volumes on its own socket, with pieces of content in both directions: between a node and its
- * volume process, and between the processes of nodes. A slow reader applies backpressure.
+ * A request for volume content on its own socket, which streams pieces of content in both directions. It is used
+ * between a node and its volume process, and between the volume processes of different nodes. A slow reader applies
+ * back-pressure.
  *
- * A frame has the offset of its bytes (f64, little endian), their length (u32), and the bytes. Two offsets are special, and
- * carry JSON: RESULT and FAULT. The request is a RESULT too; the pieces that are sent end with one, and so does the response.
+ * A frame has the offset of its bytes (f64, little endian), their length (u32), and the bytes. Two special offsets
+ * carry JSON: RESULT and FAULT. The request itself is a RESULT frame, and another RESULT ends the pieces of the request
+ * and those of the response.
  */
 import { once } from 'node:events';
 import type { Duplex } from 'node:stream';
@@ -14,19 +16,25 @@ import type { Piece } from '#src/base/ports/volume-process.ts';
 const HEAD_BYTES = 12;
 const RESULT = -1;
 const FAULT = -2;
-/** The other side is gone when it was silent for this long. Each tells that it continues while it has nothing to send. */
+/**
+ * The peer is considered gone after this long without a frame. Each side sends ALIVE frames while it has nothing else
+ * to send.
+ */
 const SILENT_MS = 60_000;
 const ALIVE_MS = 10_000;
 const ALIVE = -3;
 
-/** Faults: those of the other side, and VOLUME_LINK when the connection ends before the answer. */
+/**
+ * Sends a request and yields the pieces of the response. Faults: those of the peer, and VOLUME_LINK if the connection
+ * closes before the response is complete.
+ */
 export async function* ask(
   socket: Duplex,
   asked: object,
   given?: AsyncIterable<Piece>,
 ): AsyncGenerator<Piece, unknown, void> {
   stayAlive(socket);
-  /** Why not all was given: the link then ends, too. */
+  /** The error that stopped the request's pieces from being sent, which also closes the connection. */
   let failure: unknown;
   void (async () => {
     await send(socket, RESULT, jsonOf(asked));
@@ -45,7 +53,7 @@ export async function* ask(
   }
 }
 
-/** Serves one question. */
+/** Serves one content request. */
 export async function answer(socket: Duplex, answerer: Answerer): Promise<void> {
   stayAlive(socket);
   let pieces: ReturnType<Answerer> | undefined;
@@ -62,7 +70,7 @@ export async function answer(socket: Duplex, answerer: Answerer): Promise<void> 
     await send(socket, FAULT, jsonOf({ code, retry, message: messageOf(error) })).catch(() => undefined);
   } finally {
     await pieces?.return(undefined).catch(() => undefined);
-    // What is not read would hide that the other side has ended.
+    // Unread input is drained, because it would hide that the peer has closed the connection.
     socket.resume();
     socket.end();
   }
@@ -73,7 +81,7 @@ function stayAlive(socket: Duplex): void {
     if (socket.writableLength === 0 && socket.writable) socket.write(headOf(ALIVE, 0));
   }, ALIVE_MS);
   socket.on('close', () => clearInterval(timer));
-  // The reader or writer gets the error.
+  // The reader or writer receives the error.
   socket.on('error', () => undefined);
 }
 
@@ -90,7 +98,7 @@ async function send(socket: Duplex, offset: number, bytes: Uint8Array): Promise<
   if (socket.destroyed) throw new Fault('VOLUME_LINK', 'the connection has ended', 'later');
   socket.write(headOf(offset, bytes.length));
   if (socket.write(bytes)) return;
-  // `close` comes without `drain`.
+  // A socket may emit `close` without ever emitting `drain`.
   const ended = new AbortController();
   try {
     await Promise.race([
@@ -102,7 +110,7 @@ async function send(socket: Duplex, offset: number, bytes: Uint8Array): Promise<
   }
 }
 
-/** Returns the result. */
+/** Yields the pieces from a stream of frames, and returns the final result. */
 async function* piecesIn(
   frames: AsyncGenerator<{ offset: number; bytes: Buffer }, void, void>,
 ): AsyncGenerator<Piece, unknown, void> {

@@ -1,4 +1,4 @@
-/** The machine's file system behind the VolumeDisk port. Only the owner may read what it creates. */
+/** Implements the VolumeDisk port on the machine's file system. Only the owner may read what it creates. */
 import * as fs from 'node:fs';
 import * as files from 'node:fs/promises';
 import { promisify } from 'node:util';
@@ -54,16 +54,19 @@ function factsOf({ size, blocks, mtimeMs, birthtimeMs, dev, ino }: fs.Stats): Fi
   };
 }
 
-/** fallocate(2): KEEP_SIZE and PUNCH_HOLE. */
+/** The fallocate(2) flags KEEP_SIZE and PUNCH_HOLE. */
 const KEEP_AND_PUNCH = 3;
 let fallocate: ForeignFunction | false | undefined;
 
-/** The system gives the number of a closed descriptor to the next file. Late calls use this one instead, and fail with EBADF. */
+/**
+ * An invalid descriptor that replaces a closed one, so that late calls fail with EBADF. The system reuses the real
+ * number for the next file.
+ */
 const CLOSED = 2 ** 31 - 1;
 
 class SystemFile implements OpenFile {
   #descriptor: number;
-  /** Calls in other threads. The descriptor stays open until they have finished. */
+  /** The number of calls running in the thread pool. The descriptor stays open until they have finished. */
   #running = 0;
   #idle: (() => void) | undefined;
 

@@ -1,4 +1,4 @@
-/** The VolumeNetwork port: TLS with the nodes' certificates on both sides, and Unix sockets. */
+/** Implements the VolumeNetwork port with mutual TLS between nodes, and with Unix sockets. */
 import { chmod, rm } from 'node:fs/promises';
 import { createServer as createLocalServer, type Socket } from 'node:net';
 import { connect, createServer, type ConnectionOptions, type TLSSocket } from 'node:tls';
@@ -8,17 +8,22 @@ import { shortPath } from './plugins/socket-path.ts';
 import { answer, ask } from './volume-content-stream.ts';
 
 const CONNECT_MS = 5000;
-/** A dead machine does not close its connections. The writer notices sooner; this timeout only frees the socket. */
+/**
+ * The idle timeout of a socket, because a dead machine does not close its connections. The writer notices the failure
+ * sooner; this only frees the socket.
+ */
 const SILENT_MS = 30_000;
 
 /** The TLS protocol name of a connection that carries one content request instead of messages. */
 const PIECES = 'kontiki-pieces';
 
-/** Certificates of other organizations belong to clients (src/cluster/pki.ts). */
+/**
+ * The certificate organizations of nodes. Certificates of other organizations belong to clients (src/cluster/pki.ts).
+ */
 const AGENTS = 'kontiki:agents';
 const NODES: ReadonlySet<unknown> = new Set(['kontiki:nodes', AGENTS]);
 
-/** `protocol` is the TLS protocol name of the format of messages. */
+/** `protocol` is the ALPN name of the message format. */
 export function createVolumeNetwork(protocol: string): VolumeNetwork {
   return {
     async listen(certificates, port, listener) {
@@ -78,7 +83,7 @@ class SocketConnection implements Connection {
 
   constructor(socket: Socket) {
     this.#socket = socket;
-    socket.on('error', () => undefined); // `close` follows.
+    socket.on('error', () => undefined); // A `close` event follows every error.
   }
 
   get isClosed(): boolean {
@@ -125,7 +130,7 @@ async function listenAt(path: string, accept: (socket: Socket) => void): Promise
   return () => void server.close();
 }
 
-/** Opens a connection for one request about content. Faults: VOLUME_LINK. */
+/** Opens a connection for one content request. Faults: VOLUME_LINK. */
 async function dial(to: Destination): Promise<TLSSocket> {
   const socket = connect({ ...optionsFor(to), ALPNProtocols: [PIECES], timeout: CONNECT_MS });
   try {
@@ -158,8 +163,8 @@ function optionsFor({ node, address, certificates }: Destination): ConnectionOpt
 }
 
 /**
- * The name of the node with this certificate; undefined if it is not a node's. A node that rejoined is NAME.2 in its
- * certificate.
+ * The name of the node with this certificate; undefined if it is not a node certificate. A node that has rejoined is
+ * named NAME.2 in its certificate.
  */
 function nodeIn(subject: { O?: unknown; CN?: unknown } | undefined): string | undefined {
   return NODES.has(subject?.O) ? String(subject?.CN).split('.', 1)[0] : undefined;

@@ -1,4 +1,7 @@
-/** Starts `kontiki volumes DIR` detached from the node, and speaks with it over its socket: one JSON object a line. */
+/**
+ * Starts the volume process (`kontiki volumes DIR`) detached from the node, and talks to it over its socket with one
+ * JSON object per line.
+ */
 import { spawn } from 'node:child_process';
 import {
   closeSync,
@@ -25,20 +28,22 @@ import { signalUnlessGone } from './system/process-identity.ts';
 const START_MS = 20_000;
 const KILLED_MS = 10_000;
 const POLL_MS = 100;
-/** The most that is kept of its log from before. */
+/** The maximum size of the existing log that is kept when the process starts. */
 const LOG_BYTES_MAX = 4 * 1024 * 1024;
 const SAID_CHARS_MAX = 500;
 const LINE_CHARS_MAX = 16 * 1024 * 1024;
 
 const folderOf = (directory: string): string => join(directory, 'volumes');
 
-/** `directory`: of the node, with an absolute path. `id`: of this program (src/host/machine.ts). */
+/**
+ * `directory` is the absolute path of the node's data directory. `id` identifies this program (src/host/machine.ts).
+ */
 export function createVolumeProcess(directory: string, id: string): VolumeProcess {
   const folder = folderOf(directory);
   const socketPath = join(folder, 'control.sock');
   const command = [process.execPath, ...SMALL_FLAGS, fileURLToPath(new URL('../main.ts', import.meta.url))] as const;
 
-  /** Returns what it says if it ends at once. */
+  /** Spawns the volume process. `ended` returns its error message if it has exited. */
   function start(): { ended: () => string | undefined } {
     mkdirSync(folder, { recursive: true, mode: 0o700 });
     const logFile = join(folder, 'log');
@@ -49,7 +54,7 @@ export function createVolumeProcess(directory: string, id: string): VolumeProces
       detached: true,
       stdio: ['ignore', 'ignore', log],
       cwd: '/',
-      // A supervisor's socket is the node's alone.
+      // The supervisor's notification socket is for the node only, so the volume process does not inherit it.
       env: { ...process.env, NOTIFY_SOCKET: undefined, NODE_OPTIONS: undefined },
     });
     closeSync(log);
@@ -78,7 +83,8 @@ export function createVolumeProcess(directory: string, id: string): VolumeProces
     hasCopy: (id) => existsSync(join(folder, 'copies', id, 'data')),
     async connect(on) {
       let socket = await dial(socketPath);
-      // One that takes over from another has all volumes, and does not listen yet. A second one would unmount them.
+      // A process that is taking over from another already holds all volumes but does not listen yet. The node waits
+      // for it, because starting a second one would unmount them.
       for (const endMs = performance.now() + START_MS; socket === undefined; socket = await dial(socketPath)) {
         const [pid] = pidsOf(directory);
         if (pid === undefined) break;
@@ -102,7 +108,8 @@ export function createVolumeProcess(directory: string, id: string): VolumeProces
 }
 
 async function dial(path: string): Promise<Socket | undefined> {
-  // A long path is shortened by opening its folder, which the first start has not made yet.
+  // The path is checked first, because shortening a long path opens its folder, which does not exist before the first
+  // start.
   if (!existsSync(path)) return undefined;
   const socket = connect(await shortPath(path));
   return await new Promise((resolve) => {
@@ -118,7 +125,7 @@ function linkOf(
   let text = '';
   let isClosed = false;
   socket.setEncoding('utf8');
-  socket.on('error', () => undefined); // `close` follows.
+  socket.on('error', () => undefined); // A `close` event follows every error.
   socket.on('close', () => {
     if (!isClosed) on.closed();
   });
@@ -132,7 +139,7 @@ function linkOf(
       try {
         message = JSON.parse(line);
       } catch {
-        // Whatever answers there is not understood. The node connects again, and does not end for it.
+        // The message cannot be parsed. The node reconnects instead of crashing.
         socket.destroy();
         return;
       }
@@ -149,8 +156,9 @@ function linkOf(
 }
 
 /**
- * Ends the processes of a node that is taken down for good, and waits for that: they unmount their volumes. During an upgrade there are two,
- * and the second may appear while the first ends. One that does not end in time is killed; the caller then removes its mounts.
+ * Stops the volume processes of a node that is permanently taken down, and waits while they unmount their volumes.
+ * During an upgrade there are two, and the second may appear while the first exits. A process that does not exit in
+ * time is killed; the caller then removes its mounts.
  */
 export async function endVolumeProcess(directory: string, graceMs = START_MS): Promise<void> {
   const asked = new Set<number>();
@@ -167,7 +175,10 @@ export async function endVolumeProcess(directory: string, graceMs = START_MS): P
   }
 }
 
-/** A process that has taken over from another one has a number of its own, so it is found by its command. */
+/**
+ * Finds the volume processes by their command line, because a process that has taken over from another has a different
+ * pid.
+ */
 function pidsOf(directory: string): number[] {
   const real = (path: string): string => (existsSync(path) ? realpathSync(path) : path);
   const own = real(directory);
@@ -177,10 +188,10 @@ function pidsOf(directory: string): number[] {
     try {
       const words = readFileSync(`/proc/${name}/cmdline`, 'utf8').split('\0');
       const at = words.indexOf('volumes');
-      // The directory may have been named through a link.
+      // The directory may have been given through a symbolic link.
       if (at > 0 && words[at + 1]?.startsWith('/') === true && real(words[at + 1]!) === own) pids.push(Number(name));
     } catch {
-      // It has ended meanwhile.
+      // The process has exited in the meantime.
     }
   }
   return pids;

@@ -1,6 +1,7 @@
 /**
- * ACME certificate authorities, through acme-client. The library is loaded on the first request for a certificate.
- * Owns: its limits. It never retries; the caller does, within limits for the whole cluster.
+ * The driver for ACME certificate authorities, built on acme-client. The library is loaded on the first request for a
+ * certificate.
+ * Owns: its own limits. It never retries; the caller does, within cluster-wide limits.
  * Read next: requests.ts (how the library reaches an authority).
  */
 import type { Authorization, Client, Order } from 'acme-client';
@@ -63,7 +64,8 @@ function accountWith(
         const order = await client
           .createOrder({ identifiers, ...(replaces && { replaces }) })
           .catch((error: unknown) => {
-            // Another order may have replaced it already. Who renews is not held up by that.
+            // Another order may already have replaced the certificate. That must not block the renewal, so the order is
+            // repeated without `replaces`.
             if (replaces === undefined || isFault(error)) throw error;
             return client.createOrder({ identifiers });
           });
@@ -112,7 +114,10 @@ function challengeOf({ challenges, identifier }: Authorization): Authorization['
   throw new Fault('ACME_REFUSED', `the authority does not check ${identifier.value} over HTTP`, 'never');
 }
 
-/** What the authority has answered, if it is not what the library can continue with, is a refusal. */
+/**
+ * Runs a library call and converts its errors to Faults. A response that the library cannot continue with counts as a
+ * rejection by the authority.
+ */
 async function withFaults<T>(way: Trusting, work: () => Promise<T>): Promise<T> {
   try {
     return await way(work);

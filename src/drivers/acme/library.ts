@@ -1,4 +1,7 @@
-/** acme-client, in a file of its own so that it is loaded when it is used. A package of CommonJS: all of it is the default export. */
+/**
+ * Wraps acme-client in a separate file so that it is loaded only when needed. It is a CommonJS package, so everything
+ * is on its default export.
+ */
 import library from 'acme-client';
 
 export const { Client, axios, crypto } = library;

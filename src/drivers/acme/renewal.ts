@@ -1,4 +1,7 @@
-/** When an authority wants a certificate to be renewed (RFC 9773): it may revoke it earlier than it ends, or spread the work of many. */
+/**
+ * ACME Renewal Information (RFC 9773): when the authority wants a certificate to be renewed. It may plan to revoke the
+ * certificate early, or want to spread its load.
+ */
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { elementsOf, isSame, SEQUENCE } from '#src/base/der.ts';
 import type { AcmeRenewal } from '#src/base/ports/acme.ts';
@@ -7,17 +10,20 @@ import { retryAfterMs } from './requests.ts';
 
 const TIMEOUT_MS = 30_000;
 const ANSWER_BYTES_MAX = 65_536;
-/** Authorities ask for six hours, mostly; they must be asked neither all the time nor only once. */
+/**
+ * Bounds for the interval between queries for renewal information. Authorities mostly ask for six hours; the bounds
+ * prevent both constant polling and never polling again.
+ */
 const AGAIN_MS = { min: 60_000, usual: 6 * 3_600_000, max: 24 * 3_600_000 };
 const AUTHORITY_KEY = '551d23';
 
-/** Returns undefined if the certificate does not name the key of its authority. */
+/** The RFC 9773 identifier of a certificate. Returns undefined if the certificate has no Authority Key Identifier. */
 export function certificateId(certificatePem: string): string | undefined {
   const [, body = ''] = /-----BEGIN CERTIFICATE-----([^-]+)-----END/.exec(certificatePem) ?? [];
   try {
     const [certificate] = elementsOf(Uint8Array.fromBase64(body.replaceAll(/\s/g, '')));
     const parts = elementsOf(elementsOf(certificate!.content)[0]!.content);
-    // The version comes first where it is not the first one.
+    // The serial number is found by its tag, because a version field precedes it in every X.509 version but the first.
     const serial = parts.find(({ tag }) => tag === 0x02);
     const extensions = elementsOf(parts.find(({ tag }) => tag === 0xa3)!.content)[0];
     const found = elementsOf(extensions!.content)
@@ -28,7 +34,7 @@ export function certificateId(certificatePem: string): string | undefined {
     if (serial === undefined || key === undefined) return undefined;
     return [key, serial].map(({ content }) => Buffer.from(content).toString('base64url')).join('.');
   } catch {
-    return undefined; // It is no certificate, or has no such extension.
+    return undefined; // The input is not a certificate, or lacks the extension.
   }
 }
 
@@ -42,7 +48,10 @@ export function createRenewals(
   const read = (body: Uint8Array): Record<string, unknown> =>
     JSON.parse(new TextDecoder().decode(body)) as Record<string, unknown>;
   let place: string | null | undefined;
-  /** The renewal information of each certificate, cached until it is due again: a running order reads it each second. */
+  /**
+   * The renewal information of each certificate, cached until the next query is due, because an order in progress reads
+   * it every second.
+   */
   const known = new BoundedCache<string, { window: AcmeRenewal; dueMs: number }>({ bytesMax: 8 * MIB });
 
   return async (certificatePem) => {

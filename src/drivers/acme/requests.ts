@@ -1,6 +1,6 @@
 /**
- * The requests of acme-client go through the node's own HTTP client, with its limits. The library has one way out for all its clients,
- * and each authority may need another trust, which is kept beside the calls that belong to it.
+ * Routes the requests of acme-client through the node's own HTTP client and its limits. The library has one global HTTP
+ * adapter, but each authority may need different trusted roots, so those are kept in async-local storage for each call.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { axios } from 'acme-client';
@@ -8,16 +8,16 @@ import type { Http, HttpFetchOptions } from '#src/base/ports/http.ts';
 import { assert, Fault, messageOf } from '#src/base/fault.ts';
 
 const REQUEST_TIMEOUT_MS = 30_000;
-/** The longest answers are chains of certificates. */
+/** The response size limit. The largest responses are certificate chains. */
 const ANSWER_BYTES_MAX = 1024 * 1024;
 const TOO_MANY = 429;
-/** An authority that is broken may ask for anything. */
+/** The cap on `Retry-After`, because a broken authority may ask for any delay. */
 const WAIT_MS_MAX = 24 * 3_600_000;
 const DETAIL_CHARS_MAX = 200;
 
 type Adapter = Extract<NonNullable<typeof axios.defaults.adapter>, (...args: never[]) => unknown>;
 
-/** Runs what asks an authority, with the trust that this one needs. */
+/** Runs work that calls an ACME authority, with the trusted roots that this authority needs. */
 export type Trusting = <T>(work: () => Promise<T>) => Promise<T>;
 
 interface Way extends Pick<HttpFetchOptions, 'authorityPem' | 'systemAuthorities'> {
@@ -36,7 +36,7 @@ export function trusting(http: Http, authorityPem: string | undefined): Trusting
 export const trustIn = (authorityPem: string | undefined): Pick<Way, 'authorityPem' | 'systemAuthorities'> =>
   authorityPem === undefined ? { systemAuthorities: true } : { authorityPem };
 
-/** The time until the next question, as the authority asked in its last answer to this piece of work. */
+/** The retry delay that the authority requested in its last response within the current async context. */
 export const lastWaitMs = (): number | undefined => ways.getStore()?.againMs;
 
 /** Reads `Retry-After` (RFC 9110 §10.2.3), a number of seconds or a time. */
@@ -68,7 +68,7 @@ export const adapter: Adapter = async (config) => {
     });
   const text = new TextDecoder().decode(body);
   way.againMs = retryAfterMs(headers);
-  // The library's own errors do not tell an authority that is busy from one that says no.
+  // The library's own errors do not distinguish a busy authority from one that rejects the request.
   if (status === TOO_MANY || status >= 500)
     throw new Fault('ACME_UNREACHABLE', `the authority answers ${status}: ${detailOf(text)}`, 'later', {
       againMs: way.againMs,
@@ -76,14 +76,14 @@ export const adapter: Adapter = async (config) => {
   return { data: text, status, statusText: '', headers, config };
 };
 
-/** Of a problem document (RFC 7807), or the beginning of what was sent instead. */
+/** Returns the `detail` of a problem document (RFC 7807), or the beginning of any other response body. */
 export function detailOf(answer: string | object): string {
   const text = typeof answer === 'string' ? answer : JSON.stringify(answer);
   try {
     const { detail } = JSON.parse(text) as { detail?: unknown };
     if (typeof detail === 'string') return detail;
   } catch {
-    // It is no JSON.
+    // The body is not JSON.
   }
   return text.slice(0, DETAIL_CHARS_MAX) || 'no reason is given';
 }

@@ -1,4 +1,4 @@
-/** Talking to a CRI engine (containerd): its socket, deadlines, and its errors as faults. */
+/** The gRPC client for a CRI engine (containerd): its socket, deadlines, and the conversion of its errors to Faults. */
 import { credentials, makeClientConstructor, type ServiceError, status as codes } from '@grpc/grpc-js';
 import { Fault } from '#src/base/fault.ts';
 import { servicesOf } from '../system/messages.ts';
@@ -29,7 +29,7 @@ export function criSocket(): string {
 
 export function connectCri(socketPath: string = criSocket()): CriEngine {
   const definitions = servicesOf('runtime.v1', MESSAGES, { RuntimeService: RUNTIME_CALLS, ImageService: IMAGE_CALLS });
-  // The name of a socket's path is no authority, which containerd insists on.
+  // containerd requires a valid gRPC authority, and a socket path is not one.
   const options = { 'grpc.default_authority': 'localhost', 'grpc.max_receive_message_length': MESSAGE_BYTES_MAX };
   const services = Object.entries(definitions).map(([name, definition]) => {
     const Service = makeClientConstructor(definition, name);

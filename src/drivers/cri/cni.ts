@@ -8,7 +8,7 @@ import { join } from 'node:path';
 const NAME = 'kontiki';
 const CONFIG = `10-${NAME}.conflist`;
 
-/** The address is never used; containerd insists on one. */
+/** The CNI plug-in script. The IP address that it returns is never used, but containerd requires one. */
 const PLUGIN = `#!/bin/sh
 # Kontiki connects Pods itself: containerd is told that all is well.
 case "$CNI_COMMAND" in
@@ -22,10 +22,10 @@ export interface CniPlaces {
   programs: string;
 }
 
-/** Where containerd looks unless it is configured otherwise. */
+/** containerd's default directories for CNI configuration and binaries. */
 export const DEFAULT_CNI_PLACES: CniPlaces = { configs: '/etc/cni/net.d', programs: '/opt/cni/bin' };
 
-/** The files that `installPlugin` has written there. */
+/** The files that `installPlugin` has written to these directories. */
 export function installedPluginFiles({ configs, programs }: CniPlaces): string[] {
   const isOurs = (path: string): boolean => existsSync(path) && readFileSync(path, 'utf8') === PLUGIN;
   return [
@@ -46,7 +46,7 @@ export function hasOtherNetwork({ configs }: CniPlaces): boolean {
 
 export function installPlugin({ configs, programs }: CniPlaces): void {
   for (const directory of [configs, programs]) mkdirSync(directory, { recursive: true });
-  // containerd calls one named loopback for each sandbox, too.
+  // containerd also calls a plug-in named loopback for each sandbox.
   for (const name of [NAME, 'loopback']) {
     const path = join(programs, name);
     if (existsSync(path) && (name !== NAME || readFileSync(path, 'utf8') === PLUGIN)) continue;

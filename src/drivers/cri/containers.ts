@@ -1,4 +1,4 @@
-/** Containers of containerd: created in a sandbox, started, signalled, resized and removed. */
+/** Creates containerd containers in a sandbox, and starts, signals, resizes and removes them. */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
@@ -48,7 +48,7 @@ export interface CriContainerOptions {
 
 export function createContainers(options: CriContainerOptions): CriContainers {
   const { engine, owner, subPaths, readings } = options;
-  /** The limits of containers that are not started yet, by id. */
+  /** The process limits of containers that have not started yet, keyed by container id. */
   const processesMax = new Map<string, number>();
 
   async function remove(id: string): Promise<void> {
@@ -101,7 +101,8 @@ export function createContainers(options: CriContainerOptions): CriContainers {
     async signal(id, signal) {
       const { state, pid = 0 } = await readings.inspect(id);
       if (state !== 'running') return;
-      // The CRI knows only how to stop a container; other signals need the proof that the number is the container's.
+      // The CRI can only stop a container. Other signals are sent directly, but only after checking that the PID
+      // belongs to the container.
       if (signal === 'SIGKILL' || !isOfContainer(pid, id))
         await engine.call('StopContainer', { containerId: id, timeout: 0 });
       else process.kill(pid, signal);
@@ -116,14 +117,15 @@ const canRecurse = ({ spec }: Home, { recursiveHandlers }: CriFacts): boolean =>
 function writeFiles({ place }: Home, spec: ContainerSpec): { hosts: string; resolv?: string; message?: string } {
   const hosts = join(place, 'hosts');
   const resolv = join(place, 'resolv.conf');
-  // The file is overwritten and not replaced: the other containers of the Pod have this very file mounted.
+  // The file is overwritten in place and not replaced, because the other containers of the Pod have this same file
+  // mounted.
   writeFileSync(hosts, readFileSync(join(place, 'hosts.made')));
   const message = spec.terminationMessage && join(place, `message-${spec.name}-${spec.attempt}`);
   if (message !== undefined) makeMessageFile(message);
   return { hosts, ...(existsSync(resolv) ? { resolv } : {}), ...(message === undefined ? {} : { message }) };
 }
 
-/** `opened`: the mounts without subPath. */
+/** Builds the CRI configuration of a container. `opened` holds the mounts with their subPaths already resolved. */
 async function configOf(
   home: Home,
   spec: ContainerSpec,
@@ -134,7 +136,7 @@ async function configOf(
   const image = await images.present(spec.engineImage ?? spec.image);
   const files = mountedFiles(own, spec);
   makeMountPoints({ mounts: spec.mounts, opened, files, folders: volumeFoldersOf(owner.directory, home.podUid) });
-  // Files of the machine keep the labels that they have.
+  // Host files keep their existing SELinux labels; only files in the node's own directory are relabelled.
   const isOwn = ({ hostPath = '' }: Partial<ContainerMount> = {}): boolean =>
     hostPath.startsWith(join(owner.directory, '/'));
   const stopSignal = spec.stopSignal ?? image.stopSignal;
@@ -167,7 +169,7 @@ function userOf({ user, group }: CriFound): NonNullable<ContainerSpec['user']> {
   return /^\d+$/.test(group) ? { name, gid: Number(group) } : { name: `${name}:${group}` };
 }
 
-/** The demo image shows where it runs. */
+/** Environment variables with which the demo image shows where it runs. */
 function demoVariables(home: Home, { image, env }: ContainerSpec, { node }: Owner): { name: string; value: string }[] {
   const all = [
     { name: 'POD_NAME', value: home.spec.podName },

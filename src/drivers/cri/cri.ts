@@ -1,8 +1,9 @@
 /**
- * The runtime on containerd, over the container runtime interface. Labels and a file for each sandbox hold all state, so
- * that a node killed with -9 finds everything. Needs root, on containerd's own machine.
- * Read next: prepare.ts, containers.ts, specs.ts (what is created), states.ts and states.ts (what is read), sessions.ts
- * (exec), prepare.ts (networks).
+ * The container runtime for containerd, over the Container Runtime Interface (CRI). All state is in labels and in one
+ * file per sandbox, so that a node killed with -9 finds everything again. It needs root, on the machine that runs
+ * containerd.
+ * Read next: prepare.ts (setup and networks), containers.ts, specs.ts (what is created), states.ts (what is read),
+ * sessions.ts (exec).
  */
 import { join } from 'node:path';
 import { createLoop } from '#src/base/loop.ts';
@@ -41,9 +42,12 @@ export interface CriRuntimeOptions {
   directory: string;
   log: Log;
   facts: CriFacts;
-  /** The policy that decides which Pods must prove with a login that they may use an image that is present. */
+  /**
+   * The policy that decides which Pods must present registry credentials before they may use an image that is already
+   * present.
+   */
   imageVerification?: ImageVerification | undefined;
-  /** The rules of the data plane that connects these Pods. */
+  /** The hostPort rules of the data plane that connects these Pods. */
   hostPorts?: HostPortRules | undefined;
 }
 
@@ -69,7 +73,7 @@ export function createCriRuntime(options: CriRuntimeOptions): ContainerEngine {
     removeContainer: containers.remove,
   });
 
-  /** Two calls, however many there are: it is asked all the time. */
+  /** This poll runs constantly, so it makes only two calls, however many containers there are. */
   const events = createLooks(async () => {
     const filter = { labelSelector: ownerLabels(owner) };
     const { items } = await engine.call<{ items: CriSandbox[] }>('ListPodSandbox', { filter });

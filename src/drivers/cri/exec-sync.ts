@@ -1,6 +1,7 @@
 /**
- * The commands of probes and hooks. containerd leaves the command of a cut stream running, but with ExecSync it kills the command
- * itself when the time is up. It counts from the command's start, so a busy engine does not make a healthy container fail its probe.
+ * Runs the commands of probes and hooks. containerd leaves the command of an aborted stream running, but with ExecSync
+ * it kills the command itself on timeout. The timeout counts from the command's start, so a busy engine does not make a
+ * healthy container fail its probe.
  */
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import type { ExecSession } from '#src/base/ports/runtime.ts';
@@ -8,7 +9,7 @@ import type { CriEngine } from './client.ts';
 
 const KILLED = 137;
 const TIMED_OUT = /timeout \S+ exceeded/;
-/** The time for the engine to start and to kill the command. */
+/** The extra time allowed for the engine to start and kill the command. */
 const MARGIN_MS = 30_000;
 
 interface Result {
@@ -22,7 +23,7 @@ export function execWithin(
   engine: CriEngine,
   { containerId, command, timeoutMs }: { containerId: string; command: string[]; timeoutMs: number },
 ): ExecSession {
-  // The engine counts whole seconds, and takes 0 for no limit.
+  // The engine's timeout is in whole seconds, and 0 means no limit.
   const timeout = Math.max(1, Math.ceil(timeoutMs / 1000));
   const result = engine
     .call<Result>('ExecSync', { containerId, cmd: command, timeout }, timeout * 1000 + MARGIN_MS)
@@ -33,8 +34,9 @@ export function execWithin(
         : error;
     });
   const exited = result.then(({ exitCode, isLate = false }) => ({ exitCode, isLate }));
-  exited.catch(() => undefined); // The caller gets the error where it awaits the end.
-  // The session lasts until the engine answers. Otherwise the next probe would start beside this one, and slow the engine further.
+  exited.catch(() => undefined); // The caller receives the error when it awaits `exited`.
+  // Cancelling does nothing: the session lasts until the engine responds. Otherwise the next probe would overlap with
+  // this one and slow the engine further.
   const cancel = (): void => undefined;
   return {
     output: {

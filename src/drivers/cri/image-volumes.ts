@@ -4,7 +4,7 @@ import { Fault } from '#src/base/fault.ts';
 import { runCtr } from '../engines/ctr.ts';
 import { mountsBelow } from '../volumes/tmpfs.ts';
 
-/** The type of what is mounted at a path. */
+/** The file system type of the mount at a path. */
 function typeAt(path: string): string | undefined {
   const escaped = path.replaceAll(' ', '\\040');
   const line = readFileSync('/proc/self/mountinfo', 'utf8')
@@ -13,14 +13,19 @@ function typeAt(path: string): string | undefined {
   return line === undefined ? undefined : / - (\S+) /.exec(line)?.[1];
 }
 
-/** `ctr` keeps what it mounts for a day. With this label the layers stay as long as the view of them. */
+/**
+ * `ctr` keeps a mounted snapshot for only a day. With this label the layers are kept for as long as the view exists.
+ */
 const keep = async (socketPath: string, target: string): Promise<unknown> =>
   await runCtr(socketPath, ['snapshots', 'label', target, 'containerd.io/gc.root=volume']);
 
-/** `image`: its whole name; present. Idempotent. Faults: RUNTIME_VOLUME. */
+/**
+ * Mounts an image at `target`. `image` is the full name of an image that is present. Idempotent. Faults:
+ * RUNTIME_VOLUME.
+ */
 export async function mountImage(socketPath: string, image: string, target: string): Promise<void> {
   if (mountsBelow(target).length > 0) {
-    await keep(socketPath, target).catch(() => undefined); // Its view has gone; what is mounted is there.
+    await keep(socketPath, target).catch(() => undefined); // The snapshot view may no longer exist, but the mounted files are still there.
     return;
   }
   mkdirSync(target, { recursive: true });
@@ -39,13 +44,16 @@ export async function mountImage(socketPath: string, image: string, target: stri
   }
 }
 
-/** The topmost layers of what is mounted, by whichever node of this machine. `listing`: of `ctr snapshots ls`. Pure. */
+/**
+ * The top layers of the images that any node on this machine has mounted. `listing` is the output of `ctr snapshots
+ * ls`. Pure.
+ */
 export function layersOfViews(listing: string): Set<string> {
-  // The name of such a view is its path; that of a container's is a number.
+  // The view of an image volume is named by its path, whereas a container's snapshot is named by a number.
   return new Set([...listing.matchAll(/^\/.*\s(\S+)\s+View\s*$/gm)].map(([, parent = '']) => parent));
 }
 
-/** Unmounts images before the directory is removed: the mounted files are the engine's. */
+/** Unmounts the images below a directory before it is removed, because the mounted files belong to the engine. */
 export async function unmountImages(socketPath: string, directory: string): Promise<void> {
   for (const path of mountsBelow(directory).toReversed())
     if (typeAt(path) !== 'tmpfs') await runCtr(socketPath, ['images', 'unmount', '--rm', path]);

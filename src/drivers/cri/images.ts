@@ -1,4 +1,7 @@
-/** Images of containerd: pulled by policy; kontiki/pause and kontiki/demo are made here when it has none. */
+/**
+ * Manages containerd's images. Images are pulled according to their pull policy; kontiki/pause and kontiki/demo are
+ * built here if they are missing.
+ */
 import { join } from 'node:path';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import { fullImageName } from '#src/base/image-reference.ts';
@@ -33,12 +36,12 @@ interface CriImage {
   username: string;
 }
 
-/** An image that is there, with what the CRI does not hand on to its containers. */
+/** A locally present image, with the settings that the CRI does not pass on to its containers. */
 export interface CriFound extends EnsuredImage {
-  /** The name as the engine has it: `docker.io/library/app:1`. */
+  /** The image's name in the engine, such as `docker.io/library/app:1`. */
   name: string;
   nameCount: number;
-  /** The chain of all its layers, as the parent of a container's own. */
+  /** The chain ID of the image's layers, which is the parent of a container's own layer. */
   layers?: string;
   stopSignal?: string;
   /** The group in the image's `USER user:group`. */
@@ -59,11 +62,11 @@ export interface CriImages {
   list: Runtime['listImages'];
   save: Runtime['saveImage'];
   load: Runtime['loadImages'];
-  /** The image that the engine makes sandboxes of, present without a registry. */
+  /** Ensures that the engine's sandbox (pause) image is present, without using a registry. */
   ensurePause(name: string): Promise<void>;
 }
 
-/** `directory` remembers which images are there because of this node, and for whom. */
+/** `directory` holds the records of which images this node pulled, and for whom. */
 export function createCriImages(
   engine: CriEngine,
   log: Log,
@@ -78,7 +81,8 @@ export function createCriImages(
   const look = (image: string): Promise<CriFound | undefined> => lookUp(engine, image);
 
   async function pull(image: string, login: RegistryCredentials | undefined): Promise<void> {
-    // The login names no server: the engine would drop it if the server's form were unexpected, and it is for this image alone.
+    // The credentials name no server: the engine would drop them if the server's format were unexpected, and they apply
+    // only to this image anyway.
     const auth = login && { username: login.username, password: login.password };
     try {
       await engine.call('PullImage', { image: { image }, ...(auth ? { auth } : {}) }, PULL_MS);
@@ -120,7 +124,7 @@ export function createCriImages(
     async remove(name) {
       const found = await look(name);
       if (found === undefined) return;
-      // The CRI removes an image with all its names, and also while it is in use.
+      // The CRI removes an image with all its names, even while it is in use.
       if (found.nameCount > 1) await runCtr(socketPath, ['images', 'rm', found.name]);
       else if ((await usesOf(engine))(found))
         throw new Fault('RUNTIME_REFUSED', `a container or volume uses the image ${name}`, 'later');
@@ -132,7 +136,7 @@ export function createCriImages(
       const { imageFilesystems } = await engine.call<{
         imageFilesystems: { fsId: { mountpoint: string } | null }[];
       }>('ImageFsInfo', {});
-      // Named a mount point, it is the directory of the snapshots.
+      // Although the field is called `mountpoint`, it holds the snapshot directory.
       return imageFilesystems[0]?.fsId?.mountpoint || undefined;
     },
     list,
@@ -172,7 +176,7 @@ async function lookUp(engine: CriEngine, image: string): Promise<CriFound | unde
   const group = imageSpec?.config?.User?.split(':')[1];
   return {
     imageId: found.id,
-    // An image may have many names, and goes to others by the one that was asked for.
+    // An image may have many names; the requested name is preferred.
     name:
       found.repoTags.find((tag) => fullImageName(tag) === named) ??
       found.repoTags[0] ??
@@ -192,7 +196,7 @@ async function lookUp(engine: CriEngine, image: string): Promise<CriFound | unde
 async function usesOf(engine: CriEngine): Promise<(image: CriFound) => boolean> {
   const { containers } = await engine.call<{ containers: { imageRef: string }[] }>('ListContainers', {});
   const inUse = new Set(containers.map(({ imageRef }) => imageRef));
-  // Without `ctr` there are no volumes of images either.
+  // Without `ctr` there cannot be any image volumes.
   const mounted = layersOfViews(findProgram('ctr') ? await runCtr(engine.socketPath, ['snapshots', 'ls']) : '');
   return ({ imageId, layers = '' }) => inUse.has(imageId) || mounted.has(layers);
 }
@@ -205,18 +209,18 @@ async function removeUnused(
 ): Promise<string | undefined> {
   const unused = pulled.unusedFor(UNUSED_MS).filter((image) => !receipts.all.has(fullImageName(image)));
   if (unused.length === 0) return undefined;
-  // The engine would remove the name of one that is in use.
+  // The engine would remove an image's name even while the image is in use.
   const isUsed = await usesOf(engine);
   for (const image of unused) {
     const found = await lookUp(engine, image);
     if (found && (isUsed(found) || isInstalled(receipts, found.imageId))) continue;
     pulled.forget(image);
-    // An image that is recorded by its id and has a name goes by that name.
+    // An image that is recorded by id but has a name is removed through the record of that name.
     if (!found || (image === found.imageId && found.nameCount > 0)) continue;
     try {
       await engine.call('RemoveImage', { image: { image: found.imageId } });
     } catch (error) {
-      // The image is still there, and its turn comes again after the others.
+      // The image still exists, so it is queued again behind the others.
       pulled.add(image);
       throw error;
     }

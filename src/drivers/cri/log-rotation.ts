@@ -17,7 +17,7 @@ export function createLogRotation(
   return async (id, path) => {
     const now = performance.now();
     if (now - (lookedAtMs.get(id) ?? -Infinity) < lookMs) return;
-    // Containers that have ended meanwhile are forgotten.
+    // Drops the entries of containers that have exited in the meantime.
     for (const [one, atMs] of lookedAtMs) if (now - atMs > 10 * lookMs) lookedAtMs.delete(one);
     lookedAtMs.set(id, now);
     if ((statSync(path, { throwIfNoEntry: false })?.size ?? 0) <= bytesMax) return;

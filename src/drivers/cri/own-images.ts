@@ -1,4 +1,4 @@
-/** The images that are made here for containerd, without a registry: kontiki/demo, and the one that sandboxes are made of. */
+/** The images that the node builds for containerd without a registry: kontiki/demo and the sandbox (pause) image. */
 import { createHash } from 'node:crypto';
 import { createWriteStream, mkdtempSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -11,7 +11,7 @@ import { ownArchitecture } from '../engines/elf.ts';
 import { pauseImage } from '../engines/pause-image.ts';
 import { tarStream } from '../engines/tar.ts';
 
-/** Makes the image kontiki/demo of the files of this program. */
+/** Builds the image kontiki/demo from this program's own files. */
 export async function makeDemo(socketPath: string, log: Log): Promise<void> {
   const directory = mkdtempSync(join(tmpdir(), 'kontiki-demo-'));
   const layer = join(directory, 'layer.tar');
@@ -31,7 +31,7 @@ export async function makeDemo(socketPath: string, log: Log): Promise<void> {
   }
 }
 
-/** Loads the image of sandboxes under the name that the engine wants. */
+/** Loads the sandbox (pause) image under the name that the engine expects. */
 export async function loadPause(socketPath: string, name: string): Promise<void> {
   const { archive } = await pauseImage(name);
   await importImages(

@@ -1,4 +1,4 @@
-/** Finds out what the driver has to know of containerd, and loads the images that it needs, before the first Pod. */
+/** Inspects containerd's configuration and loads the required images before the first Pod starts. */
 import type { Log } from '#src/base/ports/log.ts';
 import type { CriEngine } from './client.ts';
 import { type CniPlaces, DEFAULT_CNI_PLACES, hasOtherNetwork, installPlugin } from './cni.ts';
@@ -7,17 +7,20 @@ import { SLICE } from './specs.ts';
 
 const ANSWER_MS = 3000;
 
-/** Facts about an engine, found out once. */
+/** Information about the engine, determined once. */
 export interface CriFacts {
-  /** `containerd://1.6.20`. */
+  /** The runtime's name and version, such as `containerd://1.6.20`. */
   version: string;
-  /** netns: the data plane connects Pods. bridge: another CNI plug-in of the machine does. */
+  /**
+   * How Pods are connected: `netns` if Kontiki's data plane does it, `bridge` if another CNI plug-in on the machine
+   * does.
+   */
   network: 'netns' | 'bridge';
   /** Where Kontiki's own CNI plug-in is installed, if the data plane connects Pods. */
   cni?: CniPlaces;
-  /** The parent of the control groups of Pods, where containerd leaves them to systemd. */
+  /** The parent cgroup of Pods, if containerd lets systemd manage cgroups. */
   cgroupParent?: string;
-  /** The handlers of RuntimeClasses that support recursive read-only mounts; '' is the ordinary one. */
+  /** The RuntimeClass handlers that support recursive read-only mounts; '' is the default handler. */
   recursiveHandlers?: readonly string[];
 }
 
@@ -27,7 +30,9 @@ interface CriStatus {
   runtimeHandlers?: { name: string; features: { recursiveReadOnlyMounts: boolean } | null }[];
 }
 
-/** Prepares the engine, and gives it what it needs to start sandboxes. Faults: RUNTIME_UNAVAILABLE, RUNTIME_UNSUPPORTED. */
+/**
+ * Inspects the engine and installs what it needs to start sandboxes. Faults: RUNTIME_UNAVAILABLE, RUNTIME_UNSUPPORTED.
+ */
 export async function prepareCri(engine: CriEngine, log: Log): Promise<CriFacts> {
   const version = await engine.call<{ runtimeName: string; runtimeVersion: string }>('Version', {}, ANSWER_MS);
   const { info, runtimeHandlers = [] } = await engine.call<CriStatus>('Status', { verbose: true }, ANSWER_MS);
@@ -41,7 +46,7 @@ export async function prepareCri(engine: CriEngine, log: Log): Promise<CriFacts>
   };
   const places: CniPlaces = {
     configs: config.cni?.confDir ?? DEFAULT_CNI_PLACES.configs,
-    // From version 2 on there may be several directories, and the old field is there but empty.
+    // From containerd 2 on there may be several directories, and the old field is present but empty.
     programs: config.cni?.binDirs?.at(-1) ?? (config.cni?.binDir || DEFAULT_CNI_PLACES.programs),
   };
   if (config.sandboxImage) await createCriImages(engine, log).ensurePause(config.sandboxImage);

@@ -24,7 +24,7 @@ interface Bytes {
   workingSetBytes: { value: number } | null;
 }
 
-/** The usage of a container from its control group: the CRI does not report disks and processes. */
+/** Reads a container's resource usage from its cgroup, because the CRI does not report disk I/O or processes. */
 export const countedOf = ({ id, pid = 0 }: ContainerState): ContainerUsage | undefined =>
   isInCgroupOf(pid, id) ? cgroupUsage(pid, id) : undefined;
 
@@ -45,16 +45,16 @@ export interface CriReadings {
   inspect: (id: string) => Promise<ContainerState>;
   /** The states of all containers with these labels. */
   list: (labels: Record<string, string>) => Promise<ContainerState[]>;
-  /** The usage of a container; undefined if it does not run (any more). */
+  /** The resource usage of a container; undefined if it is not running. */
   usage: (id: string) => Promise<ContainerUsage | undefined>;
   diskParts: (id: string) => Promise<{ writtenBytes: number; logBytes: number }>;
-  /** Drop what is known of a removed container. */
+  /** Drops the cached state of a removed container. */
   forget: (id: string) => void;
 }
 
 export function createReadings(engine: CriEngine, log: Log): CriReadings {
   const rotateLog = createLogRotation(engine);
-  /** The states of ended containers, which do not change any more. */
+  /** The cached states of exited containers, which no longer change. */
   const over = new Map<string, ContainerState>();
 
   async function inspect(id: string): Promise<ContainerState> {
@@ -88,13 +88,13 @@ export function createReadings(engine: CriEngine, log: Log): CriReadings {
       return found.flatMap((state) => state ?? []);
     },
     async usage(id) {
-      const state = await inspect(id).catch(() => undefined); // It has been removed.
+      const state = await inspect(id).catch(() => undefined); // The container has been removed.
       if (state?.state !== 'running') return undefined;
       const counted = countedOf(state);
       if (counted !== undefined) return counted;
       const answer = await engine
         .call<{ stats: { cpu: Nanos | null; memory: Bytes | null } | null }>('ContainerStats', { containerId: id })
-        .catch(() => undefined); // It has ended.
+        .catch(() => undefined); // The container has exited.
       const cpuNanos = answer?.stats?.cpu?.usageCoreNanoSeconds?.value ?? 0;
       const memoryBytes = answer?.stats?.memory?.workingSetBytes?.value ?? 0;
       return cpuNanos === 0 ? undefined : { containerId: id, cpuMicros: Math.round(cpuNanos / 1000), memoryBytes };

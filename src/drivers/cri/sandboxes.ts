@@ -1,4 +1,4 @@
-/** Sandboxes of containerd, each with a file that keeps what it was made from. */
+/** Manages containerd's Pod sandboxes. Each has a file that stores the spec it was created from. */
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Fault, messageOf } from '#src/base/fault.ts';
@@ -20,15 +20,17 @@ const textOf = (path: string): string => (existsSync(path) ? readFileSync(path, 
 
 export interface CriSandboxes {
   at: (id: string) => Promise<{ raw: CriSandbox; state: SandboxState }>;
-  /** Opens the host ports of those that are ready, and closes those of sandboxes that are gone. */
+  /** Lists the sandboxes. Also opens the host ports of ready sandboxes and closes those of removed ones. */
   list: () => Promise<SandboxState[]>;
   run: (spec: SandboxSpec) => Promise<SandboxState>;
   stop: (id: string) => Promise<void>;
-  /** Remove a sandbox with its containers. */
+  /** Removes a sandbox with its containers. */
   remove: (id: string) => Promise<void>;
-  /** The directory of a sandbox, and the spec that it was made from. */
+  /** The directory of a sandbox, and the spec that it was created from. */
   kept: (state: SandboxState) => { place: string; spec: SandboxSpec };
-  /** Remove what a Pod that is gone has left: directories of sandboxes that the engine had lost before they were removed. */
+  /**
+   * Cleans up after a deleted Pod: removes the directories of sandboxes that the engine lost before they were removed.
+   */
   sweep: (podUid: string) => void;
 }
 
@@ -98,13 +100,14 @@ export function createSandboxes(options: {
       const place = placeOf(spec.podUid, spec.attempt);
       mkdirSync(join(place, 'logs'), { recursive: true });
       writeFileSync(join(place, 'sandbox.json'), JSON.stringify({ spec } satisfies Kept));
-      // Others remove its files: `kubeadm reset`, or a new set of plug-ins.
+      // The CNI plug-in is installed again, because `kubeadm reset` or a new set of plug-ins may have removed its
+      // files.
       if (options.cni !== undefined && !hasOtherNetwork(options.cni)) installPlugin(options.cni);
       const config = sandboxConfig(spec, owner, join(place, 'logs'));
       const run = (): Promise<{ podSandboxId: string }> =>
         engine.call('RunPodSandbox', { config, runtimeHandler: spec.runtimeHandler ?? '' });
       const running = run().catch(async (error: unknown) => {
-        // From version 2 on, only this message names the engine's sandbox image.
+        // From containerd 2 on, this error message is the only place that names the engine's sandbox image.
         const missing = /failed to get sandbox image "([^"]+)"/.exec(messageOf(error))?.[1];
         if (missing === undefined) throw error;
         await images.ensurePause(missing);

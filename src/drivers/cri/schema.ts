@@ -1,6 +1,6 @@
 /**
- * The container runtime interface (CRI, runtime.v1), as far as the driver uses it: messages with their field numbers.
- * Enumerations are numbers here.
+ * The part of the Container Runtime Interface (CRI, runtime.v1) that the driver uses: messages with their field
+ * numbers. Enums are plain numbers here.
  */
 import type { Calls, Messages } from '../system/messages.ts';
 

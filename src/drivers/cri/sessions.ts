@@ -1,4 +1,4 @@
-/** exec and attach: containerd gives an address on loopback, where it speaks the remote command protocol over SPDY/3.1. */
+/** exec and attach: containerd returns a loopback URL at which it speaks the remote command protocol over SPDY/3.1. */
 import { readFileSync } from 'node:fs';
 import { request } from 'node:http';
 import type { Socket } from 'node:net';
@@ -10,7 +10,7 @@ import { isOfContainer, killOfContainer } from '../engines/container-processes.t
 const OPEN_MS = 30_000;
 const KILLED = 137;
 
-/** The protocol of Kubernetes' clients; the exit code comes in the last message of the stream `error`. */
+/** The streaming protocol of Kubernetes clients. The exit code is in the last message of the `error` stream. */
 const PROTOCOL = 'v4.channel.k8s.io';
 
 async function dial(url: string): Promise<{ connection: SpdyConnection; socket: Socket }> {
@@ -45,7 +45,7 @@ async function dial(url: string): Promise<{ connection: SpdyConnection; socket: 
     onClose: () => void socket.destroy(),
   });
   socket.on('data', (chunk: Buffer) => connection.receive(chunk));
-  socket.on('error', () => undefined); // Followed by its close.
+  socket.on('error', () => undefined); // A `close` event follows every error.
   socket.once('close', () => connection.close('the engine cut the stream'));
   return { connection, socket };
 }
@@ -69,13 +69,13 @@ export async function openSession(
       for (let chunk = await error.read(); chunk; chunk = await error.read()) text += Buffer.from(chunk).toString();
     } catch (failure) {
       if (cancelled) return { exitCode: KILLED };
-      // containerd closes its connection over the ends of its streams.
+      // containerd may close its connection without ending its streams first.
       if (text === '') throw failure;
     }
     return { exitCode: exitCodeOf(text) };
   }
   const exited = exitCode();
-  exited.catch(() => undefined); // The caller gets the error where it awaits the end.
+  exited.catch(() => undefined); // The caller receives the error when it awaits `exited`.
 
   const detach = (): void => {
     cancelled = true;
@@ -93,7 +93,7 @@ export async function openSession(
           for (let chunk = await stream.read(); chunk; chunk = await stream.read()) await handle(chunk, name);
         } catch (failure) {
           if (cancelled) return;
-          // containerd cuts the output of a command that could not start. `exited` has the reason.
+          // containerd aborts the output of a command that could not start. `exited` has the reason.
           await exited.catch((reason: unknown) => {
             if (!isFault(reason, 'RUNTIME_START_FAILED')) throw failure;
           });
@@ -111,10 +111,10 @@ export async function openSession(
   };
   return {
     output,
-    write: async (chunk) => await stdin?.write(chunk).catch(() => undefined), // Gone: it takes everything.
+    write: async (chunk) => await stdin?.write(chunk).catch(() => undefined), // Input for a command that has exited is discarded.
     closeStdin: () => stdin?.end(),
     resize: (Width, Height) =>
-      void resize?.write(Buffer.from(`${JSON.stringify({ Width, Height })}\n`)).catch(() => undefined), // Ended: nothing to resize.
+      void resize?.write(Buffer.from(`${JSON.stringify({ Width, Height })}\n`)).catch(() => undefined), // The session has ended, so there is nothing to resize.
     cancel,
     detach,
     exited,
@@ -134,21 +134,24 @@ function exitCodeOf(text: string): number {
   throw new Fault('RUNTIME_START_FAILED', said.message ?? text, 'never');
 }
 
-/** containerd leaves the command of a cut stream running: it is found by its words among the container's processes. */
+/**
+ * Kills an exec'd command, which containerd leaves running when its stream is aborted. The process is found among the
+ * container's processes by its command line.
+ */
 export function killCommand(containerId: string, mainPid: number, command: string[]): void {
   if (!isOfContainer(mainPid, containerId)) return;
   let groups: string;
   try {
     groups = readFileSync(`/proc/${mainPid}/cgroup`, 'utf8');
   } catch {
-    return; // The container has just ended, and its commands with it.
+    return; // The container has just exited, and its commands with it.
   }
   const group = /^\d+:(?:[^:]*memory[^:]*|):(\/.*)$/m.exec(groups)?.[1];
   const found = ['/sys/fs/cgroup/memory', '/sys/fs/cgroup'].flatMap((root) => {
     try {
       return readFileSync(`${root}${group}/cgroup.procs`, 'utf8').split('\n').map(Number);
     } catch {
-      return []; // The other version of control groups.
+      return []; // The machine uses the other cgroup version.
     }
   });
   for (const pid of new Set(found)) {
@@ -156,7 +159,7 @@ export function killCommand(containerId: string, mainPid: number, command: strin
       const words = readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0').slice(0, -1);
       if (pid !== mainPid && pid > 1 && words.join('\0') === command.join('\0')) killOfContainer(pid, containerId);
     } catch {
-      // It has ended.
+      // The process has already exited.
     }
   }
 }

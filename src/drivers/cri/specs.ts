@@ -1,9 +1,9 @@
-/** Makes the requests to containerd for sandboxes and containers. Pure. */
+/** Builds the CRI requests for sandboxes and containers. Pure. */
 import type { ContainerResources, ContainerSpec, SandboxSpec, SecurityProfile } from '#src/base/ports/runtime.ts';
 import type { BindMount } from '../engines/mounts.ts';
 import { LABEL, seccompPath } from '../engines/security.ts';
 
-/** The numbers of the CRI for the owner of a namespace. */
+/** The CRI's NamespaceMode values, which say who owns a Linux namespace. */
 const NAMESPACE = { pod: 0, container: 1, node: 2, target: 3 } as const;
 const PROPAGATION = { HostToContainer: 1, Bidirectional: 2 } as const;
 const PROFILE = { RuntimeDefault: 0, Unconfined: 1, Localhost: 2 } as const;
@@ -11,13 +11,15 @@ const CPU_PERIOD_US = 100_000;
 const CPU_QUOTA_US_MIN = 1000;
 const CPU_SHARES_MIN = 2;
 
-/** The parent control group where systemd manages them: it must be a slice, and this is the one of Docker's containers. */
+/**
+ * The parent cgroup when systemd manages cgroups. It must be a slice, and this is the one that Docker's containers use.
+ */
 export const SLICE = 'system.slice';
 
 export interface Owner {
   node: string;
   directory: string;
-  /** The parent of the control groups; undefined: containerd chooses it. */
+  /** The parent cgroup; if undefined, containerd chooses it. */
   cgroupParent?: string | undefined;
 }
 
@@ -32,7 +34,9 @@ const namespacesOf = (spec: SandboxSpec): Record<'network' | 'pid' | 'ipc', numb
   ipc: spec.hostIpc ? NAMESPACE.node : NAMESPACE.pod,
 });
 
-/** The same for the sandbox and, later, for each of its containers. */
+/**
+ * Builds the sandbox configuration, which is sent when the sandbox is created and again with each of its containers.
+ */
 export function sandboxConfig(spec: SandboxSpec, owner: Owner, logDirectory: string, privileged = false): object {
   return {
     metadata: { name: spec.podName, uid: spec.podUid, namespace: spec.podNamespace, attempt: spec.attempt },
@@ -77,11 +81,11 @@ const profileOf = (profile: SecurityProfile | undefined): object | undefined =>
     ...(profile.type === 'Localhost' ? { localhostRef: profile.profile } : {}),
   };
 
-/** containerd reads the file itself, and wants its whole path. */
+/** containerd reads the seccomp profile itself, and needs its full path. */
 const seccompOf = ({ seccomp }: Pick<ContainerSpec, 'seccomp'>): SecurityProfile | undefined =>
   seccomp?.type === 'Localhost' ? { ...seccomp, profile: seccompPath(seccomp.profile) } : seccomp;
 
-/** Files in which the kernel shows itself are hidden, as with Docker. */
+/** Paths that expose kernel internals are masked, as with Docker. */
 const MASKED = ['acpi', 'kcore', 'keys', 'latency_stats', 'timer_list', 'timer_stats', 'sched_debug', 'scsi'];
 const READ_ONLY = ['bus', 'fs', 'irq', 'sys', 'sysrq-trigger'];
 
@@ -95,7 +99,7 @@ export function containerConfig(
     message: string | undefined;
     logPath: string;
     canSpare: boolean;
-    /** The machine has control groups of version 2. */
+    /** True if the machine uses cgroup v2. */
     isUnified?: boolean;
     canRecurse?: boolean;
   },
@@ -141,7 +145,7 @@ export function containerConfig(
     linux: {
       resources: {
         ...resourcesOf(spec.resources),
-        // In version 1 of control groups the limit is set after the start (limitProcesses).
+        // With cgroup v1 the process limit is set after the start (`limitProcesses`).
         ...(from.isUnified && spec.processesMax !== undefined
           ? { unified: { 'pids.max': String(spec.processesMax) } }
           : {}),
@@ -174,5 +178,8 @@ export function containerConfig(
   };
 }
 
-/** The CRI has no field for it: the driver sends it itself. */
+/**
+ * The key under which a container's stop signal is stored. The CRI has no field for it, so the driver sends the signal
+ * itself.
+ */
 export const STOP_SIGNAL = 'kontiki.stop-signal';

@@ -1,4 +1,4 @@
-/** Turns what containerd says about its objects into the port's words. Pure. */
+/** Converts containerd's status objects to the types of the Runtime port. Pure. */
 import { isFault, messageOf } from '#src/base/fault.ts';
 import type { ContainerState, SandboxState } from '#src/base/ports/runtime.ts';
 import { LABEL } from '../engines/security.ts';
@@ -100,7 +100,7 @@ export function containerState(
   };
 }
 
-/** The state of a container, as far as a list shows it. */
+/** The partial state of a container that a list response contains. */
 export const listedState = ({
   id,
   podSandboxId,
@@ -113,14 +113,15 @@ export const listedState = ({
   state: STATES[state] ?? 'unknown',
 });
 
-/** Errors about objects that are gone already, or that an earlier try has left behind. */
+/** Ignores a not-found error, which means that the object is already removed, and rethrows all others. */
 export function unlessGone(error: unknown): undefined {
   if (!isFault(error, 'RUNTIME_NOT_FOUND')) throw error;
 }
 
 /**
- * containerd gives each name once, and the same attempt is tried again: what an answer that came too late, or a failure
- * after it, has left is removed, so that the next try finds the name free.
+ * Awaits a create call, and frees the name if it is taken. containerd assigns each name only once, but a retry uses the
+ * same attempt number. So whatever a late response or a later failure left behind is removed, and the next try finds
+ * the name free.
  */
 export async function orFreeName<T>(making: Promise<T>, remove: (id: string) => Promise<void>): Promise<T> {
   try {

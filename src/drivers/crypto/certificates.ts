@@ -1,7 +1,9 @@
 /**
- * Making X.509 certificates, with @peculiar/x509: ECDSA P-256 with SHA-256.
- * Loaded when the first one is made: the library is a fifth of all that a node would load, and most starts make none.
- * Owns: extensions and validity of what is issued. Imports: ports, std.
+ * Issues X.509 certificates with @peculiar/x509: ECDSA P-256 with SHA-256.
+ * This file is loaded when the first certificate is issued: the library is a fifth of all the code that a node would
+ * load, and most starts issue none.
+ * Owns: the extensions and validity of issued certificates.
+ * Imports: ports, std.
  */
 import './reflect-metadata.ts';
 
@@ -14,10 +16,10 @@ import type { Authority, CertificateSpec, RequestSpec } from '#src/base/ports/cr
 import { Fault, messageOf } from '#src/base/fault.ts';
 
 const algorithm = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
-/** The algorithm of keys that are certified, never of those that sign. */
+/** RSA is supported for the keys that are certified, but never for signing keys. */
 const rsaAlgorithm = { name: 'RSASSA-PKCS1-v1_5', hash: 'SHA-256' };
 const dayMs = 86_400_000;
-/** Certificates start this far in the past, for peers whose clocks are behind ours. */
+/** Certificates are backdated by this much, for peers whose clocks are behind ours. */
 const clockSkewMs = 5 * 60_000;
 
 const authorityUsage =
@@ -48,7 +50,7 @@ export async function createAuthority(spec: {
   return { certificatePem: `${certificate.toString('pem')}\n`, privateKeyPem: String(privateKeyPem) };
 }
 
-/** The other authority's name and key, signed by this one. */
+/** Cross-signs another authority: issues a certificate with its name and key, signed by this authority. */
 export async function crossSign(authority: Authority, certificatePem: string): Promise<string> {
   const issuer = parse(authority.certificatePem);
   const other = parse(certificatePem);
@@ -65,7 +67,7 @@ export async function extendAuthority(authority: Authority, validityDays: number
   return { certificatePem, privateKeyPem: authority.privateKeyPem };
 }
 
-/** A certificate for an authority with the name and the key of `subject`. */
+/** Issues a CA certificate with the name and the key of `subject`. */
 async function signAuthority(
   authority: Authority,
   subject: x509.X509Certificate,
@@ -131,7 +133,8 @@ export async function signRequest(authority: Authority, spec: RequestSpec): Prom
   const certificate = await x509.X509CertificateGenerator.create(
     {
       notBefore,
-      // A long one is as long as was asked for in all; a short one from now on.
+      // For a long-lived certificate the requested duration includes the backdating; for a short-lived one it counts
+      // from now.
       notAfter: spec.validityMs < shortMs ? notAfter : new Date(notAfter.getTime() - clockSkewMs),
       serialNumber: serialNumber(),
       subject: request.subjectName,
@@ -141,7 +144,7 @@ export async function signRequest(authority: Authority, spec: RequestSpec): Prom
       signingAlgorithm: algorithm,
       extensions: [
         new x509.BasicConstraintsExtension(false, undefined, true),
-        // An extension without any bit is not valid, and TLS refuses the certificate.
+        // A key usage extension with no bit set is invalid, and TLS rejects the certificate.
         ...(keyUsages === 0 ? [] : [new x509.KeyUsagesExtension(keyUsages, true)]),
         new x509.ExtendedKeyUsageExtension(purposes),
         await x509.AuthorityKeyIdentifierExtension.create(issuer.publicKey, false, webcrypto as never),
@@ -177,11 +180,17 @@ async function readRequest(pem: string): Promise<x509.Pkcs10CertificateRequest> 
 
 const extendedUsages = { server: x509.ExtendedKeyUsage.serverAuth, client: x509.ExtendedKeyUsage.clientAuth };
 
-/** The library takes quotes, and a '#' at the beginning, for its own notation; not in a text whose type is named. */
+/**
+ * Gives a name value an explicit string type. Otherwise the library would interpret quotes and a leading '#' as its own
+ * notation.
+ */
 const asWritten = (text: string): { printableString: string } | { utf8String: string } =>
   x509.Name.isPrintableString(text) ? { printableString: text } : { utf8String: text };
 
-/** The library does not read addresses that end as those of IPv4. Faults: CERTIFICATE_INVALID. */
+/**
+ * Rewrites an IPv6 address with an IPv4 suffix in hexadecimal, because the library cannot parse that form. Faults:
+ * CERTIFICATE_INVALID.
+ */
 function plainAddress(address: string): string {
   if (isIP(address) === 0) throw new Fault('CERTIFICATE_INVALID', `'${address}' is no IP address`, 'never');
   return isIPv6(address) && address.includes('.') ? new URL(`http://[${address}]`).hostname.slice(1, -1) : address;
@@ -195,7 +204,10 @@ function alternativeNames(spec: CertificateSpec): x509.SubjectAlternativeNameExt
   return names.length > 0 ? [new x509.SubjectAlternativeNameExtension(names)] : [];
 }
 
-/** A leaf never outlives its authority: verifiers would refuse it then with a puzzling message. */
+/**
+ * The validity period of a new certificate. A leaf never outlives its authority, because verifiers would then reject it
+ * with a confusing message.
+ */
 function validity(
   days: number,
   { issuer, backdatedDays }: { issuer?: x509.X509Certificate; backdatedDays?: number | undefined } = {},

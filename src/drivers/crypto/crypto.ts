@@ -1,6 +1,7 @@
 /**
- * The Crypto port with Node's own: keys, signatures, sealing, and reading certificates.
- * Imports: ports, std. Read next: certificates.ts (making them).
+ * Implements the Crypto port with node:crypto: keys, signatures, encryption, and parsing certificates.
+ * Imports: ports, std.
+ * Read next: certificates.ts (issuing certificates).
  */
 import {
   createCipheriv,
@@ -27,7 +28,7 @@ const nonceBytes = 12;
 const tagBytes = 16;
 const keyBytes = 32;
 
-/** The real Crypto. */
+/** Creates the real implementation of the Crypto port. */
 export function createCrypto(): Crypto {
   return {
     createAuthority: async (spec) => (await import('./certificates.ts')).createAuthority(spec),
@@ -73,7 +74,7 @@ async function makeToolKeyPair(): Promise<KeyPair> {
   return { privateKeyPem: privateKey, publicKeyPem: publicKey };
 }
 
-/** A node inspects only a few certificates repeatedly: its own, and the roots. */
+/** The size of the cache of parsed certificates. A node inspects only a few repeatedly: its own and the roots. */
 const DESCRIBED_MAX = 32;
 const described = new BoundedCache<string, CertificateFacts>({ bytesMax: MIB, entriesMax: DESCRIBED_MAX });
 
@@ -89,7 +90,7 @@ function holdsKey(certificatePem: string, privateKeyPem: string): boolean {
   try {
     return new NodeCertificate(certificatePem).checkPrivateKey(createPrivateKey(privateKeyPem));
   } catch {
-    return false; // One of them is no certificate, or no key.
+    return false; // The certificate or the key cannot be parsed.
   }
 }
 
@@ -124,7 +125,7 @@ function all(value: string | string[] | undefined): string[] {
   return value === undefined ? [] : [value].flat();
 }
 
-/** False, not a fault, for bytes that are no certificate: a peer may send anything. */
+/** Verifies a certificate. Returns false instead of throwing for invalid input, because a peer may send anything. */
 function verify(pem: string, authorityPem: string, atMs: number): boolean {
   try {
     const certificate = new NodeCertificate(pem);
@@ -160,7 +161,7 @@ function unseal(key: Uint8Array, sealed: Uint8Array, context: string): Uint8Arra
       .setAAD(new TextEncoder().encode(context))
       .setAuthTag(sealed.subarray(Math.max(end, 0)));
     const plain = decipher.update(sealed.subarray(nonceBytes, end));
-    // GCM holds no bytes back: this only checks the tag.
+    // GCM buffers no bytes, so `final` only checks the tag.
     decipher.final();
     return new Uint8Array(plain.buffer, plain.byteOffset, plain.length);
   } catch (error) {
@@ -173,14 +174,14 @@ function sha256(bytes: Uint8Array): Uint8Array {
   return new Uint8Array(createHash('sha256').update(bytes).digest());
 }
 
-/** r ‖ s instead of DER. */
+/** Signatures are encoded as r ‖ s instead of DER. */
 const dsaEncoding = 'ieee-p1363';
 
 function signBytes(privateKeyPem: string, bytes: Uint8Array): Uint8Array {
   return new Uint8Array(sign('sha256', bytes, { key: createPrivateKey(privateKeyPem), dsaEncoding }));
 }
 
-/** False, not a fault, for bytes that are no signature: a client may send anything. */
+/** Verifies a signature. Returns false instead of throwing for invalid input, because a client may send anything. */
 function isSignature(publicKeyPem: string, bytes: Uint8Array, signature: Uint8Array): boolean {
   try {
     return verifyBytes('sha256', bytes, { key: createPublicKey(publicKeyPem), dsaEncoding }, signature);

@@ -1,8 +1,9 @@
 /**
- * The three calls of the Reflect metadata proposal that tsyringe, a dependency of
- * @peculiar/x509, makes while it is loaded; it refuses to load without them and brings no
- * polyfill. Import this before @peculiar/x509. The whole polyfill, which acme-client brings, builds
- * on the calls that it finds, and needs three more. Owns: the global it patches. Imports: nothing.
+ * A minimal polyfill of the Reflect metadata proposal. tsyringe, a dependency of @peculiar/x509, calls three of its
+ * functions while loading, fails without them, and ships no polyfill. Import this file before @peculiar/x509. The full
+ * polyfill that acme-client ships builds on the functions that it finds, and needs three more.
+ * Owns: the global it patches.
+ * Imports: nothing.
  */
 type Metadata = Map<unknown, Map<unknown, unknown>>;
 

@@ -1,7 +1,10 @@
-/** The WebKeys port with jose. The package is loaded with the first token, since most clusters have no OpenID issuer. */
+/**
+ * Implements the WebKeys port with jose. The package is loaded when the first token arrives, since most clusters have
+ * no OpenID issuer.
+ */
 import type { WebKeys } from '#src/base/ports/web-keys.ts';
 
-/** The members that make up a public key (RFC 7518 §6). Like kube-apiserver, we ignore what else an issuer says about a key. */
+/** The JWK members that make up a public key (RFC 7518 §6). Like kube-apiserver, we ignore all other members. */
 const KEY_MEMBERS = ['kty', 'n', 'e', 'crv', 'x', 'y'];
 
 export function createWebKeys(): WebKeys {

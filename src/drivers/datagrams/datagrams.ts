@@ -7,11 +7,14 @@ import { serveBursts, type PacketServer, type PacketServerOptions } from './udp-
 
 const TCP_CONNECTIONS_MAX = 256;
 const TCP_IDLE_MS = 10_000;
-/** Questions of one connection that are not answered yet; further ones are read when some are. */
+/** The maximum number of unanswered queries on one TCP connection. Reading resumes when some have been answered. */
 const TCP_PENDING_MAX = 64;
-/** Bytes of answers that wait for one connection; a client that lets more wait does not read. */
+/**
+ * The maximum number of unsent response bytes for one TCP connection. Above it, the client is considered not to be
+ * reading.
+ */
 const TCP_UNREAD_BYTES_MAX = 1024 * 1024;
-/** Bursts of questions wait here; the kernel may give less. */
+/** The requested size of the UDP receive buffer, which absorbs bursts of queries. The kernel may grant less. */
 const RECEIVE_BYTES = 1024 * 1024;
 
 type Serve = Parameters<Datagrams['serve']>[0];
@@ -30,7 +33,10 @@ function listenFault(error: NodeJS.ErrnoException, host: string, port: number): 
   return new Fault('DATAGRAM_ADDRESS', `cannot listen on ${where}: ${error.message}`, 'later', error);
 }
 
-/** Addresses are all that is asked for: without this each packet would wait for a turn of the event loop. */
+/**
+ * A synchronous `lookup`, since all hosts are already IP addresses. With the default one, each packet would wait for an
+ * event-loop turn.
+ */
 const lookup = (
   host: string,
   _options: unknown,
@@ -62,15 +68,15 @@ async function servePackets({
   try {
     udp.setRecvBufferSize(receiveBytes);
   } catch {
-    // The kernel keeps to its own size.
+    // The kernel keeps its default buffer size.
   }
   udp.on('message', (message, { address, port: from }) => {
     handle(message, { address, way: 'udp' }, (reply) => {
       try {
-        // The answer is sent without a callback, which would take a turn of its own for each.
+        // The response is sent without a callback, which would cost an extra event-loop turn for each packet.
         udp.send(Uint8Array.from(reply), from, address);
       } catch {
-        // The socket was closed while the answer was looked for.
+        // The socket was closed while the query was being resolved.
       }
     });
   });
@@ -143,7 +149,7 @@ function framed(message: Uint8Array): Buffer {
   return Buffer.concat([length, message]);
 }
 
-/** Takes the parts of a stream, and gives the messages in it: each is at most 64 KiB, which its length says. */
+/** Splits the chunks of a TCP stream into length-prefixed messages of at most 64 KiB. */
 function messagesOf(handle: (message: Buffer) => void): (chunk: Buffer) => void {
   let rest = Buffer.alloc(0);
   return (chunk) => {
@@ -184,15 +190,18 @@ function ask(options: Ask): Promise<Uint8Array> {
 
 type Started = (options: Ask, take: (reply: Uint8Array) => void, failed: (error: Error) => void) => () => void;
 
-/** The socket is connected: the kernel drops packets of other senders, and reports when no server listens there. */
+/**
+ * Sends a query over a connected UDP socket, so that the kernel drops packets from other senders and reports when no
+ * server is listening.
+ */
 const askUdp: Started = ({ target, message }, take, failed) => {
   const socket = udpSocket(target.host, false);
   let isOpen = true;
-  // Some errors come before this function has returned the means to close the socket.
+  // Errors are deferred, because some occur before this function has returned the callback that closes the socket.
   const fail = (error: Error): void => queueMicrotask(() => isOpen && failed(error));
   socket.on('error', fail);
   socket.on('message', (reply) => isOpen && take(reply));
-  // If there is no route to the target, the error comes here and not as an event.
+  // If there is no route to the target, the error is passed to this callback and not emitted as an event.
   socket.connect(target.port, target.host, (error?: Error) => {
     if (!isOpen) return;
     if (error) fail(error);

@@ -1,7 +1,7 @@
 /**
- * A server's UDP socket of IPv4, for many packets a second: one call of the kernel takes or gives a whole burst (recvmmsg(2),
- * sendmmsg(2)), where Node makes one for each packet, with objects and callbacks around it. Node still waits for the first packet
- * of a burst; without one nothing runs here.
+ * An IPv4 UDP server socket for high packet rates. One system call receives or sends a whole burst of packets
+ * (recvmmsg(2), sendmmsg(2)), whereas Node makes one call per packet, with objects and callbacks around it. Node still
+ * waits for the first packet of a burst, so nothing runs here while the socket is idle.
  */
 import { createSocket, type Socket } from 'node:dgram';
 import { isIPv4 } from 'node:net';
@@ -10,23 +10,23 @@ import type { DatagramClient } from '#src/base/ports/datagrams.ts';
 import { loadFfi, type ForeignFunction } from '../system/ffi.ts';
 
 const BURST = 64;
-/** The time in one turn after which no more bursts are read, since other work waits. */
+/** The time budget per event-loop turn. After it no more bursts are read, so that other work can run. */
 const TURN_MS = 10;
-/** The size of a packet's buffer. Longer questions are dropped, and Node sends longer answers. */
+/** The size of a packet buffer. Longer queries are dropped, and longer responses are sent through Node's socket. */
 const PACKET_BYTES = 2048;
 
 const AF_INET = 2;
-/** SOCK_DGRAM, SOCK_NONBLOCK and SOCK_CLOEXEC */
+/** The socket type flags SOCK_DGRAM, SOCK_NONBLOCK and SOCK_CLOEXEC. */
 const DATAGRAMS = 2 | 0o4000 | 0o2000000;
 const SOL_SOCKET = 1;
 const SO_REUSEADDR = 2;
 const SO_REUSEPORT = 15;
-/** Sets a buffer above the machine's common limit; for root only. */
+/** The socket option that sets a receive buffer above the machine's limit; it needs root. */
 const SO_RCVBUFFORCE = 33;
 const MSG_TRUNC = 0x20;
 const MSG_DONTWAIT = 0x40;
 
-/** struct mmsghdr, iovec and sockaddr_in, where pointers have 64 bits. */
+/** The layouts of struct mmsghdr, iovec and sockaddr_in with 64-bit pointers. */
 const HEADER_BYTES = 64;
 const HEADER = { name: 0, nameBytes: 8, parts: 16, partCount: 24, flags: 48, bytes: 56 };
 const PART_BYTES = 16;
@@ -40,7 +40,7 @@ const PACKETS_AT = NAMES_AT + BURST * NAME_BYTES;
 
 const numberOf = (ip: string): number => ip.split('.').reduce((number, part) => number * 256 + Number(part), 0);
 
-/** Its address as text is needed seldom: most answers are the same for all. */
+/** A UDP client. Its address is formatted only on demand, because most responses do not depend on the client. */
 class Client implements DatagramClient {
   readonly way = 'udp';
   readonly ip: number;
@@ -137,11 +137,11 @@ function loadKernel(): Kernel | undefined {
     });
     return { functions: functions as Kernel['functions'], newBurst: () => new Burst(getRawPointer) };
   } catch {
-    return undefined; // This Node has no FFI, or libc is another one.
+    return undefined; // This Node build has no FFI, or the machine has a different libc.
   }
 }
 
-/** The functions of the kernel are looked for once. */
+/** The libc functions, which are loaded only once. */
 let kernel: Kernel | undefined | 'unknown' = 'unknown';
 
 export interface PacketServer {
@@ -153,12 +153,15 @@ export interface PacketServerOptions {
   host: string;
   port: number;
   isShared: boolean;
-  /** The size of the kernel's receive buffer, which is filled while this process is busy. */
+  /** The size of the kernel's receive buffer, which fills while this process is busy. */
   receiveBytes: number;
   handle: (message: Uint8Array, client: DatagramClient, answer: (reply: Uint8Array) => void) => void;
 }
 
-/** Serves packets in bursts; undefined where that is not possible: Node's own socket does it then, or reports the error. */
+/**
+ * Serves UDP packets in bursts. Returns undefined if that is not possible; the caller then uses Node's own socket,
+ * which also reports any error.
+ */
 export function serveBursts(options: PacketServerOptions): PacketServer | undefined {
   const { handle } = options;
   if (!isIPv4(options.host)) return undefined;
@@ -170,10 +173,13 @@ export function serveBursts(options: PacketServerOptions): PacketServer | undefi
   const { fd, socket } = opened;
   const incoming = newBurst();
   const outgoing = newBurst();
-  /** The number of a closed socket may be that of another file. */
+  /** After the socket is closed, its descriptor number may belong to another file. */
   let isOpen = true;
   let isBurst = false;
-  /** Answers that go with the end of the burst, or of the turn when that has no more bursts. */
+  /**
+   * The number of queued responses. They are sent at the end of the burst, or at the end of the event-loop turn if no
+   * more bursts are read in it.
+   */
   let waiting = 0;
   /** The time at which the first burst of this turn of the event loop was read. */
   let turnMs: number | undefined;
@@ -198,7 +204,7 @@ export function serveBursts(options: PacketServerOptions): PacketServer | undefi
   function flush(): void {
     for (let at = 0; at < waiting && isOpen;) {
       const sent = Number(functions.sendmmsg(fd, outgoing.from(at), waiting - at, MSG_DONTWAIT));
-      // A refused datagram is lost, as others are on their way: the client asks again.
+      // A datagram that the kernel rejects is dropped like any lost packet; the client retries.
       at += Math.max(1, sent);
     }
     waiting = 0;
@@ -219,11 +225,13 @@ export function serveBursts(options: PacketServerOptions): PacketServer | undefi
 
   socket.on('message', (first, { address, port }) => {
     isBurst = true;
-    // Node has read some more packets by then, one by one: their answers go together.
+    // Once the time budget is spent, Node still reads some more packets one by one, and their responses are sent
+    // together.
     const isLast = isTurnOver();
     try {
       take(first, new Client(numberOf(address), port));
-      // A client that has its answer often asks again soon, and polling here is faster than waiting for Node's event.
+      // A client often sends its next query right after a response, and polling here is faster than waiting for Node's
+      // event.
       for (let count = BURST; count > 0 && !isTurnOver();) {
         count = receive();
         for (let i = 0; i < count; i += 1) {
@@ -246,7 +254,9 @@ export function serveBursts(options: PacketServerOptions): PacketServer | undefi
   };
 }
 
-/** A socket of the kernel at the address, and Node's on top of it; undefined: the kernel refuses. */
+/**
+ * Creates and binds a socket through libc, and wraps it in a Node socket. Returns undefined if the kernel rejects it.
+ */
 function openSocket(
   functions: Kernel['functions'],
   options: PacketServerOptions,
@@ -270,7 +280,7 @@ function openSocket(
   // An unreachable client is reported as a socket error.
   socket.on('error', () => undefined);
   socket.bind({ fd, exclusive: true });
-  // Node lets others have the address, too.
+  // Node sets SO_REUSEADDR, which would let other processes bind the same address.
   set(SO_REUSEADDR, 0);
   if (!set(SO_RCVBUFFORCE, options.receiveBytes)) socket.setRecvBufferSize(options.receiveBytes);
   return { fd, socket };

@@ -1,7 +1,7 @@
 /**
- * Addresses of load balancers that this machine answers for. Each is added to the link in whose subnet it is, with a lifetime that
- * the kernel ends unless it is renewed. So a machine whose node process has died gives them up by itself. The machine's own servers
- * cannot be reached there.
+ * Announces the load balancer addresses that this machine serves. Each address is added to the link whose subnet
+ * contains it, with a lifetime after which the kernel removes it unless it is renewed. So a machine whose node process
+ * has died releases its addresses by itself. The machine's own servers cannot be reached at these addresses.
  */
 import type { Log } from '#src/base/ports/log.ts';
 import type { NodeNetwork } from '#src/base/ports/dataplane.ts';
@@ -9,7 +9,10 @@ import { run } from '../system/commands.ts';
 import { announceToNeighbours } from './arp.ts';
 import { tableName } from './service-nftables.ts';
 
-/** A machine whose node process has died has it for this long beside the one that has taken over. Clients of both are served. */
+/**
+ * The lifetime of an announced address. After a node process dies, its machine keeps the address for this long,
+ * alongside the machine that took over. Clients of both are served.
+ */
 export const ADDRESS_SECONDS = 10;
 
 export interface Announcer {
@@ -21,7 +24,7 @@ interface Listed {
   addr_info?: { prefixlen?: number; preferred_life_time?: number }[];
 }
 
-/** Put there by a node. All others are the machine's own, also those that a DHCP server lets it have for a time. */
+/** Whether an address was added by a node. All other addresses belong to the machine, including DHCP leases. */
 const isLent = (one: NonNullable<Listed['addr_info']>[number]): boolean =>
   one.prefixlen === 32 && one.preferred_life_time === 0;
 
@@ -30,25 +33,29 @@ export function createAnnouncer(programs: { ip: string; nft: string }, log: Log)
   const devices = new Map<string, string>();
 
   /**
-   * The device with an address's subnet; undefined if there is none. `own`: the machine has the address anyway, and its other
-   * servers are meant there, too.
+   * Finds the device whose subnet contains an address; undefined if there is none. Returns 'own' if the address belongs
+   * to the machine anyway, so that its other servers must stay reachable there.
    */
   async function placeOf(address: string): Promise<'own' | { device: string } | undefined> {
     const listed = JSON.parse(await run(ip, ['-j', 'address', 'show', 'to', `${address}/32`])) as Listed[];
     if (listed.some(({ addr_info: found = [] }) => !found.every(isLent))) return 'own';
-    // An earlier process of this node may have put it there.
+    // An earlier process of this node may have added the address.
     const there = listed.find(({ ifname }) => ifname !== undefined)?.ifname;
     if (there !== undefined) return { device: there };
-    // An address without a route must not delay the others; it is looked for again with them.
+    // An address without a route must not delay the others; it is retried in the next round.
     const found = await run(ip, ['-j', 'route', 'get', address]).catch(() => '[]');
     const [route] = JSON.parse(found) as { dev?: string }[];
     return route?.dev === undefined ? undefined : { device: route.dev };
   }
 
-  /** Refuse what is not for a Service: a server of the machine that listens everywhere does not mean these addresses. */
+  /**
+   * Rejects traffic to announced addresses that is not for a Service. A server on the machine that listens on all
+   * addresses is not meant to be exposed on these.
+   */
   async function guard(network: NodeNetwork, ips: readonly string[]): Promise<void> {
     const table = `ip ${tableName(network.clusterId)}-announced`;
-    // Answers are to connections that the machine itself began from there.
+    // Only the original direction is rejected, because replies belong to connections that the machine itself opened
+    // from these addresses.
     const to = `ct direction original meta l4proto != icmp ip daddr { ${ips.join(', ')} }`;
     const rules = `type filter hook input priority 0; ${to} reject`;
     const chain = ips.length === 0 ? '' : `table ${table} { chain input { ${rules}; }; }\n`;
@@ -64,21 +71,22 @@ export function createAnnouncer(programs: { ip: string; nft: string }, log: Log)
         if (place !== undefined && place !== 'own') wanted.set(address, place.device);
       }
       const gone = [...devices.keys()].filter((address) => !wanted.has(address));
-      // Done each time: loading the machine's own firewall again removes these rules, too.
+      // The rules are written each time, because reloading the machine's own firewall removes them.
       if (wanted.size + gone.length > 0) await guard(network, [...wanted.keys(), ...gone]);
       for (const [address, device] of wanted) {
         const life = `valid_lft ${ADDRESS_SECONDS} preferred_lft 0`;
         await run(ip, `address replace ${address}/32 dev ${device} ${life}`.split(' ')).catch((error: unknown) => {
-          devices.delete(address); // The machine may have another link by now.
+          devices.delete(address); // The address may belong on a different link by now.
           throw error;
         });
         if (!devices.has(address)) log.info('answers for the address of a load balancer', { address, device });
         devices.set(address, device);
-        // Each time: after a cut link was repaired, neighbours may still know another holder.
+        // The announcement is repeated each time, because after a link outage neighbours may still have another holder
+        // cached.
         await announceToNeighbours(address, device);
       }
       for (const address of gone) {
-        await run(ip, ['address', 'del', `${address}/32`, 'dev', devices.get(address) ?? '']).catch(() => ''); // Its time was over.
+        await run(ip, ['address', 'del', `${address}/32`, 'dev', devices.get(address) ?? '']).catch(() => ''); // The address has already expired.
         devices.delete(address);
       }
       if (gone.length > 0) await guard(network, [...wanted.keys()]);

@@ -1,6 +1,7 @@
 /**
- * Gratuitous ARP: tells the neighbours of a machine that an address is at its link now, so that they need not wait until their
- * entry for the last holder ages. Node has no raw sockets: libc is called (node:ffi), or `arping` where that is not there.
+ * Gratuitous ARP: notifies a machine's neighbours that an address has moved to its link, so that they need not wait for
+ * their ARP entry to expire. Node has no raw sockets, so this calls libc through node:ffi, or runs `arping` where FFI
+ * is unavailable.
  */
 import { networkInterfaces } from 'node:os';
 import { findProgram, run } from '../system/commands.ts';
@@ -9,10 +10,10 @@ import { loadFfi } from '../system/ffi.ts';
 const AF_PACKET = 17;
 const SOCK_RAW = 3;
 const ETH_P_ARP = 0x0806;
-/** struct sockaddr_ll */
+/** The size of struct sockaddr_ll. */
 const ADDRESS_BYTES = 20;
 
-/** An ARP request of the address for itself, from its link to all. Pure. */
+/** Builds a gratuitous ARP frame: a broadcast request from an address for itself. Pure. */
 export function gratuitousArp(ip: string, mac: string): Buffer {
   const link = Buffer.from(mac.replaceAll(':', ''), 'hex');
   const address = Buffer.from(ip.split('.').map(Number));
@@ -43,7 +44,10 @@ function sendRaw(frame: Buffer, device: string): void {
   if (sent !== frame.length) throw new Error('not sent');
 }
 
-/** False when nothing here can say it; neighbours then learn it when their entries age. */
+/**
+ * Sends a gratuitous ARP. Returns false if this machine has no way to send one; neighbours then learn the address when
+ * their entries expire.
+ */
 export async function announceToNeighbours(ip: string, device: string): Promise<boolean> {
   const mac = networkInterfaces()[device]?.find((one) => one.mac !== '00:00:00:00:00:00')?.mac;
   if (mac === undefined) return false;
@@ -51,7 +55,7 @@ export async function announceToNeighbours(ip: string, device: string): Promise<
     sendRaw(gratuitousArp(ip, mac), device);
     return true;
   } catch {
-    // This Node has no FFI, or libc is another one.
+    // This Node build has no FFI, or the machine has a different libc.
     const arping = findProgram('arping');
     if (arping === undefined) return false;
     await run(arping, ['-U', '-c', '1', '-I', device, ip]).catch(() => ''); // arping exits with 1 when there is no answer.

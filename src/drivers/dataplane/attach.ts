@@ -1,10 +1,11 @@
 /**
- * The link of one Pod: a routed point-to-point veth.
+ * Connects one Pod with a routed point-to-point veth pair.
  *
  *   Pod: IP/32 on eth0, default via 169.254.1.1, permanent neighbour = host end
  *   Host: route IP dev kt… scope link src <node's Pod-side address>, permanent neighbour = Pod end
  *
- * All of it is one program that the node starts: each start copies the page tables of a large process, and holds its event loop.
+ * All commands run in one shell script, because each spawn copies the page tables of the large node process and blocks
+ * its event loop.
  */
 import type { NodeNetwork, PodAttachment } from '#src/base/ports/dataplane.ts';
 import { run } from '../system/commands.ts';
@@ -28,8 +29,8 @@ const setting = (family: 'ipv4' | 'ipv6', device: string, name: string): string 
   `/proc/sys/net/${family}/conf/${device}/${name}`;
 
 /**
- * The commands for a second address. Without one IPv6 is off: through the address that each link gives itself Pods would get past
- * all policies.
+ * The commands for a Pod's IPv6 address. If the Pod has none, IPv6 is disabled, because its link-local address would
+ * bypass all NetworkPolicies.
  */
 function secondFamily(
   { ip, ip6 }: PodAttachment,
@@ -59,7 +60,7 @@ const hostSideIpv4 = ({ ip }: PodAttachment, { device, network }: HostSide): str
   `neighbour replace ${ip} lladdr ${podMac(ip)} dev ${device} nud permanent`,
 ];
 
-/** The commands of `ip` for the host's end of an existing link. Pure. */
+/** The `ip` commands that configure the host end of an existing link. Pure. */
 export const hostSideOf = (pod: PodAttachment, link: HostSide): string[] => [
   ...hostSideIpv4(pod, link),
   ...secondFamily(pod, link).outside,
@@ -72,15 +73,18 @@ export interface Link {
   device: string;
   mtu: number;
   network: NodeNetwork;
-  /** A link of this name is there: it stays if it is the Pod's. */
+  /** True if a link of this name exists. It is kept if it belongs to this Pod. */
   isThere: boolean;
-  /** A link of this name leads to a network that the Pod had before. */
+  /** True if a link of this name leads to an earlier network namespace of the Pod. */
   isStale?: boolean;
-  /** The Pod has an IPv6 address from before IPv6 was switched off: clients that try it first would wait in vain. */
+  /**
+   * True if the Pod still has an IPv6 address from before IPv6 was disabled. Clients that try that address first would
+   * wait in vain.
+   */
   losesIpv6?: boolean;
 }
 
-/** The shell script that connects a Pod, or brings its link to what it should be. Pure. */
+/** Builds the shell script that connects a Pod, or repairs its existing link. Pure. */
 export function attachScript(programs: Programs, pod: PodAttachment, link: Link): string {
   const { ip, nsenter } = programs;
   const { device, mtu } = link;
@@ -97,12 +101,13 @@ export function attachScript(programs: Programs, pod: PodAttachment, link: Link)
     `route replace ${GATEWAY} dev eth0 scope link`,
     `neighbour replace ${GATEWAY} lladdr ${HOST_MAC} dev eth0 nud permanent`,
   ];
-  // The address and the default route are added last: programs that wait for the network begin when the route exists, and a Pod
-  // that has the address has all the rest. A node that was killed before that connects the Pod again.
+  // The address and the default route are added last: programs that wait for the network start when the route exists,
+  // and a Pod that has its address is fully configured. A node that was killed before that point connects the Pod
+  // again.
   const last = [`address replace ${pod.ip}/32 dev eth0`, `route replace default via ${GATEWAY} dev eth0`];
   const has = (address: string): string =>
     `${entered} ${ip} -o address show dev eth0 2>/dev/null | grep -qF ' ${address} '`;
-  // A Pod that runs on may have made routes of its own, as VPN clients do: they stay.
+  // A Pod that kept running may have added routes of its own, as VPN clients do. They are left in place.
   const unlessThere = (address: string, lines: readonly string[]): string =>
     lines.length === 0 ? '' : `${has(address)} || ${batch(`${entered} ${ip}`, lines)}`;
   return [
@@ -110,11 +115,12 @@ export function attachScript(programs: Programs, pod: PodAttachment, link: Link)
     link.isStale ? `${ip} link del dev ${device} 2>/dev/null || true\n` : '',
     link.isThere ? `${has(`${pod.ip}/32`)} || { ${ip} link del dev ${device}; ${ip} ${make}; }\n` : '',
     batch(ip, link.isThere ? outside : [make, ...outside]),
-    // Before the other end is up, so that the link never has an address of its own.
+    // This is set before the other end is up, so that the link never gets an address of its own.
     `echo ${hasSecond ? 0 : 1} 2>/dev/null > ${setting('ipv6', device, 'disable_ipv6')} || true\n`,
-    // Connections to a node port of 127.0.0.1 may leave the host's own network; the rules keep others from coming in.
+    // Lets connections to a node port on 127.0.0.1 be routed out of the host's network. The nftables rules block such
+    // traffic from outside.
     `echo 1 2>/dev/null > ${setting('ipv4', device, 'route_localnet')} || echo ${NO_LOCALNET}\n`,
-    // Engines switch IPv6 off in networks that they do not manage.
+    // Container engines disable IPv6 in networks that they do not manage.
     hasSecond || link.losesIpv6
       ? `${entered} sh -c 'echo ${hasSecond ? 0 : 1} > ${setting('ipv6', 'eth0', 'disable_ipv6')}'\n`
       : '',

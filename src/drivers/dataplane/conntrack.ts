@@ -1,13 +1,14 @@
 /**
- * UDP has no end of a connection: while a client continues sending from its socket, the kernel sends to the endpoint that
- * it chose first. Flows that a Service no longer leads to are forgotten here, so that the next packet is a new choice.
+ * Deletes stale UDP conntrack entries. UDP has no connection end: while a client keeps sending from one socket, the
+ * kernel sends to the endpoint that it chose first. Flows to endpoints that a Service no longer has are deleted here,
+ * so that the next packet selects a new endpoint.
  */
 import { networkInterfaces } from 'node:os';
 import { isFault } from '#src/base/fault.ts';
 import type { ServicePort } from '#src/base/ports/dataplane.ts';
 import { run } from '../system/commands.ts';
 
-/** Deletions of one round; each may be of many flows. */
+/** The maximum number of delete commands per round; each may remove many flows. */
 const DELETIONS_MAX = 500;
 
 const FLOW = /\bsrc=(\S+) dst=(\S+) sport=(\d+) dport=(\d+) .*?\bsrc=(\S+) dst=\S+ sport=(\d+) dport=\d+/;
@@ -18,10 +19,10 @@ export function staleFlows(listing: string, services: readonly ServicePort[], ow
   for (const service of services.filter(({ protocol }) => protocol === 'UDP')) {
     const { endpoints, internal, outside = [], kept = [], externalIps = [], clusterIps, port, nodePort } = service;
     const targets = [...endpoints, ...(internal?.host ?? []), ...outside, ...kept];
-    // A Service without other endpoints keeps its flows: a Pod that is not ready for a moment is better than none.
+    // A Service without other endpoints keeps its flows, because a Pod that is briefly not ready is better than none.
     if (targets.length === 0) continue;
     const addresses = [...clusterIps, ...externalIps].map((ip) => `${ip}:${port}`);
-    // The other family has a port of the same number, which leads to other addresses.
+    // The other IP family has a node port with the same number, which leads to different addresses.
     const own = ownIps.filter((ip) => ip.includes(':') === (service.family === 6));
     if (nodePort !== undefined) addresses.push(...own.map((ip) => `${ip}:${nodePort}`));
     const known = new Set(targets.map((target) => `${target.ip}:${target.port}`));
@@ -40,8 +41,8 @@ export function staleFlows(listing: string, services: readonly ServicePort[], ow
 }
 
 /**
- * The output of `conntrack -L` about flows to the ports of these Services, once for all clients. The list of a whole machine can be
- * too long for this process to read: each question to a DNS server is a flow for half a minute.
+ * Lists the flows to these Services' ports with `conntrack -L`, deduplicated across clients. The full list of a machine
+ * can be too long for this process to read, because each DNS query is a flow for half a minute.
  */
 async function flowsTo(services: readonly ServicePort[], program: string, which: readonly string[]): Promise<string> {
   const ports = [...new Set(services.flatMap(({ port, nodePort }) => [port, nodePort ?? port]))].join('|');
@@ -64,7 +65,7 @@ export function createFlowCleaner(program: string): (services: readonly ServiceP
     if (udp.length === 0 || wanted === cleaned) return;
     const ownIps = Object.values(networkInterfaces()).flatMap((all) => (all ?? []).map(({ address }) => address));
     const stale: string[][] = [];
-    // Each family is a table of its own.
+    // Each IP family has its own conntrack table.
     for (const family of udp.some((one) => one.family === 6) ? ['ipv4', 'ipv6'] : ['ipv4']) {
       const which = ['-f', family, '-p', 'udp'];
       const flows = staleFlows(await flowsTo(udp, program, which), udp, ownIps);
@@ -72,11 +73,11 @@ export function createFlowCleaner(program: string): (services: readonly ServiceP
     }
     for (const which of stale.slice(0, DELETIONS_MAX)) {
       await run(program, ['-D', ...which]).catch((error: unknown) => {
-        // The flow ended by itself in the meantime.
+        // The flow expired in the meantime.
         if (!(isFault(error) && error.message.includes('0 flow entries'))) throw error;
       });
     }
-    // Flows over the limit, and those that failed, are looked for again when the rules are next repaired.
+    // Flows beyond the limit, and those whose deletion failed, are retried when the rules are next repaired.
     if (stale.length <= DELETIONS_MAX) cleaned = wanted;
   };
 }

@@ -1,10 +1,10 @@
 /**
- * The self-test between machines: UDP packets between the test namespaces of two nodes, a small one and one as large as the route
- * allows. The other node sends each back from another port. So the answer is a new flow, and a firewall that lets only one side
- * begin does not let it pass.
+ * The network self-test between machines. It sends UDP packets between the test namespaces of two nodes: a small one,
+ * and one as large as the route allows. The other node echoes each from a different port, so the reply is a new flow,
+ * and a firewall that allows connections in only one direction blocks it.
  *
  *   10.64.0.0   ── the route of Pods ──  10.64.1.0
- *   10.64.0.255 ── the other way ──────  10.64.1.255     only while the first fails (network/pod-paths.ts)
+ *   10.64.0.255 ── alternative route ──  10.64.1.255     only while the first fails (network/pod-paths.ts)
  */
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -13,19 +13,25 @@ import type { Paths } from './paths.ts';
 import { routeMtu, routePlan } from './routes.ts';
 import { ECHO_PORT, firstAddressOf, lastAddressOf, type TestNamespace, type TestSockets } from './test-namespace.ts';
 
-/** A packet is its kind, an id, and padding. */
+/** A test packet consists of one of these prefixes, an id, and padding. */
 const REQUEST = 'kontiki?';
 const ANSWER = 'kontiki!';
 const ID_BYTES = 8;
 const HEAD_BYTES = REQUEST.length + ID_BYTES;
-/** Headers of IPv4 and UDP. */
+/** The combined size of the IPv4 and UDP headers. */
 const UDP_HEADERS = 28;
-/** The first large packet may only teach the sender the MTU of the route, and any packet may be lost. */
+/**
+ * Several attempts are needed: the first large packet may only serve to discover the path MTU, and any packet may be
+ * lost.
+ */
 const ATTEMPTS = 4;
-/** An attempt counts turns of the event loop, so that a pause of this process does not look like a loss. */
+/**
+ * An attempt waits for a number of short timers instead of one deadline, so that a pause of this process does not look
+ * like packet loss.
+ */
 const TURNS = 10;
 const TURN_MS = 25;
-/** The answers to this many packets fit into the buffer of a socket, even with jumbo frames. */
+/** The number of packets sent at once. Their replies fit into a socket's buffer, even with jumbo frames. */
 const BURST = 8;
 
 interface Target {
@@ -64,9 +70,12 @@ export function createCrossings(parts: {
   };
 }
 
-/** Returns the function that asks targets from this namespace. From its first call on, the namespace answers others. */
+/**
+ * Returns a function that sends echo requests from this namespace. From its first call on, the namespace also answers
+ * the requests of other nodes.
+ */
 function createEchoes(namespace: TestNamespace): (targets: readonly Target[]) => Promise<Echo[]> {
-  /** The packets of the running test that have not come back, by their id. */
+  /** The packets of the running test that have no reply yet, keyed by id. */
   const unanswered = new Map<string, { ip: string; packet: Buffer }>();
   let served: TestSockets | undefined;
 
@@ -114,6 +123,6 @@ function send({ sender }: TestSockets, packet: Buffer, ip: string): void {
   try {
     sender.send(packet, ECHO_PORT, ip);
   } catch {
-    // The namespace was closed meanwhile. The packet counts as lost, and the next test has a new one.
+    // The namespace was closed in the meantime. The packet counts as lost, and the next test gets a new namespace.
   }
 }

@@ -1,6 +1,6 @@
 /**
- * The data plane driver: picks what this process may do. Root with ip, nft and nsenter: routed
- * veths and nftables. Otherwise: addresses of the engine or of loopback, and a userspace proxy.
+ * The data plane driver. It chooses a mode by what this process is allowed to do. As root with ip, nft and nsenter it
+ * uses routed veth pairs and nftables. Otherwise it uses the engine's or loopback addresses and a userspace proxy.
  * Read next: routed.ts, service-nftables.ts (the table as text), leftovers.ts.
  */
 import { hash, randomBytes } from 'node:crypto';
@@ -17,11 +17,14 @@ export interface DataplaneChoice {
   mode: 'routed' | 'userspace';
   /** The reason why the data plane is not routed, as a sentence; empty when it is. */
   reason: string;
-  /** The rules of host ports, for the runtime whose Pods this data plane connects. */
+  /** The hostPort rules, for the runtime whose Pods this data plane connects. */
   hostPorts: HostPortRules;
 }
 
-/** Try what routed needs on a throw-away device; a container may be root and still lack it. Empty: it works. */
+/**
+ * Tests what routed mode needs on a temporary device, because root in a container may still lack the privileges.
+ * Returns the reason why the mode is unavailable, or '' if it works.
+ */
 export async function whyNotRouted(): Promise<string> {
   if (process.getuid?.() !== 0)
     return 'not root: Pods have no network namespace of their own, Services go through a userspace proxy';
@@ -35,7 +38,7 @@ export async function whyNotRouted(): Promise<string> {
   };
   const rules = 'table ip kontiki-probe { chain c { type nat hook output priority -100; }; }\n';
   try {
-    // All else in a node's start waits for this.
+    // The checks run in parallel, because the rest of the node's startup waits for them.
     await Promise.all([tryDevice(), run(tools.nft, ['-c', '-f', '-'], rules)]);
     return '';
   } catch (error) {

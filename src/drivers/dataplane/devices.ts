@@ -1,4 +1,7 @@
-/** Names of links: at most 15 characters, kt + 4 of the cluster + 8 of the Pod. */
+/**
+ * Names of network devices. A name has at most 15 characters: `kt`, 4 from a hash of the cluster id, and 8 from a hash
+ * of the Pod's uid.
+ */
 import { createHash } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 
@@ -6,20 +9,23 @@ function hash(text: string, length: number): string {
   return createHash('sha256').update(text).digest('hex').slice(0, length);
 }
 
-/** The prefix of the names of all links of a cluster, and the whole name of its bridge. */
+/** The name prefix of all Pod links of a cluster, which is also the full name of its bridge. */
 export const devicePrefix = (clusterId: string): string => `kt${hash(clusterId, 4)}`;
 
-/** The end of a Pod's link that is in the host's network. */
+/** The name of the host end of a Pod's veth pair. */
 export const deviceOf = (clusterId: string, podUid: string): string => `${devicePrefix(clusterId)}${hash(podUid, 8)}`;
 
-/** Carries packets for Pods to machines in other subnets. No name of `devicePrefix`: it is no link of a Pod. */
+/**
+ * The name of the tunnel device that carries Pod traffic to machines in other subnets. It does not start with
+ * `devicePrefix`, because it is not a Pod link.
+ */
 export const tunnelOf = (clusterId: string): string => `kv${hash(clusterId, 4)}`;
 
-/** The same, encrypted. */
+/** The name of the WireGuard device, the encrypted variant of the tunnel. */
 export const wireguardOf = (clusterId: string): string => `kw${hash(clusterId, 4)}`;
 
-/** Tells the tunnels of several clusters on one machine apart: 24 bits. */
+/** The 24-bit id that distinguishes the tunnels of several clusters on one machine. */
 export const tunnelNumber = (clusterId: string): number => Number.parseInt(hash(clusterId, 6), 16);
 
-/** Machines may have it off for new links: then these refuse addresses. */
+/** Enables IPv6 on a device. Some machines disable it for new links, which then reject IPv6 addresses. */
 export const allowIpv6 = (device: string): void => writeFileSync(`/proc/sys/net/ipv6/conf/${device}/disable_ipv6`, '0');

@@ -1,4 +1,7 @@
-/** The differences between the tables of IPv4 and IPv6: nftables has no map that holds addresses of both. */
+/**
+ * The differences between the IPv4 and IPv6 tables. They are separate because an nftables map cannot hold addresses of
+ * both families.
+ */
 import { ipv6Number } from '#src/base/ip-numbers.ts';
 import type { NodeNetwork } from '#src/base/ports/dataplane.ts';
 
@@ -7,12 +10,12 @@ export interface Family {
   ip: 'ip' | 'ip6';
   address: 'ipv4_addr' | 'ipv6_addr';
   loopback: string;
-  /** The address there that a client has. */
+  /** The loopback address that local clients use. */
   localhost: string;
   unreachable: string;
-  /** Matches the answer that a port is closed: it contains the packet that was sent there, with its port. */
+  /** Matches an ICMP "port unreachable" reply, which quotes the original packet including its port. */
   closedPort: string;
-  /** The whole of one address: `/32`. */
+  /** The prefix length of a single address, as in `/32`. */
   bits: 32 | 128;
 }
 
@@ -38,8 +41,8 @@ export const IPV6: Family = {
 export const ipv4Number = (ip: string): number => ip.split('.').reduce((sum, part) => 256 * sum + Number(part), 0);
 
 /**
- * Returns a test for addresses of this range, of the same family. It runs for every endpoint, so it avoids large numbers where
- * it can.
+ * Returns a predicate that checks whether an address of the same family is in this range. It runs for every endpoint,
+ * so it avoids BigInt where it can.
  */
 export function isOfRange(range: string): (ip: string) => boolean {
   const [first = '', bits = ''] = range.split('/');
@@ -55,7 +58,10 @@ export function isOfRange(range: string): (ip: string) => boolean {
 
 export const familyOf = (ip: string): Family => (ip.includes(':') ? IPV6 : IPV4);
 
-/** The ranges of a family in the place of those of IPv4; undefined where the node has none. */
+/**
+ * The node's network with the given family's ranges in place of the IPv4 ones; undefined if the node has no ranges in
+ * that family.
+ */
 export function inFamily(network: NodeNetwork, family: Family): NodeNetwork | undefined {
   return family === IPV4 ? network : network.ipv6 && { ...network, ...network.ipv6 };
 }

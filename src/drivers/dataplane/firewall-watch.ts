@@ -20,17 +20,20 @@ const FIREWALL_DROPS: ProblemKind = {
 };
 
 const LIMITS_MS = 30_000;
-/** Less than the time after which unchanged rules are applied again, so that this is always done with them. */
+/**
+ * The minimum interval between opening the firewall. It is shorter than the interval at which unchanged rules are
+ * reapplied, so that both always happen together.
+ */
 const PASS_MS = 25_000;
 
 interface FirewallWatch {
-  /** Lets the packets of Pods pass, if it was not done a moment ago. Never rejects. */
+  /** Opens the firewall for Pod traffic, unless that was done a moment ago. Never rejects. */
   pass(network: NodeNetwork): Promise<void>;
-  /** Traffic has failed: what is known of the firewalls may be out of date. */
+  /** Requests an early poll. Called when traffic has failed, because the cached firewall state may be out of date. */
   lookSoon(): void;
-  /** The traffic that other firewalls of this host block, in sentences. */
+  /** Describes the traffic that other firewalls of this host block, one sentence each. */
   limits(network: NodeNetwork | undefined): Promise<string[]>;
-  /** As of the last call of `limits`. */
+  /** Whether firewalld was found by the last call of `limits`. */
   hasFirewalld(): boolean;
 }
 

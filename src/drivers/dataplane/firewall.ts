@@ -1,6 +1,6 @@
 /**
- * Other firewalls of the machine (ufw, firewalld, a policy set by hand). What only the administrator should open becomes a sentence
- * with the command, for the node's problems. Pure.
+ * Analyses the machine's other firewalls (ufw, firewalld, or a hand-written policy). For anything that only the
+ * administrator should open, it produces a message with the command to run, which is reported as a node problem. Pure.
  * Read next: forwarding-rules.ts (what the node opens itself).
  */
 import type { NodeNetwork } from '#src/base/ports/dataplane.ts';
@@ -13,7 +13,7 @@ const IPTABLES = 'ip filter';
 const FAMILIES = ['ip', 'ip6'] as const;
 
 export interface Chain {
-  /** `inet firewalld` */
+  /** The family and name of the chain's table, such as `inet firewalld`. */
   table: string;
   name: string;
   hook: string | undefined;
@@ -38,7 +38,10 @@ export function parseChains(listing: string): Chain[] {
 export const firewalldOf = (chains: readonly Chain[]): Chain | undefined =>
   chains.find(({ table }) => table.endsWith(' firewalld'));
 
-/** Rules that only the machine's administrator should open, each in a sentence. `list` returns the output of `nft list …`. */
+/**
+ * Describes the blocking rules that only the machine's administrator should open, one sentence each. `list` returns the
+ * output of `nft list …`.
+ */
 export async function firewallLimits(
   network: Pick<NodeNetwork, 'clusterId' | 'clusterPodCidr' | 'ipv6'>,
   list: (...what: string[]) => Promise<string>,
@@ -63,7 +66,7 @@ export async function firewallLimits(
     const owner = isUfw ? 'ufw' : 'the policy DROP of the chain INPUT';
     limits.push(`${owner} keeps Pods from the API of this node: ${command}`);
   }
-  // `openForwarding` sees to those of iptables.
+  // The iptables tables are skipped, because `openForwarding` handles them.
   const own = [...FAMILIES.map((family) => `${family} filter`), `ip ${tableName(clusterId)}`, firewalld?.table];
   for (const { table, name } of chains.filter((chain) => chain.hook === 'forward' && chain.drops)) {
     if (network.ipv6 === undefined && table.startsWith('ip6 ')) continue;

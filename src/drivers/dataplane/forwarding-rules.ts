@@ -1,9 +1,10 @@
 /**
- * The rules that let the packets of Pods through the tables of iptables, which Docker and ufw use. An accept in our own table
- * cannot override their drop.
+ * The rules that let Pod traffic through the iptables tables, which Docker and ufw use. An accept in Kontiki's own
+ * table cannot override a drop there.
  *
- * Administrators save these tables with `iptables-save` and restore them at boot. So each rule must be one that this machine's
- * iptables reads correctly: it refuses a chain with a rule that it cannot express, or, worse, skips the part that it does not know.
+ * Administrators save these tables with `iptables-save` and restore them at boot. So each rule must be one that this
+ * machine's iptables reads correctly: iptables rejects a chain with a rule that it cannot express or, worse, skips the
+ * part that it does not understand.
  */
 import { readFileSync } from 'node:fs';
 import { messageOf } from '#src/base/fault.ts';
@@ -14,7 +15,7 @@ import { familiesOf, type Family } from './family.ts';
 import { type Chain, parseChains } from './firewall.ts';
 import { PASSING_MARK } from './service-nftables.ts';
 
-/** The first of them is Docker's, made for users. */
+/** The chains that get accept rules. DOCKER-USER is the chain that Docker provides for user rules. */
 const FORWARD_CHAINS = ['DOCKER-USER', 'FORWARD'];
 const LEGACY_TABLES = '/proc/net/ip_tables_names';
 
@@ -28,7 +29,7 @@ const forwardChains = (chains: readonly Chain[], family: Family['ip']): ForwardC
     chains.some((chain) => chain.table === `${family} filter` && chain.name === name) ? { family, name } : [],
   );
 
-/** With the handles of the rules. */
+/** Lists a chain, including the handles of its rules. */
 const listChain = (nft: string, { family, name }: ForwardChain): Promise<string> =>
   run(nft, ['-a', 'list', 'chain', family, 'filter', name]);
 
@@ -41,16 +42,19 @@ async function deleteRules(nft: string, { family, name }: ForwardChain, lines: r
 
 const legacyProgram = (): string | undefined => {
   try {
-    // The program itself would bring the old tables into being.
+    // /proc is checked first, because running iptables-legacy would itself create the legacy tables.
     return readFileSync(LEGACY_TABLES, 'utf8').split('\n').includes('filter')
       ? findProgram('iptables-legacy')
       : undefined;
   } catch {
-    return undefined; // This kernel has none.
+    return undefined; // This kernel has no legacy tables.
   }
 };
 
-/** Accepts what our own rules have marked: packets between a client and an endpoint on other machines. As iptables lists it. */
+/**
+ * The rule that accepts packets marked by Kontiki's own rules: traffic between a client and an endpoint that are both
+ * on other machines. It is written as iptables lists it.
+ */
 const markRule = (prefix: string): string => `! -i ${prefix}+ -m mark --mark ${PASSING_MARK} -j ACCEPT`;
 
 /** Lets packets of our Pods pass the firewall. Returns true if rules were changed. */
@@ -71,7 +75,8 @@ async function openChain(nft: string, chain: ForwardChain, prefix: string): Prom
   const links = `"${prefix}*"`;
   const lines = listed.split('\n').map((line) => line.trim());
   const ofOthers = lines.filter((line) => line.startsWith(`iifname != ${links} `));
-  // iptables-save 1.8.7 wrote the rule of earlier releases without its mark. Restored, it accepts everything that is forwarded.
+  // iptables-save 1.8.7 saved this rule of earlier releases without its mark match. Once restored, such a rule accepts
+  // all forwarded traffic.
   const unmarked = ofOthers.filter((line) => !line.includes('mark'));
   await deleteRules(nft, chain, unmarked);
   if (chain.name === 'FORWARD' && ofOthers.length === 0 && !/\b(drop|reject|jump|goto)\b/.test(listed)) return false;
@@ -82,7 +87,7 @@ async function openChain(nft: string, chain: ForwardChain, prefix: string): Prom
   );
   if (missing.length > 0) await insert(missing.map((match) => `${match}accept`));
   const marked = ofOthers.filter((line) => line.includes('mark'));
-  // Each rule that iptables writes has a counter, and none of ours.
+  // Rules written by iptables always have a counter; rules that we write with nft never do.
   const native = marked.filter((line) => !line.includes(' counter '));
   const isChanged = unmarked.length + missing.length > 0;
   if (marked.length > native.length || (await insertWithIptables(chain, markRule(prefix)))) {
@@ -93,7 +98,10 @@ async function openChain(nft: string, chain: ForwardChain, prefix: string): Prom
   return isChanged || native.length === 0;
 }
 
-/** Returns false if no iptables of this machine can read the chain, and so none can save it wrongly. */
+/**
+ * Inserts a rule with iptables. Returns false if no iptables on this machine can read the chain, in which case none can
+ * save it incorrectly either.
+ */
 async function insertWithIptables({ family, name }: ForwardChain, rule: string): Promise<boolean> {
   const iptables = findProgram(`${family}tables-nft`);
   if (iptables === undefined) return false;
@@ -122,7 +130,7 @@ export async function closeForwarding(nft: string, clusterId: string): Promise<v
   const prefix = devicePrefix(clusterId);
   const chains = parseChains(await run(nft, ['list', 'chains']));
   for (const chain of [...forwardChains(chains, 'ip'), ...forwardChains(chains, 'ip6')]) {
-    const listed = await listChain(nft, chain).catch(() => ''); // It has gone.
+    const listed = await listChain(nft, chain).catch(() => ''); // The chain no longer exists.
     await deleteRules(
       nft,
       chain,

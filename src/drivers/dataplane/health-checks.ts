@@ -1,6 +1,6 @@
 /**
- * Answers load balancers at `healthCheckNodePort`: whether this machine has endpoints of a Service. The answers are those of
- * kubernetes/pkg/proxy/healthcheck/service_health.go, 1.36.
+ * Answers load balancer health checks on `healthCheckNodePort`, reporting whether this machine has endpoints of a
+ * Service. The responses match kubernetes/pkg/proxy/healthcheck/service_health.go, 1.36.
  */
 import { createServer, type Server } from 'node:http';
 import type { Log } from '#src/base/ports/log.ts';

@@ -1,4 +1,4 @@
-/** Prepares the host for the network of Pods: a bridge with the node's address, routes, and settings of the kernel. */
+/** Prepares the host for Pod networking: a bridge with the node's address, routes, and kernel settings. */
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -18,20 +18,20 @@ type OwnRanges = Pick<NodeNetwork, 'nodeIp' | 'serviceCidr' | 'clusterPodCidr'>;
 export const hasKernelIpv6 = (): boolean => existsSync(IPV6_SETTINGS);
 
 /**
- * Returns true if the network of this process, or of another one, has the device. /proc is read since /sys may have been
- * mounted in another network.
+ * Returns true if the device exists in the network namespace of this process, or of the process `pid`. It reads /proc
+ * because /sys may have been mounted in another network namespace.
  */
 export const hasDevice = (name: string, pid = 'self'): boolean =>
   readFileSync(`/proc/${pid}/net/dev`, 'utf8')
     .split('\n')
     .some((line) => line.trimStart().startsWith(`${name}:`));
 
-/** A file of the kernel about IPv6 in the network of a process. */
+/** Reads a /proc file about IPv6 in the network namespace of a process. */
 export function ipv6TableOf(pid: string, name: 'ipv6_route' | 'if_inet6'): string {
   try {
     return readFileSync(`/proc/${pid}/net/${name}`, 'utf8');
   } catch {
-    return ''; // It has none, or the process has ended.
+    return ''; // The kernel has no IPv6, or the process has exited.
   }
 }
 
@@ -39,11 +39,11 @@ export async function ipBatch(ip: string, lines: string[]): Promise<void> {
   await run(ip, ['-batch', '-'], `${lines.join('\n')}\n`);
 }
 
-/** Makes the bridge of the cluster with its addresses and routes, and lets the machine forward packets. */
+/** Creates the cluster's bridge with its addresses and routes, and enables packet forwarding. */
 export async function prepareHost(ip: string, network: NodeNetwork): Promise<void> {
   const device = devicePrefix(network.clusterId);
   if (!hasDevice(device)) {
-    // Nodes of one host race for it; the loser finds it there.
+    // Nodes on one host race to create the bridge; the loser finds that it already exists.
     await run(ip, ['link', 'add', device, 'type', 'bridge']).catch(async (error: unknown) => {
       if (!hasDevice(device)) throw error;
     });
@@ -72,20 +72,20 @@ export function keepForwarding({ ipv6 }: NodeNetwork, log: Log): void {
   reportRestored(log, 'net.ipv6.conf.all.forwarding was set to 0');
 }
 
-/** The same for one link. Returns true if it was off. */
+/** Enables IPv4 forwarding on one link. Returns true if it was off. */
 export function keepLinkForwarding(device: string): boolean {
   const file = `/proc/sys/net/ipv4/conf/${device}/forwarding`;
   try {
     return set(file, '1');
   } catch (error) {
     if (existsSync(file)) throw error;
-    return false; // The link has just gone.
+    return false; // The link has just been removed.
   }
 }
 
 /**
- * Makes missing routes again. Another cluster of this host may have the same ranges; when it goes, the kernel drops the
- * routes with its bridge.
+ * Restores missing routes. Another cluster on this host may use the same ranges; when it is removed, the kernel drops
+ * the routes together with its bridge.
  */
 export async function keepOwnRoutes(ip: string, network: NodeNetwork, log: Log): Promise<void> {
   const { ipv6 } = network;
@@ -106,7 +106,10 @@ export async function keepOwnRoutes(ip: string, network: NodeNetwork, log: Log):
   });
 }
 
-/** Packets for Pods that are nowhere end at the bridge, too. By the default route they would leave the machine. */
+/**
+ * The routes of the Service and Pod ranges to the bridge. Packets for Pods that do not exist end there too; by the
+ * default route they would leave the machine.
+ */
 function ownRoutes(
   device: string,
   { nodeIp, serviceCidr, clusterPodCidr }: OwnRanges,
@@ -114,20 +117,23 @@ function ownRoutes(
   return [serviceCidr, clusterPodCidr].map((range) => [range, `route replace ${range} dev ${device} src ${nodeIp}`]);
 }
 
-/** By default a forwarding machine ignores its router's advertisements, and would lose its default route. */
+/**
+ * Enables IPv6 forwarding while still accepting router advertisements. By default a forwarding machine ignores them,
+ * and would lose its default route.
+ */
 function forwardIpv6(): void {
   for (const name of readdirSync(IPV6_SETTINGS)) {
     const file = `${IPV6_SETTINGS}/${name}/accept_ra`;
     try {
       if (readFileSync(file, 'utf8').trim() === '1') writeFileSync(file, '2');
     } catch {
-      // The link has gone. If no setting may be written at all, the next one fails.
+      // The link has been removed. If settings cannot be written at all, the next write reports that.
     }
   }
   set(`${IPV6_SETTINGS}/all/forwarding`, '1');
 }
 
-/** Returns true if the setting had another value. */
+/** Writes a kernel setting. Returns true if it had a different value. */
 function set(file: string, value: string): boolean {
   try {
     if (readFileSync(file, 'utf8').trim() === value) return false;

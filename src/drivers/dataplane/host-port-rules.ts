@@ -1,7 +1,7 @@
 /**
- * Host ports as rules of the kernel: clients reach the Pod itself, as with the CNI plug-in portmap. So the Pod sees them, its
- * NetworkPolicies do, and connections continue while the node process is away. Only ports that the node holds (host-ports.ts) are led
- * away, never those of another server.
+ * Implements host ports as DNAT rules in the kernel, so that clients reach the Pod directly, as with the CNI plug-in
+ * portmap. The Pod and its NetworkPolicies see the real clients, and connections continue while the node process is
+ * down. Only ports that the node has reserved (host-ports.ts) are redirected, never those of another server.
  */
 import type { NodeNetwork, PodAttachment, PodPolicy } from '#src/base/ports/dataplane.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -20,48 +20,51 @@ const NOT_APPLIED: ProblemKind = {
   afterMs: 0,
 };
 
-/** A port that leads to the Pod at `ip`. */
+/** A host port that is forwarded to the Pod at `ip`. */
 export interface LedPort extends HostPort {
   ip: string;
 }
 
 export interface HostPortRules {
-  /** Leads these host ports from now on, and no others. `repair` retries rules that failed. */
+  /** Forwards exactly these host ports from now on. `repair` retries rules that failed. */
   lead: (ports: readonly LedPort[]) => Promise<void>;
   /**
-   * Returns true if a node serves DNS at this address and port of the machine: the port is not free there, and clients are not
-   * led away.
+   * Returns true if a node serves DNS at this address and port of the machine. The port is then not free there, and its
+   * clients are not redirected.
    */
   isForNames: (ip: string, port: number) => boolean;
   /** Returns true if NetworkPolicies limit access to the Pod at this address, or if that is not known yet. */
   isLimited: (ip: string) => boolean;
-  /** The addresses at which ports are open that name no address; undefined: all addresses of the machine. */
+  /** The addresses on which host ports without a `hostIP` are opened; undefined means all addresses of the machine. */
   places: () => HostPortPlaces | undefined;
 }
 
-/** Facts that the data plane provides. */
+/** The host port rules, with the methods through which the data plane keeps them up to date. */
 export interface HostPortProgram extends HostPortRules {
   prepare: (network: NodeNetwork) => void;
-  /** A Pod has this second address, too. */
+  /** Records a connected Pod, so that its IPv6 address gets rules too. */
   connected: (pod: PodAttachment) => Promise<void>;
   disconnected: (podUid: string) => void;
   limit: (policies: readonly PodPolicy[]) => void;
-  /** Write the rules again if they were removed. */
+  /** Writes the rules again if they were removed. */
   repair: () => Promise<void>;
-  /** Stop: no rule is made after this. */
+  /** Stops the updates; no rule is written after this. */
   end: () => Promise<void>;
 }
 
 export const hostPortTableName = (network: Pick<NodeNetwork, 'clusterId' | 'podCidr'>): string =>
   `${policyTableName(network)}-ports`;
 
-/** The host addresses with which a server listens at all addresses of a family. */
+/** The wildcard addresses with which a server listens on all addresses of a family. */
 const EVERY: Record<Family['ip'], readonly string[]> = { ip: ['', '0.0.0.0', '::'], ip6: ['', '::'] };
 
 const block = (head: string, lines: readonly string[]): string =>
   `  ${head} {\n${lines.map((line) => `    ${line}\n`).join('')}  }\n`;
 
-/** The map and key of a port in the rules of a family; undefined: the node carries it, or it belongs to the other family. */
+/**
+ * The nftables map and key for a port in a family's rules. Undefined if the node process proxies the port itself, or if
+ * the port belongs to the other family.
+ */
 function placeOf(
   { hostIp, hostPort, protocol }: HostPort,
   { ip, loopback, localhost }: Family,
@@ -75,8 +78,8 @@ function placeOf(
 }
 
 /**
- * The table of host ports, which replaces the earlier one in one transaction. `ports` have addresses of this family; without
- * any there is no table.
+ * Builds the nftables table of host ports, which replaces the previous one in one transaction. `ports` have addresses
+ * of this family; without any ports there is no table.
  */
 export function hostPortRuleset(network: NodeNetwork, ports: readonly LedPort[], family: Family = IPV4): string {
   const { ip, address, loopback, localhost } = family;
@@ -99,13 +102,14 @@ export function hostPortRuleset(network: NodeNetwork, ports: readonly LedPort[],
   const pods = new Set(ports.map((port) => `${port.ip} . ${port.ip}`));
   const ranges = `{ ${own.clusterPodCidr}, ${own.serviceCidr} }`;
   const forNames = `${ip} daddr ${ranges} meta l4proto { tcp, udp } th dport ${DNS_PORT} return`;
-  // Another node of the machine may have the port at an address of its own.
+  // Another node on the machine may use the same port on its own address.
   const shared = placesOf(network) ? `${ip} daddr != ${ranges} ` : '';
   const toSingle = [forNames, `dnat ${ip} to ${ip} daddr . meta l4proto . th dport map @single`];
   const toEvery = [forNames, `${shared}fib daddr type local dnat ${ip} to meta l4proto . th dport map @every`];
   const onlyLocalhost = `${ip} daddr ${loopback} ${ip} daddr != ${localhost} return`;
   const fromHere = [
-    // Other servers of the machine may have the port at further addresses there, as resolvers do.
+    // Only localhost itself is matched, because other servers, such as DNS resolvers, may use the port on other
+    // loopback addresses.
     ...loopbackChains(own, family, `${ip} daddr ${localhost} meta l4proto . th dport @open`),
     ['chain outputsingle', ['type nat hook output priority -99; policy accept', onlyLocalhost, ...toSingle]] as const,
     ['chain output', ['type nat hook output priority -98; policy accept', onlyLocalhost, ...toEvery]] as const,
@@ -120,14 +124,16 @@ export function hostPortRuleset(network: NodeNetwork, ports: readonly LedPort[],
     ]),
     block('set open', ['type inet_proto . inet_service', ...elements(every.keys())]),
     block('set self', [`type ${address} . ${address}`, ...elements(pods)]),
-    // After the Services: a node port keeps its clients. Single addresses come first, also those in the tables of other nodes.
+    // These chains run after those of Services, so that a node port keeps its clients. Rules for specific addresses
+    // come first, including those in the tables of other nodes.
     block('chain preroutingsingle', ['type nat hook prerouting priority -99; policy accept', ...toSingle]),
     block('chain prerouting', ['type nat hook prerouting priority -98; policy accept', ...toEvery]),
-    // In IPv6 the node carries the machine's own clients, also to servers that have no IPv6.
+    // In IPv6 the node process proxies the machine's local clients, including to servers that have no IPv6.
     ...(ip === 'ip' ? fromHere.map(([head, lines]) => block(head, lines)) : []),
     block('chain postrouting', [
       'type nat hook postrouting priority 99; policy accept',
-      // A Pod that reaches itself must see another source, or it answers itself.
+      // Hairpin traffic is masqueraded: a Pod that reaches itself must see another source address, or it would reply to
+      // itself directly.
       `ct status dnat ${ip} saddr . ${ip} daddr @self masquerade`,
     ]),
     '}\n',
@@ -142,8 +148,8 @@ export function createHostPortProgram(options: {
   const { nft, conntrack, log } = options;
   let network: NodeNetwork | undefined;
   /**
-   * The host ports to lead; undefined until the runtime has reported them: the rules of an earlier process are in force till
-   * then.
+   * The host ports to forward. Undefined until the runtime has reported them; until then the rules of an earlier
+   * process stay in force.
    */
   let wanted: readonly LedPort[] | undefined;
   let written: string | undefined;
@@ -169,7 +175,7 @@ export function createHostPortProgram(options: {
     if (conntrack !== undefined) await forgetFlows(conntrack, fresh, known);
   }
 
-  /** Writes are done in sequence, each with the ports that are wanted by then. */
+  /** Writes run one after another, each with the ports that are desired at that time. */
   function write(): Promise<void> {
     writing = writing.then(writeNow).then(
       () => log.problems.ended(NOT_APPLIED),
@@ -208,7 +214,7 @@ export function createHostPortProgram(options: {
     async repair() {
       if (network && wanted && wanted.length > 0 && written !== undefined) {
         const table = hostPortTableName(network);
-        const listed = await run(nft, ['list', 'chain', 'ip', table, 'prerouting']).catch(() => ''); // Gone.
+        const listed = await run(nft, ['list', 'chain', 'ip', table, 'prerouting']).catch(() => ''); // The table has been removed.
         if (!listed.includes('@every')) written = undefined;
       }
       await write();
@@ -220,7 +226,7 @@ export function createHostPortProgram(options: {
   };
 }
 
-/** `pods`: the addresses of Pods that have one of each family. */
+/** Builds the rules for all IP families. `pods` holds the addresses of dual-stack Pods. */
 function textOf(known: NodeNetwork, ports: readonly LedPort[], pods: { ip: string; ip6: string }[]): string {
   const seconds = new Map(pods.map(({ ip, ip6 }) => [ip, ip6]));
   const inIpv6 = ports.flatMap((port) => {
@@ -232,7 +238,7 @@ function textOf(known: NodeNetwork, ports: readonly LedPort[], pods: { ip: strin
     .join('');
 }
 
-/** A node of this machine that has ended may have left rules for a port that is this one's now. */
+/** Removes rules that a stopped node on this machine has left for ports that now belong to this node. */
 async function takeOver(nft: string, ports: readonly LedPort[], known: NodeNetwork): Promise<void> {
   const tables = await run(nft, ['list', 'tables']);
   const others = [...tables.matchAll(/^table (?:ip6?) (\S+-ports)$/gm)].flatMap(([, name = '']) =>
@@ -243,15 +249,18 @@ async function takeOver(nft: string, ports: readonly LedPort[], known: NodeNetwo
       for (const port of ports) {
         const place = placeOf(port, family);
         const element = place && `delete element ${family.ip} ${name} ${place.map} { ${place.key} }\n`;
-        if (element) await run(nft, ['-f', '-'], element).catch(() => undefined); // It has none.
+        if (element) await run(nft, ['-f', '-'], element).catch(() => undefined); // The other table has no rule for this port.
       }
 }
 
-/** Forget the flows of UDP: a client that continues sending would still reach the last Pod, or bypass the rules. */
+/**
+ * Deletes the UDP conntrack entries of these ports. Otherwise a client that keeps sending would still reach the
+ * previous Pod, or bypass the rules.
+ */
 async function forgetFlows(conntrack: string, ports: readonly LedPort[], known: NodeNetwork): Promise<void> {
   for (const port of new Set(ports.flatMap(({ protocol, hostPort }) => (protocol === 'UDP' ? [hostPort] : []))))
     for (const family of familiesOf(known)) {
       const which = ['-f', family === IPV4 ? 'ipv4' : 'ipv6', '-p', 'udp', '--orig-port-dst', String(port)];
-      await run(conntrack, ['-D', ...which]).catch(() => undefined); // There are none.
+      await run(conntrack, ['-D', ...which]).catch(() => undefined); // There are no such flows.
     }
 }

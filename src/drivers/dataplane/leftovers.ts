@@ -1,6 +1,7 @@
 /**
- * Removes what nodes leave in the network of their host. Links and rules belong to no process, so they outlive all of them. Links
- * of Pods belong to one node; the bridge and the table belong to the cluster, and are removed with its last node here.
+ * Removes what nodes leave behind in their host's network. Links and rules belong to no process, so they outlive all of
+ * them. Pod links belong to one node; the bridge and the table belong to the cluster, and are removed with its last
+ * node on this host.
  */
 import { readdirSync, writeFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -18,11 +19,14 @@ interface Programs {
   nft: string;
 }
 
-/** The kernel takes the link of a Pod away a moment after the last process in it has ended. */
+/**
+ * How long to wait for Pod links to disappear. The kernel removes a Pod's link shortly after the last process in the
+ * Pod has exited.
+ */
 const LINKS_GONE_MS = 1000;
 const POLL_MS = 50;
 
-/** Remove everything of a cluster, whichever node made it. */
+/** Removes all network state of a cluster, whichever node created it. */
 export async function removeClusterNetwork({ ip, nft }: Programs, clusterId: string): Promise<void> {
   await removeTables(nft, clusterId, ['ip', 'ip6']);
   await removeRoutes(ip, clusterId);
@@ -34,26 +38,28 @@ export async function removeClusterNetwork({ ip, nft }: Programs, clusterId: str
 
 const IPV6_LINKS = '/proc/sys/net/ipv6/conf';
 
-/** Remove what was made while the cluster had IPv6. Inside of Pods it is removed when they are next connected. */
+/**
+ * Removes the IPv6 state created while the cluster had IPv6. Inside Pods it is removed when they are next connected.
+ */
 export async function removeIpv6({ nft }: Programs, clusterId: string): Promise<void> {
   await removeTables(nft, clusterId, ['ip6']);
   const bridge = devicePrefix(clusterId);
   const tunnels = [tunnelOf(clusterId), wireguardOf(clusterId)];
   const links = readdirSync(IPV6_LINKS).filter((name) => name.startsWith(bridge) || tunnels.includes(name));
-  // The bridge comes last: by its routes `hasIpv6` tells that there is something to do.
+  // The bridge comes last, because `hasIpv6` uses its routes to detect that cleanup is still needed.
   for (const name of [...links.filter((link) => link !== bridge), bridge]) {
     try {
-      // The addresses and routes of the link go with this setting.
+      // Disabling IPv6 also removes the link's IPv6 addresses and routes.
       writeFileSync(`${IPV6_LINKS}/${name}/disable_ipv6`, '1');
     } catch {
-      // The link has gone.
+      // The link has been removed.
     }
   }
 }
 
 /**
- * Returns true if a device has IPv6 entries beside those that links get by themselves. `listing`: /proc/…/net/ipv6_route or
- * if_inet6. Pure.
+ * Returns true if a device has IPv6 entries other than the automatic link-local and multicast ones. `listing` is the
+ * content of /proc/…/net/ipv6_route or if_inet6. Pure.
  */
 export function hasIpv6(listing: string, device: string): boolean {
   return listing.split('\n').some((line) => line.endsWith(` ${device}`) && !/^f[ef]/.test(line));
@@ -61,29 +67,30 @@ export function hasIpv6(listing: string, device: string): boolean {
 
 export interface NodeRemains {
   podUids: string[];
-  /** The ranges of the nodes. */
+  /** The Pod CIDRs of the nodes. */
   podCidrs: string[];
 }
 
-/** Remove what ended nodes have left, except what another node of the cluster on this host still needs. */
+/** Removes what terminated nodes have left behind, except what another node of the cluster on this host still needs. */
 export async function removeNodeNetwork(programs: Programs, clusterId: string, left: NodeRemains): Promise<void> {
   const { podUids, podCidrs } = left;
   const links = await linksOf(programs.ip, clusterId);
   for (const name of podUids.map((uid) => deviceOf(clusterId, uid)))
     if (links.includes(name)) await removeLink(programs.ip, name);
-  // A node that joins again under its name has the range again, on whatever machine: these rules are not for its Pods.
+  // A node that rejoins under the same name gets the same range again, possibly on another machine, and these rules
+  // must not apply to its Pods.
   for (const podCidr of podCidrs) {
     const tables = [policyTableName({ clusterId, podCidr }), hostPortTableName({ clusterId, podCidr })];
     for (const table of tables)
       for (const family of ['ip', 'ip6'])
-        await run(programs.nft, ['delete', 'table', family, table]).catch(() => undefined); // It had none.
+        await run(programs.nft, ['delete', 'table', family, table]).catch(() => undefined); // The node had no such table.
   }
   const ownership = createOwnership(clusterId);
   try {
     if (!(await ownership.isAlone())) return;
     const bridge = devicePrefix(clusterId);
     const endMs = performance.now() + LINKS_GONE_MS;
-    // A node that is stopped, not taken down, has its Pods here.
+    // Remaining links belong to the Pods of a node that is only stopped, not taken down.
     while ((await linksOf(programs.ip, clusterId)).some((name) => name !== bridge)) {
       if (performance.now() > endMs) return;
       await sleep(POLL_MS);
@@ -94,12 +101,12 @@ export async function removeNodeNetwork(programs: Programs, clusterId: string, l
   }
 }
 
-/** Removes the table of the Services, and those of each node with NetworkPolicies or host ports. */
+/** Removes the table of the Services, and each node's tables for NetworkPolicies and host ports. */
 async function removeTables(nft: string, clusterId: string, families: readonly string[]): Promise<void> {
   const tables = await run(nft, ['list', 'tables']);
   for (const [, family = '', name = ''] of tables.matchAll(/^table (ip6?) (\S+)$/gm))
     if (families.includes(family) && (name === tableName(clusterId) || name.startsWith(`${tableName(clusterId)}-`)))
-      await run(nft, ['delete', 'table', family, name]).catch(() => undefined); // Another took it away.
+      await run(nft, ['delete', 'table', family, name]).catch(() => undefined); // Another node has already removed the table.
 }
 
 async function linksOf(ip: string, clusterId: string): Promise<string[]> {
@@ -109,5 +116,5 @@ async function linksOf(ip: string, clusterId: string): Promise<string[]> {
 }
 
 async function removeLink(ip: string, name: string): Promise<void> {
-  await run(ip, ['link', 'del', 'dev', name]).catch(() => undefined); // Its Pod took it away.
+  await run(ip, ['link', 'del', 'dev', name]).catch(() => undefined); // The link was already removed with its Pod.
 }

@@ -1,12 +1,13 @@
 /**
- * The nftables table with the NetworkPolicies of one node's Pods, as text. Pure.
+ * Builds the text of the nftables table with the NetworkPolicies of one node's Pods. Pure.
  *
  *   forward ─ senders:   address → jump p…   (egress)
  *           └ receivers: address → jump p…   (ingress)
  *   p…: a line for each flow that a rule allows (return), then drop
  *
- * Pods with the same rules share a chain, and rules with the same Pods a set. Each node has its own table: the process that
- * connects a Pod writes it, owner of the Services' table or not, and it stays in force while that process is away.
+ * Pods with the same rules share a chain, and rules with the same Pods share a set. Each node has its own table. The
+ * process that connects a Pod writes it, whether or not it owns the Services' table, and the table stays in force while
+ * that process is down.
  */
 import { createHash } from 'node:crypto';
 import type { NodeNetwork, PodPolicy, PolicyPort, PolicyRule } from '#src/base/ports/dataplane.ts';
@@ -15,14 +16,14 @@ import { DNS_PORT, ownAddressOnly, tableName } from './service-nftables.ts';
 
 const COMMENT_CHARACTERS_MAX = 120;
 
-/** Each node has a table of its own, named after its range. */
+/** The name of a node's NetworkPolicy table, which is derived from its Pod CIDR. */
 export function policyTableName({ clusterId, podCidr }: Pick<NodeNetwork, 'clusterId' | 'podCidr'>): string {
   return `${tableName(clusterId)}-${podCidr.split('/')[0] ?? ''}`;
 }
 
 const shortHash = (text: string): string => createHash('sha256').update(text).digest('hex').slice(0, 12);
 
-/** The ranges of one protocol, without overlaps, which nft refuses; undefined: all ports. */
+/** The port ranges of one protocol, merged because nft rejects overlaps; undefined means all ports. */
 function portSet(ports: readonly PolicyPort[]): string | undefined {
   if (ports.some(({ from }) => from === undefined)) return undefined;
   const merged: [number, number][] = [];
@@ -53,7 +54,7 @@ class Table {
     this.#ip = ip;
   }
 
-  /** The chain of these rules. Lists that many Pods share are processed once. */
+  /** Returns the chain for these rules. A list that many Pods share is processed only once. */
   chainOf(rules: readonly PolicyRule[], side: 'saddr' | 'daddr'): string {
     const known = this.#known.get(rules);
     if (known !== undefined) return known;
@@ -121,12 +122,13 @@ export function policyRuleset(network: NodeNetwork, policies: readonly PodPolicy
     block('chain forward', [
       'type filter hook forward priority -10; policy accept;',
       known,
-      // No policy keeps a Pod from itself, not even through its Service.
+      // No policy blocks a Pod's traffic to itself, not even through its Service.
       `${ip} saddr . ${ip} daddr @self accept`,
       `${ip} saddr vmap @senders`,
       `${ip} daddr vmap @receivers`,
     ]),
-    // Packets for the node itself: its API, host ports, Pods in its network. Questions for names of the cluster always pass.
+    // This chain filters packets for the node itself: its API, host ports and host-network Pods. Queries to cluster DNS
+    // always pass.
     block('chain input', [
       'type filter hook input priority -10; policy accept;',
       known,

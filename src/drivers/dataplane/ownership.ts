@@ -1,26 +1,29 @@
 /**
- * One owner per network namespace and cluster, through an abstract Unix socket: the kernel frees it when the owner is killed, and
- * closes the connections of the processes that wait.
+ * A lock that elects one data plane owner per network namespace and cluster, using an abstract Unix socket. When the
+ * owner is killed, the kernel frees the socket and closes the connections of the waiting processes.
  */
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Fault } from '#src/base/fault.ts';
 
 const RETRY_MS = 50;
-/** The time after which each process that waits for the lock has tried again, several times. */
+/** The time within which every process that waits for the lock has retried several times. */
 const OTHERS_ASK_MS = 300;
-/** Work that hangs must not hold up the end of this process, which frees the lock anyway. */
+/**
+ * How long a release waits for running work. Work that hangs must not delay the exit of this process, which frees the
+ * lock anyway.
+ */
 const WORK_END_MS = 5000;
 
 export interface Ownership {
   acquire(): Promise<void>;
   /** Returns true while this process has the lock. It is false as soon as the release begins. */
   owns(): boolean;
-  /** Does work that only the owner may do: the next owner begins after its end. */
+  /** Runs work that only the owner may do. The next owner starts only after this work has finished. */
   during(work: () => Promise<void>): Promise<void>;
-  /** Resolves when all calls under way have ended. */
+  /** Resolves when all work in progress has finished. */
   settled(): Promise<void>;
-  /** Returns true if no other process has the lock or waits for it. This process holds it then. */
+  /** Returns true if no other process holds the lock or waits for it. In that case this process holds it afterwards. */
   isAlone(): Promise<boolean>;
   /** Releases the lock. `last` runs when all other work has ended, before there is another owner. */
   release(last?: () => Promise<void>): Promise<void>;
@@ -36,7 +39,7 @@ export function createOwnership(name: string): Ownership {
   function tryListen(): Promise<boolean> {
     return new Promise((resolve, reject) => {
       const server = createServer((socket) => {
-        // The connection stays open until this process ends: its end is the signal for the processes that wait.
+        // The connection stays open until this process exits; its closing notifies the waiting process.
         waiting.add(socket);
         socket.on('error', () => socket.destroy());
         socket.on('close', () => waiting.delete(socket));
@@ -65,7 +68,7 @@ export function createOwnership(name: string): Ownership {
   }
 
   async function settled(): Promise<void> {
-    await Promise.allSettled(works); // The caller gets the error.
+    await Promise.allSettled(works); // Errors are reported to the caller that started the work.
   }
 
   async function free(): Promise<void> {
@@ -83,7 +86,7 @@ export function createOwnership(name: string): Ownership {
     async acquire() {
       while (!released && !(await tryListen())) await untilHolderEnds();
       if (!released) return;
-      // The lock was acquired at the very moment it was given up.
+      // The lock was acquired just as `release` was called.
       held?.close();
       held = undefined;
       throw new Fault('DATAPLANE_RELEASED', 'the data plane was released while waiting for its lock', 'never');

@@ -1,37 +1,37 @@
 /**
- * Finds the path from this machine to others: direct, when both share a subnet, or over a gateway, which knows nothing of Pods.
- * It also finds the largest packet for the path, from the device, the route and (where `ping` is installed) a packet that may
- * not be fragmented.
+ * Finds the network path from this machine to others: direct if both share a subnet, or through a gateway, which has no
+ * routes for Pods. It also finds the path MTU from the device, the route and, where `ping` is installed, probes that
+ * may not be fragmented.
  */
 import { isIP } from 'node:net';
 import { isFault } from '#src/base/fault.ts';
 import { findProgram, run } from '../system/commands.ts';
 
-/** A path is measured again after this time, since uplinks and gateways change, and so does their MTU. */
+/** A path is measured again after this time, since uplinks, gateways and their MTUs change. */
 const FRESH_MS = 300_000;
-/** Pods that start together ask once. */
+/** How long the uplink MTU is cached, so that Pods that start together share one lookup. */
 const UPLINK_FRESH_MS = 30_000;
-/** Nearly the size that IPv4 guarantees; every link of today carries it. */
+/** The smallest MTU that is probed. Every current link supports it. */
 const MTU_MIN = 1280;
 const DEFAULT_MTU = 1500;
-/** Headers of IPv4 and ICMP. */
+/** The combined size of the IPv4 and ICMP headers. */
 const PING_HEADERS = 28;
 
 export interface Path {
   device: string;
-  /** A packet for a Pod can be given to the other machine itself. */
+  /** True if packets for Pods can be sent directly to the other machine, without a gateway. */
   isDirect: boolean;
   mtu: number;
 }
 
 export interface Paths {
-  /** The path to an address; undefined for one of this machine, or one without a route. */
+  /** The path to an address; undefined if the address belongs to this machine or has no route. */
   to: (ip: string) => Promise<Path | undefined>;
-  /** The paths to those of the addresses that have one. It starts `ip` once for all. */
+  /** The paths to all given addresses that have one, found with a single `ip` process. */
   toAll: (ips: readonly string[]) => Promise<Map<string, Path>>;
-  /** Forget what was found out: it may be wrong now. */
+  /** Clears the cached paths, which may be out of date. */
   forget: () => void;
-  /** The MTU of the link to the rest of the world, which a Pod's own link should have, too. */
+  /** The MTU of the machine's uplink, which Pod links should use too. */
   uplinkMtu: () => Promise<number>;
 }
 
@@ -83,8 +83,8 @@ export function createPaths(ip: string, nowMs: () => number = () => performance.
   async function toAll(addresses: readonly string[]): Promise<Map<string, Path>> {
     const atMs = nowMs();
     for (const [address, last] of known) if (atMs - last.atMs >= FRESH_MS) known.delete(address);
-    // A machine without a route to it may have one in a moment. Addresses come from Node objects, and become lines of a
-    // batch.
+    // A missing route is not cached, since one may appear at any moment. The addresses are validated because they come
+    // from Node objects and become lines of an `ip` batch.
     const open = addresses.filter((address) => !known.has(address) && isIP(address) !== 0);
     for (const { dst, dev, type, gateway, metrics } of open.length === 0 ? [] : await routesTo(open)) {
       if (!dst || !dev || type === 'local') continue;
@@ -114,18 +114,24 @@ export function createPaths(ip: string, nowMs: () => number = () => performance.
   };
 }
 
-/** One of several packets is enough: on a bad link a lost one must not look like one that was too large. */
+/**
+ * Whether a packet of this size gets through. One reply to several pings is enough, so that a packet lost on a bad link
+ * does not look like one that was too large.
+ */
 async function passes(ping: string, to: string, size: number): Promise<boolean> {
-  const interval = process.getuid?.() === 0 ? '0.01' : '0.2'; // The shortest that every version allows.
+  const interval = process.getuid?.() === 0 ? '0.01' : '0.2'; // The shortest interval that every version of ping allows.
   const several = ['-c', '3', '-i', interval, '-W', '1'];
   const args = ['-n', '-q', ...several, '-M', 'do', '-s', String(size - PING_HEADERS), to];
   return await run(ping, args).then(
     () => true,
-    () => false, // Too large, lost, or not answered: the smallest size tells which.
+    () => false, // The packet was too large, lost, or not answered; a probe with the smallest size distinguishes these.
   );
 }
 
-/** The largest size up to `upperBound` that passes; `upperBound` where not even the smallest one is answered, which says nothing. */
+/**
+ * Finds the largest packet size up to `upperBound` that gets through. Returns `upperBound` if even the smallest probe
+ * gets no reply, since that is inconclusive.
+ */
 export async function largest(upperBound: number, passesAt: (size: number) => Promise<boolean>): Promise<number> {
   if (upperBound <= MTU_MIN || (await passesAt(upperBound)) || !(await passesAt(MTU_MIN))) return upperBound;
   let good = MTU_MIN;

@@ -1,4 +1,7 @@
-/** The links of this node's Pods: makes them, removes them, and puts back what another program has undone on the host's side. */
+/**
+ * Manages the links of this node's Pods: creates them, removes them, and restores what another program has undone on
+ * the host side.
+ */
 import { readFileSync, readlinkSync } from 'node:fs';
 import { createSequences } from '#src/base/in-sequence.ts';
 import type { NodeNetwork, PodAttachment } from '#src/base/ports/dataplane.ts';
@@ -13,10 +16,10 @@ import { reportRestored } from './restored.ts';
 import { routedRanges } from './routes.ts';
 
 export interface PodLinks {
-  /** Idempotent. */
+  /** Connects a Pod. Idempotent. */
   attach(pod: PodAttachment, network: NodeNetwork): Promise<void>;
   detach(podUid: string, network: NodeNetwork): Promise<void>;
-  /** Starts no program while all is in place. */
+  /** Restores missing links and routes. It starts no process while everything is in place. */
   repair(network: NodeNetwork): Promise<void>;
 }
 
@@ -26,7 +29,10 @@ export function createPodLinks(options: {
   log: Log;
 }): PodLinks {
   const { tools, log } = options;
-  /** With the identity of the namespace: after the Pod's end its process id may belong to another program. */
+  /**
+   * The attached Pods, each with the identity of its network namespace, because a PID may be reused after the Pod
+   * exits.
+   */
   const attached = new Map<string, { pod: PodAttachment; namespace: string }>();
   const inSequence = createSequences();
 
@@ -42,7 +48,7 @@ export function createPodLinks(options: {
     if (pod === undefined || namespaceOf(pod) !== namespace) return void attached.delete(podUid);
     if (routed().has(`${pod.ip}/32`)) return;
     const device = deviceOf(network.clusterId, podUid);
-    // The Pod's end of an existing link is the Pod's own concern.
+    // If the link still exists, only the host end is repaired; the Pod's end is left to the Pod.
     if (hasDevice(device)) await ipBatch(tools.ip, hostSideOf(pod, { device, network }));
     else await connect(pod, network);
     reportRestored(log, `the link or route of the Pod at ${pod.ip} was removed`);
@@ -76,11 +82,11 @@ function namespaceOf({ netnsPath }: PodAttachment): string | undefined {
   try {
     return readlinkSync(netnsPath);
   } catch {
-    return undefined; // The Pod has ended.
+    return undefined; // The Pod has exited.
   }
 }
 
-/** The link of a Pod as far as it is there. */
+/** Inspects the current state of a Pod's link. */
 function linkOf(
   pod: PodAttachment,
   namespace: string,
@@ -88,7 +94,7 @@ function linkOf(
 ): { device: string; isThere: boolean; isStale: boolean; losesIpv6: boolean } {
   const pid = /^\/proc\/(\d+)\/ns\/net$/.exec(pod.netnsPath)?.[1];
   assert(pid, `netns path ${pod.netnsPath} is not /proc/<pid>/ns/net`);
-  // A Pod's address and default route in the machine's own network would cut the machine off.
+  // Setting a Pod's address and default route in the machine's own network namespace would cut the machine off.
   if (namespace === readlinkSync('/proc/self/ns/net'))
     throw new Fault(
       'DATAPLANE_NAMESPACE',

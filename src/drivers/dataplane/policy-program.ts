@@ -1,4 +1,4 @@
-/** Keeps the nftables table with the NetworkPolicies of this node's Pods as wanted. */
+/** Keeps the nftables table with the NetworkPolicies of this node's Pods in the desired state. */
 import type { NodeNetwork, PodPolicy } from '#src/base/ports/dataplane.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { run } from '../system/commands.ts';
@@ -10,11 +10,11 @@ import { isMissing } from './service-nftables.ts';
 
 interface PolicyProgram {
   apply(network: NodeNetwork, policies: readonly PodPolicy[]): Promise<void>;
-  /** From now on nothing is written. */
+  /** Stops all further writes. */
   end(): void;
 }
 
-/** The text of the table, for each family of addresses that the node has. */
+/** The text of the table for each IP family that the node has. */
 const rulesetOf = (network: NodeNetwork, policies: readonly PodPolicy[]): string =>
   familiesOf(network)
     .map((family) =>
@@ -27,11 +27,11 @@ const rulesetOf = (network: NodeNetwork, policies: readonly PodPolicy[]): string
     .join('');
 
 export function createPolicyProgram(nft: string, hostPorts: HostPortProgram, log: Log): PolicyProgram {
-  /** The rules that the kernel has. */
+  /** The rules that are currently loaded in the kernel. */
   let loaded: { policies?: readonly PodPolicy[]; network?: NodeNetwork; text: string } = { text: '' };
   let isEnded = false;
 
-  /** Loading the machine's own firewall again removes these rules, too. */
+  /** Checks that the rules still exist, because reloading the machine's own firewall removes them. */
   async function isIntact(network: NodeNetwork): Promise<boolean> {
     const table = policyTableName(network);
     const all = familiesOf(network).map(({ ip }) => run(nft, ['list', 'chain', ip, table, 'forward']));

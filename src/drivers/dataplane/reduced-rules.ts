@@ -1,16 +1,16 @@
 /**
- * Finds the most that the kernel accepts of a table that it has refused. The table is one transaction, so without this a rule for
- * a rare feature, or one bad object, would take all Services down.
+ * When the kernel rejects the Service table, finds the largest part of it that the kernel accepts. The table is one
+ * transaction, so otherwise a rule for a rare feature, or one bad object, would take all Services down.
  */
 import type { ServicePort } from '#src/base/ports/dataplane.ts';
 import type { TableForm } from './service-nftables.ts';
 
-/** Each check starts nft. One refused Service among 10,000 takes about 30. */
+/** The limit on checks, each of which starts nft. Finding one rejected Service among 10,000 takes about 30. */
 const CHECKS_MAX = 100;
 
 export interface Reduction {
   form: TableForm;
-  /** What stands in the table for a refused Service; undefined: nothing. */
+  /** The replacement in the table for each rejected Service; undefined means that the Service is omitted. */
   substitutes: ReadonlyMap<ServicePort, ServicePort | undefined>;
 }
 
@@ -33,7 +33,10 @@ export const reduced = (services: readonly ServicePort[], { form, substitutes }:
     substitutes.has(one) ? (substitutes.get(one) ?? []) : form === 'basic' ? basicOf(one) : one,
   );
 
-/** Undefined: no table that serves anything is accepted, or too many Services are refused. */
+/**
+ * Searches for a reduced table that the kernel accepts. Returns undefined if no useful table is accepted, or too many
+ * Services are rejected.
+ */
 export async function reduce(services: readonly ServicePort[], accepts: Accepts): Promise<Reduction | undefined> {
   for (const form of ['full', 'basic'] as const) {
     if (!(await accepts([], form))) continue;

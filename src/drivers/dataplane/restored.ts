@@ -1,4 +1,4 @@
-/** Reports that something in the kernel that Kontiki made was undone by another program, and was put back. */
+/** Reports that another program removed kernel state that Kontiki had set up, and that Kontiki restored it. */
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
@@ -10,7 +10,7 @@ const RESTORED: ExpiringProblemKind = {
   expiresMs: 60_000,
 };
 
-/** `what`: `the rules of Services were removed`. */
+/** Logs a restoration. `what` describes the damage, such as `the rules of Services were removed`. */
 export function reportRestored(log: Log, what: string): void {
   log.warn(`${what} by another program; restored`, {}, RESTORED);
 }

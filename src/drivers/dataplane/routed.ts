@@ -1,6 +1,6 @@
 /**
- * The data plane of a privileged node: a routed point-to-point veth per Pod, host routes, and
- * Services as nftables maps. The same for every container engine.
+ * The data plane of a privileged node: a routed point-to-point veth per Pod, host routes, and Services as nftables
+ * maps. It is the same for every container engine.
  * Read next: pod-links.ts (the links of Pods), host-network.ts (bridge and settings), service-families.ts (Services),
  * routes.ts (other machines), policy-program.ts, self-test.ts, crossing.ts.
  */
@@ -72,7 +72,7 @@ interface Tools {
 const NO_CONNTRACK =
   'the program conntrack is missing (Debian: conntrack): a UDP client that keeps its socket gets no answer from a Service or a hostPort after its Pod was replaced';
 
-/** The programs needed, or the names of the missing ones. */
+/** Locates the required programs, or returns the names of the missing ones. */
 export function findTools(): { tools?: Tools; missing: string[] } {
   const ip = findProgram('ip');
   const nft = findProgram('nft');
@@ -82,11 +82,14 @@ export function findTools(): { tools?: Tools; missing: string[] } {
   return { missing: missing.map(([name]) => name) };
 }
 
-/** To ask the kernel for all addresses takes half a millisecond, and each Lease asks for the subnets. */
+/**
+ * How long the host's subnets are cached. Listing all addresses takes half a millisecond, and each Lease update needs
+ * the subnets.
+ */
 const SUBNETS_KEPT_MS = 15_000;
 let interfaces: { all: NodeJS.Dict<NetworkInterfaceInfo[]>; atMs: number } | undefined;
 
-/** The subnets of the host, without the links of Pods and tunnels, whose addresses stand alone. */
+/** The host's subnets, excluding Pod links and tunnels, which have /32 addresses. */
 export function subnetsOfHost(hostIp: string | undefined): string[] {
   const nowMs = performance.now();
   if (interfaces === undefined || nowMs - interfaces.atMs > SUBNETS_KEPT_MS)
@@ -95,8 +98,8 @@ export function subnetsOfHost(hostIp: string | undefined): string[] {
   const found = all.flatMap(({ family, internal, cidr }) =>
     family === 'IPv4' && !internal && cidr !== null && !cidr.endsWith('/32') ? [cidr] : [],
   );
-  // In some clouds the machine's own address is a /32, too. An empty list would say that the machine cannot hold further
-  // addresses.
+  // In some clouds the machine's own address is a /32, too. An empty list would mean that the machine cannot hold
+  // further addresses.
   return found.length === 0 && hostIp !== undefined ? [`${hostIp}/32`] : found;
 }
 
@@ -109,12 +112,12 @@ async function factsOf(wireguard: Wireguard): Promise<{ publicKey?: string; wire
   };
 }
 
-/** Create the routed data plane; `findTools` must have found all programs. */
+/** Creates the routed data plane. `findTools` must have found all programs. */
 export function createRoutedDataplane(options: { tools: Tools; log: Log }): Dataplane & { hostPorts: HostPortRules } {
   const { tools, log } = options;
   let network: NodeNetwork | undefined;
   let ownership: Ownership | undefined;
-  /** The data plane was removed, and this process makes nothing again. */
+  /** True once the data plane has been removed; this process then creates nothing again. */
   let ended = false;
   const conntrack = findProgram('conntrack');
   const forgetFlows = conntrack === undefined ? undefined : createFlowCleaner(conntrack);
@@ -129,7 +132,7 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
   const hostPorts = createHostPortProgram({ nft: tools.nft, conntrack, log });
   const policies = createPolicyProgram(tools.nft, hostPorts, log);
   const linksOf = (): PodLinks => createPodLinks({ tools, log, uplinkMtu: () => paths.uplinkMtu() });
-  // The self-tests replace their links by themselves.
+  // The self-tests' links are tracked separately, because the self-tests replace them on their own.
   const links = linksOf();
   const ownLinks = linksOf();
   const namespaceAt = (addressOf: (range: string) => string): TestNamespace =>
@@ -153,11 +156,11 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
     return network;
   }
 
-  /** Puts back what other programs have removed of this node's network. */
+  /** Restores the parts of this node's network that other programs have removed. */
   async function repair(): Promise<void> {
     const bridge = devicePrefix(known().clusterId);
     const isGone = !hasDevice(bridge);
-    // After a failed test it may also be down, or lack its address.
+    // After a failed self-test the bridge may also be down, or lack its address.
     if (isGone || hasFailed) await prepareHost(tools.ip, known());
     if (isGone) reportRestored(log, `the link ${bridge} was removed`);
     await links.repair(known());
@@ -166,7 +169,8 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
   /** Does work that only the owner of the data plane may do. */
   async function asOwner(what: string, work: () => Promise<void>): Promise<void> {
     assert(ownership?.owns() === true, `only the owner of the data plane ${what}`);
-    // The other nodes are stopping too, and every one that stops is news: a table made again now would stay forever.
+    // During shutdown the other nodes stop too, and each of them triggers an update. A table recreated now would stay
+    // forever.
     if (!ended) await ownership.during(work);
   }
 
@@ -195,7 +199,8 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
     async acquire() {
       known();
       await ownership?.acquire();
-      // The owner of the lock has to do the work, since no other process can. It is tried again with the rules of the Services.
+      // The lock's owner must open the firewall, since no other process can. It is retried whenever the Service rules
+      // are applied.
       await firewalls.pass(known());
     },
     owns,
@@ -221,7 +226,7 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
     applyServices: (wanted, nodeIps = [], around) =>
       asOwner('applies rules', async () => {
         await services.apply(known(), wanted, { nodeIps, podCidrs: [], hasPolicies: false, ...around });
-        // The rules are in force even if these fail.
+        // The Service rules are in force even if the following steps fail.
         await attempt(log, NO_OWN_ROUTES, () => keepOwnRoutes(tools.ip, known(), log));
         await attempt(log, STALE_FLOWS, async () => await forgetFlows?.(wanted));
         await firewalls.pass(known());
@@ -283,7 +288,10 @@ const WAITING: TestResult = {
 };
 const PENDING = { services: WAITING, dns: WAITING };
 
-/** Whether the table is there without this node's Service for the self-test: its writer is a moment behind, or of an older release. */
+/**
+ * Whether the table exists but lacks this node's self-test Service, because its writer lags behind or runs an older
+ * release.
+ */
 async function lacksSelfTest(nft: string, network: NodeNetwork): Promise<boolean> {
   const { clusterIps, port } = selfTestService(network, network.podCidr);
   const table = ['ip', tableName(network.clusterId)];

@@ -1,15 +1,15 @@
 /**
- * Routes to the Pods of other machines. A machine in the same subnet is the gateway of its Pods itself; behind routers, which
- * know nothing of Pods, one vxlan device with static entries carries the packets:
+ * Routes to the Pods of other machines. A machine in the same subnet is itself the gateway for its Pods. Routers have
+ * no routes for Pods, so behind a router one VXLAN device with static entries carries the packets:
  *
  *   10.64.2.0/24 via 192.0.2.12 dev eth0                      same subnet
  *   10.64.3.0/24 via 10.64.3.1 dev kv… onlink                 10.64.3.1 is at a MAC that the device sends to 198.51.100.7
  *   10.64.3.0/24 dev kw…                                      encrypted (wireguard.ts)
  *
- * A network may drop the packets of Pods inside a subnet too. The self-test finds that out (network/pod-paths.ts), and the route
- * then asks for the tunnel. Packets of IPv6 always take the tunnel: between the machines there may be no IPv6.
+ * A network may also drop Pod packets within a subnet. The self-test detects that (network/pod-paths.ts), and the route
+ * then uses the tunnel. IPv6 packets always use the tunnel, because there may be no IPv6 between the machines.
  *
- * `routePlan` is pure; the keeper applies what differs, and removes obsolete routes.
+ * `routePlan` is pure; `RouteKeeper` applies the differences and removes obsolete routes.
  */
 import { readFileSync } from 'node:fs';
 import { formatIpv6, ipv4Number, ipv6Number } from '#src/base/ip-numbers.ts';
@@ -20,33 +20,39 @@ import type { Path, Paths } from './paths.ts';
 import { lastAddressOf } from './test-namespace.ts';
 import { createWireguard, type EncryptedPeer, WIREGUARD_BYTES, WIREGUARD_PORT } from './wireguard.ts';
 
-/** Marks what is ours in the routing table of the machine (`ip route show proto 75`). */
+/** The protocol number that marks Kontiki's routes in the machine's routing table (`ip route show proto 75`). */
 export const ROUTE_PROTOCOL = '75';
 /** The port that IANA has assigned to VXLAN. */
 export const VXLAN_PORT = 4789;
-/** Headers of Ethernet, IPv4, UDP and vxlan. */
+/** The VXLAN overhead: the Ethernet, IPv4, UDP and VXLAN headers. */
 const VXLAN_BYTES = 50;
 
-/** `0e:58:` and the address: each machine knows the tunnel's end of every other. */
+/**
+ * The MAC address of a machine's tunnel device: `0e:58:` followed by its IP address, so that every machine can derive
+ * it for every other.
+ */
 export function tunnelMac(hostIp: string): string {
   const octets = hostIp.split('.').map((part) => Number(part).toString(16).padStart(2, '0'));
   return `0e:58:${octets.join(':')}`;
 }
 
 export interface RoutePlan {
-  /** Arguments of `ip route replace`, by the range. */
+  /** The arguments for `ip route replace`, keyed by destination range. */
   routes: Map<string, string>;
   /** The arguments for `ip neighbour replace` and `bridge fdb replace`; empty when no tunnel is needed. */
   neighbours: string[];
   forwarding: string[];
   tunnelMtu: number | undefined;
-  /** The peers of the WireGuard device, with the setting `wireguard`. */
+  /** The peers of the WireGuard device, if the tunnel setting is `wireguard`. */
   encrypted: EncryptedPeer[];
   /** Machines that have not published their key yet; nothing is sent to them unencrypted. */
   keyless: string[];
 }
 
-/** Pure. Machines without a path have no route: packets for them are refused, not sent elsewhere. */
+/**
+ * Plans the routes to other machines. A machine without a path gets no route, so packets for it are rejected and not
+ * sent elsewhere. Pure.
+ */
 export function routePlan(
   network: NodeNetwork,
   routes: readonly PodRoute[],
@@ -109,13 +115,16 @@ function encrypt(
   }
   plan.routes.set(podCidr, `dev ${wireguardOf(clusterId)} src ${src}`);
   plan.tunnelMtu = Math.min(plan.tunnelMtu ?? Infinity, path.mtu - WIREGUARD_BYTES);
-  // Nodes of one machine have one key; two that tell different ones are at a moment of change.
+  // The nodes of one machine share a key; if two report different keys, the key is just being changed.
   const known = plan.encrypted.find((peer) => peer.publicKey === publicKey);
   if (known) known.ranges.push(podCidr);
   else plan.encrypted.push({ publicKey, via, port, ranges: [podCidr] });
 }
 
-/** The kernel takes no gateway of IPv6 to which another route leads, as that of the cluster's whole range does. */
+/**
+ * The link-local gateway address for IPv6 routes. The kernel rejects an IPv6 gateway that is covered by another route,
+ * such as the route of the cluster's whole range.
+ */
 const linkLocal = (via: string): string => formatIpv6((0xfe80n << 112n) | ipv4Number(via));
 
 function firstAddress(cidr: string): string {
@@ -123,7 +132,7 @@ function firstAddress(cidr: string): string {
   return [...parts.slice(0, 3), Number(parts[3]) + 1].join('.');
 }
 
-/** The same of IPv6, from /proc/net/ipv6_route. */
+/** Parses the routed IPv6 ranges from /proc/net/ipv6_route. */
 export function routedIpv6Ranges(table: string): Map<string, string> {
   const ranges = new Map<string, string>();
   const address = (hex: string): string => formatIpv6(BigInt(`0x${hex}`));
@@ -136,14 +145,16 @@ export function routedIpv6Ranges(table: string): Map<string, string> {
   return ranges;
 }
 
-/** A range of IPv6 as it stands there: settings may spell it in other ways, and with an address inside of it. */
+/**
+ * Normalizes an IPv6 range to the form in the routing table. Settings may spell it differently, or with host bits set.
+ */
 export function asRouted(range: string): string {
   const [address = '', bits = ''] = range.split('/');
   const hostBits = BigInt(128 - Number(bits));
   return `${formatIpv6((ipv6Number(address) >> hostBits) << hostBits)}/${bits}`;
 }
 
-/** Ranges that are routed elsewhere, as the kernel has them, without starting a program. */
+/** Parses the routed IPv4 ranges from the kernel's table (/proc/net/route), which avoids starting a program. */
 export function routedRanges(table: string): Map<string, string> {
   const address = (hex: string): string =>
     (hex.match(/../g) ?? [])
@@ -173,15 +184,17 @@ export function createRouteKeeper(
   wireguard = createWireguard(programs.ip),
 ): RouteKeeper {
   const { ip, bridge } = programs;
-  /** What the last application has made, and the kernel's tables when they were last found to have it. */
+  /**
+   * The routes of the last `apply`, and the kernel's tables at the time when they were last verified to contain them.
+   */
   let applied: { text: string; routes: RoutePlan['routes']; tables?: string } | undefined;
   let keyless: readonly string[] = [];
 
-  /** Make the device that packets between machines are wrapped by. */
+  /** Creates the tunnel or WireGuard device that encapsulates packets between machines. */
   async function prepareCarrier(network: NodeNetwork, plan: RoutePlan): Promise<void> {
     if (network.tunnel !== 'wireguard') return await prepareTunnel(network, plan);
     if (plan.tunnelMtu !== undefined) await wireguard.apply(network, plan.encrypted, plan.tunnelMtu);
-    // Without this machine's key, the others would never route to it either.
+    // A lost device is recreated even without peers, because other machines never route to this one without its key.
     else if (wireguard.isLost?.()) await wireguard.prepare(network);
   }
 
@@ -229,24 +242,25 @@ export function createRouteKeeper(
         return;
       }
       applied = undefined;
-      // Where machines have only joined, there is nothing to remove, and the other routes stay as they are.
+      // If machines have only been added, there is nothing to remove, and the other routes stay as they are.
       const isKept = (route: [string, string]): boolean => plan.routes.get(route[0]) === route[1] && isThere(route);
       const kept = before !== undefined && [...before.routes].every(isKept) ? before.routes : undefined;
-      // Machines of the subnet are reached also where no tunnel can be made.
+      // Machines in the same subnet must stay reachable even if the tunnel cannot be created.
       const tunnel = prepareCarrier(network, plan);
       await tunnel.catch(() => undefined); // The error is reported at the end.
       const lines: string[] = [];
       const all = kept ? [] : [network.clusterPodCidr, network.ipv6?.clusterPodCidr ?? []].flat();
       for (const range of (await Promise.all(all.map((one) => ownRanges(ip, one)))).flat()) {
         const how = plan.routes.get(range);
-        // Packets that are to be encrypted must not continue in the clear where no new route can be made.
+        // Traffic that should be encrypted must not continue over the old unencrypted route if the new route cannot be
+        // created.
         const isLeft = how !== undefined && (network.tunnel !== 'wireguard' || isThere([range, how]));
         if (!isLeft) lines.push(`route del ${range} proto ${ROUTE_PROTOCOL}\n`);
       }
       for (const [range, how] of plan.routes)
         if (!kept?.has(range)) lines.push(`route replace ${range} ${how} proto ${ROUTE_PROTOCOL}\n`);
       try {
-        // A refused line must not keep the others from being carried out.
+        // With `-force`, a rejected line does not prevent the other lines from being applied.
         if (lines.length > 0) await run(ip, ['-force', '-batch', '-'], lines.join(''));
       } catch (error) {
         await tunnel;
@@ -269,15 +283,18 @@ async function ownRanges(ip: string, within: string): Promise<string[]> {
   const family = within.includes(':') ? '-6' : '-4';
   const listed = await run(ip, [family, '-j', 'route', 'show', 'root', within, 'proto', ROUTE_PROTOCOL]);
   return (JSON.parse(listed || '[]') as { dst: string }[]).map(({ dst }) =>
-    // ip leaves out the length of a single address.
+    // `ip` omits the prefix length of a single address.
     dst.includes('/') || dst.includes(':') ? dst : `${dst}/32`,
   );
 }
 
-/** Removes all routes of a cluster. Its ranges are those of the routes to its own bridge, which `prepareNode` made. */
+/**
+ * Removes all routes of a cluster. The cluster's ranges are read from the routes to its bridge, which `prepareNode`
+ * created.
+ */
 export async function removeRoutes(ip: string, clusterId: string): Promise<void> {
   for (const family of ['-4', '-6']) {
-    const onBridge = await run(ip, [family, '-j', 'route', 'show', 'dev', devicePrefix(clusterId)]).catch(() => ''); // It is gone.
+    const onBridge = await run(ip, [family, '-j', 'route', 'show', 'dev', devicePrefix(clusterId)]).catch(() => ''); // The bridge no longer exists.
     for (const { dst } of JSON.parse(onBridge || '[]') as { dst: string }[])
       if (dst.includes('/')) await run(ip, [family, 'route', 'flush', 'root', dst, 'proto', ROUTE_PROTOCOL]);
   }

@@ -21,11 +21,14 @@ import { HIGH_PORT_OFFSET } from './service-listeners.ts';
 import { firstAddressOf, type TestNamespace } from './test-namespace.ts';
 
 const ANSWER_MS = 2000;
-/** Below the node ports. Nodes of one machine differ in their port. */
+/** The first port for self-test Services, below the node port range. Each node of a machine uses a different port. */
 const FIRST_PORT = 20_000;
 const PORTS = 10_000;
 
-/** The Service that the node with this range connects to. It has the first address of the Services' range, which no Service gets. */
+/**
+ * The self-test Service of the node with this Pod CIDR. It uses the first address of the Service range, which no real
+ * Service gets.
+ */
 export function selfTestService({ serviceCidr }: NodeNetwork, podCidr: string): ServicePort {
   const ip = firstAddressOf(podCidr);
   const port = FIRST_PORT + (Math.floor(ipv4Number(ip) / 2 ** (32 - Number(podCidr.split('/')[1]))) % PORTS);
@@ -40,8 +43,9 @@ export function selfTestService({ serviceCidr }: NodeNetwork, podCidr: string): 
 }
 
 /**
- * Runs in the namespace, since Node cannot make a socket in another one. It prints the two errors, or nulls. Its timeout counts
- * turns of the event loop, so that a machine that is merely busy does not fail.
+ * The test program. It runs as a process in the namespace, since Node cannot create a socket in another namespace, and
+ * prints the two errors, or nulls. Its timeout counts event-loop turns, so that a machine that is merely busy does not
+ * fail.
  */
 const PROGRAM = `
 const [host, port, server, name] = process.argv.slice(2);
@@ -64,7 +68,7 @@ Promise.all([service, server ? resolve().catch((error) => error.code) : null]).t
 });
 `;
 
-/** Faults: DATAPLANE_COMMAND when the test itself cannot run. */
+/** Tests Services and DNS from the test namespace. Faults: DATAPLANE_COMMAND if the test itself cannot run. */
 export async function testFromPod(
   namespace: TestNamespace,
   network: NodeNetwork,
@@ -87,7 +91,7 @@ export async function testFromPod(
   const [nsenter, ...inside] = command;
   const args = [...inside, process.execPath, '-', clusterIps[0]!, String(port), ...dns];
   const [serviceError, dnsError] = JSON.parse(await run(nsenter, args, PROGRAM)) as (string | null)[];
-  // Another program may have removed its link or route.
+  // Another program may have removed the namespace's link or route, so the next test uses a new namespace.
   if (serviceError !== null) namespace.close();
   return {
     services: resultOf(`a connection from a Pod's network to the Service address ${clusterIps[0]}`, serviceError),
@@ -95,7 +99,10 @@ export async function testFromPod(
   };
 }
 
-/** Without privileges Pods share the network of the machine, so the test runs in this process, against the Service of the API. */
+/**
+ * Tests the network from this process, against the API server's Service. Without privileges, Pods share the machine's
+ * network.
+ */
 export async function testFromHost(request: NetworkTest): Promise<NetworkTestResults> {
   const { service, dns } = request;
   const [serviceError, dnsError] = await Promise.all([

@@ -1,10 +1,10 @@
-/** One address of a Service that this process listens on: it chooses the endpoint of each client. */
+/** A Service address on which the userspace proxy listens. It chooses the endpoint for each client. */
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { ServiceEndpoint, ServicePort } from '#src/base/ports/dataplane.ts';
 
-/** Kubernetes' default for a Service with affinity. */
+/** Kubernetes' default timeout for ClientIP session affinity. */
 const AFFINITY_SECONDS = 10_800;
-/** Enough for 10,000 clients of each address of a Service with affinity. */
+/** The size of the affinity cache, enough for 10,000 clients per Service address. */
 const CLIENTS_BYTES_MAX = 8 * MIB;
 
 export class ServiceAddress {
@@ -19,19 +19,28 @@ export class ServiceAddress {
     this.service = service;
   }
 
-  /** The endpoints for clients. The client's node cannot be seen here: all clients count as being on this host. */
+  /**
+   * The endpoints that clients may be sent to. The client's node is not visible here, so all clients count as being on
+   * this host.
+   */
   endpoints(): ServiceEndpoint[] {
     const { clusterIps, internal, endpoints } = this.service;
-    // internalTrafficPolicy says nothing of node ports and external addresses.
+    // internalTrafficPolicy does not apply to node ports and external addresses.
     return (clusterIps.includes(this.host) ? internal?.host : undefined) ?? endpoints;
   }
 
-  /** The index of the endpoint to try first: the client's last one with affinity, else the next in turn. */
+  /**
+   * The index of the endpoint to try first: the client's last one with affinity, otherwise the next in round-robin
+   * order.
+   */
   firstOf(endpoints: readonly ServiceEndpoint[], client: string | undefined): number {
     return this.placeOf(endpoints, client) ?? (this.#turn += 1);
   }
 
-  /** The endpoint that a client with affinity had last, if it still exists and that was not too long ago. */
+  /**
+   * The index of the endpoint that a client with affinity used last, if it still exists and the affinity has not
+   * expired.
+   */
   placeOf(endpoints: readonly ServiceEndpoint[], client = ''): number | undefined {
     const { sessionAffinity, affinitySeconds = AFFINITY_SECONDS } = this.service;
     const last = sessionAffinity ? this.#clients.get(client) : undefined;

@@ -1,15 +1,15 @@
 /**
- * The elements that one Service port adds to the maps and sets of the table, as claims on addresses. Pure. If several Services
- * claim one address, service-table.ts decides. Node ports have maps and chains of their own, beginning with n, since they have
- * no address.
+ * The elements that one Service port adds to the table's maps and sets, expressed as claims on addresses. Pure. If
+ * several Services claim one address, service-table.ts decides. Node ports have no address, so they have their own maps
+ * and chains, whose names begin with `n`.
  */
 import type { ServicePort } from '#src/base/ports/dataplane.ts';
 import type { Family } from './family.ts';
 import { type Target, type Targets, targetsOf } from './targets.ts';
 
 /**
- * Elements are written as shortly as nft takes them, protocols as numbers: to read them letter by letter, and to look up names, is
- * what it does for the most of its time with 10,000 Services.
+ * Protocol numbers. Elements are written as compactly as nft allows, because with 10,000 Services nft spends most of
+ * its time parsing text and looking up names.
  */
 const PROTOCOL: Record<ServicePort['protocol'], number> = { TCP: 6, UDP: 17, SCTP: 132 };
 
@@ -40,7 +40,7 @@ export function containersOf({ address }: Family): readonly Container[] {
 }
 
 export interface Claim {
-  /** The lowest has it: no external address takes a ClusterIP away. */
+  /** The priority of the claim. The lowest rank wins, so an external IP can never take over a ClusterIP. */
   rank: 0 | 1;
   /** Passes each element to `emit`: `cnt`, `10.0.0.1. 6. 80: goto r3`. */
   elements: (emit: EmitElement) => void;
@@ -49,7 +49,10 @@ export interface Claim {
 
 type EmitElement = (container: string, element: string) => void;
 
-/** By what only one Service port can have. To be recreated rather than kept: texts are most of what a table would hold. */
+/**
+ * The claims of a Service port, keyed by what only one Service port can own. They are recomputed and not cached,
+ * because their strings would make up most of the table's memory.
+ */
 export type Claims = ReadonlyMap<string, Claim>;
 
 interface Way {
@@ -81,12 +84,12 @@ export function claimsOf(service: ServicePort, isPod: IsPod): Claims {
     };
     claims.set(`closed ${key}`, { rank: 0, elements, chains: [] });
   }
-  // Only a Pod of this machine can come back to itself through it.
+  // Only a Pod on this machine can reach itself through the Service (hairpin).
   for (const all of [service.endpoints, service.internal?.host ?? [], service.outside ?? []])
     for (const { ip, away } of all)
       if (!away)
         claims.set(`hairpin ${ip}`, { rank: 0, elements: (emit) => emit('hairpin', `${ip}. ${ip}`), chains: [] });
-  // Another machine, or a Pod in its network, would answer past this one.
+  // Without masquerading, replies from another machine or from a host-network Pod on it would bypass this machine.
   for (const { ip, node, away } of service.endpoints)
     if ((away !== undefined || node === undefined) && !isPod(ip))
       claims.set(`host ${ip}`, { rank: 0, elements: (emit) => emit('hosts', ip), chains: [] });
@@ -116,6 +119,6 @@ function emitElements(key: string, way: Way, prefix: '' | 'n', emit: EmitElement
     ids.forEach((id, i) => emit(`${prefix}pick`, `${key}. ${offset + i}: ${id}`));
   }
   for (const { podCidr, target: own } of pods) emit('pods', `${podCidr}. ${key}: ${verdict(own)}`);
-  // Node ports are never refused: they share their addresses with the machine.
+  // Node ports never get a reject rule, because they share their addresses with the machine.
   if (prefix === '' && all.some(({ chain }) => chain === undefined)) emit('noep', key);
 }

@@ -1,6 +1,6 @@
 /**
- * Serves the Services from the node's own process while the kernel refuses their rules: a local route makes all their addresses
- * this machine's, and the userspace proxy listens there.
+ * Serves Services from the node's own process while the kernel rejects their rules. A local route makes all Service
+ * addresses local to this machine, and the userspace proxy listens on them.
  */
 import type { NodeNetwork, ServicePort } from '#src/base/ports/dataplane.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -28,13 +28,13 @@ const STALE: ProblemKind = {
 };
 
 export interface ServiceFallback {
-  /** `cause`: why the rules were refused. */
+  /** Starts or updates the fallback proxy. `cause` is the reason why the rules were rejected. */
   serve(
     network: NodeNetwork,
     wanted: { services: readonly ServicePort[]; nodeIps: readonly string[] },
     cause: string,
   ): Promise<void>;
-  /** Connections that go through the proxy are closed. */
+  /** Stops the fallback proxy and closes the connections that go through it. */
   end(network: NodeNetwork): Promise<void>;
 }
 
@@ -44,7 +44,10 @@ export function createServiceFallback(
   owns: () => boolean,
 ): ServiceFallback {
   const listeners = createServiceListeners({ log, carrier: () => undefined });
-  /** `unknown`: an earlier owner of the data plane may have left its route. */
+  /**
+   * Whether the local route exists. It starts as `unknown`, because an earlier owner of the data plane may have left
+   * its route.
+   */
   let state: 'unknown' | 'off' | 'on' = 'unknown';
   const route = (verb: 'replace' | 'del', { serviceCidr, clusterId }: NodeNetwork): Promise<string> =>
     run(tools.ip, ['route', verb, 'local', serviceCidr, 'dev', devicePrefix(clusterId)]);
@@ -55,7 +58,7 @@ export function createServiceFallback(
       state = 'on';
       await route('replace', network);
       await listeners.apply(services.map(basicOf), ['127.0.0.1', network.hostIp ?? network.nodeIp, ...nodeIps], owns);
-      // Rules from before the failure would come first, with the endpoints of that time.
+      // Rules from before the failure are disabled, because they would take precedence, with outdated endpoints.
       const isStale = await run(tools.nft, ['-f', '-'], disarmText(network)).then(
         () => false,
         (error: unknown) => !isMissing(error),

@@ -1,4 +1,7 @@
-/** The Services of both families of addresses: a table of nftables for each family that the node has, or else the userspace proxy. */
+/**
+ * Applies Services for both IP families: one nftables table for each family that the node has, or else the userspace
+ * proxy.
+ */
 import type { NodeNetwork, ServicePort, ServiceSurroundings } from '#src/base/ports/dataplane.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
@@ -19,14 +22,14 @@ const NO_IPV6_RULES: ProblemKind = {
 };
 
 interface ServiceFamilies {
-  /** The settings of the node were read again, so IPv6 may have been switched off. */
+  /** Called after the node's settings were reloaded, since IPv6 may have been switched off. */
   prepare(): void;
   apply(
     network: NodeNetwork,
     services: readonly ServicePort[],
     around: ServiceSurroundings & { nodeIps: readonly string[] },
   ): Promise<void>;
-  /** The next owner takes over. */
+  /** Hands the Services over to the next owner of the data plane. */
   release(network: NodeNetwork | undefined): Promise<void>;
 }
 
@@ -38,14 +41,17 @@ export function createServiceFamilies(
   const ipv4 = createServiceProgram({ nft: tools.nft, log, family: IPV4 });
   const ipv6 = createServiceProgram({ nft: tools.nft, log, family: IPV6 });
   const fallback = createServiceFallback(tools, log, owns);
-  /** The last application of the rules of IPv4 has failed. */
+  /** True if the last attempt to apply the IPv4 rules failed. */
   let hasFailed = false;
-  /** By the range of the node. A Service that has not changed must be the same object. */
+  /**
+   * The self-test Services, keyed by node Pod CIDR. They are cached because an unchanged Service must be the same
+   * object.
+   */
   const selfTests = new Map<string, ServicePort>();
-  /** Remains of an earlier IPv6 setting were looked for. */
+  /** True once leftovers of an earlier IPv6 setting have been checked for. */
   let isIpv6Over = false;
 
-  /** Removes the IPv6 rules after the setting for them was taken away. */
+  /** Removes the IPv6 rules after IPv6 was removed from the settings. */
   async function endIpv6({ clusterId }: NodeNetwork): Promise<void> {
     if (isIpv6Over) return;
     if (hasIpv6(ipv6TableOf('self', 'ipv6_route'), devicePrefix(clusterId))) {
@@ -79,7 +85,7 @@ export function createServiceFamilies(
         hasFailed = false;
         await fallback.end(network);
       } catch (error) {
-        // One failure may be chance.
+        // A single failure may be transient, so the fallback starts only after a second one.
         const isLasting = hasFailed;
         hasFailed = true;
         if (hasPolicies) await fallback.end(network);

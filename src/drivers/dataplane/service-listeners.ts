@@ -1,4 +1,4 @@
-/** The userspace proxy: listeners of this process at the addresses of Services. */
+/** The userspace proxy's listeners on the addresses of Services. */
 import { networkInterfaces } from 'node:os';
 import type { ServicePort } from '#src/base/ports/dataplane.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
@@ -15,7 +15,7 @@ const NOT_LISTENING: ProblemKind = {
   remedy: 'Free the port, or give the Service another one.',
   afterMs: 0,
 };
-/** 80 becomes 10080. */
+/** The offset added to a privileged port that cannot be bound: 80 becomes 10080. */
 export const HIGH_PORT_OFFSET = 10_000;
 const LISTENERS_MAX = 4096;
 
@@ -27,7 +27,7 @@ interface Listener {
 interface ServiceListeners {
   /** Listens for these Services and no others, as long as `owns` is true. Node ports are opened at `nodeIps`. */
   apply(services: readonly ServicePort[], nodeIps: readonly string[], owns: () => boolean): Promise<void>;
-  /** The Services that answer at another port than theirs, in sentences. */
+  /** Describes the Services that were moved to another port, one sentence each. */
   moved(): Iterable<string>;
   close(): Promise<void>;
 }
@@ -91,7 +91,7 @@ export function createServiceListeners(
       for (const key of failed) if (!wanted.has(key)) forgetFailure(key);
       const slices = new Slices(clock, Infinity);
       for (const [key, service] of wanted) {
-        // The next owner would find the ports taken.
+        // Listeners opened after losing ownership would block the next owner's ports.
         if (!owns()) return;
         const listener = listeners.get(key);
         if (listener) listener.address.service = service;
@@ -119,7 +119,7 @@ function* addressesOf(
     if (service.protocol === 'SCTP' || service.family === 6) continue;
     const set = (ip: string, port: number): unknown => result.set(`${ip}:${port}/${service.protocol}`, service);
     for (const ip of service.clusterIps) set(ip, service.port);
-    // Listen at the external addresses of this machine; the network brings the others to their machines.
+    // Only the external IPs of this machine are listened on; the network delivers the others to their own machines.
     for (const ip of service.externalIps ?? []) if (own.has(ip)) set(ip, service.port);
     if (service.nodePort !== undefined) for (const ip of ofNodes) set(ip, service.nodePort);
     yield;

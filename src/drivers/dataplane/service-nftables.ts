@@ -1,10 +1,10 @@
 /**
- * The nftables table of a cluster as text: element maps plus one chain per endpoint count,
- * so that a change of endpoints is a change of elements. Pure, except that `loopbackChains` asks what the kernel allows.
+ * Builds the text of a cluster's nftables table: element maps plus one chain per endpoint count, so that a change of
+ * endpoints only changes elements. Pure, except that `loopbackChains` checks what the kernel allows.
  *
  *   prerouting/output ─ cnt: (ip, proto, port) → chain r<N> | h<N>t<seconds>
  *   r3: mark = random mod 3, dnat to ep[(ip, proto, port, mark)]
- *   h3t60: the same, but first what `aff` remembers of the client (ClientIP affinity)
+ *   h3t60: the same, but first tries the client's endpoint in `aff` (ClientIP affinity)
  *
  * Read next: service-table.ts (what differs after a change), targets.ts (which endpoints a client gets).
  */
@@ -19,27 +19,30 @@ import { messageOf } from '#src/base/fault.ts';
 
 const keyOf = ({ ip }: Family): string => `${ip} daddr . meta l4proto . th dport`;
 /**
- * The key of sets with intervals: the client, then the Service. There nft 1.0.6 compiles `meta l4proto` to a byte swap of two bytes
- * on a value of one, which Linux 7.3 refuses. `ct protocol` needs no swap and, unlike `ip6 nexthdr`, skips extension headers. A
- * packet without a connection does not match, and is not translated either.
+ * The key of interval sets: the client, then the Service. In such a key nft 1.0.6 compiles `meta l4proto` to a two-byte
+ * swap of a one-byte value, which Linux 7.3 rejects. `ct protocol` needs no swap and, unlike `ip6 nexthdr`, skips
+ * extension headers. A packet without a conntrack entry does not match, and is not translated either.
  */
 const rangeKeyOf = ({ ip }: Family): string => `${ip} saddr . ${ip} daddr . ct protocol . th dport`;
 const NODE_KEY = 'meta l4proto . th dport';
 /**
- * Only the side that begins a connection is refused. Most packets of this machine's own servers are answers, which pass without a
- * look-up.
+ * Accepts reply packets without a lookup. Only the side that opens a connection is ever rejected, and most packets of
+ * this machine's own servers are replies.
  */
 const PASS_ANSWERS = 'ct direction reply accept';
 export const DNS_PORT = 53;
 /**
- * The mark of packets that go through this machine between a client and an endpoint: the rules for the machine's firewall know them
- * by it.
+ * The mark on packets that this machine forwards between a client and an endpoint. The rules in the machine's firewall
+ * match on it.
  */
 export const PASSING_MARK = '0x6b740000';
 
 export type TableNetwork = NodeNetwork & Pick<ServiceSurroundings, 'needPodSource'>;
 
-/** `basic` lacks what only rare features need: sets with intervals, and the rewriting of loopback addresses. */
+/**
+ * The variant of the table. `basic` omits what only rare features need: interval sets, and the rewriting of loopback
+ * addresses.
+ */
 export type TableForm = 'full' | 'basic';
 
 /** Whether nft failed because the table, or a part of it, does not exist. */
@@ -59,21 +62,22 @@ function block(head: string, lines: string[]): string[] {
 export function ownAddressOnly(clusterId: string, { ip }: Family): string[] {
   const fromPod = `iifname "${devicePrefix(clusterId)}*"`;
   const others = `${fromPod} fib saddr . iif oif missing drop`;
-  // No policy knows the address that the link gave itself. It is not needed, since all neighbours are permanent.
+  // Link-local sources are dropped, because no policy covers that address. It is not needed, since all neighbour
+  // entries are permanent.
   return ip === 'ip6' ? [others, `${fromPod} ip6 saddr fe80::/10 drop`] : [others];
 }
 
 /**
- * Packets with a loopback source address never leave the machine, even when the address is replaced on the way. So a client on the
- * loopback address that asks for what `ports` matches gets the address of the node from the start, before the kernel notes the
- * connection.
+ * The chains for clients on the loopback address. Packets with a loopback source address never leave the machine, even
+ * if the address is translated later. So a loopback client whose destination matches `ports` gets the node's address as
+ * its source from the start, before conntrack records the connection.
  */
 export function loopbackChains(
   { nodeIp }: NodeNetwork,
   { ip, loopback, localhost }: Family,
   ports: string,
 ): [head: string, lines: string[]][] {
-  // Recent kernels refuse rules that rewrite packets in a user namespace, and with them the whole table.
+  // In a user namespace, recent kernels reject rules that rewrite packets, and with them the whole table.
   if (isInUserNamespace()) return [];
   return [
     [
@@ -113,13 +117,15 @@ function fixedChains(network: TableNetwork, family: Family, form: TableForm): st
   const refuse = [
     `${KEY} @noep meta l4proto tcp reject with tcp reset`,
     `${KEY} @noep reject`,
-    // No Service has this port, since the packet was not led anywhere. The address of the cluster's DNS is the machine's own.
+    // The packet was not translated, so no Service has this port. The cluster DNS address is exempt, because it is
+    // local to the machine.
     `${ip} daddr ${network.serviceCidr} fib daddr type != local reject`,
   ];
   return [
     ...block('chain guard', [
       'type filter hook prerouting priority -300; policy accept;',
-      // Node ports of 127.0.0.1 need route_localnet, with which others could reach what listens there only.
+      // Node ports on 127.0.0.1 need route_localnet, which would let other hosts reach servers that listen only on
+      // loopback.
       `iifname != "lo" ${ip} daddr ${loopback} drop`,
       ...ownAddressOnly(network.clusterId, family),
     ]),
@@ -132,13 +138,14 @@ function fixedChains(network: TableNetwork, family: Family, form: TableForm): st
     ]),
     ...block('chain prerouting', [
       'type nat hook prerouting priority -100; policy accept;',
-      // Another cluster of this host may have Services at the same addresses: its Pods mean those. Node ports are for all.
+      // Another cluster on this host may use the same Service addresses, so traffic from its Pods is left to its own
+      // table. Node ports apply to all traffic.
       `iifname "kt*" iifname != ${links} ${ip} daddr ${network.serviceCidr} return`,
       ...ifFull(`${rangeKeyOf(family)} vmap @pods`),
       ...dispatch,
     ]),
     ...block('chain passing', [
-      // Before any firewall, and after the route has been chosen, for which others may use marks.
+      // This chain runs before any firewall, and after routing, for which other programs may use marks.
       'type filter hook forward priority -150; policy accept;',
       `iifname ${links} accept`,
       `oifname ${links} accept`,
@@ -150,10 +157,12 @@ function fixedChains(network: TableNetwork, family: Family, form: TableForm): st
     ...block('chain output', ['type nat hook output priority -100; policy accept;', ...dispatch]),
     ...block('chain postrouting', [
       'type nat hook postrouting priority 100; policy accept;',
-      // A Pod that reaches itself through its Service must see another source, or it answers itself.
+      // Hairpin traffic is masqueraded: a Pod that reaches itself through its Service must see another source address,
+      // or it would reply to itself directly.
       `ct status dnat ${ip} saddr . ${ip} daddr @hairpin masquerade`,
-      // On a direct route, masquerading gives a client the machine's address, which firewalld on the other machine refuses. Other
-      // machines keep seeing that address, since the ipBlock of a NetworkPolicy may name it.
+      // On a direct route, masquerading gives a client the machine's address, which firewalld on the other machine
+      // rejects, so those destinations get the node's Pod-side address. Other machines keep seeing the machine's
+      // address, since the ipBlock of a NetworkPolicy may name it.
       ...(needPodSource.length === 0
         ? []
         : [
@@ -176,8 +185,8 @@ function fixedChains(network: TableNetwork, family: Family, form: TableForm): st
     ]),
     ...block('chain local', [
       'type filter hook output priority 0; policy accept;',
-      // The node process answers names, and may only be restarting: a client without an answer asks again, while one that is
-      // refused gives up.
+      // ICMP "port unreachable" for DNS is dropped. The node process serves DNS and may just be restarting: a client
+      // without a response retries, while a rejected client gives up.
       `${family.closedPort} ${DNS_PORT} ${ip} saddr ${network.serviceCidr} drop`,
       PASS_ANSWERS,
       ...refuse,
@@ -188,7 +197,7 @@ function fixedChains(network: TableNetwork, family: Family, form: TableForm): st
 const elementLines = (verb: 'add' | 'delete', table: string, all: ReadonlyMap<string, string[]>): string[] =>
   [...all].map(([name, elements]) => `${verb} element ${table} ${name} { ${elements.join()} }`);
 
-/** The commands from the last state of the table to the next, in one transaction; '' when nothing changes. */
+/** The nft commands that turn the previous table into the next one, in one transaction; '' if nothing changes. */
 export function changeText({ clusterId }: NodeNetwork, change: TableChange, family = IPV4): string {
   const table = `${family.ip} ${tableName(clusterId)}`;
   const affinity = change.newChains.some(needsAffinityMap)
@@ -204,13 +213,19 @@ export function changeText({ clusterId }: NodeNetwork, change: TableChange, fami
   return lines.map((line) => `${line}\n`).join('');
 }
 
-/** Commands after which the table leads no new connection to an endpoint, and refuses none. Masquerading stays. */
+/**
+ * The nft commands that disable the table, so that it neither forwards nor rejects new connections. Masquerading stays
+ * active.
+ */
 export const disarmText = ({ clusterId }: NodeNetwork): string =>
   ['prerouting', 'output', 'forward', 'local']
     .map((chain) => `flush chain ip ${tableName(clusterId)} ${chain}\n`)
     .join('');
 
-/** A mark by which its writer knows the table again. In a set: to list a chain, nft reads all elements of the table. */
+/**
+ * The nft commands that store a stamp by which the writer recognizes its table. The stamp is in a set, because to list
+ * a chain nft would read all elements of the table.
+ */
 export function stampText({ clusterId }: NodeNetwork, stamp: number, family = IPV4): string {
   const set = `${family.ip} ${tableName(clusterId)} stamp`;
   return `add set ${set} { type mark; }\nflush set ${set}\nadd element ${set} { ${stamp} }\n`;
@@ -230,8 +245,8 @@ function rulesOf(chain: string, family: Family): string[] {
 }
 
 /**
- * The whole table, for `nft -f`, in one transaction. `replace` puts it in the place of any earlier one; `renew` keeps
- * what it remembers of clients, and fails where an earlier one has other types.
+ * The text of the whole table for `nft -f`, as one transaction. `replace` discards any earlier table. `renew` keeps the
+ * clients' affinity entries, and fails if the earlier table has different types.
  */
 export function rulesetText(
   network: TableNetwork,
@@ -259,7 +274,8 @@ export function rulesetText(
     ...chains.flatMap((name) => block(`chain ${name}`, rulesOf(name, family))),
     ...fixedChains(network, family, form),
     '}',
-    // Written in a map that is declared already, they take nft a sixth longer.
+    // The elements are added separately, because nft takes a sixth longer when they are written inside the map
+    // declaration.
     ...elementLines('add', table, state.elements()),
     '',
   ].join('\n');

@@ -1,7 +1,7 @@
 /**
- * Keeps the kernel's Service table up to date: writes it in full once, then only the differences. Without a change it checks,
- * by a marker, that the table is still its own, and periodically rewrites it. If the kernel refuses a table, it writes as
- * much as the kernel accepts.
+ * Keeps the kernel's Service table up to date: writes it in full once, then only the differences. When nothing has
+ * changed, it checks by a stamp that the table is still its own, and periodically rewrites it. If the kernel rejects a
+ * table, it writes as much as the kernel accepts.
  */
 import { randomInt } from 'node:crypto';
 import type { ServicePort } from '#src/base/ports/dataplane.ts';
@@ -31,7 +31,10 @@ import { observe } from '#src/base/problems.ts';
  * does not show.
  */
 const RENEW_MS = 600_000;
-/** The same for a small table, and while parts are left out: a little less than the time after which unchanged rules are applied again. */
+/**
+ * The rewrite interval for a small table, or while parts are omitted. It is slightly shorter than the interval at which
+ * unchanged rules are reapplied.
+ */
 const SOON_RENEW_MS = 25_000;
 /** A table with up to this many ports is cheap to write. */
 const SMALL_TABLE_MAX = 500;
@@ -47,16 +50,16 @@ export function createServiceProgram(options: { nft: string; log: Log; family?: 
   const stamp = randomInt(1, STAMP_MAX);
   const clock = createClock();
   const sliced = <T>(work: Iterator<unknown, T>): Promise<T> => inSlices(work, new Slices(clock, Infinity));
-  /** The table that the kernel has; undefined: not known. */
+  /** The table that is loaded in the kernel; undefined if unknown. */
   let table: ServiceTable | undefined;
   let wroteAllMs = -Infinity;
-  /** These ranges are in the fixed chains, which only a whole write changes. */
+  /** The last written `needPodSource` ranges. They are part of the fixed chains, which only a full write changes. */
   let needPodSource = '';
-  /** Undefined: the kernel has all that is wanted. */
+  /** The parts omitted from the table; undefined if the kernel has the full desired table. */
   let reduction: Reduction | undefined;
   const partial = partialKinds();
 
-  /** Undefined: nft does not say. */
+  /** Whether the table still has this process's stamp; undefined if nft fails for another reason. */
   async function isIntact({ clusterId }: TableNetwork): Promise<boolean | undefined> {
     return await run(nft, ['list', 'set', family.ip, tableName(clusterId), 'stamp']).then(
       (listed) => listed.includes(`0x${stamp.toString(16).padStart(8, '0')}`),
@@ -67,7 +70,7 @@ export function createServiceProgram(options: { nft: string; log: Log; family?: 
   const load = (network: TableNetwork, services: readonly ServicePort[]): Promise<ServiceTable> =>
     sliced(ServiceTable.steps(services, isOfRange(network.clusterPodCidr)));
 
-  /** Writes the whole table. The kernel keeps what it remembers of clients where that is possible. */
+  /** Writes the whole table, keeping the clients' affinity entries where possible. */
   async function writeTable(network: TableNetwork, services: readonly ServicePort[], form: TableForm): Promise<void> {
     const writeAs = async (how: 'renew' | 'replace'): Promise<void> => {
       const next = await load(network, services);
@@ -78,7 +81,7 @@ export function createServiceProgram(options: { nft: string; log: Log; family?: 
     if (form === 'basic') return await writeAs('replace');
     // Unused chains of an earlier process stay, empty, until the table is removed.
     await writeAs('renew').catch(async (error: unknown) => {
-      // The table is of another version; if the reason is another one, this fails, too.
+      // The existing table is probably from another version. If the cause is something else, the replacement fails too.
       log.debug('rebuilding the Service rules', { error: messageOf(error) });
       await writeAs('replace');
     });
@@ -137,7 +140,7 @@ export function createServiceProgram(options: { nft: string; log: Log; family?: 
   };
 }
 
-/** The problems of a table from which parts are left out. Each family of addresses has its own. */
+/** Reports the problems of a table with omitted parts. Each IP family has its own problem kinds. */
 function partialKinds(): { report(log: Log, reduction: Reduction | undefined, cause: string): void } {
   const kindOf = (effect: string): ProblemKind => ({
     part: 'service-rules',

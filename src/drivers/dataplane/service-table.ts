@@ -1,52 +1,58 @@
 /**
- * The elements and chains that the Services need, kept from one state to the next, so that a change costs what has changed:
- * with 10,000 Services everything else is a comparison of references. Pure but for what it remembers.
+ * Tracks the nftables elements and chains that the Services need from one update to the next, so that the cost of an
+ * update depends only on what changed. Unchanged Services, even 10,000, cost one reference comparison each. It has
+ * state but does no I/O.
  */
 import type { ServiceEndpoint, ServicePort } from '#src/base/ports/dataplane.ts';
 import { atOnce } from '#src/base/slices.ts';
 import { type Claim, type Claims, claimsOf, type IsPod } from './service-elements.ts';
 
 export interface TableChange {
-  /** Elements by their map or set. */
+  /** The removed and added elements, keyed by map or set. */
   removed: Map<string, string[]>;
   added: Map<string, string[]>;
   newChains: string[];
   unusedChains: string[];
 }
 
-/** A Service that wants an address, with its rank. */
+/** A Service that claims an address, with the rank of its claim. */
 interface Claimant {
   service: ServicePort;
   rank: Claim['rank'];
 }
 
-/** Texts of many parts are long-lived work for the garbage collector, until they are joined. */
+/**
+ * The number of elements that are joined into one string at a time. Many small long-lived strings are expensive for the
+ * garbage collector.
+ */
 const JOINED = 100;
-/** Elements that Services with the same Pods claim alike. */
+/** Matches the keys of elements that are identical for all Services with the same Pods. */
 const SHARED = /^(?:hairpin|host) /;
 
 export class ServiceTable {
   /** The Services by id, as they were given. */
   readonly #services = new Map<string, ServicePort>();
-  /** The same with their endpoints in another order, where there is one to keep. */
+  /** The Services whose endpoints were reordered to keep their earlier positions, keyed by id. */
   readonly #arranged = new Map<string, ServicePort>();
   #before: readonly ServicePort[];
   /** Claims by the key of their element. */
   readonly #claims = new Map<string, Claimant[]>();
   /** The number of Services that use each chain. */
   readonly #chains = new Map<string, number>();
-  /** The elements of the first Services, until they are read. */
+  /** The elements of the initial Services, kept until they are first read. */
   #first: Map<string, string[]> | undefined;
   readonly #claimsOf: (service: ServicePort) => Claims;
 
-  /** Begins with these Services, which are compared with nothing. `isPod`: whether an address is in the Pods' range. */
+  /**
+   * Starts with these Services, without computing a difference. `isPod` checks whether an address is in the Pod range.
+   */
   constructor(services: readonly ServicePort[] = [], isPod: IsPod = () => true) {
     this.#claimsOf = (service) => claimsOf(service, isPod);
     this.#before = services;
     atOnce(this.#load(services));
   }
 
-  /** Works in steps of one Service, so that the caller can do other things in between. */
+  /** Builds a table one Service per step, so that the caller can do other work in between. */
   static *steps(services: readonly ServicePort[], isPod: IsPod): Generator<undefined, ServiceTable> {
     const table = new ServiceTable([], isPod);
     table.#before = services;
@@ -78,7 +84,7 @@ export class ServiceTable {
       yield;
     }
     if (isContested) {
-      // The first claimant of an address need not be the one that has it.
+      // The first claimant of an address is not necessarily the winner, so the elements are collected again.
       this.#chains.clear();
       [first, few] = [new Map(), new Map()];
       yield* this.#eachHeld(take);
@@ -87,18 +93,20 @@ export class ServiceTable {
     this.#first = first;
   }
 
-  /** `services` with unchanged ones as the same objects as before. */
+  /** Computes the change to `services`. Unchanged Services must be the same objects as before. */
   update(services: readonly ServicePort[]): TableChange {
     return atOnce(this.updateSteps(services));
   }
 
-  /** The same in steps of one Service. Until all are done the table is neither the old nor the new one. */
+  /**
+   * Like `update`, but one Service per step. Until all steps are done, the table is neither the old nor the new one.
+   */
   *updateSteps(services: readonly ServicePort[]): Generator<undefined, TableChange> {
     const before = new Map<string, Claimant | undefined>();
     const touch = (claims: Claims): void => {
       for (const key of claims.keys()) if (!before.has(key)) before.set(key, this.#holder(key));
     };
-    /** With thousands of endpoints they take milliseconds. */
+    /** Claims are memoized, because with thousands of endpoints they take milliseconds to compute. */
     const known = new Map<ServicePort, Claims>();
     const claimsOf = (service: ServicePort): Claims => {
       const claims = known.get(service) ?? this.#claimsOf(service);
@@ -151,7 +159,7 @@ export class ServiceTable {
     return moved.filter((service) => this.#services.get(service.id) !== service);
   }
 
-  /** All elements by container, some of them joined by commas. */
+  /** All elements, keyed by map or set. An entry may hold several elements joined by commas. */
   elements(): Map<string, string[]> {
     const all = this.#first ?? new Map<string, string[]>();
     const emit = (container: string, element: string): void => put(all, container, element);
@@ -236,8 +244,8 @@ export class ServiceTable {
 }
 
 /**
- * `now` with the endpoints that `old` has, too, at their places, as far as there are as many: elements are numbered, and one that
- * goes would else renumber all behind it.
+ * Reorders the endpoints of `now` so that those also in `old` keep their positions where possible. Elements are
+ * numbered, so removing one would otherwise renumber all that follow.
  */
 function arranged(old: ServicePort, now: ServicePort): ServicePort {
   const endpoints = inPlace(old.endpoints, now.endpoints);
@@ -264,7 +272,7 @@ function elementsOf(claim: Claim | undefined): Map<string, string[]> {
   return all;
 }
 
-/** The elements of `some` that are not in `others`. Most are at the same place in both. */
+/** The elements of `some` that are not in `others`. Most are at the same index in both. */
 function missing(some: readonly string[], others: readonly string[]): string[] {
   const moved = some.filter((element, i) => element !== others[i]);
   if (moved.length === 0) return moved;

@@ -1,23 +1,23 @@
 /**
- * Computes which clients of a Service get which of its endpoints, as numbers for packet rules. Pure. All lists of a Service
- * port are stored one at a time, so that one map holds the endpoints of all: a client of a list draws among `count`
- * places from `offset` on.
+ * Computes which clients of a Service get which endpoints, as numbers for packet rules. Pure. All endpoint lists of a
+ * Service port are stored consecutively, so that one map holds them all: a client picks one of the `count` slots that
+ * start at its list's `offset`.
  */
 import { hash } from 'node:crypto';
 import type { ServiceEndpoint, ServicePort } from '#src/base/ports/dataplane.ts';
 
-/** Kubernetes' default for a Service with affinity. */
+/** Kubernetes' default timeout for ClientIP session affinity. */
 const AFFINITY_SECONDS = 10_800;
 
 export interface Target {
   endpoints: ServiceEndpoint[];
   offset: number;
   /**
-   * The name under which clients with ClientIP affinity remember an endpoint. It stays the same while other endpoints come and
-   * go.
+   * The id of each endpoint, under which ClientIP affinity remembers it. An id stays the same while other endpoints are
+   * added and removed.
    */
   ids: number[];
-  /** The name of the chain that draws an endpoint; undefined when there is none. */
+  /** The name of the chain that picks an endpoint; undefined if there are no endpoints. */
   chain: string | undefined;
 }
 
@@ -53,7 +53,7 @@ function chainOf(service: ServicePort, count: number, offset: number): string | 
   return service.sessionAffinity ? `h${place}t${service.affinitySeconds ?? AFFINITY_SECONDS}` : `r${place}`;
 }
 
-/** With the highest bit, which no place has. */
+/** Derives a unique endpoint id. Its highest bit is set, so it never collides with a slot number. */
 function idOf(text: string, used: Set<number>): number {
   let id = hash('sha256', text, 'buffer').readUInt32BE() | 0x80000000;
   while (used.has(id)) id = (id + 1) | 0x80000000;
@@ -62,15 +62,15 @@ function idOf(text: string, used: Set<number>): number {
 }
 
 /**
- * The key by which the kernel remembers clients: the client and the Service. With a key longer than 16 bytes nft 1.0.6 (Debian 12)
- * crashes, or writes the value into the key. So only the last four bytes of both IPv6 addresses count: clients that have the same
- * ones share an endpoint.
+ * The key of the affinity map: the client and the Service. With a key longer than 16 bytes nft 1.0.6 (Debian 12)
+ * crashes, or writes the value into the key. So only the last four bytes of both IPv6 addresses are used, and clients
+ * that have the same ones share an endpoint.
  */
 const CLIENT = {
   ip: 'ip saddr . ip daddr . meta l4proto . th dport',
   ip6: 'meta l4proto . th dport . @nh,288,32 . @nh,160,32',
 };
-/** Clients whose endpoint is remembered; one more is served without. */
+/** The maximum number of clients whose endpoint is remembered. Further clients are served without affinity. */
 const AFFINITY_CLIENTS_MAX = 65_536;
 
 /** The map `aff`, which the chains of Services with ClientIP affinity need. */
@@ -81,7 +81,10 @@ export const affinityMap = (ip: keyof typeof CLIENT): string[] => [
 ];
 export const needsAffinityMap = (chain: string): boolean => /^n?h/.test(chain);
 
-/** The rules of a chain that `chainOf` named. `key` is how the address is matched; `prefix` that of the maps. */
+/**
+ * The rules of a chain named by `chainOf`. `key` is the expression that matches the address; `prefix` is the name
+ * prefix of the maps.
+ */
 export function drawingRules(
   chain: string,
   { key, prefix, ip }: { key: string; prefix: string; ip: 'ip' | 'ip6' },
@@ -93,9 +96,9 @@ export function drawingRules(
   const client = CLIENT[ip];
   const remember = `update @aff { ${client} timeout ${seconds}s : meta mark }`;
   return [
-    // Each lookup that finds nothing ends its rule: the endpoint is gone, or the client is new.
+    // A lookup that finds nothing ends its rule, which happens if the endpoint was removed or the client is new.
     `meta mark set ${client} map @aff ${remember} ${send}`,
-    // An update of an existing element would only renew its time.
+    // The element is deleted first, because updating an existing element would only renew its timeout.
     `delete @aff { ${client} : meta mark }`,
     draw,
     `meta mark set ${key} . meta mark map @${prefix}pick`,

@@ -8,7 +8,7 @@ import { Fault, messageOf } from '#src/base/fault.ts';
 import { findProgram } from '../system/commands.ts';
 
 const START_MS_MAX = 10_000;
-/** UDP, in these namespaces only. */
+/** The UDP echo port, which is used only inside the test namespaces. */
 export const ECHO_PORT = 19_999;
 
 /**
@@ -24,7 +24,7 @@ process.on('disconnect', () => process.exit());
 `;
 
 export interface TestSockets {
-  /** Bound to `ECHO_PORT`. */
+  /** The socket that is bound to `ECHO_PORT`. */
   listener: UdpSocket;
   sender: UdpSocket;
 }
@@ -35,15 +35,15 @@ export interface TestNamespace {
    * Faults: DATAPLANE_ATTACH when it cannot be connected, DATAPLANE_COMMAND when it cannot be created.
    */
   enter(): Promise<[string, ...string[]]>;
-  /** The same object until the namespace is closed. Faults: as `enter`. */
+  /** The namespace's sockets; the same object is returned until the namespace is closed. Faults: as for `enter`. */
   sockets(): Promise<TestSockets>;
-  /** The next call creates and connects a new namespace. */
+  /** Closes the namespace. The next use creates and connects a new one. */
   close(): void;
 }
 
 export const firstAddressOf = (range: string): string => range.split('/')[0] ?? '';
 
-/** Of the range of a node, which ends within its last byte. */
+/** The last address of a node's Pod CIDR. The range must lie within the last octet. */
 export function lastAddressOf(range: string): string {
   const parts = firstAddressOf(range).split('.');
   return [...parts.slice(0, 3), Number(parts[3]) + 2 ** (32 - Number(range.split('/')[1])) - 1].join('.');
@@ -58,7 +58,7 @@ export function createTestNamespace(options: {
   let sockets: Promise<TestSockets> | undefined;
 
   function close(): void {
-    // Whoever waits for them gets their errors.
+    // Errors are ignored here; the callers that await these promises receive them.
     holder?.then((child) => child.kill('SIGKILL')).catch(() => undefined);
     sockets?.then(closeSockets).catch(() => undefined);
     holder = undefined;
@@ -79,7 +79,7 @@ export function createTestNamespace(options: {
 
   async function enter(): Promise<[string, ...string[]]> {
     const known = holder;
-    const child = await known?.catch(() => undefined); // Its creator got the error.
+    const child = await known?.catch(() => undefined); // The caller that created the namespace has received the error.
     if (known !== undefined && known === holder && !(child && isConnected(child))) close();
     holder ??= create();
     return [options.nsenter, `--net=${netnsPathOf(await holder)}`];
@@ -101,13 +101,13 @@ export function createTestNamespace(options: {
 
 const netnsPathOf = ({ pid }: ChildProcess): string => `/proc/${pid}/ns/net`;
 
-/** Another program may have ended the process, or removed its link. */
+/** Whether the namespace is still usable. Another program may have killed its process or removed its link. */
 function isConnected(child: ChildProcess): boolean {
   if (child.exitCode !== null || child.signalCode !== null) return false;
   try {
     return readFileSync(`/proc/${child.pid}/net/dev`, 'utf8').includes('eth0:');
   } catch {
-    return false; // It has just ended.
+    return false; // The process has just exited.
   }
 }
 
@@ -116,7 +116,10 @@ function closeSockets({ listener, sender }: Partial<TestSockets>): void {
   sender?.close();
 }
 
-/** Resolves when `whenReady` says so. Faults: DATAPLANE_COMMAND if the program ends before that, or takes too long. */
+/**
+ * Resolves when `whenReady` calls its callback. Faults: DATAPLANE_COMMAND if the program exits before that, or takes
+ * too long.
+ */
 async function untilReady(child: ChildProcess, what: string, whenReady: (ready: () => void) => void): Promise<void> {
   const { promise, resolve, reject } = Promise.withResolvers<void>();
   let said = '';
@@ -129,7 +132,7 @@ async function untilReady(child: ChildProcess, what: string, whenReady: (ready: 
   await promise.finally(() => clearTimeout(timer));
 }
 
-/** A process in a new network namespace, which ends with this one. */
+/** Starts the process that holds a new network namespace. It exits when this process does. */
 async function startHolder(): Promise<ChildProcess> {
   const unshare = findProgram('unshare') ?? 'unshare';
   const child = spawn(unshare, ['--net', '/bin/sh', '-c', 'echo; read _'], { stdio: 'pipe', cwd: '/', detached: true });
@@ -140,12 +143,12 @@ async function startHolder(): Promise<ChildProcess> {
 
 async function openSockets([nsenter, ...inside]: readonly [string, ...string[]]): Promise<TestSockets> {
   const child = spawn(nsenter, [...inside, process.execPath, '-'], { stdio: ['pipe', 'ignore', 'pipe', 'ipc'] });
-  child.stdin?.on('error', () => undefined).end(SOCKETS_PROGRAM); // A program that ends early is reported below.
+  child.stdin?.on('error', () => undefined).end(SOCKETS_PROGRAM); // A program that exits early is reported below.
   const opened: Partial<TestSockets> = {};
   try {
     await untilReady(child, nsenter, (ready) =>
       child.on('message', (name: keyof TestSockets, socket: UdpSocket) => {
-        // An error concerns one packet, which counts as lost.
+        // A socket error affects only one packet, which counts as lost.
         opened[name] = socket.on('error', () => undefined).unref();
         if (opened.listener && opened.sender) ready();
       }),

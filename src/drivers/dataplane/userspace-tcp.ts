@@ -1,4 +1,7 @@
-/** TCP without privileges: a listener at the address of a Service, and a connection towards an endpoint for each client. */
+/**
+ * The unprivileged TCP proxy: a listener on the address of a Service, and one connection to an endpoint for each
+ * client.
+ */
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import type { Log } from '#src/base/ports/log.ts';
 import type { CarriedStream, Carrier, ServiceEndpoint } from '#src/base/ports/dataplane.ts';
@@ -15,11 +18,11 @@ export interface TcpListener {
 export interface TcpOptions {
   log: Log;
   connectTimeoutMs: number;
-  /** Reaches Pods of other machines; undefined: nothing does. */
+  /** Returns the transport that reaches Pods on other machines, or undefined if there is none. */
   carrier: () => Carrier | undefined;
 }
 
-/** A client for which an endpoint is looked for. */
+/** A client for which the proxy is trying endpoints. */
 interface Attempt {
   client: Socket;
   endpoints: readonly ServiceEndpoint[];
@@ -27,7 +30,7 @@ interface Attempt {
   failures: string[];
 }
 
-/** Rejects like listen(2). */
+/** Starts a TCP listener for a Service address. Rejects with the errors of listen(2). */
 export async function listenTcp(address: ServiceAddress, port: number, options: TcpOptions): Promise<TcpListener> {
   const { log, connectTimeoutMs, carrier } = options;
   const sockets = new Set<Socket>();
@@ -39,7 +42,7 @@ export async function listenTcp(address: ServiceAddress, port: number, options: 
     socket.on('close', () => sockets.delete(socket));
   }
 
-  /** Endpoints that refuse are passed over once each; then the client is refused too. */
+  /** Each endpoint that refuses the connection is skipped once; if all refuse, the client is refused too. */
   function attempt(to: Attempt): void {
     const { client, endpoints, start, failures } = to;
     const endpoint = endpoints[(start + failures.length) % Math.max(1, endpoints.length)];
@@ -131,9 +134,12 @@ function join(client: Socket, upstream: Socket): void {
   upstream.pipe(client);
 }
 
-/** A client of the userspace proxy whose Pod is on another machine: its connection continues as a stream of the nodes' links. */
+/**
+ * Proxies a client whose Pod is on another machine, by continuing its connection as a stream over the links between
+ * nodes.
+ */
 function joinCarried(client: Socket, stream: CarriedStream): void {
-  // The client may have gone while the Pod was dialled; there is no further event for that.
+  // The client may have disconnected while the Pod was being dialled, and no further event would report that.
   if (client.destroyed) return stream.cancel('the client has gone');
   client.on('close', () => stream.cancel('the client has gone'));
   void (async () => {
@@ -149,10 +155,10 @@ function joinCarried(client: Socket, stream: CarriedStream): void {
       for (let chunk = await stream.read(); chunk !== undefined; chunk = await stream.read())
         await writeTo(client, chunk);
       client.end();
-      // The end of the stream matters only from here on: before, a part of the answer may still be unread.
+      // The stream's close is handled only from here on, because earlier a part of the response may still be unread.
       stream.onClose(() => client.destroySoon());
     } catch {
-      client.resetAndDestroy(); // The link broke: the client must not take half an answer for a whole one.
+      client.resetAndDestroy(); // The link broke. A reset keeps the client from mistaking a partial response for a complete one.
     }
   })();
 }

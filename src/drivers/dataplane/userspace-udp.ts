@@ -1,12 +1,12 @@
 /**
- * UDP without privileges: one socket at the address of a Service, and one towards an endpoint for each client, until it has been
- * silent for a while.
+ * The unprivileged UDP proxy: one socket on the address of a Service, and one socket to an endpoint for each client,
+ * until that client has been idle for a while.
  */
 import { createSocket, type Socket } from 'node:dgram';
 import type { ServiceEndpoint } from '#src/base/ports/dataplane.ts';
 import type { ServiceAddress } from './service-address.ts';
 
-/** Listens for UDP. Its packets are not carried to other machines. */
+/** Listens for a Service's UDP packets. They are not forwarded to other machines. */
 export function listenForPackets(address: ServiceAddress, port: number): Promise<UdpListener> {
   const near = (all: readonly ServiceEndpoint[]): ServiceEndpoint[] => all.filter(({ away }) => !away);
   const endpoints = (): ServiceEndpoint[] => near(address.endpoints());
@@ -17,7 +17,7 @@ export function listenForPackets(address: ServiceAddress, port: number): Promise
   });
 }
 
-/** The time for which the kernel remembers a flow that was answered. */
+/** The idle timeout of a flow, equal to the time for which the kernel remembers a UDP flow that got a reply. */
 const FLOW_IDLE_MS = 120_000;
 const FLOWS_MAX = 1024;
 
@@ -32,14 +32,17 @@ export interface UdpListener {
 }
 
 interface UdpChoice {
-  /** Endpoints that get no new clients, and keep those that they have. */
+  /** Endpoints that get no new clients but keep their existing ones. */
   kept?: () => readonly ServiceEndpoint[];
   /** The index of the endpoint to which a client must return, by its address. */
   placeOf?: (address: string) => number | undefined;
   onBegin?: (address: string, endpoint: ServiceEndpoint) => void;
 }
 
-/** `endpoints` is asked for each new client, and whether an old one still leads somewhere. Rejects like listen(2). */
+/**
+ * Starts a UDP proxy. `endpoints` is called for each new client, and to check that an existing client's endpoint still
+ * exists. Rejects with the errors of listen(2).
+ */
 export function listenUdp(
   host: string,
   port: number,
@@ -68,7 +71,7 @@ export function listenUdp(
     const socket = createSocket('udp4');
     socket.on('error', () => end(client));
     socket.on('message', (answer) => {
-      // A packet may come from port 0, which cannot be sent to: it would throw, and end the node.
+      // A packet may come from port 0. Sending to that port would throw and crash the node.
       if (to.port !== 0) server.send(answer, to.port, to.address);
     });
     const flow = { socket, endpoint, idle: setTimeout(() => end(client), FLOW_IDLE_MS).unref() };
@@ -89,14 +92,14 @@ export function listenUdp(
   });
   return new Promise((resolve, reject) => {
     const failed = (error: Error): void => {
-      // Unlike one of TCP it stays open by itself, and this is tried again and again.
+      // Unlike a TCP server, a UDP socket stays open after a failed bind, and binding is retried repeatedly.
       server.close();
       reject(error);
     };
     server.once('error', failed);
     server.bind({ address: host, port, exclusive: true }, () => {
       server.off('error', failed);
-      server.on('error', () => undefined); // The error is about one packet; the next may pass.
+      server.on('error', () => undefined); // The error affects only one packet; the next may succeed.
       resolve({
         close() {
           for (const client of flows.keys()) end(client);

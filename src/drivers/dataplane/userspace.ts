@@ -1,8 +1,9 @@
 /**
- * The data plane without privileges: Pods have loopback or engine addresses, and this process
- * listens on each ClusterIP and copies bytes to a ready endpoint, in turn.
- * A Service port below 1024 that may not be bound moves to an announced high port.
- * Read next: service-listeners.ts (which addresses), service-address.ts (which endpoint), userspace-tcp.ts, userspace-udp.ts.
+ * The unprivileged data plane. Pods have loopback or engine addresses, and this process listens on each ClusterIP and
+ * copies bytes to the ready endpoints in round-robin order. A Service port below 1024 that cannot be bound moves to a
+ * high port, which is reported.
+ * Read next: service-listeners.ts (which addresses), service-address.ts (which endpoint), userspace-tcp.ts,
+ * userspace-udp.ts.
  */
 import { isIPv4 } from 'node:net';
 import { assert } from '#src/base/fault.ts';
@@ -15,12 +16,15 @@ import { createOwnership, type Ownership } from './ownership.ts';
 import { testFromHost } from './self-test.ts';
 import { createServiceListeners } from './service-listeners.ts';
 
-/** The address of the machine in the settings of the node, if it is an address. */
+/** The machine's IP address from the node's settings, if it is a specific IPv4 address. */
 function machineIpOf({ hostIp = '' }: Partial<NodeNetwork> = {}): string | undefined {
   return isIPv4(hostIp) && hostIp !== '0.0.0.0' ? hostIp : undefined;
 }
 
-/** Connections are carried. Pods listen on addresses of the loopback: all together would be their port, too. */
+/**
+ * Host ports without kernel rules: the node proxies the connections. Pods listen on loopback addresses, so a wildcard
+ * listener would also occupy their port.
+ */
 const hostPortsOf = (network: () => NodeNetwork | undefined): HostPortRules => ({
   lead: () => Promise.resolve(),
   isForNames: () => false,
@@ -33,11 +37,7 @@ const hostPortsOf = (network: () => NodeNetwork | undefined): HostPortRules => (
   },
 });
 
-/**
- * The data plane without privileges: Pods have loopback or engine addresses, and this process
- * listens on each ClusterIP and copies bytes to a ready endpoint, in turn.
- * A Service port below 1024 that may not be bound moves to an announced high port.
- */
+/** Creates the unprivileged data plane, which proxies Services in this process. */
 export function createUserspaceDataplane(options: {
   log: Log;
   /** Why this machine has no routed data plane, for the node's condition. */
@@ -82,7 +82,7 @@ export function createUserspaceDataplane(options: {
       await ownership.acquire();
     },
     owns,
-    // All of 127.0.0.0/8 is this host's.
+    // Nothing needs to be added, because all of 127.0.0.0/8 belongs to this host.
     claimAddress: () => Promise.resolve(),
     useCarrier(given) {
       carrier = given;

@@ -1,7 +1,7 @@
 /**
- * Encrypted links between machines, by the kernel or by `wireguard-go`, which does the same outside of it. Each machine makes
- * its own key, which never leaves the device; others learn the public one from its Node objects. The encryption also fixes
- * which Pods are behind which machine: packets with other senders are dropped.
+ * Encrypted links between machines, using kernel WireGuard or the userspace `wireguard-go`. Each machine generates its
+ * own private key, which never leaves the device; other machines read the public key from its Node objects. WireGuard
+ * also binds Pod ranges to machines: packets with other source addresses are dropped.
  */
 import { readFileSync } from 'node:fs';
 import type { NodeNetwork } from '#src/base/ports/dataplane.ts';
@@ -9,9 +9,9 @@ import { messageOf } from '#src/base/fault.ts';
 import { findProgram, run } from '../system/commands.ts';
 import { allowIpv6, wireguardOf } from './devices.ts';
 
-/** Unless the setting network.wireguardPort names another. */
+/** The default WireGuard port; the setting network.wireguardPort overrides it. */
 export const WIREGUARD_PORT = 51_820;
-/** Headers of IPv6, UDP and WireGuard, and what fills up its last block. */
+/** The WireGuard overhead: the IPv6, UDP and WireGuard headers, plus the padding of the last block. */
 export const WIREGUARD_BYTES = 80;
 
 /** Another machine, at the far end of an encrypted link. */
@@ -29,7 +29,7 @@ export interface Wireguard {
   /** Returns true if the device was deleted, and the key with it. Absent if it cannot be deleted. */
   isLost?: () => boolean;
   publicKey: () => Promise<string | undefined>;
-  /** The port on which the device listens now: the nodes of a machine share it. Absent: unknown. */
+  /** The port on which the device currently listens, shared by the nodes of a machine. Undefined if unknown. */
   port?: () => Promise<number | undefined>;
   trouble: () => string | undefined;
 }
@@ -47,7 +47,7 @@ export function createWireguard(ip: string): Wireguard {
     try {
       await run(ip, ['link', 'add', 'dev', device, 'type', 'wireguard']);
     } catch (error) {
-      if (hasDevice(device)) return; // Nodes of one host race for it.
+      if (hasDevice(device)) return; // Another node on this host has created the device first.
       if (inUserSpace === undefined)
         throw new Error(
           `this kernel has no WireGuard, and the program wireguard-go is missing (Debian: wireguard-go)`,
@@ -70,7 +70,7 @@ export function createWireguard(ip: string): Wireguard {
       if ((await portOf(program)) !== port) await run(program, ['set', device, 'listen-port', String(port)]);
       return;
     }
-    // Past this process: wg opens the file that it is named, which a socket cannot be.
+    // The key is piped by a shell and bypasses this process, because wg opens the named file, which cannot be a socket.
     const set = `"$1" genkey | "$1" set "$2" listen-port ${port} private-key /dev/stdin`;
     await run('/bin/sh', ['-c', set, 'sh', program, device]);
   }
@@ -113,12 +113,12 @@ export function createWireguard(ip: string): Wireguard {
     isLost: () => failure === undefined && device !== '' && !hasDevice(device),
     async publicKey() {
       if (failure !== undefined || wg === undefined || device === '') return undefined;
-      const key = (await run(wg, ['show', device, 'public-key']).catch(() => '')).trim(); // It is recreated with the routes.
+      const key = (await run(wg, ['show', device, 'public-key']).catch(() => '')).trim(); // A missing device is recreated when the routes are next applied.
       return key === '' || key === '(none)' ? undefined : key;
     },
     async port() {
       if (failure !== undefined || wg === undefined || device === '') return undefined;
-      return (await portOf(wg).catch(() => 0)) || undefined; // It is recreated with the routes.
+      return (await portOf(wg).catch(() => 0)) || undefined; // A missing device is recreated when the routes are next applied.
     },
     trouble: () => failure,
   };

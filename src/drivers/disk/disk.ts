@@ -1,7 +1,8 @@
 /**
- * The data directory of a node on the machine's file system, behind the Disk port.
+ * Implements the Disk port on a node's data directory in the machine's file system.
  * Owns: the mapping of errno to Faults that name the path and the remedy.
- * Imports: ports, std. Read next: lock.ts (how one process holds the directory).
+ * Imports: ports, std.
+ * Read next: lock.ts (how one process holds the directory).
  */
 import { createHash } from 'node:crypto';
 import { constants, fdatasyncSync, statfsSync, writevSync } from 'node:fs';
@@ -16,13 +17,13 @@ import { SyncPace } from './sync-pace.ts';
 const fileMode = 0o600;
 const directoryMode = 0o700;
 
-/** The real Disk; `unlock` lets another instance of this process take the directory after an orderly stop. */
+/** The real Disk. `unlock` lets another instance in this process take the directory after an orderly stop. */
 export interface DataDirectory extends Disk {
   readonly root: string;
   unlock(): Promise<void>;
 }
 
-/** A Disk rooted at `root`, which is made when absent on the first use of `makeDirectory` or `lock`. */
+/** Creates a Disk rooted at `root`. A missing root is created on the first use of `makeDirectory` or `lock`. */
 export function createDisk(root: string): DataDirectory {
   const base = resolve(root);
   const at = (path: string): string => join(base, checked(path));
@@ -46,7 +47,8 @@ export function createDisk(root: string): DataDirectory {
       const hash = createHash('sha256');
       return { update: (bytes) => void hash.update(bytes), digest: () => hash.digest() };
     },
-    // The kernel knows the answer, so that to ask another thread for it would take longer.
+    // The call is synchronous, because the kernel answers at once and a round trip to the thread pool would take
+    // longer.
     freeBytes: async () => {
       try {
         const { bavail, bsize } = statfsSync(base);
@@ -67,7 +69,8 @@ export function createDisk(root: string): DataDirectory {
 }
 
 /**
- * Makes a directory with its parents, and makes their names durable: a synced file is lost with a directory whose name is lost.
+ * Creates a directory with its parents, and syncs their directory entries. Otherwise a crash could lose a synced file
+ * together with its directory.
  */
 export async function makeDurably(path: string): Promise<void> {
   const first = await mkdir(path, { recursive: true, mode: directoryMode }).catch(rethrow('make', path));
@@ -75,7 +78,9 @@ export async function makeDurably(path: string): Promise<void> {
   for (let made = path; made.length >= first.length; made = dirname(made)) await syncDirectory(dirname(made));
 }
 
-/** Paths come from our own code, so a path that leaves the directory is a mistake of ours. */
+/**
+ * Asserts that a path stays inside the data directory. Paths come from our own code, so one that leaves it is a bug.
+ */
 function checked(path: string): string {
   assert(!path.startsWith('/') && !path.split('/').includes('..'), `disk path ${path} leaves the data directory`);
   return path;
@@ -116,7 +121,10 @@ async function syncPaced(handle: FileHandle, pace: SyncPace): Promise<void> {
  */
 const inPlaceBytesMax = 128 * 1024;
 
-/** The kernel may take fewer bytes than asked (a signal, a nearly full disk): continue where it stopped. */
+/**
+ * Writes all chunks. The kernel may accept fewer bytes than requested (a signal, a nearly full disk), so the write
+ * continues where it stopped.
+ */
 async function writeAll(handle: FileHandle, offset: number, chunks: Uint8Array[]): Promise<void> {
   let position = offset;
   let rest = chunks.filter((chunk) => chunk.length > 0);
@@ -144,7 +152,8 @@ function after(chunks: Uint8Array[], written: number): Uint8Array[] {
 }
 
 async function readUpTo(handle: FileHandle, offset: number, length: number): Promise<Uint8Array> {
-  // The memory is not cleared, which would take this thread as long as all else that it does for a large file. Only what was read is returned.
+  // The buffer is not zeroed, which for a large file would double this thread's work. Only the bytes that were read are
+  // returned.
   const bytes = new Uint8Array(Buffer.allocUnsafeSlow(length).buffer);
   let filled = 0;
   while (filled < length) {
@@ -168,8 +177,8 @@ async function syncDirectory(full: string): Promise<void> {
   const handle = await open(full, constants.O_RDONLY | constants.O_DIRECTORY).catch(rethrow('open', full));
   try {
     await handle.sync().catch((error: unknown) => {
-      // Some file systems cannot sync directories (9p, shared folders of virtual machines): their names are as durable as they ever
-      // get.
+      // Some file systems cannot sync directories (9p, shared folders of virtual machines). There is no way to make
+      // their entries more durable, so the error is ignored.
       if (codeOf(error) !== 'EINVAL') rethrow('sync', full)(error);
     });
   } finally {

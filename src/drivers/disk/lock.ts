@@ -1,13 +1,15 @@
 /**
- * One process per data directory, freed by any death of the holder, kill -9 included.
- * Owns: the `lock` directory. Imports: std.
+ * The lock that allows one process per data directory. It is freed however the holder dies, including by kill -9.
+ * Owns: the `lock` directory.
+ * Imports: std.
  *
  *   lock/<generation>   the highest generation names the holder: pid, start time, boot id
  *
- * A name is created by link(2), which fails if it exists, and the highest is never removed. So two processes that both see a
- * dead holder cannot both take its place, as they could by removing and creating one fixed name.
+ * A generation file is created with link(2), which fails if the file exists, and the highest one is never removed. So
+ * two processes that both see a dead holder cannot both take over, as they could by removing and recreating one fixed
+ * name.
  *
- *   lock/kernel         locked with flock(2) besides, where there is flock(1): a process in another
+ *   lock/kernel         also locked with flock(2), where flock(1) is installed: a process in another
  *                       container has no pid here and would look dead
  */
 import { execFileSync, spawn } from 'node:child_process';
@@ -26,21 +28,24 @@ interface Holder {
   bootId: string;
 }
 
-/** Processes that start at the same moment may each win once against us; more is a bug somewhere. */
+/**
+ * The limit on attempts to take the lock. Each process that starts at the same moment may win once; more losses
+ * indicate a bug.
+ */
 const attemptsMax = 16;
 /** The exit code of flock(1) when another process has the lock. */
 const heldCode = 1;
-/** The interval at which the lock's directory is checked for its existence. */
+/** How often the holder checks that its lock still exists. */
 const lookMs = 2000;
 
 /**
- * Holds `root` until this process exits or the returned function runs. `lost` is called if the lock disappears meanwhile:
- * open files outlive their directory, so nothing else would notice. Faults: DISK_LOCKED.
+ * Locks `root` until this process exits or the returned function is called. `lost` is called if the lock disappears in
+ * the meantime: open files outlive their directory, so nothing else would notice. Faults: DISK_LOCKED.
  */
 export async function holdDirectory(root: string, lost?: (fault: Fault) => void): Promise<() => Promise<void>> {
   const directory = join(root, 'lock');
   makeSpaceToStart(root);
-  // `recursive` is not used, since it takes a read-only file system for a missing directory.
+  // `recursive` is not used, because it reports a read-only file system as a missing directory.
   await mkdir(directory, { mode: 0o700 }).catch((error: unknown) => {
     if (codeOf(error) !== 'EEXIST') throw error;
   });
@@ -64,17 +69,17 @@ export async function holdDirectory(root: string, lost?: (fault: Fault) => void)
 }
 
 /**
- * The lock is compared by its content: a user who removes the directory mostly starts over under its name, and then there is such a
- * file again.
+ * Watches the lock file by comparing its content. A user who removes the directory often starts a new node at the same
+ * path, and then a lock file exists again.
  */
 function lookAfter({ path, holder }: Lock, lost: () => void): () => void {
   let hasEnded = false;
-  /** To read these few bytes takes less time than to ask another thread four times to do a part of it. */
+  /** Reading these few bytes synchronously is faster than four round trips to the thread pool. */
   const isOurs = (): boolean => {
     try {
       return readFileSync(path, 'utf8') === holder;
     } catch (error) {
-      // A lock that exists and cannot be read is no reason to end.
+      // A lock file that exists but cannot be read is no reason to stop the node.
       return !isMissing(error);
     }
   };
@@ -92,7 +97,7 @@ function lookAfter({ path, holder }: Lock, lost: () => void): () => void {
   return end;
 }
 
-/** The pid of the node that has this data directory, as far as it can be seen from here. */
+/** The pid of the node that holds this data directory, if that process is visible from here. */
 export async function holderPidOf(root: string): Promise<number | undefined> {
   const directory = join(root, 'lock');
   const generations = await generationsIn(directory).catch(() => []); // The directory was never locked.
@@ -111,13 +116,16 @@ function codeOf(error: unknown): unknown {
   return error instanceof Error && 'code' in error ? error.code : undefined;
 }
 
-/** The lock belongs to the open file, which flock(1) is given: it stays when that has ended, and goes with this process. */
+/**
+ * Takes the flock(2) lock. It belongs to the open file that is passed to flock(1), so it persists after that program
+ * exits and is released when this process exits.
+ */
 async function lockByKernel(directory: string, root: string): Promise<() => void> {
-  // A number and not a FileHandle, which would be closed when it is garbage-collected.
+  // A raw file descriptor is used, because a FileHandle would be closed when it is garbage-collected.
   const file = openSync(join(directory, 'kernel'), 'a', 0o600);
   const code = await new Promise<number | null>((resolve) => {
     const child = spawn('flock', ['-x', '-n', '3'], { stdio: ['ignore', 'ignore', 'ignore', file] });
-    child.once('error', () => resolve(null)); // Not installed: the generations have to do.
+    child.once('error', () => resolve(null)); // flock(1) is not installed, so the generation files are the only lock.
     child.once('exit', resolve);
   });
   if (code !== heldCode) return () => closeSync(file);
@@ -135,7 +143,7 @@ function heldBy(root: string, whom: string): Fault {
   );
 }
 
-/** The file that is the lock, and what we wrote into it. */
+/** The path of the lock file, and the content that this process wrote into it. */
 interface Lock {
   path: string;
   holder: string;
@@ -168,7 +176,8 @@ async function takeNext(directory: string, draft: string, root: string): Promise
     if (codeOf(error) === 'EEXIST') return undefined;
     throw error;
   }
-  // Our view may have been old: a higher generation means that `next` had lived and died before we made it.
+  // The listing may have been stale. If a higher generation exists, `next` had already been used and removed before we
+  // created it.
   if ((await generationsIn(directory)).at(-1) !== next) {
     await rm(join(directory, String(next)), { force: true });
     return undefined;
@@ -185,7 +194,8 @@ async function generationsIn(directory: string): Promise<number[]> {
 async function holderOf(directory: string, generation: number): Promise<Holder | undefined> {
   if (generation === 0) return undefined;
   const text = await readFile(join(directory, String(generation)), 'utf8').catch(() => '');
-  // Empty: released in order. The draft was synced before it got the name, so no other torn form exists.
+  // An empty file means that the lock was released cleanly. The file was synced before it was linked under this name,
+  // so it cannot be partly written.
   if (text === '') return undefined;
   return JSON.parse(text) as Holder;
 }
@@ -200,7 +210,9 @@ async function writeDurably(path: string, text: string): Promise<void> {
   }
 }
 
-/** The pid alone is not enough: it is given out again. With its start time and the boot it names one process. */
+/**
+ * Whether the holder is still running. Pids are reused, so a process is identified by its pid, start time and boot id.
+ */
 function isAlive(holder: Holder): boolean {
   const now = identityOf(holder.pid);
   return now.startTime !== '' && now.startTime === holder.startTime && now.bootId === holder.bootId;
@@ -219,7 +231,7 @@ function linuxIdentityOf(pid: number): Holder {
     const dead = fields[0] === 'Z' || fields[0] === 'X';
     return { pid, startTime: dead ? '' : (fields[19] ?? ''), bootId };
   } catch {
-    // No such process: it has ended.
+    // The process does not exist, so it has exited.
     return { pid, startTime: '', bootId };
   }
 }
@@ -228,7 +240,7 @@ function startTimeByPs(pid: number): string {
   try {
     return execFileSync('ps', ['-o', 'lstart=', '-p', String(pid)], { encoding: 'utf8' }).trim();
   } catch {
-    // ps ends with 1 when there is no such process.
+    // ps exits with 1 when there is no such process.
     return '';
   }
 }

@@ -1,7 +1,7 @@
 /**
- * Reserves space for a start on a full disk, where a node otherwise could not even write its lock.
- * Owns: the file `lock/room`. A start that finds too little space deletes it; a running node recreates it as soon as there is
- * space, and leaves some for a start that may still be in progress.
+ * Reserves space so that a node can start on a full disk, where it otherwise could not even write its lock.
+ * Owns: the file `lock/room`. A starting node that finds too little space deletes it. A running node recreates it as
+ * soon as there is space, and leaves some free for another start that may still be in progress.
  */
 import { randomBytes } from 'node:crypto';
 import { constants, rmSync, statfsSync, statSync } from 'node:fs';
@@ -14,20 +14,23 @@ import { quietClock } from '../clock.ts';
 export const START_ROOM_BYTES = 1024 * 1024;
 /** The space that a start needs before the log is open, with a margin; the reserve file never takes it. */
 const LEFT_BYTES_MIN = 128 * 1024;
-/** The least growth that is worth a write. */
+/** The reserve file grows only if it can grow by at least this much. */
 const GROWTH_BYTES_MIN = 64 * 1024;
-/** The interval at which the reserve is completed if there is space. */
+/** How often the reserve is refilled if there is space. */
 const LOOK_MS = 5000;
 
 const roomOf = (root: string): string => join(root, 'lock', 'room');
 
-/** Frees the reserve, before anything is written there or beside it on the same disk. */
+/**
+ * Deletes the reserve if the disk is nearly full. Call it before writing anything to the data directory or elsewhere on
+ * the same disk.
+ */
 export function makeSpaceToStart(root: string): void {
   try {
     const { bavail, bsize } = statfsSync(root);
     if (bavail * bsize < START_ROOM_BYTES) rmSync(roomOf(root), { force: true });
   } catch {
-    // The directory does not exist yet, or cannot be written: the next write has a better message.
+    // The directory does not exist yet, or is not writable. The next write reports that with a better message.
   }
 }
 
@@ -46,11 +49,14 @@ export async function keepStartRoom(root: string): Promise<() => Promise<void>> 
   };
 }
 
-/** Fill the file with noise, since some file systems compress. The node also runs without it, so nothing here is an error. */
+/**
+ * Grows the reserve file with random bytes, since some file systems compress. The node also runs without the reserve,
+ * so errors are ignored.
+ */
 export async function growRoom(root: string): Promise<void> {
   const path = roomOf(root);
   try {
-    // A machine that loses its power may leave the file empty.
+    // A power loss may have left the file empty.
     const size = statSync(path, { throwIfNoEntry: false })?.size ?? 0;
     if (size >= START_ROOM_BYTES) return;
     const { bavail, bsize } = await statfs(root);
@@ -63,6 +69,6 @@ export async function growRoom(root: string): Promise<void> {
       await file.close();
     }
   } catch {
-    // The space was taken by others, or the directory is gone.
+    // Other programs took the space, or the directory was removed.
   }
 }

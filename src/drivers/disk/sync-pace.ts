@@ -1,19 +1,24 @@
 /**
- * How to wait for the syncs of a file. The thread pool keeps the event loop free, but on a disk with a write cache waking its threads
- * costs as much as the sync itself. So small syncs are waited for in place while the disk is quick.
- * Most disks are slow periodically: quick syncs earn the time that slow ones in place may hold the event loop.
+ * Decides whether to fsync a file synchronously or in the thread pool. The pool keeps the event loop free, but on a
+ * disk with a write cache, waking its threads costs as much as the sync itself. So small syncs run synchronously while
+ * the disk is fast.
+ * Most disks are slow from time to time, so there is a time budget: fast syncs earn credit, and slow synchronous ones
+ * spend it.
  */
 
-/** A sync is quick below this. */
+/** A sync that takes less than this counts as fast. */
 const QUICK_MS = 1;
-/** The thread pool's answer may wait for the event loop: a sync that took less than this with it may have been quick. */
+/**
+ * The threshold for a fast sync in the thread pool. It is higher because the result may have to wait for the event
+ * loop.
+ */
 const POOL_QUICK_MS = 4;
-/** Sixteen syncs earn a millisecond. */
+/** The credit for one fast sync: sixteen of them earn a millisecond. */
 const EARNED_MS = QUICK_MS / 16;
 const EARNED_MS_MAX = 10;
-/** A debt is never larger: one long standstill must not count for hours. */
+/** The cap on the debt, so that one long stall does not disable synchronous syncs for hours. */
 const DEBT_MS_MAX = 100;
-/** More than this takes a while on any disk. */
+/** The size limit for a synchronous sync. Syncing more than this is slow on any disk. */
 const BYTES_MAX = 64 * 1024;
 
 export class SyncPace {
@@ -28,14 +33,14 @@ export class SyncPace {
     for (const chunk of chunks) this.#unsynced += chunk.length;
   }
 
-  /** A sync held the event loop for this long. */
+  /** Records a synchronous sync that blocked the event loop for `ms`. */
   held(ms: number): void {
     this.#unsynced = 0;
     if (ms < QUICK_MS) this.#earn();
     else this.#earnedMs = Math.max(-DEBT_MS_MAX, this.#earnedMs - ms);
   }
 
-  /** The thread pool did a sync. */
+  /** Records a sync that ran in the thread pool. */
   pooled(ms: number): void {
     this.#unsynced = 0;
     if (ms < POOL_QUICK_MS) this.#earn();

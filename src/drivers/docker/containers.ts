@@ -46,7 +46,7 @@ export async function createContainer(
   const { supplementalGroups, notes } = await groupsOf(host, spec);
   const key = unique();
   const opened = await host.subPaths.open(spec.mounts, { podUid: sandbox.podUid, key });
-  // Files of the machine keep the labels that they have.
+  // Host files keep their existing SELinux labels; only files in the node's own directory are relabelled.
   const own = join(host.directory, '/');
   const mounts = opened.map((mount, i) => ({ ...mount, isOwn: spec.mounts[i]?.hostPath.startsWith(own) ?? false }));
   const files = filesFor(directory, spec);
@@ -63,7 +63,7 @@ export async function createContainer(
         owner: { node: host.node, directory: host.directory },
         sandbox,
         ...files,
-        // Docker takes it from the sandbox, and refuses an explicit value; Podman does not inherit it.
+        // Docker takes the hostname from the sandbox and rejects an explicit value, whereas Podman does not inherit it.
         ...(info && (await host.isPodman()) ? { hostname: info.Config.Hostname } : {}),
         securityOptions: securityOpt,
         remaps: (await host.remapped()) !== undefined,
@@ -81,7 +81,7 @@ export async function createContainer(
       mountinfoOf('self'),
     );
     if (volumes.length > 0) host.mounted.set(id, volumes);
-    // The sandbox was removed meanwhile, and this container was not seen.
+    // The sandbox was removed while this container was being created, so its removal missed the container.
     if (lone?.isStopped) {
       await remove(host, id);
       throw new Fault('RUNTIME_NOT_FOUND', `the sandbox of pod ${lone.spec.podName} is gone`, 'later');
@@ -110,14 +110,17 @@ async function groupsOf(host: Host, spec: ContainerSpec): Promise<{ supplemental
 }
 
 /**
- * Returns true if the container wants to be spared when memory runs out, and this machine (info() says so) or an engine without
- * root cannot do that.
+ * Returns true if the container asks for a negative OOM score adjustment that this machine (as `info()` reports) or a
+ * rootless engine cannot grant.
  */
 function cannotBeSpared({ oomScoreAdj = 0 }: ContainerSpec, enforced: readonly string[]): boolean {
   return oomScoreAdj < 0 && (!hasSysResource() || enforced.includes('name=rootless'));
 }
 
-/** The files of its sandbox, as they were made, and a file of its own for its termination message. */
+/**
+ * Prepares a container's files: the sandbox's hosts and resolv.conf as originally generated, and its own termination
+ * message file.
+ */
 function filesFor(directory: string, spec: ContainerSpec): { hosts?: string; resolv?: string; message?: string } {
   const [made, hosts, resolv] = ['hosts.made', 'hosts', 'resolv.conf'].map((name) => join(directory, name)) as [
     string,
@@ -125,7 +128,8 @@ function filesFor(directory: string, spec: ContainerSpec): { hosts?: string; res
     string,
   ];
   const message = join(directory, `message-${spec.name}-${spec.attempt}`);
-  // The file is overwritten and not replaced: the other containers of the Pod have this very file mounted.
+  // The file is overwritten in place and not replaced, because the other containers of the Pod have this same file
+  // mounted.
   if (existsSync(made)) writeFileSync(hosts, readFileSync(made));
   const hasMessage = spec.terminationMessage !== undefined && existsSync(directory);
   if (hasMessage) makeMessageFile(message);
@@ -152,7 +156,10 @@ export async function startContainer(
   }
 }
 
-/** Only a running container shows what it got. The first of a Pod still waits at its gate; others may have run for a moment. */
+/**
+ * Verifies that a started container really got its volumes, which is visible only once it runs. A Pod's first container
+ * is still waiting at its start gate; others may have run for a moment.
+ */
 async function requireVolumes(host: Host, id: string): Promise<void> {
   const volumes = host.mounted.get(id);
   host.mounted.delete(id);
@@ -173,10 +180,10 @@ async function startOnEngine(host: Host, id: string): Promise<void> {
     await engine.calls.getContainer(id).start();
   } catch (error) {
     const status = statusOf(error);
-    if (status === 304) return; // The container runs already.
+    if (status === 304) return; // The container is already running.
     const said = saidBy(error);
     if (status === undefined || /no such container/i.test(said)) throw engineFault(engine, error, 'start container');
-    // 409: the sandbox has died. Otherwise the command, its directory or a mount is at fault.
+    // 409 means that the sandbox has died. Any other error is caused by the command, its working directory or a mount.
     throw new Fault('RUNTIME_START_FAILED', said, status === 409 ? 'later' : 'never', error);
   } finally {
     // The container has its own copies of these mounts now.
@@ -194,7 +201,7 @@ export async function signalContainer({ engine, known }: Host, id: string, signa
   try {
     await engine.calls.getContainer(id).kill({ signal });
   } catch (error) {
-    // The container has ended; Podman says so with 500.
+    // The container has already exited; Podman reports that with status 500.
     if (statusOf(error) === 409 || /can only kill running containers/.test(saidBy(error))) return;
     throw engineFault(engine, error, `signal ${signal}`);
   } finally {
@@ -213,7 +220,7 @@ export async function remove(host: Host, id: string): Promise<void> {
   try {
     await engine.calls.getContainer(id).remove({ force: true, v: true });
   } catch (error) {
-    // 409: another client is removing it just now.
+    // 409 means that another client is removing the container right now.
     if (statusOf(error) !== 404 && statusOf(error) !== 409) throw engineFault(engine, error, 'remove container');
   }
   if (message !== undefined) rmSync(message, { force: true });

@@ -1,9 +1,9 @@
 /**
- * The runtime on a Docker engine: a Pod is a sandbox container that holds its namespaces, and
- * containers that join it, or one container that has them itself (single-container-pods.ts). Labels and a Pod's
- * files hold all state, so that a node killed with -9 finds everything.
- * Several nodes share an engine; each sees what carries its data directory's label.
- * Read next: sandboxes.ts and containers.ts (what is done), specs.ts (what is created), states.ts (what is read).
+ * The container runtime for a Docker engine. A Pod is either a sandbox container that holds its namespaces plus the
+ * containers that join it, or a single container that owns the namespaces itself (single-container-pods.ts). All state
+ * is in labels and in the Pod's files, so that a node killed with -9 finds everything again. Several nodes can share an
+ * engine; each sees only the objects labelled with its data directory.
+ * Read next: sandboxes.ts and containers.ts (operations), specs.ts (what is created), states.ts (what is read).
  */
 import { join } from 'node:path';
 import type { ContainerInfo, ContainerInspectInfo } from 'dockerode';
@@ -52,18 +52,24 @@ export { connectEngine, pingEngine } from './engine.ts';
 export interface DockerRuntimeOptions {
   docker?: Engine;
   node: string;
-  /** Nodes with the same label share a Docker network. Only with `network: 'bridge'`. */
+  /** Nodes with the same label share a Docker network. Used only with `network: 'bridge'`. */
   clusterLabel?: string;
   /** The node's data directory. */
   directory: string;
-  /** netns: Pods get an empty namespace and the data plane connects it. bridge: the engine gives addresses. */
+  /**
+   * How Pods are connected. With `netns` a Pod gets an empty network namespace that the data plane connects; with
+   * `bridge` the engine assigns addresses.
+   */
   network: 'netns' | 'bridge';
   log: Log;
-  /** The time limit for one answer about containers; 5 s unless given. */
+  /** The timeout for one list or inspect call; 5 s by default. */
   answerTimeoutMs?: number;
-  /** The policy that decides which Pods must prove with a login that they may use an image that is present. */
+  /**
+   * The policy that decides which Pods must present registry credentials before they may use an image that is already
+   * present.
+   */
   imageVerification?: ImageVerification | undefined;
-  /** The rules of the data plane that connects these Pods. */
+  /** The hostPort rules of the data plane that connects these Pods. */
   hostPorts?: HostPortRules | undefined;
 }
 
@@ -90,7 +96,7 @@ export function createDockerRuntime(options: DockerRuntimeOptions): ContainerEng
   return {
     volumes: createDockerVolumes(host),
     async info() {
-      // An engine that is away has no other version than before; that it is away is for ping to say.
+      // If the engine is unreachable, the last known version is used. Reporting the outage is left to `ping`.
       version = await readVersion(engine, answerTimeoutMs).catch(() => version);
       return infoOf(version, options.network);
     },
@@ -183,14 +189,14 @@ function createHost(
     coming: new Map(),
     mounted: new Map(),
     gate: keptOnce(() => gateOf(host)),
-    // Removed containers are reported by an event, which a broken stream may have lost.
+    // The cache is bounded because entries are dropped on removal events, which a broken event stream may lose.
     known: new BoundedCache({ bytesMax: 128 * MIB, entriesMax: 8192 }),
     inspecting: new Map(),
   };
   return host;
 }
 
-/** The network through which the Pod's servers are reached. */
+/** The IP address and network namespace through which a Pod's servers are reached. */
 async function placeOf(host: Host, sandboxId: string, port: number): Promise<Pick<SandboxState, 'ip' | 'netnsPath'>> {
   const over = (): Error =>
     new Fault('RUNTIME_NOT_FOUND', `sandbox ${sandboxId.slice(0, 12)} does not run any more`, 'later');
@@ -199,26 +205,26 @@ async function placeOf(host: Host, sandboxId: string, port: number): Promise<Pic
     const netnsPath = networkOf(lone);
     if (lone.spec.hostNetwork) return {};
     if (netnsPath === undefined && !lone.isStopped)
-      // The container is between two attempts.
+      // The container is between two restarts.
       throw new Fault('RUNTIME_DIAL', `dial tcp port ${port} in the Pod: connect: connection refused`, 'later');
     if (netnsPath === undefined) throw over();
     return { netnsPath, ...(lone.spec.podIp === undefined ? {} : { ip: lone.spec.podIp }) };
   }
   const info = await inspectKnown(host, sandboxId);
   const state = sandboxState(info);
-  // The container may have ended unseen, and its number be that of another process by now.
+  // The container may have exited unnoticed, and its PID may belong to another process by now.
   if (state.netnsPath !== undefined && !isOfContainer(info.State.Pid, info.Id)) throw over();
   return state;
 }
 
-/** The engine counts when it is asked to. */
+/** The disk usage of a container's writable layer and log. The engine computes the size on request. */
 async function diskPartsOf(engine: Engine, id: string): Promise<{ writtenBytes: number; logBytes: number }> {
   const container = engine.calls.getContainer(id) as unknown as Sized;
   const { SizeRw = 0, LogPath } = await call(engine, 'size', container.inspect({ size: true }));
   return { writtenBytes: SizeRw, logBytes: fileBytes(LogPath) };
 }
 
-/** An option that the client's types do not know. */
+/** The `size` option of inspect, which dockerode's types lack. */
 interface Sized {
   inspect(options: { size: boolean }): Promise<{ SizeRw?: number; LogPath?: string }>;
 }
@@ -228,7 +234,7 @@ async function readEnforced(engine: Engine): Promise<readonly string[]> {
   return SecurityOptions ?? [];
 }
 
-/** Keeps the first answer; a failed question is asked again. */
+/** Memoizes an async call. A failed call is retried on the next use. */
 function keptOnce<T>(read: () => Promise<T>): () => Promise<T> {
   let kept: Promise<T> | undefined;
   return () =>
@@ -241,7 +247,7 @@ function keptOnce<T>(read: () => Promise<T>): () => Promise<T> {
 const isPodman = ({ Components }: { Components?: { Name?: string }[] }): boolean =>
   Components?.some(({ Name }) => Name === 'Podman Engine') ?? false;
 
-/** `docker://20.10.24` */
+/** Reads the engine's name and version, such as `docker://20.10.24`. */
 async function readVersion(engine: Engine, timeoutMs: number): Promise<string> {
   const asked = call(engine, 'version', engine.calls.version());
   asked.catch(() => undefined); // The call may still fail after the deadline.
@@ -280,11 +286,14 @@ async function listedContainer(host: Host, listed: ContainerInfo): Promise<Conta
 
 interface Attachments {
   attach: Runtime['attach'];
-  /** The container was removed. */
+  /** Drops the state of a removed container. */
   forget(id: string): void;
 }
 
-/** Clients that attach to containers. The first one of a container that was made for it also gets the output so far. */
+/**
+ * Handles clients that attach to containers. If a container was created for attaching, its first client also gets the
+ * earlier output.
+ */
 function createAttachments(host: Host): Attachments {
   const { engine } = host;
   /** Containers whose output so far was already sent to a client. */
@@ -293,7 +302,8 @@ function createAttachments(host: Host): Attachments {
     forget: (id) => attached.delete(id),
     async attach(id, attachOptions) {
       const info = await inspectKnown(host, id);
-      // The container was made for a client that attaches (`kubectl run -i`), and may end before it does.
+      // The container was created for a client that attaches (`kubectl run -i`), and may exit before the client
+      // connects.
       const logs = info.Config.StdinOnce && !attached.get(info.Id);
       if (logs) attached.set(info.Id, true);
       const { State } = logs ? await inspect(host, id) : info;

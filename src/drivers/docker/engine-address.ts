@@ -10,14 +10,17 @@ export const DEFAULT_SOCKET = '/var/run/docker.sock';
 const TLS_FILES = { ca: 'ca.pem', cert: 'cert.pem', key: 'key.pem' } as const;
 
 export interface EngineAddress {
-  /** The address as Docker writes it, for messages. */
+  /** The address in Docker's notation, for messages. */
   where: string;
   socketPath?: string;
-  /** How to reach the remote engine of a context. dockerode reads DOCKER_HOST by itself. */
+  /** The connection options for a context's remote engine. dockerode reads DOCKER_HOST by itself. */
   remote?: DockerOptions;
 }
 
-/** Faults: RUNTIME_UNAVAILABLE when the current context cannot be read. Like `docker`, it then uses no other engine. */
+/**
+ * Resolves the engine's address. Faults: RUNTIME_UNAVAILABLE if the current context cannot be read; like `docker`, it
+ * does not fall back to another engine.
+ */
 export function engineAddress(environment: NodeJS.ProcessEnv = process.env): EngineAddress {
   const { DOCKER_HOST: host, DOCKER_CONTEXT: named, DOCKER_CONFIG: given, HOME: home } = environment;
   if (host) return addressOf(host);
@@ -44,7 +47,7 @@ function currentContext(folder: string): string {
       ? config.currentContext
       : 'default';
   } catch {
-    return 'default'; // `docker` also continues without a file that is missing or unreadable.
+    return 'default'; // `docker` also uses the default context if this file is missing or unreadable.
   }
 }
 

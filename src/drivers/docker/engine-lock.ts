@@ -1,6 +1,6 @@
 /**
- * Work that nodes on one engine must not do twice. The right to do it is a container of a fixed
- * name, never started: the engine gives a name to one creator (networks it would make twice).
+ * A lock for work that the nodes sharing one engine must not do twice. The lock is a container with a fixed name that
+ * is never started: the engine grants a container name to only one creator, whereas it would create a network twice.
  */
 import { readlinkSync } from 'node:fs';
 import { Fault, messageOf } from '#src/base/fault.ts';
@@ -9,19 +9,19 @@ import { bootId, startTimeOf } from '../system/process-identity.ts';
 import { callOr, type Engine, engineFault, saidBy, statusOf } from './engine.ts';
 
 const LOOK_MS = 100;
-/** A holder of which nothing is known, and which has held the right for longer, has died. */
+/** A lock holder whose process cannot be checked is considered dead after holding the lock for this long. */
 const HELD_MS_MAX = 60_000;
-/** The longest that such work may take. */
+/** The longest time that work under the lock may take. */
 export const WORK_MS_MAX = 600_000;
-/** The label that names the process that holds the right. */
+/** The label that identifies the process that holds the lock. */
 const HOLDER = 'kontiki.holder';
 
 export interface Once<T> {
-  /** The name of the container. */
+  /** The name of the lock container. */
   name: string;
-  /** The image of the container, which is present. */
+  /** Returns an image for the lock container; it must be present locally. */
   image: () => Promise<string>;
-  /** The result, when it is there already. */
+  /** Returns the result if the work has already been done. */
   done: () => Promise<T | undefined>;
   work: () => Promise<void>;
 }
@@ -69,7 +69,7 @@ const self = (): string => {
   return own ? `${own.place} ${process.pid} ${own.process}` : '';
 };
 
-/** The holder of the right; undefined if it is free again. */
+/** Inspects the holder of the lock; undefined if the lock is free again. */
 async function holderOf(
   engine: Engine,
   name: string,
@@ -83,12 +83,12 @@ async function holderOf(
   return { id, state: there.process === started ? 'lives' : 'gone' };
 }
 
-/** The id of the container; undefined: another process has the right. */
+/** Tries to take the lock. Returns the lock container's id, or undefined if another process holds the lock. */
 async function take(engine: Engine, name: string, image: string): Promise<string | undefined> {
   try {
     return (await engine.calls.createContainer({ name, Image: image, Labels: { [HOLDER]: self() } })).id;
   } catch (error) {
-    // Podman answers 500.
+    // Podman reports a name conflict with status 500.
     if (statusOf(error) === 409 || /name .* is already in use/.test(saidBy(error))) return undefined;
     throw engineFault(engine, error, name);
   }

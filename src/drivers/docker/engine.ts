@@ -1,7 +1,7 @@
 /**
- * Talking to a Docker engine: its clients, deadlines on calls, and its errors as faults.
- * Codes: RUNTIME_UNAVAILABLE, RUNTIME_PERMISSION, RUNTIME_NOT_FOUND, and RUNTIME_REFUSED for what
- * the engine answered with another error (its own words are the message).
+ * The connection to a Docker engine: its clients, deadlines on calls, and the conversion of its errors to Faults.
+ * Codes: RUNTIME_UNAVAILABLE, RUNTIME_PERMISSION, RUNTIME_NOT_FOUND, and RUNTIME_REFUSED for any other error response,
+ * with the engine's own message.
  */
 import { Agent, type ClientRequest } from 'node:http';
 import { inspect } from 'node:util';
@@ -13,27 +13,27 @@ import { type EngineAddress, engineAddress } from './engine-address.ts';
 
 export { engineAddress };
 
-/** The time without a byte from the engine after which a call has failed. Removing under load takes seconds. */
+/** A call fails if the engine sends nothing for this long. Removing a container under load takes seconds. */
 const CALL_IDLE_MS = 60_000;
 const SOCKETS_MAX = 64;
 const HEALTH_IDLE_MS = 5000;
 
 export interface Engine {
-  /** The client for calls that answer soon. */
+  /** The client for short calls. */
   calls: Docker;
-  /** The client for streams, which may be silent for as long as they like. */
+  /** The client for streams, which have no idle timeout. */
   streams: Docker;
-  /** The client for health checks: calls that hang must not delay them. Absent: `calls`. */
+  /** A separate client for health checks, so that hanging calls do not delay them. Defaults to `calls`. */
   health?: Docker;
   /** The address of the engine, for messages. */
   where: string;
-  /** The caller cannot change to another runtime, so messages do not advise that. */
+  /** True if the caller cannot switch to another runtime, so that error messages do not suggest it. */
   isRequired?: boolean;
 }
 
 /**
- * docker-modem writes out the options of every request for its debug log, even when that is off. An agent with its sockets among
- * the options would take much of a busy node's processor time.
+ * An HTTP agent that is cheap to inspect. docker-modem formats the options of every request for its debug log, even
+ * when that is off, and formatting an agent with all its sockets would use much of a busy node's CPU time.
  */
 class BriefAgent extends Agent {
   [inspect.custom](): string {
@@ -41,8 +41,8 @@ class BriefAgent extends Agent {
   }
 
   /**
-   * Node calls this for each request. docker-modem waits only for the end of an answer, so a call whose answer breaks off would
-   * never return. It does listen for errors of the request.
+   * Node calls this for each request. docker-modem waits only for the end of a response, so a call whose response is
+   * cut off would never return. It does listen for request errors, so one is emitted here.
    */
   addRequest(request: ClientRequest, ...rest: unknown[]): void {
     request.once('response', (response) =>
@@ -52,9 +52,9 @@ class BriefAgent extends Agent {
   }
 }
 
-/** Faults: those of `engineAddress`. */
+/** Creates the clients for a Docker engine. Faults: the same as `engineAddress`. */
 export function connectEngine({ where, socketPath, remote }: EngineAddress = engineAddress()): Engine {
-  // TLS and ssh engines need dockerode's own agents. No connection is kept: the engine closes idle ones.
+  // TLS and ssh engines need dockerode's own agents. Connections are not reused, because the engine closes idle ones.
   const options = (maxSockets = Infinity): DockerOptions =>
     socketPath === undefined ? { ...remote } : ({ socketPath, agent: new BriefAgent({ maxSockets }) } as DockerOptions);
   return {
@@ -65,13 +65,13 @@ export function connectEngine({ where, socketPath, remote }: EngineAddress = eng
   };
 }
 
-/** The HTTP status the engine answered with, if it answered. */
+/** The HTTP status of an engine error; undefined if the engine did not respond. */
 export function statusOf(error: unknown): number | undefined {
   const status = (error as { statusCode?: unknown } | undefined)?.statusCode;
   return typeof status === 'number' ? status : undefined;
 }
 
-/** The engine's own sentence, without dockerode's wrapping. */
+/** The engine's own error message, without dockerode's wrapping. */
 export function saidBy(error: unknown): string {
   const said = (error as { json?: { message?: unknown } } | undefined)?.json?.message;
   return typeof said === 'string'
@@ -106,7 +106,7 @@ export function engineFault(engine: Engine, error: unknown, what: string): Fault
   );
 }
 
-/** Await a call; its errors become faults. */
+/** Awaits an engine call and converts its errors to Faults. */
 export async function call<T>(engine: Engine, what: string, work: Promise<T>): Promise<T> {
   try {
     return await work;
@@ -115,10 +115,10 @@ export async function call<T>(engine: Engine, what: string, work: Promise<T>): P
   }
 }
 
-/** The time limit until a stream has begun; afterwards it may be silent. */
+/** The timeout for opening a stream. An open stream has no idle timeout. */
 const OPEN_MS = 30_000;
 
-/** Await a stream's beginning; one that begins too late is closed. */
+/** Awaits the opening of a stream. A stream that opens after the timeout is closed. */
 export async function opened<T extends object>(
   engine: Engine,
   what: string,
@@ -134,12 +134,12 @@ export async function opened<T extends object>(
     (stream) => {
       if (isLate) (stream as { destroy?: () => void }).destroy?.();
     },
-    () => undefined, // Reported below, if the caller still waits.
+    () => undefined, // The error is reported below, if the caller is still waiting.
   );
   return withDeadline(call(engine, what, work), timeoutMs, late);
 }
 
-/** Await a call; when the thing is not there, `missing`. */
+/** Awaits an engine call, and returns `missing` if the object does not exist. */
 export async function callOr<T, M>(engine: Engine, what: string, work: Promise<T>, missing: M): Promise<T | M> {
   try {
     return await work;
@@ -167,7 +167,7 @@ export async function pingEngine(engine: Engine, timeoutMs: number): Promise<voi
       'later',
     );
   const answer = call(engine, 'ping', (engine.health ?? engine.calls).ping());
-  answer.catch(() => undefined); // The answer may fail after the deadline, when there is no listener any more.
+  answer.catch(() => undefined); // The ping may fail after the deadline, when nobody awaits it any more.
   await withDeadline(answer, timeoutMs, late);
 }
 
@@ -176,10 +176,10 @@ type Load = () => Exports;
 
 const require = createRequire(import.meta.url);
 
-/** Loaded when the first of its exports is read. */
+/** A proxy that loads a package when one of its exports is first read. */
 const whenRead = (load: Load): Exports => new Proxy<Exports>({}, { get: (_none, name) => load()[name] });
 
-/** Of this one docker-modem takes the class while it loads. */
+/** A lazy stand-in for the ssh package, whose `Client` class docker-modem reads while it loads. */
 function sshClient(load: Load): Exports {
   return {
     Client: function later(...given: unknown[]): object {
@@ -200,7 +200,7 @@ function loadClient(): typeof Docker {
   const standing: string[] = [];
   try {
     for (const { user, name, standIn } of LATER) {
-      // As its user would find it.
+      // Resolves the package in the same way as the module that requires it.
       const from = createRequire(require.resolve(user));
       const path = from.resolve(name);
       if (require.cache[path] !== undefined) continue;
@@ -218,8 +218,8 @@ function loadClient(): typeof Docker {
 let client: typeof Docker | undefined;
 
 /**
- * A client of dockerode, without the packages that it loads for engines behind ssh:// and for builds with BuildKit. These take more time
- * and memory than all else of it, in each node. They are loaded when they are used, and dockerode with the first client: many commands
- * only want to know where the engine is.
+ * Creates a dockerode client without loading its packages for ssh:// engines and BuildKit, which cost each node more
+ * time and memory than the rest of dockerode. They are loaded on first use. dockerode itself is loaded with the first
+ * client, because many commands only need the engine's address.
  */
 export const createDocker = (options?: DockerOptions): Docker => new (client ??= loadClient())(options);

@@ -1,4 +1,4 @@
-/** The engine's event stream: starts and ends of this node's containers; reconnects by itself. */
+/** Follows the engine's event stream for starts and exits of this node's containers, and reconnects automatically. */
 import { messageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { RuntimeEvent } from '#src/base/ports/runtime.ts';
@@ -8,8 +8,8 @@ import { jsonLines } from './streams.ts';
 
 const RECONNECT_MS = 1000;
 /**
- * A container that is removed from outside is destroyed; its death alone leaves it in the lists for a moment. Podman has other
- * words for both.
+ * The event actions that are followed. `destroy` is needed because a container that is removed externally stays in the
+ * lists for a moment after `die`. Podman calls these two `died` and `remove`.
  */
 const ACTIONS = ['start', 'die', 'destroy', 'died', 'remove'];
 
@@ -32,9 +32,9 @@ export function createEvents(options: {
 }): EventSource {
   const { engine, log } = options;
   const listeners = new Set<(event: RuntimeEvent) => void>();
-  /** The time from which events are read after a break, by the engine's own clock: seconds with a fraction. */
+  /** The time from which events are replayed after a reconnect, in fractional seconds on the engine's clock. */
   let since: string | undefined;
-  /** The connection in use; replaced by each reconnect and gone without listeners. */
+  /** The current connection. Each reconnect replaces it, and it is undefined while there are no listeners. */
   let session: { stream?: NodeJS.ReadableStream; timer?: NodeJS.Timeout } | undefined;
 
   function dispatch(raw: EngineEvent): void {
@@ -57,7 +57,7 @@ export function createEvents(options: {
     });
     const stream = await opened(engine, 'events', begun);
     own.stream = stream;
-    // Listening alone is no reason for the node to stay alive.
+    // The event stream alone must not keep the node process alive.
     (stream as { socket?: { unref(): void } }).socket?.unref();
     if (session !== own) return close(own);
     for await (const line of jsonLines(stream as unknown as AsyncIterable<Buffer>)) dispatch(line as EngineEvent);
@@ -72,7 +72,7 @@ export function createEvents(options: {
       })
       .finally(() => {
         if (session !== own) return;
-        // Events that were missed meanwhile come by `since`; and the kubelet lists containers, too.
+        // Events missed in the meantime are replayed through `since`, and the kubelet also lists containers.
         own.timer = setTimeout(start, RECONNECT_MS);
         own.timer.unref();
       });

@@ -1,18 +1,19 @@
 /**
- * Finds containers that got the folder below a mounted volume instead of the volume. That happens when the engine does not see the
- * node's mounts, as under systemd's PrivateMounts, and what the container writes there is on no copy and in no backup.
+ * Finds containers that got the bare mount point instead of the volume mounted on it. That happens when the engine does
+ * not see the node's mounts, as under systemd's PrivateMounts. What the container then writes is in no volume copy and
+ * in no backup.
  */
 import { readFileSync } from 'node:fs';
 import { relative } from 'node:path';
 
 interface Mount {
-  /** The folder of its file system that is mounted. */
+  /** The directory of the file system that is mounted. */
   root: string;
   point: string;
   type: string;
 }
 
-/** proc_pid_mountinfo(5), where blanks are written as octal numbers. */
+/** Parses proc_pid_mountinfo(5), in which spaces are written as octal escapes. */
 const mountsIn = (mountinfo: string): Mount[] =>
   mountinfo.split('\n').map((line) => {
     const plain = (field: string): string =>
@@ -25,11 +26,14 @@ export function mountinfoOf(pid: number | 'self'): string {
   try {
     return readFileSync(`/proc/${pid}/mountinfo`, 'utf8');
   } catch {
-    return ''; // The process has ended, or this is not Linux.
+    return ''; // The process has exited, or this is not Linux.
   }
 }
 
-/** Those of the paths in the data directory at which the node has mounted a volume, relative to that directory. Pure. */
+/**
+ * Selects the paths in the data directory at which the node has mounted a volume, and returns them relative to that
+ * directory. Pure.
+ */
 export function mountedVolumes(paths: readonly string[], directory: string, ownMountinfo: string): string[] {
   const points = new Set(mountsIn(ownMountinfo).flatMap(({ point, type }) => (type === 'tmpfs' ? [] : point)));
   return paths.flatMap((path) =>
@@ -37,7 +41,7 @@ export function mountedVolumes(paths: readonly string[], directory: string, ownM
   );
 }
 
-/** The first of these volumes of which the container has the mount point itself. Pure. */
+/** The first of these volumes for which the container got the bare mount point. Pure. */
 export function hiddenVolume(volumes: readonly string[], containerMountinfo: string): string | undefined {
   const roots = mountsIn(containerMountinfo).map(({ root }) => root);
   return volumes.find((volume) => roots.some((root) => root.endsWith(`/${volume}`)));

@@ -1,4 +1,7 @@
-/** The state that the parts of the driver share: the engine, what is known of its objects, and how they are inspected. */
+/**
+ * The state that the parts of the Docker driver share: the engine, the cache of its objects, and the functions that
+ * inspect them.
+ */
 import { join } from 'node:path';
 import type { ContainerInfo, ContainerInspectInfo } from 'dockerode';
 import type { BoundedCache } from '#src/base/bounded-cache.ts';
@@ -14,7 +17,10 @@ import type { LonePod, LonePods } from './single-container-pods.ts';
 import type { TerminationMessages } from './termination-messages.ts';
 import type { RemappedRoot } from './user-namespace.ts';
 
-/** A container that cannot be inspected must not hold up a list (moby#44300), nor a list all Pods. */
+/**
+ * The default timeout for list and inspect calls. A container that cannot be inspected must not block a list
+ * (moby#44300), and a list must not block all Pods.
+ */
 export const ANSWER_TIMEOUT_MS = 5000;
 const INSPECTS_AT_ONCE = 8;
 
@@ -31,27 +37,30 @@ export interface Host {
   subPaths: SubPaths;
   /** Security options that the engine enforces: `name=seccomp,profile=default` and the like. */
   enforced: () => Promise<readonly string[]>;
-  /** The user of the machine that is root in containers, when the engine makes user namespaces. */
+  /** The host user that root in containers is mapped to, if the engine uses user namespaces. */
   remapped: () => Promise<RemappedRoot | undefined>;
   /** Returns true if the engine is Podman, which also speaks Docker's API. */
   isPodman: () => Promise<boolean>;
   /** The Pods that consist of one container. */
   lonePods: LonePods;
-  /** The containers of these Pods that are not started yet. */
+  /** The containers of single-container Pods that are created but not started yet. */
   coming: Map<string, Coming>;
-  /** By container, until its start: its volumes that this node has mounted (hidden-mounts.ts). */
+  /** The node-mounted volumes of each container, keyed by container id and kept until it starts (hidden-mounts.ts). */
   mounted: Map<string, string[]>;
-  /** The gate that they start with; undefined if it cannot be used here. */
+  /** The path of the start gate for single-container Pods; undefined if it cannot be used here. */
   gate: () => Promise<string | undefined>;
-  /** Pods' hosts and resolv.conf files. */
+  /** The directory of the Pods' hosts and resolv.conf files. */
   files: string;
-  /** The network sandboxes get. */
+  /** The Docker network mode of sandboxes. */
   networkMode: string;
-  /** Inspected objects that cannot have changed: ended ones, and running ones no event was seen for. */
+  /**
+   * Cached inspect results that cannot have changed: those of exited containers, and of running ones for which no event
+   * has arrived.
+   */
   known: BoundedCache<string, ContainerInspectInfo>;
-  /** The inspections under way. An inspection that hangs is not repeated meanwhile. */
+  /** The inspect calls in progress. A call that hangs is not repeated until it returns. */
   inspecting: Map<string, Promise<ContainerInspectInfo>>;
-  /** The time for one answer about containers. */
+  /** The timeout for one list or inspect call. */
   answerTimeoutMs: number;
 }
 
@@ -59,13 +68,13 @@ export interface Host {
 export interface Coming {
   lone: LonePod;
   isFirst: boolean;
-  /** The program that the gate becomes; absent: the container has no gate. */
+  /** The program that the start gate will exec; absent if the container has no gate. */
   program?: string | undefined;
   /** Called when other containers of its Pod may continue. */
   settled: () => void;
 }
 
-/** Does the work for all items, a few at once. */
+/** Maps all items through an async function, with limited concurrency. */
 export async function inAll<T, R>(items: T[], work: (item: T) => Promise<R>): Promise<R[]> {
   const results: R[] = [];
   let next = 0;
@@ -110,7 +119,10 @@ export const inspectKnown = (host: Host, id: string): Promise<ContainerInspectIn
   return known ? Promise.resolve(known) : inspect(host, id);
 };
 
-/** An inspect costs the engine 10 ms; what the list shows unchanged is not asked for again. */
+/**
+ * Inspects a listed container. An inspect costs the engine 10 ms, so the cached result is used if the list shows an
+ * unchanged state.
+ */
 export async function inspectListed(host: Host, listed: ContainerInfo): Promise<ContainerInspectInfo | undefined> {
   const known = host.known.get(listed.Id);
   if (known && known.State.Status === listed.State) return known;

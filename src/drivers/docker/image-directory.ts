@@ -5,10 +5,10 @@ import { call, type Engine } from './engine.ts';
 
 /** The parts of `docker info` that are used here. */
 interface EngineInfo {
-  /** The name of its machine. */
+  /** The host name of the engine's machine. */
   Name?: string;
   DockerRootDir?: string;
-  /** The driver of its storage. */
+  /** The engine's storage driver. */
   Driver?: string;
   DriverStatus?: [string, string][] | null;
   /** The field exists from API 1.46 on. */
@@ -18,9 +18,9 @@ interface EngineInfo {
 /** If the engine stores images in containerd, only containerd knows their directory. */
 type ImagePlace = { directory: string } | { containerd: string; snapshotter: string };
 
-/** The place of the images; undefined: its paths are not those of this machine, or unknown. */
+/** Where the engine stores images; undefined if that is unknown, or if the engine's paths are not on this machine. */
 export function imagePlaceOf(info: EngineInfo, machine: { where: string; name: string }): ImagePlace | undefined {
-  // A socket, too, may lead into a virtual machine or, forwarded, to another one.
+  // Even a Unix socket may lead into a virtual machine, or be forwarded to another machine.
   if (!machine.where.startsWith('unix://') || info.Name !== machine.name) return undefined;
   if (info.DriverStatus?.some(([key, value]) => key === 'driver-type' && value === 'io.containerd.snapshotter.v1')) {
     const { Driver: snapshotter, Containerd } = info;
@@ -29,7 +29,7 @@ export function imagePlaceOf(info: EngineInfo, machine: { where: string; name: s
   return info.DockerRootDir ? { directory: info.DockerRootDir } : undefined;
 }
 
-/** The directory of a snapshotter; undefined: unknown. Faults: of `ctr`. */
+/** The directory of a containerd snapshotter; undefined if unknown. Faults: the same as for running `ctr`. */
 export async function snapshotDirectory(containerd: string, snapshotter: string): Promise<string | undefined> {
   const filter = `type==io.containerd.snapshotter.v1,id==${snapshotter}`;
   const output = await runCtr(containerd, ['--timeout', '10s', 'plugins', 'ls', '--detailed', filter]);

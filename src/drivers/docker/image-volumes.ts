@@ -10,13 +10,17 @@ import { call, type Engine, opened } from './engine.ts';
 
 const SAID_CHARACTERS_MAX = 1000;
 
-/** `image`: as the engine is asked for it; present. Faults: RUNTIME_VOLUME. */
+/**
+ * Copies an image's files to `target`. `image` is the engine's name for an image that is present. Faults:
+ * RUNTIME_VOLUME.
+ */
 export async function copyImage(engine: Engine, image: string, target: string): Promise<void> {
   if (existsSync(target)) return;
   const part = `${target}.part`;
   rmSync(part, { recursive: true, force: true });
   mkdirSync(part, { recursive: true });
-  // Never started: the engine shows an image's files only of a container.
+  // The container is never started. It is needed because the engine exports files only from containers, not from
+  // images.
   const made = await call(engine, `volume of ${image}`, engine.calls.createContainer({ Image: image, Cmd: ['none'] }));
   try {
     await unpack(await opened(engine, `volume of ${image}`, engine.streams.getContainer(made.id).export()), part);
@@ -28,7 +32,7 @@ export async function copyImage(engine: Engine, image: string, target: string): 
   }
 }
 
-/** GNU tar keeps links and `..` of the archive from leading out of the directory. */
+/** Unpacks an archive. GNU tar prevents links and `..` in the archive from escaping the directory. */
 async function unpack(archive: NodeJS.ReadableStream, directory: string): Promise<void> {
   const child = spawn(findProgram('tar') ?? 'tar', ['-x', '-C', directory, '--exclude=dev/*'], {
     stdio: ['pipe', 'ignore', 'pipe'],
@@ -37,8 +41,8 @@ async function unpack(archive: NodeJS.ReadableStream, directory: string): Promis
   const ended = new Promise<number | null>(
     (resolve, reject) => void child.once('close', resolve).once('error', reject),
   );
-  ended.catch(() => undefined); // Awaited below.
-  // A program that stops reading says why when it ends.
+  ended.catch(() => undefined); // The promise is awaited below.
+  // If tar stops reading, it reports the reason when it exits.
   await pipeline(archive, child.stdin).catch(() => undefined);
   if ((await ended) !== 0) throw new Fault('RUNTIME_VOLUME', `the image cannot be unpacked: ${errorOutput()}`, 'later');
 }

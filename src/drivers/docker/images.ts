@@ -1,4 +1,7 @@
-/** Images: pulled by policy; kontiki/pause and kontiki/demo are made here when the engine has none. */
+/**
+ * Manages the engine's images. Images are pulled according to their pull policy; kontiki/pause and kontiki/demo are
+ * built here if they are missing.
+ */
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
@@ -37,8 +40,8 @@ export interface Images {
 }
 
 /**
- * `directory` remembers which images are there because of this node, and for whom: the others are the owner's of the engine.
- * Absent: that is forgotten with the process.
+ * `directory` holds the records of which images this node pulled, and for whom; all other images belong to the engine's
+ * owner. Without `directory`, the records are kept only in memory.
  */
 export function createImages(engine: Engine, log: Log, directory?: string, verification?: ImageVerification): Images {
   const { calls, streams } = engine;
@@ -84,7 +87,7 @@ export function createImages(engine: Engine, log: Log, directory?: string, verif
       return await ensure(image, policy, credentials);
     },
     async commandOf(image) {
-      // The image was examined just before, for the same container.
+      // The command is normally cached, because the image was just inspected for the same container.
       const known = commands.get(referenceOf(image));
       if (known) return known;
       await look(image);
@@ -97,7 +100,7 @@ export function createImages(engine: Engine, log: Log, directory?: string, verif
     load,
     removeUnused: () => removeUnused(engine, pulled, receipts),
     async remove(name) {
-      // Without force: the engine refuses if a container uses the image.
+      // The image is removed without force, so the engine refuses if a container uses it.
       await callOr(engine, `remove image ${name}`, calls.getImage(name).remove(), undefined);
       pulled.forget(name);
     },
@@ -143,7 +146,7 @@ async function removeUnused(
     const found = images.find(({ Id, RepoTags }) => Id === image || RepoTags?.some(isNamed));
     if (found !== undefined && isInstalled(receipts, found.Id)) continue;
     pulled.forget(image);
-    // It has another name, which decides whether it may go.
+    // An image that is recorded by id but has a name is removed through the record of that name.
     if (isId(image) && found?.RepoTags?.some((name) => !name.startsWith('<none>'))) continue;
     try {
       // The image is removed without force: the engine refuses if a container uses it.
@@ -151,7 +154,7 @@ async function removeUnused(
       return image;
     } catch (error) {
       if (statusOf(error) === 404) continue;
-      // The image is still there, and its turn comes again after the others.
+      // The image still exists, so it is queued again behind the others.
       pulled.add(image);
       if (statusOf(error) !== 409) throw engineFault(engine, error, `remove image ${image}`);
     }

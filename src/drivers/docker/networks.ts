@@ -1,21 +1,21 @@
-/** The Docker network of a cluster, for nodes that may not make network devices themselves. */
+/** The Docker network of a cluster, for nodes that are not allowed to create network devices themselves. */
 import type { Log } from '#src/base/ports/log.ts';
 import { call, callOr, type Engine, engineFault, statusOf } from './engine.ts';
 import { onceOnEngine } from './engine-lock.ts';
 
 interface Networks {
   ensure(): Promise<void>;
-  /** Removes the network with its last Pod: the engine has few ranges. */
+  /** Removes the network once its last Pod is gone, because the engine has only a few address ranges. */
   removeWhenEmpty(): Promise<void>;
 }
 
-/** Nodes with the same label share the network of this name. */
+/** The name of the Docker network that nodes with this cluster label share. */
 export const networkName = (clusterLabel: string): string => `kontiki-${clusterLabel}`;
 
 export function createNetworks(options: {
   engine: Engine;
   clusterLabel: string;
-  /** Any image that is present. */
+  /** Returns any image that is present, for the lock container. */
   image: () => Promise<string>;
   log: Log;
 }): Networks {
@@ -40,7 +40,7 @@ export function createNetworks(options: {
       try {
         await engine.calls.getNetwork(name).remove();
       } catch (error) {
-        // The network is gone, or a Pod came meanwhile.
+        // The network is already removed, or a new Pod has joined it in the meantime.
         if (statusOf(error) === undefined) throw engineFault(engine, error, `network ${name}`);
       }
     },

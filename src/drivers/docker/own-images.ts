@@ -1,4 +1,4 @@
-/** The images that are made here when the engine has none: kontiki/pause for sandboxes, and kontiki/demo. */
+/** The images that the node builds if the engine lacks them: kontiki/pause for sandboxes, and kontiki/demo. */
 import { Readable } from 'node:stream';
 import type { Log } from '#src/base/ports/log.ts';
 import type { EnsuredImage } from '#src/base/ports/runtime.ts';
@@ -16,25 +16,28 @@ const OLD_MS = 24 * 60 * 60_000;
 
 interface SandboxImage {
   image: string;
-  /** The command, where the image has none for sandboxes. */
+  /** The command for sandboxes, if the image's default command is not suitable. */
   command?: string[];
 }
 
 export interface OwnImages {
-  /** The sandbox image, present. */
+  /** Ensures that the sandbox image is present, and returns it. */
   pause(): Promise<SandboxImage>;
-  /** The demo image, present. */
+  /** Ensures that the demo image is present, and returns it. */
   demo(): Promise<EnsuredImage>;
 }
 
-/** `look` finds an image of the engine. */
+/** `look` finds an image in the engine. */
 export function createOwnImages(
   engine: Engine,
   log: Log,
   look: (image: string) => Promise<EnsuredImage | undefined>,
 ): OwnImages {
   const { calls, streams } = engine;
-  /** The check that is under way. Its result is not kept: `docker image prune -a` removes the image whenever no sandbox runs. */
+  /**
+   * The check in progress. Its result is not cached, because `docker image prune -a` removes the image whenever no
+   * sandbox runs.
+   */
   let checking: Promise<SandboxImage> | undefined;
   let engineArchitecture: string | undefined;
 
@@ -52,7 +55,8 @@ export function createOwnImages(
 
   async function loadPause(): Promise<SandboxImage> {
     if (!['amd64', 'arm64'].includes(await architecture())) {
-      // There is no pause program for other processors yet; a sleeping node does the same with more memory.
+      // There is no pause program for other architectures yet. A sleeping Node.js process does the same job with more
+      // memory.
       await demo();
       const sleep = 'process.on("SIGTERM",()=>process.exit(0));setInterval(()=>{},1e9)';
       return { image: referenceOf(DEMO_IMAGE), command: ['node', '-e', sleep] };
@@ -68,10 +72,10 @@ export function createOwnImages(
       async work() {
         const begun = Date.now();
         const content = Readable.from(tarStream(demoEntries()), { objectMode: false });
-        // Podman does not heed a tag beside the name.
+        // The tag is part of the name, because Podman ignores a separate tag parameter.
         const repo = `${DEMO_IMAGE}:${demoVersion()}`;
         const importing = streams.importImage(content, { repo, changes: demoChanges() });
-        // A second on most machines; the engine says nothing before it has it all.
+        // The import takes a second on most machines; the engine does not respond until it has received everything.
         await finishProgress(await opened(engine, 'import', importing, WORK_MS_MAX), DEMO_IMAGE);
         log.info('made the image kontiki/demo', { milliseconds: Date.now() - begun });
         await removeOldDemos(engine, log);
@@ -84,7 +88,7 @@ export function createOwnImages(
   };
 }
 
-/** Remove demo images of former versions that no container uses; a young one may be about to be used. */
+/** Removes unused demo images of other versions. Recent ones are kept, since they may be about to be used. */
 async function removeOldDemos(engine: Engine, log: Log): Promise<void> {
   const { calls } = engine;
   const images = await call(engine, 'images', calls.listImages({ filters: { label: ['kontiki.demo'] } }));

@@ -1,25 +1,28 @@
-/** One pull with one login, and the progress that an engine reports about images. */
+/** Pulls one image with one set of credentials, and reads the engine's progress stream. */
 import { Fault } from '#src/base/fault.ts';
 import { readImageReference } from '#src/base/image-reference.ts';
 import type { RegistryCredentials } from '#src/base/ports/runtime.ts';
 import { type Engine, engineFault, saidBy, statusOf, withDeadline } from './engine.ts';
 import { jsonLines } from './streams.ts';
 
-/** A registry that says nothing for this long has failed. */
+/** A pull fails if the registry sends nothing for this long. */
 const PULL_IDLE_MS = 120_000;
 /** The only name under which all engines know the registry of Docker Hub. */
 const DOCKER_HUB = 'https://index.docker.io/v1/';
 
-/** The engine tells failures in its progress, after HTTP 200. Undefined: this line is none. */
+/**
+ * The error in a progress line, or undefined if the line reports none. The engine reports failures in its progress
+ * stream, after HTTP 200.
+ */
 export function failureIn(line: unknown): string | undefined {
-  // Releases to come send no `error`, and the oldest sent nothing else.
+  // Future engine releases send only `errorDetail`, and the oldest sent only `error`.
   const { error, errorDetail } = (line ?? {}) as { error?: unknown; errorDetail?: { message?: unknown } | null };
   const reason = errorDetail?.message ?? error;
   if (typeof reason === 'string' && reason !== '') return reason;
   return error || errorDetail ? 'the engine failed without saying why' : undefined;
 }
 
-/** Read a progress stream to its end. Faults: RUNTIME_IMAGE_PULL. */
+/** Reads a progress stream to its end. Faults: RUNTIME_IMAGE_PULL. */
 export async function finishProgress(stream: NodeJS.ReadableStream, image: string): Promise<void> {
   const lines = jsonLines(stream as unknown as AsyncIterable<Buffer>)[Symbol.asyncIterator]();
   const late = (): Error =>
@@ -33,8 +36,8 @@ export async function finishProgress(stream: NodeJS.ReadableStream, image: strin
 }
 
 /**
- * The registry is named as the image has it: engines that keep images with containerd send a login nowhere else, and know neither
- * patterns nor paths.
+ * Builds the credentials for a pull. The server address is the registry in the image's name, because engines that store
+ * images in containerd send credentials only to that exact host, and support neither patterns nor paths.
  */
 export function authOf(
   image: string,
@@ -44,7 +47,7 @@ export function authOf(
   return { serveraddress: registry === 'docker.io' ? DOCKER_HUB : registry, username, password };
 }
 
-/** Faults: RUNTIME_IMAGE_PULL, RUNTIME_UNAVAILABLE. */
+/** Pulls an image. Faults: RUNTIME_IMAGE_PULL, RUNTIME_UNAVAILABLE. */
 export async function pullImage(engine: Engine, image: string, login: RegistryCredentials | undefined): Promise<void> {
   // For a name without a tag the engine would pull all tags.
   const named = /[@:][^/]*$/.test(image) ? image : `${image}:latest`;

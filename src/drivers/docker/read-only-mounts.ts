@@ -12,12 +12,12 @@ const KERNEL = [5, 12] as const;
 
 type Mount = Pick<ContainerMount, 'readOnly' | 'recursiveReadOnly' | 'propagation'>;
 
-/** Engines of before do not know the fields, and leave what is below as it is. */
+/** The bind options of a mount. Older engines ignore these fields and leave submounts unchanged. */
 export function bindOptionsOf({ readOnly, recursiveReadOnly, propagation }: Mount): object | undefined {
   const options = {
     ...(propagation === undefined ? {} : { Propagation: PROPAGATION[propagation] }),
     ...(readOnly && recursiveReadOnly === undefined ? { ReadOnlyNonRecursive: true } : {}),
-    // The engine refuses it with any other.
+    // The engine rejects recursive read-only mounts with any propagation other than `rprivate`.
     ...(readOnly && recursiveReadOnly === 'Enabled' ? { ReadOnlyForceRecursive: true, Propagation: 'rprivate' } : {}),
   };
   return Object.keys(options).length === 0 ? undefined : options;
@@ -28,7 +28,10 @@ function isFrom(version: string, [major, minor]: readonly [number, number]): boo
   return first > major || (first === major && second >= minor);
 }
 
-/** The engine would take the wish, and not heed it. Faults: RUNTIME_UNSUPPORTED. */
+/**
+ * Rejects recursive read-only mounts if the engine or kernel is too old, because the engine would silently ignore the
+ * option. Faults: RUNTIME_UNSUPPORTED.
+ */
 export async function checkRecursion(engine: Engine, mounts: readonly ContainerMount[]): Promise<void> {
   if (!mounts.some(({ recursiveReadOnly }) => recursiveReadOnly === 'Enabled')) return;
   const { ApiVersion, KernelVersion } = await call(engine, 'version', engine.calls.version());

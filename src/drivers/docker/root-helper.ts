@@ -1,4 +1,6 @@
-/** Work on a node's volumes that only root may do, for a node that is not: containers write there as root. */
+/**
+ * Does work on volumes that needs root, for a node that does not run as root. Containers write to the volumes as root.
+ */
 import { referenceOf } from '../engines/demo-image.ts';
 import { DEMO_IMAGE } from '../engines/demo-name.ts';
 import { call, type Engine } from './engine.ts';
@@ -6,13 +8,13 @@ import type { Images } from './images.ts';
 
 const VOLUMES = '/volumes';
 
-/** The work of giveToGroup in src/drivers/volumes/volumes.ts, as a separate process. */
+/** A script that does the same as `giveToGroup` in src/drivers/volumes/volumes.ts, in a separate process. */
 const GIVE = `const fs=require('fs'),[root,group,file]=process.argv.slice(1);const give=(path)=>{const s=fs.lstatSync(path);
 fs.lchownSync(path,s.uid,+group);if(s.isSymbolicLink())return;fs.chmodSync(path,s.mode&4095|+file|(s.isDirectory()?1096:0));
 if(s.isDirectory())for(const name of fs.readdirSync(path))give(path+'/'+name)};give(root)`;
 
 export interface RootHelper {
-  /** Remove a path below the directory of volumes. */
+  /** Removes a path below the volumes directory. */
   remove(path: string): Promise<void>;
   giveToGroup(path: string, group: number, access: 'read' | 'write'): Promise<void>;
 }

@@ -1,4 +1,7 @@
-/** Sandboxes: the container that holds a Pod's namespaces, its files, and what ends with it. */
+/**
+ * Manages Pod sandboxes: the container that holds a Pod's namespaces, its files, and everything that is removed with
+ * it.
+ */
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ContainerInfo } from 'dockerode';
@@ -20,12 +23,15 @@ function textOf(path: string): string {
   return existsSync(path) ? readFileSync(path, 'utf8') : '';
 }
 
-/** `hosts` is what a container gets when it starts; programs write to it, and the next one starts over. */
+/**
+ * Writes a sandbox's hosts and resolv.conf files. Programs may modify `hosts`, so each new container gets a fresh copy
+ * of `hosts.made`.
+ */
 function writeFiles(host: Host, spec: SandboxSpec, ip: string | undefined): void {
   const directory = filesOf(host, spec.podUid, spec.attempt);
   mkdirSync(directory, { recursive: true });
   writeFileSync(join(directory, 'hosts.made'), hostsFile(spec, { ip, host: textOf('/etc/hosts') }));
-  // The engine gives none to a network that it does not manage.
+  // The engine provides no resolv.conf for a network that it does not manage.
   const own: DnsSpec | undefined =
     !spec.hostNetwork && host.networkMode === 'none'
       ? { nameservers: [], searches: [], options: [], fromHost: 'all' }
@@ -34,7 +40,10 @@ function writeFiles(host: Host, spec: SandboxSpec, ip: string | undefined): void
   if (dns) writeFileSync(join(directory, 'resolv.conf'), resolvFile(dns, podsResolvConf(spec)));
 }
 
-/** The container is made with the Pod's namespaces, and there is nothing to start before it. */
+/**
+ * Creates the sandbox of a single-container Pod. The container will own the Pod's namespaces, so nothing needs to be
+ * started yet.
+ */
 async function runLone(host: Host, spec: SandboxSpec): Promise<SandboxState> {
   writeFiles(host, spec, spec.hostNetwork ? undefined : spec.podIp);
   const state = await host.lonePods.make(spec, filesOf(host, spec.podUid, spec.attempt));
@@ -83,7 +92,7 @@ async function membersOf({ engine }: Host, sandboxId: string, all: boolean): Pro
   return call(engine, 'list', engine.calls.listContainers({ all, filters }));
 }
 
-/** Opens the host ports of a sandbox, including one that an earlier life of this node made. */
+/** Opens the host ports of a sandbox, including one that an earlier process of this node created. */
 export async function openHostPorts(host: Host, state: SandboxState, ports: HostPort[]): Promise<string[]> {
   if (ports.length === 0 || state.state !== 'ready' || state.ip === undefined) return [];
   return await host.hostPorts.open(state.id, { ip: state.ip, ports });
@@ -103,7 +112,7 @@ export async function stopSandbox(host: Host, id: string): Promise<void> {
 
 async function removeLone(host: Host, id: string): Promise<void> {
   const lone = await host.lonePods.find(id);
-  // This is set before the containers are listed, so that a container that is being made removes itself.
+  // This is set before the containers are listed, so that a container that is being created removes itself.
   if (lone) lone.isStopped = true;
   for (const member of await membersOf(host, id, true)) await remove(host, member.Id);
   if (lone) await host.lonePods.remove(lone);
@@ -120,11 +129,11 @@ export async function removeSandbox(host: Host, id: string): Promise<void> {
   if (podUid !== '') rmSync(filesOf(host, podUid, attempt), { recursive: true, force: true });
 }
 
-/** Also opens the host ports of sandboxes that are ready, and closes those of sandboxes that are gone. */
+/** Lists the sandboxes. Also opens the host ports of ready sandboxes and closes those of removed ones. */
 export async function listSandboxes(host: Host): Promise<SandboxState[]> {
   const all = await listKind(host, 'sandbox');
   const infos = await inAll(all, (listed) => inspectListed(host, listed).catch(() => listed));
-  // This list is read last, so that a sandbox that is made meanwhile keeps its ports.
+  // This list is read last, so that a sandbox created in the meantime keeps its ports.
   const lone = await host.lonePods.list();
   host.hostPorts.keepOnly(new Set([...all.map(({ Id }) => Id), ...lone.map(({ id }) => id)]));
   const states: SandboxState[] = [...lone];
@@ -132,7 +141,7 @@ export async function listSandboxes(host: Host): Promise<SandboxState[]> {
     await openHostPorts(host, state, (await host.lonePods.find(state.id))?.spec.hostPorts ?? []);
   for (const info of infos) {
     if (!info) continue;
-    // The sandbox runs all the same: without it its Pod would be made a second time.
+    // A sandbox that cannot be inspected is still reported, because otherwise its Pod would be created a second time.
     if (!('Config' in info)) {
       states.push(uncertainSandbox(info));
       continue;

@@ -11,7 +11,9 @@ import { call, engineFault, opened, type Engine } from './engine.ts';
 import { outputOf } from './streams.ts';
 
 const TAIL_LINES_MAX = 1_000_000;
-/** The engine tells an exec's end on the stream a moment before it tells its exit code. */
+/**
+ * The interval for polling an exec's exit code. The engine ends the stream a moment before the exit code is available.
+ */
 const EXIT_LOOK_MS = 20;
 const EXIT_LOOKS_MAX = 250;
 const START_LOOK_MS = 250;
@@ -59,10 +61,13 @@ export async function openLogs(
   });
 }
 
-/** The environment variable of an exec whose process can be ended only from inside its container. */
+/** The environment variable that marks an exec whose process can be killed only from inside its container. */
 const MARK = 'KONTIKI_EXEC';
 
-/** Ends what carries the mark in its environment; needs a shell in the image, and without one the process runs on. */
+/**
+ * A command that kills all processes with this mark in their environment. It needs a shell in the image; without one
+ * the process keeps running.
+ */
 const endMarked = (mark: string): string[] => [
   '/bin/sh',
   '-c',
@@ -70,8 +75,8 @@ const endMarked = (mark: string): string[] => [
 ];
 
 /**
- * Undefined if the process has ended. The engine opens the stream before it starts the process, which on a busy machine may take
- * longer than the time limit of a probe.
+ * Waits for the PID of an exec; undefined if the process has exited. The engine opens the stream before it starts the
+ * process, which on a busy machine may take longer than a probe's timeout.
  */
 async function pidOf(exec: Exec): Promise<number | undefined> {
   for (let looks = 0; looks < START_LOOKS_MAX; looks += 1) {
@@ -84,8 +89,8 @@ async function pidOf(exec: Exec): Promise<number | undefined> {
 }
 
 /**
- * End the process of an exec. Closing the stream leaves it running (moby#9098). Its number is one of the engine's
- * machine: a signal from here needs the proof that it is this machine, too.
+ * Kills the process of an exec, because closing the stream leaves it running (moby#9098). The PID refers to the
+ * engine's machine, so a signal is sent from here only after verifying that the engine is on this machine.
  */
 async function killExec(engine: Engine, exec: Exec, at: { containerId: string; mark?: string }): Promise<void> {
   const { containerId, mark } = at;
@@ -95,8 +100,9 @@ async function killExec(engine: Engine, exec: Exec, at: { containerId: string; m
   try {
     if (mark === undefined) killOfContainer(Pid, containerId);
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== 'EPERM') return; // It has ended.
-    // This process is not root. The engine is, so it runs kill inside the container, where the process has another number.
+    if ((error as NodeJS.ErrnoException).code !== 'EPERM') return; // The process has already exited.
+    // This process is not root, but the engine is. So the engine runs kill inside the container, where the process has
+    // a different PID.
     const inner = /^NSpid:.*\s(\d+)$/m.exec(readFileSync(`/proc/${Pid}/status`, 'utf8'))?.[1];
     if (Number(inner) > 1) inside = ['kill', '-9', inner ?? ''];
   }
@@ -134,7 +140,7 @@ export async function startExec(
       Tty: tty,
     }),
   );
-  // Hijacked in any case: a socket of its own with back-pressure.
+  // The connection is always hijacked, which gives a dedicated socket with back-pressure.
   const begun = engine.streams.getExec(exec.id).start({ hijack: true, stdin, Tty: tty });
   const socket: Duplex = await opened(engine, what, begun);
   const ended = Promise.withResolvers<void>();
@@ -146,14 +152,14 @@ export async function startExec(
   const kill = (): void => {
     if (cancelled) return;
     cancelled = true;
-    killExec(engine, exec, { containerId: id, ...(mark === undefined ? {} : { mark }) }).catch(() => undefined); // The container or the engine went first.
+    killExec(engine, exec, { containerId: id, ...(mark === undefined ? {} : { mark }) }).catch(() => undefined); // The container or the engine has already stopped.
   };
   const output = outputOf(socket, { raw: tty, onCancel: kill });
   async function exitCode(): ExecSession['exited'] {
     await ended.promise;
     for (let looks = 0; looks < EXIT_LOOKS_MAX; looks += 1) {
       const { ExitCode, Running, Pid } = await call(engine, what, exec.inspect());
-      // A command that ran has a process id, also if it exits with the code that Docker gives to one that did not.
+      // A command that ran has a PID, even if it exits with the code that Docker uses for a failure to start.
       if (!Running && ExitCode !== null)
         return { exitCode: ExitCode, ...(Pid === 0 && ExitCode === CANNOT_RUN && { isStartFailure: true }) };
       if (cancelled) return { exitCode: KILLED };
@@ -162,13 +168,13 @@ export async function startExec(
     throw new Fault('RUNTIME_UNAVAILABLE', `${what}: the engine reports no exit code`, 'later');
   }
   const exited = exitCode();
-  exited.catch(() => undefined); // The caller gets the error where it awaits the end.
+  exited.catch(() => undefined); // The caller receives the error when it awaits `exited`.
   return {
     output,
     write: (chunk) => writeTo(socket, chunk),
     closeStdin: () => void socket.end(),
     resize: (columns, rows) => {
-      exec.resize({ w: columns, h: rows }).catch(() => undefined); // Ended: nothing to resize.
+      exec.resize({ w: columns, h: rows }).catch(() => undefined); // The exec has ended, so there is nothing to resize.
     },
     cancel: () => output.cancel(),
     detach() {
@@ -179,12 +185,13 @@ export async function startExec(
   };
 }
 
-/** The time after a container's end in which its last output may still come. */
+/** How long to wait for the last output after a container has exited. */
 const SILENCE_MS = 1000;
 
 /**
- * The engine ends the stream of an attached client with the container. If the container ends while the client attaches, the engine
- * waits for the end of the client's input, which may be a terminal: then silence is taken for the end.
+ * Ends an attach stream once the container has exited and the output is idle. The engine normally ends the stream with
+ * the container. But if the container exits while the client is attaching, the engine waits for the end of the client's
+ * input, which may be a terminal.
  */
 function untilSilence(output: OutputStream, exited: Promise<unknown>): OutputStream {
   return {
@@ -192,7 +199,7 @@ function untilSilence(output: OutputStream, exited: Promise<unknown>): OutputStr
     async pump(handle) {
       let timer: NodeJS.Timeout | undefined;
       let isOver = false;
-      /** The time since which there was no output; undefined: the last chunk is still being handed on. */
+      /** The time of the last output; undefined while the last chunk is still being handled. */
       let silentSinceMs: number | undefined = 0;
       const look = (): void => {
         if (silentSinceMs !== undefined && performance.now() - silentSinceMs >= SILENCE_MS) output.cancel();
@@ -202,7 +209,7 @@ function untilSilence(output: OutputStream, exited: Promise<unknown>): OutputStr
         if (silentSinceMs !== undefined) silentSinceMs = performance.now();
         timer = setInterval(look, SILENCE_MS / 4);
       };
-      exited.then(begin, () => undefined); // The stream breaks, too, in this case.
+      exited.then(begin, () => undefined); // If `exited` rejects, the stream breaks too.
       try {
         await output.pump(async (chunk, stream) => {
           silentSinceMs = undefined;
@@ -231,21 +238,21 @@ export async function attachTo(
     ({ StatusCode }: { StatusCode: number }) => ({ exitCode: StatusCode }),
     (error: unknown) => Promise.reject(engineFault(engine, error, `attach to ${id.slice(0, 12)}`)),
   );
-  exited.catch(() => undefined); // Reported to whoever awaits it.
+  exited.catch(() => undefined); // The error is reported to whoever awaits `exited`.
   const output = untilSilence(outputOf(socket, { raw: options.tty }), exited);
   return {
     output,
     write: (chunk) => writeTo(socket, chunk),
     closeStdin: () => void socket.end(),
     resize: (columns, rows) => {
-      container.resize({ w: columns, h: rows }).catch(() => undefined); // Ended: nothing to resize.
+      container.resize({ w: columns, h: rows }).catch(() => undefined); // The container has exited, so there is nothing to resize.
     },
     cancel: () => output.cancel(),
     exited,
   };
 }
 
-/** The session of a client that attaches after the container's end. */
+/** Creates the session for a client that attaches after the container has exited. It replays the container's output. */
 export async function whatWasSaid(
   engine: Engine,
   id: string,

@@ -1,8 +1,9 @@
 /**
- * Pods of one container. It has the Pod's namespaces to itself, so that the engine starts one container and not two. Everything
- * else of the sandbox is a file of the node. The node also holds the network open: packets that a program has sent leave after its
- * end, and clients that connect meanwhile are refused at once. A container that comes while another one runs (`kubectl debug`)
- * joins it; one that comes later has a new network.
+ * Single-container Pods. The container owns the Pod's namespaces, so that the engine starts one container instead of
+ * two. The rest of the sandbox is only a file on the node. The node also keeps the network namespace open, so that
+ * packets that a program has sent still leave after it exits, and clients that connect in the meantime are refused at
+ * once. A container that is added while another runs (`kubectl debug`) joins it; a container that starts later gets a
+ * new network namespace.
  */
 import { closeSync, existsSync, openSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -15,26 +16,26 @@ import { bootId, startTimeOf } from '../system/process-identity.ts';
 import { withDeadline } from './engine.ts';
 import type { SandboxFacts } from './specs.ts';
 
-/** The sandbox's file in the folder of the Pod's hosts file. */
+/** The name of the sandbox's state file, in the same directory as the Pod's hosts file. */
 const FILE = 'sandbox.json';
 const PREFIX = 'lone-';
-/** A container that hangs in its start holds up those of the same Pod for this long. */
+/** How long a container that hangs while starting may block other containers of its Pod. */
 const START_MS = 20_000;
 
 interface Stored {
   spec: SandboxSpec;
   createdAtMs: number;
-  /** The life of the machine in which it was made: mounts and namespaces end with that. */
+  /** The machine boot in which the sandbox was created. Mounts and namespaces do not survive a reboot. */
   machine: string;
   isStopped: boolean;
 }
 
-/** A container of such a Pod. */
+/** A container of a single-container Pod. */
 export interface Member {
   id: string;
-  /** 0: it does not run; undefined: the engine could not tell yet. */
+  /** The container's PID; 0 if it is not running, and undefined if the engine has not reported it yet. */
   pid: number | undefined;
-  /** The container has joined no other one. */
+  /** True if the container owns its namespaces and has not joined another container. */
   isFirst: boolean;
 }
 
@@ -47,11 +48,11 @@ export interface FoundMember extends Member {
 
 export interface LonePod extends Stored {
   id: string;
-  /** Containers that were started and not removed; they may have ended. */
+  /** The containers that were started and not yet removed; they may have exited. */
   members: Map<string, Member>;
-  /** The container that will have the network; resolves when it runs or has failed. */
+  /** Set while the container that will own the network is starting; resolves when it runs or has failed. */
   coming?: Promise<void> | undefined;
-  /** An open file that keeps the network alive. */
+  /** A file descriptor that keeps the network namespace alive. */
   netns?: number;
 }
 
@@ -59,19 +60,22 @@ export interface LonePods {
   make(spec: SandboxSpec, directory: string): Promise<SandboxState>;
   /** The Pod of this sandbox; undefined if there is none. */
   find(sandboxId: string): Promise<LonePod | undefined>;
-  /** The member of this id, if it was started before. */
+  /** The container with this id, if it has been started. */
   member(containerId: string): Promise<Member | undefined>;
-  /** The engine does not have it any more. */
+  /** Drops a container that the engine no longer has. */
   forget(containerId: string): Promise<void>;
   list(): Promise<SandboxState[]>;
-  /** Called when the containers of a Pod have ended. */
+  /** Called when the containers of a Pod have exited. */
   stop(lone: LonePod): void;
   remove(lone: LonePod): Promise<void>;
 }
 
 export const isLone = (sandboxId: string): boolean => sandboxId.startsWith(PREFIX);
 
-/** `files`: the folder with one folder for each sandbox. `containers`: all that the engine has for this node. */
+/**
+ * `files` is the directory with one subdirectory per sandbox. `containers` lists all of this node's containers in the
+ * engine.
+ */
 export function createLonePods(files: string, containers: () => Promise<FoundMember[]>, log: Log): LonePods {
   let loading: Promise<Map<string, LonePod>> | undefined;
   let life: string | undefined;
@@ -85,7 +89,7 @@ export function createLonePods(files: string, containers: () => Promise<FoundMem
     }
     for (const { sandboxId, podUid, podName, ...member } of await containers()) {
       if (!isLone(sandboxId)) continue;
-      // A power cut may have taken the file, and left the container.
+      // A power cut may have lost the state file but left the container.
       const lone = found.get(sandboxId) ?? lostPod(sandboxId, { podUid, podName });
       found.set(sandboxId, lone);
       lone.members.set(member.id, member);
@@ -103,7 +107,7 @@ export function createLonePods(files: string, containers: () => Promise<FoundMem
     }
   }
 
-  /** Reads all Pods once; a failed try is made again. */
+  /** Loads all Pods once; a failed load is retried. */
   const all = (): Promise<Map<string, LonePod>> =>
     (loading ??= load().catch((error: unknown) => {
       loading = undefined;
@@ -142,7 +146,7 @@ export function createLonePods(files: string, containers: () => Promise<FoundMem
     find: async (sandboxId) => (isLone(sandboxId) ? (await all()).get(sandboxId) : undefined),
     member: async (id) => [...(await all()).values()].flatMap(({ members }) => members.get(id) ?? [])[0],
     async forget(id) {
-      const known = await loading?.catch(() => undefined); // The caller gets the error.
+      const known = await loading?.catch(() => undefined); // A load error is reported to the caller that started the load.
       for (const lone of known?.values() ?? [])
         if (lone.members.delete(id)) rmSync(failureFile(files, lone.id, id), { force: true });
     },
@@ -158,7 +162,7 @@ export function createLonePods(files: string, containers: () => Promise<FoundMem
       try {
         writeJson(join(directoryOf(lone), FILE), { spec, createdAtMs, machine: madeIn, isStopped });
       } catch (error) {
-        // The disk is full, or the file was removed: the next life of the node stops the sandbox once more.
+        // The disk is full, or the file was removed. After a restart the node will simply stop the sandbox again.
         log.debug('that a sandbox was stopped is not noted', { sandbox: lone.id, error: messageOf(error) });
       }
     },
@@ -170,11 +174,11 @@ export function createLonePods(files: string, containers: () => Promise<FoundMem
   };
 }
 
-/** The file of a sandbox with the reason why a container was not started: the engine does not know it. */
+/** The path of the file that records why a container failed to start, which the engine does not know. */
 export const failureFile = (files: string, sandboxId: string, containerId: string): string =>
   join(files, sandboxId.slice(PREFIX.length), `start-failed-${containerId.slice(0, 12)}`);
 
-/** A Pod whose file is lost. Its settings are unknown, so it is recreated. */
+/** A placeholder for a Pod whose state file is lost. Its settings are unknown, so the Pod is recreated. */
 function lostPod(id: string, { podUid, podName }: { podUid: string; podName: string }): LonePod {
   const attempt = Number(/-(\d+)$/.exec(id)?.[1] ?? 0);
   const names = { podUid, podName, podNamespace: '', hostname: '' };
@@ -203,9 +207,9 @@ function stateOf(lone: LonePod, machine: string): SandboxState {
   };
 }
 
-/** A running container; all containers of the Pod are in its network. */
+/** A running container of the Pod. All containers of the Pod share its network. */
 export function runningIn({ members }: LonePod): Member | undefined {
-  // A container that has just ended may still be in its group, and has no network any more.
+  // A container that has just exited may still be in its cgroup, but no longer has a network.
   const running = [...members.values()].filter(
     ({ id, pid = 0 }) => isOfContainer(pid, id) && startTimeOf(pid) !== undefined,
   );
@@ -233,8 +237,8 @@ function letGo(lone: LonePod): void {
 }
 
 /**
- * The container whose network a new one joins; undefined: the new one makes it, and the next waits until `settled` is
- * called. Faults: RUNTIME_UNAVAILABLE.
+ * Returns the container whose network a new container must join (`mate`). If there is none, the new container creates
+ * the network, and the next one waits until `settled` is called. Faults: RUNTIME_UNAVAILABLE.
  */
 export async function takePlace(lone: LonePod): Promise<{ mate?: Member; settled: () => void }> {
   const late = (): Error =>
@@ -242,7 +246,8 @@ export async function takePlace(lone: LonePod): Promise<{ mate?: Member; settled
   while (lone.coming) await withDeadline(lone.coming, START_MS, late);
   const mate = runningIn(lone);
   if (mate) return { mate, settled: () => undefined };
-  // The unknown container may have the Pod's network, and a second one would take the address from it.
+  // A container in an unknown state may own the Pod's network, and a second network would take the address away from
+  // it.
   const unknown = unknownIn(lone);
   if (unknown) {
     const what = `container ${unknown.id.slice(0, 12)} of pod ${lone.spec.podName} cannot be inspected yet`;

@@ -1,4 +1,4 @@
-/** Makes the requests to the engine for a Pod that is one container. Pure. */
+/** Builds the engine requests for a single-container Pod. Pure. */
 import type { ContainerCreateOptions } from 'dockerode';
 import type { ContainerSpec, SandboxSpec } from '#src/base/ports/runtime.ts';
 import { LABEL } from '../engines/security.ts';
@@ -6,22 +6,25 @@ import type { ImageCommand } from './images.ts';
 import { GATE_PATH } from './start-gate.ts';
 import { hostNetworkMode } from '../system/node-container.ts';
 
-/** The program and its arguments, as the engine would put them together. */
+/** The program and its arguments, combined from the spec and the image as the engine would do it. */
 export function commandOf({ command = [], args = [] }: ContainerSpec, image: ImageCommand): string[] {
   if (command.length > 0) return [...command, ...args];
-  // An empty name is how some images take back the one of their base.
+  // Some images use an empty entrypoint to clear that of their base image.
   const entrypoint = image.entrypoint.join('') === '' ? [] : image.entrypoint;
   return [...entrypoint, ...(args.length > 0 ? args : image.cmd)];
 }
 
-/** `body`: that of a container in a sandbox. */
+/** Adapts a create request for a single-container Pod. `body` is the request for the same container in a sandbox. */
 export function loneBody(
   body: ContainerCreateOptions,
   options: {
     pod: SandboxSpec;
-    /** The container whose namespaces it joins; absent: it is the first, and has its own or those of the machine. */
+    /**
+     * The container whose namespaces the new one joins. If absent, the new container has its own namespaces or the
+     * host's.
+     */
     mate?: { id: string; sharesMemory: boolean } | undefined;
-    /** The gate on this machine, and what it becomes; for one that has a network of its own. */
+    /** The host path of the start gate and the command that it will exec. Only for a container with its own network. */
     gate?: { path: string; command: string[] } | undefined;
   },
 ): ContainerCreateOptions {

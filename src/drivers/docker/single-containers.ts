@@ -1,4 +1,7 @@
-/** Containers of Pods that have no other one: made with the Pod's namespaces, connected once they run. */
+/**
+ * The containers of single-container Pods, which are created with the Pod's namespaces and connected to the network
+ * once they run.
+ */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ContainerCreateOptions } from 'dockerode';
@@ -19,13 +22,13 @@ import {
 import { commandOf, loneBody } from './single-container-specs.ts';
 import { GATE_PATH, passGate, placeGate } from './start-gate.ts';
 
-/** The time limit for the end of a container that was killed. */
+/** How long to wait for a killed container to exit. */
 const END_MS = 10_000;
 
-/** Returns true if Pods of one container need no sandbox here. */
+/** Returns true if single-container Pods can run without a sandbox container on this engine. */
 export async function canBeAlone(host: Host): Promise<boolean> {
   if (process.platform !== 'linux' || (await host.isPodman())) return false;
-  // SELinux lets no container run a file of the node.
+  // SELinux does not let a container execute a host file such as the start gate.
   if ((await host.enforced()).some((option) => option.startsWith('name=selinux'))) return false;
   return (await host.gate()) !== undefined;
 }
@@ -62,7 +65,7 @@ export async function createLone(
     const path = mate || lone.spec.hostNetwork ? undefined : await host.gate();
     const command =
       path === undefined ? [] : commandOf(spec, await host.images.commandOf(spec.engineImage ?? spec.image));
-    // Without a command the engine reports the mistake.
+    // Without a command no gate is used, so that the engine reports the error.
     const gate = path === undefined || command.length === 0 ? undefined : { path, command };
     const joined = mate && { id: mate.id, sharesMemory: mate.isFirst && !(await hasOwnMemory(host, mate.id)) };
     const wanted = loneBody(body, { pod: lone.spec, mate: joined, gate });
@@ -75,7 +78,10 @@ export async function createLone(
   }
 }
 
-/** The engine lets no container join the shared memory of one that has a volume there, or has joined another one itself. */
+/**
+ * Whether a container has a volume at /dev/shm. The engine lets no container join the shared memory of such a
+ * container, or of one that has itself joined another.
+ */
 async function hasOwnMemory(host: Host, id: string): Promise<boolean> {
   const { Mounts } = await inspectKnown(host, id);
   return Mounts.some(({ Destination }) => Destination === '/dev/shm');
@@ -95,7 +101,8 @@ async function make(
 }
 
 /**
- * Lets a started container in: its network is connected, and its program runs when this resolves. Faults: RUNTIME_START_FAILED.
+ * Connects the network of a started container and releases its start gate. Its program is running when this resolves.
+ * Faults: RUNTIME_START_FAILED.
  */
 export async function letIn(
   host: Host,
@@ -108,7 +115,7 @@ export async function letIn(
   const pid = State.Pid;
   const bringsNetwork = isFirst && !lone.spec.hostNetwork;
   if (bringsNetwork && !isOfContainer(pid, id)) {
-    // The container may have ended between the two inspections.
+    // The container may have exited between the two inspections.
     if (!(await inspect(host, id)).State.Running) return;
     await end(host, id, pid);
     throw elsewhere(host.engine, `process ${pid} here is another one, or none`);
@@ -116,7 +123,8 @@ export async function letIn(
   lone.members.set(id, { id, pid, isFirst });
   const giveUp = async (): Promise<void> => {
     await end(host, id, pid);
-    // An engine that is away cannot tell the end, and the process may exist for a moment: no container may join it any more.
+    // An unreachable engine cannot report the exit, and the process may linger for a moment. It is marked as stopped so
+    // that no container joins it.
     lone.members.set(id, { id, pid: 0, isFirst });
   };
   if (!bringsNetwork) return;
@@ -130,15 +138,15 @@ export async function letIn(
   }
   const wrong = program === undefined ? undefined : await passGate(pid, program);
   if (wrong === undefined) return;
-  // The failure is written before the end of the container is seen.
+  // The failure is recorded before the container's exit can be observed.
   writeFileSync(failureFile(host.files, lone.id, id), wrong);
   await giveUp();
   throw new Fault('RUNTIME_START_FAILED', wrong, 'never');
 }
 
 /**
- * The container was started again by another client (`docker restart`): it would wait for a network that is never connected. After
- * its end the Pod gets a new container.
+ * Kills a container that another client has restarted (`docker restart`), because it would wait for a network that is
+ * never connected. The Pod then gets a new container.
  */
 export async function endRestarted(host: Host, id: string): Promise<void> {
   try {
@@ -157,14 +165,15 @@ export async function endRestarted(host: Host, id: string): Promise<void> {
 }
 
 /**
- * An engine that is away or hangs must not leave the container behind: the next one would join a network that is never connected.
+ * Kills a container, directly by PID if possible. An unreachable or hanging engine must not leave it running, because
+ * the next container would join a network that is never connected.
  */
 export async function end(host: Host, id: string, pid: number): Promise<void> {
   const container = host.engine.calls.getContainer(id);
   const ended = container.wait() as Promise<unknown>;
   ended.catch(() => undefined); // The call may still fail after the deadline.
   const isKilled = killed(pid, id);
-  if (!isKilled) await container.kill({ signal: 'SIGKILL' }).catch(() => undefined); // It has ended.
+  if (!isKilled) await container.kill({ signal: 'SIGKILL' }).catch(() => undefined); // The container has already exited.
   const late = (): Error => new Fault('RUNTIME_UNAVAILABLE', `container ${id.slice(0, 12)} does not end`, 'later');
   await withDeadline(ended, END_MS, late).catch((error: unknown) => {
     if (!isKilled) throw engineFault(host.engine, error, `end of container ${id.slice(0, 12)}`);
@@ -176,11 +185,14 @@ function killed(pid: number, id: string): boolean {
   try {
     return killOfContainer(pid, id);
   } catch {
-    return false; // It has just ended, or is not ours to kill.
+    return false; // The process has just exited, or this process is not allowed to kill it.
   }
 }
 
-/** The engine takes the gate for the program: that it became nothing else is for us to tell. */
+/**
+ * Adds a recorded start failure to a container's state. The engine treats the start gate as the program, so it cannot
+ * report that the exec failed.
+ */
 export function withStartFailure({ files }: Host, state: ContainerState): ContainerState {
   if (state.state !== 'exited' || !isLone(state.sandboxId)) return state;
   const path = failureFile(files, state.sandboxId, state.id);

@@ -1,4 +1,4 @@
-/** Makes the requests to the engine for sandboxes and containers. Pure. */
+/** Builds the engine requests for sandboxes and containers. Pure. */
 import type { ContainerCreateOptions, HostConfig } from 'dockerode';
 import type { ContainerMount, ContainerSpec, SandboxSpec } from '#src/base/ports/runtime.ts';
 import { referenceOf } from '../engines/demo-image.ts';
@@ -8,7 +8,7 @@ import { LABEL } from '../engines/security.ts';
 import { bindOptionsOf, PROPAGATION } from './read-only-mounts.ts';
 import { hostNetworkMode } from '../system/node-container.ts';
 
-/** Facts about the Pod of a new container, from the labels of its sandbox. */
+/** Information about the Pod of a new container, from the labels of its sandbox. */
 export interface SandboxFacts {
   id: string;
   podUid: string;
@@ -62,7 +62,7 @@ export function sandboxBody(
     command: string[] | undefined;
     networkMode: string;
     securityOptions?: string[];
-    /** The engine creates user namespaces by default. */
+    /** True if the engine creates user namespaces by default. */
     remaps?: boolean;
     unique: string;
   },
@@ -71,9 +71,10 @@ export function sandboxBody(
     name: nameOf([spec.podNamespace, spec.podName, 'sandbox'], options.unique),
     Image: options.image,
     ...(options.command ? { Entrypoint: options.command } : {}),
-    // The host's network comes with the host's name.
+    // A Pod in the host's network keeps the host's name.
     ...(spec.hostNetwork ? {} : { Hostname: spec.hostname.slice(0, 64) }),
-    // The namespace is the same, and the engine does not start a separate process to look after it: half of the time.
+    // With NetworkDisabled the container gets the same empty namespace, but the engine starts no extra process to set
+    // it up, which halves the time.
     ...(!spec.hostNetwork && options.networkMode === 'none' ? { NetworkDisabled: true } : {}),
     Labels: {
       ...spec.labels,
@@ -111,11 +112,11 @@ const usersOf = ({ userNamespace }: { userNamespace?: boolean }, remaps = false)
   remaps && !userNamespace ? { UsernsMode: 'host' } : {};
 
 const CPU_PERIOD_US = 100_000;
-/** The kernel refuses less. */
+/** The smallest CPU quota that the kernel accepts. */
 const CPU_QUOTA_US_MIN = 1000;
-/** The value that the kernel takes for "hardly any": a container that requests no processor time gets what others leave. */
+/** The kernel's minimum CPU weight. A container that requests no CPU gets only what others leave. */
 const CPU_SHARES_MIN = 2;
-/** The engine refuses less. */
+/** The smallest memory limit that the engine accepts. */
 export const MEMORY_BYTES_MIN = 6 * 1024 * 1024;
 
 export function limitsOf({ cpuMillis, cpuRequestMillis, memoryBytes }: ContainerSpec['resources']): HostConfig {
@@ -127,7 +128,7 @@ export function limitsOf({ cpuMillis, cpuRequestMillis, memoryBytes }: Container
           CpuQuota: Math.max(CPU_QUOTA_US_MIN, Math.ceil((cpuMillis * CPU_PERIOD_US) / 1000)),
         }),
     CpuShares: Math.min(262_144, Math.max(CPU_SHARES_MIN, Math.floor(((cpuRequestMillis ?? 0) * 1024) / 1000))),
-    // Without MemorySwap the engine allows as much again in swap.
+    // Without MemorySwap the engine would allow the same amount again as swap.
     ...(memoryBytes === undefined
       ? {}
       : { Memory: Math.max(memoryBytes, MEMORY_BYTES_MIN), MemorySwap: Math.max(memoryBytes, MEMORY_BYTES_MIN) }),
@@ -147,7 +148,7 @@ function environmentOf(spec: ContainerSpec, sandbox: SandboxFacts, owner: Owner)
   return [...env].map(([name, value]) => `${name}=${value}`);
 }
 
-/** Docker relabels only mounts that are written in this older form. */
+/** Formats a mount in the older `Binds` syntax, the only one for which Docker does SELinux relabelling. */
 function relabelledBind({ hostPath, containerPath, readOnly, propagation }: BindMount): string {
   const options = [readOnly ? 'ro' : 'rw', 'z', ...(propagation === undefined ? [] : [PROPAGATION[propagation]])];
   return `${hostPath}:${containerPath}:${options.join(',')}`;
@@ -160,7 +161,7 @@ export function containerBody(
     sandbox: SandboxFacts;
     securityOptions?: string[];
     remaps?: boolean;
-    /** The engine has SELinux: containers may use only what bears their label. */
+    /** True if the engine uses SELinux, so that containers may use only files with their label. */
     relabels?: boolean;
     /** The container's host name, if the engine does not take it from the sandbox. */
     hostname?: string;
@@ -222,7 +223,7 @@ export function containerBody(
           }),
       ...(spec.annotations === undefined ? {} : { Annotations: spec.annotations }),
       LogConfig: { Type: 'json-file', Config: { 'max-size': '10m', 'max-file': '2' } },
-      // Restarts are the kubelet's, with its back-off.
+      // The kubelet restarts containers, with its own back-off.
       RestartPolicy: { Name: 'no' },
       ...(relabelled.length > 0 ? { Binds: relabelled.map(relabelledBind) } : {}),
       Mounts: mounts

@@ -1,7 +1,7 @@
 /**
- * Starts a container that has its own network namespace. The engine starts the container's program before that network can be
- * connected, so it starts this gate instead, which waits for the default route and then execs the program. Its source is
- * start-gate.c.
+ * The start gate for a container that has its own network namespace. The engine would start the container's program
+ * before that network can be connected, so it starts this gate instead, which waits for the default route and then
+ * execs the program. Its source is start-gate.c.
  */
 import { chmodSync, existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,7 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { staticProgram } from '../engines/elf.ts';
 import { run } from '../system/commands.ts';
 
-/** The path of the gate in a container: /dev is made for each, so that nothing is left in its image. */
+/** The path of the gate inside a container. /dev is created for each container, so nothing is left in its image. */
 export const GATE_PATH = '/dev/kontiki-start';
 
 const CODE = Buffer.from(
@@ -32,11 +32,17 @@ const CODE = Buffer.from(
   'base64',
 );
 
-/** The kernel's names of the process before it is the gate, while it waits, and when it could not become the program. */
+/**
+ * The process names before the gate runs and while it waits. `FAILED` matches the name that the gate takes if the exec
+ * fails.
+ */
 const WAITING = /^(kontiki-start|runc:.*)$/;
 const FAILED = /^start failed (\d\d)$/;
 const LOOK_MS = 1;
-/** A program that is read from a slow disk is not started yet, and is not waited for any longer. */
+/**
+ * The maximum number of polls. A program that loads from a slow disk may not have started by then, and is not waited
+ * for any longer.
+ */
 const LOOKS_MAX = 5000;
 
 /** Writes the gate, and returns its path on this machine; undefined if it cannot run here. */
@@ -44,15 +50,15 @@ export async function placeGate(directory: string): Promise<string | undefined> 
   if (process.platform !== 'linux' || process.arch !== 'x64') return undefined;
   const path = join(directory, 'start-gate');
   const program = staticProgram(CODE);
-  // A node that starts on a full disk has it already.
+  // The file is written only if it differs, so that a node can start on a full disk.
   if (!existsSync(path) || !readFileSync(path).equals(program)) {
     mkdirSync(directory, { recursive: true });
     writeFileSync(`${path}.new`, program);
     renameSync(`${path}.new`, path);
   }
-  // The mode is set whatever the node's umask is: a container may have any user.
+  // The mode is set regardless of the node's umask, because a container may run as any user.
   chmodSync(path, 0o755);
-  // A disk may be mounted so that nothing on it can be run; without a program to become it ends at once.
+  // The gate is run once as a test, because the disk may be mounted noexec. Without arguments it exits immediately.
   return await run(path, []).then(
     () => path,
     () => undefined,
@@ -63,13 +69,13 @@ const nameOf = (pid: number): string => {
   try {
     return readFileSync(`/proc/${pid}/comm`, 'utf8').trimEnd();
   } catch {
-    return ''; // It has ended.
+    return ''; // The process has exited.
   }
 };
 
 /**
- * Lets a container pass once its network is there. Resolves when the program runs or has run, with the error if it could not be
- * started.
+ * Lets a container pass the gate once its network is connected. Resolves when the program runs or has run, with an
+ * error message if it could not be started.
  */
 export async function passGate(pid: number, program: string): Promise<string | undefined> {
   for (let looks = 0; looks < LOOKS_MAX; looks += 1) {
@@ -82,7 +88,7 @@ export async function passGate(pid: number, program: string): Promise<string | u
   return undefined;
 }
 
-/** The error in the words of the engine's own runtime. */
+/** Formats an exec error as the engine's own runtime would. */
 function sentence(program: string, errno: number): string {
   const start = `unable to start container process: exec: ${JSON.stringify(program)}:`;
   if (!program.includes('/')) return `${start} executable file not found in $PATH`;

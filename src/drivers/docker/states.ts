@@ -1,4 +1,4 @@
-/** Turns what the engine says about its objects into the port's words. Pure. */
+/** Converts the engine's inspect and list results to the types of the Runtime port. Pure. */
 import type { ContainerInfo, ContainerInspectInfo } from 'dockerode';
 import type { ContainerState, SandboxState } from '#src/base/ports/runtime.ts';
 import { callersLabels, LABEL } from '../engines/security.ts';
@@ -32,7 +32,7 @@ export function containerState(info: ContainerInspectInfo): ContainerState {
   };
   if (State.Running) return { ...base, state: 'running', pid: State.Pid };
   if (State.Status === 'created') {
-    // A command that cannot be started leaves the container as it was made, with the reason.
+    // If the command cannot be started, the container stays in the state `created`, with the reason in `Error`.
     if (State.Error === '') return base;
     return {
       ...base,
@@ -48,7 +48,7 @@ export function containerState(info: ContainerInspectInfo): ContainerState {
     ...base,
     state: 'exited',
     exitCode: State.ExitCode,
-    // The engine notes the start of a very short run after its end.
+    // For a very short run the engine may record a start time that is after the finish time.
     finishedAtMs: Math.max(timeOf(State.FinishedAt) ?? 0, startedAtMs ?? createdAtMs),
     reason: reasonOf(State),
     ...(State.Error === '' ? {} : { message: State.Error }),
@@ -57,7 +57,8 @@ export function containerState(info: ContainerInspectInfo): ContainerState {
 
 function reasonOf(state: ContainerInspectInfo['State']): string {
   if (state.ExitCode === 0) return 'Completed';
-  // The engine says so too when only a child was killed and the container ended well: hence after the 0.
+  // The engine also sets OOMKilled when only a child was killed and the container succeeded, so exit code 0 is checked
+  // first.
   return state.OOMKilled ? 'OOMKilled' : 'Error';
 }
 
@@ -100,7 +101,10 @@ export function uncertainState(info: ContainerInfo): ContainerState {
   };
 }
 
-/** The uncertain state of a sandbox. The path of its network namespace is unknown. */
+/**
+ * The state of a sandbox that cannot be inspected in time, from the list alone. The path of its network namespace is
+ * unknown.
+ */
 export function uncertainSandbox(info: ContainerInfo): SandboxState {
   const labels = info.Labels;
   const ip = labels[LABEL.hostNetwork] === 'true' ? undefined : (labels[LABEL.ip] ?? engineAddressOf(info));

@@ -13,12 +13,12 @@ const NEWLINE = 10;
 const SPACE = 32;
 const JSON_LINE_BYTES_MAX = 1024 * 1024;
 
-/** An engine's stream as an OutputStream: nothing more is read while a handler is busy. */
+/** Wraps an engine stream as an OutputStream with back-pressure: nothing more is read while a handler is busy. */
 export function outputOf(
   source: NodeJS.ReadableStream,
   options: {
     raw: boolean;
-    /** Each frame begins with a time; that of a part of a long line is left out. */
+    /** True if each frame begins with a timestamp. The timestamps of the later parts of a long line are removed. */
     hasTimes?: boolean;
     limitBytes?: number;
     onCancel?: () => void;
@@ -59,7 +59,10 @@ export function outputOf(
   };
 }
 
-/** A log's line of more than 16 KiB comes in parts, of which only the last one ends with a newline. */
+/**
+ * Keeps one timestamp per log line. A line of more than 16 KiB arrives in parts, of which only the last ends with a
+ * newline.
+ */
 function withOneTimeALine(handle: OutputHandler): Parameters<ReturnType<typeof createFrameParser>>[1] {
   const unfinished = new Set<string>();
   let isInTime = false;
@@ -75,7 +78,7 @@ function withOneTimeALine(handle: OutputHandler): Parameters<ReturnType<typeof c
   };
 }
 
-/** Objects of a stream with one JSON text a line. */
+/** Parses a stream that has one JSON value per line. */
 export async function* jsonLines(source: AsyncIterable<Buffer>): AsyncGenerator<unknown> {
   const decoder = new TextDecoder();
   let rest = '';

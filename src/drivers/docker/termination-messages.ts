@@ -1,6 +1,6 @@
 /**
- * The termination messages of containers: a file of the host that each finds at its own path, and the end of the log where the Pod
- * asks for that.
+ * Reads the termination messages of containers: from a host file that is mounted at the container's
+ * `terminationMessagePath`, or from the end of the log if the Pod asks for that.
  */
 import type { ContainerInspectInfo } from 'dockerode';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
@@ -10,17 +10,17 @@ import { LABEL } from '../engines/security.ts';
 import type { Engine } from './engine.ts';
 import { openLogs } from './sessions.ts';
 
-/** The limits of Kubernetes' kubelet. */
+/** The limits on the log excerpt, the same as in Kubernetes' kubelet. */
 const LOG_BYTES_MAX = 2048;
 const LOG_LINES_MAX = 80;
 
 export interface TerminationMessages {
-  /** The state with its message, when it has ended and left one. */
+  /** Adds the termination message to the state, if the container has exited and left one. */
   add(info: ContainerInspectInfo, state: ContainerState): Promise<ContainerState>;
 }
 
 export function createTerminationMessages(engine: Engine): TerminationMessages {
-  /** Messages of ended containers, since each listing asks for them. */
+  /** The cached messages of exited containers, since every listing needs them. */
   const kept = new BoundedCache<string, string>({ bytesMax: 8 * MIB, entriesMax: 8192 });
 
   async function endOfLog(info: ContainerInspectInfo): Promise<string> {

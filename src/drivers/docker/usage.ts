@@ -1,4 +1,4 @@
-/** The resources that a container uses, as the engine accounts for them. */
+/** Reads the resource usage of a container, as the engine accounts for it. */
 import type { ContainerStats } from 'dockerode';
 import type { ContainerUsage } from '#src/base/ports/runtime.ts';
 import { cgroupUsage } from '../engines/cgroup.ts';
@@ -6,11 +6,11 @@ import { isInCgroupOf } from '../engines/container-processes.ts';
 import { callOr } from './engine.ts';
 import { type Host, inspectKnown } from './host.ts';
 
-/** The usage of a container; undefined if it does not run (any more). */
+/** The resource usage of a container; undefined if it is not running. */
 export async function usageOf(host: Host, containerId: string): Promise<ContainerUsage | undefined> {
   const { engine } = host;
   const pid = (await inspectKnown(host, containerId).catch(() => undefined))?.State.Pid ?? 0;
-  // The kernel adds up a whole tree for some of these files: other things may run between two containers.
+  // Yields to the event loop between containers, because the kernel sums a whole cgroup tree for some of these files.
   await new Promise((resolve) => setImmediate(resolve));
   const found = isInCgroupOf(pid, containerId) ? cgroupUsage(pid, containerId) : undefined;
   if (found !== undefined) return found;
@@ -20,12 +20,13 @@ export async function usageOf(host: Host, containerId: string): Promise<Containe
   return stats && readStats(containerId, stats);
 }
 
-/** A container that has ended has no numbers, or zeros. */
+/** Converts Docker's stats to a usage record. An exited container has no numbers or only zeros, and gives undefined. */
 export function readStats(containerId: string, stats: Partial<ContainerStats>): ContainerUsage | undefined {
   const cpuNanos = stats.cpu_stats?.cpu_usage?.total_usage ?? 0;
   const { usage = 0, stats: kinds } = stats.memory_stats ?? {};
   if (cpuNanos === 0 || usage === 0) return undefined;
-  // The working set: file pages that were not read lately can be freed at once. cgroup v2, then v1.
+  // The working set excludes inactive file pages, which can be freed at once. The field names are those of cgroup v2
+  // and v1.
   const { inactive_file: inactive, total_inactive_file: totalInactive } = (kinds ?? {}) as Record<string, number>;
   const idle = totalInactive ?? inactive ?? 0;
   const { anon, file, total_rss: rss = anon, total_cache: cache = file } = (kinds ?? {}) as Record<string, number>;

@@ -1,31 +1,31 @@
 /**
- * User namespaces: an engine that was started with `userns-remap` gives containers users of their own, whose root has no rights on
- * this machine. Pods get them with `hostUsers: false`; the others are as on any engine.
+ * User namespaces. An engine started with `userns-remap` maps container users to a separate range, so that root in a
+ * container has no privileges on the host. Pods opt in with `hostUsers: false`; other Pods run as on any engine.
  */
 import { lchownSync, lstatSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { Fault } from '#src/base/fault.ts';
 import { call, type Engine } from './engine.ts';
 
-/** The user of this machine that is root in containers. */
+/** The host user that root in containers is mapped to. */
 export interface RemappedRoot {
   uid: number;
   gid: number;
 }
 
-/** The root user of the engine's user namespace; undefined: the engine makes none. */
+/** Reads the host user that container root is mapped to; undefined if the engine uses no user namespaces. */
 export async function readRemappedRoot(engine: Engine): Promise<RemappedRoot | undefined> {
   const info = (await call(engine, 'info', engine.calls.info())) as {
     SecurityOptions?: string[];
     DockerRootDir?: string;
   };
   if (!info.SecurityOptions?.includes('name=userns')) return undefined;
-  // The engine keeps what belongs to each range in a directory of its own.
+  // The engine's root directory is named after the uid and gid of the remapped range.
   const [, uid, gid] = /\/(\d+)\.(\d+)\/?$/.exec(info.DockerRootDir ?? '') ?? [];
   return uid === undefined ? undefined : { uid: Number(uid), gid: Number(gid) };
 }
 
-/** Faults: RUNTIME_UNSUPPORTED. */
+/** Returns the remapped root. Faults: RUNTIME_UNSUPPORTED if the engine has none. */
 export function requireRemapped(root: RemappedRoot | undefined): RemappedRoot {
   if (root) return root;
   throw new Fault(
@@ -35,7 +35,10 @@ export function requireRemapped(root: RemappedRoot | undefined): RemappedRoot {
   );
 }
 
-/** Give what the node has written to the container's users: owner 0 becomes the remapped root, and so on. Idempotent. */
+/**
+ * Shifts the ownership of files that the node wrote into the container's user range: owner 0 becomes the remapped root,
+ * and so on. Idempotent.
+ */
 export function shiftOwners(path: string, root: RemappedRoot): void {
   const stats = lstatSync(path);
   const { uid, gid } = stats;

@@ -1,4 +1,7 @@
-/** The volumes of Pods whose containers run on a Docker engine. A node without root asks a container for what only root may do. */
+/**
+ * The volumes of Pods whose containers run on a Docker engine. A node without root runs a helper container for
+ * operations that need root.
+ */
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { isFault } from '#src/base/fault.ts';
@@ -17,7 +20,7 @@ import { shiftOwners } from './user-namespace.ts';
 export function createDockerVolumes(host: Host): Volumes {
   const { engine, images, log } = host;
   const directory = join(host.directory, 'runtime/volumes');
-  // The helper of a node without root has only one directory, so everything is there.
+  // Without root all volumes are in one directory, because the helper container mounts only that one.
   const pods = process.getuid?.() === 0 ? join(host.directory, 'kubelet/pods') : undefined;
   const files = createVolumeFiles(directory, pods);
   const memory = createMemoryVolumes(log);
@@ -38,7 +41,7 @@ export function createDockerVolumes(host: Host): Volumes {
   }
 
   async function shift(volume: VolumeName & { userNamespace?: boolean }): Promise<void> {
-    // An engine without a remapped root refuses the sandbox later.
+    // If the engine has no remapped root, creating the sandbox fails later.
     const root = volume.userNamespace ? await host.remapped() : undefined;
     if (root) shiftOwners(files.at(volume), root);
   }
@@ -75,7 +78,7 @@ export function createDockerVolumes(host: Host): Volumes {
         if (code !== 'EACCES' && code !== 'EPERM') throw error;
         await rootHelper.remove(podUid);
       }
-      // Files of sandboxes that were removed behind the back of this node.
+      // Also removes the files of sandboxes that were removed without this node's knowledge.
       for (const name of existsSync(host.files) ? readdirSync(host.files) : [])
         if (name.startsWith(`${podUid}-`)) rmSync(join(host.files, name), { recursive: true, force: true });
     },

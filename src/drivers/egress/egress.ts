@@ -1,6 +1,6 @@
 /**
- * The one way out: every connection that leaves the cluster is made here, with the machine's proxy, its trusted authorities and a
- * User-Agent. The lint rule `one-way-out` keeps other files from opening such connections.
+ * Opens every connection that leaves the cluster, applying the machine's proxy, its trusted certificate authorities and
+ * a User-Agent. The lint rule `one-way-out` keeps other files from opening such connections.
  * Read next: machine-proxy.ts (what goes through the proxy), tunnel.ts (how), mail.ts, ../trust.ts.
  */
 import { lookup as lookupByHost, type LookupAddress } from 'node:dns';
@@ -24,33 +24,41 @@ import {
 } from './tunnel.ts';
 
 const USER_AGENT = 'Kontiki';
-/** The time for a name that the proxy will resolve in any case: behind a proxy, the machine's own DNS may be silent. */
+/**
+ * The timeout for a local lookup of a name that the proxy will resolve anyway. Behind a proxy, the machine's own DNS
+ * may not respond.
+ */
 const LOOKUP_MS_MAX = 2000;
 
-/** How a destination is reached. Without any field: through the machine's proxy, where that applies. */
+/** How a destination is reached. With no field set, the machine's proxy is used where it applies. */
 export interface Route {
-  /** The destination is a node, a Pod or a Service of this cluster, whatever its address: the machine's proxy is not used. */
+  /**
+   * True if the destination is a node, a Pod or a Service of this cluster. The machine's proxy is then not used,
+   * whatever the address.
+   */
   isInCluster?: boolean | undefined;
-  /** A proxy that the user has named for this destination, in place of the machine's. 'none': the user wants none. */
+  /**
+   * A proxy that the user has configured for this destination, replacing the machine's. 'none' means no proxy at all.
+   */
   proxy?: Via | 'none' | undefined;
-  /** The destination's address, if its name is that of a Service. */
+  /** The destination's IP address, if its host name is that of a Service. */
   address?: string | undefined;
   lookup?: LookupFunction | undefined;
-  /** A user has named the destination, so it must not lead to the machine itself. */
+  /** Set if a user chose the destination, which then must not resolve to the machine itself. */
   guard?: { refusal: () => Error; isForbidden?: ((ip: string) => boolean) | undefined } | undefined;
 }
 
 export type OutgoingOptions = Omit<RequestOptions, 'lookup' | 'headers' | 'createConnection'> &
   Pick<ConnectionOptions, 'secureContext'> & { headers?: Record<string, string | string[] | number> };
 
-/** Pools of connections that stay open, for requests that need no proxy. */
+/** Creates keep-alive connection pools for requests that need no proxy. */
 export function createAgents(options: ConstructorParameters<typeof Agent>[0]): { plain: Agent; secure: SecureAgent } {
   return { plain: new Agent(options), secure: new SecureAgent(options) };
 }
 
 /**
- * Begins a request, like `https.request`. Without an authority in `options` those of the machine are trusted. A request through a
- * proxy has a connection of its own. @throws the guard's refusal, and HTTP_PROXY_INVALID.
+ * Starts a request, like `https.request`. If the options name no certificate authority, the machine's authorities are
+ * trusted. A request through a proxy gets its own connection. @throws the guard's error, and HTTP_PROXY_INVALID.
  */
 export function sendRequest(url: URL, given: OutgoingOptions, route: Route = {}): ClientRequest {
   const isSecure = url.protocol === 'https:';
@@ -79,7 +87,10 @@ export function sendRequest(url: URL, given: OutgoingOptions, route: Route = {})
       : socket;
   }
   class ProxiedRequest extends ClientRequest {
-    /** Node would report the end only when the connection has come, which a silent proxy delays for ever. */
+    /**
+     * Node would report the cancellation only once the connection is established, which an unresponsive proxy delays
+     * forever.
+     */
     override destroy(error?: Error): this {
       if (this.socket === null) cancel.abort(error ?? new Error('the request was cancelled'));
       return super.destroy(error);
@@ -105,7 +116,7 @@ export function sendRequest(url: URL, given: OutgoingOptions, route: Route = {})
   });
 }
 
-/** Opens a TCP connection, with TLS if `tls` is given. @throws Error if there is none within `timeoutMs`. */
+/** Opens a TCP connection, with TLS if `tls` is given. @throws Error if it is not established within `timeoutMs`. */
 export async function openConnection(
   to: Destination,
   { tls, timeoutMs, ...route }: Route & { tls?: Trusted | undefined; timeoutMs: number },
@@ -133,7 +144,7 @@ export async function openConnection(
 const abortAfter = (cancel: AbortController, timeoutMs: number): NodeJS.Timeout =>
   setTimeout(() => cancel.abort(new Error(`no connection within ${timeoutMs / 1000} s`)), timeoutMs);
 
-/** How a direct connection finds its address. @throws the guard's refusal for an address that is forbidden as it stands. */
+/** The lookup function for a direct connection. @throws the guard's error if the host is a forbidden IP address. */
 function lookupFor({ host }: Destination, { address, lookup, guard }: Route): LookupFunction | undefined {
   const find = address === undefined ? lookup : lookupOf(address);
   if (guard === undefined) return find;
@@ -148,7 +159,7 @@ function lookupOf(address: string): LookupFunction {
 
 interface ChosenProxy {
   via: Via;
-  /** The environment variable that names it; absent if the user has named it. */
+  /** The environment variable that names the proxy; absent if the user configured it. */
   variable?: string;
 }
 
@@ -164,7 +175,7 @@ function proxyFor(to: Parameters<typeof machineProxyFor>[0], route: Route): Chos
   );
 }
 
-/** A tunnel to the destination, or for a request that is forwarded a connection to the proxy itself. */
+/** Opens a tunnel to the destination or, for a forwarded request, a connection to the proxy itself. */
 async function throughProxy(
   { via, variable }: ChosenProxy,
   { to, route, isForwarded, signal }: { to: Destination; route: Route; isForwarded: boolean; signal: AbortSignal },
@@ -183,8 +194,8 @@ async function throughProxy(
 }
 
 /**
- * The machine's proxy may run on the machine, and resolves names itself. So a guarded name is refused if any of its addresses is local.
- * A name that the machine cannot resolve is left to the proxy's own rules.
+ * Rejects a guarded name if any of its addresses is local, because the machine's proxy may run on this machine and
+ * resolves names itself. A name that the machine cannot resolve is left to the proxy's own rules.
  */
 async function refuseLocalName(host: string, { guard, lookup = lookupByHost }: Route): Promise<void> {
   if (guard === undefined || isIP(host) > 0) return;

@@ -1,4 +1,4 @@
-/** Which connections go through the proxy that the machine's environment names. */
+/** Decides which connections go through the proxy that is set in the machine's environment variables. */
 import { BlockList, isIP, isIPv6 } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { Fault } from '#src/base/fault.ts';
@@ -7,21 +7,22 @@ import type { Destination } from './tunnel.ts';
 
 export interface MachineProxy {
   url: URL;
-  /** The variable that names it, for messages. */
+  /** The environment variable that names the proxy, for messages. */
   variable: string;
 }
 
 /**
- * Pods, Services and most nodes have addresses in these ranges, which are not routed on the internet. A rule for whole ranges needs no
- * knowledge of the cluster, so it also holds in commands, in companion processes, and before a node has joined.
+ * Private ranges that bypass the proxy. Pods, Services and most nodes have addresses in them. A rule for whole ranges
+ * needs no knowledge of the cluster, so it also works in CLI commands, in helper processes, and before a node has
+ * joined.
  */
 const PRIVATE_RANGES = '10.0.0.0/8, 172.16.0.0/12, 192.168.0.0/16, 100.64.0.0/10, 198.18.0.0/15, fc00::/7';
 const OWN_DOMAINS = 'localhost, .svc, .cluster.local, .clusterset.local';
 const SCHEMES = ['http:', 'https:', 'socks5:'];
 
 /**
- * The proxy for a destination; undefined: it is reached directly. Only plain HTTP uses `HTTP_PROXY`; everything else is a tunnel
- * through `HTTPS_PROXY`. Faults: HTTP_PROXY_INVALID.
+ * The proxy for a destination; undefined if it is reached directly. Only plain HTTP uses `HTTP_PROXY`; everything else
+ * is tunnelled through `HTTPS_PROXY`. Faults: HTTP_PROXY_INVALID.
  */
 export function machineProxyFor(
   to: Destination & { isPlainHttp: boolean },
@@ -31,7 +32,10 @@ export function machineProxyFor(
   return environmentProxyFor(to, env);
 }
 
-/** The same without the exception for the cluster's own addresses, as Prometheus' `proxyFromEnvironment` asks. */
+/**
+ * Like `machineProxyFor`, but without the exception for the cluster's own addresses, as Prometheus'
+ * `proxyFromEnvironment` requires.
+ */
 export function environmentProxyFor(
   to: Destination & { isPlainHttp: boolean },
   env: NodeJS.ProcessEnv = process.env,
@@ -46,20 +50,20 @@ export function environmentProxyFor(
   throw new Fault('HTTP_PROXY_INVALID', `${variable} is '${shown}', and must be ${want}`, 'never');
 }
 
-/** As in curl, the name in lower case comes first. */
+/** The proxy variable that is set. As in curl, the lower-case name takes precedence. */
 function variableOf({ isPlainHttp }: { isPlainHttp: boolean }, env: NodeJS.ProcessEnv): string | undefined {
   const name = isPlainHttp ? 'HTTP_PROXY' : 'HTTPS_PROXY';
   return [name.toLowerCase(), name].find((one) => (env[one] ?? '').trim() !== '');
 }
 
-/** Returns true for the machine itself, and for what may be a part of the cluster. */
+/** Returns true if the destination is the machine itself, or may be part of the cluster. */
 function isOwn(to: Destination): boolean {
   if (isIP(to.host) === 0) return isNamed(OWN_DOMAINS, to);
   if (isLocalAddress(to.host) || isNamed(PRIVATE_RANGES, to)) return true;
   return Object.values(networkInterfaces()).some((own) => own?.some(({ address }) => address === to.host));
 }
 
-/** Returns true if a list such as `10.0.0.0/8, .example.com, web:8080` names the destination. */
+/** Returns true if a NO_PROXY-style list such as `10.0.0.0/8, .example.com, web:8080` matches the destination. */
 export function isNamed(list: string, { host: given, port }: Destination): boolean {
   const host = given.toLowerCase().replace(/\.$/, '');
   return list.split(/[,\s]/).some((item) => {
@@ -77,7 +81,7 @@ export function isNamed(list: string, { host: given, port }: Destination): boole
     const [, name = '', ownPort] = /^\[?(.*?)\]?(?::(\d+))?$/.exec(text) ?? [];
     if (ownPort !== undefined && Number(ownPort) !== port) return false;
     const domain = name.replace(/^\*?\./, '');
-    // A domain with a dot before it does not name the host itself.
+    // A domain with a leading dot matches only subdomains, not the domain itself.
     return host.endsWith(`.${domain}`) || (host === domain && domain === name);
   });
 }

@@ -1,4 +1,4 @@
-/** Sends a mail by SMTP, over a connection of egress.ts. */
+/** Sends mail by SMTP, over a connection from egress.ts. */
 import { isIP } from 'node:net';
 import type { SendMailOptions } from 'nodemailer';
 import { trustIn, type Trusted } from '../trust.ts';
@@ -7,16 +7,16 @@ import { openConnection, type Route } from './egress.ts';
 export interface MailServer {
   host: string;
   port: number;
-  /** 'implicit': TLS from the start. The others are about STARTTLS. */
+  /** The TLS mode. 'implicit' uses TLS from the start; the other values control STARTTLS. */
   tls: 'implicit' | 'required' | 'optional' | 'never';
   trust?: Trusted;
   login?: { user: string; pass: string } | undefined;
   route?: Route;
-  /** For the connection, and for each answer of the server. */
+  /** The timeout for connecting, and for each response of the server. */
   timeoutMs: number;
 }
 
-/** @throws Error if the server does not accept the mail. */
+/** Sends one mail. @throws Error if the server does not accept it. */
 export async function sendMail(server: MailServer, mail: SendMailOptions): Promise<void> {
   const { host, port, tls, trust = {}, login, timeoutMs } = server;
   // The library is loaded only when there is a mail to send.

@@ -7,7 +7,7 @@ import { trustIn } from '../trust.ts';
 /** A proxy that was chosen for one request. */
 export interface Via {
   url: URL;
-  /** Finds the address of the proxy. */
+  /** Resolves the proxy's host name. */
   lookup?: LookupFunction | undefined;
   headers: Record<string, string[]>;
   isVerified: boolean;
@@ -26,7 +26,7 @@ function credentialsOf({ username, password }: URL): { user: string; password: s
   return username === '' ? undefined : { user: decodeURIComponent(username), password: decodeURIComponent(password) };
 }
 
-/** The headers for a proxy of HTTP. */
+/** The headers to send to an HTTP proxy, including its credentials. */
 export function proxyHeaders({ url, headers }: Via): Record<string, string | string[]> {
   const login = credentialsOf(url);
   if (login === undefined) return { ...headers };
@@ -58,12 +58,12 @@ export async function tunnel(via: Via, to: Destination, signal: AbortSignal): Pr
   }
 }
 
-/** Begins TLS on a connection. */
+/** Starts TLS on an open connection. */
 export function secured(socket: Socket, options: ConnectionOptions, signal: AbortSignal): Promise<Socket> {
   return opened(connectSecurely({ ...options, socket }), 'secureConnect', signal);
 }
 
-/** Resolves when the socket is connected. The signal ends the socket, also later. */
+/** Resolves when the socket is connected. Aborting the signal destroys the socket, even after it has connected. */
 export function opened(socket: Socket, event: 'connect' | 'secureConnect', signal: AbortSignal): Promise<Socket> {
   return new Promise((resolve, reject) => {
     const end = (): void => void socket.destroy(signal.reason as Error);
@@ -71,7 +71,7 @@ export function opened(socket: Socket, event: 'connect' | 'secureConnect', signa
     signal.addEventListener('abort', end, { once: true });
     socket.once('close', () => signal.removeEventListener('abort', end));
     socket.once(event, () => resolve(socket));
-    // The listener stays: an error after the answer was read must not end the process.
+    // This listener is never removed, so that a later socket error cannot crash the process.
     socket.on('error', reject);
   });
 }
@@ -95,7 +95,7 @@ function askHttp(
     const refused = ({ statusCode }: IncomingMessage): void => reject(new Error(`the proxy answered ${statusCode}`));
     asked.once('connect', (answer, _socket, head) => {
       if (answer.statusCode !== 200) return refused(answer);
-      // A mail server speaks first, and its greeting may come with the proxy's answer.
+      // A mail server speaks first, so its greeting may arrive together with the proxy's response.
       if (head.length > 0) socket.unshift(head);
       resolve();
     });
@@ -137,7 +137,7 @@ async function askSocks(
 
 function addressBytes(host: string): Buffer {
   if (isIP(host) === 4) return Buffer.from([1, ...host.split('.').map(Number)]);
-  // A name is found by the proxy; most proxies read an IPv6 address as one, too.
+  // Names are resolved by the proxy. An IPv6 address is sent as a name too, which most proxies accept.
   const name = Buffer.from(host);
   return Buffer.concat([Buffer.from([3, name.length]), name]);
 }

@@ -1,6 +1,6 @@
 /**
- * The resources that a container uses, from the files of its control group. They are much quicker to read than the engine's
- * statistics, which also lack containers in the network of another. Both versions of cgroups.
+ * Reads a container's resource usage from its cgroup files, for cgroup v1 and v2. They are much faster to read than the
+ * engine's statistics, which also omit containers that use another container's network.
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { Fault } from '#src/base/fault.ts';
@@ -12,14 +12,14 @@ type Read = (path: string) => string;
 
 const readFile: Read = (path) => readFileSync(path, 'utf8');
 
-/** `rss 4096`, a line each. */
+/** Parses lines of the form `rss 4096`. */
 const fieldsOf = (text: string): Map<string, number> =>
   new Map(text.split('\n').map((line) => [line.split(' ')[0] ?? '', Number(line.split(' ')[1])]));
 
-/** Returns true if the machine has control groups of version 2: all controllers in one tree. */
+/** Returns true if the machine uses cgroup v2, which has all controllers in one tree. */
 export const isUnified = (): boolean => existsSync(`${ROOT}/cgroup.controllers`);
 
-/** The control group of a container by controller; the one of version 2 has an empty name. */
+/** A container's cgroup paths, keyed by controller. With cgroup v2 the key is the empty string. */
 function groupsOf(pid: number, containerId: string, read: Read): Map<string, string> {
   const lines = read(`/proc/${pid}/cgroup`).trim().split('\n');
   return new Map(
@@ -31,17 +31,23 @@ function groupsOf(pid: number, containerId: string, read: Read): Map<string, str
   );
 }
 
-/** Limits a running container in version 1, where the CRI has no such field. Processes that exist already stay. */
+/**
+ * Limits the number of processes of a running container with cgroup v1, for which the CRI has no field. Existing
+ * processes keep running.
+ */
 export function limitProcesses(pid: number | undefined, containerId: string, most: number): void {
   try {
     const group = pid === undefined ? undefined : groupsOf(pid, containerId, readFile).get('pids');
     if (group?.includes(containerId)) writeFileSync(`${ROOT}/pids${group}/pids.max`, String(most));
   } catch {
-    // It has ended.
+    // The container has exited.
   }
 }
 
-/** The usage of a control group; undefined: the container has ended, or its group is not visible from here. */
+/**
+ * Reads a container's usage from its cgroup; undefined if the container has exited or its cgroup is not visible from
+ * here.
+ */
 export function cgroupUsage(pid: number, containerId: string, read: Read = readFile): ContainerUsage | undefined {
   try {
     const groups = groupsOf(pid, containerId, read);
@@ -56,21 +62,27 @@ export function cgroupUsage(pid: number, containerId: string, read: Read = readF
   }
 }
 
-/** Refuses a memory limit below the use of a running container: version 1 refuses it itself, version 2 would kill a process. */
+/**
+ * Rejects a memory limit below a running container's current usage. cgroup v1 rejects that by itself, but v2 would kill
+ * a process.
+ */
 export function refuseBelow(used: ContainerUsage | undefined, { memoryBytes = Infinity }: ContainerResources): void {
   if (used === undefined || used.memoryBytes <= memoryBytes) return;
   const message = `the memory limit cannot become ${memoryBytes} bytes while the container uses ${used.memoryBytes}`;
   throw new Fault('RUNTIME_REFUSED', message, 'later');
 }
 
-/** A systemd or a Docker in the container moves its first process further down; the group of all bears the id. */
+/**
+ * The container's top-level cgroup, whose name contains its id. A systemd or Docker inside the container moves the
+ * first process into a nested cgroup.
+ */
 function groupOf(containerId: string, path: string): string {
   const at = path.indexOf(containerId);
   const end = at < 0 ? -1 : path.indexOf('/', at);
   return end < 0 ? path : path.slice(0, end);
 }
 
-/** '' for a file that kernels without limits of processor time lack. */
+/** Reads an optional file, and returns '' if it is missing, as on kernels without CPU limits. */
 function orNothing(read: () => string): string {
   try {
     return read();
@@ -79,7 +91,7 @@ function orNothing(read: () => string): string {
   }
 }
 
-/** Without a limit there are no periods. */
+/** The CPU throttling statistics. A container without a CPU limit has no periods, and reports none. */
 function throttled(stat: Map<string, number>, waitMicros: number): Pick<ContainerUsage, 'throttled'> {
   const periods = stat.get('nr_periods') ?? 0;
   return periods === 0 ? {} : { throttled: { periods, waits: stat.get('nr_throttled') ?? 0, waitMicros } };
@@ -87,7 +99,7 @@ function throttled(stat: Map<string, number>, waitMicros: number): Pick<Containe
 
 const names = new Map<string, string>();
 
-/** `8:0` is /dev/sda. */
+/** Resolves a device number to its name: `8:0` is /dev/sda. */
 function deviceName(number: string, read: (path: string) => string): string {
   let name = names.get(number);
   if (name === undefined) {
@@ -99,13 +111,13 @@ function deviceName(number: string, read: (path: string) => string): string {
 
 type Amounts = Omit<DeviceTraffic, 'device'>;
 
-/** Devices without numbers have carried nothing. */
+/** Builds the I/O statistics of each device. Missing counters are zero. */
 function devicesOf(found: Map<string, Partial<Amounts>>, read: Read): DeviceTraffic[] {
   const nothing = { readBytes: 0, writtenBytes: 0, reads: 0, writes: 0 };
   return [...found].map(([number, amounts]) => ({ device: deviceName(number, read), ...nothing, ...amounts }));
 }
 
-/** `8:0 Read 4096`, a line each. */
+/** Parses cgroup v1 I/O statistics, with lines of the form `8:0 Read 4096`. */
 function legacyDevices(bytes: string, times: string, read: Read): DeviceTraffic[] {
   const found = new Map<string, Partial<Amounts>>();
   for (const [text, keys] of [
@@ -117,7 +129,7 @@ function legacyDevices(bytes: string, times: string, read: Read): DeviceTraffic[
   return devicesOf(found, read);
 }
 
-/** `8:0 rbytes=4096 wbytes=0 rios=1 wios=0 dbytes=0 dios=0`, a line each. */
+/** Parses cgroup v2 I/O statistics, with lines of the form `8:0 rbytes=4096 wbytes=0 rios=1 wios=0 dbytes=0 dios=0`. */
 function unifiedDevices(text: string, read: Read): DeviceTraffic[] {
   const found = new Map<string, Partial<Amounts>>();
   for (const line of text.split('\n')) {

@@ -1,7 +1,7 @@
 /**
- * Whether a process id from the engine is one of this machine. It is not when the engine runs elsewhere (Docker Desktop), or
- * when Kontiki itself is in a container: there the number belongs to another process, which would get our signals or lend us its
- * network.
+ * Checks that a PID reported by the engine refers to a process on this machine. It does not when the engine runs
+ * elsewhere (Docker Desktop), or when Kontiki itself runs in a container. The PID then belongs to another process,
+ * which would receive our signals or whose network we would enter.
  */
 import { readFileSync } from 'node:fs';
 import { Fault } from '#src/base/fault.ts';
@@ -11,18 +11,21 @@ function read(path: string): string {
   try {
     return readFileSync(path, 'utf8');
   } catch {
-    return ''; // No such process, or no permission to inspect it: nothing is proven.
+    return ''; // The process does not exist or may not be inspected, so nothing can be verified.
   }
 }
 
-/** The control group of a container has its whole id, under every driver and version of cgroups. */
+/**
+ * Whether a process is in the container's cgroup, whose path contains the full container id with every cgroup driver
+ * and version.
+ */
 export function isInCgroupOf(pid: number, containerId: string): boolean {
   return pid > 1 && containerId.length === 64 && read(`/proc/${pid}/cgroup`).includes(containerId);
 }
 
 /**
- * Returns true if the process belongs to the container. A rootless engine without delegated cgroups gives containers no group;
- * there the proof is that the engine's monitor for this container is the parent.
+ * Returns true if the process belongs to the container. A rootless engine without delegated cgroups gives containers no
+ * cgroup; there the check is that the parent process is the engine's monitor for this container.
  */
 export function isOfContainer(pid: number, containerId: string): boolean {
   if (isInCgroupOf(pid, containerId)) return true;
@@ -32,7 +35,10 @@ export function isOfContainer(pid: number, containerId: string): boolean {
   return /(^|\/)(containerd-shim[^/]*|conmon)$/.test(program) && args.includes(containerId);
 }
 
-/** The fault for an engine whose processes are elsewhere. `proof`: how that was seen. */
+/**
+ * The Fault for an engine whose processes run on another machine or in another PID namespace. `proof` describes how
+ * that was detected.
+ */
 export const elsewhere = ({ where }: { where: string }, proof: string): Fault =>
   new Fault(
     'RUNTIME_UNSUPPORTED',
@@ -41,8 +47,8 @@ export const elsewhere = ({ where }: { where: string }, proof: string): Fault =>
   );
 
 /**
- * Kill a process that is proven to be of this container; false: it is not, and nothing was done. The start time is read before and
- * after the proof, so that a reused process id never ends another process.
+ * Kills a process after verifying that it belongs to this container; otherwise does nothing and returns false. The
+ * start time is read before and after the check, so that a reused PID never gets another process killed.
  */
 export function killOfContainer(pid: number, containerId: string): boolean {
   const started = pid > 1 ? startTimeOf(pid) : undefined;

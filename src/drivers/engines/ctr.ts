@@ -1,4 +1,7 @@
-/** Operations that the CRI lacks, done with containerd's own client `ctr`: images as archives. */
+/**
+ * Operations that the CRI lacks, such as importing and exporting image archives, done with containerd's own client
+ * `ctr`.
+ */
 import { spawn } from 'node:child_process';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
@@ -7,7 +10,7 @@ import { Fault } from '#src/base/fault.ts';
 import { findProgram } from '../system/commands.ts';
 
 const SAID_CHARACTERS_MAX = 4000;
-/** A line for each container and layer of the machine. */
+/** The limit on `ctr` output, which can have a line for each container and layer on the machine. */
 const OUTPUT_CHARACTERS_MAX = 32 * 1024 * 1024;
 
 function start(socketPath: string, args: string[]): { child: ReturnType<typeof spawn>; ended: Promise<string> } {
@@ -28,11 +31,11 @@ function start(socketPath: string, args: string[]): { child: ReturnType<typeof s
       else reject(new Fault('RUNTIME_IMAGE_LOAD', why.replace(/^ctr: /, ''), 'never'));
     });
   });
-  ended.catch(() => undefined); // The caller gets the error where it awaits the end.
+  ended.catch(() => undefined); // The caller receives the error when it awaits `ended`.
   return { child, ended };
 }
 
-/** Returns the output of `ctr`. Faults: RUNTIME_IMAGE_LOAD, with the last line of its errors. */
+/** Runs `ctr` and returns its output. Faults: RUNTIME_IMAGE_LOAD, with the last line of its stderr. */
 export async function runCtr(socketPath: string, args: string[]): Promise<string> {
   const { child, ended } = start(socketPath, args);
   child.stdin?.end();
@@ -45,7 +48,10 @@ export async function runCtr(socketPath: string, args: string[]): Promise<string
   return output;
 }
 
-/** By default version 2 leaves an import to the server, and then prints only the first letters of a name. */
+/**
+ * Whether `ctr` is version 2, which by default leaves an import to the server and then prints only the first letters of
+ * an image name.
+ */
 let second: Promise<boolean> | undefined;
 function isSecond(socketPath: string): Promise<boolean> {
   second ??= runCtr(socketPath, ['--version']).then((version) => version.includes('/v2 '));
@@ -53,7 +59,7 @@ function isSecond(socketPath: string): Promise<boolean> {
   return second;
 }
 
-/** The names of what was in the archive. */
+/** Imports an image archive, and returns the names of its images. */
 export async function importImages(socketPath: string, archive: AsyncIterable<Uint8Array>): Promise<string[]> {
   const { child, ended } = start(socketPath, [
     'images',
@@ -63,7 +69,7 @@ export async function importImages(socketPath: string, archive: AsyncIterable<Ui
   ]);
   let output = '';
   child.stdout?.on('data', (chunk: Buffer) => (output += chunk.toString()));
-  // When `ctr` refuses the archive it stops reading; its exit says why.
+  // When `ctr` rejects the archive it stops reading, and reports the reason when it exits.
   if (child.stdin) await pipeline(Readable.from(archive, { objectMode: false }), child.stdin).catch(() => undefined);
   await ended;
   const names = [...output.matchAll(/^unpacking (\S+)/gm)].flatMap(([, name]) => name ?? []);

@@ -1,6 +1,6 @@
 /**
- * The contents of kontiki/demo, made from this host: the running node with its libraries, a few
- * small programs, and the demo server. Only Linux has what a Linux image needs.
+ * The contents of the image kontiki/demo, taken from this host: the running Node.js binary with its libraries, a few
+ * small programs, and the demo server. This works only on Linux.
  */
 import { execFileSync } from 'node:child_process';
 import { hash } from 'node:crypto';
@@ -15,21 +15,29 @@ import type { TarEntry } from './tar.ts';
 
 const SERVER = fileURLToPath(new URL('./demo-server.js', import.meta.url));
 const COMMAND_TIMEOUT_MS = 5000;
-/** The tools of an image without a static busybox: enough to look around and to call a Service. */
+/** The tools that are copied if the host has no static busybox: enough to look around and to call a Service. */
 const TOOLS = ['sh', 'cat', 'ls', 'sleep', 'echo', 'env', 'date', 'hostname', 'ps', 'rm', 'wget', 'curl'];
 
-/** Changes with what Kontiki puts in and with node: an older image is recreated. */
+/**
+ * The version of the demo image. It changes with Kontiki's files in the image and with the Node.js version, so that an
+ * older image is rebuilt.
+ */
 export function demoVersion(): string {
   const own = Buffer.concat([readFileSync(SERVER), Buffer.from(WGET_SCRIPT)]);
   return `${process.version}-${hash('sha256', own).slice(0, 12)}`;
 }
 
-/** The name by which the engine knows an image. Programs of different versions, side by side, keep their own demo image. */
+/**
+ * The name of an image in the engine. The demo image gets a version tag, so that different Kontiki versions side by
+ * side each keep their own.
+ */
 export function referenceOf(image: string): string {
   return isDemo(image) ? `${DEMO_IMAGE}:${demoVersion()}` : image;
 }
 
-/** Instructions for `docker import`, each by itself: Podman reads only the first line of one. */
+/**
+ * The instructions for `docker import`. Each is a separate string, because Podman reads only the first line of each.
+ */
 export function demoChanges(): string[] {
   return [
     'ENV PATH=/usr/local/bin:/usr/bin:/bin',
@@ -40,7 +48,7 @@ export function demoChanges(): string[] {
   ];
 }
 
-/** Shared libraries and the loader, as ldd names them; none for a static program. */
+/** The shared libraries and the loader of a program, as ldd lists them; empty for a static program. */
 export function librariesOf(program: string): string[] {
   const ldd = findProgram('ldd');
   if (!ldd) return [];
@@ -56,7 +64,10 @@ export function librariesOf(program: string): string[] {
   }
 }
 
-/** A library that is found only through LD_LIBRARY_PATH is put where the loader looks by itself. */
+/**
+ * The path of a library in the image. A library that is found only through LD_LIBRARY_PATH is put in a default search
+ * directory.
+ */
 export const placeOf = (library: string): string =>
   /^\/(usr\/)?lib/.test(library) ? library.slice(1) : `usr/lib/${basename(library)}`;
 
@@ -81,7 +92,7 @@ export function shellEntries(): { entries: TarEntry[]; libraries: string[] } {
   };
 }
 
-/** Faults: RUNTIME_IMAGE_PULL where this host cannot give a Linux image. */
+/** The files of the demo image. Faults: RUNTIME_IMAGE_PULL if this host cannot provide a Linux image. */
 export function demoEntries(): TarEntry[] {
   if (process.platform !== 'linux') {
     throw new Fault(

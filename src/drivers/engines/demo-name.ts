@@ -1,4 +1,4 @@
-/** The image of the tour, which nodes make themselves. */
+/** The image that the tour uses, which nodes build themselves. */
 
 export const DEMO_IMAGE = 'kontiki/demo';
 

@@ -1,7 +1,8 @@
-// The program behind the image kontiki/demo: says its Pod, its node and a counter.
-// Plain JavaScript with nothing but Node, so that it also runs inside a container.
+// The HTTP server in the image kontiki/demo. It responds with its Pod, its node and a counter. It is plain JavaScript
+// that needs only Node, so that it also runs inside a container.
 
-// An import of node:http also loads what that exports lazily, and takes twice as much processor time as all the rest of a start.
+// An `import` of node:http would also load its lazy exports, which takes twice as much CPU time as the rest of the
+// startup.
 const { createServer } = process.getBuiltinModule('node:http');
 const { hostname } = process.getBuiltinModule('node:os');
 
@@ -10,7 +11,7 @@ const host = process.env.KONTIKI_LISTEN ?? '0.0.0.0';
 const pod = process.env.POD_NAME ?? hostname();
 const node = process.env.NODE_NAME ?? 'unknown';
 let count = 0;
-/** Processor time of an answer of /busy, for users who want to see a cluster under load. */
+/** The CPU time that a request to /busy consumes, for users who want to see a cluster under load. */
 const BUSY_MS = 20;
 
 const server = createServer((request, response) => {

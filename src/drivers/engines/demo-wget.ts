@@ -1,17 +1,20 @@
 /**
- * The wget of kontiki/demo. The wget of some busyboxes, Debian's among them, crashes with a time limit (-T), and their shells
- * run it without a look at PATH. For these the image has a script that sets the limit, and a shell whose own wget has another
- * name, so that it finds the script.
+ * The wget of kontiki/demo. The wget of some busybox builds, including Debian's, crashes when given a timeout (-T), and
+ * their shell runs it without consulting PATH. For these builds the image has a wrapper script that applies the
+ * timeout, and a patched shell whose built-in wget is renamed, so that it finds the script.
  */
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import type { TarEntry } from './tar.ts';
 
 const TIMEOUT_MS = 5000;
-/** A name that sorts like `wget`, which the shell relies on, and that users do not type. */
+/** The new name of the built-in wget. It sorts like `wget`, which the shell relies on, and users will not type it. */
 const HIDDEN = 'wge~';
 
-/** The limit is one for the whole download; what busybox says of its own is the same. */
+/**
+ * The wrapper script. Its timeout applies to the whole download, and it reports a timeout with the same message as
+ * busybox.
+ */
 export const WGET_SCRIPT = `#!/bin/sh
 limit=0 left=$#
 while [ $left -gt 0 ]; do
@@ -35,7 +38,7 @@ echo 'wget: download timed out' >&2
 exit 1
 `;
 
-/** The files that replace the links to busybox. `names`: the applets of busybox, in its own order. */
+/** The files that replace the links to busybox. `names` lists the applets of busybox, in its own order. */
 export function wgetEntries(busybox: string, names: readonly string[]): TarEntry[] {
   if (!names.includes('wget') || !names.includes('timeout')) return [];
   const { stdout, stderr } = spawnSync(busybox, ['wget', '--help'], { encoding: 'utf8', timeout: TIMEOUT_MS });

@@ -1,6 +1,7 @@
 /**
- * TCP inside a Pod's network namespace, which Node cannot enter. A helper for each namespace, not for each connection: it
- * connects there and hands the connected socket over, so that no byte goes through it. It ends soon after its last use.
+ * Opens TCP connections inside a Pod's network namespace, which Node cannot enter. There is one helper process per
+ * namespace, not per connection. It connects inside the namespace and passes the socket back, so no data flows through
+ * it. It exits soon after its last use.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { statSync } from 'node:fs';
@@ -10,13 +11,19 @@ import type { DialedConnection } from '#src/base/ports/runtime.ts';
 import { findProgram } from '../system/commands.ts';
 import { connectionOf, DIAL_TIMEOUT_MS } from './socket-connection.ts';
 
-/** A page is a burst of connections, and a helper takes 0.1 s to start and 40 MB. */
+/**
+ * How long an idle helper is kept. Loading a web page causes a burst of connections, and a helper takes 0.1 s to start
+ * and uses 40 MB.
+ */
 const HELPER_IDLE_MS = 30_000;
-/** Namespaces entered at once; beyond them the one that was used longest ago has to go. */
+/** The maximum number of helpers. Beyond it, the least recently used one is stopped. */
 const HELPERS_MAX = 16;
 const SAID_CHARACTERS_MAX = 1000;
 
-/** Tries the addresses in turn. The first bytes of the server stay in the socket for its new owner. */
+/**
+ * The helper's script, which tries the addresses in order. It leaves the server's first bytes in the socket for the new
+ * owner.
+ */
 const HELPER = `const net = require('node:net');
 process.on('disconnect', () => process.exit());
 process.on('message', ({ id, port, hosts }) => {
@@ -32,7 +39,7 @@ process.on('message', ({ id, port, hosts }) => {
 
 interface ChildMessage {
   id: number;
-  /** Present when no address answered. */
+  /** The failure reason; present if no address accepted the connection. */
   why?: string;
 }
 
@@ -60,7 +67,7 @@ class Helper {
     });
     this.#child.once('error', (error) => this.#fail(error.message));
     this.#child.once('close', () => this.#fail(this.#said.trim() || 'the helper in its namespace has ended'));
-    // The helper must not keep the program from ending; it ends with the program.
+    // The helper must not keep this process alive; it exits when this process does.
     this.#child.unref();
     this.#child.channel?.unref();
   }
@@ -77,7 +84,7 @@ class Helper {
         if (typeof outcome === 'string')
           reject(new Fault('RUNTIME_DIAL', `dial tcp port ${port} in the Pod: ${outcome}`, 'later'));
         else {
-          // The socket arrives without this setting, so that the end of one side would close both.
+          // A passed socket loses this setting, and without it closing one direction would close both.
           outcome.allowHalfOpen = true;
           resolve(connectionOf(outcome));
         }
@@ -89,7 +96,7 @@ class Helper {
     });
   }
 
-  /** Sockets that it has handed over live on. */
+  /** Stops the helper. Sockets that it has already passed stay open. */
   end(): void {
     clearTimeout(this.#idle);
     this.#onGone();
@@ -103,7 +110,10 @@ class Helper {
   }
 }
 
-/** The helpers by the namespace itself, since a path may lead to another one later. The last used comes last. */
+/**
+ * The helpers, keyed by the namespace's device and inode, since a path may later refer to another namespace. They are
+ * ordered by last use.
+ */
 const helpers = new Map<string, Helper>();
 
 function helperOf(netnsPath: string): Helper {
@@ -122,8 +132,9 @@ function helperOf(netnsPath: string): Helper {
 }
 
 /**
- * Needs root. The namespace's loopback comes first, where port-forward looks for a server, then the Pod's own address; it is never
- * dialed from outside, where that address may belong to another machine. Faults: RUNTIME_DIAL.
+ * Connects to a port inside a network namespace; needs root. It tries the namespace's loopback first, as port-forward
+ * does, and then the Pod's own address. That address is never dialled from outside, where it may belong to another
+ * machine. Faults: RUNTIME_DIAL.
  */
 export async function dialInside(netnsPath: string, hosts: string[], port: number): Promise<DialedConnection> {
   let helper: Helper;

@@ -1,4 +1,4 @@
-/** TCP connections into Pods, as the Runtime port hands them out. */
+/** Opens the TCP connections into Pods that the Runtime port provides. */
 import { connect } from 'node:net';
 import { Duplex } from 'node:stream';
 import { connect as connectTls } from 'node:tls';
@@ -8,7 +8,7 @@ import { writeTo } from '../system/pipes.ts';
 import { dialInside } from './dial-inside.ts';
 import { connectionOf, DIAL_TIMEOUT_MS } from './socket-connection.ts';
 
-/** The error in the words of connect(2), as Kubernetes' clients know them. */
+/** Formats a connect(2) error in the wording that Kubernetes clients know. */
 function dialFailure(error: NodeJS.ErrnoException): string {
   const known: Record<string, string> = {
     ECONNREFUSED: 'connect: connection refused',
@@ -19,7 +19,7 @@ function dialFailure(error: NodeJS.ErrnoException): string {
   return known[error.code ?? ''] ?? error.message;
 }
 
-/** Faults: RUNTIME_DIAL. */
+/** Opens a TCP connection. Faults: RUNTIME_DIAL. */
 export function dialTcp(host: string, port: number): ReturnType<Runtime['dial']> {
   return new Promise((resolve, reject) => {
     const socket = connect({ host, port, timeout: DIAL_TIMEOUT_MS, allowHalfOpen: true });
@@ -35,7 +35,10 @@ export function dialTcp(host: string, port: number): ReturnType<Runtime['dial']>
   });
 }
 
-/** A server of a Pod may listen on the loopback address only, where Kubernetes' port-forward looks first. */
+/**
+ * Connects to a port of a sandbox. A Pod's server may listen only on loopback, which Kubernetes' port-forward tries
+ * first.
+ */
 export function dialSandbox(
   target: { ip: string | undefined; netnsPath: string | undefined },
   port: number,
@@ -45,7 +48,7 @@ export function dialSandbox(
   return dialInside(netnsPath, ['127.0.0.1', ...(ip === undefined ? [] : [ip])], port);
 }
 
-/** A TLS session inside a connection. The certificate is not verified. Faults: RUNTIME_DIAL. */
+/** Starts a TLS session over a connection, without verifying the certificate. Faults: RUNTIME_DIAL. */
 export function overTls(connection: DialedConnection): Promise<DialedConnection> {
   let readMore: (() => void) | undefined;
   const carrier = new Duplex({

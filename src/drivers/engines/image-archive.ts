@@ -1,7 +1,8 @@
 /**
- * Reads a Docker or OCI archive of images while it streams to an engine, and decides under which names the engine stores them.
- * The engine gets the archive's files under numbers, and at the very end a manifest that is written here. So it never sees a name or
- * path from the archive, tags nothing before the caller has agreed, and needs no support for OCI archives.
+ * Reads a Docker or OCI image archive while streaming it to an engine, and decides under which names the engine stores
+ * the images. The engine receives the archive's files under numeric names, and at the very end a manifest that is
+ * generated here. So it never sees a name or path from the archive, tags nothing before the caller has agreed, and
+ * needs no support for OCI archives.
  */
 import { hash } from 'node:crypto';
 import { posix } from 'node:path';
@@ -15,14 +16,17 @@ import type { ArchivedImage, ChooseImages } from '#src/base/ports/runtime.ts';
 const GIB = 2 ** 30;
 const ARCHIVE_BYTES_MAX = 64 * GIB;
 const ENTRIES_MAX = 20_000;
-/** Manifests and configurations are kept in memory until the archive ends. Registries allow 4 MiB for one. */
+/**
+ * The size limits for manifests and configurations, which are kept in memory until the archive ends. Registries allow 4
+ * MiB for each.
+ */
 const DOCUMENT_BYTES_MAX = 4 * 1024 * 1024;
 const DOCUMENTS_BYTES_MAX = 32 * 1024 * 1024;
-/** For links to links, and indexes in indexes. */
+/** The nesting limit for links to links, and for indexes within indexes. */
 const DEPTH_MAX = 8;
 const ARCHITECTURE = process.arch === 'x64' ? 'amd64' : process.arch;
 
-/** A file of the archive: its name for the engine, and its content if that may be JSON. */
+/** A file of the archive: the name under which the engine receives it, and its content if that may be JSON. */
 interface Passed {
   name: string;
   document?: Buffer;
@@ -34,8 +38,8 @@ interface Found extends ArchivedImage {
 }
 
 /**
- * Gives `load` an archive with the images that `choose` returns, under their names. Faults: RUNTIME_IMAGE_LOAD, those of `archive`,
- * `choose` and `load`.
+ * Passes `load` an archive with the images and names that `choose` returns. Faults: RUNTIME_IMAGE_LOAD, and any thrown
+ * by `archive`, `choose` and `load`.
  */
 export async function loadChosen<T>(
   archive: AsyncIterable<Uint8Array>,
@@ -63,7 +67,7 @@ export async function loadChosen<T>(
     try {
       yield* output as AsyncIterable<Uint8Array>;
     } catch {
-      // The engine refuses an archive that ends without a manifest, and `failure` says why it did.
+      // The engine rejects an archive that ends without a manifest, and `failure` holds the real cause.
       await filled;
     }
   }
@@ -80,7 +84,7 @@ export async function loadChosen<T>(
 const unreadable = (why: string, cause?: unknown): Fault =>
   new Fault('RUNTIME_IMAGE_LOAD', `the archive cannot be loaded: ${why}`, 'never', cause);
 
-/** Copies the files to `output`. Returns the function that finds one by its path in the archive. */
+/** Copies the archive's files to `output`. Returns a function that finds a file by its original path. */
 async function passFiles(
   archive: AsyncIterable<Uint8Array>,
   output: Pack,
@@ -172,7 +176,10 @@ interface OciDocument {
   layers?: Descriptor[];
 }
 
-/** The images of an archive, each once. Docker's manifest comes first: an archive that has both has the full names there. */
+/**
+ * The distinct images of an archive. Docker's manifest is preferred, because in an archive with both formats it has the
+ * full names.
+ */
 function imagesIn(fileAt: (path: string) => Passed | undefined): Found[] {
   const file = (path: string): Passed => {
     const found = fileAt(path);
@@ -182,7 +189,7 @@ function imagesIn(fileAt: (path: string) => Passed | undefined): Found[] {
   const json = (path: string): unknown => JSON.parse(file(path).document?.toString() ?? '');
   const blob = ({ digest }: Descriptor): string => `blobs/${digest.replace(':', '/')}`;
 
-  /** Of several platforms that of this machine; attestations have the platform `unknown`. */
+  /** Selects the image for this machine's platform from an OCI index. Attestations have the platform `unknown`. */
   function ociImage(descriptor: Descriptor, depth: number): Omit<DockerImage, 'RepoTags'> {
     const { manifests, config, layers = [] } = json(blob(descriptor)) as OciDocument;
     if (config !== undefined) return { Config: blob(config), Layers: layers.map(blob) };
@@ -228,7 +235,7 @@ function runnable(manifests: Descriptor[]): Descriptor[] {
   return manifests.filter(({ platform }) => platform?.os !== 'unknown').toSorted((a, b) => isOwn(b) - isOwn(a));
 }
 
-/** The standard annotation often has only a tag, which is no name. */
+/** The image name of an OCI descriptor. The standard annotation often holds only a tag, which is not a usable name. */
 function ociNameOf({ annotations = {} }: Descriptor): string {
   const standard = annotations['org.opencontainers.image.ref.name'] ?? '';
   return annotations['io.containerd.image.name'] ?? (/[:/]/.test(standard) ? standard : '');

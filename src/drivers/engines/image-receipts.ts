@@ -1,4 +1,4 @@
-/** Keeps in a file which of the cluster's loaded images a node has installed. */
+/** Records in a file which of the cluster's loaded images a node has installed. */
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ImageReceipt, ImageReceipts } from '#src/base/ports/runtime.ts';
@@ -8,7 +8,10 @@ import { readJson, writeJson } from '../system/json-files.ts';
 const FILE = 'image-receipts.json';
 const isReceipt = isShaped({ loadedAt: isText(64), digest: isText(256), imageId: isText(256) });
 
-/** `directory`: the `runtime` folder of the node; absent: nothing outlives the process. A lost receipt only costs another check. */
+/**
+ * `directory` is the node's `runtime` folder; without it the receipts are kept only in memory. A lost receipt only
+ * costs another check.
+ */
 export function createImageReceipts(directory: string | undefined): ImageReceipts {
   const stored = directory === undefined ? undefined : readJson<Record<string, ImageReceipt>>(join(directory, FILE));
   const all = new Map(Object.entries(stored ?? {}).filter(([, receipt]) => isReceipt(receipt)));
@@ -24,6 +27,9 @@ export function createImageReceipts(directory: string | undefined): ImageReceipt
   };
 }
 
-/** Returns true if the image must stay however full the disk is: no registry could give it again. */
+/**
+ * Returns true if the image was installed from the cluster. It must stay however full the disk is, because no registry
+ * could supply it again.
+ */
 export const isInstalled = ({ all }: ImageReceipts, imageId: string): boolean =>
   all.values().some((receipt) => receipt.imageId === imageId);

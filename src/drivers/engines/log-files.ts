@@ -1,10 +1,13 @@
-/** Reading CRI log files: tail, since, timestamps, follow. Shared by drivers that write them. */
+/**
+ * Reads CRI log files, with the options tail, since, timestamps and follow. Shared by the drivers that write such
+ * files.
+ */
 import { closeSync, existsSync, fstatSync, openSync, readSync, statSync, watch } from 'node:fs';
 import type { LogOptions, OutputStream } from '#src/base/ports/runtime.ts';
 import { ROTATED } from '#src/base/rotate-log.js';
 
 const CHUNK_BYTES = 64 * 1024;
-/** inotify may miss a rotation, so poll at least this often while following. */
+/** The polling interval while following a log, needed because inotify may miss a rotation. */
 const POLL_MS = 250;
 const TAIL_LINES_MAX = 1_000_000;
 
@@ -31,7 +34,7 @@ function parseLine(line: Buffer): Line | undefined {
   };
 }
 
-/** Whole lines of a file from an offset on; the offset after the last of them. */
+/** Yields the complete lines of a file from an offset on, each with the offset of its end. */
 function* linesFrom(path: string, offset: number): Generator<{ line: Line; end: number }> {
   const file = openSync(path, 'r');
   try {
@@ -83,12 +86,15 @@ function tailOffset(path: string, count: number): number {
   }
 }
 
-/** `isOver` tells that the container has ended: following stops after its last line. */
+/**
+ * Opens a log file as a stream. `isOver` reports that the container has exited, so that following stops after its last
+ * line.
+ */
 export function openLog(path: string, options: LogOptions, isOver: () => boolean): OutputStream {
   let cancelled = false;
   let wake: (() => void) | undefined;
 
-  /** Streams whose last line was long, and continues with the next one. */
+  /** The streams whose last log record was a partial line, which the next record continues. */
   const unfinished = new Set<Line['stream']>();
 
   function format(line: Line): Buffer {
@@ -116,7 +122,7 @@ export function openLog(path: string, options: LogOptions, isOver: () => boolean
         inode = statSync(path).ino;
         if (options.tailLines !== undefined) offset = tailOffset(path, Math.min(options.tailLines, TAIL_LINES_MAX));
       }
-      /** False: enough was read. */
+      /** Reads the new lines of a file. Returns false when no more should be read. */
       const read = async (file: string): Promise<boolean> => {
         for (const { line, end } of linesFrom(file, offset)) {
           if (cancelled) return false;
@@ -135,7 +141,7 @@ export function openLog(path: string, options: LogOptions, isOver: () => boolean
         if (existsSync(path)) {
           const now = statSync(path);
           if (now.ino !== inode) {
-            // Lines written between the last look and the rotation are at the end of the previous file.
+            // Lines written between the last poll and the rotation are at the end of the previous file.
             const before = `${path}${ROTATED}`;
             if (statSync(before, { throwIfNoEntry: false })?.ino === inode && !(await read(before))) return;
             offset = 0;
@@ -155,7 +161,7 @@ export function openLog(path: string, options: LogOptions, isOver: () => boolean
   };
 }
 
-/** Formats a time as Kubernetes prints it; containerd leaves out the zeros at the end. */
+/** Formats a time with nine fractional digits, as Kubernetes prints it; containerd omits trailing zeros. */
 const withNanos = (time: string): string =>
   time.replace(
     /(?:\.(\d+))?(Z|[+-]\d\d:\d\d)$/,

@@ -1,16 +1,18 @@
-/** The termination message of a container: a file of the host that the container finds at a path of its own. */
+/**
+ * The termination message file of a container: a host file that is mounted at the container's `terminationMessagePath`.
+ */
 import { chmodSync, closeSync, fstatSync, openSync, readSync, writeFileSync } from 'node:fs';
 
-/** The limit of Kubernetes' kubelet. */
+/** The size limit of a termination message, the same as in Kubernetes' kubelet. */
 const FILE_BYTES_MAX = 4096;
 
-/** Makes a file that all users may write to, since the program may run as any user. */
+/** Creates a world-writable file, since the container may run as any user. */
 export function makeMessageFile(path: string): void {
   writeFileSync(path, '');
   chmodSync(path, 0o666);
 }
 
-/** The end of the file, if it is too long. */
+/** Reads a termination message. Of a file that is too long, only the end is returned. */
 export function readMessageFile(path: string): string {
   let file: number | undefined;
   try {
@@ -19,7 +21,7 @@ export function readMessageFile(path: string): string {
     const from = Math.max(0, fstatSync(file).size - FILE_BYTES_MAX);
     return buffer.toString('utf8', 0, readSync(file, buffer, 0, FILE_BYTES_MAX, from));
   } catch {
-    return ''; // Removed with its sandbox.
+    return ''; // The file was removed with its sandbox.
   } finally {
     if (file !== undefined) closeSync(file);
   }

@@ -1,14 +1,14 @@
-/** Mounts of containers, and the files that the node adds to the volumes of their Pod. */
+/** The mounts of containers, and the files that the node mounts in addition to a Pod's volumes. */
 import { Fault } from '#src/base/fault.ts';
 import type { ContainerMount, ContainerSpec } from '#src/base/ports/runtime.ts';
 
-/** `isOwn`: the source is in the node's data directory. */
+/** A bind mount. `isOwn` is true if its source is in the node's data directory. */
 export type BindMount = Omit<ContainerMount, 'volume'> & { isOwn?: boolean };
 
 export interface MountedFiles {
   hosts?: string;
   resolv?: string;
-  /** The file of its termination message. */
+  /** The container's termination message file. */
   message?: string;
 }
 
@@ -31,8 +31,8 @@ export function mountedFiles(
 }
 
 /**
- * Mounts that are to be read-only with all that is mounted below them, where an engine cannot make them so.
- * Faults: RUNTIME_UNSUPPORTED, in Kubernetes' words.
+ * Rejects recursive read-only mounts if the engine does not support them.
+ * Faults: RUNTIME_UNSUPPORTED, with Kubernetes' message.
  */
 export function refuseRecursion(mounts: readonly ContainerMount[], isSupported: boolean): void {
   const asking = mounts.find(({ recursiveReadOnly }) => recursiveReadOnly === 'Enabled');

@@ -1,8 +1,8 @@
 /**
- * Finds containers that the kernel killed for lack of memory, where the engine has missed it. Docker and containerd learn of it
- * from containerd's shim, which starts to watch a container only after its start, and reports a kill apart from the exit. So on a
- * busy machine the report comes after the exit, or never (containerd#8180, containerd#8893), and the reason would be `Error`. The
- * kernel's log names the victim's control group before it dies. Only root may read that log.
+ * Detects OOM kills that the engine has missed. Docker and containerd learn of them from containerd's shim, which
+ * starts watching a container only after it has started, and reports a kill separately from the exit. So on a busy
+ * machine the report arrives after the exit, or never (containerd#8180, containerd#8893), and the reason would be
+ * `Error`. The kernel log names the victim's cgroup before it dies. Only root may read that log.
  */
 import { closeSync, constants, openSync, readSync } from 'node:fs';
 import type { ContainerState } from '#src/base/ports/runtime.ts';
@@ -10,7 +10,10 @@ import type { ContainerState } from '#src/base/ports/runtime.ts';
 const KILLED = 137;
 const RECORD_BYTES_MAX = 8192;
 const VICTIMS_MAX = 4096;
-/** `oom-kill:constraint=CONSTRAINT_MEMCG,…,task_memcg=/docker/ID,task=java,…`. Only the kernel's own records have a priority below 8. */
+/**
+ * Matches a kernel log record such as `oom-kill:constraint=CONSTRAINT_MEMCG,…,task_memcg=/docker/ID,task=java,…`. Only
+ * the kernel's own records have a priority below 8.
+ */
 const VICTIM = /^[0-7],[^;]*;oom-kill:.*?,task_memcg=[^,]*?([0-9a-f]{64})/;
 
 /** `newRecords` yields the records of the kernel's log that it has not yielded before. */
@@ -29,7 +32,9 @@ export function createOomKills(newRecords: () => Iterable<string>): (state: Cont
 
 let kernelLog: number | undefined;
 
-/** Each read returns one record. The log is a ring of fixed size, which bounds the first call. */
+/**
+ * Yields the unread records of the kernel log, one per read. The log is a fixed-size ring, which bounds the first call.
+ */
 function* readKernelLog(): Generator<string> {
   const buffer = Buffer.allocUnsafe(RECORD_BYTES_MAX);
   for (;;) {
@@ -51,5 +56,5 @@ function* readKernelLog(): Generator<string> {
   }
 }
 
-/** The state of an ended container, with the reason OOMKilled if the kernel says so. */
+/** Sets the reason of an exited container to OOMKilled if the kernel log reports an OOM kill. */
 export const withOomKill = createOomKills(readKernelLog);

@@ -1,19 +1,22 @@
-/** Two outputs in one stream: frames of a head (which output, how long) and that many bytes, cut anywhere on their way. */
+/**
+ * Demultiplexes stdout and stderr from one stream of frames. A frame is a header (stream type and length) and a
+ * payload, and may be split anywhere in transit.
+ */
 
 export type OutputHandler = (chunk: Uint8Array, stream: 'stdout' | 'stderr') => void | Promise<void>;
 
-/** `isFirst`: a frame begins with this part. */
+/** Receives a part of a frame's payload. `isFirst` is true for the first part of a frame. */
 type FrameHandler = (...part: [...Parameters<OutputHandler>, isFirst: boolean]) => void | Promise<void>;
 
 export interface FrameFormat {
   headBytes: number;
-  /** The first byte of a frame of standard error; all others are of standard output. */
+  /** The first header byte of a stderr frame; any other value means stdout. */
   stderr: number;
-  /** The offset of the length in the head: four bytes, big endian. */
+  /** The offset of the length in the header, a four-byte big-endian number. */
   lengthAt: number;
 }
 
-/** Feed it chunk after chunk; nothing more is taken while the handler is busy. */
+/** Returns a parser that takes one chunk at a time. It accepts no more input while the handler is busy. */
 export function createFrameParser(format: FrameFormat): (chunk: Buffer, handle: FrameHandler) => Promise<void> {
   let head = Buffer.alloc(0);
   let left = 0;

@@ -1,18 +1,18 @@
 /**
- * The image of the process that holds a Pod's namespaces: a static program of some 200 bytes that
- * waits for TERM or INT and reaps children. Made here, so that no registry is needed.
+ * The pause image, whose process holds a Pod's namespaces: a static program of about 200 bytes that waits for TERM or
+ * INT and reaps children. It is built here, so that no registry is needed.
  */
 import { hash } from 'node:crypto';
 import { type Architecture, ownArchitecture, staticProgram } from './elf.ts';
 import { tarBytes } from './tar.ts';
 
-/** pause-amd64.s: rt_sigprocmask, then rt_sigtimedwait and wait4 in a loop, exit(0). */
+/** The machine code of pause-amd64.s: rt_sigprocmask, then rt_sigtimedwait and wait4 in a loop, then exit(0). */
 const AMD64 = Buffer.from(
   'aAJAAQBIieYx/zHSaghBWmoOWA8FSI08JDH2MdJqCEFauIAAAAAPBYP4EXUZg8//SGP/MfZqAVpFMdJqPVgPBYXAf+nrz4XAeMsx/2o8WA8F',
   'base64',
 );
 
-/** The same for arm64, an instruction each. */
+/** The pause program for arm64, one instruction per entry. */
 const ARM64 = [
   0xd2880040, // mov x0, #0x4002 ; the set of INT, TERM and CHLD
   0xf2a00020, // movk x0, #1, lsl 16

@@ -3,19 +3,22 @@ import { existsSync, readFileSync } from 'node:fs';
 import type { DnsServers, DnsSpec, SandboxSpec, Runtime } from '#src/base/ports/runtime.ts';
 import type { Volumes } from '#src/base/ports/volumes.ts';
 
-/** Programs look for this line, to know that they may rely on the rest. */
+/** The header line of a managed hosts file. Programs look for it to know that they may rely on the rest. */
 const MANAGED = '# Kubernetes-managed hosts file';
 const NAMESERVERS_MAX = 3;
-/** The resolvers behind systemd's own server, which answers only on an address of the machine. */
+/**
+ * The file that lists the upstream resolvers of systemd-resolved, whose stub server listens only on the machine's
+ * loopback.
+ */
 const BEHIND_STUB = '/run/systemd/resolve/resolv.conf';
 const STUB = /^\s*nameserver\s+127\.0\.0\.53\b/m;
 
-/** `host`: the file of the machine, which Pods on its network get. */
+/** Builds a Pod's hosts file. `host` is the content of the machine's hosts file, which host-network Pods get. */
 export function hostsFile(
   spec: Pick<SandboxSpec, 'hostname' | 'hostNetwork' | 'fqdn' | 'hostAliases' | 'podIp' | 'secondIp'>,
   { ip, host }: { ip: string | undefined; host: string },
 ): string {
-  // An engine that gives addresses itself gives no second one.
+  // An engine that assigns addresses itself assigns no second one.
   const ips = [ip ?? [], ip === spec.podIp ? (spec.secondIp ?? []) : []].flat();
   const aliases = (spec.hostAliases ?? []).map((alias) => `${alias.ip}\t${alias.hostnames.join('\t')}`);
   return [
@@ -36,18 +39,21 @@ export function hostsFile(
   ].join('\n');
 }
 
-/** The machine's resolv.conf, for a Pod: without servers on an address of the machine's own, which a Pod does not reach. */
+/**
+ * The machine's resolv.conf as a Pod can use it. If it names systemd's loopback stub, which a Pod cannot reach, the
+ * upstream servers are used.
+ */
 export function podsResolvConf({ hostNetwork }: Pick<SandboxSpec, 'hostNetwork'>): string {
   const text = hostResolvConf();
   return !hostNetwork && STUB.test(text) && existsSync(BEHIND_STUB) ? readFileSync(BEHIND_STUB, 'utf8') : text;
 }
 
-/** `host`: the resolv.conf of the machine. */
+/** Builds a Pod's resolv.conf. `host` is the content of the machine's resolv.conf. */
 export function resolvFile(dns: DnsSpec, host: string): string {
   const own = readResolv(host);
   const none: DnsServers = { nameservers: [], searches: [], options: [] };
-  // The domain `.`, which systemd writes, is left out: musl cannot read it, and after all domains every name is looked for as it
-  // stands.
+  // The search domain `.`, which systemd writes, is omitted: musl cannot parse it, and every name is tried unchanged
+  // after the search domains anyway.
   const searchesOfHost = own.searches.filter((domain) => domain !== '.');
   const taken =
     dns.fromHost === 'all' ? own : dns.fromHost === 'searches' ? { ...none, searches: searchesOfHost } : none;
@@ -73,13 +79,16 @@ export function readResolv(text: string): DnsServers {
     [...text.matchAll(new RegExp(`^\\s*${keyword}\\s+(.+)$`, 'gm'))].map(([, rest = '']) => rest.trim().split(/\s+/));
   return {
     nameservers: valuesOf('nameserver').map(([server = '']) => server),
-    // The last line counts.
+    // Only the last `search` line counts.
     searches: valuesOf('search').at(-1) ?? [],
     options: valuesOf('options').flat(),
   };
 }
 
-/** The two ports that the driver of an engine gives: only the engine knows how its containers get to their volumes. */
+/**
+ * The two ports that an engine's driver implements, Runtime and Volumes. Only the driver knows how its containers
+ * access their volumes.
+ */
 export interface ContainerEngine extends Runtime {
   readonly volumes: Volumes;
 }

@@ -3,7 +3,7 @@ import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { fullImageName } from '#src/base/image-reference.ts';
 
-/** An image that was just used may be about to be used again. */
+/** How long an image must be unused before it may be removed. A recently used image may be about to be used again. */
 export const UNUSED_MS = 120_000;
 
 export interface PulledImages {
@@ -11,13 +11,13 @@ export interface PulledImages {
   has(image: string): boolean;
   use(image: string): void;
   forget(image: string): void;
-  /** Oldest first. */
+  /** The images that have been unused for at least `ms`, least recently used first. */
   unusedFor(ms: number): string[];
 }
 
 /** Creates the record of pulled images. Without a file it lasts for the life of the process. */
 export function createPulledImages(file?: string): PulledImages {
-  /** The last use of each image by reference, as wall clock in ms. */
+  /** The wall-clock time of each image's last use in ms, keyed by reference. */
   const usedAtMs = new Map<string, number>(Object.entries(readKept(file)));
 
   /** The spelling under which the image is recorded: Pods and archives may write one name in several ways. */
@@ -31,7 +31,8 @@ export function createPulledImages(file?: string): PulledImages {
       writeFileSync(`${file}.new`, JSON.stringify(Object.fromEntries(usedAtMs)));
       renameSync(`${file}.new`, file);
     } catch {
-      // A full disk is when images have to go. The next change is written with this one.
+      // Images are removed exactly when the disk is full, so a failed write is tolerated. The next write includes this
+      // change.
     }
   }
 
@@ -42,7 +43,7 @@ export function createPulledImages(file?: string): PulledImages {
     },
     has: (image) => usedAtMs.has(recorded(image)),
     use(image) {
-      // The use is not written to disk each time: after a restart an older time may count.
+      // A use is not written to disk each time, so after a restart an older time may apply.
       const name = recorded(image);
       if (usedAtMs.has(name)) usedAtMs.set(name, Date.now());
     },
@@ -65,6 +66,6 @@ function readKept(file: string | undefined): Record<string, number> {
       Object.entries((kept ?? {}) as Record<string, unknown>).filter(([, at]) => typeof at === 'number'),
     ) as Record<string, number>;
   } catch {
-    return {}; // The file is missing or torn: no image is removed then.
+    return {}; // The file is missing or corrupt, so no image will be removed.
   }
 }

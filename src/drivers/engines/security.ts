@@ -1,18 +1,20 @@
 /**
- * Security settings in the engine's words. A profile that the engine does not enforce is refused: it would be dropped in
- * silence. Labels of SELinux mean nothing to a machine without it, and are left out, as by Kubernetes.
+ * Converts security settings to the engine's options. A profile that the engine does not enforce is rejected, because
+ * the engine would silently ignore it. On a machine without SELinux, SELinux labels are omitted, as in Kubernetes.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { ContainerSpec, SecurityProfile } from '#src/base/ports/runtime.ts';
 
-/** The directory of the seccomp profiles that Pods name, as for Kubernetes' kubelet. */
+/** The directory of the seccomp profiles that Pods refer to, the same as for Kubernetes' kubelet. */
 const SECCOMP_DIRECTORY = '/var/lib/kubelet/seccomp';
 
 const CAP_SYS_RESOURCE = 24n;
 
-/** Returns true if this machine allows privileged containers, and containers that the kernel's OOM killer spares. */
+/**
+ * Returns true if CAP_SYS_RESOURCE is available, which privileged containers and negative OOM score adjustments need.
+ */
 export function hasSysResource(): boolean {
   if (process.platform !== 'linux') return true;
   const bounding = /^CapBnd:\s*([0-9a-f]+)$/m.exec(readFileSync('/proc/self/status', 'utf8'))?.[1] ?? 'f'.repeat(16);
@@ -24,7 +26,10 @@ type Confined = Pick<ContainerSpec, 'noNewPrivileges' | 'seccomp' | 'appArmor' |
 export const hasSeLinux = (enforced: readonly string[]): boolean =>
   enforced.some((option) => option.split(',')[0] === 'name=selinux');
 
-/** `enforced`: the engine's own list, such as `name=seccomp,profile=default`. Faults: RUNTIME_UNSUPPORTED. */
+/**
+ * Builds a container's security options. `enforced` is the engine's own list, such as `name=seccomp,profile=default`.
+ * Faults: RUNTIME_UNSUPPORTED.
+ */
 export function securityOptions(spec: Confined, enforced: readonly string[]): string[] {
   return [
     ...(spec.noNewPrivileges ? ['no-new-privileges:true'] : []),
@@ -60,14 +65,14 @@ function profileOption(
   return [`${name}=${name === 'seccomp' ? seccompFile(own) : own}`];
 }
 
-/** Faults: RUNTIME_UNSUPPORTED. */
+/** The path of a seccomp profile. Faults: RUNTIME_UNSUPPORTED if it is outside the profile directory. */
 export function seccompPath(name: string): string {
   if (name.startsWith('/') || name.split('/').includes('..'))
     throw new Fault('RUNTIME_UNSUPPORTED', `seccomp profile '${name}' is not below ${SECCOMP_DIRECTORY}`, 'never');
   return join(SECCOMP_DIRECTORY, name);
 }
 
-/** The engine takes the profile itself, not its name. */
+/** Reads a seccomp profile, because the engine needs its content and not its name. */
 function seccompFile(name: string): string {
   const path = seccompPath(name);
   try {
@@ -98,7 +103,7 @@ export const LABEL = {
   userNamespace: 'kontiki.user-namespace',
   message: 'kontiki.message',
   messageOrLogs: 'kontiki.message-or-logs',
-  /** Marks a container that has joined no other one. */
+  /** Marks a container that owns its namespaces and has not joined another container. */
   isFirst: 'kontiki.is-first',
 } as const;
 
@@ -106,7 +111,7 @@ export const LABEL = {
 const SHARED = new Set<string>([LABEL.node]);
 const OWN = new Set<string>(Object.values(LABEL));
 
-/** The labels an object was made with. */
+/** The labels that the caller gave an object, without the driver's own. */
 export function callersLabels(labels: Record<string, string>): Record<string, string> {
   return Object.fromEntries(Object.entries(labels).filter(([key]) => !OWN.has(key) || SHARED.has(key)));
 }

@@ -1,6 +1,7 @@
 /**
- * The image and the program of the self-test's container: this machine's bash, which can resolve a name and connect by itself.
- * It has 4 MB. kontiki/demo has 160 MB, which would take seconds at the first start of every node and of every release.
+ * The image and the program of the self-test container: this machine's bash, which can resolve a name and connect by
+ * itself. The image is 4 MB. kontiki/demo is 160 MB, which would add seconds to the first start of every node and of
+ * every release.
  */
 import { hash } from 'node:crypto';
 import { existsSync, realpathSync } from 'node:fs';
@@ -18,8 +19,8 @@ const BASH = '/bin/bash';
 const RESOLVER_LIBRARIES = ['libnss_dns.so.2', 'libresolv.so.2'];
 
 /**
- * Connects to HOST PORT, or prints why it cannot. It tries several times: a Service that was made a moment ago may have no endpoint
- * yet, and one of several endpoints may be down.
+ * A script that connects to HOST PORT, or prints why it cannot. It tries several times, because a new Service may have
+ * no endpoint yet, and one of several endpoints may be down.
  */
 const SCRIPT = `
 export RES_OPTIONS='timeout:1 attempts:1'
@@ -34,7 +35,8 @@ exit 1
 `;
 
 /**
- * Makes the image if the engine lacks it. The command takes a host and a port, and exits with 0 if it could connect.
+ * Builds the self-test image if the engine lacks it. The returned command takes a host and a port, and exits with 0 if
+ * it could connect.
  * Faults: RUNTIME_UNSUPPORTED without bash, and those of the runtime.
  */
 export async function ensureSelfTestImage(
@@ -52,7 +54,7 @@ export async function ensureSelfTestImage(
 }
 
 async function archiveOf(bash: string): Promise<AsyncIterable<Buffer>> {
-  // Loaded here: most starts find the image present.
+  // tar.ts is loaded lazily, because the image is already present at most starts.
   const { tarBytes, tarStream } = await import('./tar.ts');
   const linked = librariesOf(bash);
   const loaded = linked.flatMap((path) => RESOLVER_LIBRARIES.map((name) => join(dirname(path), name)));

@@ -1,17 +1,17 @@
-/** A connection of the Runtime port over a socket. */
+/** Adapts a socket to the connection type of the Runtime port. */
 import type { Socket } from 'node:net';
 import type { DialedConnection } from '#src/base/ports/runtime.ts';
 import { writeTo } from '../system/pipes.ts';
 
 export const DIAL_TIMEOUT_MS = 5000;
 
-/** Makes a connection of a socket; each of its directions ends by itself. */
+/** Wraps a socket as a connection whose two directions close independently. */
 export function connectionOf(socket: Socket): DialedConnection {
   socket.on('error', () => socket.destroy());
   return {
     output: {
       async pump(handle) {
-        // The server's end does not close our side: it may have sent everything and still listen.
+        // The end of the server's output does not close our side, because the server may still be reading.
         for await (const chunk of socket.iterator({ destroyOnReturn: false })) await handle(chunk as Buffer, 'stdout');
       },
       cancel: () => void socket.destroy(),

@@ -1,4 +1,4 @@
-/** Archives for images. All times are 0, so that the same contents are the same bytes. */
+/** Builds tar archives for images. All timestamps are 0, so that equal contents give equal bytes. */
 import { createReadStream, statSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { pipeline } from 'node:stream/promises';
@@ -6,7 +6,7 @@ import { pack, type Pack } from 'tar-stream';
 
 export type TarEntry =
   | { path: string; type: 'file'; content: Uint8Array; mode?: number }
-  /** Read from this host while the archive is written. */
+  /** A `copy` entry is read from this host while the archive is written. */
   | { path: string; type: 'copy'; source: string; mode?: number }
   | { path: string; type: 'link'; target: string }
   | { path: string; type: 'directory'; mode?: number };
@@ -31,12 +31,12 @@ async function fill(archive: Pack, entries: TarEntry[]): Promise<void> {
     };
     if (entry.type === 'copy') {
       const { size } = statSync(entry.source);
-      // A stream for each of thousands of small files takes ten times as long as they.
+      // Small files are read at once, because a stream for each of thousands of small files takes ten times as long.
       if (size < READ_AT_ONCE_BYTES) {
         await add(archive, common, await readFile(entry.source));
         continue;
       }
-      // A file that grows meanwhile, such as a log, is cut at its first size.
+      // A file that grows in the meantime, such as a log, is truncated to its initial size.
       const source = createReadStream(entry.source, { end: size - 1, highWaterMark: 1024 * 1024 });
       await pipeline(source, archive.entry({ ...common, size }));
     } else if (entry.type === 'file') await add(archive, common, Buffer.from(entry.content));
@@ -52,7 +52,7 @@ const add = (archive: Pack, header: Parameters<Pack['entry']>[0], content?: Buff
     else archive.entry(header, done);
   });
 
-/** A whole archive in memory. */
+/** Builds a whole archive in memory. */
 export async function tarBytes(entries: TarEntry[]): Promise<Buffer> {
   return Buffer.concat(await Array.fromAsync(tarStream(entries)));
 }

@@ -2,13 +2,13 @@
 import { readFileSync, readlinkSync } from 'node:fs';
 import type { InterfaceTraffic } from '#src/base/ports/runtime.ts';
 
-/** Its columns are the same since Linux 2.2; the first eight are what came in. */
+/** The column indexes in /proc/net/dev, unchanged since Linux 2.2. The first eight columns are for received traffic. */
 const IN = { bytes: 0, packets: 1, errors: 2, dropped: 3 };
 const OUT = { bytes: 8, packets: 9, errors: 10, dropped: 11 };
 
 /**
- * The traffic of a process's network; undefined if it has ended, or has no network of its own. `self`: the network of this
- * process.
+ * The traffic counters of a process's network namespace; undefined if the process has exited or has no namespace of its
+ * own. `self` selects this process.
  */
 export function trafficOf(pid: number | 'self'): InterfaceTraffic[] | undefined {
   try {
@@ -19,11 +19,11 @@ export function trafficOf(pid: number | 'self'): InterfaceTraffic[] | undefined 
   }
 }
 
-/** Pure. */
+/** Parses the content of /proc/net/dev. Pure. */
 export function parseTraffic(text: string): InterfaceTraffic[] {
   return text.split('\n').flatMap((line) => {
     const [, name = '', rest = ''] = /^\s*([^:\s]+):\s*(.*)$/.exec(line) ?? [];
-    // The host's ends of the Pods' links are reported with the Pods.
+    // The host ends of Pod links are skipped, because their traffic is reported with the Pods.
     if (/^(?:$|lo$|veth|docker|kt[0-9a-f]{4})/.test(name)) return [];
     const columns = rest.trim().split(/\s+/).map(Number);
     const of = (places: typeof IN): InterfaceTraffic['received'] => ({

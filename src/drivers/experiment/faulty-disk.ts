@@ -1,4 +1,4 @@
-/** A disk that is slow, hangs or is full while an experiment says so. */
+/** Wraps a Disk so that it is slow, hangs or is full while an experiment injects that fault. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Fault } from '#src/base/fault.ts';
 import type { Disk, DiskFile } from '#src/base/ports/disk.ts';
@@ -8,7 +8,7 @@ const DISK_LOOK_MS = 20;
 
 export function withFaultyDisk(disk: Disk, leases: Leases): Disk {
   const open: Disk['open'] = async (path, options) => faulty(await disk.open(path, options), leases);
-  // Members of the driver beyond the port stay as they are: its methods need their own object.
+  // A Proxy preserves the driver's members beyond the Disk port, whose methods need their original `this`.
   return new Proxy(disk, {
     get(target, name) {
       if (name === 'open') return open;

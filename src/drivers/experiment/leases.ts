@@ -1,27 +1,28 @@
 /**
- * The faults that a node of an experiment suffers: a file in its data directory, read many times a second. Each fault ends by
- * itself at a given moment, so none is left when the process that wrote them is gone.
+ * The faults injected into a node of an experiment, stored in a file in its data directory that is polled many times a
+ * second. Each fault is a lease that expires at a given time, so none remains after the process that wrote it has
+ * exited.
  */
 import { appendFileSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 export const LEASES = 'experiment-faults.json';
-/** In the same place: the ids of those that the node has felt, a line each. */
+/** The file in the data directory that lists the ids of the faults that actually affected the node, one per line. */
 export const FELT = 'experiment-felt';
 const LOOK_MS = 20;
-/** No lease is longer: an experiment renews it, or it is over. */
+/** The maximum duration of a fault lease. An experiment must renew a longer fault. */
 export const LEASE_MS_MAX = 120_000;
 
 export interface Lease {
-  /** The id of the fault that it belongs to; undefined: no report is wanted whether it was felt. */
+  /** The id of the injected fault; undefined if the node need not report whether it was affected. */
   id?: number;
-  /** Names of src/lab/faults.ts. */
+  /** The kind of fault, as named in src/lab/faults.ts. */
   kind: 'mute' | 'slow-link' | 'lossy-link' | 'pause' | 'slow-disk' | 'hung-disk' | 'full-disk';
   /** The end of the fault, by the wall clock. */
   untilMs: number;
-  /** Links only: the peer that gets nothing, or gets it late or with losses; undefined: all. */
+  /** For link faults, the peer to which traffic is blocked, delayed or lossy; undefined means all peers. */
   to?: string;
-  /** ms, or a chance. */
+  /** The size of the fault: a delay in ms, or a probability. */
   amount?: number;
 }
 
@@ -36,7 +37,7 @@ export class Leases {
     setInterval(() => this.#look(), LOOK_MS).unref();
   }
 
-  /** Finding a fault counts as suffering it. */
+  /** Finds an active fault, and records that it affected this node. */
   find(kind: Lease['kind'], to?: string): Lease | undefined {
     const nowMs = Date.now();
     const found = this.#leases.find(
@@ -61,7 +62,7 @@ export class Leases {
     try {
       text = readFileSync(join(this.#data, LEASES), 'utf8');
     } catch {
-      // No file: no faults.
+      // Without the file there are no faults.
     }
     if (text !== this.#text) {
       this.#text = text;
@@ -74,7 +75,7 @@ export class Leases {
   }
 }
 
-/** A file that is half written is read again at the next look. */
+/** Parses the lease file. A half-written file is read again at the next poll. */
 function leasesIn(text: string): Lease[] {
   try {
     const found = JSON.parse(text) as Lease[];

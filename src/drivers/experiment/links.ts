@@ -1,6 +1,7 @@
 /**
- * The small door in the peer links: what this node sends may be held back, as by a bad network. A link keeps its promise all the
- * same: TCP sends again what was lost, so a loss is a delay, and a cut way holds everything until it is open, or the link ends.
+ * Fault injection for peer links: outgoing data can be held back, as by a bad network. A link still keeps TCP's
+ * guarantees: lost data is retransmitted, so a loss is only a delay, and a partition holds all data until it heals or
+ * the link closes.
  */
 import type { Link, Transport } from '#src/base/ports/transport.ts';
 import { Fault } from '#src/base/fault.ts';
@@ -9,7 +10,7 @@ import type { Leases } from './leases.ts';
 /** The time after which TCP repeats a lost packet (RFC 6298: at least a second; Linux: 200 ms). */
 const RETRANSMIT_MS = 200;
 const LINKS_LOOK_MS = 10;
-/** A link that gets nothing through for this long is given up, as by TCP's user timeout. */
+/** A link that makes no progress for this long is closed, as by TCP's user timeout. */
 const CUT_MS_MAX = 5000;
 const HELD_BYTES_MAX = 64 * 1024 * 1024;
 

@@ -1,8 +1,9 @@
 /**
- * hostPort: ports of this host that lead into Pods. The node listens at them and carries the connections, which works with
- * every way to connect Pods and needs no rights; servers see the node's address. If rules of the kernel lead clients to the Pod
- * itself (dataplane/host-port-rules.ts), the node carries only the rest: IPv6 from the machine itself, or to a Pod that has
- * none. Several nodes may share a host, so a port that is taken is tried again at each look, and its Pod runs meanwhile.
+ * Implements hostPort: ports of this host that lead into Pods. The node listens on them and proxies the connections,
+ * which works with every kind of Pod network and needs no privileges; servers then see the node's address. If kernel
+ * rules send clients directly to the Pod (dataplane/host-port-rules.ts), the node proxies only the rest: IPv6 from the
+ * machine itself, or to a Pod without IPv6. Several nodes may share a host, so a port that is in use is retried at each
+ * poll, and its Pod runs in the meantime.
  */
 import { connect, createServer, isIPv6, type Server, type Socket } from 'node:net';
 import type { Log } from '#src/base/ports/log.ts';
@@ -13,19 +14,22 @@ import { type MayEnter, type Opened, EVERY, partsOf, type PortPart } from './lis
 import { forwardUdp, ownAddresses } from './udp.ts';
 
 const CONNECTIONS_MAX = 4096;
-/** The time after a start by which the ports of all Pods are open: other rules that an earlier process left can then go. */
+/**
+ * The time after startup by which the ports of all Pods are open. Other rules that an earlier process left can then be
+ * removed.
+ */
 const SETTLED_MS = 2000;
 /**
- * The Pod's server is connected to this process and cannot notice a vanished client, so keep-alives probe it after this much
- * silence. They are rare, since a ten-second network outage at that moment drops the connection.
+ * TCP keep-alive settings for clients. The Pod's server is connected to this process and cannot notice a vanished
+ * client. Probes are rare, since a ten-second network outage during a probe drops the connection.
  */
 export const KEEP_ALIVE = { keepAlive: true, keepAliveInitialDelay: 2 * 3_600_000 };
 
 export interface HostPorts {
-  /** Idempotent. Sentences on those that could not be opened. */
+  /** Opens a sandbox's host ports, and returns a message for each that could not be opened. Idempotent. */
   open(sandboxId: string, target: { ip: string; ports: HostPort[] }): Promise<string[]>;
   close(sandboxId: string): void;
-  /** Close the ports of all other sandboxes. */
+  /** Closes the ports of all other sandboxes. */
   keepOnly(sandboxIds: ReadonlySet<string>): void;
 }
 
@@ -34,7 +38,7 @@ interface Held {
   opened: Opened;
 }
 
-/** `rules`: of the data plane that connects these Pods, where it has some. */
+/** `rules` are the kernel rules of the data plane that connects these Pods, if it has any. */
 export function createHostPorts(log: Log, rules?: HostPortRules): HostPorts {
   const held = new Map<string, Map<string, Held>>();
   let isListed = false;
@@ -53,13 +57,13 @@ export function createHostPorts(log: Log, rules?: HostPortRules): HostPorts {
     const all = some ?? ownAddresses;
     const free = (at: string): boolean => rules?.isForNames(at, port.hostPort) !== true;
     if (port.protocol === 'UDP') return forwardUdp(port, ip, mayEnter(ip), () => all().filter(free));
-    // A server on all addresses would keep others from listening at single ones.
+    // A wildcard listener would keep other programs from listening on individual addresses.
     const isSingle = EVERY.includes(port.hostIp) && (some !== undefined || !all().every(free));
     const hosts = isSingle ? all().filter(free) : [port.hostIp];
     return forwardTcp(port, ip, { hosts, hasIpv6: some !== undefined, mayEnter: mayEnter(ip) });
   };
 
-  /** Policies never keep a Pod from its own machine; the rules of the kernel decide about other clients. */
+  /** NetworkPolicies never block traffic from a Pod's own machine. For other clients, the kernel rules decide. */
   const mayEnter =
     (ip: string): MayEnter =>
     (from, to) =>
@@ -101,10 +105,10 @@ export function createHostPorts(log: Log, rules?: HostPortRules): HostPorts {
   };
 }
 
-/** A server for both families writes IPv4 addresses in the form of IPv6. */
+/** Strips the `::ffff:` prefix with which a dual-stack server reports IPv4 addresses. */
 const plain = (ip = ''): string => (isIPv6(ip) ? ip.replace(/^::ffff:(?=\d+\.)/i, '') : ip);
 
-/** `hosts`: the addresses to listen at; '' is all of them. */
+/** Proxies a TCP host port. `hosts` are the addresses to listen on; '' means all. */
 async function forwardTcp(
   { hostPort, containerPort }: HostPort,
   ip: string,
@@ -132,7 +136,7 @@ async function forwardTcp(
     for (const host of hosts) servers.push(await listen(carry, { port: hostPort, host }));
     if (hasIpv6) {
       const everywhere = { port: hostPort, host: '::', ipv6Only: true };
-      const server = await listen(carry, everywhere).catch(() => undefined); // Off, or another server has it.
+      const server = await listen(carry, everywhere).catch(() => undefined); // IPv6 is disabled, or another server has the port.
       if (server) servers.push(server);
     }
   } catch (error) {
@@ -152,7 +156,7 @@ function listen(
     server.once('error', reject);
     server.listen({ port, ipv6Only, ...(host === '' ? {} : { host }) }, () => {
       server.off('error', reject);
-      server.on('error', () => undefined); // The error is about one connection: the server continues.
+      server.on('error', () => undefined); // The error affects only one connection, and the server continues.
       server.unref();
       resolve(server);
     });

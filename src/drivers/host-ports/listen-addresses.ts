@@ -1,6 +1,7 @@
 /**
- * The addresses at which a host port without an address is open. Nodes that share a machine each have it at addresses of their own,
- * so that a DaemonSet with a hostPort runs on all; the addresses that they have in common go to the first node that asks.
+ * The addresses on which a host port without a `hostIP` is opened. Nodes that share a machine each open it on their own
+ * addresses, so that a DaemonSet with a hostPort runs on all of them. The shared addresses go to the first node that
+ * binds them.
  */
 import { networkInterfaces } from 'node:os';
 import type { NodeNetwork } from '#src/base/ports/dataplane.ts';
@@ -8,36 +9,39 @@ import type { HostPort } from '#src/base/ports/runtime.ts';
 
 export interface HostPortPlaces {
   own: string;
-  /** The present IPv4 addresses that all nodes of the machine share. */
+  /** The current IPv4 addresses that all nodes of the machine share. */
   shared: () => string[];
 }
 
 /** A host port, or the part of it that is open at some of its addresses. */
 export interface PortPart {
   port: HostPort;
-  /** The addresses of the port; absent: that of `port.hostIp`. */
+  /** The addresses to listen on; if absent, `port.hostIp` is used. */
   hosts?: () => string[];
-  /** The port may fail to open, since another node may have it. */
+  /** True if failing to open the port is acceptable, since another node may have it. */
   isOptional: boolean;
 }
 
-/** Returns true if a client at `from` that asked `to`, an address of this machine, may be carried to the Pod. */
+/** Returns true if a client at `from` that connected to `to`, an address of this machine, may be proxied to the Pod. */
 export type MayEnter = (from: string, to: string) => boolean;
 
 export interface Opened {
   close(): void;
-  /** Addresses of the machine come and go. */
+  /** Updates the listeners after the machine's addresses have changed. */
   refresh?(): Promise<void>;
 }
 
-/** The host addresses that stand for all addresses. */
+/** The wildcard host addresses, which mean all addresses. */
 export const EVERY: readonly string[] = ['', '0.0.0.0', '::'];
-/** The names of Pod links and bridges of all clusters: their addresses are those of single nodes, and of Services. */
+/** Matches the Pod links and bridges of all clusters, whose addresses belong to individual nodes and to Services. */
 const CLUSTER_DEVICE = /^kt[0-9a-f]{4}/;
 
 export const isLoopback = (ip = ''): boolean => ip.startsWith('127.');
 
-/** Undefined: the node has the address of its machine, and no other node of the cluster is there. */
+/**
+ * The host port addresses of a node that shares its machine. Undefined if the node uses the machine's own address, so
+ * that no other node of the cluster runs there.
+ */
 export function placesOf({ hostIp, nodeIp }: NodeNetwork): HostPortPlaces | undefined {
   return isLoopback(hostIp) ? { own: nodeIp, shared: machineAddresses } : undefined;
 }

@@ -10,13 +10,13 @@ import type { MayEnter, Opened } from './listen-addresses.ts';
 
 const CLIENTS_MAX = 1024;
 const IDLE_MS = 60_000;
-/** The most addresses of a machine that are served. */
+/** The maximum number of machine addresses that are served. */
 const ADDRESSES_MAX = 1024;
 
 interface Client {
   socket: Socket;
   timer: NodeJS.Timeout;
-  /** The address that the client asked. */
+  /** The local address that the client sent to. */
   at: string;
 }
 
@@ -36,7 +36,7 @@ function bind(address: string, port: number): Promise<Socket> {
     });
     socket.bind({ address, port, exclusive: true }, () => {
       socket.removeAllListeners('error');
-      socket.on('error', () => undefined); // A client that went.
+      socket.on('error', () => undefined); // Errors caused by a client that has gone away are ignored.
       socket.unref();
       resolve(socket);
     });
@@ -45,7 +45,9 @@ function bind(address: string, port: number): Promise<Socket> {
 
 const hasCode = (error: unknown, code: string): boolean => (error as NodeJS.ErrnoException).code === code;
 
-/** `addresses`: those of this machine at the moment. Rejects like bind(2). */
+/**
+ * Proxies a UDP host port. `addresses` returns this machine's current addresses. Rejects with the errors of bind(2).
+ */
 export async function forwardUdp(
   { hostIp, hostPort, containerPort }: HostPort,
   ip: string,
@@ -53,7 +55,7 @@ export async function forwardUdp(
   addresses: () => readonly string[] = ownAddresses,
 ): Promise<Opened> {
   const outside = new Map<string, Socket>();
-  /** Each has a socket of its own towards the Pod, by which answers find back. */
+  /** The clients. Each has its own socket to the Pod, so that replies can be matched to it. */
   const clients = new Map<string, Client>();
   let isClosed = false;
 
@@ -67,8 +69,8 @@ export async function forwardUdp(
     const socket = createSocket('udp4');
     const client = { socket, at, timer: setTimeout(() => end(key, client), IDLE_MS).unref() };
     socket.unref();
-    socket.on('error', () => undefined); // As on any way: datagrams get lost.
-    // A packet may come from port 0, to which nothing can be sent: it would throw, and end the node.
+    socket.on('error', () => undefined); // Errors are ignored, since datagrams may be lost on any path.
+    // A packet may come from port 0. Sending to that port would throw and crash the node.
     socket.on('message', (answer) => {
       if (from.port !== 0) outside.get(at)?.send(answer, from.port, from.address);
     });
@@ -111,7 +113,7 @@ export async function forwardUdp(
   try {
     for (const at of addresses())
       await listen(at).catch((error: unknown) => {
-        if (!hasCode(error, 'EADDRNOTAVAIL')) throw error; // It has just gone.
+        if (!hasCode(error, 'EADDRNOTAVAIL')) throw error; // The address has just been removed.
       });
   } catch (error) {
     close();
@@ -122,7 +124,7 @@ export async function forwardUdp(
     async refresh() {
       const now = new Set(addresses());
       for (const at of outside.keys()) if (!now.has(at)) leave(at);
-      // An address at which another program listens is tried again with the next look.
+      // An address on which another program listens is retried at the next refresh.
       for (const at of now) if (!outside.has(at)) await listen(at).catch(() => undefined);
     },
   };

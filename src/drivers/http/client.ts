@@ -1,4 +1,4 @@
-/** The asking side of the Http port, over node:https: one request, one answer, whole within limits or in parts. */
+/** The client side of the Http port, over node:https. A response is either buffered within limits or streamed. */
 import { EventEmitter } from 'node:events';
 import type { Agent, ClientRequest, IncomingMessage } from 'node:http';
 import { Readable } from 'node:stream';
@@ -14,7 +14,7 @@ import { rawStreamOf } from './upgraded-connections.ts';
 
 type Identified = Omit<HttpOpenOptions, 'body'>;
 
-/** Open connections by the certificates with which they were made; Node's own names of connections leave these out. */
+/** The connection pools, keyed by TLS context, because Node's own pool keys ignore the context's certificates. */
 const kept = new WeakMap<SecureContext, Agent>();
 
 function keptFor(context: SecureContext): Agent {
@@ -26,8 +26,8 @@ function keptFor(context: SecureContext): Agent {
 }
 
 /**
- * `isKept`: the connection stays open for the next such request of this process. A command that asks five questions then greets the
- * server once. Faults: HTTP_*.
+ * Sends one request and buffers the response. With `isKept` the connection stays open for later requests, so a command
+ * that sends five requests needs only one handshake. Faults: HTTP_*.
  */
 export function fetchOnce(options: HttpFetchOptions, { isKept = false } = {}): Promise<HttpFetchResult> {
   return new Promise((resolve, reject) => {
@@ -83,9 +83,10 @@ export function fetchOnce(options: HttpFetchOptions, { isKept = false } = {}): P
       else resolve(result);
     });
     sent.on('error', (error: NodeJS.ErrnoException) => {
-      // Our own cut of a request that has ended, by its deadline for example, looks like a connection that the server closed.
+      // The request has already finished, for example by its deadline, and our own abort looks like a connection closed
+      // by the server.
       if (events.listenerCount('done') === 0) return;
-      // The server closed the kept connection at the moment of the question.
+      // The server closed the keep-alive connection just as the request was sent.
       const isStale = sent.reusedSocket && error.code === 'ECONNRESET' && options.method === 'GET';
       if (!isStale) return void events.emit('done', faultOf(error, options.url));
       clearTimeout(timer);
@@ -96,7 +97,7 @@ export function fetchOnce(options: HttpFetchOptions, { isKept = false } = {}): P
   });
 }
 
-/** Faults: HTTP_*. */
+/** Sends one request and streams the response. Faults: HTTP_*. */
 export function openOnce(options: HttpOpenOptions): Promise<HttpAnswer> {
   return new Promise((resolve, reject) => {
     const { url, method, headers = {}, body, timeoutMs } = options;
@@ -124,7 +125,8 @@ export function openOnce(options: HttpOpenOptions): Promise<HttpAnswer> {
       resolve({ ...answerOf(sent, response, url), cancel: () => void socket.destroy(), raw: rawStreamOf(socket) });
     });
     if (body === undefined) sent.end();
-    // A failure here breaks the request, whose own error tells; after an early answer the rest is not needed.
+    // A failure here destroys the request, which reports its own error. After an early response the rest of the body is
+    // not needed.
     else pipeline(Readable.from(body), sent).catch((error: unknown) => sent.destroy(error as Error));
   });
 }
@@ -155,14 +157,14 @@ function faultOf(error: NodeJS.ErrnoException, url: string): Fault {
     code.includes('SELF_SIGNED') ||
     code.includes('UNABLE_TO_VERIFY')
   ) {
-    // Node's advice is for its own command line.
+    // Node's advice is removed, because it refers to Node's own command line.
     const why = messageOf(error).replace(/; if the root CA is installed locally.*/, '');
     return new Fault('HTTP_CERTIFICATE', `${url}: the certificate is not trusted (${why})`, 'never', error);
   }
   return new Fault('HTTP_UNREACHABLE', `${url}: ${messageOf(error)}`, 'later', error);
 }
 
-/** The most TLS contexts that are kept. Making one from certificates costs more than the request itself. */
+/** The maximum number of cached TLS contexts. Creating one from certificates costs more than the request itself. */
 const CONTEXTS_MAX = 64;
 const contexts = new BoundedCache<string, SecureContext>({ bytesMax: 64 * MIB, entriesMax: CONTEXTS_MAX });
 

@@ -1,11 +1,13 @@
-/** Headers of node:http and node:http2 as the port has them: one text a name, no pseudo-headers. */
+/**
+ * Converts the headers of node:http and node:http2 to the Http port's form: one string per name, and no pseudo-headers.
+ */
 import type { IncomingHttpHeaders } from 'node:http2';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { type HttpHeaders, REPEATED } from '#src/base/ports/http.ts';
 
 /**
- * An object that inherits nothing. V8 keeps the fields of one that a constructor makes in place, and those of `Object.create(null)`
- * in a hash table.
+ * A constructor for objects that inherit nothing. V8 stores the fields of constructed objects inline, but those of
+ * `Object.create(null)` in a hash table.
  */
 const Headers = function () {} as unknown as new () => HttpHeaders;
 Headers.prototype = Object.create(null) as HttpHeaders;
@@ -16,7 +18,7 @@ interface Received {
   rawHeaders: string[];
 }
 
-/** Names as clients write them, and in lower case. Clients send the same few again and again. */
+/** A cache from header names as clients send them to lower case. Clients send the same few names again and again. */
 const lowered = new BoundedCache<string, string>({ bytesMax: MIB / 8 });
 
 function lowerCase(name: string): string {
@@ -27,7 +29,10 @@ function lowerCase(name: string): string {
   return found;
 }
 
-/** Node's own object of headers costs more, and is made only where its rules for repeated names are needed. */
+/**
+ * Reads a request's headers from `rawHeaders`. Node's own headers object costs more, and is used only where its rules
+ * for repeated names are needed.
+ */
 export function headersOf(request: Received): HttpHeaders {
   const { rawHeaders } = request;
   const headers = new Headers();
@@ -56,7 +61,9 @@ function joinedHeadersOf(request: Received): HttpHeaders {
   return headers;
 }
 
-/** Names of users and groups may have commas in them, which node joins repeated headers with. */
+/**
+ * The separate values of repeated headers. Node joins them with commas, but user and group names may contain commas.
+ */
 function repeatedOf({ rawHeaders }: Received): Map<string, string[]> {
   const found = new Map<string, string[]>();
   for (let i = 0; i + 1 < rawHeaders.length; i += 2) {

@@ -2,7 +2,7 @@
  * The Http port over node:http2 (HTTP/2, HTTP/1.1 and WebSocket on one TLS port) and node:https (client.ts).
  * Owns: TLS, header and body limits, WebSocket handshakes (ws).
  * Read next: request.ts, response.ts.
- * A client certificate is asked for and optional: one that does not verify counts as none.
+ * A client certificate is requested but optional: one that does not verify counts as none.
  */
 import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
@@ -23,24 +23,26 @@ import { Http1Response, ignored } from './response.ts';
 import { plainAnswer, upgradeOf } from './upgrade.ts';
 
 /**
- * The most bytes of headers, as with Go's server, whatever their number: a person may be in hundreds of groups, each with a
- * header of its own.
+ * The limit on the total size of headers, as in Go's server, whatever their number. A user may be in hundreds of
+ * groups, each with its own header.
  */
 const HEADER_BYTES_MAX = 1024 * 1024;
-/** The shortest header counts 32 bytes more than its name and value (RFC 9113 §6.5.2). */
+/** The maximum number of headers. Each header counts 32 bytes in addition to its name and value (RFC 9113 §6.5.2). */
 const HEADER_PAIRS_MAX = HEADER_BYTES_MAX / 32;
-/** nghttp2 reads headers of up to nine frames. */
+/** The maximum frame size. nghttp2 reads a header block of at most nine frames. */
 const FRAME_BYTES_MAX = 128 * 1024;
 const HEADERS_TIMEOUT_MS = 10_000;
 const STREAMS_PER_SESSION_MAX = 250;
 const CONNECTIONS_MAX = 10_000;
-/** Clients may take this part of the files that the process may open; the log, peers and containers need the rest. */
+/**
+ * The share of the process's file descriptor limit that clients may use; the log, peers and containers need the rest.
+ */
 const CONNECTIONS_PART = 0.5;
-/** The most turns of the event loop that a server which ends waits for the sockets that it has cut. */
+/** The maximum number of event-loop turns that a closing server waits for its destroyed sockets. */
 const CUT_TURNS_MAX = 10;
 const WEBSOCKET_MESSAGE_BYTES_MAX = 1024 * 1024;
 
-/** The most connections over all addresses of a server. */
+/** The maximum number of connections, over all addresses of a server. */
 function connectionsMax(): number {
   try {
     const limit = /^Max open files\s+(\d+)/m.exec(readFileSync('/proc/self/limits', 'utf8'))?.[1];
@@ -50,7 +52,7 @@ function connectionsMax(): number {
   }
 }
 
-/** The real HTTP port. */
+/** Creates the real implementation of the Http port. */
 export function createHttp(times: IdleTimes = IDLE_TIMES): Http {
   return { serve: async (options) => await serve(options, times), fetch: fetchOnce, open: openOnce };
 }
@@ -79,16 +81,18 @@ function secureServer(options: HttpServeOptions, times: IdleTimes): Http2SecureS
     },
     ...({ maxHeaderSize: HEADER_BYTES_MAX, headersTimeout: HEADERS_TIMEOUT_MS } as object),
   });
-  // The limit of headers for HTTP/1.1. Node leaves out further ones without an error: such a request is refused below.
+  // The limit on the number of HTTP/1.1 headers. Node silently drops further headers, so such a request is rejected
+  // below.
   (server as unknown as { maxHeadersCount: number }).maxHeadersCount = HEADER_PAIRS_MAX;
   endIdleConnections(server, times);
   return server;
 }
 
 /**
- * HTTP/1.1 over TLS: Node's parser reads such a socket past its stream. A request that comes while the last bytes of the answer
- * before it are still being written pauses the parser, but not the bytes that are already decrypted; these then count as malformed,
- * and the connection is cut (HPE_PAUSED). A listener for the socket's data makes the parser read through the stream, which waits.
+ * Works around a Node problem with HTTP/1.1 over TLS, where the parser bypasses the socket's stream. A request that
+ * arrives while the previous response is still being written pauses the parser, but not the bytes that are already
+ * decrypted. These then count as malformed, and the connection is closed (HPE_PAUSED). Adding a `data` listener makes
+ * the parser read through the stream, which does pause.
  */
 function readByStream(socket: TLSSocket): void {
   if (socket.alpnProtocol === 'h2') return;
@@ -99,8 +103,8 @@ function readByStream(socket: TLSSocket): void {
 }
 
 /**
- * Returns true if the parser may have dropped headers. Without one of them the request could run under another name than was
- * meant.
+ * Returns true if the parser may have dropped headers. With one of them missing, the request could run as a different
+ * user than intended.
  */
 function lacksHeaders({ rawHeaders }: IncomingMessage): boolean {
   return rawHeaders.length >= 2 * HEADER_PAIRS_MAX;
@@ -115,16 +119,16 @@ async function serve(options: HttpServeOptions, times: IdleTimes): Promise<HttpS
     handleProtocols: (protocols) => [...protocols][0] ?? false,
   });
   const open = new Set<Socket>();
-  /** Requests without a whole answer. */
+  /** The number of requests whose response is not complete yet. */
   let active = 0;
   const began = (): (() => void) => {
     active += 1;
     return () => void (active -= 1);
   };
   const onHttp1 = (request: IncomingMessage, response: ServerResponse): void => {
-    request.on('error', ignored); // The response's 'close' tells that the client is gone.
+    request.on('error', ignored); // The response's 'close' event reports that the client has disconnected.
     response.on('close', began());
-    // A long watch is not idle, whatever the connection's timer says.
+    // The idle timeout is disabled, because a long watch is not idle.
     response.setTimeout(0);
     if (lacksHeaders(request)) {
       response.writeHead(431, { connection: 'close' });
@@ -162,7 +166,7 @@ async function serve(options: HttpServeOptions, times: IdleTimes): Promise<HttpS
     noDelay: true,
     keepAlive: true,
     keepAliveInitialDelay: TCP_KEEPALIVE_MS,
-    // Who takes the connection reads it from its first byte on.
+    // The socket is paused so that the helper that takes the connection can read it from the first byte.
     pauseOnConnect: helpers !== undefined,
   };
   const welcome = (socket: Socket): void => {
@@ -214,7 +218,7 @@ async function serve(options: HttpServeOptions, times: IdleTimes): Promise<HttpS
       const end = performance.now() + graceMs;
       while (active > 0 && performance.now() < end) await new Promise((resolve) => setTimeout(resolve, 10));
       for (const socket of open) socket.destroy();
-      // Those who handle a request learn that its client is gone a few turns later.
+      // Request handlers learn only a few event-loop turns later that their client has disconnected.
       for (let turn = 0; active > 0 && turn < CUT_TURNS_MAX; turn += 1) await new Promise(setImmediate);
       sockets.close();
     },
@@ -226,7 +230,10 @@ interface ClientConnections {
   cutUntrusted(authorityPem: string): void;
 }
 
-/** The connections of clients with a certificate. They are closed when it is withdrawn, or its CA is no longer trusted. */
+/**
+ * Tracks the connections of clients with a certificate. They are closed when the certificate is revoked or its CA is no
+ * longer trusted.
+ */
 function createClientConnections(server: Http2SecureServer): ClientConnections {
   const open = new Set<TLSSocket>();
   server.on('secureConnection', (socket: TLSSocket) => {

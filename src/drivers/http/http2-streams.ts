@@ -1,7 +1,7 @@
 /**
- * Requests of HTTP/2 as Node's streams have them. Node's objects that look like those of HTTP/1.1 would cost as much again, and end
- * each answer with a frame of its own, for trailers. A single client still pays 0.08 ms more for an answer than over HTTP/1.1, nearly all of
- * it in Node's own code.
+ * Serves HTTP/2 requests directly on Node's streams. Node's HTTP/1.1 compatibility objects would double the cost, and
+ * end each response with an extra frame for trailers. For a single client a response still takes 0.08 ms longer than
+ * over HTTP/1.1, nearly all of it in Node's own code.
  */
 import { constants, type Http2SecureServer, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
 import type { HttpServeOptions } from '#src/base/ports/http.ts';
@@ -10,16 +10,20 @@ import { Http2Response, ignored } from './response.ts';
 
 const { HTTP2_HEADER_STATUS: STATUS, NGHTTP2_FLAG_END_STREAM: END_STREAM } = constants;
 
-/** `began` is called for each request, and the function that it returns at its end. Call this after the server listens to 'request'. */
+/**
+ * Handles a server's HTTP/2 streams. `began` is called when a request starts, and the function that it returns when the
+ * request ends. Call this after adding the server's 'request' listener.
+ */
 export function serveStreams(
   server: Http2SecureServer,
   handle: HttpServeOptions['handle'],
   began: () => () => void,
 ): void {
-  // Node adds its own listener as soon as there is one for 'request', which also fires for HTTP/1.1.
+  // Removes the compatibility listener that Node adds as soon as there is a 'request' listener, which is needed for
+  // HTTP/1.1.
   server.removeAllListeners('stream');
   server.on('stream', (stream: ServerHttp2Stream, headers, flags, rawHeaders) => {
-    stream.on('error', ignored); // The response's 'close' tells that the client is gone.
+    stream.on('error', ignored); // The response's 'close' event reports that the client has disconnected.
     stream.on('close', began());
     if (isRefused(stream, headers)) return;
     const request = requestOfStream(stream, headers, rawHeaders);
@@ -31,7 +35,10 @@ export function serveStreams(
   });
 }
 
-/** As Node does for HTTP/1.1: no tunnels, and an expectation is met or refused (RFC 9110 §10.1.1). */
+/**
+ * Applies the same checks as Node does for HTTP/1.1: CONNECT is rejected, and an `Expect` header is either met or
+ * rejected (RFC 9110 §10.1.1).
+ */
 function isRefused(stream: ServerHttp2Stream, { ':method': method, expect }: IncomingHttpHeaders): boolean {
   const status =
     method === 'CONNECT'

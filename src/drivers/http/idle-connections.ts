@@ -1,28 +1,29 @@
 /**
- * Ends idle connections of clients. A connection without requests ends after a while; one with a quiet stream, like a watch or a
- * followed log, lives as long as its client, which is pinged periodically.
+ * Closes idle client connections. A connection without requests is closed after a timeout. A connection with a quiet
+ * stream, such as a watch or a followed log, stays open as long as its client answers periodic pings.
  */
 import type { Http2SecureServer, Http2Session, ServerHttp2Session } from 'node:http2';
 import type { Socket } from 'node:net';
 
-/** The time limits of idle connections, as kube-apiserver has them, in milliseconds. */
+/** The timeouts for idle connections in milliseconds, the same as in kube-apiserver. */
 export interface IdleTimes {
   /**
-   * The time without a request; with HTTP/2 up to twice as long. Clients keep connections for later, and a new one costs them a
-   * TLS handshake.
+   * How long a connection may go without a request; with HTTP/2 up to twice as long. Clients keep connections for
+   * reuse, and a new one costs them a TLS handshake.
    */
   idleMs: number;
-  /** The time limit for the answer to a ping; without one the client is gone. */
+  /** The timeout for a ping. A client that does not answer within it is considered gone. */
   pingMs: number;
 }
 
 export const IDLE_TIMES: IdleTimes = { idleMs: 90_000, pingMs: 15_000 };
-/** The kernel asks a silent machine from then on, ten times within ten seconds. */
+/** The idle time after which the kernel sends TCP keep-alive probes, ten within ten seconds. */
 export const TCP_KEEPALIVE_MS = 30_000;
 
 export function endIdleConnections(server: Http2SecureServer, times: IdleTimes): void {
   server.setTimeout(times.idleMs);
-  // The limit between requests of HTTP/1.1; TypeScript knows the field of plain servers only.
+  // The timeout between HTTP/1.1 requests. The cast is needed because TypeScript declares this field only for plain
+  // servers.
   (server as unknown as { keepAliveTimeout: number }).keepAliveTimeout = times.idleMs;
   server.on('timeout', (connection?: Http2Session | Socket) => {
     if (connection !== undefined && !('ping' in connection)) connection.destroy();
@@ -32,15 +33,19 @@ export function endIdleConnections(server: Http2SecureServer, times: IdleTimes):
 }
 
 /**
- * When a client resets its connection during the end of the TLS handshake, Node's next write to it never completes. The socket reads
- * its end, but waits for that write and never closes (Node 26.14). Everything that was opened for its request would stay, too.
+ * Destroys a socket that has ended but does not close. When a client resets its connection at the end of the TLS
+ * handshake, Node's next write to it never completes. The socket reads its end, but waits for that write and never
+ * closes (Node 26.14). Everything opened for its request would leak too.
  */
 function cutUnlessClosed(socket: Socket, graceMs: number): void {
   const timer = setTimeout(() => socket.destroy(), graceMs);
   socket.once('close', () => clearTimeout(timer));
 }
 
-/** A timer of ours: a session's own does not start again once it has fired (Node 26.10). */
+/**
+ * Watches an HTTP/2 session for idleness with a separate timer, because the session's own timer does not restart once
+ * it has fired (Node 26.10).
+ */
 function lookAfter(session: ServerHttp2Session, { idleMs, pingMs }: IdleTimes): void {
   let open = 0;
   let wasUsed = false;

@@ -1,9 +1,12 @@
-/** One listener for connections, with faults that say why it cannot listen. */
+/** Starts a TCP listener, with Faults that explain why listening failed. */
 import type { Server } from 'node:net';
 import { Fault } from '#src/base/fault.ts';
 import type { HttpServeOptions } from '#src/base/ports/http.ts';
 
-/** Resolves with the port. Faults: HTTP_ADDRESS_IN_USE, HTTP_ADDRESS_UNAVAILABLE, HTTP_PERMISSION. */
+/**
+ * Listens on an address, and resolves with the port. Faults: HTTP_ADDRESS_IN_USE, HTTP_ADDRESS_UNAVAILABLE,
+ * HTTP_PERMISSION.
+ */
 export function listenOn(server: Server, address: HttpServeOptions['listen'][number]): Promise<number> {
   return new Promise((resolve, reject) => {
     const failed = (error: NodeJS.ErrnoException): void => {

@@ -1,4 +1,6 @@
-/** Requests of HTTP/1.1 and HTTP/2 as the port has them: the client's certificate, and bodies with their limits. */
+/**
+ * Converts HTTP/1.1 and HTTP/2 requests to the Http port's type, with the client's certificate and size-limited bodies.
+ */
 import type { IncomingMessage } from 'node:http';
 import type { Http2Session, IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
 import type { Socket } from 'node:net';
@@ -10,8 +12,8 @@ import { headersOf } from './headers.ts';
 type Body = IncomingMessage | ServerHttp2Stream;
 
 /**
- * The other side of a connection. Parsing its certificate costs more than most requests, and so does each access through a
- * session.
+ * Cached information about the client of a connection. Parsing its certificate costs more than most requests, and so
+ * does each socket access through an HTTP/2 session.
  */
 interface Peer {
   remoteAddress: string;
@@ -20,7 +22,10 @@ interface Peer {
 
 const peers = new WeakMap<TLSSocket | Http2Session, Peer>();
 
-/** `connection` is the session of HTTP/2, whose socket is a proxy. */
+/**
+ * Returns the cached client of a connection. For HTTP/2, `connection` is the session, because its socket is a proxy
+ * object.
+ */
 function peerOf(connection: TLSSocket | Http2Session | undefined, socketOf: () => TLSSocket): Peer | undefined {
   if (connection === undefined) return undefined;
   let peer = peers.get(connection);
@@ -31,7 +36,7 @@ function peerOf(connection: TLSSocket | Http2Session | undefined, socketOf: () =
   return peer;
 }
 
-/** Lower-case hex SHA-256 of the DER form; empty without a certificate. */
+/** A certificate's fingerprint: the lower-case hex SHA-256 of its DER form, or '' if there is no certificate. */
 export const fingerprintOf = ({ fingerprint256 = '' }: Partial<PeerCertificate>): string =>
   fingerprint256.replaceAll(':', '').toLowerCase();
 
@@ -46,7 +51,7 @@ function subjectOf(socket: TLSSocket): HttpClientIdentity | undefined {
 }
 
 interface Limits extends HttpBodyLimits {
-  /** The header content-length. */
+  /** The value of the Content-Length header. */
   announced: string | undefined;
 }
 
@@ -62,7 +67,7 @@ function readBody(request: Body, { bytesMax, timeoutMs, pause, announced }: Limi
       clearTimeout(timer);
       request.removeAllListeners('data');
       if (fault) {
-        // The rest of the body is read and thrown away, so that the answer reaches the client.
+        // The rest of the body is read and discarded, so that the response reaches the client.
         request.resume();
         reject(fault);
       } else {
@@ -99,7 +104,7 @@ function readBody(request: Body, { bytesMax, timeoutMs, pause, announced }: Limi
 
 async function* partsOf(request: Body): AsyncGenerator<Uint8Array> {
   try {
-    // The server must be able to answer after it has stopped reading.
+    // The stream is not destroyed on return, because the server must be able to respond after it has stopped reading.
     for await (const part of request.iterator({ destroyOnReturn: false })) yield part as Buffer;
   } catch (error) {
     throw new Fault('HTTP_ABORTED', `the request broke off: ${messageOf(error)}`, 'never', error);
@@ -113,7 +118,7 @@ interface Head {
   httpVersion: '1.1' | '2';
 }
 
-/** Callers copy a request with other fields, so that all of them are its own. */
+/** Builds a request as a plain object with only own properties, because callers copy it to override fields. */
 function made(
   { method = 'GET', url = '/', headers, httpVersion }: Head,
   peer: Peer | undefined,
@@ -129,7 +134,8 @@ function made(
     parts: () => partsOf(body),
   };
   const client = peer?.client;
-  // The handshake has checked the time once, and a connection may stay open for months.
+  // Expiry is checked for each request, because the handshake checks it only once and a connection may stay open for
+  // months.
   if (client !== undefined && !(client.expiresMs !== undefined && client.expiresMs < Date.now()))
     request.client = client;
   return request;
@@ -148,13 +154,13 @@ export function requestOf(request: IncomingMessage): HttpRequest {
  * sender.
  */
 const PASSED_FOR = 'kontiki-passed-for';
-/** The connections of helpers. */
+/** The connections that come from this server's helper processes. */
 const helpers = new WeakSet<Socket>();
 
-/** Believes what comes over this connection about its clients. */
+/** Marks a connection as coming from a helper process, so that the client identities forwarded over it are trusted. */
 export const trustHelper = (connection: Socket): void => void helpers.add(connection);
 
-/** Says for whom a request is passed on. */
+/** Builds the header that identifies the original client of a forwarded request. */
 export const passedFor = ({ remoteAddress, client }: HttpRequest): Record<string, string> => ({
   [PASSED_FOR]: encodeURIComponent(JSON.stringify({ remoteAddress, client })),
 });

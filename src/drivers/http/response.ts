@@ -1,4 +1,7 @@
-/** Answers of HTTP/1.1 and HTTP/2 as the port has them: compression, buffers, and the end of the client. */
+/**
+ * Implements the Http port's responses for HTTP/1.1 and HTTP/2: compression, buffering, and detection of client
+ * disconnects.
+ */
 import type { EventEmitter } from 'node:events';
 import type { ServerResponse } from 'node:http';
 import { constants as http2Constants, type OutgoingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
@@ -7,7 +10,7 @@ import type { HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
 import { gather } from '../system/buffers.ts';
 
 const HIGH_WATER_BYTES = 256 * 1024;
-/** Bodies up to this leave as a text with a character for each byte. */
+/** Bodies up to this size are sent as a latin1 string, with one character per byte. */
 const TEXT_BYTES_MAX = 8 * 1024;
 const { latin1Slice } = Buffer.prototype as unknown as {
   latin1Slice: (this: Uint8Array, start: number, end: number) => string;
@@ -26,23 +29,29 @@ const HTTP1_ONLY = new Set([
   'upgrade',
 ]);
 
-/** The header names it, and not with quality 0 (RFC 9110 §12.5.3). */
+/** Whether Accept-Encoding lists gzip with a quality above 0 (RFC 9110 §12.5.3). */
 function acceptsGzip({ headers }: HttpRequest): boolean {
   const accepted = headers['accept-encoding'] ?? '';
   return accepted.split(',').some((one) => /^\s*gzip\s*(;\s*q=(?!0(\.0*)?\s*$)[\d.]+\s*)?$/i.test(one));
 }
 
-// After a broken pipe the event 'close' follows, and informs the handlers.
+// An error listener that does nothing. After a broken pipe the 'close' event follows and informs the handlers.
 export const ignored = (): void => undefined;
 
-/** One for each request: a class, since an object with functions of its own costs more than a small answer. */
+/**
+ * The base class of responses. It is a class because an object with its own closures for each request costs more than
+ * sending a small response.
+ */
 abstract class Response<Raw extends ServerResponse | ServerHttp2Stream> implements HttpResponse {
   protected readonly raw: Raw;
-  /** Some of the body was given, or its end. */
+  /** True once part of the body has been written, or the body has been ended. */
   protected hasBody = false;
   readonly #request: HttpRequest;
   #isClosed = false;
-  /** Compression with the fastest level, in the thread pool. It saves bytes on the network and costs our event loop nothing. */
+  /**
+   * The gzip stream, which uses the fastest level and runs in the thread pool. It saves network bytes without costing
+   * event-loop time.
+   */
   #gzip: Gzip | undefined;
   #closers: (() => void)[] | undefined;
 
@@ -58,7 +67,8 @@ abstract class Response<Raw extends ServerResponse | ServerHttp2Stream> implemen
   abstract abort(): void;
 
   get closed(): boolean {
-    // Node ends the stream of a HEAD over HTTP/2 before its head is sent: that one still waits for its answer.
+    // For an HTTP/2 HEAD request Node ends the stream before the headers are sent, so such a response does not count as
+    // closed yet.
     return this.#isClosed || this.raw.destroyed || (this.raw.writableEnded && this.raw.headersSent);
   }
 
@@ -86,7 +96,7 @@ abstract class Response<Raw extends ServerResponse | ServerHttp2Stream> implemen
     if (this.closed) return true;
     this.hasBody = true;
     const { chunk, release } = gather(pieces);
-    // After an error it may still be read: then it is left to the collector.
+    // After an error the buffer may still be in use, so it is left to the garbage collector and not released.
     const sent = (error?: Error | null): void => {
       if (!error) release();
     };
@@ -146,12 +156,14 @@ abstract class Response<Raw extends ServerResponse | ServerHttp2Stream> implemen
 export class Http1Response extends Response<ServerResponse> {
   protected sendHead(status: number, headers: Headers): void {
     this.raw.writeHead(status, headers);
-    // The head waits for a body of the same turn: one record and one system call instead of two.
+    // The headers are held back for a body written in the same event-loop turn, which needs one TLS record and one
+    // system call instead of two.
     process.nextTick(flushHead, this);
   }
 
   protected sendLast(chunk: Uint8Array): void {
-    // Node joins a text with the head, and writes bytes apart from it, which costs more than a small body itself.
+    // Node sends a string together with the headers, but a buffer in a separate write, which costs more than a small
+    // body itself.
     if (chunk.length <= TEXT_BYTES_MAX) this.raw.end(latin1Slice.call(chunk, 0, chunk.length), 'latin1');
     else this.raw.end(chunk);
   }
@@ -160,7 +172,7 @@ export class Http1Response extends Response<ServerResponse> {
     this.raw.destroy();
   }
 
-  /** A watch sends its head long before its first event. */
+  /** Sends the headers if no body has followed them. A watch sends its headers long before its first event. */
   flushHead(): void {
     if (!this.hasBody && !this.closed) this.raw.flushHeaders();
   }
@@ -170,7 +182,7 @@ const flushHead = (response: Http1Response): void => response.flushHead();
 
 export class Http2Response extends Response<ServerHttp2Stream> {
   protected sendHead(status: number, headers: Headers): void {
-    // A list: Node would copy an object once more.
+    // The headers are passed as a list, because Node would copy an object once more.
     const sent: (string | string[] | number)[] = [http2Constants.HTTP2_HEADER_STATUS, status];
     for (const name in headers) if (!HTTP1_ONLY.has(name)) sent.push(name, headers[name]!);
     this.raw.respond(sent as unknown as OutgoingHttpHeaders);

@@ -1,7 +1,8 @@
 /**
- * Forwards requests from an HTTP server's helper to that server: plain HTTP/1.1 over a Unix socket in a folder that only
- * their user can open. Body, response and upgrade are streamed, and the request names its client (request.ts). The server
- * trusts that name, since anyone who can open the folder can also read the server's keys beside it.
+ * Forwards requests from an HTTP server's helper process to that server, as plain HTTP/1.1 over a Unix socket in a
+ * directory that only their user can open. Bodies, responses and upgrades are streamed, and each request names its
+ * original client (request.ts). The server trusts that name, since anyone who can open the directory can also read the
+ * server's keys next to it.
  */
 import { closeSync, constants, existsSync, openSync, rmSync } from 'node:fs';
 import {
@@ -27,17 +28,23 @@ import { passedFor } from './request.ts';
 import { rawStreamOf } from './upgraded-connections.ts';
 
 const NAME = 'node.sock';
-/** A body up to this size is sent in one piece with its head. */
+/** A body up to this size is sent in one write together with its headers. */
 const SMALL_BYTES_MAX = 64 * 1024;
-/** The server judges how long a body may take; this only ends what never comes. */
+/**
+ * A generous timeout for small bodies. The server enforces the real limit; this only ends requests whose body never
+ * arrives.
+ */
 const SMALL_TIMEOUT_MS = 60_000;
 const REFUSAL_BYTES_MAX = 64 * 1024;
-/** Connections to the server that stay open for the next request. */
+/** The maximum number of idle keep-alive connections to the server. */
 const CONNECTIONS_KEPT = 256;
-/** Headers of a single connection, and an expectation that this server has met. */
+/** Headers that are not forwarded: hop-by-hop headers, and `Expect`, which the helper has already handled. */
 const OF_CONNECTION = new Set(['connection', 'keep-alive', 'te', 'trailer', 'transfer-encoding', 'upgrade', 'expect']);
 
-/** A socket path holds 107 bytes and data directories can be deep, so on Linux it goes through the folder's descriptor. */
+/**
+ * Listens on the Unix socket for forwarded requests. A socket path is limited to 107 bytes and data directories can be
+ * deep, so on Linux the path goes through the directory's file descriptor.
+ */
 export async function listenForPassed(server: Server, folder: string): Promise<void> {
   const path = join(folder, NAME);
   rmSync(path, { force: true });
@@ -65,7 +72,7 @@ const GONE = JSON.stringify({
   code: 503,
 });
 
-/** For a process that runs in the folder of the server that it helps. */
+/** Creates the forwarder for a helper process, whose working directory must be the server's socket directory. */
 export function createPassage(): Passage {
   const agent = new Agent({ keepAlive: true, maxFreeSockets: CONNECTIONS_KEPT });
   const ask = (request: HttpRequest, upgrade?: string): ClientRequest =>
@@ -103,7 +110,7 @@ export function createPassage(): Passage {
         if (state !== 'over') sent.destroy();
         state = 'over';
       });
-      // A failure breaks the request, whose own error tells.
+      // A failure destroys the request, which reports its own error.
       sendBody(request, sent).catch((error: unknown) => sent.destroy(error as Error));
     },
     upgrade(upgrade) {
@@ -123,7 +130,10 @@ export function createPassage(): Passage {
   };
 }
 
-/** Several values of a header are one text here (`HttpRequest`), and of those of impersonation each needs a line. */
+/**
+ * The headers to forward. `HttpRequest` joins repeated headers into one string, but each value of an impersonation
+ * header needs its own line.
+ */
 function sentHeaders(headers: HttpRequest['headers']): OutgoingHttpHeaders {
   const sent: OutgoingHttpHeaders = {};
   for (const [name, value] of Object.entries(headers))
@@ -158,7 +168,7 @@ function copyAnswer(answer: IncomingMessage, response: HttpResponse): void {
   let isEnded = false;
   answer.on('data', (part: Buffer) => {
     isEnded = part.length === whole;
-    // A small answer leaves in one piece with its head.
+    // A small response is sent in one write together with its headers.
     if (isEnded) response.end(part);
     else if (!response.write(part)) {
       answer.pause();
@@ -180,13 +190,13 @@ async function refuse(upgrade: HttpUpgrade, answer: IncomingMessage): Promise<vo
       if (bytes > REFUSAL_BYTES_MAX) break;
     }
   } catch {
-    // What has come tells enough.
+    // The part of the body that has arrived is enough.
   }
   const { 'content-length': _counted, ...headers } = answeredHeaders(answer) as Record<string, string>;
   upgrade.refuse(answer.statusCode ?? 502, headers, Buffer.concat(parts));
 }
 
-/** Nothing is buffered: each side waits for the other. */
+/** Pipes one raw stream into another with back-pressure, so that nothing is buffered. */
 function copy(from: RawStream, to: RawStream): void {
   from.onData((chunk) => {
     if (to.write(chunk)) return;

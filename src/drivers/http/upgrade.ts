@@ -1,4 +1,4 @@
-/** Upgrades of HTTP/1.1 connections: to a WebSocket, or to a stream of bytes. */
+/** Upgrades HTTP/1.1 connections to a WebSocket or to a raw byte stream. */
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import type { WebSocketServer } from 'ws';
@@ -24,16 +24,16 @@ export function upgradeOf(
     request: requestOf(request),
     acceptWebSocket(protocol) {
       return new Promise((resolve) => {
-        // ws answers with the first protocol of the request's header: leave only the chosen one.
+        // ws selects the first protocol in the request's header, so only the chosen one is left there.
         if (protocol === undefined) delete request.headers['sec-websocket-protocol'];
         else request.headers['sec-websocket-protocol'] = protocol;
-        // If the client has gone or its handshake is malformed, ws closes the socket and never calls back.
+        // If the client has disconnected or its handshake is malformed, ws closes the socket and never calls back.
         whenClosed(socket, () => resolve(CLOSED_WEB_SOCKET));
         sockets.handleUpgrade(request, socket, head, (webSocket) => resolve(webSocketOf(webSocket)));
       });
     },
     acceptRaw(headers) {
-      // A stream may be silent for long; the code that relays it ends it when it is idle.
+      // A stream may be idle for a long time; the code that relays it applies its own idle timeout.
       socket.setTimeout(0);
       socket.write(plainAnswer(101, headers, new Uint8Array()));
       if (head.length > 0) socket.unshift(head);

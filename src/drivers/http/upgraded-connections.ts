@@ -1,19 +1,20 @@
-/** Connections that have left HTTP: a WebSocket, or a raw stream of bytes. */
+/** Connections that were upgraded from HTTP: WebSockets and raw byte streams. */
 import type { Socket } from 'node:net';
 import type { WebSocket } from 'ws';
 import type { HttpWebSocket, RawStream } from '#src/base/ports/http.ts';
 
-/** The time between our end of a raw stream and the cut of its socket. */
+/** The time between ending a raw stream on our side and destroying its socket. */
 const RAW_END_GRACE_MS = 10_000;
-/**
- * The time between the request to close a WebSocket and the cut of its socket: as long as ws itself waits for the other side.
- */
+/** The time between closing a WebSocket and destroying its socket, equal to ws's own close timeout. */
 const CLOSE_GRACE_MS = 30_000;
 
 /** The close code for a connection that ended without a close frame (RFC 6455 §7.4.1). */
 const ABNORMAL_CLOSURE = 1006;
 
-/** Stands for a WebSocket whose client left before it was accepted, so that its user cleans up as after any other close. */
+/**
+ * A placeholder for a WebSocket whose client disconnected before it was accepted, so that the handler cleans up as
+ * after any other close.
+ */
 export const CLOSED_WEB_SOCKET: HttpWebSocket = {
   send: () => undefined,
   bufferedBytes: () => 0,
@@ -24,16 +25,20 @@ export const CLOSED_WEB_SOCKET: HttpWebSocket = {
   close: () => undefined,
 };
 
-/** Also calls `handle` if the socket is closed already: a client may leave while its request is authorized. */
+/**
+ * Calls `handle` when the socket closes, or if it is already closed. A client may disconnect while its request is being
+ * authorized.
+ */
 export function whenClosed(socket: Socket, handle: () => void): void {
   if (socket.destroyed) queueMicrotask(handle);
   else socket.once('close', () => handle());
 }
 
 /**
- * Each message leaves in TLS records of its own: the next one is handed to the socket when the one before has left.
- * Node puts writes that wait for one another into one record, and a client that waits for its socket to become readable
- * before it takes a frame (the Python client) never learns of what its TLS library has already read behind that frame.
+ * Wraps a ws socket so that each message is sent in its own TLS records: a message is written only after the previous
+ * one has been sent. Node would combine queued writes into one record. A client that waits for its socket to become
+ * readable before reading a frame, such as the Python client, then never sees the frames that its TLS library has
+ * already buffered.
  */
 export function webSocketOf(socket: WebSocket): HttpWebSocket {
   const waiting: { send: (sent: () => void) => void; bytes: number }[] = [];
@@ -73,7 +78,7 @@ export function webSocketOf(socket: WebSocket): HttpWebSocket {
 }
 
 export function rawStreamOf(socket: Socket): RawStream {
-  // The writes that wait share one listener: the streams of a connection may be many.
+  // All waiting writes share one listener, because a connection may carry many streams.
   const waiting: (() => void)[] = [];
   const wake = (): void => {
     for (const resolve of waiting.splice(0)) resolve();

@@ -5,18 +5,21 @@ import { Fault, messageOf } from '#src/base/fault.ts';
 const REFUSAL_CHARACTERS_MAX = 1000;
 
 export interface WebSocketRequest {
-  /** https://… */
+  /** The URL, starting with `https://`. */
   url: string;
   protocol: string;
   authorityPem: string;
   certificatePem: string;
   privateKeyPem: string;
-  /** For the whole conversation. */
+  /** The timeout for the whole exchange. */
   timeoutMs: number;
   bytesMax: number;
 }
 
-/** All messages, once the server has closed. Faults: HTTP_UNREACHABLE, HTTP_TIMEOUT, HTTP_BODY_TOO_LARGE, HTTP_REFUSED. */
+/**
+ * Returns all messages once the server has closed the WebSocket. Faults: HTTP_UNREACHABLE, HTTP_TIMEOUT,
+ * HTTP_BODY_TOO_LARGE, HTTP_REFUSED.
+ */
 export function readWebSocket(request: WebSocketRequest): Promise<Buffer[]> {
   const { url, protocol, timeoutMs, bytesMax } = request;
   return new Promise((resolve, reject) => {

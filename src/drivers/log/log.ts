@@ -10,15 +10,15 @@ const ranks: Record<LogLevel, number> = { debug: 0, info: 1, warn: 2, error: 3 }
 export interface LogSettings {
   /** Lines below this level are dropped. Default `info`. */
   level?: LogLevel;
-  /** Write one JSON object a line (`time`, `level`, `subsystem`, `message`, fields) instead of text. */
+  /** If true, writes one JSON object per line (`time`, `level`, `subsystem`, `message`, fields) instead of text. */
   json?: boolean;
   /** Writes a finished line, newline included. Default: to stderr. */
   write?: (line: string) => void;
 }
 
 /**
- * The real Log. Text lines read `12:03:44.120 WARN  raft: sentence key=value`; a line never
- * breaks, whatever the message holds, so that `grep` and `tail` see whole events.
+ * Creates the real Log. Text lines read `12:03:44.120 WARN  raft: sentence key=value`. An event is always one line,
+ * whatever the message contains, so that `grep` and `tail` see whole events.
  */
 export function createLog(settings: LogSettings = {}, root = 'node'): Log {
   const minimum = ranks[settings.level ?? 'info'];

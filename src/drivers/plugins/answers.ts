@@ -1,4 +1,4 @@
-/** Answers plug-ins and programs that watch devices, each at a Unix socket. */
+/** The node's gRPC server for plug-ins and device monitoring programs, which connect over Unix sockets. */
 import type { Socket } from 'node:net';
 import { Duplex, Transform } from 'node:stream';
 import {
@@ -12,7 +12,7 @@ import { messageOf } from '#src/base/fault.ts';
 import type { PluginAnswers } from '#src/base/ports/plugins.ts';
 import { PLUGIN_SERVICES } from './schema.ts';
 
-/** Returns the function that takes a new connection. */
+/** Creates the gRPC server, and returns the function that accepts a new connection. */
 export function createAnswers(answers: PluginAnswers): (socket: Socket) => void {
   const server = new Server();
   for (const [service, methods] of Object.entries(answers)) {
@@ -21,7 +21,7 @@ export function createAnswers(answers: PluginAnswers): (socket: Socket) => void 
       const handle: handleUnaryCall<object, object> = ({ request }, done) => {
         answer(request).then(
           (message) => done(null, message),
-          // Some errors say the code of gRPC that they stand for.
+          // Some errors carry the gRPC status code to respond with.
           (error: { code?: unknown }) =>
             done({ code: typeof error.code === 'number' ? error.code : status.UNKNOWN, details: messageOf(error) }),
         );
@@ -33,7 +33,7 @@ export function createAnswers(answers: PluginAnswers): (socket: Socket) => void 
   const injector = server.createConnectionInjector(ServerCredentials.createInsecure());
   return (socket) => {
     const readable = replaceAuthority();
-    // A client that hangs up gets no answer.
+    // A client that disconnects gets no response.
     socket.on('error', () => readable.destroy());
     injector.injectConnection(Duplex.from({ readable: socket.pipe(readable), writable: socket } as unknown as Duplex));
   };
@@ -49,17 +49,18 @@ const PRIORITY_BYTES = 5;
 /** The index of `:authority` in the static table of HPACK. */
 const AUTHORITY_INDEX = 1;
 /**
- * The replacement is as short as possible. The sender counts its own, longer value against the size of the table that both
- * sides keep, and so forgets entries sooner than the receiver does: it never names one that the receiver has forgotten.
+ * The replacement value, which is as short as possible. The sender counts its own, longer value against the size of the
+ * shared HPACK table, and so evicts entries sooner than the receiver. It therefore never refers to an entry that the
+ * receiver has evicted.
  */
 const REPLACEMENT = Buffer.from([1, 0x6b]);
-/** The size of a frame, unless the two sides agree on more, which Node's server does not offer. */
+/** The default maximum HTTP/2 frame size. Node's server does not offer a larger one. */
 const FRAME_BYTES_MAX = 16_384;
 
 /**
- * Plug-ins that use the gRPC library of Go give the path of the socket as the name of the server they want (`:authority`). That
- * is no valid name, and the HTTP/2 of Node refuses it. Here it is replaced on the way, in the bytes of the connection (RFC 9113
- * §4.1, RFC 7541 §6). Nothing has to be decoded for that: only where a field begins and ends.
+ * Rewrites the `:authority` header in the bytes of a connection (RFC 9113 §4.1, RFC 7541 §6). Plug-ins that use Go's
+ * gRPC library send the socket path as the authority, which is invalid, and Node's HTTP/2 rejects it. Only the
+ * boundaries of the fields have to be found; nothing is decoded.
  */
 function replaceAuthority(): Transform {
   let rest: Buffer = Buffer.alloc(0);
@@ -75,7 +76,7 @@ function replaceAuthority(): Transform {
       }
       while (rest.length >= HEAD_BYTES) {
         const length = rest.readUIntBE(0, 3);
-        // The server will refuse it, so it gets the bytes that there are.
+        // The server will reject this oversized frame, so the available bytes are passed on unchanged.
         if (length > FRAME_BYTES_MAX) {
           this.push(rest);
           rest = Buffer.alloc(0);
@@ -92,7 +93,7 @@ function replaceAuthority(): Transform {
 
 function withAuthority(frame: Buffer): Buffer {
   const [type, flags = 0] = [frame[3], frame[4]];
-  // Fields that need several frames are longer than any path.
+  // A header block that spans several frames is passed on unchanged; a socket path does not make one that long.
   if (type !== HEADERS || (flags & END_HEADERS) === 0) return frame;
   const begin = HEAD_BYTES + (flags & PADDED ? 1 : 0) + (flags & PRIORITY ? PRIORITY_BYTES : 0);
   const end = frame.length - (flags & PADDED ? (frame[HEAD_BYTES] ?? 0) : 0);
@@ -103,10 +104,13 @@ function withAuthority(frame: Buffer): Buffer {
   return changed;
 }
 
-/** The position of the `:authority` value, with its length; undefined if it is the one that was sent before, or there is none. */
+/**
+ * The position of the `:authority` value, including its length prefix. Undefined if there is none, or if it refers to a
+ * value sent earlier.
+ */
 function authorityIn(block: Buffer, begin: number, end: number): { begin: number; end: number } | undefined {
   let at = begin;
-  /** RFC 7541 §5.1 */
+  /** Reads an HPACK integer (RFC 7541 §5.1). */
   const integer = (bits: number): number => {
     const max = 2 ** bits - 1;
     let value = (block[at++] ?? 0) & max;

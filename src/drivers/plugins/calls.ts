@@ -1,4 +1,4 @@
-/** Calls to plug-ins, each at its Unix socket. */
+/** Makes gRPC calls to plug-ins over their Unix sockets. */
 import { Client, credentials, type ServiceError, status as codes } from '@grpc/grpc-js';
 import { Fault } from '#src/base/fault.ts';
 import type { Followed } from '#src/base/ports/plugins.ts';
@@ -9,11 +9,14 @@ import { shortPath } from './socket-path.ts';
 const MESSAGE_BYTES_MAX = 16 * 1024 * 1024;
 
 export interface PluginCalls {
-  /** `method` as csi.v1.Node/NodeGetInfo. Faults: PLUGIN_UNKNOWN, PLUGIN_UNAVAILABLE, PLUGIN_REFUSED. */
+  /**
+   * Makes a unary call. `method` has the form csi.v1.Node/NodeGetInfo. Faults: PLUGIN_UNKNOWN, PLUGIN_UNAVAILABLE,
+   * PLUGIN_REFUSED.
+   */
   call: (path: string, method: string, request: object, timeoutMs: number) => Promise<object>;
-  /** A call that continues; returns how to end it. */
+  /** Starts a streaming call, and returns a function that cancels it. */
   follow: (path: string, method: string, followed: Followed) => () => void;
-  /** Close the connection to this socket. */
+  /** Closes the connection to this socket. */
   forget: (path: string) => void;
   close: () => void;
 }
@@ -97,7 +100,7 @@ export function createPluginCalls(): PluginCalls {
 }
 
 async function connect(path: string): Promise<Client> {
-  // The name of a socket's path is no authority.
+  // A socket path is not a valid gRPC authority, so a default one is set.
   const options = { 'grpc.default_authority': 'localhost', 'grpc.max_receive_message_length': MESSAGE_BYTES_MAX };
   return new Client(`unix://${await shortPath(path)}`, credentials.createInsecure(), options);
 }

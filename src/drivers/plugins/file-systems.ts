@@ -1,13 +1,17 @@
-/** Finds the file system that is mounted at a path in the kernel's table, since a call to a failed file system may hang. */
+/**
+ * Finds the file system that is mounted at a path from the kernel's mount table, since a call to a failed file system
+ * may hang.
+ */
 import { readFileSync, realpathSync } from 'node:fs';
 import { join } from 'node:path';
 
-/** The table is read once for all Pods that ask within this many milliseconds. */
+/** The mount table is cached for this many milliseconds, so that lookups for many Pods share one read. */
 const FRESH_MS = 250;
 
 /**
- * Paths are relative to `directory`. The name is the device with the mounted part of it. The kernel gives a device's number to no other
- * while a container still has the old file system.
+ * Returns a function that identifies the file system at a path relative to `directory`. The identity is the device
+ * number plus the mounted subtree. The kernel does not reuse a device number while a container still has the old file
+ * system.
  */
 export function createFileSystems(directory: string): (path: string) => string | undefined {
   let table = new Map<string, string>();
@@ -19,13 +23,13 @@ export function createFileSystems(directory: string): (path: string) => string |
     readMs = performance.now();
   };
   return (path) => {
-    // A mount that was made a moment ago must be found.
+    // An unknown path triggers a new read, so that a mount made a moment ago is found.
     if (performance.now() - readMs > FRESH_MS || !table.has(join(root, path))) read();
     return table.get(join(root, path));
   };
 }
 
-/** By mount point; of mounts on top of each other the last one counts (proc_pid_mountinfo(5)). */
+/** Parses proc_pid_mountinfo(5) into a map keyed by mount point. Of stacked mounts, the last one counts. */
 function mountTable(mountinfo: string): Map<string, string> {
   const unescaped = (text: string): string =>
     text.replaceAll(/\\(\d{3})/g, (_, code: string) => String.fromCharCode(parseInt(code, 8)));

@@ -1,4 +1,4 @@
-/** The folder that a node shares with its plug-ins: mounts for Pods, and notes of them. */
+/** The folder that a node shares with its plug-ins. It holds the mounts for Pods and the records of those mounts. */
 import { mkdir, readdir, readFile, rename, rm, rmdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { PluginFolder, PluginInfo } from '#src/base/ports/plugins.ts';
@@ -7,9 +7,12 @@ import { giveTreeToGroup } from '../volumes/fs-group.ts';
 import { mountsBelow } from '../volumes/tmpfs.ts';
 import { createFileSystems } from './file-systems.ts';
 
-/** The kubelet's folder in the manifests of drivers. A Pod that mounts this path of the host gets the node's own folder. */
+/**
+ * The kubelet directory that driver manifests refer to. A Pod that mounts this host path gets the node's own folder
+ * instead.
+ */
 export const KUBELET_FOLDER = '/var/lib/kubelet';
-/** Profiles are the machine's: its engine reads them here. */
+/** The seccomp profile directory is not redirected, because the machine's engine reads the profiles there. */
 const PROFILES = `${KUBELET_FOLDER}/seccomp`;
 const NOTES = 'notes';
 
@@ -67,8 +70,8 @@ export function createPluginFolder(directory: string): PluginFolder {
 }
 
 /**
- * The content of a note; undefined if it was forgotten in this moment, or a loss of power left it empty, and with that nothing is
- * mounted.
+ * Reads a mount record. Returns undefined if it was just deleted, or if a power loss left it empty, in which case
+ * nothing is mounted either.
  */
 async function noteIn(file: string): Promise<unknown> {
   try {

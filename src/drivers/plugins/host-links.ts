@@ -1,6 +1,6 @@
 /**
- * The only node of a machine can also be found where programs of the machine look for a kubelet: each folder that they use is
- * linked to that of the node. An existing folder stays, as it may belong to a kubelet.
+ * If a node is alone on its machine, links the standard kubelet directories to the node's own, so that host programs
+ * that look for a kubelet find it. An existing directory is left alone, as it may belong to a real kubelet.
  */
 import { existsSync, lstatSync, mkdirSync, readlinkSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
@@ -39,7 +39,7 @@ export function linkFromHost(options: { directory: string; log: Log; hostFolder?
   }
 }
 
-/** The node is gone for good. */
+/** Removes the links when the node is permanently removed. */
 export function unlinkFromHost(directory: string, hostFolder = KUBELET_FOLDER): void {
   for (const name of SHARED)
     if (linkText(join(hostFolder, name)) === join(directory, name)) rmSync(join(hostFolder, name), { force: true });

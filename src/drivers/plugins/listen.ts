@@ -1,4 +1,4 @@
-/** Sockets of this node in the folder that it shares with its plug-ins. */
+/** The node's own sockets in the folder that it shares with its plug-ins. */
 import { chmod, mkdir, readdir, rm } from 'node:fs/promises';
 import { createServer, type Socket } from 'node:net';
 import { dirname, join } from 'node:path';
@@ -16,11 +16,12 @@ const NOT_SERVED: ExpiringProblemKind = {
   expiresMs: Infinity,
 };
 
-/** Connections at once; more are no plug-ins. */
+/** The maximum number of concurrent connections, which is more than real plug-ins need. */
 const CONNECTIONS_MAX = 256;
 
 /**
- * Listen until the returned function is called. When a socket cannot be opened the log says so, and the node continues without it.
+ * Listens on a socket until the returned function is called. If the socket cannot be opened, the failure is logged and
+ * the node continues without it.
  */
 export function listenAt(path: string, { answers, log }: { answers: PluginAnswers; log: Log }): () => void {
   const open = new Set<Socket>();
@@ -46,7 +47,8 @@ export function listenAt(path: string, { answers, log }: { answers: PluginAnswer
   const begin = async (): Promise<void> => {
     const folder = dirname(path);
     await mkdir(folder, { recursive: true, mode: 0o755 });
-    // Plug-ins wait for this socket to be recreated, or for their own to go: then they register again.
+    // All sockets in the folder are removed, because plug-ins register again when this socket is recreated or their own
+    // disappears.
     const entries = await readdir(folder, { withFileTypes: true });
     for (const entry of entries) if (entry.isSocket()) await rm(join(folder, entry.name), { force: true });
     const address = await shortPath(path);

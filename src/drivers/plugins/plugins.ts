@@ -23,16 +23,16 @@ const NOT_REGISTERED: ExpiringProblemKind = {
   expiresMs: 60_000,
 };
 
-/** The interval at which the folder of sockets is read. */
+/** How often the folder of sockets is polled. */
 const LOOK_MS = 1_000;
 const REGISTER_MS = 10_000;
-/** A plug-in that was refused, or did not answer, is asked again after this time. */
+/** A plug-in that was rejected or did not respond is retried after this time. */
 const RETRY_MS = 10_000;
-/** The most sockets that are examined; further ones are ignored. */
+/** The maximum number of sockets that are examined; further ones are ignored. */
 const SOCKETS_MAX = 256;
 
 interface Seen {
-  /** The identity of the socket: a new socket of the same name is another plug-in. */
+  /** The identity of the socket file. A new socket with the same name is a different plug-in. */
   identity: string;
   info?: PluginInfo;
   notBeforeMs: number;
@@ -45,7 +45,10 @@ export function createPlugins({ directory, log }: { directory: string; log: Log 
   /** The gRPC module is loaded only when needed: that costs a tenth of a node's start, and most hosts have no plug-in. */
   let calls: Promise<PluginCalls> | undefined;
 
-  /** A path of a Pod's driver is one inside the folder as the Pod sees it. */
+  /**
+   * Translates an endpoint that a driver Pod reports, which is a path in the kubelet directory as that Pod sees it, to
+   * the node's own folder.
+   */
   const hostPathOf = (endpoint: string): string =>
     endpoint.startsWith(`${KUBELET_FOLDER}/`) ? join(directory, relative(KUBELET_FOLDER, endpoint)) : endpoint;
 
@@ -144,7 +147,10 @@ export function createPlugins({ directory, log }: { directory: string; log: Log 
   };
 }
 
-/** Most hosts have no plug-in, nor the folder. To look here takes less time than to ask another thread to do it, and an error takes more. */
+/**
+ * Checks synchronously whether the folder is missing or empty, as it is on most hosts. That is faster than a round trip
+ * to the thread pool, or than handling an error.
+ */
 function isEmpty(folder: string): boolean {
   try {
     return !existsSync(folder) || readdirSync(folder).length === 0;

@@ -1,12 +1,12 @@
 /**
- * The messages between a node and plug-ins, with the numbers of their fields: registration (pluginregistration v1), volumes (CSI
- * 1.x) and devices (dra v1). The notation is that of system/messages.ts; enumerations are numbers.
+ * The gRPC messages between a node and plug-ins, with their field numbers: registration (pluginregistration v1),
+ * volumes (CSI 1.x) and devices (dra v1). The notation is that of system/messages.ts; enums are plain numbers.
  */
 import { servicesOf, type Calls, type Messages, type Service } from '../system/messages.ts';
 
 /**
- * The messages between a node and device plug-ins (deviceplugin v1beta1), and those for programs that watch devices (podresources
- * v1), in the notation of system/messages.ts.
+ * The messages between a node and device plug-ins (deviceplugin v1beta1), and those for device monitoring programs
+ * (podresources v1), in the notation of system/messages.ts.
  */
 const DEVICE_PLUGINS = {
   messages: {
@@ -84,7 +84,7 @@ const CSI: Messages = {
   TopologyRequirement: 'requisite*:Topology=1 preferred*:Topology=2',
   SnapshotSource: 'snapshotId=1',
   VolumeSource: 'volumeId=1',
-  /** One of the two. */
+  /** Exactly one of the two fields is set (a oneof). */
   VolumeContentSource: 'snapshot:SnapshotSource=1 volume:VolumeSource=2',
   CreateVolumeRequest:
     'name=1 capacityRange:CapacityRange=2 volumeCapabilities*:VolumeCapability=3 parameters{}=4 secrets{}=5 volumeContentSource:VolumeContentSource=6 accessibilityRequirements:TopologyRequirement=7',
@@ -158,7 +158,7 @@ const DEVICE_PLUGIN: Calls = {
   NodeUnprepareResources: ['ClaimsRequest', 'UnprepareResponse'],
 };
 
-/** By `csi.v1.Node` and the like; also what a plug-in serves with. */
+/** The gRPC service definitions, keyed by full name such as `csi.v1.Node`. They work for both clients and servers. */
 export const PLUGIN_SERVICES: Readonly<Record<string, Service>> = {
   ...servicesOf('k8s.io.kubelet.pkg.apis.dra.v1', DEVICES, { DRAPlugin: DEVICE_PLUGIN }),
   ...servicesOf('pluginregistration', REGISTRATION, {
@@ -169,7 +169,7 @@ export const PLUGIN_SERVICES: Readonly<Record<string, Service>> = {
   }),
   ...servicesOf('v1beta1', DEVICE_PLUGINS.messages, DEVICE_PLUGINS.services),
   ...servicesOf('v1', POD_RESOURCES.messages, POD_RESOURCES.services),
-  // Older programs that watch devices ask for the same under this name.
+  // Older device monitoring programs use the same service under this package name.
   ...servicesOf('v1alpha1', POD_RESOURCES.messages, POD_RESOURCES.services),
   ...servicesOf('csi.v1', CSI, { Identity: IDENTITY, Controller: CONTROLLER, Node: NODE }),
 };

@@ -1,10 +1,13 @@
-/** The address of a Unix socket holds only a short path. */
+/** Works around the length limit of Unix socket paths. */
 import { open } from 'node:fs/promises';
 import { basename, dirname } from 'node:path';
 
 const SOCKET_PATH_MAX = 100;
 
-/** A long path is reached through its open folder, which stays open as long as the process. */
+/**
+ * Returns a path that fits into a socket address. A long path is reached through a descriptor of its folder, which
+ * stays open until the process exits.
+ */
 export async function shortPath(path: string): Promise<string> {
   if (Buffer.byteLength(path) <= SOCKET_PATH_MAX) return path;
   const folder = dirname(path);

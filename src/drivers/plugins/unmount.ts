@@ -1,13 +1,13 @@
-/** Takes away what drivers have mounted below a folder, when neither they nor their Pods are there any more. */
+/** Unmounts what drivers have mounted below a folder, once both the drivers and their Pods are gone. */
 import { execFile } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
 
 const UNMOUNT_MS = 30_000;
 
-/** The innermost first. Rejects with the first that stays, after all were tried. */
+/** Unmounts everything below a folder, innermost first. All mounts are tried, and then the first failure is thrown. */
 export async function unmountBelow(folder: string): Promise<void> {
-  const text = await readFile('/proc/self/mountinfo', 'utf8').catch(() => ''); // Not Linux: nothing is mounted there.
+  const text = await readFile('/proc/self/mountinfo', 'utf8').catch(() => ''); // The file is missing on systems other than Linux, where nothing is mounted.
   const own = mountsBelow(folder, text);
   let failure: unknown;
   for (const path of own)
@@ -17,7 +17,9 @@ export async function unmountBelow(folder: string): Promise<void> {
   if (failure !== undefined) throw failure;
 }
 
-/** Mount points below a folder, from the text of `/proc/self/mountinfo`, where blanks are written as numbers. */
+/**
+ * The mount points below a folder, parsed from `/proc/self/mountinfo`, in which spaces are written as octal escapes.
+ */
 export function mountsBelow(folder: string, mountinfo: string): string[] {
   return mountinfo
     .split('\n')

@@ -1,7 +1,6 @@
 /**
- * Policies of users, a worker thread for each: a policy that never returns is stopped, and a policy that fills its memory ends
- * without the node.
- * A TypeScript file is loaded as it is; its types are stripped by Node.
+ * Runs user-written policies, each in its own worker thread. A policy that never returns is stopped, and one that runs
+ * out of memory dies without taking the node down. A TypeScript file is loaded directly; Node strips its types.
  */
 import { stat } from 'node:fs/promises';
 import { resolve } from 'node:path';
@@ -10,7 +9,7 @@ import { Worker } from 'node:worker_threads';
 import { Fault } from '#src/base/fault.ts';
 import type { Policies } from '#src/base/ports/policies.ts';
 
-/** The memory of one policy with its copy of the cluster. */
+/** The memory limit of one policy, including its copy of the cluster's state. */
 const MEMORY_MB_MAX = 1_024;
 
 type Reply = { ok: true; answer: unknown } | { ok: false; message: string };

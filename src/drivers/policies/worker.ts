@@ -1,4 +1,4 @@
-/** The thread of one policy: loads it into the engine, then answers one question after the other. */
+/** The worker thread of one policy: loads the policy into the engine, then answers queries one at a time. */
 import { parentPort, workerData } from 'node:worker_threads';
 import { importUserModule } from '../user-modules.ts';
 
@@ -14,7 +14,7 @@ async function load(): Promise<Engine> {
 }
 
 const loaded = load();
-// Each question is answered with the error.
+// If loading fails, every query is answered with that error.
 loaded.catch(() => undefined);
 parentPort?.on('message', (question: unknown) => {
   loaded

@@ -1,17 +1,17 @@
-/** A health check as grpc.health.v1 has it: one call over HTTP/2, without a library for two small messages. */
+/** A gRPC health check (grpc.health.v1): one call over HTTP/2. Its two small messages are encoded without a library. */
 import { connect as connectHttp2 } from 'node:http2';
 import { Fault } from '#src/base/fault.ts';
 import type { ProbeTarget } from '#src/base/ports/prober.ts';
 import { ProtobufWriter } from '#src/base/protobuf.ts';
 
 const ANSWER_BYTES_MAX = 4096;
-/** HealthCheckResponse.ServingStatus. */
+/** The values of HealthCheckResponse.ServingStatus. */
 const STATUSES = ['UNKNOWN', 'SERVING', 'NOT_SERVING', 'SERVICE_UNKNOWN'];
-/** The bytes before a message: not compressed, then its length. */
+/** The size of the gRPC message prefix: a compression flag and the length. */
 const PREFIX_BYTES = 5;
 const UNIMPLEMENTED = '12';
 
-/** HealthCheckRequest{service}, with the frame that gRPC puts around it. */
+/** Encodes HealthCheckRequest{service} with its gRPC prefix. */
 function requestOf(service: string): Buffer {
   const message = service === '' ? Buffer.alloc(0) : new ProtobufWriter().text(1, service).done();
   const prefix = Buffer.alloc(PREFIX_BYTES);
@@ -19,7 +19,7 @@ function requestOf(service: string): Buffer {
   return Buffer.concat([prefix, message]);
 }
 
-/** HealthCheckResponse.status; 0 is left out. */
+/** Decodes HealthCheckResponse.status. The field is omitted when it is 0. */
 function statusOf(answer: Buffer): string {
   const message = answer.subarray(PREFIX_BYTES);
   return STATUSES[message[0] === 0x08 ? (message[1] ?? 0) : 0] ?? 'UNKNOWN';

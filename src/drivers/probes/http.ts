@@ -6,9 +6,12 @@ import { Fault } from '#src/base/fault.ts';
 import type { ProbeTarget } from '#src/base/ports/prober.ts';
 import { waitFairly } from '../system/fair-wait.ts';
 
-/** The rest of a body is not awaited, so one that never ends is a good answer. */
+/**
+ * The number of body bytes that are read. The rest is not awaited, so a response that never ends still counts as a
+ * success.
+ */
 const BODY_BYTES_MAX = 10 * 1024;
-/** Go's limit. Node's is 16 KiB, which a Content-Security-Policy or a few cookies exceed. */
+/** Go's limit on header size. Node's is 16 KiB, which a Content-Security-Policy or a few cookies exceed. */
 const HEADER_BYTES_MAX = 10 * 1024 * 1024;
 const REDIRECTS_MAX = 10;
 const REDIRECTS = new Set([301, 302, 303, 307, 308]);
@@ -18,7 +21,7 @@ type HttpTarget = ProbeTarget & { type: 'http' };
 interface Request {
   /** The scheme, host and port. */
   url: URL;
-  /** As it is sent: a URL would remove `..` from it. */
+  /** The path exactly as it is sent. A URL object would normalize `..` away. */
   path: string;
   headers: Record<string, string | string[]>;
   isHook: boolean;
@@ -46,7 +49,7 @@ export async function probeHttp(target: HttpTarget, timeoutMs: number): Promise<
     if (next === undefined) return { status: answer.status, body: answer.body };
     if (requests === REDIRECTS_MAX)
       throw new Fault('RUNTIME_PROBE', `Get "${next.href}": stopped after ${REDIRECTS_MAX} redirects`, 'later');
-    // The Host header stays only while the server is the same.
+    // The Host header is kept only if the redirect stays on the same server.
     const { host: _, ...others } = request.headers;
     const headers = next.host === request.url.host ? request.headers : others;
     request = { url: next, path: next.pathname + next.search, headers, isHook };
@@ -78,7 +81,10 @@ function headersOf({ headers, isHook }: HttpTarget): Request['headers'] {
   return Object.fromEntries(all);
 }
 
-/** The target of a redirect within the same host. Another host is not asked: its redirect is the answer. */
+/**
+ * The target of a redirect within the same host. A redirect to another host is not followed, and counts as the final
+ * response.
+ */
 function nextOf({ url, path }: Request, { status, location }: Answer): URL | undefined {
   if (location === undefined || !REDIRECTS.has(status)) return undefined;
   const next = URL.parse(location, url.origin + path);
@@ -94,7 +100,7 @@ function get({ url, path, headers, isHook }: Request, timeoutMs: number): Promis
       agent: false,
       rejectUnauthorized: false,
       maxHeaderSize: HEADER_BYTES_MAX,
-      // Small servers of a shell end their lines without a carriage return, and Kubernetes takes that, too.
+      // Small shell-script servers end their lines without a carriage return, which Kubernetes accepts too.
       insecureHTTPParser: true,
     });
     const close = (): void => {

@@ -1,4 +1,4 @@
-/** Probes as the kubelet sends them. The sentences of failures are Kubernetes' own. */
+/** Sends probes as the kubelet does, with Kubernetes' own failure messages. */
 import { connect } from 'node:net';
 import { Fault } from '#src/base/fault.ts';
 import type { ProbeAnswer, Prober, ProbeTarget } from '#src/base/ports/prober.ts';

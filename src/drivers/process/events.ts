@@ -19,12 +19,14 @@ const STATE_UNREADABLE: ExpiringProblemKind = {
   expiresMs: 30_000,
 };
 
-/** Processes whose shim was killed as well write no file: their end is found by looking. */
+/**
+ * The polling interval. A process whose shim was also killed leaves no exit file, so its exit is found only by polling.
+ */
 const LOOK_MS = 1000;
 
 interface Events {
   subscribe: Runtime['onEvent'];
-  /** A container or sandbox was removed. */
+  /** Drops the state of a removed container or sandbox. */
   forget(id: string): void;
 }
 
@@ -32,8 +34,8 @@ export function createEvents(files: RuntimeFiles, log: Log): Events {
   const listeners = new Set<(event: RuntimeEvent) => void>();
   const reported = new Set<string>();
   /**
-   * The processes of containers and sandboxes that ran at the last look: as long as they live, no file has to be read. Undefined: a sandbox
-   * without a process, which never ends by itself.
+   * The processes of the containers and sandboxes that were running at the last poll. While they live, no file has to
+   * be read. The value is undefined for a sandbox without a process, which never exits by itself.
    */
   const running = new Map<string, { pid: number; started: string } | undefined>();
   let watcher: FSWatcher | undefined;
@@ -82,7 +84,10 @@ export function createEvents(files: RuntimeFiles, log: Log): Events {
     }
   }
 
-  /** Timers and the kernel call this, and cannot handle errors: what fails now is seen at the next look. */
+  /**
+   * Runs an action from a timer or file watcher, which cannot handle errors. Whatever fails now is picked up by the
+   * next poll.
+   */
   function quietly(act: () => void): void {
     try {
       act();
@@ -97,7 +102,7 @@ export function createEvents(files: RuntimeFiles, log: Log): Events {
       if (name?.endsWith('exit.json')) quietly(() => report(name.split('/')[0] ?? ''));
     });
     watcher.unref();
-    // The look below finds what a failed watch does not.
+    // Polling finds whatever a failed watcher misses.
     watcher.on('error', () => undefined);
     loop.start();
   }

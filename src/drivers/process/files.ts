@@ -7,7 +7,7 @@ export interface SandboxFile {
   id: string;
   spec: SandboxSpec;
   createdAtMs: number;
-  /** The process that holds the network namespace; absent without one. */
+  /** The process that holds the network namespace; absent if the sandbox has no namespace. */
   holder?: { pid: number; started: string; bootId: string };
   stopped: boolean;
 }
@@ -17,7 +17,7 @@ export interface ContainerFile {
   sandboxId: string;
   spec: ContainerSpec;
   createdAtMs: number;
-  /** The shim was asked to start. */
+  /** True once the shim has been launched. */
   started: boolean;
 }
 
@@ -64,12 +64,15 @@ export function runtimeFiles(directory: string): RuntimeFiles {
     container: (id, file = '') => join(containers, id, file),
     sandbox: (id) => join(sandboxes, `${id}.json`),
     volume: (podUid, name = '') => join(volumes, podUid, name),
-    // A shim that was just killed may still write its last file into it.
+    // Removal is retried, because a shim that was just killed may still write its last file into the directory.
     remove: (path) => rmSync(path, { recursive: true, force: true, maxRetries: 5, retryDelay: 10 }),
   };
 }
 
-/** Whether a program can be started. nsenter starts any program, so a missing one would look as if it had run and failed. */
+/**
+ * Whether a program exists and is executable. This is checked in advance, because under nsenter a missing program would
+ * look as if it had run and failed.
+ */
 export function isThere(program: string, { cwd, env }: { cwd: string; env: Record<string, string> }): boolean {
   const places = program.includes('/') ? [''] : (env['PATH'] ?? '').split(':').map((place) => `${place}/`);
   return places.some((place) => {

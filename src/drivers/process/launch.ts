@@ -1,6 +1,5 @@
 /**
- * Makes the parts of a container on this host: its command, its environment, and the process that holds its network. Also sends
- * signals to it.
+ * Prepares a container on this host: its command, its environment, and the process that holds its network namespace.
  */
 import { spawn } from 'node:child_process';
 import { userInfo } from 'node:os';
@@ -14,19 +13,22 @@ import type { SandboxFile } from './files.ts';
 
 const DEMO = fileURLToPath(new URL('../engines/demo-server.js', import.meta.url));
 
-/** The path of Node's own libraries, for other Node processes. On a machine without libatomic it is a folder of the package. */
+/**
+ * The LD_LIBRARY_PATH to pass on to other Node processes. On a machine without libatomic it points to a folder of the
+ * package.
+ */
 export const LIBRARIES: Record<string, string> =
   process.env['LD_LIBRARY_PATH'] === undefined ? {} : { LD_LIBRARY_PATH: process.env['LD_LIBRARY_PATH'] };
 
 /** The directory in which programs look for token, ca.crt and namespace. */
 const SERVICE_ACCOUNT_PATH = '/var/run/secrets/kubernetes.io/serviceaccount';
 
-/** Faults: RUNTIME_IMAGE_PULL. */
+/** The command line of a container. Faults: RUNTIME_IMAGE_PULL if the spec names no program to run. */
 export function commandOf(spec: ContainerSpec): string[] {
   if (spec.command && spec.command.length > 0) return [...spec.command, ...(spec.args ?? [])];
   if (isDemo(spec.image)) return [process.execPath, DEMO, ...(spec.args ?? [])];
-  // As an image without an entrypoint has it, which those that are run by hand are (busybox, alpine, debian):
-  // `kubectl run -it --image=busybox -- sh`. Flags alone are for an entrypoint.
+  // The arguments are treated as the command, as for images without an entrypoint (busybox, alpine, debian): `kubectl
+  // run -it --image=busybox -- sh`. Arguments that start with a flag need an entrypoint.
   const [program] = spec.args ?? [];
   if (program !== undefined && program !== '' && !program.startsWith('-')) return [...(spec.args ?? [])];
   throw new Fault(
@@ -57,7 +59,7 @@ export function environmentOf(
   }
   for (const mount of spec.mounts) {
     env[`KONTIKI_VOLUME_${mount.volume.toUpperCase().replaceAll(/[^A-Z0-9]/g, '_')}`] = mount.hostPath;
-    // The volume has another name in each Pod.
+    // The service account volume gets a fixed variable, because its name differs in each Pod.
     if (mount.containerPath === SERVICE_ACCOUNT_PATH) env['KONTIKI_SERVICEACCOUNT'] = mount.hostPath;
   }
   if (options.messageFile !== undefined) env['KONTIKI_TERMINATION_MESSAGE'] = options.messageFile;
@@ -65,7 +67,7 @@ export function environmentOf(
   return env;
 }
 
-/** A sleeping process keeps the namespace; it outlives this node. */
+/** Starts a sleeping process that holds a new network namespace and outlives this node process. */
 export async function startHolder(options: { unshare?: string }): Promise<SandboxFile['holder']> {
   const unshare = options.unshare ?? findProgram('unshare');
   const sleep = findProgram('sleep');
@@ -76,8 +78,8 @@ export async function startHolder(options: { unshare?: string }): Promise<Sandbo
       'unshare, sh and sleep are needed for network namespaces (Debian: util-linux, dash, coreutils)',
       'never',
     );
-  // The script speaks from inside the new network. Until then its /proc entry names the network of this node, and the Pod's
-  // addresses would be added to the machine's.
+  // The script prints a line once it is inside the new namespace. Until then its /proc entry refers to this node's
+  // network, and the Pod's addresses would be added to the machine.
   const script = 'echo inside; exec "$0" infinity >/dev/null';
   const child = spawn(unshare, ['--net', sh, '-c', script, sleep], {
     detached: true,

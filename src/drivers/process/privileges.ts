@@ -1,6 +1,6 @@
 /**
- * Limits the rights of a container's programs: setpriv(1) gives up what the Pod does not want. Rights that a process of the host
- * cannot have, or cannot be kept from, are refused.
+ * Limits the privileges of a container's processes with setpriv(1). A security setting that a host process cannot be
+ * given or cannot be held to is rejected.
  */
 import { Fault } from '#src/base/fault.ts';
 import type { ContainerSpec, SandboxSpec } from '#src/base/ports/runtime.ts';
@@ -10,7 +10,7 @@ function refuse(what: string, why: string): never {
   throw new Fault('RUNTIME_UNSUPPORTED', `${what}: ${why}; start a Docker engine for this Pod`, 'never');
 }
 
-/** Faults: RUNTIME_UNSUPPORTED. */
+/** Rejects sandbox settings that the process runtime cannot apply. Faults: RUNTIME_UNSUPPORTED. */
 export function refuseSandbox(spec: SandboxSpec): void {
   if (spec.sysctls && Object.keys(spec.sysctls).length > 0)
     refuse('securityContext.sysctls', 'the process runtime sets none');
@@ -25,7 +25,7 @@ interface Who {
 
 const self = (): Who => ({ uid: process.getuid?.() ?? 0, gid: process.getgid?.() ?? 0 });
 
-/** The arguments before the command. Faults: RUNTIME_UNSUPPORTED, with the field's name. */
+/** The setpriv arguments to put before the command. Faults: RUNTIME_UNSUPPORTED, naming the unsupported field. */
 export function privilegesOf(spec: ContainerSpec, who: Who = self()): string[] {
   refuseUnkept(spec);
   const isRoot = who.uid === 0;
@@ -37,7 +37,7 @@ export function privilegesOf(spec: ContainerSpec, who: Who = self()): string[] {
     if (isOther || groups.length > 0)
       refuse('securityContext', `this node runs as user ${who.uid}, so its processes can have no other user or group`);
     if (add.length > 0 || spec.privileged) refuse('securityContext', 'this node is not root and has no rights to give');
-    // The process has no rights to drop, and must not get any either.
+    // The process has no privileges to drop, but must not gain any either.
     return spec.noNewPrivileges || drop.length > 0 ? setpriv(['--no-new-privs']) : [];
   }
   const args = [
@@ -63,7 +63,7 @@ function refuseUnkept(spec: ContainerSpec): void {
   if (isConfined(spec.appArmor)) refuse('securityContext.appArmorProfile', 'the process runtime has no profiles');
 }
 
-/** Root's programs get no more than the bounding set holds. */
+/** The setpriv arguments for capabilities. Processes of root get only the capabilities in the bounding set. */
 function capabilityArgs(add: string[], drop: string[]): string[] {
   const name = (capability: string): string => capability.replace(/^CAP_/i, '').toLowerCase();
   const list = [...drop.map((one) => `-${name(one)}`), ...add.map((one) => `+${name(one)}`)].join(',');

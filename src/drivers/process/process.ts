@@ -1,8 +1,8 @@
 /**
- * The runtime that needs no engine: a container is a process of this host under a detached shim.
- * With privileges each Pod has a network namespace of its own, held by a sleeping process.
- * Everything is on disk and found again after kill -9 of the node, by pid, start time and boot.
- * Read next: shim.js (what stays with a container), start.ts, files.ts, files.ts, state.ts, drivers/engines/log-files.ts.
+ * The runtime that needs no engine: a container is a process of this host under a detached shim. With privileges each
+ * Pod has its own network namespace, held by a sleeping process. All state is on disk, and processes are found again
+ * after kill -9 of the node by pid, start time and boot id.
+ * Read next: shim.js (the supervisor of a container), start.ts, files.ts, state.ts, drivers/engines/log-files.ts.
  */
 import { existsSync, mkdirSync } from 'node:fs';
 import type { Runtime } from '#src/base/ports/runtime.ts';
@@ -65,14 +65,14 @@ export function createProcessRuntime(options: ProcessRuntimeOptions): ContainerE
   };
 }
 
-/** All containers use the files of the host: there is no other image. */
+/** The image operations. All containers use the host's files, so there are no real images. */
 const imageCalls = {
   ensureImage: (image) =>
     Promise.resolve({
       imageId: isDemo(image) ? 'process://kontiki/demo' : 'process://host',
       pulled: false,
       bytes: 0,
-      // The processes have the user of the node.
+      // The processes run as the node's user.
       user: String(process.getuid?.() ?? 0),
     }),
   listImages: () => Promise.resolve([{ id: 'process://kontiki/demo', names: [DEMO_IMAGE], bytes: 0 }]),
@@ -145,12 +145,15 @@ function containerCalls(
       });
       return await usageOf(running);
     },
-    // The container's processes write anywhere on the host: only the log is its own.
+    // A container's processes can write anywhere on the host, so only its log is counted.
     diskParts: (id) => Promise.resolve().then(() => ({ logBytes: fileBytes(files.container(id, 'log')) })),
   };
 }
 
-/** The programs of a container follow the path by themselves: there is no mount that would hold it. */
+/**
+ * Resolves a subPath to a host path. The container's programs follow that path themselves, because there is no mount
+ * that would pin it.
+ */
 function openedAt(root: string, subPath: string): string {
   const opened = openSubPath(root, subPath);
   opened.close();
@@ -200,7 +203,7 @@ function sessionCalls(
     async dial(sandboxId, port, { tls } = { tls: false }) {
       const { netnsPath, ip } = sandboxState(records.sandbox(sandboxId));
       const connection = await dialTcp(ip ?? '127.0.0.1', port).catch((error: unknown) => {
-        // A server may listen on the Pod's loopback only, where Kubernetes' port-forward looks.
+        // A server may listen only on the Pod's loopback, which Kubernetes' port-forward connects to.
         if (netnsPath === undefined) throw error;
         return dialInside(netnsPath, ['127.0.0.1'], port);
       });

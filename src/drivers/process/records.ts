@@ -1,4 +1,4 @@
-/** The sandboxes and containers of the process runtime, as their files say. */
+/** Reads the sandboxes and containers of the process runtime from their files. */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { Fault } from '#src/base/fault.ts';
@@ -8,15 +8,18 @@ import { type ContainerFile, listNames, type RuntimeFiles, type SandboxFile, typ
 
 export interface Records {
   readonly files: RuntimeFiles;
-  /** Faults: RUNTIME_NOT_FOUND. */
+  /** Reads a sandbox. Faults: RUNTIME_NOT_FOUND. */
   sandbox(id: string): SandboxFile;
   sandboxes(): SandboxFile[];
-  /** Faults: RUNTIME_NOT_FOUND. */
+  /** Reads a container. Faults: RUNTIME_NOT_FOUND. */
   container(id: string): ContainerFile;
   containers(): ContainerFile[];
-  /** The state that the shim of a container has written; undefined: none yet. */
+  /** The state that a container's shim has written; undefined if there is none yet. */
   state(containerId: string): StateFile | undefined;
-  /** Kills a container, even if its shim was started by an earlier life of this node and has not written its state yet. */
+  /**
+   * Kills a container, even if its shim was started by an earlier process of this node and has not written its state
+   * yet.
+   */
   kill(containerId: string): void;
 }
 
@@ -43,7 +46,7 @@ export function createRecords(files: RuntimeFiles): Records {
     containers: () => listNames(files.containers).flatMap((id) => containerFile(id) ?? []),
     state,
     kill(id) {
-      // Without its spec the shim ends the container as soon as it has written its state.
+      // If its spec is missing, the shim kills the container as soon as it has written its state.
       if (!state(id)) rmSync(files.container(id, 'spec.json'), { force: true });
       const begun = state(id);
       if (begun) signal(begun, 'SIGKILL');
@@ -51,7 +54,7 @@ export function createRecords(files: RuntimeFiles): Records {
   };
 }
 
-/** Sends a signal to the programs of a container. */
+/** Sends a signal to the processes of a container. */
 export function signal(state: StateFile, name: NodeJS.Signals): void {
   if (!isSame({ pid: state.pid, started: state.started, bootId: state.bootId }) || state.pid <= 1) return;
   try {
@@ -61,7 +64,7 @@ export function signal(state: StateFile, name: NodeJS.Signals): void {
     try {
       process.kill(state.pid, name);
     } catch {
-      // The process ended between the look and the signal.
+      // The process exited between the check and the signal.
     }
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Programs find names by /etc/resolv.conf, of which a host has one. Root gives a container its own, in a mount namespace that
- * differs only in this file; programs of other users ask the host's resolvers.
+ * Gives a container its own /etc/resolv.conf. As root, the node runs it in a mount namespace that differs from the
+ * host's only in this file. Without root, containers use the host's resolvers.
  */
 import { spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
@@ -9,18 +9,21 @@ import { hostResolvConf, resolvFile } from '../engines/pod-files.ts';
 import { findProgram } from '../system/commands.ts';
 
 const PROBE_TIMEOUT_MS = 5000;
-/** With these flags later mounts of the host are seen, and unmounted ones are released. */
+/** With these unshare flags, later mounts and unmounts on the host propagate into the namespace. */
 const NAMESPACE = ['--mount', '--propagation', 'slave'];
 
 let canMount: boolean | undefined;
 
 function mayMount(unshare: string): boolean {
-  // A container may be root and still not be allowed to.
+  // Mounting is tested once, because root in a container may still not be allowed to do it.
   canMount ??= spawnSync(unshare, [...NAMESPACE, 'true'], { timeout: PROBE_TIMEOUT_MS, stdio: 'ignore' }).status === 0;
   return canMount;
 }
 
-/** The arguments before the command; none where the host's file will do. `path`: where the container's file is written. */
+/**
+ * The arguments to put before the command so that it sees its own resolv.conf; empty if the host's file is used. `path`
+ * is where the container's file is written.
+ */
 export function ownNames(dns: DnsSpec | undefined, path: string): string[] {
   const unshare = findProgram('unshare');
   const sh = findProgram('sh');

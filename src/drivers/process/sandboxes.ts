@@ -1,4 +1,4 @@
-/** The sandboxes of the process runtime: with privileges a network namespace, and host ports in any case. */
+/** The sandboxes of the process runtime. Each has host ports and, if the node has privileges, a network namespace. */
 import { randomBytes } from 'node:crypto';
 import { Fault } from '#src/base/fault.ts';
 import type { Runtime } from '#src/base/ports/runtime.ts';
@@ -26,7 +26,8 @@ export function createSandboxes(
   async function openPorts(file: SandboxFile): Promise<string[]> {
     const { ip, state } = sandboxState(file);
     if (ip === undefined || state !== 'ready') return [];
-    // Without a namespace a Pod listens on an address of the loopback: all addresses together would be its port, too.
+    // Without a namespace a Pod listens on a loopback address, so a wildcard host port would conflict with the Pod's
+    // own listener.
     const isAmongAll = file.holder === undefined && options.hostPorts === undefined;
     const ports = (file.spec.hostPorts ?? []).map((port) =>
       isAmongAll && port.hostIp === '' ? { ...port, hostIp: '127.0.0.1' } : port,

@@ -1,4 +1,4 @@
-/** exec and attach of the process runtime: pipes, a terminal where one is asked for, the shim's socket. */
+/** exec and attach for the process runtime, using pipes, a terminal if requested, or the shim's socket. */
 import { spawn } from 'node:child_process';
 import { closeSync, constants, openSync, readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
@@ -13,14 +13,14 @@ import { isThere } from './files.ts';
 /** The exit code after SIGKILL. */
 const KILLED = 137;
 const HEAD_BYTES = 5;
-/** Frames of the shim's socket. */
+/** The frame types on the shim's socket. */
 const STDIN = 0;
 const STDERR = 2;
 const CLOSE = 255;
 
 /**
- * The command on a pseudo-terminal of its own. script(1) makes one where Node cannot; without it (util-linux) the
- * command gets pipes, and its two outputs as one, which is what most programs need of a terminal.
+ * Wraps a command so that it runs on its own pseudo-terminal, which script(1) can create and Node cannot. Without
+ * script(1) from util-linux, the command gets pipes with stdout and stderr merged, which is enough for most programs.
  */
 export function terminalCommand(command: string[]): string[] {
   const script = findProgram('script');
@@ -30,7 +30,7 @@ export function terminalCommand(command: string[]): string[] {
     : [script, '--quiet', '--return', '--command', `exec ${quoted}`, '/dev/null'];
 }
 
-/** The size of the terminal that script(1) made for this child. */
+/** Resizes the terminal that script(1) created for this child. */
 function resizeTerminal(scriptPid: number, size: { columns: number; rows: number }): void {
   const stty = findProgram('stty');
   if (stty === undefined || scriptPid <= 1) return;
@@ -45,7 +45,7 @@ function resizeTerminal(scriptPid: number, size: { columns: number; rows: number
       () => undefined, // The terminal keeps its size.
     );
   } catch {
-    // The program has ended, or not begun: there is no terminal.
+    // The program has exited or not started yet, so there is no terminal.
   }
 }
 
@@ -56,14 +56,14 @@ export function startExec(options: {
   env: Record<string, string>;
   cwd: string;
   netnsPath: string | undefined;
-  /** Goes before the command (launch.ts). */
+  /** The arguments that go before the command (launch.ts). */
   privileges: string[];
 }): ExecSession {
   const { tty, netnsPath, privileges } = options;
   const command = tty ? terminalCommand(options.command) : options.command;
   const nsenter = findProgram('nsenter') ?? 'nsenter';
   const isKnown = isThere(command[0] ?? '', options);
-  // Started by itself, a program that is not there fails as such.
+  // A missing program is spawned without wrappers, so that the failure is reported as "not found".
   const [program = '', ...args] = isKnown
     ? [...(netnsPath ? [nsenter, `--net=${netnsPath}`, '--'] : []), ...privileges, ...command]
     : command;
@@ -73,7 +73,7 @@ export function startExec(options: {
     stdio: ['pipe', 'pipe', 'pipe'],
   });
   child.stdin.on('error', () => undefined); // The program does not read its input.
-  // script(1) takes the end of its input for the end of the terminal.
+  // With a terminal, stdin stays open, because script(1) closes the terminal when its input ends.
   if (!options.stdin && !tty) child.stdin.end();
   const exited = new Promise<{ exitCode: number }>((resolve, reject) => {
     child.once('error', (error) => {
@@ -82,7 +82,7 @@ export function startExec(options: {
     });
     child.once('close', (code) => resolve({ exitCode: code ?? KILLED }));
   });
-  exited.catch(() => undefined); // The caller gets the error where it awaits the end.
+  exited.catch(() => undefined); // The caller receives the error when it awaits `exited`.
   const output: OutputStream = {
     async pump(handle) {
       const copy = async (stream: AsyncIterable<Buffer>, name: 'stdout' | 'stderr'): Promise<void> => {
@@ -105,14 +105,14 @@ export function startExec(options: {
 }
 
 /**
- * A container that was given an input or a terminal has a socket at its shim, which carries both ways as they come.
- * The others are followed by their log, line by line, from now on.
+ * Attaches to a container. A container with stdin or a terminal has a socket at its shim, which streams in both
+ * directions. For other containers the log is followed line by line, starting now.
  */
 export async function attachTo(at: {
   directory: string;
   hasShimSocket: boolean;
   stdin: boolean;
-  /** undefined while it runs. */
+  /** Returns the container's exit code, or undefined while it runs. */
   exitCodeOf: () => number | undefined;
 }): Promise<ExecSession> {
   const exitedOf = async (): Promise<{ exitCode: number }> => ({ exitCode: at.exitCodeOf() ?? KILLED });
@@ -139,7 +139,7 @@ export async function attachTo(at: {
     head.writeUInt32BE(payload.length, 1);
     return writeTo(socket, Buffer.concat([head, payload]));
   };
-  const quietly = (written: Promise<void>): void => void written.catch(() => undefined); // Its end tells.
+  const quietly = (written: Promise<void>): void => void written.catch(() => undefined); // A failed write is ignored, because the end of the socket reports it.
   return {
     output: {
       pump: async (handle) => await readFrames(socket, handle),
@@ -158,7 +158,10 @@ export async function attachTo(at: {
   };
 }
 
-/** Goes through the directory's descriptor: a socket path holds 107 bytes, and data directories can be deep. */
+/**
+ * Connects to the shim's socket through the directory's file descriptor, because a socket path is limited to 107 bytes
+ * and data directories can be deep.
+ */
 function connectTo(directory: string): Promise<Socket> {
   const opened = openSync(directory, constants.O_RDONLY | constants.O_DIRECTORY);
   return new Promise((resolve, reject) => {

@@ -1,15 +1,15 @@
-// The shim of one container of the process runtime: starts the command, writes its output as
-// CRI log lines, and its fate to files. It is detached from the node, so a node that is killed
-// with -9 loses neither the process (no pipe to break) nor its exit code.
+// The shim of one container of the process runtime. It starts the command, writes its output as CRI log lines, and
+// writes its state and exit to files. It is detached from the node, so a node that is killed with -9 loses neither the
+// process (there is no pipe to break) nor its exit code.
 //
 //   spec.json   what to run                        (written by the node)
 //   state.json  {pid, started, bootId, startedAtMs} (when it runs)
 //   exit.json   {exitCode, signal, finishedAtMs, reason?, message?}
-//   attach.sock who attaches, when there is a stdin or a terminal: frames of a type byte, a length (32 bits,
-//               big-endian) and a payload; to us 0 stdin, 255 its end; from us 1 stdout, 2 stderr
+//   attach.sock for attaching, if there is a stdin or a terminal: frames of a type byte, a length (32 bits,
+//               big-endian) and a payload; incoming 0 stdin, 255 end of stdin; outgoing 1 stdout, 2 stderr
 //   log         2026-11-23T09:00:00.000000000Z stdout F text
 //
-// Plain JavaScript, few imports: there is one of these per container.
+// It is plain JavaScript with few imports, because one shim runs per container.
 import { spawn } from 'node:child_process';
 import {
   appendFileSync,
@@ -31,12 +31,17 @@ const LINE_BYTES_MAX = 16 * 1024;
 const ATTACHED_MAX = 16;
 const FLUSH_MS = 2000;
 const ATTACH_FRAME_BYTES_MAX = 8 * 1024 * 1024;
-/** A client that reads nothing for this long is cut off: until then the container waits for it. */
+/**
+ * An attached client that reads nothing for this long is disconnected. Until then the container's output waits for it.
+ */
 const ATTACH_STALL_MS = 30_000;
 
-/** The interval at which the directory is checked for its existence. Without it no node can ever find this container again. */
+/**
+ * How often the shim checks that its directory still exists. Without the directory no node can ever find this container
+ * again.
+ */
 const LOOK_MS = 5000;
-/** The time between asking a container to end and killing it, when no node is left to say how long it may take. */
+/** The grace period between asking a container to exit and killing it, used when no node is left to specify one. */
 const GRACE_MS = 10_000;
 
 const directory = process.argv[2];
@@ -67,7 +72,7 @@ function writeLine(stream, tag, bytes) {
     if (logBytes + line.length > LOG_BYTES_MAX) rotateLog(logFile, { move: renameSync, reopen: reopenLog });
     logBytes += writeSync(log, line);
   } catch {
-    // A full disk costs log lines, not the container.
+    // A full disk loses log lines but must not stop the container.
   }
 }
 
@@ -91,7 +96,7 @@ function collect(stream, name) {
   return new Promise((resolve) => stream.on('close', resolve));
 }
 
-/** Open connections of those that attach; the container's output waits for the slowest. */
+/** The connections of attached clients. The container's output waits for the slowest one. */
 const attached = new Set();
 
 function pass(source, type) {
@@ -148,7 +153,10 @@ function serveAttached(socket) {
   });
 }
 
-/** The socket's path is relative to the current directory to be short: it holds 107 bytes. */
+/**
+ * Listens for attaching clients. The socket path is relative to the current directory, because it is limited to 107
+ * bytes.
+ */
 async function listen() {
   const { createServer } = await import('node:net');
   process.chdir(directory);
@@ -166,7 +174,10 @@ function startTimeOf(pid) {
 
 const isWanted = () => existsSync(`${directory}/spec.json`);
 
-/** The node's data directory was removed. Its Pods are recreated elsewhere, and a second copy would run here forever. */
+/**
+ * Stops the container if the node's data directory was removed. The node's Pods are recreated elsewhere, and a
+ * duplicate would otherwise run here forever.
+ */
 function endAbandoned() {
   if (isWanted()) return;
   clearInterval(looking);
@@ -178,13 +189,13 @@ function endAbandoned() {
   setTimeout(() => kill(group, 'SIGKILL'), GRACE_MS);
 }
 
-/** The id of the process that keeps the Pod's network, while it is still the one that this container was given. */
+/** The PID of the process that holds the Pod's network namespace, if that is still the namespace of this container. */
 function sandboxPid() {
   try {
     const isIts = readlinkSync(spec.netnsPath) === readlinkSync(`/proc/${child.pid}/ns/net`);
     return isIts ? Number(/^\/proc\/(\d+)\//.exec(spec.netnsPath)[1]) : undefined;
   } catch {
-    return undefined; // There is none.
+    return undefined; // There is no such process.
   }
 }
 
@@ -192,7 +203,7 @@ function kill(pid, signal) {
   try {
     if (pid !== undefined) process.kill(pid, signal);
   } catch {
-    // It has ended.
+    // The process has already exited.
   }
 }
 
@@ -207,7 +218,7 @@ function end(exit) {
   }
 }
 
-// Signals are for the container; the shim lives until it has written the end.
+// Signals are meant for the container, so the shim ignores them and lives until it has written the exit file.
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => undefined);
 
 if (spec.stdin || spec.tty) await listen();
@@ -218,7 +229,7 @@ const child = spawn(inside[0], inside[1], {
   cwd: spec.cwd,
   env: spec.tty ? { TERM: 'xterm', SHELL: '/bin/sh', ...spec.env } : spec.env,
   detached: true,
-  // script(1), which makes the terminal, ends with its input.
+  // A terminal needs an open stdin, because script(1) exits when its input ends.
   stdio: [spec.stdin || spec.tty ? 'pipe' : 'ignore', 'pipe', 'pipe'],
   ...(spec.uid === undefined ? {} : { uid: spec.uid }),
   ...(spec.gid === undefined ? {} : { gid: spec.gid }),
@@ -242,9 +253,9 @@ child.on('spawn', () => {
       startedAtMs: Date.now(),
     });
   } catch (error) {
-    if (isWanted()) appendFileSync(`${directory}/shim.err`, `${error.stack}\n`); // It ended already; 'exit' follows.
+    if (isWanted()) appendFileSync(`${directory}/shim.err`, `${error.stack}\n`); // The process has already exited; the 'exit' event follows.
   }
-  // The container was removed before its process was known: no other part will end it.
+  // The container was removed before its PID was recorded, so nothing else will kill it.
   if (!isWanted()) kill(-Number(child.pid), 'SIGKILL');
 });
 child.stdin?.on('error', () => undefined); // The program does not read its input.

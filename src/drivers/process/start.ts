@@ -1,4 +1,4 @@
-/** Starts a container of the process runtime: writes what it is to run, and starts the shim that runs it. */
+/** Starts a container of the process runtime: writes its spec, and starts the shim that runs it. */
 import { spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -29,10 +29,10 @@ const NO_SHIM: ExpiringProblemKind = {
 
 const SHIM = fileURLToPath(new URL('./shim.js', import.meta.url));
 const START_TIMEOUT_MS = 10_000;
-/** The container's own resolv.conf, among its files. */
+/** The name of a container's own resolv.conf in its directory. */
 export const RESOLV_CONF = 'resolv.conf';
 
-/** Resolves when the program runs or has run. Faults: RUNTIME_START_FAILED. */
+/** Starts a container's shim, and resolves when the program runs or has run. Faults: RUNTIME_START_FAILED. */
 export async function startShim(
   files: RuntimeFiles,
   { file, sandbox, namespaces, log }: { file: ContainerFile; sandbox: SandboxFile; namespaces: boolean; log: Log },
@@ -103,12 +103,12 @@ async function untilStarted(files: RuntimeFiles, id: string): Promise<void> {
 export interface ProcessRuntimeOptions {
   /** The directory of specs, states and logs. */
   directory: string;
-  /** A network namespace per Pod; the data plane connects it. */
+  /** If true, each Pod gets a network namespace, which the data plane connects. */
   namespaces: boolean;
   limits: string[];
   log: Log;
-  /** The path of unshare(1); by default that of Debian. */
+  /** The path of unshare(1); by default the path used on Debian. */
   unshare?: string;
-  /** The rules of the data plane that connects these Pods. */
+  /** The hostPort rules of the data plane that connects these Pods. */
   hostPorts?: HostPortRules | undefined;
 }

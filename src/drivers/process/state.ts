@@ -1,4 +1,4 @@
-/** The states of sandboxes and containers, from their files and from the processes that these name. */
+/** Derives the states of sandboxes and containers from their files and from the processes that those files name. */
 import { chmodSync, closeSync, existsSync, fstatSync, openSync, readSync, writeFileSync } from 'node:fs';
 import type { ContainerState, SandboxState } from '#src/base/ports/runtime.ts';
 import { isDemo } from '../engines/demo-name.ts';
@@ -40,7 +40,8 @@ export function containerState(files: RuntimeFiles, file: ContainerFile): Contai
     ...(spec.stopSignal === undefined ? {} : { stopSignal: spec.stopSignal }),
     ...(state ? { pid: state.pid, startedAtMs: state.startedAtMs } : {}),
   };
-  // The shim writes the exit a moment after the end of the process, and then it ends: whether it lives is asked first.
+  // Liveness is checked before the exit file is read, because the shim writes that file just after the process exits,
+  // and then exits itself.
   const isAlive =
     state !== undefined && (isSame(state) || isSame({ ...state, pid: state.shimPid, started: state.shimStarted }));
   const exit = readJson<ExitFile>(files.container(id, 'exit.json'));
@@ -66,7 +67,8 @@ export function containerState(files: RuntimeFiles, file: ContainerFile): Contai
     message: 'the process and its shim are gone (killed, or the host was restarted)',
   };
   try {
-    // No shim writes it any more. If it were derived each time, the container would seem to exit whenever its node starts.
+    // No shim is left to write the exit file, so it is written here. If the exit were derived each time, the container
+    // would seem to exit again whenever its node starts.
     writeJson(files.container(id, 'exit.json'), lost satisfies ExitFile);
   } catch (error) {
     throwUnlessGone(error); // The disk is full, or the container is being removed.
@@ -74,12 +76,15 @@ export function containerState(files: RuntimeFiles, file: ContainerFile): Contai
   return { ...base, state: 'exited', ...lost };
 }
 
-/** The limit of Kubernetes' kubelet. */
+/** The size limits of a termination message, the same as in Kubernetes' kubelet. */
 const MESSAGE_BYTES_MAX = 4096;
 const LOG_BYTES_MAX = 2048;
 const MESSAGE = 'message';
 
-/** Named by KONTIKI_TERMINATION_MESSAGE: nothing is mounted at the path that the Pod names. */
+/**
+ * Creates a container's termination message file. Its path is passed in KONTIKI_TERMINATION_MESSAGE, because nothing is
+ * mounted at the path in the Pod's spec.
+ */
 export function makeMessageFile(files: RuntimeFiles, id: string): string {
   const path = files.container(id, MESSAGE);
   writeFileSync(path, '');

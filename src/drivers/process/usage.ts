@@ -1,20 +1,20 @@
 /**
- * The resources that the processes of containers use, from /proc. The processes of one container are found by their ancestry and
- * session.
+ * Reads the resource usage of containers' processes from /proc. The processes of one container are found by their
+ * ancestry and session.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import type { ContainerUsage } from '#src/base/ports/runtime.ts';
 
-/** How many processes are examined before yielding: about 5 ms. */
+/** How many processes are examined before yielding to the event loop; this takes about 5 ms. */
 const LOOK_PROCESSES = 256;
-/** USER_HZ, the same on every Linux that Node runs on. */
+/** The length of a clock tick (USER_HZ), which is the same on every Linux that Node runs on. */
 const TICK_MICROS = 10_000;
 
 interface ProcessStat {
   pid: number;
   parent: number;
   session: number;
-  /** The processor time of the process and of its children that have ended and were waited for. */
+  /** The CPU time of the process and of its reaped children. */
   ticks: number;
 }
 
@@ -49,7 +49,7 @@ async function readProcesses(): Promise<Map<number, ProcessStat>> {
   return all;
 }
 
-/** proc_pid_stat(5), from field 3 on. */
+/** Parses proc_pid_stat(5), from field 3 on. */
 function readStat(pid: number): ProcessStat | undefined {
   const stat = read(`/proc/${pid}/stat`);
   if (stat === undefined) return undefined;
@@ -63,7 +63,10 @@ function readStat(pid: number): ProcessStat | undefined {
   };
 }
 
-/** A process whose parent has ended belongs to process 1; its session tells where it comes from. */
+/**
+ * Finds the container that a process belongs to. An orphaned process is reparented to process 1, so its session
+ * identifies its origin.
+ */
 function ownerOf(
   process: ProcessStat,
   all: ReadonlyMap<number, ProcessStat>,
@@ -84,8 +87,9 @@ function residentBytes(pid: number): number {
 }
 
 /**
- * Ticks are coarse: a hundredth of a second is all that many a container uses in a minute. The scheduler knows the
- * nanoseconds of each thread, but not those of threads that have ended, so the larger of the two is right.
+ * The CPU time of a process's live threads. Ticks are coarse: many containers use only a hundredth of a second per
+ * minute. The scheduler counts nanoseconds for each thread, but not for threads that have exited, so the larger of the
+ * two values is used.
  */
 function threadMicros(pid: number): number {
   let micros = 0;
@@ -95,7 +99,7 @@ function threadMicros(pid: number): number {
       micros += Math.round(nanos / 1000);
     }
   } catch {
-    return 0; // It has ended.
+    return 0; // The process has exited.
   }
   return micros;
 }
@@ -104,6 +108,6 @@ function read(path: string): string | undefined {
   try {
     return readFileSync(path, 'utf8');
   } catch {
-    return undefined; // It has ended, or this kernel keeps no such account.
+    return undefined; // The process has exited, or this kernel does not provide the file.
   }
 }

@@ -11,7 +11,7 @@ export const noImages = (): Fault =>
 export function createProcessVolumes(directory: string): Volumes {
   const files = createVolumeFiles(directory);
   const secrets = createSecretMemory({ volumes: directory, isEngineApart: false });
-  // An async function, so that what the file system refuses rejects the promise.
+  // The methods are async, so that file system errors reject the promise instead of being thrown.
   return {
     ...commonVolumeCalls(files),
     async write(volume) {

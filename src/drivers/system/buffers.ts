@@ -1,17 +1,20 @@
 /**
- * Buffers for long answers and frames, used again once they were sent. A new one for each makes V8 collect all of its heap
- * every 100 MB or so, which costs a node with 100,000 objects in it more than the answer itself, and the kernel has to
- * find and clear new pages.
+ * A pool of buffers for large responses and frames, reused once they have been sent. Allocating a new one each time
+ * makes V8 run a full garbage collection about every 100 MB, which on a node with 100,000 objects costs more than the
+ * response itself. The kernel would also have to find and zero new pages.
  */
 
-/** The size of a buffer; longer chunks get one of their own. */
+/** The size of a pooled buffer; larger chunks get a buffer of their own. */
 const BUFFER_BYTES = 320 * 1024;
 /** The number of free buffers that are kept. */
 const FREE_MAX = 8;
 
 const free: Buffer[] = [];
 
-/** Joins the pieces in one buffer; the caller calls `release`, at most once, when it is no longer read. */
+/**
+ * Concatenates the pieces into a pooled buffer. The caller calls `release`, at most once, when the buffer is no longer
+ * read.
+ */
 export function gather(pieces: readonly Uint8Array[]): { chunk: Buffer; release: () => void } {
   let length = 0;
   for (const piece of pieces) length += piece.length;

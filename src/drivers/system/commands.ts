@@ -1,4 +1,7 @@
-/** Running ip, nft and nsenter: absolute paths, bounded time and output, the input in the message of a failure. */
+/**
+ * Runs system programs such as ip, nft and nsenter, with absolute paths and limits on time and output. An error message
+ * includes the input that failed.
+ */
 import { execFile } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { accessSync, constants } from 'node:fs';
@@ -8,15 +11,18 @@ import { join } from 'node:path';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import { type Input, runInShell } from './shells.ts';
 
-/** containerd's own archive unpacks to /usr/local. That comes last, since npm installs programs there too. */
+/**
+ * The directories that are searched for programs. containerd's own archive unpacks to /usr/local, which comes last
+ * because npm installs programs there too.
+ */
 const DIRECTORIES = ['/usr/sbin', '/sbin', '/usr/bin', '/bin', '/usr/local/sbin', '/usr/local/bin'];
 const TIMEOUT_MS = 10_000;
 const OUTPUT_BYTES_MAX = 8 * 1024 * 1024;
-/** The length of a program's error text. */
+/** The maximum length of a program's error text in a message. */
 const SAID_MAX = 1000;
-/** The characters of a refused input line that are shown: the line may name all Services. */
+/** The maximum number of characters shown of a rejected input line, which may list all Services. */
 const INPUT_SHOWN = 120;
-/** A shell reads its input letter by letter, so a longer input is passed in a file. */
+/** A shell reads its input one character at a time, so input longer than this is passed in a file. */
 const SHELL_INPUT_MAX = 256 * 1024;
 
 /** The path of a program. PATH is not used: node_modules/.bin may hold another program called nft. */
@@ -32,11 +38,11 @@ export function findProgram(name: string): string | undefined {
 }
 
 /**
- * The cause in a program's error output, on one line. nft may warn first, and prints each error as three lines: the message, the
- * input line, and `^^^` below the wrong part. Its later errors mostly follow from the first.
+ * Extracts the cause from a program's stderr as one line. nft may print warnings first, and prints each error as three
+ * lines: the message, the input line, and `^^^` below the wrong part. Its later errors mostly follow from the first.
  */
 export function causeIn(said: string): string {
-  // wireguard-go begins with a framed notice.
+  // wireguard-go starts with a boxed notice, which is skipped.
   const lines = said
     .trimEnd()
     .split('\n')
@@ -53,7 +59,7 @@ export function causeIn(said: string): string {
 const faultOf = (program: string, args: readonly string[], said: string, error?: unknown): Fault =>
   new Fault('DATAPLANE_COMMAND', `${program} ${args.join(' ')} failed: ${causeIn(said)}`, 'later', error);
 
-/** Runs it to completion, and returns its standard output. Faults: DATAPLANE_COMMAND with the program's error output. */
+/** Runs a program to completion and returns its stdout. Faults: DATAPLANE_COMMAND with the program's error output. */
 export async function run(program: string, args: string[], input = ''): Promise<string> {
   if (input.length <= SHELL_INPUT_MAX) return await runWith(program, args, input);
   const file = await namelessFile(input);
@@ -65,7 +71,10 @@ export async function run(program: string, args: string[], input = ''): Promise<
   }
 }
 
-/** It goes with this process, however that ends. Undefined where none can be written, as on a full disk. */
+/**
+ * Writes text to an unlinked temporary file, which disappears however this process exits. Undefined if no file can be
+ * written, as on a full disk.
+ */
 async function namelessFile(text: string): Promise<{ handle: FileHandle; owner: string } | undefined> {
   const name = join(tmpdir(), `kontiki-input-${randomUUID()}`);
   let handle: FileHandle | undefined;
@@ -73,7 +82,7 @@ async function namelessFile(text: string): Promise<{ handle: FileHandle; owner: 
     handle = await open(name, 'wx', 0o600);
     await unlink(name);
     await handle.writeFile(text);
-    // /proc may be that of a namespace where this process has another number.
+    // The pid is read from /proc/self, because /proc may belong to a namespace in which this process has another pid.
     return { handle, owner: await readlink('/proc/self') };
   } catch {
     await handle?.close();
@@ -90,7 +99,10 @@ async function runWith(program: string, args: string[], input: Input): Promise<s
   return stdout;
 }
 
-/** Spawns a program from this process itself, which blocks meanwhile (shells.ts). Used when no file can be written. */
+/**
+ * Spawns a program directly from this process, which blocks the event loop during the fork (see shells.ts). Used when
+ * no input file can be written.
+ */
 function runHere(program: string, args: string[], input: string): Promise<string> {
   return new Promise((resolve, reject) => {
     const limits = { timeout: TIMEOUT_MS, maxBuffer: OUTPUT_BYTES_MAX };
@@ -98,7 +110,7 @@ function runHere(program: string, args: string[], input: string): Promise<string
       if (error) reject(faultOf(program, args, stderr.trim() || error.message, error));
       else resolve(stdout);
     });
-    // A program that ends before it has read everything closes the pipe; its exit code tells.
+    // A program that exits before reading all its input closes the pipe; its exit code reports any failure.
     child.stdin?.on('error', () => undefined);
     child.stdin?.end(input);
   });

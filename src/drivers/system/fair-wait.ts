@@ -3,9 +3,9 @@
 const PARTS = 4;
 
 /**
- * Calls `end` after `ms`. On a busy machine this process may be paused for seconds, and then sees the timer before a response
- * that arrived long ago. So the time is counted in slices, of which a pause takes one, and pending input is read before the
- * end. Returns a function that cancels the wait.
+ * Calls `end` after `ms`. On a busy machine this process may be paused for seconds, and would then see the timer before
+ * a response that arrived long ago. So the time is counted in slices, of which a pause uses up only one, and pending
+ * input is read before the timeout fires. Returns a function that cancels the wait.
  */
 export function waitFairly(ms: number, end: () => void): () => void {
   let left = PARTS;

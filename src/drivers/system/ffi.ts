@@ -1,4 +1,4 @@
-/** Calls functions of libc that Node does not offer. Its module for that is experimental, so callers need another way, too. */
+/** Calls libc functions that Node does not expose. Node's FFI module is experimental, so callers need a fallback. */
 import { createRequire } from 'node:module';
 
 export type ForeignFunction = (...args: unknown[]) => number | bigint;
@@ -9,9 +9,9 @@ interface Ffi {
   getInt32: (pointer: bigint, offset: number) => number;
 }
 
-/** Throws where this Node has none. */
+/** Loads node:ffi. Throws if this Node build lacks it. */
 export function loadFfi(): Ffi {
-  // Suppress the warning that the module is experimental: readers of a node's log cannot do anything about it.
+  // Suppresses the warning that the module is experimental, since readers of a node's log cannot do anything about it.
   const { emitWarning } = process as { emitWarning: (this: void, ...args: unknown[]) => void };
   process.emitWarning = () => undefined;
   try {

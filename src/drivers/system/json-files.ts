@@ -1,4 +1,4 @@
-/** Small files of JSON that appear whole: readers never see half of one. */
+/** Small JSON files that are written atomically, so that readers never see a partial one. */
 import { readFileSync, renameSync, writeFileSync } from 'node:fs';
 
 export function readJson<T>(path: string): T | undefined {
@@ -6,17 +6,20 @@ export function readJson<T>(path: string): T | undefined {
     return JSON.parse(readFileSync(path, 'utf8')) as T;
   } catch (error) {
     throwUnlessGone(error);
-    return undefined; // The file is not written yet; files appear whole by rename.
+    return undefined; // The file has not been written yet. It cannot be partial, because it appears by a rename.
   }
 }
 
 export function writeJson(path: string, value: unknown): void {
-  // The environment of a container may have Secrets in it.
+  // Only the owner may read the file, because a container's environment may contain Secrets.
   writeFileSync(`${path}.new`, JSON.stringify(value), { mode: 0o600 });
   renameSync(`${path}.new`, path);
 }
 
-/** Without a free file descriptor a node knows nothing of a container, least of all that it has ended. */
+/**
+ * Rethrows an error that is caused by running out of file descriptors. It says nothing about a container, and must not
+ * be taken to mean that the container has exited.
+ */
 export function throwUnlessGone(error: unknown): void {
   const { code } = error as NodeJS.ErrnoException;
   if (code === 'EMFILE' || code === 'ENFILE') throw error;

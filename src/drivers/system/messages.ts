@@ -1,14 +1,15 @@
 /**
- * Messages and calls of gRPC in a short notation: `name=number` or `name:type=number`, of type string unless it is given. `name*` is repeated,
- * `name{}` is a map from text to the type. Types are int32, int64, uint32, uint64, bool, bytes (only read) and other messages.
- * A library that knows all of protobuf takes 80 ms to make the same of it, in each process that speaks with plug-ins.
+ * A small protobuf codec for gRPC messages and calls in a short notation: `name=number` or `name:type=number`, where
+ * the default type is string. `name*` is a repeated field, and `name{}` is a map from string to the type. Types are
+ * int32, int64, uint32, uint64, bool, bytes (decoding only) and other messages. A full protobuf library would take 80
+ * ms to build the same definitions, in every process that talks to plug-ins.
  */
 import type { MethodDefinition } from '@grpc/grpc-js';
 import { ProtobufReader, ProtobufWriter } from '#src/base/protobuf.ts';
 
-/** By name: the fields. */
+/** The field list of each message, keyed by message name. */
 export type Messages = Readonly<Record<string, string>>;
-/** By name: request and answer. `stream`: the answer is one message after the other. */
+/** The request and response type of each method, keyed by method name. `stream` marks a server-streaming method. */
 export type Calls = Readonly<Record<string, readonly [string, string, 'stream'?]>>;
 export type Service = Readonly<Record<string, MethodDefinition<object, object>>>;
 
@@ -25,7 +26,7 @@ interface Field {
 const BYTES_FIRST = 256;
 const KEY = 1;
 const VALUE = 2;
-/** The wire type of all that has a length. */
+/** The protobuf wire type of length-delimited fields. */
 const BYTES = 2;
 
 const fieldsOf = (text: string): Field[] =>
@@ -37,7 +38,9 @@ const fieldsOf = (text: string): Field[] =>
       return { name, number: Number(number), mark: mark as Field['mark'], type };
     });
 
-/** The services of a package, by their full names. A message type is prepared on its first use. */
+/**
+ * Builds the service definitions of a package, keyed by their full names. A message type is prepared on its first use.
+ */
 export function servicesOf(
   name: string,
   messages: Messages,
@@ -69,7 +72,9 @@ export function servicesOf(
     else writer.varint(number, Math.trunc(Number(value)));
   }
 
-  /** What is missing has its usual value: an empty text, list or map, 0, false, and null for a message. */
+  /**
+   * Decodes a message. A missing field gets its default: an empty string, list or map, 0, false, or null for a message.
+   */
   function read(reader: ProtobufReader, message: string): Fields {
     const content: Fields = {};
     const known = fields(message);
@@ -86,7 +91,7 @@ export function servicesOf(
     return content;
   }
 
-  /** Numbers of a list may come one at a time, without their tags. */
+  /** Whether a repeated numeric field is packed, which means that its numbers follow each other without tags. */
   const isPacked = ({ wireType }: ProtobufReader, { type }: Field): boolean =>
     wireType === BYTES && type !== 'string' && !(type in messages);
   function readPacked(reader: ProtobufReader, into: Value[]): void {
@@ -103,7 +108,7 @@ export function servicesOf(
       else if (entry.field === VALUE) value = readValue(entry, type);
       else entry.skip();
     }
-    // A plug-in chooses the keys, and `__proto__` is one like any other.
+    // The plug-in chooses the keys, so `__proto__` must be stored like any other key.
     Object.defineProperty(into, key, { value, enumerable: true, configurable: true, writable: true });
   }
 
@@ -111,7 +116,7 @@ export function servicesOf(
     if (type === 'string') return reader.text();
     if (type === 'bytes') return reader.bytes();
     if (type in messages) return read(new ProtobufReader(reader.bytes()), type);
-    // An engine says "no limit" by the largest number there is.
+    // Precision may be lost here: an engine reports "no limit" as the largest possible number.
     const number = Number(type.startsWith('u') ? reader.bits() : reader.integer());
     return type === 'bool' ? number !== 0 : number;
   }

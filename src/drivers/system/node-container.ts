@@ -1,28 +1,34 @@
-/** What a process knows about the container in which `kontiki up` runs the nodes of a local cluster (src/cli/container/). */
+/**
+ * Information about the container in which `kontiki up` runs the nodes of a local cluster (src/cli/container/), as seen
+ * from inside it.
+ */
 import { lstatSync, readlinkSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { Fault } from '#src/base/fault.ts';
 
 /** A link to the root of the engine's file system. */
 export const ENGINE_ROOT = '/run/engine-root';
-/** As in Linux. */
+/** The maximum number of symbolic links that are followed, as in Linux. */
 const LINKS_MAX = 40;
 
-/** The variables that `up` gives to that container. */
+/** The environment variables that `kontiki up` sets in that container. */
 export const NODE_CONTAINER = {
   name: 'KONTIKI_CONTAINER',
-  /** Ports of 127.0.0.1 that are forwarded from the user's machine for the dashboard, with commas. */
+  /** A comma-separated list of the ports on 127.0.0.1 that are forwarded from the user's machine for the dashboard. */
   podPorts: 'KONTIKI_POD_PORTS',
-  /** Set if the engine does not see what the nodes mount. */
+  /** Set if the engine does not see the mounts that the nodes make. */
   privateMounts: 'KONTIKI_PRIVATE_MOUNTS',
-  /** Why replicated volumes cannot work; unset if the engine allows them. */
+  /** The reason why replicated volumes cannot work; unset if the engine allows them. */
   noReplicatedVolumes: 'KONTIKI_NO_REPLICATED_VOLUMES',
 } as const;
 
-/** The container's name; undefined outside of it. */
+/** The name of the node container; undefined outside of it. */
 export const nodeContainerName = (): string | undefined => process.env[NODE_CONTAINER.name];
 
-/** False where a Pod would get the empty folder below a mount of the node. */
+/**
+ * Whether the engine sees the node's mounts. If not, a Pod would get the empty directory under a mount instead of its
+ * content.
+ */
 export const engineSeesMounts = (): boolean => process.env[NODE_CONTAINER.privateMounts] === undefined;
 
 /** Docker's network mode for Pods with `hostNetwork`: the network of their node. */
@@ -31,11 +37,14 @@ export function hostNetworkMode(): string {
   return name === undefined ? 'host' : `container:${name}`;
 }
 
-/** Undefined outside of the container, where the browser reaches any port. */
+/**
+ * The ports that are forwarded for the dashboard. Undefined outside of the container, where the browser can reach any
+ * port.
+ */
 export const forwardedPodPorts = (): number[] | undefined =>
   process.env[NODE_CONTAINER.podPorts]?.split(',').filter(Boolean).map(Number);
 
-/** The path by which this process reaches what the engine has at `path`. Faults: RUNTIME_VOLUME. */
+/** The path by which this process reaches the file that the engine sees at `path`. Faults: RUNTIME_VOLUME. */
 export function pathOnEngine(path: string): string {
   if (nodeContainerName() === undefined) return path;
   const there = resolveBelow(ENGINE_ROOT, path);
@@ -43,7 +52,10 @@ export function pathOnEngine(path: string): string {
   return own !== undefined && own.dev === engines?.dev && own.ino === engines.ino ? path : there;
 }
 
-/** Follows links as if `root` were `/`. The kernel would resolve an absolute one from this process's root. */
+/**
+ * Resolves symbolic links as if `root` were `/`. The kernel would resolve an absolute link from this process's own
+ * root.
+ */
 export function resolveBelow(root: string, path: string): string {
   const parts = path.split('/');
   let resolved = '/';

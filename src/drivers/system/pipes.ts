@@ -1,8 +1,8 @@
-/** Writes to a Node stream at the pace of its reader. */
+/** Writes to a Node stream with back-pressure. */
 import { once } from 'node:events';
 import type { Writable } from 'node:stream';
 
-/** Resolves when the stream takes more. A stream that has ended takes everything, as /dev/null does. */
+/** Writes a chunk, and resolves when the stream can take more. Writes to a stream that has ended are discarded. */
 export async function writeTo(target: Writable, chunk: Uint8Array): Promise<void> {
   if (target.destroyed || target.writableEnded) return;
   if (target.write(chunk)) return;
@@ -11,7 +11,7 @@ export async function writeTo(target: Writable, chunk: Uint8Array): Promise<void
   try {
     await Promise.race([once(target, 'drain', options), once(target, 'close', options)]);
   } catch {
-    // The pipe broke: its owner learns that from the output's end.
+    // The pipe broke; its owner learns that from the end of the output.
   } finally {
     waiting.abort();
   }

@@ -1,8 +1,8 @@
-/** Identifies a process beyond its pid, since the kernel gives the pid of an ended process to another. */
+/** Identifies a process by more than its pid, since the kernel reuses the pids of exited processes. */
 import { readFileSync } from 'node:fs';
 import { throwUnlessGone } from './json-files.ts';
 
-/** Field 22 of /proc/<pid>/stat; a zombie counts as dead. */
+/** The start time of a process (field 22 of /proc/<pid>/stat); undefined if it does not exist or is a zombie. */
 export function startTimeOf(pid: number): string | undefined {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
@@ -10,7 +10,7 @@ export function startTimeOf(pid: number): string | undefined {
     return fields[0] === 'Z' || fields[0] === 'X' ? undefined : fields[19];
   } catch (error) {
     throwUnlessGone(error);
-    return undefined; // No such process.
+    return undefined; // The process does not exist.
   }
 }
 
@@ -25,10 +25,10 @@ export function signalUnlessGone(pid: number, signal: NodeJS.Signals): void {
 
 let ownBoot: string | undefined;
 
-/** No process outlives its boot, so it is read once. */
+/** The kernel's boot id. It is read only once, because no process outlives its boot. */
 export const bootId = (): string => (ownBoot ??= readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim());
 
-/** The same process as then: same boot, same start time; pids are used again. */
+/** Whether a recorded process is still running. Pids are reused, so the boot id and start time must match too. */
 export function isSame(process: { pid: number; started: string; bootId: string } | undefined): boolean {
   return process !== undefined && process.bootId === bootId() && startTimeOf(process.pid) === process.started;
 }

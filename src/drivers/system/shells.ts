@@ -1,18 +1,19 @@
 /**
- * Small shells that start programs for this process. When it forks itself, the kernel copies the page tables of all its
- * memory, and the event loop blocks until the program has started: a tenth of a second with some hundred MB.
+ * A pool of small shells that start programs for this process. When this process forks, the kernel copies the page
+ * tables of all its memory, and the event loop blocks until the program has started: a tenth of a second at a few
+ * hundred MB.
  */
 import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import type { Socket } from 'node:net';
 
-/** Programs at the same time; others wait for a free shell. */
+/** The maximum number of concurrent programs; further ones wait for a free shell. */
 const SHELLS_MAX = 4;
-/** The most programs that wait for a shell: many for each Pod that a node may have. */
+/** The maximum number of programs that wait for a shell, enough for several per Pod on a full node. */
 export const WAITING_MAX = 1_000;
 
 export interface Ended {
-  /** The exit code as a shell reports it: 128 and more for signals. */
+  /** The exit code as a shell reports it: 128 and above for signals. */
   code: number;
   stdout: string;
   stderr: string;
@@ -23,7 +24,7 @@ export interface Limits {
   outputBytesMax: number;
 }
 
-/** The input of a program: a text without zero bytes, or a file. */
+/** The input of a program: a string without NUL bytes, or a file. */
 export type Input = string | { file: string };
 
 interface Shell {
@@ -33,7 +34,7 @@ interface Shell {
 
 const quoted = (word: string): string => `'${word.replaceAll("'", `'\\''`)}'`;
 
-/** `mark` ends the output of the program, its errors and its input. */
+/** Builds the shell script for one command. `mark` delimits the end of its input, stdout and stderr. */
 function scriptOf(command: string, given: Input, mark: string): string {
   const from =
     typeof given === 'string' && given !== ''
@@ -43,7 +44,7 @@ function scriptOf(command: string, given: Input, mark: string): string {
     `${command} 3>&- ${from.join('\n')}`,
     'p=$!; echo $p >&3',
     'wait $p; c=$?',
-    // A signal had ended the waiting only.
+    // A signal may have interrupted `wait` while the program is still running.
     'while kill -0 $p 2>/dev/null; do wait $p; c=$?; done',
     `printf '${mark}%s;' $c`,
     `printf '${mark};' >&2`,
@@ -51,12 +52,15 @@ function scriptOf(command: string, given: Input, mark: string): string {
   return script.join('\n');
 }
 
-/** Exits with this process, when its input closes, and not with the terminal. Throws if no more processes can be created. */
+/**
+ * Starts a shell that exits when its stdin closes with this process, and is detached from the terminal. Throws if no
+ * more processes can be created.
+ */
 function startShell(): Shell {
   const child = spawn('/bin/sh', [], { stdio: ['pipe', 'pipe', 'pipe', 'pipe'], detached: true });
   const pipes = child.stdio as unknown as [Socket, Socket, Socket, Socket] | undefined;
   if (pipes === undefined) {
-    child.on('error', () => undefined); // It says the same, a moment later.
+    child.on('error', () => undefined); // The 'error' event reports the same failure a moment later.
     throw new Error('no shell can be started: this process or the machine has too many open files');
   }
   const [input, output, errors, control] = pipes;
@@ -79,7 +83,7 @@ function startShell(): Shell {
   };
   child.on('error', lost);
   child.on('exit', () => lost());
-  for (const pipe of [input, output, errors, control]) pipe.on('error', () => undefined); // Its exit is handled above.
+  for (const pipe of [input, output, errors, control]) pipe.on('error', () => undefined); // The shell's exit is handled above.
   const collect = (pipe: Socket, into: 'stdout' | 'stderr' | 'pid'): void => {
     pipe.setEncoding('latin1').on('data', (text: string) => {
       if (!current) return;
@@ -90,7 +94,8 @@ function startShell(): Shell {
   collect(output, 'stdout');
   collect(errors, 'stderr');
   collect(control, 'pid');
-  // Ending a service sends these signals to all of its processes, and the node still has to tidy up.
+  // The shell ignores these signals, because stopping a service sends them to all of its processes, and the node still
+  // has to clean up.
   input.write('trap : TERM HUP INT\n');
   hold(false);
 
@@ -110,7 +115,7 @@ function startShell(): Shell {
             try {
               if (pid > 0) process.kill(pid, 'SIGKILL');
             } catch {
-              // It has just ended.
+              // The process has just exited.
             }
           }
           for (const pipe of [input, output, errors, control]) pipe.destroy();
@@ -127,7 +132,8 @@ function startShell(): Shell {
               return;
             }
             const code = end.exec(one.stdout.slice(-64))?.[1];
-            // Each comes by a pipe of its own: a number that is read later would be taken for that of the next program.
+            // All three pipes must be complete. A pid that was read later would be mistaken for that of the next
+            // program.
             if (code === undefined || !end.test(one.stderr.slice(-64)) || one.pid === '') return;
             finish();
             const text = (from: string): string => Buffer.from(from.replace(end, ''), 'latin1').toString();
@@ -146,7 +152,7 @@ function startShell(): Shell {
 }
 
 const idle: Shell[] = [];
-/** Callbacks of waiting programs. One is called when a running program has ended, and takes its place. */
+/** The callbacks of programs that wait for a shell. When a running program exits, the first one takes its slot. */
 const waiting: (() => void)[] = [];
 let running = 0;
 
@@ -155,7 +161,7 @@ function takeShell(): Shell {
   return startShell();
 }
 
-/** Rejects when it could not be run to its end. */
+/** Runs a program in a pooled shell. Rejects if it could not be run to completion. */
 export async function runInShell(
   program: string,
   args: readonly string[],

@@ -1,20 +1,23 @@
 /**
- * A clock that shows how long some processes would have taken on an idle machine. While one of them waits for a processor or a
- * disk, it advances only by the processor time that they get. Without /proc it follows the real time.
+ * A clock that estimates how long some processes would have taken on an idle machine. While one of them waits for a CPU
+ * or a disk, it advances only by the CPU time that they get. Without /proc it follows real time.
  */
 import { closeSync, openSync, readdirSync, readSync } from 'node:fs';
 
 /** The length of a tick in /proc (USER_HZ). */
 const CPU_TICK_MS = 10;
-/** Few programs start children from other threads than their first, so not every sample looks there. */
+/**
+ * Only every n-th sample searches the other threads for children, because few programs start children from any but
+ * their main thread.
+ */
 const SAMPLES_PER_SEARCH = 10;
 
 export class UnloadedClock {
   readonly #pids: () => Iterable<number>;
   readonly #stepMs: number;
-  /** By process, at the last reading. */
+  /** The CPU time of each process at the last sample, keyed by pid. */
   #cpuMs = new Map<number, number>();
-  /** By process: the children of its other threads, at the last search. */
+  /** The children of each process's other threads at the last search, keyed by pid. */
   #children = new Map<number, number[]>();
   #samples = 0;
   #readAtMs = performance.now();
@@ -29,7 +32,7 @@ export class UnloadedClock {
     this.#stepMs = stepMs;
   }
 
-  /** Milliseconds since the clock was made. Each call takes a sample of the processes. */
+  /** Milliseconds since the clock was created. Each call takes a sample of the processes. */
   read(): number {
     const processes = this.#processes();
     const isBusy =
@@ -62,7 +65,7 @@ export class UnloadedClock {
 }
 
 interface Stat {
-  /** It runs, or waits for a processor or a disk. Of a process: its first thread does. */
+  /** True if the thread is running, or waiting for a CPU or a disk. For a process this refers to its main thread. */
   isBusy: boolean;
   cpuMs: number;
   threads: number;
@@ -71,7 +74,7 @@ interface Stat {
 function statOf(folder: string): Stat | undefined {
   const stat = textOf(`${folder}/stat`);
   if (stat === '') return undefined;
-  // The name in brackets may contain any character.
+  // The command name in parentheses may contain any character.
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ', 18);
   const cpuMs = (Number(fields[11]) + Number(fields[12])) * CPU_TICK_MS;
   return { isBusy: fields[0] === 'R' || fields[0] === 'D', cpuMs, threads: Number(fields[17]) };
@@ -83,20 +86,20 @@ function otherThreadsOf(pid: number): string[] {
   try {
     return readdirSync(`/proc/${pid}/task`).flatMap((id) => (Number(id) === pid ? [] : [`/proc/${pid}/task/${id}`]));
   } catch {
-    return []; // The process has just ended.
+    return []; // The process has just exited.
   }
 }
 
 const page = Buffer.alloc(4096);
 
-/** One read, since a sample has dozens of files. */
+/** Reads a small file with a single read call, since a sample reads dozens of files. */
 function textOf(path: string): string {
   let file: number | undefined;
   try {
     file = openSync(path, 'r');
     return page.toString('latin1', 0, readSync(file, page));
   } catch {
-    return ''; // The thread has just ended, or the system has no such file.
+    return ''; // The thread has just exited, or the system has no such file.
   } finally {
     if (file !== undefined) closeSync(file);
   }

@@ -1,4 +1,4 @@
-/** The calls of the port Volumes that are the same for every engine. */
+/** The methods of the Volumes port that are the same for every engine. */
 import { open, stat } from 'node:fs/promises';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { Volumes } from '#src/base/ports/volumes.ts';
@@ -8,12 +8,12 @@ import { openHostPath } from './host-path.ts';
 import { openSubPath } from './sub-path.ts';
 import type { VolumeFiles } from './volumes.ts';
 
-/** `locate`: where this process finds a path of the engine's machine. */
+/** `locate` maps a path on the engine's machine to the path at which this process finds it. */
 export function commonVolumeCalls(
   files: VolumeFiles,
   locate = (path: string): string => path,
 ): Omit<Volumes, 'write' | 'makeEmptyDir' | 'mountImage' | 'remove'> {
-  // Async functions, so that what the file system refuses rejects the promise.
+  // The methods are async, so that file system errors reject the promise instead of being thrown.
   return {
     makePodFolder: async (pod) => files.podFolders.make(pod),
     saveNote: async (podUid, text) => files.podFolders.saveNote(podUid, text),
@@ -25,7 +25,7 @@ export function commonVolumeCalls(
     async giveToGroup({ path, fsGroup, unlessRootHas }) {
       if (process.getuid?.() !== 0) return;
       await giveTreeToGroup(locate(path), fsGroup, { unlessRootHas }).catch((error: NodeJS.ErrnoException) => {
-        // The file system is read-only or has no groups to give. Kubernetes starts the Pod all the same.
+        // The file system is read-only or does not support groups. Kubernetes starts the Pod anyway.
         if (['EROFS', 'EPERM', 'ENOTSUP'].includes(error.code ?? '')) return;
         throw new Fault('RUNTIME_VOLUME', `fsGroup ${fsGroup} cannot be applied: ${messageOf(error)}`, 'later', error);
       });
@@ -43,7 +43,7 @@ async function readBelow({ hostPath, path, bytesMax }: Parameters<Volumes['readF
   const opened = openSubPath(hostPath, path, { mustExist: true });
   try {
     const at = opened.handle ?? opened.path;
-    // Opening a pipe would wait for its writer.
+    // The type is checked first, because opening a named pipe would block until it has a writer.
     const stats = await stat(at);
     if (!stats.isFile() || stats.size > bytesMax)
       throw new Fault('RUNTIME_VOLUME', `${path} must be a regular file of at most ${bytesMax} bytes`, 'later');

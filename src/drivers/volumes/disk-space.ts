@@ -1,14 +1,17 @@
-/** Measures the file system that holds a path: volumes of Pods may be file systems of their own. */
+/** Measures the file system that holds a path, since a Pod's volume may be a file system of its own. */
 import { statfs } from 'node:fs/promises';
 import { Fault } from '#src/base/fault.ts';
 import type { DiskSpace } from '#src/base/ports/volumes.ts';
 
-/** A volume whose server is gone answers never, and holds one of the few threads for files until then. */
+/**
+ * The limit on pending calls. A call for a volume whose server is down never returns, and blocks one of the few file
+ * I/O threads.
+ */
 const PENDING_MAX = 2;
 const ANSWER_MS = 1000;
 const pending = new Set<string>();
 
-/** Faults: RUNTIME_VOLUME when it does not answer. */
+/** Measures the space of a file system. Faults: RUNTIME_VOLUME if it does not respond. */
 export async function diskSpace(hostPath: string): Promise<DiskSpace> {
   const late = (): Fault => new Fault('RUNTIME_VOLUME', `the file system of ${hostPath} does not answer`, 'later');
   if (pending.has(hostPath) || pending.size >= PENDING_MAX) throw late();
@@ -26,6 +29,6 @@ export async function diskSpace(hostPath: string): Promise<DiskSpace> {
     };
   } finally {
     clearTimeout(timer);
-    asked.catch(() => undefined); // The race reports the error, or it comes too late.
+    asked.catch(() => undefined); // The error is reported through the race, or arrives too late to matter.
   }
 }

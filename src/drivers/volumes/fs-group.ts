@@ -6,8 +6,8 @@ const DIRECTORY_BITS = 0o2770;
 const FILE_BITS = 0o660;
 
 /**
- * As in Kubernetes, the group may read and write all that is there, and owns files that are made later. `unlessRootHas`: nothing
- * is done if the top folder shows that it was done before.
+ * Applies fsGroup as Kubernetes does: the group may read and write all existing files, and owns files created later.
+ * With `unlessRootHas`, nothing is done if the top directory shows that it was applied before.
  */
 export async function giveTreeToGroup(path: string, gid: number, { unlessRootHas = false } = {}): Promise<void> {
   const root = await stat(path);
@@ -20,7 +20,8 @@ export async function giveTreeToGroup(path: string, gid: number, { unlessRootHas
       if (entry.isFile()) await chmod(inner, ((await stat(inner)).mode & 0o7777) | FILE_BITS);
     }
   }
-  // The top folder last: it says that all is done. The dot follows it if it is a link.
+  // The top directory is changed last, because it marks the work as complete. The trailing dot follows it if it is a
+  // link.
   await lchown(`${path}/.`, -1, gid);
   await chmod(path, (root.mode & 0o7777) | DIRECTORY_BITS);
 }

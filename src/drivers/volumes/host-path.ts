@@ -1,4 +1,6 @@
-/** hostPath volumes: whether the path is what the Pod says, and making it where the type allows that. */
+/**
+ * hostPath volumes: checks that the path has the type that the Pod declares, and creates it if the type allows that.
+ */
 import { closeSync, mkdirSync, openSync, type Stats, statSync } from 'node:fs';
 import { Fault, messageOf } from '#src/base/fault.ts';
 
@@ -12,7 +14,10 @@ const CHECKS: Record<string, [what: string, is: (stats: Stats) => boolean]> = {
   BlockDevice: ['a block device', (stats) => stats.isBlockDevice()],
 };
 
-/** Opens a path of the host. Without a type a missing path becomes a directory, as container engines do it. `found` is where this process finds it. */
+/**
+ * Checks or creates a host path. Without a type, a missing path is created as a directory, as container engines do.
+ * `found` is the path at which this process sees it.
+ */
 export function openHostPath({ path, type }: { path: string; type: string }, found = path): void {
   const stats = statSync(found, { throwIfNoEntry: false });
   const check = CHECKS[type];

@@ -1,6 +1,6 @@
 /**
- * Places for mounts inside other mounts. The engine makes them itself where it may write; in a volume that a container has
- * read-only it cannot, and the container would never start.
+ * Creates the mount points for mounts that are nested in other mounts. The engine creates them itself where it can
+ * write, but not in a read-only volume, and the container would then never start.
  */
 import { closeSync, constants, openSync, statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,15 +10,16 @@ import { makeMountPoint } from './visible-files.ts';
 
 type Inner = Pick<ContainerMount, 'hostPath' | 'containerPath'>;
 
-/** Images have `/var/run` as a link to `/run`. */
+/** Splits a container path into its components, treating `/var/run` as `/run`, to which images link it. */
 function namesOf(path: string): string[] {
   const parts = path.split('/').filter((part) => part !== '' && part !== '.');
   return parts[0] === 'var' && parts[1] === 'run' ? parts.slice(1) : parts;
 }
 
 /**
- * `mounts` are those of the Pod, `opened` the same without subPath, and `files` those that the node adds. Only volumes in
- * `folders`, which hold the Pod's own, are written to: claims and paths of the host are data of others.
+ * `mounts` are the container's mounts, `opened` the same mounts with their subPaths resolved, and `files` the mounts
+ * that the node adds. Only volumes in `folders`, which belong to the Pod itself, are written to; claims and host paths
+ * hold other people's data.
  */
 export function makeMountPoints({
   mounts,
@@ -42,14 +43,17 @@ export function makeMountPoints({
     if (!outer?.mount.readOnly || !folders.some((folder) => outer.mount.hostPath.startsWith(join(folder, '/'))))
       continue;
     const path = parts.slice(outer.parts.length).join('/');
-    // The engine reports a source that is missing.
+    // A missing source is left for the engine to report.
     const kind = (statSync(inner.hostPath, { throwIfNoEntry: false })?.isDirectory() ?? true) ? 'directory' : 'file';
     if (outer.mount.isWritten && !outer.mount.subPath) makeMountPoint(outer.hostPath, path, kind);
     else makeInside(outer.hostPath, path, kind);
   }
 }
 
-/** Containers may have written links into it. Faults: RUNTIME_VOLUME. */
+/**
+ * Creates a mount point safely inside a volume in which containers may have created symbolic links. Faults:
+ * RUNTIME_VOLUME.
+ */
 function makeInside(root: string, path: string, kind: 'directory' | 'file'): void {
   const cut = kind === 'directory' ? path.length : path.lastIndexOf('/') + 1;
   const opened = openSubPath(root, path.slice(0, cut));

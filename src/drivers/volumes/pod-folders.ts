@@ -1,9 +1,9 @@
-/** The folder that each Pod has on its node, with or without volumes, and the note that the kubelet keeps with it. */
+/** The folder that each Pod has on its node, with or without volumes, and the record that the kubelet keeps in it. */
 import { existsSync, mkdirSync, readdirSync, renameSync, rmdirSync, writeFileSync } from 'node:fs';
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 
-/** No volume can have this name. */
+/** The file name of the kubelet's record. No volume can have this name. */
 const NOTE = '.note';
 
 export interface PodFolders {
@@ -16,11 +16,14 @@ export interface PodFolders {
 
 const hashOf = (podUid: string): string => podUid.replaceAll('-', '');
 
-/** `directory` has the volumes of Pods. `pods` is what Pods find at /var/lib/kubelet/pods, if the node has such a folder. */
+/**
+ * `directory` holds the volumes of Pods. `pods` is the folder that Pods see at /var/lib/kubelet/pods, if the node has
+ * one.
+ */
 export function createPodFolders(directory: string, pods: string | undefined): PodFolders {
   return {
     make({ podUid, isStatic }) {
-      // This one first: by it a later process finds the Pods whose folders are to be removed.
+      // This folder is created first, because a later process uses it to find the Pods whose folders must be removed.
       mkdirSync(join(directory, podUid), { recursive: true, mode: 0o755 });
       if (pods === undefined) return;
       mkdirSync(join(pods, podUid, 'volumes'), { recursive: true });
@@ -35,7 +38,7 @@ export function createPodFolders(directory: string, pods: string | undefined): P
     async readNotes() {
       const notes = new Map<string, string>();
       for (const podUid of await readdir(directory).catch(() => [])) {
-        const text = await readFile(join(directory, podUid, NOTE), 'utf8').catch(() => undefined); // Most Pods have none.
+        const text = await readFile(join(directory, podUid, NOTE), 'utf8').catch(() => undefined); // Most Pods have no record.
         if (text !== undefined) notes.set(podUid, text);
       }
       return notes;
@@ -48,7 +51,7 @@ export function createPodFolders(directory: string, pods: string | undefined): P
         try {
           rmdirSync(folder);
         } catch {
-          // It is not there, or holds a volume that a driver has mounted, whose data must stay.
+          // The folder does not exist, or holds a volume that a driver has mounted, whose data must stay.
         }
       }
     },

@@ -1,7 +1,8 @@
 /**
- * The memory that holds the Secrets and tokens of a node's Pods: one tmpfs for all, so that a Pod needs no extra mount. A
- * stolen or discarded disk has none of them. Needs root on Linux; without it they are files in the data directory. The tmpfs
- * is outside that directory, so the directory can be deleted after its node was killed.
+ * The in-memory storage for the Secrets and tokens of a node's Pods, so that a stolen or discarded disk contains none
+ * of them. One tmpfs serves all Pods, so a Pod needs no extra mount. It needs root on Linux; otherwise they are files
+ * in the data directory. The tmpfs is outside that directory, so that the directory can be deleted after its node was
+ * killed.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, rmSync } from 'node:fs';
@@ -13,12 +14,12 @@ import { mountsBelow } from './tmpfs.ts';
 
 const PLACE = '/run/kontiki';
 const ID_LENGTH = 16;
-/** Files of Docker and Podman in each of their containers. */
+/** The marker files that Docker and Podman create in each of their containers. */
 const OF_CONTAINERS = ['/.dockerenv', '/run/.containerenv'];
 const OPTIONS = 'mode=0711,nosuid,nodev';
 
 export interface SecretMemory {
-  /** Where files may be written; undefined: on the disk. */
+  /** The tmpfs folder to write files to; undefined if they must go on disk. */
   folder(): Promise<string | undefined>;
 }
 
@@ -27,8 +28,8 @@ export const secretFolderOf = (volumes: string): string =>
   join(PLACE, createHash('sha256').update(resolve(volumes)).digest('hex').slice(0, ID_LENGTH));
 
 /**
- * `isEngineApart`: containers are made by an engine, which sees no mounts of a node that runs in a container itself. There everything is
- * on the disk, which both see.
+ * `isEngineApart` is true if a separate engine creates the containers. Such an engine cannot see the mounts of a node
+ * that itself runs in a container, so in that case everything goes on disk, which both can see.
  */
 export function createSecretMemory(of: { volumes: string; isEngineApart: boolean; log?: Log }): SecretMemory {
   const folder = secretFolderOf(of.volumes);
@@ -41,7 +42,7 @@ export function createSecretMemory(of: { volumes: string; isEngineApart: boolean
     try {
       mkdirSync(folder, { recursive: true, mode: 0o711 });
       if (!mountsBelow(folder).includes(folder)) await mountAt(folder);
-      // A data directory that was deleted has left its Pods here.
+      // Removes the folders of Pods that were left behind when a data directory was deleted.
       for (const podUid of readdirSync(folder))
         if (!existsSync(join(of.volumes, podUid))) rmSync(join(folder, podUid), { recursive: true, force: true });
       return folder;
@@ -54,14 +55,14 @@ export function createSecretMemory(of: { volumes: string; isEngineApart: boolean
   return { folder: () => (ready ??= mounted()) };
 }
 
-/** Kernels before 6.4 cannot keep a tmpfs out of the swap space. */
+/** Mounts the tmpfs, with `noswap` if possible. Kernels before 6.4 do not support that option. */
 async function mountAt(folder: string): Promise<void> {
   const mount = findProgram('mount') ?? 'mount';
   const asked = (options: string): Promise<unknown> => run(mount, ['-t', 'tmpfs', '-o', options, 'tmpfs', folder]);
   await asked(`${OPTIONS},noswap`).catch(() => asked(OPTIONS));
 }
 
-/** Gives the memory back when the node and its containers have ended. */
+/** Unmounts the tmpfs and frees its memory, once the node and its containers have stopped. */
 export async function removeSecretMemory(volumes: string): Promise<void> {
   const folder = secretFolderOf(volumes);
   if (mountsBelow(folder).includes(folder)) await run(findProgram('umount') ?? 'umount', ['-l', folder]);

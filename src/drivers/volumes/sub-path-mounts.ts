@@ -1,7 +1,7 @@
 /**
- * A container's mounts with a subPath. The engine gets a path, which it resolves itself, later and as root. So the safely
- * opened file is bind-mounted to a path that no container can write to, and released once the container has its own mounts. A
- * node without root cannot bind-mount, and gives the engine the path as it was found.
+ * Container mounts with a subPath. The engine would resolve a path itself, later and as root. So the safely opened file
+ * is bind-mounted to a path that no container can write to, and released once the container has its own mounts. A node
+ * without root cannot bind-mount, and gives the engine the resolved path.
  */
 import { closeSync, existsSync, mkdirSync, openSync, readdirSync, rmdirSync, unlinkSync } from 'node:fs';
 import { join } from 'node:path';
@@ -23,12 +23,12 @@ const MOUNT_STAYS: ExpiringProblemKind = {
 };
 
 export interface SubPaths {
-  /** The same mounts without subPath; `key` names them until the container has a name. */
+  /** Returns the same mounts with their subPaths resolved. `key` identifies them until the container has an id. */
   open(mounts: ContainerMount[], at: { podUid: string; key: string }): Promise<ContainerMount[]>;
   close(key: string): Promise<void>;
   keepFor(containerId: string, key: string): void;
   closeOf(containerId: string): Promise<void>;
-  /** Unmount what an earlier life of this node left of a Pod. */
+  /** Unmounts what an earlier process of this node left behind for a Pod. */
   clear(podUid: string): Promise<void>;
 }
 
@@ -42,7 +42,8 @@ export function createSubPaths(directory: string, log: Log): SubPaths {
     const root = pathOnEngine(one.hostPath);
     const opened = openSubPath(root, one.subPath ?? '');
     try {
-      // What only the engine has mounted cannot be bound here. The kernel reports its path as the engine sees it.
+      // A file system that only the engine has mounted cannot be bind-mounted here. The kernel reports its path as the
+      // engine sees it.
       if (!canBind || root !== one.hostPath || opened.handle === undefined) return opened.path;
       if (opened.isDirectory) mkdirSync(target, { mode: 0o700 });
       else closeSync(openSync(target, 'w'));
@@ -73,8 +74,8 @@ export function createSubPaths(directory: string, log: Log): SubPaths {
     removeEmpty(own);
   }
 
-  // A node that died between making a container and starting it left these mounts. Removing its directory by hand would remove what
-  // they lead to.
+  // A node that died between creating a container and starting it has left these mounts. Removing its directory by hand
+  // would delete the files behind them.
   if (canBind && existsSync(directory))
     for (const podUid of readdirSync(directory))
       clear(podUid).catch((error: unknown) =>
@@ -111,7 +112,10 @@ export function createSubPaths(directory: string, log: Log): SubPaths {
   };
 }
 
-/** Never by force: while something is mounted there, that would delete the volume. */
+/**
+ * Removes an empty mount point, never recursively: while something is mounted there, that would delete the volume's
+ * data.
+ */
 function removeEmpty(path: string): void {
   for (const remove of [rmdirSync, unlinkSync]) {
     try {

@@ -17,14 +17,19 @@ import {
 import { join, relative } from 'node:path';
 import { Fault } from '#src/base/fault.ts';
 
-/** A flag that Node's constants lack. It names a file without opening it, so that no right to read it is needed. */
+/**
+ * The open flag O_PATH, which Node's constants lack. It refers to a file without opening it, so no read permission is
+ * needed.
+ */
 const O_PATH = 0o10000000;
 const LINKS_MAX = 40;
 
 export interface OpenedPath {
-  /** The current path; programs that write to the volume may lead it elsewhere. */
+  /** The resolved path. Programs that write to the volume may later redirect it with a symbolic link. */
   path: string;
-  /** A handle of what was found, whatever happens to the path; undefined where the system has no such thing. */
+  /**
+   * A stable reference to the opened file, whatever happens to the path; undefined on systems that do not support that.
+   */
   handle: string | undefined;
   isDirectory: boolean;
   close(): void;
@@ -35,7 +40,8 @@ function leaves(root: string, subPath: string): Fault {
 }
 
 /**
- * Opens `subPath` below `root`. Missing directories are made with the mode of `root`, unless `mustExist`. Faults: RUNTIME_VOLUME.
+ * Opens `subPath` below `root`. Missing directories are created with the mode of `root`, unless `mustExist` is set.
+ * Faults: RUNTIME_VOLUME.
  */
 export function openSubPath(root: string, subPath: string, { mustExist = false } = {}): OpenedPath {
   return process.platform === 'linux' ? walk(root, subPath, mustExist) : look(root, subPath, mustExist);
@@ -90,13 +96,14 @@ function openOrMake(path: string, mode: number): number {
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
     mkdirSync(path);
-    // Set the mode regardless of this process's umask: containers that may write to the volume use the directory.
+    // The mode is set regardless of this process's umask, because containers that may write to the volume use the
+    // directory.
     chmodSync(path, mode);
     return openSync(path, flags);
   }
 }
 
-/** Checks a path on a system without /proc, as it is now. */
+/** Resolves a subPath on a system without /proc, where the result can only reflect the current state. */
 function look(root: string, subPath: string, mustExist: boolean): OpenedPath {
   const base = realpathSync(root);
   if (partsOf(subPath).includes('..')) throw leaves(root, subPath);

@@ -19,7 +19,7 @@ export interface MemoryVolumes {
   unmountBelow(directory: string): Promise<void>;
 }
 
-/** Mount points in order of their mounting. */
+/** The mount points below a directory, in the order in which they were mounted. */
 export function mountsBelow(directory: string): string[] {
   if (process.platform !== 'linux') return [];
   return readFileSync('/proc/self/mountinfo', 'utf8')

@@ -1,7 +1,8 @@
 /**
- * The visible names in a volume of written files: links through `..data`, which change all at once with it. If another volume
- * of the Pod is mounted inside, the mount point is a real directory or file instead: a link would lead the mount to a version
- * of the files that is removed with the next one, and the mount with it.
+ * Maintains the visible names in a volume whose files the node writes. They are links through `..data`, so they all
+ * change at once with it. If another volume of the Pod is mounted inside, its mount point is a real directory or file
+ * instead: a link would put the mount into one version of the files, which is removed at the next update, and the mount
+ * with it.
  */
 import {
   chmodSync,
@@ -25,7 +26,10 @@ const DATA = '..data';
 const looked = (path: string): Stats | undefined => lstatSync(path, { throwIfNoEntry: false });
 const found = (path: string): Stats | undefined => statSync(path, { throwIfNoEntry: false });
 
-/** Brings what is seen of the volume at `root` in line with `..data`. `below`: the parts of a path inside it. */
+/**
+ * Updates the visible names of the volume at `root` to match `..data`. `below` holds the components of a path inside
+ * the volume.
+ */
 export function showFiles(root: string, below: readonly string[] = []): void {
   const at = join(root, ...below);
   const made = join(root, DATA, ...below);
@@ -35,7 +39,7 @@ export function showFiles(root: string, below: readonly string[] = []): void {
       symlinkSync(join(...below.map(() => '..'), DATA, ...below, name), join(at, name));
   for (const entry of readdirSync(at, { withFileTypes: true })) {
     const { name } = entry;
-    // The directories of the versions, and the link to the current one.
+    // Names that start with `..` are the version directories and the link to the current one.
     if (below.length === 0 && name.startsWith('..')) continue;
     if (entry.isDirectory()) showFiles(root, [...below, name]);
     else if (entry.isFile()) copyInto(join(at, name), join(made, name));
@@ -44,8 +48,8 @@ export function showFiles(root: string, below: readonly string[] = []): void {
 }
 
 /**
- * A file that a container has something mounted over is still read by the others. It is written over and not replaced,
- * which would end the mount.
+ * Updates a file that one container has mounted over but others still read. It is overwritten in place, because
+ * replacing it would end the mount.
  */
 function copyInto(file: string, source: string): void {
   const stats = found(source);
@@ -58,7 +62,7 @@ function copyInto(file: string, source: string): void {
   chmodSync(file, stats.mode & 0o7777);
 }
 
-/** Makes a place for a mount at `path` inside the volume at `root`; an existing one stays. */
+/** Creates a mount point at `path` inside the volume at `root`; an existing one is kept. */
 export function makeMountPoint(root: string, path: string, kind: 'directory' | 'file'): void {
   const parts = path.split('/').filter((part) => part !== '' && part !== '.');
   for (const [index, name] of parts.entries()) {
@@ -68,7 +72,7 @@ export function makeMountPoint(root: string, path: string, kind: 'directory' | '
     const there = looked(place);
     if (there !== undefined && !there.isSymbolicLink()) continue;
     const shown = there && found(place);
-    // The volume has a file where a directory is wanted, or the reverse: the engine reports it.
+    // The volume has a file where a directory is needed, or the reverse. The engine reports that.
     if (shown && shown.isDirectory() !== (wanted === 'directory')) return;
     if (there) unlinkSync(place);
     if (wanted === 'directory') mkdirSync(place, { mode: 0o755 });

@@ -25,15 +25,15 @@ import { showFiles } from './visible-files.ts';
 
 export interface VolumeFiles {
   podFolders: PodFolders;
-  /** `memory` is the tmpfs for a new volume; if absent, it is on the disk. */
+  /** Writes a volume's files. `memory` is the tmpfs for a new volume; if absent, the volume is on disk. */
   write(volume: { podUid: string; name: string; files: Record<string, VolumeFile>; memory?: string | undefined }): {
     hostPath: string;
   };
-  /** A volume that was written before. */
+  /** Finds a volume that was written earlier. */
   left(volume: { podUid: string; name: string }): LeftVolume | undefined;
-  /** Faults: RUNTIME_VOLUME_LOST. */
+  /** Creates or finds an emptyDir. Faults: RUNTIME_VOLUME_LOST if it must exist but is missing. */
   emptyDir(volume: { podUid: string; name: string; mustExist?: boolean }): { hostPath: string; isNew: boolean };
-  /** The path of the volume, without links. */
+  /** The path of the volume, with links resolved. */
   at(volume: { podUid: string; name: string }): string;
   /** All folders of one Pod. */
   folders(podUid: string): string[];
@@ -52,12 +52,12 @@ export const volumeFoldersOf = (dataDirectory: string, podUid: string): string[]
   join(dataDirectory, 'kubelet/pods', podUid, EMPTY_DIRS),
 ];
 
-/** The prefix of a claim's volume, which is stored in place of a Pod's uid and outlives Pods. */
+/** The prefix of a claim's volume folder, which is named in place of a Pod's uid and outlives Pods. */
 const OF_CLAIM = 'pvc-';
 
 /**
- * `pods` is the folder that other programs (KubeVirt, Velero) treat as a kubelet's. They look for the Pods' emptyDirs there,
- * so these are stored there, with a link in `directory`. If absent, everything is in `directory`.
+ * `pods` is the folder that other programs (KubeVirt, Velero) treat as a kubelet's. They look for the Pods' emptyDirs
+ * there, so emptyDirs are stored there, with a link in `directory`. If `pods` is absent, everything is in `directory`.
  */
 export function createVolumeFiles(directory: string, pods?: string): VolumeFiles {
   const foldersOf = (podUid: string): string[] => [
@@ -69,7 +69,7 @@ export function createVolumeFiles(directory: string, pods?: string): VolumeFiles
     const path = join(directory, podUid, name);
     return lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() ? readlinkSync(path) : path;
   };
-  /** A volume stays where its containers have found it. */
+  /** Chooses a volume's directory. An existing volume never moves, because its containers already use that path. */
   function placeFor(volume: { podUid: string; name: string }, memory: string | undefined): string {
     const place = join(directory, volume.podUid, volume.name);
     const isNew = lstatSync(place, { throwIfNoEntry: false }) === undefined;
@@ -87,8 +87,8 @@ export function createVolumeFiles(directory: string, pods?: string): VolumeFiles
     at,
     folders: foldersOf,
     /**
-     * As Kubernetes lays it out: files in a directory of their own, `..data` a link to it, each
-     * name a link through `..data`; swapping that one link changes all files at once.
+     * Uses Kubernetes' layout: the files are in a version directory, `..data` links to it, and each name links through
+     * `..data`. Swapping that one link changes all files at once.
      */
     write({ podUid, name, files, memory }) {
       const root = placeFor({ podUid, name }, memory);
@@ -97,11 +97,12 @@ export function createVolumeFiles(directory: string, pods?: string): VolumeFiles
       try {
         writeAll(join(root, version), files);
       } catch (error) {
-        // The next attempt comes soon, and on a full disk each would leave a partial file.
+        // The partial version is removed, because the next attempt comes soon, and on a full disk each would leave one
+        // behind.
         rmSync(join(root, version), { recursive: true, force: true });
         throw error;
       }
-      // The link of a node that died before it could rename it.
+      // A node that died before the rename may have left this link.
       rmSync(join(root, '..data.new'), { force: true });
       symlinkSync(version, join(root, '..data.new'));
       renameSync(join(root, '..data.new'), join(root, '..data'));
@@ -123,7 +124,8 @@ export function createVolumeFiles(directory: string, pods?: string): VolumeFiles
     },
     emptyDir({ podUid, name, mustExist = false }) {
       const place = join(directory, podUid, name);
-      // Once made, the directory belongs to the containers: a database closes its directory to others.
+      // An existing directory is left unchanged, because it belongs to the containers. A database, for example,
+      // restricts its permissions.
       const isNew = !existsSync(place);
       if (isNew && mustExist) throw new Fault('RUNTIME_VOLUME_LOST', `${place} is missing`, 'later');
       const isShown = pods !== undefined && !podUid.startsWith(OF_CLAIM);
@@ -140,7 +142,7 @@ export function createVolumeFiles(directory: string, pods?: string): VolumeFiles
     },
     bytes: (volume) => bytesBelow(at(volume)),
     remove(podUid) {
-      // The link last: by it the rest is found.
+      // The folder with the links is removed last, because the others are found through it.
       for (const folder of foldersOf(podUid).toReversed()) rmSync(folder, { recursive: true, force: true });
       podFolders.remove(podUid);
     },
@@ -162,7 +164,7 @@ function writeAll(directory: string, files: Record<string, VolumeFile>): void {
 }
 
 /**
- * Gives a file to a user, which only root may do. A file that stays the node's is readable by all, or its Pod could not read
+ * Changes a file's owner, which only root may do. Otherwise the file stays readable by all, or its Pod could not read
  * it.
  */
 function giveToUser(file: string, owner: number): void {
@@ -171,7 +173,7 @@ function giveToUser(file: string, owner: number): void {
   chownSync(file, owner, 0);
 }
 
-/** 0 for one that is not there, or not for this user to see. */
+/** The size of a file; 0 if it is missing or not accessible to this user. */
 export function fileBytes(path: string | undefined): number {
   try {
     return path ? statSync(path).size : 0;
@@ -180,7 +182,10 @@ export function fileBytes(path: string | undefined): number {
   }
 }
 
-/** Counts as `du` does: a file with several names once. Files that go while they are counted take nothing. */
+/**
+ * Counts bytes as `du` does, so a file with several hard links counts once. Files that are deleted during the count are
+ * ignored.
+ */
 async function bytesBelow(path: string, linked = new Set<string>()): Promise<number> {
   const stats = await lstat(path, { bigint: true }).catch(() => undefined);
   if (!stats) return 0;
@@ -196,8 +201,8 @@ async function bytesBelow(path: string, linked = new Set<string>()): Promise<num
 }
 
 /**
- * Give a volume to a group, as Kubernetes does for fsGroup: it may read (and write) what is there, and owns what is
- * made later. Faults: RUNTIME_PERMISSION: only root may.
+ * Applies fsGroup to a volume as Kubernetes does: the group may read (and write) the existing files, and owns files
+ * created later. Faults: RUNTIME_PERMISSION if this process is not root.
  */
 export function giveToGroup(path: string, group: number, access: 'read' | 'write'): void {
   const stats = lstatSync(path);
