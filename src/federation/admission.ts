@@ -36,7 +36,7 @@ const INVITES_MAX = 100;
 const CLOCK_SKEW_MS = 60_000;
 const ATTEMPTS_MAX = 20;
 const ATTEMPT_PAUSE_MS = 250;
-/** How many removed members are remembered, to tell them when they reconnect. */
+/** How many removed members are remembered, so that they can be notified of their removal when they reconnect. */
 const REMOVED_MAX = 100;
 
 export interface Admitting {
@@ -74,7 +74,16 @@ export async function invite(options: Admitting & { random: Random }, lifeMs: nu
   return secret;
 }
 
-/** Admits a cluster that has an invitation. Runs on the federation's leader. Idempotent, since a response can be lost. */
+/**
+ * Admits a cluster that has an invitation. Runs on the federation's leader.
+ *
+ * An invitation admits exactly one cluster, and a cluster name belongs to exactly one certificate. To keep both true
+ * under concurrent joins, one transaction binds the invitation to the joiner's certificate and writes its member
+ * record, on the condition that neither key has changed since a linearizable read. The call is idempotent, because the
+ * response can be lost or the leader can fail before the Raft learner is added: a retry with the same certificate finds
+ * its own record and completes the remaining steps. The cluster starts as a learner, so it does not count towards the
+ * quorum before it has caught up.
+ */
 export async function admit(options: Admitting, request: AdmitRequest): Promise<AdmitAnswer> {
   const { clock, crypto, member } = options;
   const aheadMs = request.nowMs - clock.wallMs();
@@ -135,13 +144,18 @@ function newRecord(request: AdmitRequest, member: string, nowMs: number): Member
   return { ...place, member, addresses, certificatePem, release, isWitness, joinedAtMs: Math.round(nowMs) };
 }
 
-/** Strips the field that the store adds to a record on reading. */
+/** Strips the `revision` field that the store adds to a record on reading. */
 function plain<T extends object>(record: T): T {
   const { revision: _own, ...rest } = record as T & { revision?: number };
   return rest as T;
 }
 
-/** A cluster that rejoins gets a new member id, so that the votes and acknowledgements of its old disk never count for it. */
+/**
+ * The Raft member id for a joining cluster. A cluster that rejoins under an earlier name gets a new id. Raft's safety
+ * depends on a member never forgetting a vote or an acknowledged entry, but a rejoining cluster starts with an empty
+ * disk. Under its old id it could vote a second time in the same term, or be counted as holding entries that it has
+ * lost. With a new id, the votes and acknowledgements of its old disk never count for it.
+ */
 function nextMember({ replica }: Member, cluster: ClusterName): string {
   const last = lastRemoved(replica.members.status(), cluster);
   return last === undefined ? cluster : memberOf(cluster, lifeOf(last) + 1);
@@ -155,7 +169,7 @@ async function addLearner({ member, clock }: Admitting, id: string): Promise<voi
   });
 }
 
-/** Only one membership change runs at a time. */
+/** Runs a Raft membership change, retrying while another is in flight, since only one may run at a time. */
 async function afterPendingChange(clock: Clock, change: () => Promise<void>): Promise<void> {
   for (let attempt = 1; ; attempt += 1) {
     try {
@@ -168,7 +182,13 @@ async function afterPendingChange(clock: Clock, change: () => Promise<void>): Pr
   }
 }
 
-/** Removes a cluster. Runs on the federation's leader. */
+/**
+ * Removes a cluster. Runs on the federation's leader. The cluster is first removed from the Raft configuration. Then
+ * one transaction deletes its member record and its shares, and writes a tombstone with its certificate. In this order
+ * a failure between the two steps leaves the record in place, so the removal can simply be repeated; in the other order
+ * a voter without a record would remain in the quorum. The tombstone lets the others still authenticate the removed
+ * cluster when it reconnects, in order to notify it of its removal.
+ */
 export async function remove(options: Admitting, cluster: ClusterName): Promise<void> {
   const { member, clock } = options;
   const { members } = member.replica;
@@ -183,7 +203,7 @@ export async function remove(options: Admitting, cluster: ClusterName): Promise<
       const message = `${cluster} is the last cluster; 'kontiki federation leave --force' there ends the federation`;
       throw new Fault('FEDERATION_LAST', message, 'never');
     }
-    // A leader that removes itself cannot finish the work.
+    // A leader that removed itself could not finish the removal, so another cluster takes over first.
     await members.transferLeadership();
     throw new Fault('REPLICA_NOT_LEADER', `${cluster} has handed over the federation to be removed`, 'elsewhere');
   }
@@ -205,10 +225,10 @@ export async function remove(options: Admitting, cluster: ClusterName): Promise<
   });
 }
 
-/** Deletes one key, whether it is there or not. */
+/** An operation that deletes one key, whether or not it exists. */
 const removalOf = (key: string): Operation => ({ type: 'deleteRange', from: key, to: `${key}!`, limit: 1 });
 
-/** The other members, in the form that the links need. */
+/** The other members with their certificates and addresses, including removed ones, in the form that the links need. */
 export function othersIn(view: StoreView, self: string): Others {
   const others: Others = {};
   for (const [member, { cluster, certificatePem }] of recordsIn<RemovedRecord>(view, REMOVED))

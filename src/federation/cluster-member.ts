@@ -1,6 +1,11 @@
 /**
- * The lifecycle of a cluster's Raft member, which runs only on the cluster's leader. It stops when another process takes over
- * its disk, and is reopened while this node leads.
+ * The lifecycle of a cluster's member in the federation's Raft group. The member runs only on the node that leads the
+ * cluster, and its disk is the cluster's own replicated store, so it survives the loss of that node.
+ *
+ * A running member belongs to exactly one term of the cluster's leader. When the term changes or the membership ends,
+ * the member is stopped before a new one is opened, and all opening and closing is serialized. Otherwise two instances
+ * with the same Raft identity could vote differently. A member whose disk was taken over by another process, or whose
+ * write failed, stops by itself; it is reopened from the store for as long as this node leads.
  */
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -24,13 +29,16 @@ const NOT_STARTED: ExpiringProblemKind = {
 
 /** The delay before a member that stopped by itself is reopened. */
 const REOPEN_MS = 500;
-/** The WAL's note that a batch is durable. A sync is atomic here, so the note can be written with the next one. */
+/**
+ * Matches the WAL's marker file that records a batch as durable. A sync is atomic on this disk, so the marker can be
+ * written together with the next sync.
+ */
 const isLate = (path: string): boolean => path.endsWith('/synced');
 
 /** The links of one run of the member. */
 export interface MemberLinks {
   peers: Peers;
-  /** The key of the certificate that the other clusters have pinned. */
+  /** The private key of the certificate that the other clusters have pinned. */
   privateKeyPem?: string;
   close(): Promise<void>;
 }
@@ -43,7 +51,10 @@ export interface ClusterMemberOptions {
   times: FederationTimes;
   /** This cluster's membership, from its own store; undefined if it is in no federation. */
   membership: () => Membership | undefined;
-  /** `term` is that of the cluster's leader. Of two processes of a member, the one with the newer term wins. */
+  /**
+   * Opens the links to the other clusters. `term` is the term of this cluster's leader; if a member has two processes,
+   * the one with the newer term wins.
+   */
   connect: (membership: Membership, term: number) => Promise<MemberLinks>;
   /** Called when a member starts. The returned function is called when it stops. */
   onMember: (member: Member) => () => void;
@@ -75,7 +86,7 @@ export class ClusterMember {
     return this.#running?.member;
   }
 
-  /** Sets the term in which this node leads the cluster, or that it no longer does. */
+  /** Sets the term in which this node leads the cluster; undefined means that it no longer leads. */
   lead(term: number | undefined): void {
     this.#term = term;
     void this.refresh();

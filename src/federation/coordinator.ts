@@ -1,6 +1,6 @@
 /**
- * A node's part in the federation. Every node accepts links from other clusters. The leader runs the cluster's member, and
- * handles requests from operators and joining clusters.
+ * A node's role in the federation. Every node accepts links from other clusters. The cluster's leader runs the
+ * cluster's member, and handles requests from operators and joining clusters.
  * Read next: cluster-member.ts (the member's lifecycle), admission.ts (membership), links/connect.ts.
  */
 import type { Reader } from '#src/base/store/view.ts';
@@ -55,7 +55,7 @@ const TRIES_MAX = 40;
 const TRY_PAUSE_MS = 250;
 /** The interval at which the requests of all Pods are summed. */
 const CAPACITY_MS = 15_000;
-/** How long to wait for a new member; it continues in the background afterwards. */
+/** How long a request waits for a new member to settle. After that the member continues in the background. */
 const SETTLE_MS = 15_000;
 
 export interface CoordinatorOptions {
@@ -64,7 +64,7 @@ export interface CoordinatorOptions {
   proposer: Proposer;
   reader: Reader;
   clusterId: string;
-  /** In hex. Any of them decrypts the private keys in the store; the first one encrypts. */
+  /** The cluster keys, in hex. Any of them decrypts the private keys in the store; the first one encrypts. */
   clusterKeys: () => readonly string[];
   servingAuthorityPem: string;
   release: string;
@@ -81,7 +81,7 @@ export class Coordinator {
   readonly #member: ClusterMember;
   #credentials: { of: string; issued: Promise<LinkCredentials> } | undefined;
   #links: ClusterLinks | undefined;
-  /** Called if the others report this cluster's removal while it is leaving. */
+  /** Set while this cluster is leaving; called when the other clusters report its removal. */
   #leaves: (() => void) | undefined;
   #room: { untilMs: number; known: Capacity | undefined } = { untilMs: 0, known: undefined };
 
@@ -101,7 +101,7 @@ export class Coordinator {
 
   // ── links ───────────────────────────────────────────────────────────────
 
-  /** The TLS identity for the server name that another cluster asks for. */
+  /** The TLS identity for the server name (SNI) that another cluster requested. */
   async identityFor(serverName: string): Promise<LinkIdentity | undefined> {
     const name = parseLinkName(serverName);
     const view = this.#options.reader.local();
@@ -216,7 +216,8 @@ export class Coordinator {
     const self = this.#membership();
     if (self === undefined) return;
     ports.log.scope('federation').warn('this cluster was removed from its federation', { why });
-    // The membership may have ended meanwhile, or be a new one. If this write fails, the others report it again.
+    // The write is conditional, because the membership may have ended or been replaced in the meantime. If it fails,
+    // the other clusters report the removal again.
     const conditions = [unchanged(reader.local(), SELF_KEY)];
     const operations = [putRecord(SELF_KEY, { ...plain(self), removed: why })];
     await proposer.propose([{ conditions, operations }], { deadlineMs: DEADLINE_MS }).catch(() => undefined);
@@ -229,7 +230,10 @@ export class Coordinator {
 
   // ── what operators ask ──────────────────────────────────────────────────
 
-  /** Faults name what is wrong with the request. Runs on the cluster's leader. */
+  /**
+   * Handles an operator's request on the cluster's leader. Throws a Fault that names what is wrong with an invalid
+   * request.
+   */
   async call(what: string, body: unknown): Promise<unknown> {
     const given = (body ?? {}) as Record<string, unknown>;
     switch (what) {
@@ -316,7 +320,7 @@ export class Coordinator {
     const self = selfOf(this.#options.reader.local());
     if (self === undefined) throw notMember();
     if (force !== true && this.#membership() !== undefined) {
-      // The others may close the links, with a reason, before the response arrives.
+      // The other clusters may close the links, giving the removal as the reason, before the response arrives.
       const removed = Promise.withResolvers<void>();
       this.#leaves = removed.resolve;
       const asked = this.#runOnLeader('federation/remove', self.cluster, (member) =>
@@ -345,7 +349,10 @@ export class Coordinator {
     return { message: `${self.cluster}: region ${region}, zone ${zone}` };
   }
 
-  /** A cluster that was removed or restored may start over. */
+  /**
+   * Throws if this cluster is still an active member of a federation. A cluster that was removed or restored may start
+   * over.
+   */
   #requireFree(): void {
     const self = this.#membership();
     if (self === undefined) return;
@@ -412,7 +419,7 @@ export class Coordinator {
         const { federation } = member;
         if (federation.leadingTerm() !== undefined) return await here(member);
         const leader = federation.members().find(({ isLeader }) => isLeader);
-        // A witness transfers leadership at once.
+        // A witness that leads transfers its leadership at once, so it counts as no leader.
         if (leader === undefined || leader.isSelf || leader.isWitness) {
           const message =
             'no cluster leads the federation now: a majority of its clusters must be up and see each other';
@@ -451,7 +458,13 @@ const notMember = (): Fault => {
   return new Fault('FEDERATION_NONE', message, 'never');
 };
 
-/** A member keeps the certificate it joined with, whatever the federation's leader says. */
+/**
+ * Merges the shared member records with the locally pinned certificates. A member keeps the certificate that this
+ * cluster first stored for it, whatever the shared state says later. The federation's leader can write any shared
+ * record, so without pinning, a compromised leader could replace another cluster's certificate with its own and then
+ * impersonate that cluster on its links. Addresses and the other fields do follow the shared state. A cluster can get a
+ * new certificate only by rejoining under a new member id.
+ */
 const pinned = (others: Others, known: Others): Others =>
   Object.fromEntries(
     Object.entries(others).map(([member, other]) => [
@@ -460,7 +473,7 @@ const pinned = (others: Others, known: Others): Others =>
     ]),
   );
 
-/** Strips the field that the store adds to a record on reading. */
+/** Strips the `revision` field that the store adds to a record on reading. */
 function plain(self: SelfRecord): SelfRecord {
   const { revision: _own, ...rest } = self as SelfRecord & { revision?: number };
   return rest;

@@ -1,10 +1,11 @@
 /**
- * A federation: clusters that share a small replicated state, without a central control cluster. It is a Raft group whose members are
- * clusters. The leader of each cluster runs the cluster's member, on a disk that is the cluster's own replicated store. So a member fails
- * only with the majority of its cluster, and the federation only with the majority of its clusters.
+ * A federation: clusters that share a small replicated state, without a central control cluster. It is a Raft group
+ * whose members are clusters. The leader of each cluster runs the cluster's member, on a disk that is the cluster's own
+ * replicated store. So a member fails only when the majority of its cluster does, and the federation only when the
+ * majority of its clusters does.
  * Owns: the shared state, links between clusters, membership.
  * Imports: std, ports, store, replica, wire, and the records of cluster. Never: Kubernetes objects, HTTP.
- * Read next: own-records.ts (keys of the shared state), member.ts (a cluster's member), cluster-disk.ts (its disk).
+ * Read next: shared-records.ts (keys of the shared state), member.ts (a cluster's member), cluster-disk.ts (its disk).
  */
 import type { ByteStream } from '#src/base/ports/peers.ts';
 import type { Proposer } from '#src/base/store/command.ts';
@@ -13,8 +14,8 @@ import type { ClusterView } from './own-records.ts';
 import type { ClusterName } from './shared-records.ts';
 
 /**
- * The federation as the leader of a cluster reads and writes it. It exists only on that node, until another node leads the
- * cluster.
+ * The interface through which a cluster's leader reads and writes the federation. It exists only on that node, and only
+ * until another node leads the cluster.
  */
 export interface Federation {
   /** A random id: two federations may have the same name. */
@@ -29,9 +30,9 @@ export interface Federation {
   readonly proposer: Proposer;
   /** Reads the shared state. `reader.local().watch(…)` reports changes, as in the cluster's own store. */
   readonly reader: Reader;
-  /** All clusters, this one included, by name. */
+  /** All clusters including this one, sorted by name. */
   members(): ClusterView[];
-  /** The term of the federation in which this cluster leads; undefined while another one does. */
+  /** The federation's Raft term if this cluster is the leader; undefined while another cluster leads. */
   leadingTerm(): number | undefined;
   /**
    * Calls `handle` with the term when this cluster becomes leader or already is, and with undefined when that ends. Returns a
@@ -40,7 +41,7 @@ export interface Federation {
   onLeadership(handle: (term: number | undefined) => void): () => void;
   /** The pinned certificate that authenticates another cluster's links, if there is one. */
   certificateOf?(cluster: ClusterName): string | undefined;
-  /** The key of this cluster's own certificate. A witness signs nothing, and has none here. */
+  /** The private key of this cluster's certificate. Absent on a witness, which signs nothing. */
   readonly privateKeyPem?: string;
   /**
    * Sends a request to the leader of another cluster. `body` is a JSON value, or bytes. Faults: FEDERATION_UNKNOWN_CLUSTER,
@@ -49,14 +50,17 @@ export interface Federation {
   ask(cluster: ClusterName, path: string, body: unknown, options?: { timeoutMs?: number }): Promise<unknown>;
   /** Handles other clusters' requests for this path. */
   onAsk(path: string, handle: (from: ClusterName, body: unknown) => Promise<unknown>): void;
-  /** Opens a stream of bytes to the leader of another cluster, in either direction of the links. Faults as `ask`; WIRE_REFUSED. */
+  /**
+   * Opens a byte stream to the leader of another cluster, whichever side dialled the link. Faults: those of `ask`, and
+   * WIRE_REFUSED.
+   */
   openStream(cluster: ClusterName, path: string, header: unknown): Promise<ByteStream>;
-  /** The handler owns the stream; throwing a Fault refuses it. */
+  /** Handles other clusters' streams for this path. The handler owns the stream; throwing a Fault rejects it. */
   onStream(path: string, handle: (from: ClusterName, header: unknown, stream: ByteStream) => Promise<void>): void;
 }
 
 /**
- * A component on the cluster's leader that uses the federation, such as the placement planner. It is called once for each
- * `Federation`, and the returned function when that ends.
+ * A component on the cluster's leader that uses the federation, such as the placement planner. It is called once for
+ * each `Federation` instance, and returns a function that is called when that instance stops.
  */
 export type FederationWork = (federation: Federation) => () => void;

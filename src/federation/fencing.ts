@@ -1,9 +1,12 @@
 /**
- * Fences a stale process of a cluster's member. Two can run for a moment, while the old leader does not yet know of the new
- * one. The old one can no longer write, so its votes and acknowledgements are harmless, like delayed messages. But a
- * heartbeat response claims that the sender knows no newer term *now*, and linearizable reads depend on that, while the new
- * process may have voted in a newer term. So heartbeat responses, and a leader's responses to reads, are sent only after the
- * cluster has confirmed that no other process has taken over.
+ * Fences a stale process of a cluster's member. Two processes can run for a moment, while the cluster's old leader does
+ * not yet know of the new one. The old process can no longer write to the disk, so its votes and acknowledgements are
+ * harmless, like delayed messages.
+ *
+ * Heartbeat responses need no write, however. Such a response asserts that the sender knows of no newer term *now*, and
+ * linearizable reads depend on that. If the new process has voted in a newer term, the old process could help a deposed
+ * federation leader confirm a stale read. So heartbeat responses for reads, and a leader's read index responses, are
+ * sent only after a linearizable read in the cluster has confirmed that no other process has taken over.
  */
 import { messageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -11,12 +14,17 @@ import type { Peers } from '#src/base/ports/peers.ts';
 import type { Message } from '#src/consensus/raft/types.ts';
 import { RAFT_CHANNEL } from '#src/consensus/replica/consensus/outgoing.ts';
 
-/** Responses that wait for confirmation; further ones are dropped, as a network would drop them. */
+/**
+ * The maximum number of responses that wait for confirmation. Further ones are dropped, as a network might drop them.
+ */
 const WAITING_MAX = 256;
 
 export function fencedPeers(peers: Peers, isHeld: () => Promise<boolean>, log: Log): Peers {
   let waiting = 0;
-  /** The newest read round that was confirmed to each member; a heartbeat without a newer one needs no confirmation. */
+  /**
+   * The newest read round that was confirmed to each member. A heartbeat response needs confirmation only for a newer
+   * round.
+   */
   const confirmed = new Map<string, { term: number; context: number }>();
 
   function needsProof(to: string, message: Message): boolean {
@@ -48,7 +56,7 @@ export function fencedPeers(peers: Peers, isHeld: () => Promise<boolean>, log: L
   };
 }
 
-/** The methods as bound functions, including those of a class. */
+/** Copies a `Peers` object with bound methods, so that it can be spread even if it is a class instance. */
 export function boundTo(peers: Peers): Peers {
   return {
     self: peers.self,

@@ -1,11 +1,15 @@
 /**
- * The users and groups as which other clusters act in this one. They have only the permissions that this cluster's RBAC
- * grants to these names, so its administrator decides what it accepts with ordinary roles and bindings. Pure.
+ * The user and group names under which other clusters act in this one. They have only the permissions that this
+ * cluster's RBAC grants to these names, so its administrator decides what it accepts with ordinary roles and bindings.
+ * Pure.
  */
 import { sha256, toHex } from '#src/base/sha256.ts';
 import type { ClusterName } from './shared-records.ts';
 
-/** Enough to make a second certificate with the same digits infeasible. */
+/**
+ * The number of hex digits of a certificate fingerprint, enough to make finding a second certificate with the same
+ * digits infeasible.
+ */
 const FINGERPRINT_DIGITS = 32;
 
 export interface Sender {
@@ -13,36 +17,39 @@ export interface Sender {
   groups: string[];
 }
 
-/** Every cluster of a federation is in this group. */
+/** The group that contains every cluster of a federation. */
 export const groupOf = (federationName: string): string => `kontiki:federation:${federationName}`;
 /**
- * The group for what a cluster wrote, as relayed by the federation's leader. It is for ordinary workloads, which must
- * continue when their home is lost and cannot confirm anything.
+ * The group for objects that the given owner cluster (`home`) wrote, as relayed by the federation's leader. It is used
+ * for ordinary workloads, which must keep running when their owner cluster is down and cannot confirm anything.
  */
 export const homeGroupOf = (federationName: string, home: ClusterName, certificatePem: string | undefined): string =>
   `${groupOf(federationName)}:from:${home}:${certificatePem === undefined ? 'unknown' : fingerprintOf(certificatePem)}`;
 /** The group that is authorized for objects in a namespace that does not exist yet. */
 export const newNamespacesGroupOf = (federationName: string): string => `${groupOf(federationName)}:new-namespaces`;
-/** The users of all clusters, for any request. */
+/** The group of remote users from all clusters, which applies to every request of theirs. */
 export const anyVisitorOf = (federationName: string): string => `${groupOf(federationName)}:any-visitor`;
-/** The same users, for requests that their own cluster allows. */
+/** The group of remote users from all clusters, which applies only to requests that their own cluster allows. */
 export const visitorsGroupOf = (federationName: string): string => `${groupOf(federationName)}:visitors`;
 
 /**
- * Identifies a cluster by its certificate, since any member may remove a cluster and admit another under the same name. A
- * cluster without a certificate has no permissions of its own.
+ * The user name of another cluster. It includes the certificate's fingerprint, because any member may remove a cluster
+ * and admit a different one under the same name. A cluster without a certificate has no permissions of its own.
  */
 export const userOf = (cluster: ClusterName, certificatePem: string | undefined): string =>
   `kontiki:cluster:${cluster}:${certificatePem === undefined ? 'unknown' : fingerprintOf(certificatePem)}`;
 
 /**
- * The users of a cluster, when they access this one. They do not inherit their cluster's permissions: its objects are checked
- * for what they do, but their requests are not.
+ * The user name for remote users of another cluster when they access this one. They do not inherit their cluster's
+ * permissions, because a cluster's objects are checked for what they do, but its users' requests are not.
  */
 export const visitorOf = (cluster: ClusterName, certificatePem: string | undefined): string =>
   userOf(cluster, certificatePem).replace('cluster', 'visitor');
 
-/** `CLUSTER:FINGERPRINT`: a cluster that rejoins under its name is a different author. */
+/**
+ * The identity of a cluster as the author of records, in the form `CLUSTER:FINGERPRINT`. A cluster that rejoins under
+ * the same name is a different author.
+ */
 export type Author = string;
 
 export const authorOf = (cluster: ClusterName, certificatePem: string | undefined): Author =>
@@ -53,11 +60,11 @@ export const clusterOfAuthor = (author: Author): ClusterName => author.split(':'
 const fingerprintOf = (certificatePem: string): string =>
   toHex(sha256(new TextEncoder().encode(certificatePem.trim()))).slice(0, FINGERPRINT_DIGITS);
 
-/** The same subject with its cluster's new certificate. */
+/** Replaces the fingerprint in an RBAC subject name with that of the cluster's new certificate. */
 export const knownBy = (subject: string, certificatePem: string): string =>
   subject.replace(/[^:]*$/u, fingerprintOf(certificatePem));
 
 const ONE = /^kontiki:(?:cluster|visitor|federation:[^:]+:from):([^:]+):/u;
 
-/** The cluster that a user or group stands for; undefined for other subjects, and for those of all clusters. */
+/** The cluster that a user or group name refers to; undefined for unrelated subjects and for groups of all clusters. */
 export const clusterOf = (subject: string): ClusterName | undefined => ONE.exec(subject)?.[1];

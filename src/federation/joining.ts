@@ -20,11 +20,11 @@ export function formatInvitation(crypto: Crypto, servingAuthorityPem: string, se
 export interface Invitation {
   authorityHash: string;
   secret: string;
-  /** https://HOST:PORT */
+  /** The inviting cluster's URL, in the form https://HOST:PORT. */
   server: string;
 }
 
-/** Reads TOKEN@HOST:PORT. Faults: FEDERATION_REQUEST. */
+/** Parses an invitation of the form TOKEN@HOST:PORT. Faults: FEDERATION_REQUEST. */
 export function parseInvitation(text: unknown): Invitation {
   const [, , authorityHash, secret, host, port = String(API_PORT)] =
     (typeof text === 'string' && INVITATION.exec(text)) || [];
@@ -41,7 +41,10 @@ const CODES: Readonly<Record<string, string>> = {
   CLUSTER_JOIN_REFUSED: 'FEDERATION_REFUSED',
 };
 
-/** Faults: FEDERATION_UNREACHABLE, FEDERATION_INVITATION, FEDERATION_REFUSED with the reason of the other side. */
+/**
+ * Sends the join request to the inviting cluster. Faults: FEDERATION_UNREACHABLE, FEDERATION_INVITATION, and
+ * FEDERATION_REFUSED with the other side's reason.
+ */
 export async function askToJoin(
   { http, crypto }: Pick<Ports, 'http' | 'crypto'>,
   { server, ...proof }: Invitation,
@@ -52,7 +55,8 @@ export async function askToJoin(
       path: '/cluster/v1/federation/admit',
       body: request,
       timeoutMs: TIMEOUT_MS,
-      // A name that every serving certificate has: behind NAT, a cluster has addresses that it does not know.
+      // A name that every serving certificate has. The dialled address cannot be verified, because behind NAT a cluster
+      // has addresses that it does not know.
       serverName: 'kubernetes',
     })) as AdmitAnswer;
   } catch (error) {
@@ -61,5 +65,5 @@ export async function askToJoin(
   }
 }
 
-/** Whether the request may be retried, because the response may have been lost. */
+/** Whether a failed join request may be retried, for example because its response was lost. */
 export const mayAskAgain = (error: unknown): boolean => isFault(error) && error.retry !== 'never';

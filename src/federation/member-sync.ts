@@ -1,6 +1,7 @@
 /**
- * A member's periodic work: it publishes its cluster's record, and stores the others' records in its cluster. The
- * federation's leader also promotes members that have caught up. A witness does not stay leader, since it runs no planner.
+ * A member's periodic work: it publishes its cluster's record, and stores the other members' records in its own
+ * cluster. The federation's leader also promotes members that have caught up. A witness gives up leadership, since it
+ * runs no planner.
  */
 import type { StoreView } from '#src/base/store/view.ts';
 import { putRecord, unchanged } from '#src/cluster/record-data.ts';
@@ -28,7 +29,7 @@ const POLL_MS = 1000;
 /** Capacity changes with every Pod; a change below this fraction is not written. */
 const CAPACITY_CHANGE_MIN = 1 / 20;
 
-/** What a cluster reports about itself. */
+/** The fields of the member record that a cluster reports about itself. */
 export type OwnFacts = Omit<MemberRecord, 'member' | 'joinedAtMs'>;
 
 export interface MemberSyncOptions {
@@ -37,7 +38,7 @@ export interface MemberSyncOptions {
   clock: Clock;
   log: Log;
   facts: () => Promise<OwnFacts>;
-  /** Stores the others' certificates and addresses for this member's next start. */
+  /** Stores the other members' certificates and addresses for this member's next start. */
   keepOthers: (others: Others) => Promise<void>;
   onRemoved: (why: string) => void;
 }
@@ -54,7 +55,7 @@ export function startMemberSync(options: MemberSyncOptions): () => void {
     const known = records.get(membership.cluster);
     if (known?.member !== membership.member) {
       if (view.get(REMOVED + membership.member) !== undefined) onRemoved('the federation has removed this cluster');
-      // Only the founder has to write its own record: the others got theirs on admission.
+      // Only the founder has to create its own record; the other members got theirs on admission.
       if (membership.isFounder !== true || records.size > 0) return;
     }
     const now = await facts();
@@ -72,7 +73,7 @@ export function startMemberSync(options: MemberSyncOptions): () => void {
   }
 
   async function storeOthers(view: StoreView): Promise<void> {
-    // A member that has just joined knows only the member that admitted it.
+    // A member that has just joined has no shared records yet, and knows only what it learned on admission.
     if (memberRecords(view).size === 0) return;
     const others = othersIn(view, membership.member);
     const text = JSON.stringify(others);

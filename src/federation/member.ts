@@ -25,19 +25,19 @@ const STREAM = 'federation.stream';
 export interface MemberOptions {
   ports: { clock: Clock; random: Random; log: Log };
   disk: Disk;
-  /** The members of the other clusters, by their names in the group. */
+  /** The links to the other clusters' members, addressed by their names in the Raft group. */
   peers: Peers;
   membership: Membership;
   times: FederationTimes;
-  /** Whether this is still the member's only process. Absent if only one process can open its disk. */
+  /** Checks that this is still the member's only process. Absent if only one process can open its disk. */
   isHeld?: () => Promise<boolean>;
-  /** What the links of this member know of the others. */
+  /** The certificates and addresses of the other members, as this member's links use them. */
   others?: () => Others;
-  /** The key of the certificate that the other members have pinned. */
+  /** The private key of the certificate that the other members have pinned. */
   privateKeyPem?: string | undefined;
-  /** For experiments and tests. */
+  /** Replica options for experiments and tests. */
   replica?: Partial<Pick<ReplicaOptions, 'mark' | 'mutations'>>;
-  /** The member has stopped by itself, for example because another node leads the cluster. */
+  /** Called when the member has stopped by itself, for example because another node leads the cluster. */
   onFatal: (fault: Fault) => void;
 }
 
@@ -45,11 +45,11 @@ export interface Member {
   readonly federation: Federation;
   readonly replica: Replica;
   start(): void;
-  /** With `transfer`, leadership first moves to another cluster, if this one leads. */
+  /** Stops the member. With `transfer`, leadership first moves to another cluster, if this one leads. */
   stop(options: { transfer: boolean }): Promise<void>;
 }
 
-/** Faults: those of `createReplica`. */
+/** Opens the member's replica on its disk and links. Faults: those of `createReplica`. */
 export async function openMember(options: MemberOptions): Promise<Member> {
   const { ports, disk, membership, isHeld, times } = options;
   const log = scopedLog(ports.log);
@@ -89,12 +89,12 @@ export async function openMember(options: MemberOptions): Promise<Member> {
 }
 
 /**
- * Derived from the member's name, which its link has authenticated. The records could have been written by the leader or
- * another member.
+ * The cluster of a member. It is derived from the member's name, which its link has authenticated, and not from the
+ * shared records, which the leader or another member could have written.
  */
 const clusterOf = (member: string): ClusterName => member.split('.', 1)[0]!;
 
-/** This group's log lines must be distinguishable from those of the cluster's own Raft group. */
+/** Scopes the log, so that this Raft group's lines can be told apart from those of the cluster's own group. */
 function scopedLog(log: Log): Log {
   return {
     ...log.scope('federation'),
@@ -102,7 +102,7 @@ function scopedLog(log: Log): Log {
   };
 }
 
-/** Links find a cluster by its records. Raft needs an address for each member, and gets this placeholder. */
+/** A placeholder address for a member. Raft needs one for each member, but links find a cluster through its records. */
 export const addressOf = (member: string): string => `${member}:1`;
 
 function federationOf(
@@ -111,7 +111,8 @@ function federationOf(
   { membership, isHeld, others, privateKeyPem }: MemberOptions,
 ): Federation {
   const { members } = replica;
-  // A record that names the member of another cluster would lend it that cluster's links and certificate.
+  // Records that name another cluster's member are ignored, because they would give the named cluster's links and
+  // certificate to a different cluster.
   const records = (): Map<ClusterName, MemberRecord> =>
     new Map([...memberRecords(replica.reads.local())].filter(([name, { member }]) => clusterOf(`${member}`) === name));
   const asked = new Map<string, Parameters<Federation['onAsk']>[1]>();
@@ -158,7 +159,8 @@ function federationOf(
     certificateOf(cluster) {
       const record = records().get(cluster);
       if (cluster === membership.cluster && membership.certificatePem !== undefined) return membership.certificatePem;
-      // The shared state has whatever the federation's leader wrote. The links use what this cluster has pinned.
+      // The locally pinned certificate is preferred, as for links, because the shared state contains whatever the
+      // federation's leader wrote.
       return record && (others === undefined ? record : others()[record.member])?.certificatePem;
     },
     ask: async (cluster, path, body, { timeoutMs = ASK_TIMEOUT_MS } = {}) =>
@@ -176,7 +178,13 @@ function askedOf(payload: unknown): { path: string; body: unknown } {
   throw new Fault('FEDERATION_REQUEST', 'a question of another cluster names no path', 'never');
 }
 
-/** A leader's read confirmation holds only if no other process of its member has voted meanwhile (fencing.ts). */
+/**
+ * Wraps the reader so that a linearizable read is returned only if this process still owns the member's disk
+ * afterwards. A Raft leader counts itself in the quorum that confirms a read. If another node of this cluster has taken
+ * over the member and voted in a newer term, that self-count is false: a new leader may already have committed writes
+ * that this process has not seen. Without the check, the stale process could return an outdated view as linearizable.
+ * See fencing.ts for the same rule on messages to other clusters.
+ */
 function fencedReader(reads: Pick<Reader, keyof Reader>, isHeld: () => Promise<boolean>): Reader {
   return {
     ageMs: () => reads.ageMs(),

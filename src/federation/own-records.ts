@@ -1,13 +1,15 @@
 /**
- * What a cluster stores about its federation in its own store. The Kubernetes API does not show it.
+ * The records about its federation that a cluster keeps in its own store. The Kubernetes API does not show them.
  *
- *   /kontiki/federation/self     who this cluster is in which federation, and its key
+ *   /kontiki/federation/self     this cluster's identity in its federation, and its key
  *   /kontiki/federation/others   certificates and addresses of the other clusters, for every node of this one
  *   /kontiki/federation/disk/    the disk of the cluster's member (disk/cluster-disk.ts)
  *
- * A backup has all of it. But a cluster that is restored, or recovered after a lost quorum, may have forgotten a vote or an entry that
- * it had acknowledged. It has a new id then, and cannot use the old membership: like a member with an empty disk it is removed by the
- * others and joins again under a new name in the group.
+ * A backup contains all of them. But a cluster that is restored, or recovered after a lost quorum, may have forgotten a
+ * vote or an entry that it had acknowledged. If it resumed as the same member, it could vote twice in one term, or help
+ * elect a leader that lacks a committed entry. Such a cluster gets a new cluster id, which invalidates the stored
+ * membership. Like a member with an empty disk, it must be removed by the others and join again under a new name in the
+ * Raft group.
  */
 import type { StoreView } from '#src/base/store/view.ts';
 import { getRecord } from '#src/cluster/record-data.ts';
@@ -23,17 +25,20 @@ export interface ClusterView extends Place {
   name: ClusterName;
   labels: Record<string, string>;
   isSelf: boolean;
-  /** It leads the federation, as far as this cluster knows. */
+  /** True if the cluster leads the federation, as far as this cluster knows. */
   isLeader: boolean;
-  /** Whether it votes; a new cluster does once it has caught up. */
+  /** Whether the cluster votes; a new cluster does once it has caught up. */
   isVoter: boolean;
-  /** It runs nothing and only votes. */
+  /** True for a witness, which only votes and runs nothing. */
   isWitness: boolean;
-  /** Absent until the cluster has reported it. */
+  /** The cluster's capacity; absent until it has reported it. */
   capacity?: Capacity;
-  /** The time since this cluster last heard from it, in ms: 0 for itself, Infinity if never since this member was opened. */
+  /**
+   * The time in ms since the last message from that cluster: 0 for this cluster itself, and Infinity if none has
+   * arrived since this member was opened.
+   */
   lastHeardMs: number;
-  /** How many entries of the shared log it lacks; only the leader of the federation knows. */
+  /** How many entries of the shared log the cluster lacks. Known only on the federation's leader. */
   lagEntries?: number;
   release: string;
 }
@@ -44,38 +49,38 @@ export interface Membership {
   federationName: string;
   /** This cluster's name. */
   cluster: ClusterName;
-  /** The member's name in the group; it is never used twice. */
+  /** The member's name in the Raft group; it is never reused. */
   member: string;
-  /** Whether it created the federation. */
+  /** Whether this cluster created the federation. */
   isFounder?: boolean;
-  /** The certificate with which it joined. */
+  /** The certificate with which this cluster joined. */
   certificatePem?: string;
 }
 
 export interface SelfRecord extends Membership {
   /** The id that the cluster had when it joined. */
   clusterId: string;
-  /** The certificate of the cluster's authority for links, which the others have pinned. */
+  /** The certificate of the cluster's link CA, which the other clusters have pinned. */
   certificatePem: string;
-  /** The CA with its private key, encrypted with the cluster key, in hex. */
+  /** The link CA with its private key, encrypted with the cluster key, in hex. */
   sealedAuthority: string;
   place: Place;
   /** The HOST:PORT at which other clusters reach this one, if the operator overrides the nodes' addresses. */
   addresses?: string[];
-  /** The others have reported that they removed this cluster. */
+  /** The reason given by the other clusters when they reported that they removed this one. */
   removed?: string;
 }
 
-/** Another cluster, as the links need it. */
+/** The certificate and addresses of another cluster, as the links need them. */
 export interface Other {
   cluster: ClusterName;
   certificatePem: string;
   addresses: string[];
-  /** It was removed from the federation, and may still connect to learn that. */
+  /** True if the cluster was removed from the federation. It may still connect in order to learn that. */
   isRemoved?: boolean;
 }
 
-/** By the member's name in the group. */
+/** The other clusters, keyed by their member names in the Raft group. */
 export type Others = Record<string, Other>;
 
 export function selfOf(view: StoreView): SelfRecord | undefined {
@@ -92,7 +97,7 @@ export function isFederated(view: StoreView, clusterId: string): boolean {
   return self !== undefined && endedMembership(self, clusterId) === undefined;
 }
 
-/** Why this cluster's membership is no longer valid; undefined if it is. */
+/** The reason why this cluster's membership is no longer valid; undefined if it is valid. */
 export function endedMembership(self: SelfRecord, clusterId: string): string | undefined {
   if (self.removed !== undefined) return self.removed;
   if (self.clusterId === clusterId) return undefined;

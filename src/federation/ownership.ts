@@ -1,8 +1,11 @@
 /**
- * Who may write which part of the shared state. A cluster writes its own record, its shares, and the objects whose home it
- * is; for other objects it may only propose edits. Only the federation's leader writes placements. The leader refuses
- * everything else, so that a faulty or compromised cluster changes nothing that runs elsewhere. The leader itself can write
- * any record, so each cluster also verifies the signatures of objects (workloads/envelope.ts).
+ * Authorizes writes to the shared state. A cluster may write its own member record, its shares, and the objects that it
+ * owns (their `home`); for other objects it may only propose edits. Only the federation's leader writes placements.
+ *
+ * The leader checks every proposal from another cluster before it enters the log, using the cluster name that the link
+ * has authenticated. Without this check any member could overwrite another cluster's objects or status, so one faulty
+ * or compromised cluster could change what runs everywhere. The check cannot restrain the leader itself, which can
+ * write any record. For that reason each cluster also verifies the signatures of objects (workloads/envelope.ts).
  */
 import { Fault } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -19,7 +22,9 @@ import { type ClusterName, MEMBERS, OBJECTS, PLACEMENTS, REMOVED, SHARES } from 
 /** Key prefixes that are followed by the owning cluster's name. */
 const OWN = [MEMBERS, SHARES, 'exports/', 'relays/', 'openers/'];
 const BY_LEADER = [PLACEMENTS, REMOVED];
-/** Limits logging: the same refusal recurs with each retry of the other cluster. */
+/**
+ * The minimum interval between log lines about one cluster, because the same rejection recurs with each of its retries.
+ */
 const LOG_AGAIN_MS = 60_000;
 
 interface ObjectOwner {
@@ -28,12 +33,13 @@ interface ObjectOwner {
 }
 
 /**
- * The fields of an object's record that other clusters may change: their edits, and the ids of those that it contains. In a
- * Secret's record these are encrypted with the content, so the leader cannot check them separately.
+ * The fields of an object's record that other clusters may change: their edits, and the ids of the edits that the
+ * record includes (`heard`). In a Secret's record these are encrypted with the content (`sealed`), so the leader cannot
+ * check them separately.
  */
 const EDITABLE_FIELDS = new Set(['edits', 'heard', 'sealed', 'revision']);
 
-/** Why a cluster may not make this write; undefined if it may. `view` is the current shared state. */
+/** The reason why a cluster may not make this write; undefined if it may. `view` is the current shared state. */
 export function ownershipViolation(from: ClusterName, transaction: Transaction, view: StoreView): string | undefined {
   const { conditions, operations } = transaction;
   if (conditions.some((condition) => hasConflict(condition, view))) return undefined;
@@ -45,8 +51,8 @@ export function ownershipViolation(from: ClusterName, transaction: Transaction, 
 }
 
 /**
- * The record has changed since the cluster read it. The store will reject the write as a conflict, and the cluster recomputes
- * it. A refusal would fail the whole batch.
+ * Whether a record has changed since the cluster read it. Such a transaction is let through, because the store will
+ * reject it as a conflict and the cluster then recomputes it. Rejecting it here would fail the whole batch.
  */
 const hasConflict = (condition: Condition, view: StoreView): boolean =>
   condition.type === 'modRevision' &&
@@ -56,7 +62,7 @@ const hasConflict = (condition: Condition, view: StoreView): boolean =>
 function violationOf(from: ClusterName, operation: Operation, view: StoreView): string | undefined {
   if (operation.type !== 'put' && operation.type !== 'delete' && operation.type !== 'deleteRange') return undefined;
   const key = operation.type === 'deleteRange' ? operation.from : operation.key;
-  // A range of one key deletes it whether it is there or not.
+  // The only range that is allowed is that of a single key, which deletes the key whether or not it exists.
   if (operation.type === 'deleteRange' && operation.to !== `${key}!`)
     return `the records from ${key} to ${operation.to} are not all its own`;
   if (BY_LEADER.some((prefix) => key.startsWith(prefix))) return `${key} is written by the cluster that leads`;
@@ -87,7 +93,7 @@ function recordOf({ head, tail }: Extract<Operation, { type: 'put' }>): ObjectOw
   }
 }
 
-/** The fields that only the home may write. */
+/** The fields that only the owner cluster may write, as comparable text. */
 const homeFieldsOf = (record: ObjectOwner): string =>
   JSON.stringify(
     Object.entries(record)
@@ -102,7 +108,7 @@ interface OwnershipOptions {
   nowMs: () => number;
 }
 
-/** Wraps the links so that proposals are authorized before the replica gets them. */
+/** Wraps the links so that proposals are authorized before the replica receives them. */
 export function ownedPeers(peers: Peers, { clusterOf, view, log, nowMs }: OwnershipOptions): Peers {
   const said = new Map<string, number>();
   function check(member: string, payload: unknown): void {
@@ -131,7 +137,7 @@ export function ownedPeers(peers: Peers, { clusterOf, view, log, nowMs }: Owners
   return { ...boundTo(peers), onRequest };
 }
 
-/** Returns none for a malformed message, which the replica refuses itself. */
+/** Decodes the transactions of a proposal. Returns none for a malformed message, which the replica rejects itself. */
 function transactionsIn(payload: unknown): Transaction[] {
   const { items = [], version = 1 } = (payload ?? {}) as Partial<ProposalMessage>;
   try {

@@ -4,7 +4,9 @@ import { printable } from '#src/cluster/join.ts';
 import type { Others } from './own-records.ts';
 import type { ClusterName, Place } from './shared-records.ts';
 
-/** Incremented when clusters with an older number become incompatible. */
+/**
+ * The version of the federation protocol. It is incremented when clusters with an older version become incompatible.
+ */
 export const FEDERATION_PROTOCOL = 1;
 const LABELS_MAX = 32;
 const ADDRESSES_MAX = 16;
@@ -22,7 +24,7 @@ export interface AdmitRequest {
   place: Place;
   release: string;
   isWitness: boolean;
-  /** The joiner's wall clock. */
+  /** The joining cluster's wall-clock time. */
   nowMs: number;
 }
 
@@ -37,7 +39,7 @@ function bad(field: string, value: unknown, want: string): never {
   throw new Fault('FEDERATION_REQUEST', `${field} is ${printable(value)}; it must be ${want}`, 'never');
 }
 
-/** Faults: FEDERATION_REQUEST. */
+/** Validates a cluster or federation name. Faults: FEDERATION_REQUEST. */
 export function checkName(value: unknown, field: string): string {
   if (typeof value === 'string' && CLUSTER_NAME.test(value)) return value;
   return bad(field, value, 'a DNS-1123 label: lower-case letters, digits and -, at most 63 characters');
@@ -73,7 +75,7 @@ export function checkPlace(input: unknown): Place {
   return { ...place, labels: labels as Record<string, string> };
 }
 
-/** Faults: FEDERATION_REQUEST, FEDERATION_VERSION. */
+/** Parses and validates a join request. Faults: FEDERATION_REQUEST, FEDERATION_VERSION. */
 export function parseAdmitRequest(body: unknown): AdmitRequest {
   const given = (body ?? {}) as Partial<Record<keyof AdmitRequest, unknown>>;
   if (given.protocol !== FEDERATION_PROTOCOL) {

@@ -1,13 +1,13 @@
 /** A federation's limits and Raft timing. */
 import type { ReplicaSettings } from '#src/consensus/replica/replica.ts';
 
-/** Times that an operator may change, in milliseconds. */
+/** The timing settings that an operator may change, in milliseconds. */
 export interface FederationTimes {
   /** The heartbeat interval of the federation's leader. */
   federationHeartbeatMs: number;
   /** The shortest election timeout; the longest is twice that. It is longer than an election inside a cluster. */
   federationElectionMs: number;
-  /** A cluster that is silent for this long loses its replicas to the others. */
+  /** A cluster that is unreachable for this long loses its replicas to the others. */
   clusterGraceMs: number;
 }
 
@@ -17,7 +17,10 @@ export const FEDERATION_TIMES: FederationTimes = {
   clusterGraceMs: 60_000,
 };
 
-/** The federation's log is kept in the clusters' own stores, so it must stay short. */
+/**
+ * The size of a WAL segment. It is small because the federation's log is kept in the clusters' own stores, and must
+ * stay short.
+ */
 export const WAL_SEGMENT_BYTES = 64 * 1024;
 
 export function replicaSettings({
@@ -28,7 +31,8 @@ export function replicaSettings({
     tickMs: 50,
     heartbeatMs: federationHeartbeatMs,
     electionMs: federationElectionMs,
-    // A sync of this disk is one proposal, so a write that was cut off was never acknowledged.
+    // The wait for possibly lost entries can be short: a sync of this disk is one proposal, so a torn write was never
+    // acknowledged.
     doubtMs: 1000,
     leaderWaitMs: 4 * federationElectionMs,
     retainBytes: 1024 * 1024,
@@ -50,5 +54,5 @@ export function replicaSettings({
 export const ASK_TIMEOUT_MS = 10_000;
 /** The timeout of a request that needs a majority of the clusters. */
 export const DEADLINE_MS = 20_000;
-/** A federation is small, since its clusters form a full mesh. */
+/** The maximum number of clusters. A federation is small, since its clusters form a full mesh. */
 export const CLUSTERS_MAX = 50;

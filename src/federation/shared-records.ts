@@ -1,13 +1,13 @@
 /**
- * Keys and content of the records that all clusters of a federation share. Pure. Each record is JSON (`putRecord` and `getRecord` of
- * cluster/record-data.ts write and read it).
+ * The keys and contents of the records that all clusters of a federation share. Pure. Each record is JSON (`putRecord`
+ * and `getRecord` of cluster/record-data.ts write and read it).
  *
- *   members/CLUSTER      who belongs to the federation, and what it reports about itself
- *   removed/MEMBER       former members, to tell them of their removal
- *   invites/HASH         open invitations
- *   objects/…            what is to run in several clusters
- *   placements/…         which cluster runs how much of it
- *   shares/CLUSTER/…     what a cluster reports about its share
+ *   members/CLUSTER      a member of the federation, and what it reports about itself
+ *   removed/MEMBER       a former member, kept to notify it of its removal
+ *   invites/HASH         an open invitation
+ *   objects/…            an object that is propagated to several clusters
+ *   placements/…         the clusters that run an object, with their replicas
+ *   shares/CLUSTER/…     the status that a cluster reports for its share of an object
  */
 import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 import { getRecord } from '#src/cluster/record-data.ts';
@@ -46,15 +46,15 @@ export interface Place {
 }
 
 export interface MemberRecord extends Place {
-  /** The member's name in the Raft group; a cluster that joins again is another member. */
+  /** The member's name in the Raft group. A cluster that rejoins is a different member. */
   member: string;
-  /** It only votes: it runs nothing. */
+  /** True for a witness, which only votes and runs nothing. */
   isWitness?: boolean;
-  /** The HOST:PORT of the nodes that accept links; empty if this cluster cannot be dialed. */
+  /** The HOST:PORT of each node that accepts links; empty if this cluster cannot be dialled. */
   addresses: string[];
-  /** The certificate that this cluster's nodes present. No other is accepted for its name. */
+  /** The certificate that this cluster's nodes present. No other certificate is accepted for its name. */
   certificatePem: string;
-  /** The release of its program. */
+  /** The Kontiki release that the cluster runs. */
   release: string;
   joinedAtMs: number;
   capacity?: Capacity;
@@ -68,17 +68,20 @@ export interface RemovedRecord {
 
 export interface InviteRecord {
   expiresMs: number;
-  /** The certificate of the cluster that joined with it. That cluster may retry, since a response can be lost. */
+  /**
+   * The certificate of the cluster that joined with this invitation. That cluster may retry, since a response can be
+   * lost.
+   */
   usedBy?: string;
 }
 
-/** All records whose keys begin with `prefix`, by the rest of the key. */
+/** All records whose keys begin with `prefix`, keyed by the rest of the key. */
 export function recordsIn<T>(view: StoreView, prefix: string): Map<string, T> {
   const { items } = view.range({ from: prefix, to: endOf(prefix), ...WHOLE_RANGE });
   return new Map(items.map(({ key }) => [key.slice(prefix.length), getRecord<T>(view, key)!]));
 }
 
-/** The records of all members by the names of their clusters. */
+/** The records of all members, keyed by cluster name. */
 export function memberRecords(view: StoreView): Map<ClusterName, MemberRecord> {
   return recordsIn<MemberRecord>(view, MEMBERS);
 }

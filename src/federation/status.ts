@@ -1,7 +1,7 @@
 /** The state of a federation, for users and tools. Pure. */
 import type { ClusterView } from './own-records.ts';
 
-/** A cluster that was heard within this time counts as up. */
+/** A cluster counts as up if a message from it has arrived within this time. */
 export const HEARD_MS = 5000;
 
 export type FederationStatus =
@@ -11,20 +11,23 @@ export type FederationStatus =
       federation: string;
       id: string;
       self: string;
-      /** Why this cluster's membership is no longer valid. */
+      /** The reason why this cluster's membership is no longer valid. */
       ended?: string;
-      /** Absent: none is known. */
+      /** The cluster that leads the federation; absent if no leader is known. */
       leader?: string;
       term?: number;
-      /** Infinity is null. */
+      /** The member clusters. `lastHeardMs` is null instead of Infinity. */
       members: (Omit<ClusterView, 'lastHeardMs'> & { lastHeardMs: number | null; isUp: boolean })[];
-      /** The time since a majority of the clusters last confirmed the shared state; null: never since this node leads its cluster. */
+      /**
+       * The time since a majority of the clusters last confirmed the shared state; null if none has since this node
+       * became its cluster's leader.
+       */
       stateAgeMs: number | null;
       /** How many more clusters may fail without losing the quorum; negative if it is lost. */
       mayFail: number;
     };
 
-/** A majority of all voters must be up. */
+/** How many more voters may fail while a majority stays up; negative if the majority is lost. */
 export function mayFail(members: readonly { isVoter: boolean; isUp: boolean }[]): number {
   const voters = members.filter(({ isVoter }) => isVoter);
   const majority = Math.floor(voters.length / 2) + 1;

@@ -32,14 +32,14 @@ interface StoredWitness extends SealedAuthority {
 
 export interface WitnessOptions {
   ports: Pick<Ports, 'clock' | 'random' | 'log' | 'crypto' | 'transport'> & { http: Http; disk: Disk };
-  /** TOKEN@HOST:PORT; needed for the first start only. */
+  /** The invitation, as TOKEN@HOST:PORT; needed only for the first start. */
   invitation: string | undefined;
-  /** Its name in the federation. */
+  /** The witness's name in the federation. */
   as: string;
   place: Place;
   release: string;
   times?: FederationTimes;
-  /** It cannot continue: its disk failed, or the federation has removed it. */
+  /** Called when the witness cannot continue, because its disk failed or the federation has removed it. */
   onFatal: (fault: Fault) => void;
 }
 
@@ -49,7 +49,10 @@ export interface Witness {
   stop(): Promise<void>;
 }
 
-/** Faults: those of `askToJoin`, of the disk and of `openMember`. */
+/**
+ * Starts a witness, joining the federation on the first start. Faults: those of `askToJoin`, of the disk and of
+ * `openMember`.
+ */
 export async function startWitness(options: WitnessOptions): Promise<Witness> {
   const { ports, release, onFatal, times = FEDERATION_TIMES } = options;
   const { disk, clock, crypto } = ports;
@@ -65,7 +68,7 @@ export async function startWitness(options: WitnessOptions): Promise<Witness> {
     membership,
     release,
     onRemoved: removed,
-    // A later start has a higher number.
+    // The wall clock serves as the term, so that a later start wins over an earlier process.
     term: Math.round(clock.wallMs()),
     credentials: await issueLinkCredentials(crypto, kept.key, kept),
     others: () => kept.others,

@@ -1,10 +1,14 @@
 /**
- * A Disk whose files are kept in the cluster's own replicated store: the disk of the cluster's member of a federation. Writes
- * stay in memory until `sync`, which is one proposal for all changes in the file. Its conditions are the term of the
- * cluster's leader and the disk's owner record. So neither a deposed leader nor an earlier member of the same leader can
- * write a vote or an entry.
+ * A Disk whose files are kept in the cluster's own replicated store. It is the disk of the cluster's member in a
+ * federation, so the member's Raft log and votes survive the loss of any node. Writes stay in memory until `sync`,
+ * which makes one proposal for all changes in the file.
  *
- *   owner            who opened the disk last
+ * Invariant: only the process that opened the disk last can write to it. Every proposal is conditional on the term of
+ * the cluster's leader and on the revision of the owner record. The term fences a deposed leader, and the owner record
+ * fences an earlier instance on the same leader. Without this, two instances could each persist a vote for the same
+ * federation term.
+ *
+ *   owner            the process that opened the disk last
  *   names/PATH       a directory, or a file with its number and size
  *   pages/FILE/…     the content of a file
  *
@@ -27,9 +31,9 @@ interface Part {
 
 interface Page {
   bytes: Uint8Array;
-  /** The records in the store; no two overlap. */
+  /** The byte ranges of this page's records in the store; no two overlap. */
   stored: Part[];
-  /** What was written since the last sync. */
+  /** The byte range written since the last sync. */
   changed: Part | undefined;
 }
 
@@ -46,7 +50,7 @@ class Content {
   readonly #pages = new Map<number, Page>();
   readonly #checkSpace: () => void;
 
-  /** `checkRoom` throws if there is no space for another page. */
+  /** `checkRoom` throws if the disk has no space for another page. */
   constructor(id: number, checkRoom: () => void) {
     this.id = id;
     this.#checkSpace = checkRoom;
@@ -135,14 +139,14 @@ function changesOf(page: Page, changed: Part, prefix: string): Operation[] {
   return operations;
 }
 
-/** The bytes without trailing zeros. */
+/** Returns the bytes without their trailing zeros. */
 function trimmed(bytes: Uint8Array): Uint8Array {
   let { length } = bytes;
   while (length > 0 && bytes[length - 1] === 0) length -= 1;
   return bytes.subarray(0, length);
 }
 
-/** The pages that a range of the file touches, each with its part and the offset in the range. */
+/** Yields the pages that a range of the file touches, each with the affected part and its offset in the range. */
 function* partsOf(offset: number, length: number): Generator<Part & { number: number; at: number }> {
   for (let at = 0; at < length;) {
     const number = Math.floor((offset + at) / PAGE_BYTES);
@@ -155,12 +159,14 @@ function* partsOf(offset: number, length: number): Generator<Part & { number: nu
 
 /** The size limit of one proposal; a larger sync is split. */
 const SYNC_BYTES_MAX = 512 * 1024;
-/** The overhead of one operation. */
+/** The estimated overhead of one operation in a proposal. */
 const OPERATION_BYTES = 100;
-/** The space for all files: the shared state of a federation, twice while a snapshot is taken, and its log. */
+/**
+ * The capacity of the disk. It must hold the federation's shared state, twice while a snapshot is taken, and its log.
+ */
 export const DISK_BYTES_MAX = 128 * 1024 * 1024;
 const PAGES_MAX = DISK_BYTES_MAX / PAGE_BYTES;
-/** A write waits this long for a majority of the cluster. */
+/** How long a write waits for a majority of the cluster's nodes. */
 const DEADLINE_MS = 30_000;
 
 export interface ClusterDiskOptions {
@@ -168,9 +174,9 @@ export interface ClusterDiskOptions {
   reader: Reader;
   /** The term in which this node leads the cluster. */
   term: number;
-  /** All keys begin with this. */
+  /** The prefix of all of the disk's keys. */
   prefix: string;
-  /** Files whose syncs may wait for the next sync of another file. */
+  /** Selects the files whose syncs may be deferred until the next sync of another file. */
   isLate?: (path: string) => boolean;
 }
 
@@ -193,19 +199,20 @@ export async function openClusterDisk(options: ClusterDiskOptions): Promise<Clus
     deadlineMs: DEADLINE_MS,
   });
   if (opened?.ok !== true) throw deposed(term);
-  // This node has applied its owner record, and so every earlier write. No earlier owner can write after it.
+  // The local view is complete: this node has applied its own owner record, and therefore every earlier write, and no
+  // earlier owner can write after that record.
   return new StoredDisk(options, reader.local(), [
     fence,
     { type: 'modRevision', key: owner, revision: opened.revisions[0]! },
   ]);
 }
 
-/** Removes everything that such a disk has left in the store. */
+/** The operations that remove all keys of a cluster disk from the store. */
 export function removalOf(view: StoreView, prefix: string): Operation[] {
   return removal(prefix, view.range({ from: prefix, to: `${prefix}~`, ...FIRST_KEY }).count);
 }
 
-/** Removes up to `count` keys that begin with this. */
+/** The operations that remove up to `count` keys with this prefix. */
 function removal(prefix: string, count: number): Operation[] {
   const times = Math.ceil(count / DELETE_RANGE_KEYS_MAX);
   const range = { from: prefix, to: `${prefix}~`, limit: DELETE_RANGE_KEYS_MAX };
@@ -224,9 +231,9 @@ class StoredDisk implements ClusterDisk {
   readonly #conditions: Condition[];
   readonly #files = new Map<string, Content>();
   readonly #directories = new Set<string>(['']);
-  /** The names in the store, as text. */
+  /** The JSON text of each name record in the store, keyed by path. */
   readonly #stored = new Map<string, string>();
-  /** By file number: an upper bound on the number of its page records in the store. */
+  /** An upper bound on the number of each file's page records in the store, keyed by file number. */
   readonly #kept = new Map<number, number>();
   #nextId = 1;
   #writing: Promise<void> = Promise.resolve();
@@ -371,9 +378,9 @@ class StoredDisk implements ClusterDisk {
     };
   }
 
-  /** Writes are serialized: a later one must not be durable without an earlier one. */
+  /** Serializes syncs, so that a later write is never durable without an earlier one. */
   #sync(content: Content | undefined): Promise<void> {
-    this.#writing = this.#writing.catch(() => undefined).then(() => this.#write(content)); // each caller gets the result of its own write
+    this.#writing = this.#writing.catch(() => undefined).then(() => this.#write(content)); // Each caller gets the result of its own write.
     return this.#writing;
   }
 
@@ -388,7 +395,11 @@ class StoredDisk implements ClusterDisk {
         if (result?.ok !== true) throw deposed(this.#options.term);
       }
     } catch (error) {
-      // The outcome is unknown, so the disk must be reopened and read again.
+      // The proposal may or may not have been committed, so the pages in memory can no longer be trusted to match the
+      // store. The changes have already been taken from the pages and would not be sent again. If writing continued, a
+      // later sync could succeed and leave a hole in the log, and the member would acknowledge entries that are not
+      // durable. So the failure is permanent: every further write fails, and the member must reopen the disk and read
+      // it again.
       const cause = isFault(error, 'DISK_LOCKED') ? error : undefined;
       this.#failure =
         cause ?? new Fault('DISK_IO', `the cluster did not take a write: ${messageOf(error)}`, 'never', error);

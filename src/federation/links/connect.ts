@@ -1,4 +1,4 @@
-/** The links from one run of a member to all other members. */
+/** The links from a running member to all other members of the federation. */
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
@@ -12,24 +12,24 @@ import { WideTransport } from './transport.ts';
 
 const BACK = 'federation.dial';
 const BACK_TIMEOUT_MS = 10_000;
-/** The prefix of a refusal's reason if the refusal is final. */
+/** The prefix of a rejection reason that means that the cluster was removed, so that retrying is pointless. */
 const REMOVED = 'removed from the federation:';
 
 export interface ConnectOptions {
   ports: { clock: Clock; random: Random; log: Log; transport: Transport };
   membership: Membership;
-  /** Of two processes of one member, the one with the higher term wins. */
+  /** The term of this process. If a member has two processes, the one with the higher term wins. */
   term: number;
   credentials: LinkCredentials;
   others: () => Others;
   release: string;
-  /** Another cluster says that this one was removed. */
+  /** Called when another cluster reports that this one was removed. */
   onRemoved: (why: string) => void;
 }
 
 export interface ClusterLinks {
   peers: Wire;
-  /** A link that another cluster has dialed. */
+  /** Accepts a link that another cluster has dialled. */
   take(link: Link, kind: LinkKind, name: LinkName): void;
   close(): Promise<void>;
 }

@@ -1,9 +1,12 @@
-/** The certificates of this node for links to other clusters: issued by the cluster's authority, which the others have pinned. */
+/**
+ * This node's certificates for links to other clusters. They are issued by the cluster's link CA, which the other
+ * clusters have pinned.
+ */
 import type { Authority, Crypto } from '#src/base/ports/crypto.ts';
 import type { LinkIdentity } from '#src/base/ports/transport.ts';
 import { hex, unhex } from '#src/cluster/join.ts';
 
-/** The encryption context of the private key. */
+/** The encryption context of the link CA's private key. */
 export const CONTEXT = 'kontiki federation v1';
 const DAYS = 3650;
 
@@ -22,7 +25,10 @@ export async function createLinkAuthority(crypto: Crypto, clusterKey: string): P
 
 export type LinkCredentials = Omit<LinkIdentity, 'authorityPem'>;
 
-/** Issues a certificate for this process, with a key that is never stored. Each cluster key is tried. Faults: SEAL_BROKEN. */
+/**
+ * Issues a certificate for this process, with a private key that is never stored. Each cluster key is tried to decrypt
+ * the CA. Faults: SEAL_BROKEN.
+ */
 export async function issueLinkCredentials(
   crypto: Crypto,
   clusterKeys: string | readonly string[],
@@ -39,7 +45,7 @@ export async function issueLinkCredentials(
   return { certificatePem, privateKeyPem };
 }
 
-/** Tries each cluster key. Faults: SEAL_BROKEN. */
+/** Decrypts the cluster's link CA, trying each cluster key. Faults: SEAL_BROKEN. */
 export async function openLinkAuthority(
   crypto: Crypto,
   clusterKeys: string | readonly string[],

@@ -1,13 +1,13 @@
 /**
- * The names that a link between clusters asks for (SNI). The name says who dials, so that the other side can ask for the certificate that
- * it has pinned for exactly this member:
+ * The TLS server names (SNI) of links between clusters. The name identifies the dialling member, so that the other side
+ * can require the certificate that it has pinned for exactly this member:
  *
- *   MEMBER.FEDERATION.kontiki-federation             a link that this member has dialed
- *   back-NUMBER.MEMBER.FEDERATION.kontiki-federation one that was asked for, because the other side cannot dial this member
+ *   MEMBER.FEDERATION.kontiki-federation             a link that this member has dialled
+ *   back-NUMBER.MEMBER.FEDERATION.kontiki-federation a dial-back, requested because the other side cannot dial this member
  */
 
 export const SUFFIX = '.kontiki-federation';
-/** The stream that forwards a link to the cluster's leader from the node that accepted it. */
+/** The name of the stream that forwards a link from the node that accepted it to the cluster's leader. */
 export const RELAY = 'federation.link';
 const NAME =
   /^(?:back-(\d{1,15})\.)?([a-z0-9](?:[-a-z0-9]{0,61}[a-z0-9])?(?:\.[1-9]\d{0,8})?)\.([0-9a-f-]{36})\.kontiki-federation$/;
@@ -15,7 +15,7 @@ const NAME =
 export interface LinkName {
   member: string;
   federationId: string;
-  /** The number of the request that this link answers. */
+  /** The number of the dial-back request that this link responds to. */
   back?: number | undefined;
 }
 

@@ -5,7 +5,10 @@ import type { ByteStream } from '#src/base/ports/peers.ts';
 import type { Link, LinkKind } from '#src/base/ports/transport.ts';
 import { FRAME_BYTES_MAX } from '#src/consensus/wire/frames.ts';
 
-/** The buffer limit if the other end does not read. Raft retransmits, and streams have their own flow control. */
+/**
+ * The buffer limit if the other end does not read. It is safe because Raft retransmits, and streams have their own flow
+ * control.
+ */
 const WAITING_BYTES_MAX = 16 * 1024 * 1024;
 const DRAIN_ABOVE_BYTES = 1024 * 1024;
 
@@ -13,11 +16,11 @@ const DRAIN_ABOVE_BYTES = 1024 * 1024;
 export interface RelayHeader {
   kind: LinkKind;
   serverName: string;
-  /** The dialing side's HOST:PORT, as the first node sees it. */
+  /** The dialling side's HOST:PORT, as seen by the node that accepted the link. */
   address: string;
 }
 
-/** Carries the frames both ways until one side closes. */
+/** Copies frames in both directions between a link and a stream, until one of them closes. */
 export function relay(link: Link, stream: ByteStream): void {
   const onward = linkOver(stream, link.peer.address);
   link.onFrame((frame) => onward.send(frame));
@@ -26,7 +29,7 @@ export function relay(link: Link, stream: ByteStream): void {
   onward.onClose((reason) => link.close(reason));
 }
 
-/** The stream as a link. */
+/** Wraps a byte stream as a link. */
 export function linkOver(stream: ByteStream, address: string): Link {
   const reader = new LengthFrameReader(FRAME_BYTES_MAX);
   let handleFrame: ((frame: Uint8Array) => void) | undefined;

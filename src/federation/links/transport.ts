@@ -1,6 +1,6 @@
 /**
- * The Transport between clusters. It resolves a member's name to whichever of that cluster's nodes answers. A cluster behind
- * NAT cannot be dialed and dials itself; when a stream to it is needed, it is asked to dial back.
+ * The Transport between clusters. It resolves a member's name to whichever of that cluster's nodes responds. A cluster
+ * behind NAT cannot be dialled, so it dials out itself; when a stream to it is needed, it is asked to dial back.
  */
 import { Fault, messageOf } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
@@ -34,7 +34,7 @@ type Accept = (link: Link, kind: LinkKind) => void;
 export class WideTransport implements Transport {
   readonly #options: WideTransportOptions;
   #accept: Accept | undefined;
-  /** When a link from each member was last accepted, in monotonic ms. */
+  /** The monotonic time in ms at which a link from each member was last accepted. */
   readonly #acceptedMs = new Map<string, number>();
   readonly #awaited = new Map<number, { member: string; resolve: (link: Link) => void; timer: Timer }>();
   #lastDialBack = 0;
@@ -43,7 +43,7 @@ export class WideTransport implements Transport {
     this.#options = options;
   }
 
-  /** Links arrive at the node's peer port; see `take`. */
+  /** Opens no port of its own, because links arrive at the node's peer port; see `take`. */
   listen({ accept }: { accept: Accept }): Promise<LinkListener> {
     this.#accept = accept;
     const close = (): Promise<void> => {
@@ -52,11 +52,14 @@ export class WideTransport implements Transport {
       this.#awaited.clear();
       return Promise.resolve();
     };
-    // Each run of the member has new certificates.
+    // Renewing does nothing, because each run of the member has new certificates.
     return Promise.resolve({ port: 0, renew: () => undefined, close });
   }
 
-  /** A link that another cluster has dialed; its certificate is that of the member in its name. */
+  /**
+   * Accepts a link that another cluster has dialled. Its certificate has been verified against the member in its server
+   * name.
+   */
   take(link: Link, kind: LinkKind, { member, back }: LinkName): void {
     const named = linkOf(link, member);
     if (this.#accept === undefined) {
@@ -78,7 +81,7 @@ export class WideTransport implements Transport {
     awaited.resolve(named);
   }
 
-  /** Another cluster needs a stream to this one, and cannot dial it. */
+  /** Dials a cluster that needs a stream to this one but cannot dial it. */
   async dialBack(member: string, back: number): Promise<void> {
     this.#accept?.(await this.#dial(member, { kind: 'bulk', back }), 'bulk');
   }
@@ -94,7 +97,10 @@ export class WideTransport implements Transport {
     }
   }
 
-  /** Two links opened at the same time would close each other. */
+  /**
+   * Delays dialling if the other cluster has the lower name, because two links opened at the same time would close each
+   * other.
+   */
   async #yield(member: string): Promise<void> {
     const { clock, self } = this.#options;
     if (self < member) return;
@@ -147,7 +153,10 @@ export class WideTransport implements Transport {
   }
 }
 
-/** The pinned certificate has authenticated the member's name; the names inside certificates are ignored. */
+/**
+ * Labels a link with its member's name, which the pinned certificate has authenticated. The names inside certificates
+ * are ignored.
+ */
 function linkOf(link: Link, member: string): Link {
   return {
     peer: { commonName: member, organizations: [], address: link.peer.address },

@@ -1,4 +1,4 @@
-/** Whether a cluster matches an affinity, a weight rule or an override. */
+/** Matches clusters against the affinity of a placement, a weight rule or an override. */
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
 import type { Member } from './member.ts';
 import type { ClusterAffinity, FieldRequirement } from './policy.ts';
@@ -13,7 +13,9 @@ export function matchesCluster(affinity: ClusterAffinity | undefined, member: Me
   return (fieldSelector?.matchExpressions ?? []).every((one) => matchesField(one, member));
 }
 
-/** A cluster may have several zones: `In` wants one of them, `NotIn` none. */
+/**
+ * Matches a field requirement. A cluster may have several zones: `In` needs one of them to be listed, and `NotIn` none.
+ */
 function matchesField({ key, operator, values = [] }: FieldRequirement, member: Member): boolean {
   const has = fieldValues(member, key);
   const isIn = has.some((value) => values.includes(value));

@@ -1,21 +1,24 @@
-/** Which clusters a placement may use, in which order, and how many of them: filters and spread constraints. */
+/** Selects the clusters that a placement may use, their order and their number, by filters and spread constraints. */
 import { fieldValues, matchesCluster } from './affinity.ts';
 import type { Member } from './member.ts';
 import type { ClusterAffinity, Placement, SpreadConstraint, SpreadField } from './policy.ts';
 import { isTolerated } from './taints.ts';
 
-/** A region is worth this much for each cluster in it that holds all replicas, so that scores of single clusters only break ties. */
+/**
+ * The score that a region gets for each of its clusters that can hold all replicas. It is large, so that the scores of
+ * single clusters only break ties.
+ */
 const REGION_WEIGHT = 1000;
-/** More combinations of regions than this are not tried: then the best regions are taken one by one. */
+/** The maximum number of region combinations that are tried. Beyond it, the best regions are taken one by one. */
 const COMBINATIONS_MAX = 20_000;
 
 export interface Candidate {
   member: Member;
-  /** How many replicas it could hold, including those that it has. */
+  /** How many replicas the cluster could hold, including those that it already has. */
   room: number;
-  /** The object runs there already. */
+  /** True if the object already runs in the cluster. */
   isHolder: boolean;
-  /** The overflow tier that it belongs to; 0: none. */
+  /** The overflow tier that the cluster belongs to; 0 means none. */
   tier: number;
 }
 
@@ -23,13 +26,16 @@ export interface Wanted {
   placement: Placement;
   /** `apiVersion/kind` of the object. */
   type: string;
-  /** Undefined for objects without replicas, and where each cluster gets all of them. */
+  /** The number of replicas to divide. Undefined for objects without replicas, and if each cluster gets all of them. */
   divided: number | undefined;
-  /** Clusters that the object had to leave. */
+  /** The clusters from which the object was evicted. */
   left: ReadonlySet<string>;
 }
 
-/** Why a cluster cannot run the object; undefined if it can. Taints and a missing API are ignored where it already runs. */
+/**
+ * The reason why a cluster cannot run the object; undefined if it can. Taints and a missing API are ignored where the
+ * object already runs.
+ */
 export function reasonAgainst(
   member: Member,
   affinity: ClusterAffinity | undefined,
@@ -52,7 +58,7 @@ export function reasonAgainst(
 const constraintFields = ({ spreadConstraints = [] }: Placement): SpreadField[] =>
   spreadConstraints.map(({ spreadByField = 'cluster' }) => spreadByField);
 
-/** Sorts the best first: by overflow tier, whether they already run it, capacity, and name. */
+/** Sorts candidates, the best first: by overflow tier, whether they already run the object, capacity, and name. */
 export function inOrder(candidates: Candidate[]): Candidate[] {
   return candidates.toSorted(
     (a, b) =>
@@ -92,7 +98,10 @@ export function spread(candidates: Candidate[], wanted: Wanted): Candidate[] | s
 const tooFew = (field: string, wanted: number, found: number): string =>
   `spreadConstraints ask for at least ${wanted} ${field}s, and ${found} can be used`;
 
-/** The first clusters; if they are too small for all replicas, the last ones are replaced by those with the most capacity. */
+/**
+ * Takes the first `max` clusters. If they cannot hold all replicas, the last ones are replaced by those with the most
+ * capacity.
+ */
 function withCapacity(ordered: Candidate[], max: number, replicas: number | undefined): Candidate[] {
   const chosen = ordered.slice(0, max);
   if (replicas === undefined) return chosen;
@@ -127,7 +136,7 @@ function spreadByRegion(ordered: Candidate[], wish: RegionConstraint): Candidate
   const chosen = bestRegions(regions, wish);
   if (chosen === undefined)
     return `no ${byRegion.min} to ${byRegion.max} regions have ${byCluster.min} clusters that can be used`;
-  // One cluster of each region first, then the best of the rest.
+  // The best cluster of each region is taken first, then the best of the rest.
   const first = chosen.flatMap(({ members }) => members.slice(0, 1));
   const rest = inOrder(chosen.flatMap(({ members }) => members.slice(1)));
   return [...first, ...withCapacity(rest, Math.max(0, byCluster.max - first.length), needed(wish.divided, first))];
@@ -162,7 +171,10 @@ function bestRegions(regions: Region[], { byRegion, byCluster }: RegionConstrain
   return best && (found.find((fewer) => fewer.every((one) => best.includes(one))) ?? best);
 }
 
-/** The first combination that fits. The better regions are tried first, so that it is the best or close to it; bounded. */
+/**
+ * Finds the first combination of regions that fits, with a bounded search. Better regions are tried first, so the
+ * result is the best or close to it.
+ */
 function searched(ordered: Region[], size: number, fits: (some: Region[]) => boolean): Region[] | undefined {
   let tried = 0;
   const extend = (chosen: Region[], from: number): Region[] | undefined => {

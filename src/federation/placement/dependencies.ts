@@ -37,7 +37,7 @@ export interface PodSpec {
 
 type Found = [Dependency['kind'], string | undefined];
 
-/** All are in the namespace of the object. Each is named once, in order of kind and name. */
+/** The dependencies of an object, without duplicates and sorted by kind and name. All are in the object's namespace. */
 export function dependenciesOf(object: KubeObject): Dependency[] {
   const found = [...ofPod(podTemplateOf(object)?.spec ?? {}), ...ofIngress(object)];
   const keys = new Set(found.flatMap(([kind, name]) => (name === undefined || name === '' ? [] : [`${kind}/${name}`])));

@@ -1,4 +1,4 @@
-/** How a number of replicas is divided between clusters. */
+/** Divides a number of replicas between clusters. */
 import { fnvBytes } from '#src/base/fnv1a.ts';
 
 export interface Weighted {
@@ -20,8 +20,8 @@ interface Claim extends Weighted {
 }
 
 /**
- * One replica after the other goes to the cluster with the highest weight ÷ (2 × received + 1), as Webster and Sainte-Laguë divide
- * seats. Clusters without weight get nothing.
+ * Divides replicas by the Webster/Sainte-Laguë method: each replica in turn goes to the cluster with the highest weight
+ * ÷ (2 × received + 1). Clusters without weight get nothing.
  */
 export function divideByWeight(replicas: number, clusters: Weighted[], uid: string): Shares {
   const before = tieOrder(uid);

@@ -1,4 +1,4 @@
-/** Whether an object's copy in one cluster is healthy, judged by its status. */
+/** Decides from its status whether an object's copy in one cluster is healthy. */
 import type { KubeObject } from '#src/api/object.ts';
 
 export type Health = 'Healthy' | 'Unhealthy' | 'Unknown';

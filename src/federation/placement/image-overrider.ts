@@ -1,21 +1,21 @@
-/** The parts of an image's name that an override may change. */
+/** Applies image overrides, which change the registry, repository or tag of an image name. */
 
 export interface ImageOverrider {
   component: 'Registry' | 'Repository' | 'Tag';
   operator: 'add' | 'remove' | 'replace';
   value?: string;
-  /** A JSON pointer to the one field that is meant. */
+  /** A JSON pointer to the single image field that the override applies to. */
   predicate?: { path: string };
 }
 
 interface ImageParts {
   Registry: string;
   Repository: string;
-  /** With its `:` or `@`. */
+  /** The tag or digest, including its `:` or `@`. */
   Tag: string;
 }
 
-/** `add` appends the value to the part, or creates the part if it is absent. */
+/** Applies an override to an image name. `add` appends the value to the part, or creates the part if it is absent. */
 export function imageWith(image: string, { component, operator, value = '' }: ImageOverrider): string {
   const parts = partsOf(image);
   if (component === 'Tag') parts.Tag = changedTag(parts.Tag, operator, value);

@@ -1,11 +1,11 @@
 /** A cluster of the federation as placement sees it: its labels, taints and free resources. */
 
-/** A cluster of the federation, as the planner sees it. */
+/** A taint on a cluster. */
 export interface Taint {
   key: string;
   value?: string;
   effect: 'NoSchedule' | 'NoExecute';
-  /** RFC 3339; a toleration with seconds counts from here. */
+  /** When the taint was added, in RFC 3339. `tolerationSeconds` counts from this time. */
   timeAdded?: string;
 }
 
@@ -19,11 +19,11 @@ export interface Member {
   region?: string;
   zones: string[];
   taints: Taint[];
-  /** It is leaving the federation, so nothing more is placed there. */
+  /** True if the cluster is leaving the federation, so that nothing more is placed there. */
   isLeaving: boolean;
-  /** `apiVersion/kind` of all that it serves; undefined while it has not reported. */
+  /** The `apiVersion/kind` of every kind that the cluster serves; undefined until it has reported them. */
   serves?: ReadonlySet<string>;
-  /** What is free on each of its nodes. */
+  /** The free resources of each of the cluster's nodes. */
   free: Amounts[];
 }
 

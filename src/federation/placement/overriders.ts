@@ -1,4 +1,4 @@
-/** The seven ways in which an override changes an object. They apply in the order of `STEPS`. */
+/** The seven kinds of overrider with which an override changes an object. They apply in the order of `STEPS`. */
 import { deepCopy, type KubeObject } from '#src/api/object.ts';
 import { applyJsonPatch } from '#src/api/patch/json-patch.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
@@ -25,7 +25,7 @@ interface MapOverrider {
 }
 
 interface FieldOverrider {
-  /** A JSON pointer to a text that holds YAML or JSON. */
+  /** A JSON pointer to a string field that holds YAML or JSON. */
   fieldPath: string;
   json?: { subPath: string; operator: Operator; value?: unknown }[];
   yaml?: { subPath: string; operator: Operator; value?: unknown }[];
@@ -63,7 +63,7 @@ const STEPS: [keyof Overriders, Step][] = [
   ['plaintext', (object, { plaintext = [] }) => patched(object, plaintext)],
 ];
 
-/** A changed copy. `policy` names the source of the change in errors. */
+/** Returns a copy of the object with the overriders applied. `policy` names the source of the change in errors. */
 export function applyOverriders<T extends KubeObject>(object: T, overriders: Overriders, policy: string): T {
   let copy: KubeObject = deepCopy(object);
   for (const [field, step] of STEPS) {
@@ -86,7 +86,10 @@ function patched(object: KubeObject, patches: Patch[]): KubeObject {
   ) as KubeObject;
 }
 
-/** The containers of a Pod, or of the template of a workload; init containers stay as they are. */
+/**
+ * The containers of a Pod or of a workload's template. Init containers are not included, so overrides leave them
+ * unchanged.
+ */
 function containersOf(object: KubeObject): Container[] {
   const { spec } = object as {
     spec?: { containers?: Container[]; template?: { spec?: { containers?: Container[] } } };

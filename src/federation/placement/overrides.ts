@@ -1,4 +1,4 @@
-/** What differs between the copies of an object: OverridePolicies and ClusterOverridePolicies, applied for one cluster. */
+/** Applies OverridePolicies and ClusterOverridePolicies, which make an object's copies differ between clusters. */
 import { type ResourceSelector, selects } from '#src/api/claims.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { matchesCluster } from './affinity.ts';
@@ -9,7 +9,7 @@ import type { ClusterAffinity } from './policy.ts';
 export interface OverrideSpec {
   resourceSelectors?: ResourceSelector[];
   overrideRules?: { targetCluster?: ClusterAffinity; overriders: Overriders }[];
-  /** The old form of a single rule. */
+  /** The older form of a policy, with a single rule. */
   targetCluster?: ClusterAffinity;
   overriders?: Overriders;
 }
@@ -45,7 +45,10 @@ export function overridden<T extends KubeObject>(object: T, policies: OverridePo
   return copy;
 }
 
-/** A policy without selectors matches every object. Returns -1 if it does not match this one. */
+/**
+ * How specifically a policy selects an object; -1 if it does not match. A policy without selectors matches every
+ * object.
+ */
 function precisionOf({ spec }: OverridePolicy, object: KubeObject): number {
   if (spec.resourceSelectors === undefined || spec.resourceSelectors.length === 0) return 0;
   const found = selects(spec.resourceSelectors, object);

@@ -11,9 +11,11 @@ import type { AffinityGroup, ClusterAffinity, Placement, ReplicaScheduling } fro
 
 export interface Workload {
   uid: string;
-  /** `apiVersion/kind` */
+  /** The object's `apiVersion/kind`. */
   type: string;
-  /** Undefined for kinds without replicas: each chosen cluster gets the whole object. */
+  /**
+   * The number of replicas. Undefined for kinds without replicas, of which each chosen cluster gets the whole object.
+   */
   replicas: number | undefined;
   /** The resource requests of one replica. */
   request: Amounts;
@@ -23,19 +25,19 @@ export interface PlaceInput {
   workload: Workload;
   placement: Placement | undefined;
   members: Member[];
-  /** Where it runs now. A kind without replicas has 0 in each. */
+  /** The current replicas in each cluster. A kind without replicas has 0 in each. */
   current: Shares;
-  /** The group of `clusterAffinities` that is in use: earlier ones are not tried again. */
+  /** The group of `clusterAffinities` that is in use. Earlier groups are not tried again. */
   affinityName?: string;
-  /** Clusters that it had to leave, while the old copy may still be there. */
+  /** The clusters from which the object was evicted, and which may still have the old copy. */
   left?: ReadonlySet<string>;
-  /** Divide from scratch instead of keeping running replicas where they are. */
+  /** If true, replicas are divided from scratch instead of staying where they run. */
   isFresh?: boolean;
 }
 
 export type Placed =
   | { reason: 'Success'; shares: Shares; affinityName?: string }
-  /** No cluster is eligible, so it is removed everywhere. */
+  /** No cluster is eligible, so the object is removed everywhere. */
   | { reason: 'NoClusterFit'; message: string }
   /** The clusters lack capacity, so the current placement stays. */
   | { reason: 'Unschedulable'; message: string };
@@ -70,7 +72,7 @@ function placeIn(
   const wanted: Wanted = { placement, type: workload.type, divided, left };
   const found = candidates(input, wanted, affinity);
   if (typeof found === 'string') return { reason: 'NoClusterFit', message: found };
-  // Static weights say exactly how much each cluster gets, so that spread constraints have nothing to choose.
+  // Static weights determine exactly how much each cluster gets, so spread constraints are not applied.
   const chosen = hasStaticWeights(scheduling) && divided !== undefined ? found : spread(found, wanted);
   if (typeof chosen === 'string') return { reason: 'NoClusterFit', message: chosen };
   if (workload.replicas === undefined) return success(new Map(chosen.map(({ member }) => [member.name, 0])));
@@ -80,7 +82,10 @@ function placeIn(
 
 const success = (shares: Shares): Placed => ({ reason: 'Success', shares });
 
-/** If omitted, each cluster gets all replicas. If given without a type, they are divided, which is Karmada's default. */
+/**
+ * The replica scheduling of a placement. If it is omitted, each cluster gets all replicas. If it is given without a
+ * type, they are divided, which is Karmada's default.
+ */
 const schedulingOf = (placement: Placement): ReplicaScheduling => placement.replicaScheduling ?? DUPLICATED;
 const isDivided = (one: ReplicaScheduling): boolean => one.replicaSchedulingType !== 'Duplicated';
 const hasStaticWeights = ({ replicaDivisionPreference = 'Weighted', weightPreference }: ReplicaScheduling): boolean =>
@@ -136,7 +141,10 @@ function divide(division: Division): Placed {
 
 const withoutZeros = (shares: Shares): Shares => new Map([...shares].filter(([, count]) => count > 0));
 
-/** A cluster takes the highest weight of the rules that name it. Where no rule names any, all count the same. */
+/**
+ * Each cluster gets the highest weight of the rules that match it. If no rule matches any cluster, all have the same
+ * weight.
+ */
 function staticWeights(chosen: Candidate[], { weightPreference }: ReplicaScheduling): Weighted[] {
   const rules = weightPreference?.staticWeightList ?? [];
   const weights = chosen.map(({ member }) => ({
@@ -154,7 +162,10 @@ interface Dividing {
   isAggregated: boolean;
 }
 
-/** In proportion to what each has; aggregated: those with the most keep theirs, so that fewer clusters are left. */
+/**
+ * Scales down in proportion to each cluster's current replicas. With `Aggregated`, the clusters with the most replicas
+ * keep theirs, so that fewer clusters remain.
+ */
 function scaledDown(replicas: number, kept: Shares, { uid, isAggregated }: Dividing): Shares {
   const having = [...kept].map(([name, weight]) => ({ name, weight }));
   if (!isAggregated) return divideByWeight(replicas, having, uid);

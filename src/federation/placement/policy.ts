@@ -1,4 +1,6 @@
-/** The supported fields of the policies in `policy.karmada.io/v1alpha1`. The CRDs refuse the other fields by name. */
+/**
+ * The supported fields of the policies in `policy.karmada.io/v1alpha1`. The CRDs explicitly reject the other fields.
+ */
 import type { ResourceSelector } from '#src/api/claims.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { LabelSelector } from '#src/api/objects/reference.ts';
@@ -69,7 +71,9 @@ export interface PropagationSpec {
   failover?: { cluster?: { purgeMode?: 'Directly' | 'Gracefully' }; application?: ApplicationFailover };
 }
 
-/** The names `Immediately` and `Graciously` are the old ones of `Directly` and `Gracefully`. */
+/**
+ * The application failover settings. `Immediately` and `Graciously` are the older names of `Directly` and `Gracefully`.
+ */
 export interface ApplicationFailover {
   decisionConditions?: { tolerationSeconds?: number };
   purgeMode?: 'Directly' | 'Gracefully' | 'Never' | 'Immediately' | 'Graciously';

@@ -2,9 +2,9 @@
 import type { Taint } from './member.ts';
 import type { ClusterToleration } from './policy.ts';
 
-/** Set on a cluster that the federation does not hear from. */
+/** The taint of a cluster from which the federation receives no messages. */
 export const UNREACHABLE = 'cluster.karmada.io/unreachable';
-/** On a cluster without a ready node. */
+/** The taint of a cluster that has no ready node. */
 export const NOT_READY = 'cluster.karmada.io/not-ready';
 
 export function isTolerated(taint: Taint, tolerations: ClusterToleration[] = []): boolean {
@@ -20,13 +20,16 @@ function tolerates(
   return operator === 'Exists' || (key !== '' && value === (taint.value ?? ''));
 }
 
-/** It is unknown what runs in a cluster with this taint, so the others take over without waiting for it. */
+/**
+ * Whether a cluster has the NoExecute taint for being unreachable. What runs there is then unknown, so the other
+ * clusters take over without waiting for it.
+ */
 export const isSilent = (taints: readonly Taint[]): boolean =>
   taints.some(({ key, effect }) => key === UNREACHABLE && effect === 'NoExecute');
 
 /**
- * When a placement must leave a cluster because of its NoExecute taints, in ms; undefined for never. An untolerated taint
- * applies at once, and one with `tolerationSeconds` after that time; the earliest wins.
+ * The time in ms at which a placement must leave a cluster because of its NoExecute taints; undefined for never. An
+ * untolerated taint applies at once, and one with `tolerationSeconds` after that time; the earliest wins.
  */
 export function mustLeaveAtMs(taints: Taint[], tolerations: ClusterToleration[] = []): number | undefined {
   const times = taints

@@ -1,12 +1,13 @@
 /**
- * Applies a JSON patch to a YAML file inside an object. Only the application knows whether it reads `no` or `0400` as kubectl does, so
- * such scalars keep their spelling, and a string that any reader could take for another type is quoted.
+ * Applies a JSON patch to a YAML file inside an object. Only the application knows whether it reads `no` or `0400` as
+ * kubectl does, so such scalars keep their spelling, and a string that any reader could mistake for another type is
+ * quoted.
  */
 import { Document, parseDocument, visit } from 'yaml';
 import { applyJsonPatch } from '#src/api/patch/json-patch.ts';
 import { isPlainString } from '#src/base/kubernetes-yaml.ts';
 
-/** Precedes the source text of a scalar that is written back without quotes. */
+/** The marker that precedes the source text of a scalar that is written back without quotes. */
 const VERBATIM = '\0verbatim\0';
 
 export function patchYaml(text: string, patches: readonly { op: string; path: string; value: unknown }[]): string {
@@ -24,7 +25,10 @@ export function patchYaml(text: string, patches: readonly { op: string; path: st
   return changed.toString();
 }
 
-/** Keys carry no marker, since patches address them; `plainKeys` are those that stood without quotes. */
+/**
+ * Parses YAML and marks its unquoted scalars. Keys get no marker, since patches address them; `plainKeys` lists the
+ * unquoted keys instead.
+ */
 function readVerbatim(text: string): { value: unknown; plainKeys: Set<string> } {
   const document = parseDocument(text);
   const [error] = document.errors;

@@ -1,27 +1,34 @@
 /**
- * UDP to Services of other clusters. The datagrams of all clients of an outlet travel on one connection to each of its clusters; there each
- * client has a socket of its own, which routes the replies back. As with UDP everywhere, what cannot be sent now is dropped.
+ * Relays UDP to Services of other clusters. An outlet is a port of this node that leads to an imported Service. The
+ * datagrams of all its clients share one connection to each exporting cluster. There each client gets its own socket,
+ * which routes the replies back. As always with UDP, a datagram that cannot be sent now is dropped.
  *
  *   clients ─UDP─▶ outlet ─frames over TLS─▶ relay of the other cluster ─a socket for each client─▶ Service there
  */
 import { createSocket, type RemoteInfo, type Socket as Datagrams } from 'node:dgram';
 import type { Socket } from 'node:net';
 
-/** The limit of clients per outlet, or per connection from another cluster. A new one replaces the longest idle. */
+/**
+ * The maximum number of clients per outlet, or per connection from another cluster. A new client replaces the one that
+ * has been idle longest.
+ */
 const FLOWS_MAX = 4096;
-/** Matches the kernel's conntrack timeout for UDP flows that got a reply. */
+/** The idle timeout of a flow, equal to the kernel's conntrack timeout for UDP flows that got a reply. */
 const FLOW_IDLE_MS = 120_000;
 const SWEEP_MS = 10_000;
-/** The send buffer of a slow connection; further datagrams are dropped. */
+/** The limit on the send buffer of a slow connection; further datagrams are dropped. */
 const WAITING_BYTES_MAX = 1024 * 1024;
 /** How many datagrams are buffered while their connection is being opened. */
 const BUFFERED_MAX = 64;
-/** A connection that is in use and silent for this long is closed: its machine may have lost power. */
+/**
+ * A connection that is in use but receives nothing for this long is closed, since the other machine may have lost
+ * power.
+ */
 const SILENT_MS = 5_000;
 const PING_MS = 2_000;
 const NO_BYTES = Buffer.alloc(0);
 
-/** A connection to the relay of a cluster, which has accepted the Service. */
+/** A connection to another cluster's relay, which has accepted the requested Service. */
 export interface Way {
   socket: Socket;
   cluster: string;
@@ -29,7 +36,7 @@ export interface Way {
 
 interface Tunnel {
   way: Way | undefined;
-  /** Buffered until the connection is open. */
+  /** The datagrams that are buffered until the connection is open. */
   waiting: Buffer[];
   flows: Set<number>;
   heardMs: number;
@@ -44,9 +51,9 @@ interface Client {
 }
 
 export interface DatagramOutletOptions {
-  /** Connects to one of the clusters, in turn. */
+  /** Connects to one of the exporting clusters, in round-robin order. */
   reach: () => Promise<Way | undefined>;
-  /** The clusters that have the Service now. */
+  /** The clusters that currently export the Service. */
   clusters: () => readonly string[];
 }
 
@@ -56,7 +63,7 @@ export class DatagramOutlet {
   readonly #socket: Datagrams = createSocket('udp4');
   readonly #clients = new Map<string, Client>();
   readonly #byFlow = new Map<number, Client>();
-  /** One for each cluster. */
+  /** The tunnels, one for each exporting cluster. */
   readonly #tunnels: Tunnel[] = [];
   readonly #timers: NodeJS.Timeout[];
   #lastFlow = PING_FLOW;
@@ -71,18 +78,18 @@ export class DatagramOutlet {
     ];
   }
 
-  /** Returns false if the address or port is unavailable. */
+  /** Binds the UDP port. Returns false if the address or port is unavailable. */
   async bind(port: number, host: string): Promise<boolean> {
     return await new Promise((resolve) => {
       this.#socket.once('error', () => resolve(false));
       this.#socket.bind({ port, address: host, exclusive: true }, () => {
-        this.#socket.removeAllListeners('error').on('error', () => undefined); // A client that has gone.
+        this.#socket.removeAllListeners('error').on('error', () => undefined); // Errors caused by a client that has gone away are ignored.
         resolve(true);
       });
     });
   }
 
-  /** Clusters may have lost the Service. */
+  /** Closes the tunnels to clusters that no longer export the Service. */
   changed(): void {
     const clusters = this.#options.clusters();
     for (const { way } of this.#tunnels) if (way !== undefined && !clusters.includes(way.cluster)) way.socket.destroy();
@@ -157,7 +164,7 @@ export class DatagramOutlet {
     for (const frame of tunnel.waiting.splice(0)) write(socket, frame);
   }
 
-  /** Its clients get another one with their next datagram. */
+  /** Drops a tunnel. Its clients get another one with their next datagram. */
   #forget(tunnel: Tunnel): void {
     const at = this.#tunnels.indexOf(tunnel);
     if (at !== -1) this.#tunnels.splice(at, 1);
@@ -195,7 +202,7 @@ export function serveDatagrams(socket: Socket, service: { host: string; port: nu
   const open = (flow: number): { own: Datagrams; usedMs: number } => {
     const own = createSocket('udp4');
     own.on('message', (datagram) => write(socket, encodeFrame({ flow, datagram })));
-    own.on('error', () => undefined); // Nothing listens there now; the client will time out.
+    own.on('error', () => undefined); // Nothing is listening on the Service's port; the client will time out.
     return { own, usedMs: 0 };
   };
   const read = frameReader(({ flow, datagram }) => {
@@ -231,14 +238,17 @@ function write(socket: Socket, frame: Buffer): void {
   if (!socket.destroyed && socket.writableLength < WAITING_BYTES_MAX) socket.write(frame);
 }
 
-/** Datagrams on a connection between two relays: FLOW (4 bytes), LENGTH (2 bytes), and the datagram. */
+/**
+ * The size of a datagram frame's header between two relays. A frame is FLOW (4 bytes), LENGTH (2 bytes), and the
+ * datagram.
+ */
 const HEADER_BYTES = 6;
 
 /** The flow number of a ping frame and its reply. Clients are numbered from 1. */
 const PING_FLOW = 0;
 
 interface Frame {
-  /** Tells the clients of one connection apart. */
+  /** The number that distinguishes the clients of one connection. */
   flow: number;
   datagram: Buffer;
 }
@@ -250,7 +260,7 @@ function encodeFrame({ flow, datagram }: Frame): Buffer {
   return Buffer.concat([header, datagram]);
 }
 
-/** Takes the bytes as they come, and calls `take` for each whole frame. */
+/** Returns a parser for incoming bytes that calls `take` for each complete frame. */
 function frameReader(take: (frame: Frame) => void): (bytes: Buffer) => void {
   let rest: Buffer = Buffer.alloc(0);
   return (bytes) => {

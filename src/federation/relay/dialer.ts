@@ -9,9 +9,11 @@ import type { Way } from './datagrams.ts';
 import { ACCEPTED, type Head, headOf } from './head.ts';
 
 const CONNECT_MS = 5_000;
-/** Two round trips between continents, and some time for the other side. */
+/**
+ * The delay before the next relay is tried in parallel: two round trips between continents, plus some processing time.
+ */
 const SLOW_MS = 1_000;
-/** An address that did not answer is tried last for this long. */
+/** An address that did not respond is tried last for this long. */
 const AVOID_MS = 30_000;
 const CONTEXTS_MAX = 200;
 /** The TCP keep-alive delay: a machine that lost power does not close its connections. */
@@ -32,7 +34,10 @@ export class Dialer {
   readonly #options: DialerOptions;
   #turn = 0;
   readonly #avoided = new Set<string>();
-  /** TLS sessions by address and CA. A resumed session needs no certificates, and a third of the processor time. */
+  /**
+   * Cached TLS sessions, keyed by address and CA. A resumed session needs no certificates, and only a third of the CPU
+   * time.
+   */
   readonly #sessions = new BoundedCache<string, Buffer>({ bytesMax: 8 * MIB });
   readonly #contexts = new BoundedCache<string, SecureContext>({ bytesMax: 8 * MIB, entriesMax: CONTEXTS_MAX });
 
@@ -40,12 +45,12 @@ export class Dialer {
     this.#options = options;
   }
 
-  /** Undefined if no cluster accepts the connection. */
+  /** Connects to a relay for the outlet's Service. Returns undefined if no cluster accepts the connection. */
   async reach(outlet: Outlet, peers: RelayTable['peers']): Promise<Way | undefined> {
     const { service, servicePort, protocol } = outlet;
     const head: Head = { service, port: servicePort, ...(protocol && { protocol }) };
     const places = this.#candidates(outlet, peers);
-    /** Those that have not answered yet. */
+    /** The attempts that have no result yet. */
     const open = new Set<Candidate>();
     return await new Promise((resolve) => {
       let isOver = false;
@@ -75,7 +80,10 @@ export class Dialer {
     });
   }
 
-  /** One node of each cluster, then the next one of each; last those that did not answer a moment ago. */
+  /**
+   * The relays in the order in which they are tried: one node of each cluster, then the next node of each, and last
+   * those that recently failed to respond.
+   */
   #candidates({ clusters }: Outlet, peers: RelayTable['peers']): Candidate[] {
     this.#turn += 1;
     const turn = this.#turn;
@@ -96,8 +104,9 @@ export class Dialer {
   }
 
   /**
-   * Cached, since parsing the key and certificates is slow. The first connection uses a post-quantum key exchange. Its secret
-   * protects resumed sessions (RFC 8446 §7.1), so the fast exchange is enough for them.
+   * Returns a TLS context, which is cached since parsing the key and certificates is slow. The first connection uses a
+   * post-quantum key exchange. Its secret also protects resumed sessions (RFC 8446 §7.1), so the faster X25519 exchange
+   * is enough for them.
    */
   #contextFor(authorityPem: string, isContinued: boolean): SecureContext {
     const name = `${isContinued} ${authorityPem}`;
@@ -116,7 +125,10 @@ export class Dialer {
     return context;
   }
 
-  /** `isWanted` is false if another attempt won; the Service must not get a needless connection. */
+  /**
+   * Dials one relay. `isWanted` returns false once another attempt has won, so that the Service gets no needless
+   * connection.
+   */
   async #dial(
     { address, authorityPem }: Candidate,
     head: Head,
@@ -130,7 +142,7 @@ export class Dialer {
       ...tcpOptions,
       ...(session && { session }),
       secureContext: this.#contextFor(authorityPem, session !== undefined),
-      // The authority signs for the relays of one cluster and for nothing else.
+      // No name check is needed, because this CA signs only for the relays of one cluster.
       checkServerIdentity: () => undefined,
     });
     socket.setTimeout(CONNECT_MS, () => socket.destroy(new Error('timeout')));
@@ -148,7 +160,8 @@ export class Dialer {
       });
       if (answer !== ACCEPTED[0]) throw new Error('refused');
       socket.setTimeout(0);
-      // Data that came with the response is not decrypted yet. Node drops it if this side ends in the same turn.
+      // Waits one event-loop turn, because data that arrived with the response is not decrypted yet, and Node drops it
+      // if this side ends in the same turn.
       await new Promise((resolve) => setImmediate(resolve));
       return socket;
     } catch {

@@ -10,16 +10,16 @@ import { HOLDER_FILE } from '#src/federation/services/relay-keeper.ts';
 import type { Relay } from './relay.ts';
 
 const POLL_MS = 100;
-/** The time for which a relay waits for the next start of its node. */
+/** How long a relay waits for its node to restart. */
 const ORPHANED_MS_MAX = 60_000;
-/** Connections that are still open after this are closed with the relay. */
+/** How long a replaced relay keeps serving its connections. Those still open afterwards are closed. */
 const DRAIN_MS_MAX = 24 * 3_600_000;
 
 function holder(): string | undefined {
   try {
     return readFileSync(HOLDER_FILE, 'utf8');
   } catch {
-    return undefined; // The node's data is gone, or there was no relay before.
+    return undefined; // The node's data was removed, or there was no relay before.
   }
 }
 
@@ -28,7 +28,7 @@ export interface Succession {
   outlive: (relay: Relay) => Promise<void>;
 }
 
-/** Replaces an earlier relay, which releases its ports before this resolves. */
+/** Takes over from an earlier relay, which has released its ports by the time this resolves. */
 export async function succeed(): Promise<Succession> {
   const self = randomUUID();
   const isFirst = holder() === undefined;

@@ -1,11 +1,14 @@
-/** The header of a connection between two relays: the target Service, and whether it was reached. */
+/**
+ * The handshake of a connection between two relays: a header that names the target Service, and a reply that says
+ * whether it was reached.
+ */
 import type { Readable } from 'node:stream';
 
 export interface Head {
   /** NAMESPACE/NAME, or NAMESPACE/NAME/HOST for one endpoint of a headless Service. */
   service: string;
   port: number;
-  /** Absent: TCP. */
+  /** The protocol; absent means TCP. */
   protocol?: 'UDP';
 }
 
@@ -13,7 +16,7 @@ export const ACCEPTED = Buffer.from([1]);
 export const REFUSED = Buffer.from([2]);
 
 const LENGTH_BYTES = 2;
-/** Namespace and name have at most 63 characters each. */
+/** The size limit of a header. Namespace and name have at most 63 characters each. */
 const HEAD_BYTES_MAX = 512;
 const WAIT_MS = 5_000;
 
@@ -24,7 +27,10 @@ export function headOf(head: Head): Buffer {
   return Buffer.concat([length, text]);
 }
 
-/** Undefined if the peer sent something else or timed out. Bytes after the header stay in the stream. */
+/**
+ * Reads the header. Returns undefined if the peer sent something else or timed out. Bytes after the header stay in the
+ * stream.
+ */
 export async function readHead(stream: Readable): Promise<Head | undefined> {
   const length = (await readBytes(stream, LENGTH_BYTES))?.readUInt16BE();
   if (length === undefined || length > HEAD_BYTES_MAX) return undefined;

@@ -1,10 +1,12 @@
 /**
- * Carries connections and datagrams between Pods and Services of other clusters: a companion process, so that user traffic
- * never shares an event loop with consensus. Between clusters it speaks TLS 1.3 with mutual authentication.
+ * The relay, which carries connections and datagrams between Pods and the Services of other clusters. It is a helper
+ * process, so that user traffic never shares an event loop with consensus. Between clusters it speaks TLS 1.3 with
+ * mutual authentication. An outlet is a port of this node that leads to an imported Service.
  *
  *   Pod ─▶ outlet on its node ─TLS─▶ relay of the other cluster ─▶ Service there
  *
- * Owns: sockets. Read next: dialer.ts (outgoing connections), datagrams.ts (UDP), services/exports.ts.
+ * Owns: sockets.
+ * Read next: dialer.ts (outgoing connections), datagrams.ts (UDP), services/exports.ts.
  */
 import { randomBytes } from 'node:crypto';
 import { connect as connectTcp, createServer as createTcpServer, type Server, type Socket } from 'node:net';
@@ -17,7 +19,7 @@ import { DatagramOutlet, serveDatagrams } from './datagrams.ts';
 import { Dialer } from './dialer.ts';
 import { ACCEPTED, readHead, REFUSED } from './head.ts';
 
-/** Connections of all outlets and other clusters together. */
+/** The maximum number of connections, from all outlets and other clusters together. */
 const CONNECTIONS_MAX = 10_000;
 const CONNECT_MS = 5_000;
 /** The TCP keep-alive delay: a machine that lost power does not close its connections. */
@@ -59,7 +61,7 @@ export class Relay {
     if (isFirst) await this.#open();
     else if (now !== known) {
       this.#server?.setSecureContext(this.#context());
-      // A removed cluster must not resume an earlier TLS session.
+      // The ticket keys are replaced, so that a removed cluster cannot resume an earlier TLS session.
       this.#server?.setTicketKeys(randomBytes(TICKET_KEY_BYTES));
     }
     this.#openOutlets();
@@ -77,7 +79,10 @@ export class Relay {
     return this.#connections;
   }
 
-  /** A cluster that neither imports nor exports anything has no CA here, so its connections are refused. */
+  /**
+   * The TLS options of the server. A cluster that neither imports nor exports anything has no CA here, so its
+   * connections are rejected.
+   */
   #context(): object {
     const { certificatePem, privateKeyPem } = this.#listen!;
     const ca = Object.values(this.#table.peers).map(({ authorityPem }) => authorityPem);
@@ -111,7 +116,7 @@ export class Relay {
     return await listening(server, port, host);
   }
 
-  /** A connection of another cluster, for a Service that this one exports. */
+  /** Serves a connection from another cluster to a Service that this cluster exports. */
   async #serve(socket: TLSSocket): Promise<void> {
     const isTaken = this.#take(socket);
     const head = await readHead(socket);
@@ -121,7 +126,7 @@ export class Relay {
       socket.end(REFUSED);
       return;
     }
-    // The other side may have gone meanwhile.
+    // The other side may have disconnected in the meantime.
     if (socket.destroyed) return;
     if (head.protocol === 'UDP') {
       socket.write(ACCEPTED);
@@ -223,19 +228,19 @@ export class Relay {
     } else join(socket, way.socket);
   }
 
-  /** Counts a connection until it has ended. Returns false when there are too many. */
+  /** Counts a connection until it closes. Returns false if there are too many. */
   #take(socket: Socket): boolean {
     socket.on('error', () => socket.destroy());
     socket.setKeepAlive(true, KEEP_ALIVE_MS);
     if (this.#connections >= CONNECTIONS_MAX) return false;
     this.#connections += 1;
-    // Two pipelines alone come close to the default limit of listeners.
+    // The listener limit is raised, because the two pipelines alone come close to the default.
     socket.setMaxListeners(LISTENERS_MAX).once('close', () => (this.#connections -= 1));
     return true;
   }
 }
 
-/** Each direction closes independently; an error closes both. */
+/** Pipes two sockets into each other. Each direction closes independently; an error closes both. */
 function join(one: Socket, other: Socket): void {
   const ended = (error: unknown): void => {
     if (error !== undefined && error !== null) for (const socket of [one, other]) socket.destroy();

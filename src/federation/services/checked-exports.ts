@@ -1,4 +1,7 @@
-/** The exports that clusters have reported, each of them checked: a malformed one must not hold up the Services of the others. Pure. */
+/**
+ * Reads and validates the Service exports that clusters have reported, so that a malformed export cannot block the
+ * Services of other clusters. Pure.
+ */
 import { type Check, isCount, isListOf, isOneOf, isShaped, isText, optional } from '#src/base/shape.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
@@ -29,7 +32,7 @@ const isExport = isShaped({
   endpoints: optional(isListOf(isShaped({ ports: isPorts, hosts: isListOf(isHost, HOSTS_MAX) }), HOSTS_MAX)),
 });
 
-/** By the name of the Service. */
+/** The valid exports of each Service, keyed by namespace/name and then by cluster. */
 export function exportsIn(
   view: StoreView,
   members: ReadonlySet<ClusterName>,

@@ -1,8 +1,8 @@
 /**
- * Services across clusters, following the Multi-Cluster Services API (KEP-1645): what clusters report about the Services that
- * they export, and how several exports of one name are merged. Pure.
+ * Services across clusters, following the Multi-Cluster Services API (KEP-1645): what clusters report about the
+ * Services that they export, and how several exports of one name are merged. Pure.
  *
- *   exports/CLUSTER/NAMESPACE/NAME   an exported Service, by its cluster
+ *   exports/CLUSTER/NAMESPACE/NAME   an exported Service, written by its cluster
  */
 import { deepEqual } from '#src/api/object.ts';
 import type { Service, ServicePort } from '#src/api/objects/service.ts';
@@ -10,7 +10,7 @@ import type { ClusterName } from '#src/federation/shared-records.ts';
 
 export const EXPORTS = 'exports/';
 
-/** NAMESPACE/NAME */
+/** The key of a Service, in the form NAMESPACE/NAME. */
 export type ServiceKey = string;
 
 export interface ImportedPort {
@@ -20,7 +20,7 @@ export interface ImportedPort {
   appProtocol?: string;
 }
 
-/** Endpoints of a headless Service that have the same ports, by their names in DNS. */
+/** The endpoints of a headless Service that have the same ports, identified by their DNS host names. */
 export interface ExportedEndpoints {
   ports: ImportedPort[];
   hosts: string[];
@@ -37,13 +37,13 @@ export interface ExportRecord {
   trafficDistribution?: string;
   labels?: Record<string, string>;
   annotations?: Record<string, string>;
-  /** Endpoints that are ready. */
+  /** The number of ready endpoints. */
   ready: number;
-  /** Of a headless Service. */
+  /** The endpoints of a headless Service. */
   endpoints?: ExportedEndpoints[];
 }
 
-/** Why a ServiceExport is not valid, as its condition names it; undefined if it is. */
+/** The condition reason for an invalid ServiceExport; undefined if it is valid. */
 export function invalidExport(service: Service | undefined): 'NoService' | 'InvalidServiceType' | undefined {
   if (service === undefined) return 'NoService';
   return service.spec?.type === 'ExternalName' ? 'InvalidServiceType' : undefined;
@@ -81,7 +81,9 @@ const portOf = ({ name, protocol = 'TCP', port, appProtocol }: ServicePort): Imp
   ...(appProtocol === undefined ? {} : { appProtocol }),
 });
 
-/** The properties in which the oldest export decides, with the reason of a conflict. */
+/**
+ * The properties that the oldest export decides, each with the condition reason to report if exports conflict in it.
+ */
 const DECIDED = [
   ['type', 'TypeConflict'],
   ['sessionAffinity', 'SessionAffinityConflict'],
@@ -93,15 +95,15 @@ const DECIDED = [
 ] as const;
 
 export interface MergedExport extends Omit<ExportRecord, 'createdAt' | 'ready' | 'endpoints'> {
-  /** When the oldest export was made. */
+  /** When the oldest export was created. */
   since: string;
-  /** Those that export it, in order of their names. */
+  /** The clusters that export the Service, sorted by name. */
   clusters: ClusterName[];
-  /** The clusters whose Service has a port, by `PROTOCOL/NUMBER`, the first ones ready. */
+  /** For each port, keyed by `PROTOCOL/NUMBER`, the clusters that have the port and ready endpoints. */
   behind: Map<string, ClusterName[]>;
-  /** The reasons of conflicts. */
+  /** The condition reasons for conflicts between the exports. */
   conflicts: string[];
-  /** The name requested from the clusters' relays; by default this Service's name. */
+  /** The Service name to request from the clusters' relays; by default this Service's own name. */
   asked?: ServiceKey;
 }
 
@@ -127,7 +129,10 @@ export function mergeExports(exports: Map<ClusterName, ExportRecord>): MergedExp
 
 export const portKey = ({ protocol, port }: Pick<ImportedPort, 'protocol' | 'port'>): string => `${protocol}/${port}`;
 
-/** All ports; of two with one name, or with one protocol and number, that of the oldest export stays. */
+/**
+ * The union of the exports' ports. If two have the same name, or the same protocol and number, that of the oldest
+ * export wins.
+ */
 function mergedPorts(lists: ImportedPort[][]): ImportedPort[] {
   const found: ImportedPort[] = [];
   for (const port of lists.flat()) {

@@ -16,7 +16,7 @@ import {
 } from './exports.ts';
 import type { RelayTable } from './relay-table.ts';
 
-/** How many endpoints of one Service a cluster publishes; DNS may return a subset. */
+/** The maximum number of endpoints that a cluster publishes for one Service; DNS may return a subset. */
 const ENDPOINTS_MAX = 100;
 const NAME_CHARS_MAX = 40;
 const HASH_DIGITS = 10;
@@ -27,7 +27,7 @@ interface Found {
   ports: ImportedPort[];
 }
 
-/** The endpoints that DNS gives, in the order of their names. */
+/** The endpoints of a headless Service that DNS returns, sorted by host name. */
 function endpointsOf(service: Service, slices: readonly EndpointSlice[]): Found[] {
   const isOpen = service.spec?.publishNotReadyAddresses === true;
   const found = slices
@@ -47,13 +47,13 @@ function endpointsOf(service: Service, slices: readonly EndpointSlice[]): Found[
   return [...byHost.values()].toSorted((a, b) => (a.host < b.host ? -1 : 1)).slice(0, ENDPOINTS_MAX);
 }
 
-/** What is published to other clusters: the names of the endpoints, those with the same ports together. */
+/** The endpoints as they are published to other clusters: their host names, grouped by their ports. */
 export function publishedEndpoints(service: Service, slices: readonly EndpointSlice[]): ExportedEndpoints[] {
   const byPorts = Map.groupBy(endpointsOf(service, slices), ({ ports }) => JSON.stringify(ports));
   return [...byPorts.values()].map((same) => ({ ports: same[0]!.ports, hosts: same.map(({ host }) => host) }));
 }
 
-/** Where the relays find them. */
+/** The local addresses and ports of a headless Service's endpoints, for the relays' table. */
 export function exportedEndpoints(
   key: ServiceKey,
   service: Service,
@@ -69,12 +69,12 @@ export function exportedEndpoints(
   );
 }
 
-/** An endpoint in another cluster. */
+/** An endpoint of a headless Service in another cluster. */
 export interface RemoteEndpoint {
   cluster: ClusterName;
   host: string;
   ports: ImportedPort[];
-  /** The name under which its Service is created, as if a cluster exported that name. */
+  /** The name under which the endpoint's local Service is created, as if a cluster exported that name. */
   name: string;
 }
 
@@ -92,14 +92,17 @@ export function remoteEndpoints(
   );
 }
 
-/** The hash avoids collisions with exported Services, and between long names. */
+/**
+ * The name of a remote endpoint's local Service. The hash avoids collisions with exported Services, and between
+ * truncated names.
+ */
 function endpointName(service: string, cluster: ClusterName, host: string): string {
   const hash = toHex(sha256(new TextEncoder().encode(`${service}/${cluster}/${host}`))).slice(0, HASH_DIGITS);
   const text = `${service}-${cluster}-${host}`.slice(0, NAME_CHARS_MAX).replace(/-+$/, '');
   return `${text}-${hash}`;
 }
 
-/** An export for this endpoint alone, from which imports.ts derives a Service. */
+/** A synthetic export for a single remote endpoint, from which imports.ts derives a Service. */
 export function endpointExport(
   { cluster, ports }: RemoteEndpoint,
   { since }: MergedExport,
@@ -109,7 +112,7 @@ export function endpointExport(
   return { type: 'ClusterSetIP', ports, since, clusters: [cluster], behind, conflicts: [], asked };
 }
 
-/** The address of that Service; undefined until it is made. */
+/** The cluster IP of a derived Service; undefined until the Service has been created. */
 export function addressIn(service: KubeObject | undefined): string | undefined {
   const { clusterIP } = (service as Service | undefined)?.spec ?? {};
   return clusterIP === undefined || clusterIP === '' || clusterIP === 'None' ? undefined : clusterIP;

@@ -27,7 +27,7 @@ interface Applying {
 }
 
 interface Leftovers {
-  /** The exports that there are. */
+  /** The exports that currently exist. */
   wanted: ReadonlyMap<ServiceKey, unknown>;
   services: ReadonlyMap<ServiceKey, Service>;
   slicesOf: (service: ServiceKey) => readonly EndpointSlice[];
@@ -37,7 +37,7 @@ export class ImportWrites {
   readonly #client: Client;
   readonly #local: LocalObjects;
   readonly #errors: ObjectErrors;
-  /** What was last written, so that it is written only when it changes. */
+  /** The last written text of each object, so that it is written only when it changes. */
   readonly #written = new Map<string, string>();
 
   constructor(client: Client, local: LocalObjects, errors: ObjectErrors) {
@@ -46,7 +46,7 @@ export class ImportWrites {
     this.#errors = errors;
   }
 
-  /** Nothing was written since `forget`. */
+  /** True if nothing has been written since `forget`. */
   get isEmpty(): boolean {
     return this.#written.size === 0;
   }
@@ -59,7 +59,7 @@ export class ImportWrites {
     const { name = '', namespace = '' } = object.metadata ?? {};
     const key = `${resource.resource}/${namespace}/${name}`;
     const text = JSON.stringify(object);
-    // Somebody may have deleted it.
+    // An unchanged object is written again if it is missing, because someone may have deleted it.
     if (isThere && this.#written.get(key) === text) return;
     const options = { namespace, term, fieldManager: MANAGER, force: true };
     await this.#errors.attempt(() => this.#client.patch(resource, name, { type: 'apply', body: object }, options));
@@ -95,7 +95,8 @@ export class ImportWrites {
       isAllGone = false;
       await this.#errors.apart('import', keyOf(one), () => this.#delete(resource, one, term));
     }
-    // While the Service exists, the next leader sees that the cleanup is unfinished.
+    // The derived Service is deleted last, because as long as it exists, the next leader can see that the cleanup is
+    // unfinished.
     for (const service of services.values()) {
       const name = derivedFrom(service);
       if (name === undefined || wanted.has(`${service.metadata.namespace}/${name}`)) continue;

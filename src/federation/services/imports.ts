@@ -1,6 +1,6 @@
 /**
- * The objects that a cluster derives from an exported Service: a ServiceImport, and a Service with endpoints that lead there.
- * Pure.
+ * The objects that a cluster derives from an exported Service: a ServiceImport, and a Service whose endpoints lead to
+ * the exporting clusters. Pure.
  */
 import { importedName, relaySliceName, SOURCE_LABEL } from '#src/api/clusterset.ts';
 import type { KubeObject } from '#src/api/object.ts';
@@ -12,11 +12,14 @@ import type { RemoteEndpoint } from './headless.ts';
 import type { Outlet } from './relay-table.ts';
 
 const MANAGED_BY = { 'endpointslice.kubernetes.io/managed-by': 'kontiki-federation' };
-/** On the Service: the port of the nodes for each of its ports. */
+/**
+ * The annotation on a derived Service that maps each of its ports to an outlet, the port on which the nodes' relays
+ * listen for it.
+ */
 export const OUTLETS_ANNOTATION = 'kontiki/outlets';
-/** A limit of the API. */
+/** The Kubernetes API's limit on the topology hints of an endpoint. */
 const HINTS_MAX = 8;
-/** Protocols that relays carry. */
+/** The protocols that relays can carry. */
 const RELAYED = new Set(['TCP', 'UDP']);
 const OUTLET_PORTS = { first: 21_000, count: 2_000 };
 
@@ -31,12 +34,12 @@ export interface ImportInput {
   namespace: string;
   name: string;
   merged: MergedExport;
-  /** The Service that was made before. */
+  /** The derived Service, if it already exists. */
   derived: Service | undefined;
-  /** The Service of this cluster, and its slices, if it exports one. */
+  /** This cluster's own Service and its EndpointSlices, if it exports one under this name. */
   own: { service: Service; slices: readonly EndpointSlice[] } | undefined;
   relays: readonly RelayPlace[];
-  /** Whether another Service has this outlet. */
+  /** Whether another Service already uses this outlet port. */
   isTaken: (port: number) => boolean;
   /** For a headless Service: the endpoints in other clusters, with their local addresses. */
   far?: readonly (RemoteEndpoint & { ip: string })[];
@@ -68,7 +71,9 @@ export function planImport(input: ImportInput): Imported {
   return { service: serviceOf(input, numbers), outlets, slices: [...nearest, ...relaySlices(input, outlets, relays)] };
 }
 
-/** A port keeps its outlet for as long as it exists, since Pods may have open connections. */
+/**
+ * Assigns outlet ports. A Service port keeps its outlet for as long as it exists, since Pods may have open connections.
+ */
 function outletNumbers({ merged, derived, isTaken }: ImportInput): Record<string, number> {
   const before = numbersOf(derived);
   const used = new Set(Object.values(before));
@@ -96,7 +101,7 @@ export function numbersOf(derived: KubeObject | undefined): Record<string, numbe
   }
 }
 
-/** Ports need names when there are several. */
+/** Returns a function that names each port, because a Service with several ports needs names for all of them. */
 const namesOf = (ports: readonly ImportedPort[]): ((port: ImportedPort) => string) =>
   ports.length === 1 ? ({ name = '' }) => name : (port) => port.name ?? `${port.protocol.toLowerCase()}-${port.port}`;
 
@@ -140,7 +145,7 @@ const sliceOf = (
   ...fields,
 });
 
-/** The ready endpoints of this cluster's own Service, under the names of the merged ports. */
+/** EndpointSlices with the ready endpoints of this cluster's own Service, under the names of the merged ports. */
 function localSlices(
   input: ImportInput,
   { service, slices }: NonNullable<ImportInput['own']>,
@@ -168,7 +173,7 @@ function localSlices(
     .filter(({ endpoints, ports }) => (endpoints ?? []).length > 0 && (isHeadless || (ports ?? []).length > 0));
 }
 
-/** The relays of all nodes; each node prefers its own. */
+/** An EndpointSlice with the relays of all nodes. Each node prefers its own relay. */
 function relaySlices(input: ImportInput, outlets: Outlet[], relays: readonly RelayPlace[]): EndpointSlice[] {
   if (outlets.length === 0 || relays.length === 0) return [];
   const nameOf = namesOf(input.merged.ports);
@@ -184,7 +189,7 @@ function relaySlices(input: ImportInput, outlets: Outlet[], relays: readonly Rel
   return [sliceOf(input, undefined, { endpoints, ports }, outlets[0]?.clusters[0] ?? '')];
 }
 
-/** Those of a headless Service in other clusters: a slice for each cluster and each set of ports. */
+/** EndpointSlices for a headless Service's endpoints in other clusters: one slice for each cluster and set of ports. */
 function endpointSlices(input: ImportInput): EndpointSlice[] {
   const alike = Map.groupBy(input.far ?? [], ({ cluster, ports }) => `${cluster} ${JSON.stringify(ports)}`);
   const numbers = new Map<ClusterName, number>();
@@ -202,7 +207,7 @@ function endpointSlices(input: ImportInput): EndpointSlice[] {
   });
 }
 
-/** `ips`: those of the Service that leads there. */
+/** Builds the ServiceImport. `ips` are the cluster IPs of the derived Service. */
 export function serviceImportOf(name: string, namespace: string, merged: MergedExport, ips: string[]): KubeObject {
   const { type, ports, sessionAffinity, sessionAffinityConfig, internalTrafficPolicy, trafficDistribution } = merged;
   const optional = { sessionAffinity, sessionAffinityConfig, internalTrafficPolicy, trafficDistribution };

@@ -1,4 +1,4 @@
-/** Runs a node's relay while its cluster has a table for it, and restarts it if it dies. */
+/** Runs a node's relay process while its cluster has a relay table, and restarts the process if it dies. */
 import { keepCompanion, type KeptCompanion } from '#src/base/kept-companion.ts';
 import { createLoop, type Loop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -23,12 +23,12 @@ export interface RelaySupervisorOptions {
   companions: Companions;
   clock: Clock;
   log: Log;
-  /** The address at which other clusters reach this node; the port is used if it is free. */
+  /** The address at which other clusters reach this node. `port` is used if it is free. */
   host: string;
   port: number;
-  /** Where Pods reach this node. */
+  /** The address on which the relay listens for TCP connections from Pods. */
   podSide: string;
-  /** The same as one address. */
+  /** The single address at which Pods reach this node over UDP. */
   datagramSide: string;
   credentials: () => Promise<LinkCredentials>;
   /** Publishes the port at which the relay accepts connections from other clusters. */
@@ -67,7 +67,8 @@ export class RelaySupervisor {
         effect: 'Services of other clusters are not reached through this node.',
       },
     });
-    // Other clusters cannot find this node without it, so it is retried until it succeeds.
+    // Publishing the port is retried until it succeeds, because other clusters cannot find this node's relay without
+    // it.
     this.#announcing = createLoop({
       clock,
       pauseMs: RETRY_MS,
@@ -85,7 +86,7 @@ export class RelaySupervisor {
     });
   }
 
-  /** The table is undefined if the cluster is in no federation, or no cluster exports a Service. */
+  /** Sets the relay table. It is undefined if the cluster is in no federation, or if no cluster exports a Service. */
   use(table: RelayTable | undefined): void {
     this.#table = table;
     if (table === undefined) {
@@ -113,9 +114,9 @@ export class RelaySupervisor {
   }
 }
 
-/** On a Node: HOST:PORT where other clusters reach its relay. */
+/** The Node annotation with the HOST:PORT at which other clusters reach the node's relay. */
 export const RELAY_ANNOTATION = 'kontiki/relay';
 /** The folder of a node's relay, in the node's data directory. */
 export const RELAY_FOLDER = 'relay';
-/** A file in that folder that names the node's newest relay. If it is missing, relays exit. */
+/** The file in the relay's folder that identifies the node's newest relay. If it is missing, relays exit. */
 export const HOLDER_FILE = 'holder';

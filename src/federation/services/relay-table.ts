@@ -1,29 +1,32 @@
-/** The table and messages for the relay of a node: the process that carries connections to Services of other clusters. */
+/**
+ * The routing table and the messages for a node's relay, the process that carries connections to Services of other
+ * clusters.
+ */
 import type { ClusterName } from '#src/federation/shared-records.ts';
 import type { ServiceKey } from './exports.ts';
 
 export interface RelayPeer {
-  /** The authority of this cluster's certificates. */
+  /** The CA of that cluster's certificates. */
   authorityPem: string;
-  /** HOST:PORT of its relays. */
+  /** The HOST:PORT of each of that cluster's relays. */
   addresses: string[];
 }
 
 /** A port of this node at which its Pods reach a port of an imported Service. */
 export interface Outlet {
   port: number;
-  /** Absent: TCP. */
+  /** The protocol; absent means TCP. */
   protocol?: 'UDP';
-  /** Or `NAMESPACE/NAME/HOST`: one endpoint of a headless Service. */
+  /** The Service as `NAMESPACE/NAME`, or one endpoint of a headless Service as `NAMESPACE/NAME/HOST`. */
   service: ServiceKey;
   servicePort: number;
-  /** The clusters that have ready endpoints behind it. */
+  /** The clusters that have ready endpoints for this port. */
   clusters: ClusterName[];
 }
 
 export interface ExportedAddress {
   ip: string;
-  /** Of TCP. */
+  /** The TCP ports. */
   ports: number[];
   udpPorts?: number[];
 }
@@ -40,9 +43,9 @@ export type ToRelay =
       type: 'listen';
       host: string;
       port: number;
-      /** The address of the outlets. */
+      /** The address on which the outlets listen. */
       podSide: string;
-      /** The single address at which Pods reach this node: UDP replies must come from it. */
+      /** The single address at which Pods reach this node over UDP; replies must come from it. */
       datagramSide: string;
       certificatePem: string;
       privateKeyPem: string;
@@ -52,5 +55,5 @@ export type ToRelay =
   | { type: 'end' };
 
 export type FromRelay =
-  /** The port at which it accepts connections from other clusters. */
+  /** Reports the port on which the relay accepts connections from other clusters. */
   { type: 'listening'; port: number } | { type: 'log'; message: string };

@@ -47,12 +47,12 @@ import { RELAY_ANNOTATION } from './relay-keeper.ts';
 import type { RelayTable } from './relay-table.ts';
 
 const EXPORT_TYPE = 'multicluster.x-k8s.io/v1beta1/ServiceExport';
-/** They are watched only while some cluster exports something. */
+/** The types that are watched only while some cluster exports a Service. */
 const OTHER_TYPES = [IMPORT_TYPE, 'v1/Service', 'discovery.k8s.io/v1/EndpointSlice', 'v1/Node', ...JUDGED_BY];
 const RELAYS = 'relays/';
 
 export interface ServicesOptions extends Omit<WorkloadsOptions, 'definitions' | 'graceMs'> {
-  /** Gives the table to the relays of all nodes; undefined if there is nothing to relay. */
+  /** Distributes the table to the relays of all nodes; the table is undefined if there is nothing to relay. */
   keepTable: (table: RelayTable | undefined) => Promise<void>;
   /** The address at which Pods reach a node. */
   addressOf: (node: Node) => string | undefined;
@@ -81,17 +81,17 @@ class ServiceRounds {
   readonly #recorder: EventRecorder;
   /** Whether this cluster's acceptance roles have been created. */
   #isReady = false;
-  /** Exports that are not accepted here, so that each is reported once. */
+  /** The exports that this cluster does not accept, remembered so that each is reported only once. */
   readonly #unaccepted = new BoundedCache<string, true>({ bytesMax: 4 * MIB });
   /** The table last sent to the relays; undefined if unknown, because another node led the cluster. */
   #table: string | undefined;
-  /** An earlier leader has imported something. */
+  /** Whether an earlier leader has imported any Service; undefined until checked. */
   #hasImports: boolean | undefined;
-  /** The ports of the nodes that lead to other clusters, each with the export that has it. */
+  /** The outlets, which are the node ports that lead to other clusters, each with the Service that uses it. */
   readonly #outlets = new Map<number, ServiceKey>();
-  /** The endpoints of headless Services in other clusters, in this round. */
+  /** The endpoints of headless Services in other clusters, computed for the current round. */
   readonly #remoteEndpoints = new Map<ServiceKey, RemoteEndpoint[]>();
-  /** This round's EndpointSlices, by Service. */
+  /** The EndpointSlices of the current round, keyed by Service. */
   #slices = new Map<ServiceKey, EndpointSlice[]>();
 
   constructor(options: ServicesOptions, federation: Federation) {
@@ -124,7 +124,8 @@ class ServiceRounds {
     this.#errors.beginRound();
     const view = this.#federation.reader.local();
     const members = new Set(this.#federation.members().map(({ name }) => name));
-    // The founding cluster writes its own record a moment later.
+    // Nothing is done until this cluster is listed; the founding cluster writes its own member record a moment after it
+    // starts.
     if (!members.has(this.#federation.self)) return;
     const writes = new SharedWrites(this.#federation, view);
     this.#forgetRemoved(view, members, writes);
@@ -158,7 +159,7 @@ class ServiceRounds {
     return exportsIn(view, new Set(this.#federation.members().map(({ name }) => name)));
   }
 
-  /** The exports that are visible here: a namespace imports Services only if it is shared. */
+  /** The exports that this cluster accepts. A namespace imports Services only if it is shared with the federation. */
   async #accepted(view: StoreView, exports: ReturnType<typeof exportsIn>): Promise<ReturnType<typeof exportsIn>> {
     const namespaces = new Map(this.#local.of('v1/Namespace').map((one) => [one.metadata?.name ?? '', one]));
     const accepted: ReturnType<typeof exportsIn> = new Map();
@@ -179,7 +180,10 @@ class ServiceRounds {
     return accepted;
   }
 
-  /** If a cluster runs this cluster's objects in a namespace, that namespace is the same as the one here. */
+  /**
+   * Returns the namespaces in which a given cluster runs this cluster's objects. Such a namespace is considered the
+   * same as the local one of that name.
+   */
   #namespacesOfOurs(view: StoreView): (cluster: ClusterName) => ReadonlySet<string> {
     const known = new Map<ClusterName, Set<string>>();
     return (cluster) => {
@@ -209,7 +213,7 @@ class ServiceRounds {
     return items.some((service) => derivedFrom(service) !== undefined);
   }
 
-  /** Deletes what removed clusters have published. Nobody reads it any more. */
+  /** Deletes the records that removed clusters have published, which nobody reads any more. */
   #forgetRemoved(view: StoreView, members: ReadonlySet<ClusterName>, writes: SharedWrites): void {
     const term = this.#federation.leadingTerm();
     if (term === undefined) return;
@@ -227,7 +231,7 @@ class ServiceRounds {
     );
   }
 
-  /** Unreachable clusters are tried only if no other has the port. */
+  /** Restricts each port to its reachable clusters. Unreachable clusters are tried only if no other has the port. */
   #reachable(merged: MergedExport): MergedExport {
     const heard = this.#heard();
     const behind = [...merged.behind].map(([port, clusters]): [string, ClusterName[]] => {
@@ -248,7 +252,7 @@ class ServiceRounds {
     return this.#slices.get(key) ?? [];
   }
 
-  /** The nodes that answer, or all if none does. */
+  /** The ready nodes, or all nodes if none is ready. */
   #nodes(): Node[] {
     const nodes = this.#local.of<Node>('v1/Node');
     const up = nodes.filter(({ status }) => (findCondition(status?.conditions, 'Ready')?.status ?? 'True') === 'True');
@@ -259,7 +263,7 @@ class ServiceRounds {
     return new Map(this.#local.of<Service>('v1/Service').map((service) => [keyOf(service), service]));
   }
 
-  /** What this cluster exports, and where its relays are. */
+  /** Publishes this cluster's exports and the addresses of its relays. */
   #publishExports(view: StoreView, writes: SharedWrites): void {
     const { self } = this.#federation;
     const services = this.#services();
@@ -291,7 +295,7 @@ class ServiceRounds {
     if (!deepEqual(addresses, known)) writes.put(RELAYS + self, { addresses });
   }
 
-  /** The conditions of the ServiceExports of this cluster. */
+  /** Updates the conditions of this cluster's ServiceExports. */
   async #updateConditions(merged: Map<ServiceKey, MergedExport>, term: number): Promise<void> {
     const services = this.#services();
     const resource = this.#local.resourceOf(EXPORT_TYPE);
@@ -319,7 +323,9 @@ class ServiceRounds {
     return { type, status, reason, message: '', lastTransitionTime };
   }
 
-  /** Each endpoint that a headless Service has in another cluster is like one more exported Service, which only this cluster knows. */
+  /**
+   * Adds a synthetic export for each remote endpoint of a headless Service. These exports exist only in this cluster.
+   */
   #withEndpoints(
     merged: Map<ServiceKey, MergedExport>,
     exports: Map<ServiceKey, Map<ClusterName, ExportRecord>>,
@@ -337,7 +343,10 @@ class ServiceRounds {
     return all;
   }
 
-  /** With their local addresses. Endpoints in unreachable clusters keep theirs, but are used only if there are no others. */
+  /**
+   * The remote endpoints of a headless Service with their local addresses. Endpoints in unreachable clusters keep their
+   * addresses, but are used only if there are no others.
+   */
   #remoteAddresses(key: ServiceKey, services: Map<ServiceKey, Service>): (RemoteEndpoint & { ip: string })[] {
     const [namespace = ''] = key.split('/');
     const all = (this.#remoteEndpoints.get(key) ?? []).flatMap((endpoint) => {
@@ -397,7 +406,10 @@ class ServiceRounds {
     await this.#keep(table);
   }
 
-  /** Outlets that this process has just assigned are not in its cache yet. */
+  /**
+   * Tracks the assigned outlets in memory, because those that this process has just assigned are not in its informer
+   * cache yet.
+   */
   #recordOutlets(services: Map<ServiceKey, Service>, merged: Map<ServiceKey, MergedExport>): void {
     for (const [port, key] of this.#outlets) if (!merged.has(key)) this.#outlets.delete(port);
     for (const service of services.values()) {
@@ -426,7 +438,10 @@ class ServiceRounds {
     );
   }
 
-  /** What the relays of other clusters may ask for: Services by their addresses, and the endpoints of headless ones. */
+  /**
+   * The targets that other clusters' relays may connect to: exported Services by their addresses, and the endpoints of
+   * headless ones.
+   */
   #exported(merged: Map<ServiceKey, MergedExport>, services: Map<ServiceKey, Service>): RelayTable['exported'] {
     const own = [...merged].filter(([, { clusters }]) => clusters.includes(this.#federation.self));
     return Object.fromEntries(

@@ -1,13 +1,17 @@
 /**
- * What this cluster accepts from the others. Each of them acts here as a user of its own (`identities.ts`), with the rights that roles and
- * bindings of this cluster give it, and is authorized here before every write, whatever the sender has checked.
+ * Decides which objects this cluster accepts from the others. Each other cluster acts here as its own user
+ * (`identities.ts`), with the permissions that this cluster's roles and bindings give it. Every write is authorized
+ * here, whatever the sender has checked.
  *
- *   ClusterRole        kontiki:federation:workloads   what ordinary workloads are made of
+ *   ClusterRole        kontiki:federation:workloads   the kinds that ordinary workloads consist of
  *   RoleBinding        kontiki:federation:WORLD       in each shared namespace
  *   ClusterRoleBinding kontiki:federation:WORLD       permissions in a namespace that does not exist yet
  *
- * Changes that were made to a copy may be from any cluster that has one, and the leading cluster can replay an old record. What is accepted
- * from one cluster alone is therefore confirmed by that cluster, over its own link.
+ * Invariant: a permission that is granted to one cluster alone can be used only by that cluster. A shared record does
+ * not guarantee this, because its edits may come from any cluster that has a copy, and the federation's leader can
+ * replay an old record. So an object that needs such a permission is applied only without pending edits, and only after
+ * its owner cluster has confirmed it over its own link. Otherwise any member could borrow a trusted cluster's
+ * privileges.
  */
 import { isApiError } from '#src/api/api-error.ts';
 import { mayTravel } from '#src/api/claims.ts';
@@ -38,7 +42,10 @@ import {
 import { beyond, type Need, needsOf, type Surroundings } from './required-rights.ts';
 
 const REVIEWS: ResourceRef = { group: 'authorization.k8s.io', version: 'v1', resource: 'subjectaccessreviews' };
-/** Bindings give rights, and copies are distinguished from the cluster's own by their objects. */
+/**
+ * The types that authorization depends on. Bindings grant permissions, and the objects themselves show which are copies
+ * and which belong to this cluster.
+ */
 export const JUDGED_BY: readonly TypeName[] = [
   'rbac.authorization.k8s.io/v1/RoleBinding',
   'rbac.authorization.k8s.io/v1/ClusterRoleBinding',
@@ -52,7 +59,7 @@ const CONFIRM_MS = 3000;
 const BOOTSTRAPPING_LABEL = 'kubernetes.io/bootstrapping';
 const EVERYBODY = 'system:serviceaccounts';
 
-/** The request that asks a home cluster to confirm that it wrote this. */
+/** The request that asks an owner cluster to confirm that it wrote this object. */
 export interface Confirmation {
   object: KubeObject;
   overrides: unknown[];
@@ -63,24 +70,27 @@ export const confirmationOf = ({ object, overrides }: ObjectRecord): Confirmatio
 interface Rights {
   namespaces: ReadonlySet<string>;
   accounts: ReadonlyMap<string, KubeObject>;
-  /** ServiceAccounts that bindings name, as NAMESPACE/NAME; NAMESPACE/ stands for all of a namespace, and / for all. */
+  /**
+   * The ServiceAccounts that bindings name, as NAMESPACE/NAME. NAMESPACE/ stands for all in a namespace, and / for all
+   * in the cluster.
+   */
   bound: ReadonlySet<string>;
 }
 
 export interface Sent {
   key: ObjectKey;
   record: ObjectRecord;
-  /** Without the edits that its home has not applied yet. */
+  /** The object without the edits that its owner cluster has not applied yet. */
   base: KubeObject;
-  /** As it would be written here. */
+  /** The object as it would be written in this cluster. */
   copy: KubeObject;
   stored: KubeObject | undefined;
 }
 
-/** Why something is not accepted, with the command that allows it. */
+/** The reason why an object is not accepted, with the command that would allow it. */
 export interface Refusal {
   message: string;
-  /** It may be accepted shortly, so an existing copy stays. */
+  /** Set if the object may be accepted shortly, so that an existing copy is kept. */
   isWaiting?: true;
 }
 
@@ -97,7 +107,7 @@ export class Acceptance {
   readonly #objects = new Steady<KubeObject[]>(sameItems);
   #rights: { of: KubeObject[]; rights: Rights } | undefined;
   readonly #authorized = new Remembered<Promise<Refusal | undefined>>();
-  /** Clusters that have not answered in this round. */
+  /** The clusters that have not responded in this round. */
   readonly #silent = new Set<ClusterName>();
   /** Cached authorization results, until this cluster's roles change. */
   readonly #decisions = new Map<string, Promise<boolean>>();
@@ -108,19 +118,19 @@ export class Acceptance {
     this.#local = local;
   }
 
-  /** Undefined if it is accepted. */
+  /** Authorizes an object from another cluster. Returns the reason for rejecting it, or undefined if it is accepted. */
   async refusal(sent: Sent): Promise<Refusal | undefined> {
     const rights = this.#present();
     const { key, record, copy, stored } = sent;
     const isCopy = stored?.metadata?.labels?.[HOME_LABEL];
     const verdict = this.#authorized.of(key, [rights, record, copy, isCopy], () => this.#authorize(sent, rights));
     const why = await verdict;
-    // A home that did not answer is asked again.
+    // A rejection is not cached, so that an owner cluster that did not respond is asked again.
     if (why !== undefined) this.#authorized.forget(key);
     return why;
   }
 
-  /** Nothing can be decided until the first leader has created the acceptance roles. */
+  /** Whether the acceptance roles exist. Nothing can be decided until the first leader has created them. */
   isReady(): boolean {
     const marker = groupOf(this.#federation.name);
     return this.#local
@@ -128,7 +138,7 @@ export class Acceptance {
       .some((one) => one.metadata?.name === marker);
   }
 
-  /** Whether a namespace here gets the Services that a cluster exports. */
+  /** Whether a namespace of this cluster may import the Services that a cluster exports. */
   async mayOffer(cluster: ClusterName, namespace: string): Promise<boolean> {
     this.#present();
     const sender = {
@@ -139,7 +149,7 @@ export class Acceptance {
     return (await this.#missing([need], sender)) === undefined;
   }
 
-  /** Called at the end of a round with what is still propagated. */
+  /** Drops cached results at the end of a round, keeping those of objects that are still propagated. */
   keep(keys: { has(key: string): boolean }): void {
     this.#authorized.keep(keys);
     this.#silent.clear();
@@ -152,7 +162,7 @@ export class Acceptance {
     if (key !== keyOfObject(copy)) return { message: `cluster ${home} sends ${what} under the name of ${key}` };
     if (!mayTravel(copy)) return { message: `${what} is local to each cluster, and is never accepted` };
     const kind = this.#kindOf(copy);
-    // What this cluster does not serve is reported when it is to be written.
+    // A kind that this cluster does not serve is reported later, when the copy is written.
     if (kind === undefined) return undefined;
     const namespace = copy.metadata?.namespace;
     let needs: Need[];
@@ -196,9 +206,10 @@ export class Acceptance {
   }
 
   /**
-   * Whether other clusters may make this edit to an object of this cluster. They may change anything that they could send.
-   * Otherwise the edit must not extend the object's access: propagating an object shares that object, not the others in its
-   * namespace.
+   * Checks whether other clusters may make this edit to an object that this cluster owns, and returns the reason if
+   * not. They may change anything that they could have sent themselves. For other objects, the edit must not extend the
+   * object's access. Propagating an object shares only that object, not the others in its namespace; without this rule,
+   * a cluster with a copy could edit a Deployment to mount an unrelated Secret of the owner cluster.
    */
   async refusedEdit(before: KubeObject, after: KubeObject, isEditable: boolean): Promise<string | undefined> {
     const kind = this.#kindOf(before);
@@ -227,8 +238,8 @@ export class Acceptance {
   }
 
   /**
-   * `home` is the cluster that wrote it, according to the others. Only this cluster's own users are in its authenticated
-   * group.
+   * The sender identity that any cluster of the federation has. `home` is the object's owner cluster, as the shared
+   * state claims. It lacks `system:authenticated`, which contains only this cluster's own users.
    */
   #anybody(isNew: boolean, home?: ClusterName): Sender {
     const { name } = this.#federation;
@@ -257,7 +268,8 @@ export class Acceptance {
       hasRights({ namespace, name }) {
         const key = `${namespace}/${name}`;
         if (!bound.has(key) && !bound.has(`${namespace}/`) && !bound.has('/')) return false;
-        // An administrator who grants rights to an account from another cluster does so deliberately.
+        // A ServiceAccount that came from the same owner cluster does not count, because an administrator who grants
+        // permissions to it does so deliberately.
         return accounts.get(key)?.metadata?.labels?.[HOME_LABEL] !== home;
       },
     };
@@ -284,7 +296,7 @@ export class Acceptance {
   }
 
   async #isFrom(home: ClusterName, record: ObjectRecord): Promise<boolean> {
-    // An unreachable home must not delay the round once for each of its objects.
+    // An unreachable owner cluster is skipped, so that it does not delay the round once for each of its objects.
     if (this.#silent.has(home)) return false;
     try {
       const answer = await this.#federation.ask(home, CONFIRM_PATH, confirmationOf(record), { timeoutMs: CONFIRM_MS });
@@ -292,12 +304,12 @@ export class Acceptance {
     } catch (error) {
       if (isApiError(error)) throw error;
       this.#silent.add(home);
-      return false; // It is asked again in the next round.
+      return false; // The owner cluster is asked again in the next round.
     }
   }
 }
 
-/** The references to objects in the same namespace that the edit adds. */
+/** The permissions needed for the references that an edit adds to other objects in the same namespace. */
 function newlyNamed(before: KubeObject, after: KubeObject): Need[] {
   const namespace = after.metadata?.namespace ?? '';
   const named = new Set(dependenciesOf(before).map((one) => `${one.kind}/${one.name}`));
@@ -318,7 +330,7 @@ function rightsIn(objects: KubeObject[]): Rights {
     if (kind === 'Namespace') namespaces.add(metadata.name ?? '');
     if (kind === 'ServiceAccount') accounts.set(`${metadata.namespace}/${metadata.name}`, object);
     if (kind !== 'RoleBinding' && kind !== 'ClusterRoleBinding') continue;
-    // Every cluster has some by default, for example to read the token signing keys.
+    // The default bindings that every cluster has, such as the one for reading the token signing keys, are ignored.
     if (metadata.labels?.[BOOTSTRAPPING_LABEL] !== undefined) continue;
     for (const subject of (object as RoleBinding | ClusterRoleBinding).subjects ?? []) {
       const account = accountOf(subject, metadata.namespace);
@@ -339,7 +351,10 @@ function accountOf(
   return name.startsWith(`${EVERYBODY}:`) ? `${name.slice(EVERYBODY.length + 1)}/` : undefined;
 }
 
-/** What a running Pod can access beyond its containers, if anything. Whoever can exec into it gets the same access. */
+/**
+ * Describes what a running Pod can access beyond its containers, if anything. Anyone who can exec into the Pod gets the
+ * same access.
+ */
 export async function reachOf(client: Client, pod: Pod): Promise<string | undefined> {
   const { name = '', namespace = '' } = pod.metadata;
   const [bindings, clusterBindings] = await Promise.all([
@@ -358,7 +373,7 @@ export async function reachOf(client: Client, pod: Pod): Promise<string | undefi
   return beyond(plain, namespace, { hasRights, stored: undefined, home: '' })[0]?.why;
 }
 
-/** What an administrator types to allow it. */
+/** The command with which an administrator grants a missing permission. */
 export function acceptCommand({
   need,
   namespace,
@@ -376,12 +391,12 @@ export function acceptCommand({
     'kontiki federation accept',
     ...(what === undefined ? [] : [what]),
     ...(place === undefined || place === '' ? [] : [`--namespace ${place}`]),
-    // Permission for one ServiceAccount is not permission for all.
+    // The name is included, because permission for one ServiceAccount is not permission for all.
     ...(subresource === 'account' ? [`--name ${need?.name}`] : []),
     ...(from === undefined ? [] : [`--from ${from}`]),
   ].join(' ');
 }
 
-/** An answer to `Confirmation`. */
+/** Answers a `Confirmation` request: whether it matches this cluster's own record. */
 export const isConfirmed = (mine: ObjectRecord | undefined, asked: unknown): boolean =>
   mine !== undefined && deepEqual(JSON.parse(JSON.stringify(confirmationOf(mine))), asked);

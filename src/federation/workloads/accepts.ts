@@ -1,6 +1,6 @@
 /**
- * `kontiki federation accept` and `refuse`: the roles and bindings that grant or revoke permissions of other clusters.
- * Writing them by hand has the same effect.
+ * Implements `kontiki federation accept` and `refuse`, which write the roles and bindings that grant or revoke the
+ * permissions of other clusters. Writing them by hand has the same effect.
  */
 import { isApiError } from '#src/api/api-error.ts';
 import type { Kind } from '#src/api/kinds.ts';
@@ -42,18 +42,21 @@ const BEYOND = new Map([
 
 /** The arguments of `accept` and `refuse`. */
 interface GrantRequest {
-  /** A resource as kubectl names it, one of `BEYOND`, or: all, users, new-namespaces. If absent, a namespace is shared. */
+  /**
+   * What to grant: a resource as kubectl names it, one of `BEYOND`, or `all`, `users` or `new-namespaces`. If absent, a
+   * namespace is shared.
+   */
   what?: string;
   namespace?: string;
   from?: string;
   name?: string;
 }
 
-/** A line of `accepts`. */
+/** One grant in the output of `kontiki federation accepts`. */
 export interface Accepted {
   what: string;
   namespace?: string;
-  /** Absent: all clusters of the federation. */
+  /** The cluster that the grant is for; absent means all clusters of the federation. */
   from?: string;
 }
 
@@ -75,7 +78,7 @@ function parse({ client }: LocalWriter, body: unknown, federation: Federation): 
     .map(({ name }) => name);
   if (asked.from !== undefined && !names.includes(asked.from))
     throw bad(`the federation has no other cluster '${asked.from}'; it has ${names.join(', ') || 'none'}`);
-  // A resource has several names, and users may revoke by one what they granted by another.
+  // The resource name is normalized, because users may revoke by one name what they granted by another.
   const kind = asked.what === undefined ? undefined : kindOf(client.kinds(), asked.what);
   if (kind !== undefined) asked.what = kind.group === '' ? kind.resource : `${kind.resource}.${kind.group}`;
   return asked;
@@ -117,7 +120,7 @@ export async function accept(writer: LocalWriter, federation: Federation, body: 
   return { message: `${description} of ${whom} ${description.endsWith('s') ? 'are' : 'is'} accepted${place}` };
 }
 
-/** Existing copies stay; only permissions and webhooks are removed at once. */
+/** Revokes a grant. Existing copies stay; only copies that grant permissions, and webhooks, are removed at once. */
 export async function refuse(writer: LocalWriter, federation: Federation, body: unknown): Promise<{ message: string }> {
   const asked = parse(writer, body, federation);
   const { what, namespace, from } = asked;
@@ -143,7 +146,10 @@ export async function refuse(writer: LocalWriter, federation: Federation, body: 
   return { message: 'it is no longer accepted' };
 }
 
-/** A cluster that rejoined has a new certificate, and only the administrator can confirm that it is the same cluster. */
+/**
+ * Accepts the new certificate of a cluster that has rejoined. Only the administrator can confirm that it is the same
+ * cluster.
+ */
 async function acceptNewCertificate(
   { client, term }: LocalWriter,
   federation: Federation,
@@ -172,7 +178,7 @@ function certificateFor(federation: Federation, cluster: string): string {
   throw new Fault('FEDERATION_REQUEST', `cluster ${cluster} is not known well enough yet; try again`, 'later');
 }
 
-/** Reads all bindings, including hand-written ones. */
+/** Lists the grants to other clusters. It reads all bindings, including hand-written ones. */
 export async function accepts({ client }: LocalWriter, { name }: Federation): Promise<Accepted[]> {
   const lists = [CLUSTER_ROLE_BINDINGS, ROLE_BINDINGS].map((resource) =>
     client.list<RoleBinding | ClusterRoleBinding>(resource),
@@ -210,7 +216,7 @@ interface Role extends KubeObject {
   rules?: object[];
 }
 
-/** `description`: what it stands for. */
+/** The role for a grant, with a `description` of what it allows. */
 function roleFor({ client }: LocalWriter, asked: GrantRequest): { role: Role; description: string } {
   const { what, name, from } = asked;
   const role = (called: string, rules?: object[]): Role => ({
@@ -250,7 +256,7 @@ function roleFor({ client }: LocalWriter, asked: GrantRequest): { role: Role; de
   };
 }
 
-/** `deployments`, `Deployment` or `deployments.apps`. */
+/** Finds a kind by any of its names, such as `deployments`, `Deployment` or `deployments.apps`. */
 function kindOf(kinds: readonly Kind[], text: string): Kind | undefined {
   const wanted = text.toLowerCase();
   return kinds.find(({ resource, group, kind, singular, shortNames }) =>

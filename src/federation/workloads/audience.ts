@@ -1,6 +1,12 @@
 /**
- * Which clusters may run and change an object, and which may read a Secret. The home derives this from its own policies and
- * signs it. The placement, which the leading cluster writes, can only choose among them. Pure.
+ * Computes an object's audience: the clusters that may run and change it, and for a Secret those that may read it.
+ * Pure.
+ *
+ * The owner cluster (`home`) derives the audience from its own policies and signs it. The placement, which the
+ * federation's leader writes, can only choose among these clusters. Without this limit, a compromised leader could
+ * place a Secret on itself and so obtain its content. A Secret's key goes directly only to the clusters that run it.
+ * The other eligible clusters are on standby: they get the key from a helper cluster once the Secret is placed there,
+ * so failover still works while the owner cluster is down.
  */
 import type { Author } from '#src/federation/identities.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
@@ -10,36 +16,51 @@ import type { PropagationSpec } from '../placement/policy.ts';
 import { isHere } from './copies.ts';
 import type { ObjectKey, ObjectRecord, PlacementRecord } from './records.ts';
 
-/** Clusters that can each release the key of a Secret to one that takes over. Some of them may be lost with the home. */
+/**
+ * The maximum number of helper clusters per standby cluster. Each can release a Secret's key to it; several are needed
+ * because some may fail together with the owner cluster.
+ */
 const HELPERS_MAX = 4;
 
 export interface Audience {
-  /** The clusters that its policies admit, and those that still have an earlier copy; excludes the home. */
+  /**
+   * The clusters that the object's policies admit, and those that still have an earlier copy. The owner cluster is not
+   * included.
+   */
   sites: ClusterName[];
-  /** Of a Secret. */
+  /** The key holders; present only for a Secret. */
   keys?: KeyHolders;
 }
 
 export interface KeyHolders {
-  /** They can read it. The home is the first. */
+  /** The clusters that can read the Secret, starting with the owner cluster. */
   readers: Author[];
-  /** They may have to take over while the home is lost. Each can read it when one of its helpers sees it placed there. */
+  /**
+   * The clusters that may have to take over while the owner cluster is down, each with its helpers. Such a cluster can
+   * read the Secret once one of its helpers sees it placed there.
+   */
   standby: Record<Author, Author[]>;
-  /** The overrides are encrypted, too. A reader of an earlier release would write them back unencrypted. */
+  /**
+   * True if the overrides are encrypted too. This is off if a reader runs an earlier release, which would write them
+   * back unencrypted.
+   */
   hidesOverrides: boolean;
 }
 
-/** What the deciding cluster knows of the others. */
+/** What the owner cluster knows about the other clusters. */
 export interface KnownMembers {
   authorOf(cluster: ClusterName): Author | undefined;
-  /** It has the name of a cluster that had another certificate. */
+  /** Whether the cluster uses the name of an earlier cluster that had a different certificate. */
   isStranger(cluster: ClusterName): boolean;
   isEarlier(cluster: ClusterName): boolean;
 }
 
 type Records = Pick<ReadonlyMap<ObjectKey, ObjectRecord>, 'get'>;
 
-/** Whether the policy of an object, or that of a workload of the same home which needs it, lets it run in this cluster. */
+/**
+ * Whether the policy of an object, or that of a workload of the same owner cluster that depends on it, lets it run in
+ * this cluster.
+ */
 export function admits(record: ObjectRecord, member: Member, isStranger: boolean, records?: Records): boolean {
   const users = (record.neededBy ?? []).flatMap((key) => records?.get(key) ?? []);
   return [record, ...users].some(
@@ -50,7 +71,8 @@ export function admits(record: ObjectRecord, member: Member, isStranger: boolean
 function policyAdmits({ placement = {} }: PropagationSpec, member: Member, isStranger: boolean): boolean {
   const { clusterAffinity, clusterAffinities = [] } = placement;
   const groups = clusterAffinities.flatMap((group) => [group, ...(group.overflowAffinities ?? [])]);
-  // Any member can remove a cluster and admit another under its name.
+  // A cluster with a changed certificate is not admitted by name, because any member can remove a cluster and admit
+  // another under its name.
   const isNamed = (one: { clusterNames?: string[] } | undefined): boolean => (one?.clusterNames ?? []).length > 0;
   return (groups.length > 0 ? groups : [clusterAffinity]).some(
     (one) => matchesCluster(one, member) && !(isStranger && isNamed(one)),
@@ -59,15 +81,15 @@ function policyAdmits({ placement = {} }: PropagationSpec, member: Member, isStr
 
 export interface AudienceInput {
   record: ObjectRecord;
-  /** All that the home propagates. */
+  /** All records that the owner cluster propagates. */
   records: Records;
-  /** Without witnesses. */
+  /** The member clusters, excluding witnesses. */
   members: readonly Member[];
   hasWitness: boolean;
   placement: PlacementRecord | undefined;
-  /** Whether a cluster reports a copy. */
+  /** Whether a cluster reports that it has a copy. */
   hasCopy: (cluster: ClusterName) => boolean;
-  /** The audience that the home signed last. */
+  /** The audience that the owner cluster last signed. */
   before: Audience | undefined;
   known: KnownMembers;
 }
@@ -76,7 +98,8 @@ export function audienceOf(input: AudienceInput): Audience {
   const { record, records, members, before, hasCopy, known } = input;
   const others = members.filter(({ name }) => name !== record.home);
   const admitted = others.filter((one) => admits(record, one, known.isStranger(one.name), records));
-  // Edits of a copy still count if the policy has left that cluster meanwhile.
+  // A cluster that the policy no longer selects stays in the audience while it has a copy, so that its edits still
+  // count.
   const isLeaving = ({ name }: Member): boolean =>
     hasCopy(name) && !known.isStranger(name) && before?.sites.includes(name) === true;
   const sites = others.filter((one) => admitted.includes(one) || isLeaving(one)).map(({ name }) => name);
@@ -96,7 +119,8 @@ function keyHoldersOf(input: AudienceInput, others: Member[], admitted: Member[]
       (placement !== undefined && isHere(placement, name)) ||
       (hasCopy(name) && before?.keys?.readers.includes(author) === true);
     const helpers = others.map((one) => one.name).filter((one) => one !== name && !known.isEarlier(one));
-    // With the home lost, the rest still has a majority, and nobody in it could release the key.
+    // This cluster gets the key directly, because with the owner cluster down the rest would still have a majority, but
+    // no helper to release the key.
     const isUnaided = helpers.length === 0 && (hasWitness || others.length > 1);
     if (runsIt || isUnaided || known.isEarlier(name)) readers.push(name);
     else standby[author] = authorsOf(helpers).slice(0, HELPERS_MAX);

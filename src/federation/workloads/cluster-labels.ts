@@ -1,7 +1,8 @@
 /**
- * Labels that users set on a Cluster object, in any cluster of the federation (`kubectl label cluster`). Policies select
- * clusters by them. They override those that the cluster reports about itself. Each Cluster object records the labels that it
- * was written with, so that a user's change can be distinguished from one that comes from another cluster. Pure.
+ * Labels that users set on a Cluster object, in any cluster of the federation (`kubectl label cluster`). Policies
+ * select clusters by them, and they override the labels that a cluster reports about itself. Each Cluster object
+ * records the labels that it was written with, so that a local user's change can be distinguished from one that comes
+ * from another cluster. Pure.
  *
  *   labels/CLUSTER   users' changes: a value, or null for a removed label
  */
@@ -11,7 +12,7 @@ import type { ClusterName } from '#src/federation/shared-records.ts';
 import { records } from './records.ts';
 
 export const LABELS = 'labels/';
-/** On a Cluster object: the labels that it was written with. */
+/** The annotation on a Cluster object that records the labels that it was written with. */
 export const SHARED_LABELS_ANNOTATION = 'kontiki/labels';
 const LABELS_MAX = 100;
 
@@ -29,19 +30,22 @@ export function labelChanges(view: StoreView): Map<ClusterName, LabelChanges> {
   return new Map(all.flatMap(([cluster, { labels }]) => (isChanges(labels) ? [[cluster, labels]] : [])));
 }
 
-/** The labels of a cluster with what users have changed. */
+/** A cluster's own labels with the users' changes applied. */
 export const labelled = (own: Labels, changes: LabelChanges = {}): Labels =>
   Object.fromEntries(
     Object.entries({ ...own, ...changes }).filter((entry): entry is [string, string] => entry[1] !== null),
   );
 
-/** What a Cluster object shows. */
+/** The labels to write to a Cluster object, and those to record in its annotation. */
 export interface ShownLabels {
   labels: Labels;
   noted: Labels;
 }
 
-/** `wanted` is a user's change, which must be written to the shared state first. */
+/**
+ * Computes the labels of a Cluster object. `wanted` is a user's change, which must be written to the shared state
+ * first.
+ */
 export function labelsOf(
   object: KubeObject | undefined,
   own: Labels,
@@ -51,7 +55,7 @@ export function labelsOf(
   const shown = { labels: all, noted: all };
   if (object === undefined) return { shown };
   const now = object.metadata?.labels ?? {};
-  // An earlier release recorded none. Labels that it did not write are from users.
+  // An earlier release wrote no annotation. In that case, labels that it did not write count as users' labels.
   const known = notedIn(object) ?? Object.fromEntries(Object.entries(now).filter(([key]) => own[key] !== undefined));
   if (deepEqual(now, known)) return { shown };
   const next: LabelChanges = { ...changes };

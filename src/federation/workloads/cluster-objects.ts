@@ -1,4 +1,7 @@
-/** What a cluster gets by joining a federation: the CRDs, a Cluster object for each member, and its own cluster id. */
+/**
+ * The objects that a cluster gets by joining a federation: the CRDs, a Cluster object for each member, and its own
+ * cluster id.
+ */
 import { isApiError } from '#src/api/api-error.ts';
 import { importedName } from '#src/api/clusterset.ts';
 import { nothingOfSpec } from '#src/api/local-share.ts';
@@ -32,14 +35,19 @@ interface Definition extends KubeObject {
   spec?: object;
 }
 
-/** Who created the kinds in earlier releases, by the last part of the user's name. */
+/**
+ * The field managers with which this and earlier releases created the CRDs. Earlier releases used the last part of the
+ * user name.
+ */
 const MANAGERS = new Set(['federation', MANAGER]);
 const isOurs = ({ metadata }: KubeObject): boolean =>
   (metadata?.managedFields ?? []).every(
     ({ subresource = '', manager = '' }) => subresource !== '' || MANAGERS.has(manager),
   );
 
-/** CRDs installed by others stay unchanged. Those from an earlier release are updated. */
+/**
+ * Installs the federation's CRDs. CRDs that others installed stay unchanged; those from an earlier release are updated.
+ */
 export async function installKinds({ client, term }: LocalWriter, objects: KubeObject[]): Promise<void> {
   for (const object of objects) {
     const resource = client.kinds().find((kind) => typeOf(kind) === typeOf(object));
@@ -56,7 +64,7 @@ export async function installKinds({ client, term }: LocalWriter, objects: KubeO
   }
 }
 
-/** A server adds defaults to what it was sent. */
+/** Whether the stored value contains everything that was sent. It may have more, because the server adds defaults. */
 function covers(stored: unknown, sent: unknown): boolean {
   if (Array.isArray(sent)) {
     return Array.isArray(stored) && stored.length === sent.length && sent.every((one, i) => covers(stored[i], one));
@@ -65,7 +73,7 @@ function covers(stored: unknown, sent: unknown): boolean {
   return isRecord(stored) && Object.entries(sent).every(([key, value]) => covers(stored[key], value));
 }
 
-/** KEP-2149: the id of this cluster and the name of the set that it belongs to. */
+/** Writes the ClusterProperties of KEP-2149: the id of this cluster and the name of its cluster set. */
 export async function nameCluster({ client, term }: LocalWriter, { self, name }: Federation): Promise<void> {
   const values = { 'id.k8s.io': self, 'clusterset.k8s.io': name };
   for (const [property, value] of Object.entries(values)) {
@@ -88,12 +96,18 @@ export interface ClustersToShow {
   views: ClusterView[];
   taints: ReadonlyMap<string, ShownTaints>;
   labels: ReadonlyMap<string, ShownLabels>;
-  /** The objects as this cluster has them, by name, so that concurrent changes by users are not overwritten. */
+  /**
+   * The Cluster objects as this cluster has them, keyed by name, so that concurrent changes by users are not
+   * overwritten.
+   */
   objects: ReadonlyMap<string, KubeObject>;
   nowMs: number;
 }
 
-/** `kubectl get clusters`. Writes only what has changed since the last call with the same `shown`. Returns false when one has to wait. */
+/**
+ * Writes the Cluster objects that `kubectl get clusters` shows. It writes only what has changed since the last call
+ * with the same `shown`. Returns false if an object could not be written yet.
+ */
 export async function showClusters(
   writer: LocalWriter,
   { views, taints, labels, objects, nowMs }: ClustersToShow,
@@ -105,7 +119,7 @@ export async function showClusters(
   for (const view of views.filter(({ isWitness }) => !isWitness)) {
     const before = shown.get(view.name);
     const object = clusterObject(view, { before, taints: taints.get(view.name), labels: labels.get(view.name), nowMs });
-    // One that a user deleted is recreated.
+    // A Cluster object that a user deleted is recreated.
     if (deepEqual(object, before) && objects.has(view.name)) continue;
     try {
       await showCluster(writer, object, objects.get(view.name)?.metadata?.resourceVersion);
@@ -115,7 +129,7 @@ export async function showClusters(
       isWhole = false;
     }
   }
-  // A member that has just started does not know all clusters yet.
+  // Nothing is deleted yet, because a member that has just started does not know all clusters.
   if (!views.some(({ isSelf }) => isSelf)) return isWhole;
   const isGone = (name: string): boolean => !views.some((view) => view.name === name);
   // An earlier leader may have created the object of a cluster that has left.
@@ -138,7 +152,8 @@ async function showCluster(
   const options = { term, fieldManager: MANAGER, force: true };
   const name = fields.metadata?.name ?? '';
   let stored = await client.patch<ClusterObject>(CLUSTERS, name, { type: 'apply', body }, options);
-  // An apply keeps labels that users set here, even if they were removed elsewhere.
+  // Surplus labels are removed explicitly, because an apply keeps labels that users set here even if they were removed
+  // elsewhere.
   const over = Object.keys(stored.metadata?.labels ?? {}).filter((key) => fields.metadata?.labels?.[key] === undefined);
   if (over.length > 0) {
     const labels = Object.fromEntries(over.map((key) => [key, null]));
@@ -239,7 +254,10 @@ async function releaseCopies(writer: LocalWriter): Promise<void> {
   }
 }
 
-/** Each object that was propagated from here has a binding. */
+/**
+ * Removes the federation's annotations from the objects that this cluster propagated, which are found through their
+ * bindings.
+ */
 async function unmarkObjects(writer: LocalWriter): Promise<void> {
   const { client } = writer;
   for (const resource of BINDINGS) {
@@ -252,7 +270,7 @@ async function unmarkObjects(writer: LocalWriter): Promise<void> {
       await remove(writer, type, binding);
     }
   }
-  // What was still waiting for a placement has none.
+  // Objects that were still waiting for a placement have no binding, and are found by their annotation.
   for (const kind of writer.client.kinds().filter((one) => Object.keys(nothingOfSpec(one)).length > 0)) {
     for (const { metadata } of await allOf(writer, kind)) {
       if (metadata?.annotations?.[HERE_ANNOTATION] === undefined) continue;
@@ -282,7 +300,7 @@ async function removeImports(writer: LocalWriter): Promise<void> {
   }
 }
 
-/** Empty if the kind is not served. */
+/** Lists all objects of a kind; empty if the kind is not served. */
 async function allOf<T extends KubeObject>(
   { client }: LocalWriter,
   resource: ResourceRef,
@@ -300,7 +318,7 @@ async function remove({ client, term }: LocalWriter, resource: ResourceRef, { me
   await unlessRefused(() => client.delete(resource, name, { term, ...(namespace && { namespace }) }));
 }
 
-/** One failing object must not stop the cleanup of the others. */
+/** Ignores a rejected write, because one failing object must not stop the cleanup of the others. */
 async function unlessRefused(work: () => Promise<unknown>): Promise<void> {
   try {
     await work();

@@ -1,6 +1,7 @@
 /**
- * Taints that users set on a Cluster object, in any cluster of the federation. They keep new objects away, or move what runs. Each Cluster
- * object records the taints that the federation has, so that a user's change can be distinguished from one from another cluster.
+ * Taints that users set on a Cluster object, in any cluster of the federation. They keep new objects away, or evict
+ * running ones. Each Cluster object records the taints of the shared state, so that a local user's change can be
+ * distinguished from one that comes from another cluster.
  *
  *   taints/CLUSTER   the taints of a cluster
  */
@@ -12,14 +13,17 @@ import type { Taint } from '../placement/member.ts';
 import { records } from './records.ts';
 
 export const TAINTS = 'taints/';
-/** On a Cluster object: its taints as the federation had them when the object was written. */
+/**
+ * The annotation on a Cluster object that records its taints in the shared state at the time when the object was
+ * written.
+ */
 export const SHARED_TAINTS_ANNOTATION = 'kontiki/taints';
 const TAINTS_MAX = 100;
 
-/** What a Cluster object shows. */
+/** The taints to write to a Cluster object, and those to record in its annotation. */
 export interface ShownTaints {
   taints: Taint[];
-  /** Of the federation. */
+  /** The taints in the federation's shared state. */
   shared: Taint[];
 }
 
@@ -69,7 +73,7 @@ function taintsNotedIn(object: KubeObject | undefined): Taint[] {
 
 const nameOf = ({ key, effect }: Taint): string => `${key}:${effect}`;
 
-/** The federation's taints, with those that users added, changed or removed here. */
+/** The shared taints, merged with those that users added, changed or removed in this cluster. */
 function merged({ known, now, shared }: Record<'known' | 'now' | 'shared', Taint[]>, nowMs: number): Taint[] {
   const here = new Map(now.map((taint) => [nameOf(taint), taint]));
   const before = new Map(known.map((taint) => [nameOf(taint), taint]));
@@ -78,7 +82,7 @@ function merged({ known, now, shared }: Record<'known' | 'now' | 'shared', Taint
   for (const [name, taint] of here) {
     if (deepEqual(taint, before.get(name))) continue;
     const timeAdded = taint.timeAdded ?? result.get(name)?.timeAdded ?? formatTime(nowMs);
-    // Tolerations with seconds count from this time.
+    // `tolerationSeconds` counts from `timeAdded`.
     result.set(name, taint.effect === 'NoExecute' ? { ...taint, timeAdded } : taint);
   }
   return [...result.values()];

@@ -1,4 +1,7 @@
-/** The form that an object has in one cluster: its share of the replicas, and what overrides change. */
+/**
+ * Computes the desired form of a propagated object in one cluster, with its share of the replicas and its overrides
+ * applied.
+ */
 import { nothingOfSpec } from '#src/api/local-share.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { differenceOf } from '#src/api/patch/merge-patch.ts';
@@ -10,7 +13,7 @@ import type { ObjectRecord, PlacementRecord, Share } from './records.ts';
 import { replicasOf, shareOfSpec } from './replicas.ts';
 import { asSent } from './sent-form.ts';
 
-/** On a copy: it stays when the object itself is deleted. */
+/** The annotation that marks a copy to be kept when the original object is deleted. */
 export const KEEP_ANNOTATION = 'kontiki/keep';
 
 /** The desired object in this cluster, without the federation's labels and annotations. Faults: FEDERATION_OVERRIDE. */
@@ -19,7 +22,8 @@ function formFor(record: ObjectRecord, placement: PlacementRecord, member: Membe
   const { object, overrides } = record;
   if (share === undefined) return withSpec(object, nothingOfSpec(object));
   const total = Object.values(placement.shares).reduce((sum, { replicas }) => sum + replicas, 0);
-  // The leading cluster writes the placement, and must not assign more replicas than the home asks for.
+  // The share is capped, because the federation's leader writes the placement and must not be able to assign more
+  // replicas than the owner cluster asks for.
   const replicas = Math.min(share.replicas, replicasOf(object) ?? Infinity);
   const changes = shareOfSpec(object, { replicas }, total, placement.ordinals?.[member.name]);
   return overridden(withSpec(object, changes), overrides, member);
@@ -30,7 +34,7 @@ function withSpec(object: KubeObject, changes: Record<string, unknown>): KubeObj
   return { ...object, spec: { ...(object as { spec?: object }).spec, ...changes } } as KubeObject;
 }
 
-/** The copy in a cluster that is not the object's home. */
+/** The desired copy of an object in a cluster other than its owner cluster. */
 export function copyFor(record: ObjectRecord, placement: PlacementRecord, member: Member): KubeObject {
   const form = withoutTtl(formFor(record, placement, member));
   // The sender may run another release or be compromised, so this cluster sets the federation's metadata and the owners
@@ -48,7 +52,7 @@ export function copyFor(record: ObjectRecord, placement: PlacementRecord, member
   };
 }
 
-/** Of the labels in a placement only those count that the policy names. */
+/** The preserved labels of a placement, restricted to those that the policy names. */
 function preservedOf({ policy }: ObjectRecord, { preserved = {} }: PlacementRecord): Record<string, string> {
   const rules = policy?.spec.failover?.application?.statePreservation?.rules ?? [];
   return Object.fromEntries(
@@ -56,7 +60,9 @@ function preservedOf({ policy }: ObjectRecord, { preserved = {} }: PlacementReco
   );
 }
 
-/** How the object differs in its home cluster from what was written there; `{}` when it does not. */
+/**
+ * The merge patch from the object as users wrote it to its effective form in the owner cluster; `{}` if they are equal.
+ */
 export function hereFor(
   record: ObjectRecord,
   placement: PlacementRecord,
@@ -68,8 +74,8 @@ export function hereFor(
 }
 
 /**
- * Drops the TTL. A Job is deleted at home, with all copies, some time after it has finished everywhere. A copy that was
- * deleted earlier would be recreated and run again.
+ * Removes a Job's TTL from its copy. The owner cluster deletes the Job, with all copies, some time after it has
+ * finished everywhere. A copy that was deleted earlier would be recreated and run again.
  */
 function withoutTtl(form: KubeObject): KubeObject {
   const { kind, spec = {} } = form as KubeObject & { spec?: { ttlSecondsAfterFinished?: number } };
@@ -83,7 +89,7 @@ export const isHere = (placement: PlacementRecord, cluster: ClusterName): boolea
   placement.lost?.[cluster] !== undefined ||
   keptIn(placement, cluster) !== undefined;
 
-/** The share of a copy that has failed, and stays for a while. */
+/** The share of a failed copy that is kept running for a while. */
 function keptIn({ failed }: PlacementRecord, cluster: ClusterName): Share | undefined {
   const failure = failed?.[cluster];
   return failure?.isKept === true ? { replicas: failure.replicas } : undefined;

@@ -1,4 +1,7 @@
-/** A cluster's plan for the placements that include it: the copies to write and delete, and what to report about them. Pure. */
+/**
+ * Plans a cluster's work for the placements that include it: the copies to write and delete, and the status to report
+ * about them. Pure.
+ */
 import { isSuspendedIn } from '#src/api/claims.ts';
 import { changesOf } from '#src/api/copy-changes.ts';
 import { asHere, nothingOfSpec } from '#src/api/local-share.ts';
@@ -33,33 +36,33 @@ export interface CopyPlanInput {
   members: ReadonlySet<ClusterName>;
   objects: Map<ObjectKey, KubeObject>;
   records: Map<ObjectKey, ObjectRecord>;
-  /** Records whose author is not verified. Their existing copies stay unchanged. */
+  /** The records whose author could not be verified. Their existing copies stay unchanged. */
   unproven?: { has(key: ObjectKey): boolean };
   placements: Map<ObjectKey, PlacementRecord>;
   nowMs: number;
-  /** What this cluster has reported about its shares. */
+  /** The status that this cluster last reported for each of its shares. */
   reported: ReadonlyMap<ObjectKey, ShareRecord>;
-  /** Objects of this cluster that are not placed yet. They run nothing so far. */
+  /** This cluster's objects that have no placement yet, and so run no Pods. */
   awaiting: ReadonlySet<ObjectKey>;
-  /** What this cluster propagates, as its own store has it. */
+  /** The records of the objects that this cluster propagates, computed from its own store. */
   own?: ReadonlyMap<ObjectKey, ObjectRecord>;
-  /** What this cluster does not accept, with the reason. */
+  /** The objects that this cluster does not accept, with the reason. */
   unaccepted?: ReadonlyMap<ObjectKey, Refusal>;
-  /** The change that users made to a copy with this form, if any. */
+  /** Returns the change that users made to a copy with this desired form, if any. */
   edited: (key: ObjectKey, form: KubeObject, stored: KubeObject) => object | undefined;
   remembered: Remembered<Result>;
-  /** A short hash of a form. */
+  /** Returns a short hash of a desired form. */
   digest: (form: string) => string;
 }
 
 export interface CopyPlan {
   steps: Step[];
-  /** Changes of copies that are meant for all clusters. */
+  /** The changes made to local copies that must be propagated to all clusters. */
   edits: Map<ObjectKey, Edit>;
   reported: Map<ObjectKey, ShareRecord>;
 }
 
-/** Yields after each object. */
+/** Plans the copies of all objects, and yields after each object. */
 export function* planCopies(input: CopyPlanInput): Generator<undefined, CopyPlan> {
   const steps: Step[] = [];
   const reported = new Map<ObjectKey, ShareRecord>();
@@ -88,7 +91,7 @@ export interface Result {
   share?: ShareRecord;
 }
 
-/** If there is nothing to do, the same inputs give the same plan. */
+/** Plans one copy, with a cache. A plan that has nothing to do is reused while its inputs are unchanged. */
 function cachedCopyPlan(
   key: ObjectKey,
   record: ObjectRecord,
@@ -115,7 +118,7 @@ function planCopy(key: ObjectKey, record: ObjectRecord, planned: PlacementRecord
   const isHome = record.home === self.name;
   const why = input.unaccepted?.get(key);
   if (!isHome && !isHere(placement, self.name)) {
-    // Reported for as long as it lasts, so that other clusters run the replicas.
+    // The rejection is reported for as long as it lasts, so that other clusters keep running the replicas.
     const isCopy = object?.metadata?.labels?.[HOME_LABEL] === record.home;
     if (why !== undefined && why.isWaiting !== true && !isCopy)
       return { share: { ...refusedShare(record, why.message), isRefused: true } };
@@ -128,7 +131,8 @@ function planCopy(key: ObjectKey, record: ObjectRecord, planned: PlacementRecord
       const policy = input.own?.get(key)?.policy ?? record.policy;
       if (policy !== undefined && isSuspendedIn(policy.spec, self.name))
         return runsNothing(object) ? {} : shareOf(object, record, placement, input);
-      // No other cluster decides how an object is changed at home.
+      // The overrides come from this cluster's own store, so that no other cluster can decide how an object is changed
+      // in its owner cluster.
       const own = { ...record, overrides: input.own?.get(key)?.overrides ?? record.overrides };
       return { step: marking(key, object, own, placement, self), ...shareOf(object, record, placement, input) };
     }
@@ -148,7 +152,8 @@ function planCopy(key: ObjectKey, record: ObjectRecord, planned: PlacementRecord
     const last = object === undefined || takesOver ? undefined : changesOf(object).at(-1);
     if (object !== undefined && !takesOver) {
       const edit = reportOf(record, { key, copy, object }, input);
-      // A difference without a recorded change was left by a leader that died during a write. No user asked for it.
+      // A difference without a recorded change was left by a leader that died during a write. No user asked for it, so
+      // it is reverted.
       const isInForm = (): boolean =>
         last === undefined &&
         object.metadata?.annotations?.[FORM_ANNOTATION] === form &&
@@ -171,7 +176,7 @@ function planCopy(key: ObjectKey, record: ObjectRecord, planned: PlacementRecord
 const withheld = (home: ClusterName, self: ClusterName): string =>
   `cluster ${home} does not give this Secret to cluster ${self}; if the policy names ${self}, and ${self} has joined again, 'kontiki federation accept --from ${self}' in ${home} allows it`;
 
-/** Kinds that hold no data; deleting them revokes what they grant. */
+/** Kinds that hold no data, and whose deletion revokes what they grant. */
 const GRANTS_PERMISSIONS = new Set([
   'RoleBinding',
   'ClusterRoleBinding',
@@ -182,7 +187,10 @@ const GRANTS_PERMISSIONS = new Set([
   'APIService',
 ]);
 
-/** Other existing copies stay unchanged, whether from an earlier release or from before the grant was revoked. */
+/**
+ * Plans for an object that this cluster does not accept. An existing copy is deleted only if it grants permissions.
+ * Other copies stay unchanged, whether they are from an earlier release or from before the grant was revoked.
+ */
 function unaccepted(
   key: ObjectKey,
   { message, isWaiting }: Refusal,
@@ -193,7 +201,7 @@ function unaccepted(
   if (object?.metadata?.labels?.[HOME_LABEL] !== record.home)
     return { share: isWaiting === true ? refused : { ...refused, isRefused: true } };
   const share = shareOf(object, record, placement, input);
-  // Nothing has to be written, so nobody has to confirm it.
+  // A copy that is already up to date needs no write, and so no confirmation.
   const isAsWanted = object.metadata.annotations?.[FORM_ANNOTATION] === formOf(record, placement, input).form;
   if (isWaiting === true && isAsWanted) return share;
   if (isWaiting !== true && GRANTS_PERMISSIONS.has(object.kind ?? ''))
@@ -201,7 +209,7 @@ function unaccepted(
   return { share: { ...refused, ...share.share, applied: false } };
 }
 
-/** The placement with the replicas that run here and are not placed yet. */
+/** The placement, adjusted to keep the replicas that already run here but are not placed yet. */
 function withKept(
   record: ObjectRecord,
   placement: PlacementRecord,
@@ -225,7 +233,7 @@ interface Form {
 
 const forms = new WeakMap<ObjectRecord, Form>();
 
-/** The copy and its digest, computed once per record instead of in each round. */
+/** The desired copy and its digest, computed once per record instead of in each round. */
 function formOf(record: ObjectRecord, placement: PlacementRecord, { self, digest }: CopyPlanInput): Form {
   const place = JSON.stringify([self.name, self.labels, self.region, self.provider, self.zones]);
   const known = forms.get(record);
@@ -236,7 +244,7 @@ function formOf(record: ObjectRecord, placement: PlacementRecord, { self, digest
   return made;
 }
 
-/** What is reported about an object that could not be written here. */
+/** The status to report for an object that could not be written here. */
 export const refusedShare = (record: ObjectRecord, message: string): ShareRecord => ({
   type: typeOf(record.object),
   uid: record.uid,
@@ -254,7 +262,7 @@ function mayTakeOver({ object, policy }: ObjectRecord): boolean {
   return own === undefined ? policy?.spec.conflictResolution === 'Overwrite' : own === 'overwrite';
 }
 
-/** It has not started at home. */
+/** Whether the object has not been started in its owner cluster. */
 const runsNothing = (object: KubeObject): boolean =>
   object.metadata?.annotations?.[HERE_ANNOTATION] === JSON.stringify({ spec: nothingOfSpec(object) });
 
@@ -272,7 +280,7 @@ function marking(
   return object.metadata?.annotations?.[HERE_ANNOTATION] === here ? undefined : { type: 'mark', key, object, here };
 }
 
-/** Finished in all clusters: the status at home is the aggregate. */
+/** Whether a Job has finished in all clusters. Its status in the owner cluster is the aggregate. */
 const isFinishedJob = ({ kind, status }: WithStatus): boolean =>
   kind === 'Job' &&
   ((status?.['conditions'] ?? []) as { type: string; status: string }[]).some(
@@ -284,7 +292,7 @@ interface WithStatus extends KubeObject {
   spec?: object;
 }
 
-/** What is reported about it: of the object at home only what runs there. */
+/** The status to report for this cluster's share. In the owner cluster it covers only the part that runs there. */
 function shareOf(
   object: WithStatus,
   record: ObjectRecord,
@@ -314,8 +322,13 @@ function shareOf(
 }
 
 /**
- * Copies that should no longer run here, and objects at home that are no longer propagated. If a copy's home has left the
- * federation, the copy stays as an ordinary object.
+ * Plans the cleanup of a copy that should no longer run here, or of an owned object that is no longer propagated.
+ *
+ * Deleting a copy destroys a running workload, so the absence of information must not trigger it. A record that has no
+ * placement yet leaves its copy alone. If the copy's owner cluster has left the federation, its records disappear
+ * although nobody deleted the object, so the copy is released as an ordinary object instead. Otherwise removing one
+ * cluster would delete its workloads in all the others. A copy is also released if its policy preserves it on deletion,
+ * or if failover has released it.
  */
 function leftOver(key: ObjectKey, object: KubeObject, input: CopyPlanInput): Step | undefined {
   const { self, members, records, placements } = input;
@@ -331,7 +344,7 @@ function leftOver(key: ObjectKey, object: KubeObject, input: CopyPlanInput): Ste
   }
   if (home === self.name) return undefined;
   const placement = placements.get(key);
-  // An object whose placement is not known yet is not gone.
+  // An object whose placement is not known yet must not be treated as deleted.
   if (record !== undefined && (placement === undefined || isHere(placement, self.name))) return undefined;
   const isReleased = placement?.failed?.[self.name]?.isReleased === true;
   const isKept = annotations?.[KEEP_ANNOTATION] === 'true' || isReleased || !members.has(home);
@@ -345,8 +358,8 @@ interface Noted {
 }
 
 /**
- * The changes recorded on a copy that the other clusters do not know yet. They are reported even if the copy is about to be
- * deleted.
+ * The changes recorded on a copy that have not been reported to the other clusters yet. They are reported even if the
+ * copy is about to be deleted.
  */
 function reportOf(record: ObjectRecord, { key, copy, object }: Noted, input: CopyPlanInput): Edit | undefined {
   const changes = unreported(object, record, input.author);
@@ -356,11 +369,14 @@ function reportOf(record: ObjectRecord, { key, copy, object }: Noted, input: Cop
   return { id: last.id, change: isWhole ? input.edited(key, copy, object) : editOfChanges(record.object, changes) };
 }
 
-/** A Secret was changed here, and this cluster cannot report that until it gets the key. */
+/** Whether a Secret was changed here, and this cluster cannot report the change until it gets the key. */
 const isWaitingForKey = (copy: KubeObject, record: ObjectRecord | undefined, self: Author): boolean =>
   record?.sealed !== undefined && record.isWithheld !== true && unreported(copy, record, self).length > 0;
 
-/** What a copy still has to report before it is deleted. It stays until the others know. */
+/**
+ * The edit that a copy still has to report before it is deleted. The copy is kept until the other clusters have the
+ * edit.
+ */
 function lastEdit(
   key: ObjectKey,
   record: ObjectRecord,
@@ -371,7 +387,7 @@ function lastEdit(
   const object = objects.get(key);
   if (object?.metadata?.labels?.[HOME_LABEL] !== record.home || record.sealed !== undefined) return undefined;
   if (changesOf(object).length === 0) return undefined;
-  // Compared with the share that it still has, which is no change.
+  // The copy is compared with its current number of replicas, so that losing its share does not count as an edit.
   const shares = { ...placement.shares, [self.name]: { replicas: replicasOf(object) ?? 0 } };
   const copy = copyFor(record, { ...placement, shares }, self);
   return reportOf(record, { key, copy, object }, input);

@@ -1,6 +1,7 @@
 /**
- * What a cluster allows the others by default: to run ordinary workloads in namespaces that are new here. An existing
- * namespace is shared only if the administrator accepts it. All of this is roles and bindings, which can be changed.
+ * The default permissions of other clusters: they may run ordinary workloads in namespaces that are new in this
+ * cluster. An existing namespace is shared only if the administrator accepts it. All of this consists of roles and
+ * bindings, which can be changed.
  */
 import { isApiError } from '#src/api/api-error.ts';
 import { controllerOf, type KubeObject } from '#src/api/object.ts';
@@ -50,7 +51,10 @@ const rule = (group: string, resources: string[], verbs = [...READ, ...WRITE]): 
 const FORMER_BINDING = 'kontiki:federation';
 export const WORKLOADS = 'kontiki:federation:workloads';
 export const VISITORS = 'kontiki:federation:visitors';
-/** Kinds that run something and grant no permissions. `edit` has more: through tokens it grants those of ServiceAccounts. */
+/**
+ * The kinds of ordinary workloads, which grant no permissions. The `edit` role has more: through tokens it grants the
+ * permissions of ServiceAccounts.
+ */
 const CONTAINED = {
   '': [
     'configmaps',
@@ -71,7 +75,7 @@ const CONTAINED = {
 };
 
 const CLUSTER_NAMES = 'kontiki:federation:clusters';
-/** For namespaces that have imported Services since an earlier release. */
+/** The role for namespaces that have imported Services since an earlier release. */
 const IMPORTS = 'kontiki:federation:imports';
 
 const roleOf = (name: string, rules: PolicyRule[], labels?: Record<string, string>): KubeObject =>
@@ -84,7 +88,7 @@ const roleOf = (name: string, rules: PolicyRule[], labels?: Record<string, strin
 
 const POLICIES = ['overridepolicies', 'propagationpolicies'];
 
-/** Roles that a cluster gets with the federation. */
+/** The roles that a cluster gets when it joins a federation. */
 export const ROLES: readonly KubeObject[] = [
   roleOf(
     WORKLOADS,
@@ -140,8 +144,8 @@ const group = (name: string): Subject => ({ apiGroup: RBAC, kind: 'Group', name 
 export type FederationIdentity = Pick<Federation, 'name' | 'certificateOf'>;
 
 /**
- * Shares the namespace with the federation. With `homes`, only with those clusters, since the others may have an unrelated
- * namespace of this name; earlier grants then stay.
+ * Shares a namespace with the federation. With `homes`, it is shared only with those owner clusters, since the others
+ * may have an unrelated namespace of this name; earlier grants are then kept.
  */
 export async function openNamespace(
   { client, term }: LocalWriter,
@@ -192,8 +196,8 @@ async function ignoreExisting(created: Promise<unknown>): Promise<void> {
 }
 
 /**
- * Runs once per federation. Shares the namespaces in which other clusters have run workloads since an earlier release, and
- * `default` if this cluster has nothing in it. Returns these namespaces.
+ * The one-time setup of a federation's default access. It shares the namespaces in which other clusters have run
+ * workloads since an earlier release, and `default` if this cluster has nothing in it. Returns these namespaces.
  */
 export async function openAtFirst(
   writer: LocalWriter,
@@ -210,7 +214,7 @@ export async function openAtFirst(
   } catch (error) {
     if (!isApiError(error, 'NotFound')) throw error;
   }
-  /** The homes of what others run in each namespace. */
+  /** For each namespace, the owner clusters of the copies that run in it. */
   const used = new Map<string, Set<ClusterName>>();
   const records = objectRecords(shared);
   for (const [key, { applied }] of shareRecords(shared, self)) {
@@ -219,7 +223,7 @@ export async function openAtFirst(
     if (!applied || home === undefined || home === self || namespace === '-' || type.endsWith(RBAC)) continue;
     used.set(namespace, (used.get(namespace) ?? new Set()).add(home));
   }
-  // A leader may have stopped between the two bindings.
+  // `default` may already be open, because an earlier leader may have stopped between the two bindings.
   if ((await isUnused(writer, 'default')) || (await isOpenToAll(writer, 'default', name)))
     await openNamespace(writer, 'default', federation);
   const { items } = await client.list(NAMESPACES);
@@ -230,7 +234,7 @@ export async function openAtFirst(
     const binding = bindingOf('RoleBinding', `${marker}:imports`, IMPORTS, [group(marker)]);
     if (!used.has(namespace)) await ignoreExisting(client.create(ROLE_BINDINGS, binding, { namespace, term }));
   }
-  // Users of other clusters are not in this cluster's authenticated group.
+  // Remote users need their own discovery binding, because they are not in this cluster's `system:authenticated` group.
   const discovery = bindingOf('ClusterRoleBinding', visitorsGroupOf(name), 'system:discovery', [
     group(anyVisitorOf(name)),
   ]);
@@ -242,7 +246,7 @@ export async function openAtFirst(
   return opened;
 }
 
-/** Whether other clusters may create namespaces here. */
+/** Sets whether other clusters may create namespaces here. */
 export async function beginNamespaces(
   { client, term }: LocalWriter,
   federation: string,
@@ -256,7 +260,7 @@ export async function beginNamespaces(
   await client.patch(CLUSTER_ROLE_BINDINGS, name, patch, { term, fieldManager: FEDERATION_MANAGER });
 }
 
-/** Objects that every namespace has, or that every cluster has in this one. */
+/** The objects that exist in every namespace, or in `default` of every cluster, and so do not count as use. */
 const GIVEN = new Set(['kube-root-ca.crt', 'kubernetes']);
 
 const HOLDING = [SERVICES, SECRETS, CONFIG_MAPS, VOLUME_CLAIMS];

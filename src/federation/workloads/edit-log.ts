@@ -1,11 +1,15 @@
 /**
- * The path of a change from a copy to the object at home. Each step can be repeated after a crash and takes effect once. Pure.
+ * Carries a change that a user makes to a copy back to the original object in the owner cluster (`home`). Pure.
  *
- *   1. note     The write to the copy notes the change on it, with an id that grows (`src/api/claims.ts`).
+ *   1. note     The write to the copy records the change on it, with an increasing id (`src/api/claims.ts`).
  *   2. report   The copy's cluster appends an edit to the shared record and sets `heard` to that id, in one conditional write.
  *               Notes are removed from the copy only when `heard` covers them.
- *   3. take     The home applies each edit to its object, and records author and id on the object in the same write.
- *   4. publish  The home replaces the record by one without edits, unless another edit has come meanwhile.
+ *   3. take     The owner cluster applies each edit to its object, and records author and id on the object in the same write.
+ *   4. publish  The owner cluster replaces the record by one without edits, unless another edit has arrived meanwhile.
+ *
+ * Invariant: each change takes effect exactly once. The steps write to different stores, so no transaction spans them,
+ * and a leader can crash between any two. Each step therefore stores its receipt in the same write as its effect, and
+ * is safe to repeat. Without the receipts, a repeated step could apply an old edit again and undo a newer change.
  */
 import { changesAfter, changesOf, type CopyChange } from '#src/api/copy-changes.ts';
 import { typeNameOf } from '#src/api/kinds.ts';
@@ -20,17 +24,17 @@ import { clusterOfAuthor, type Author } from '#src/federation/identities.ts';
 import type { ObjectRecord } from './records.ts';
 import { asSent } from './sent-form.ts';
 
-/** Who made an edit. Edits of earlier releases have none. */
+/** The author and id of an edit. Edits from earlier releases have no stamp. */
 export interface Stamp {
   author: Author;
-  /** Of the last note that is part of the edit. */
+  /** The id of the last recorded change that is part of the edit. */
   id: string;
   signature?: string;
 }
 
 /**
- * A stamp is a member of the merge patch whose value is null. It removes a field that no object has, so clusters of earlier releases
- * apply the edit as before and keep the stamp.
+ * The key prefix of a stamp. A stamp is a member of the merge patch whose value is null. It removes a field that no
+ * object has, so clusters of earlier releases apply the edit as before and keep the stamp.
  */
 const STAMP = '$edit ';
 
@@ -53,15 +57,19 @@ export const patchOf = (edit: object): object =>
 // ── report ──────────────────────────────────────────────────────────────────
 
 /**
- * The notes of a copy that the record does not contain yet. Ids are compared by size: a former leader of the cluster may see a copy
- * that is older than the record. Earlier releases write only the entry under the cluster's name.
+ * The changes recorded on a copy that the shared record does not contain yet. Ids are compared numerically and not for
+ * equality, because a former leader of the cluster may see a copy that is older than the record. Earlier releases write
+ * only the `heard` entry under the cluster's name.
  */
 export function unreported(copy: KubeObject, { heard = {} }: ObjectRecord, self: Author): CopyChange[] {
   const last = Number(heard[self] ?? -1);
   return changesAfter(changesOf(copy), heard[clusterOfAuthor(self)]).filter(({ id }) => Number(id) > last);
 }
 
-/** The record with a report. Without `edit` the notes change nothing; that is recorded too, since the record that was read may be old. */
+/**
+ * Adds a cluster's report to a record. Without `edit`, the recorded changes had no effect; their id is still written,
+ * since the record that was read may be out of date.
+ */
 export function withReport(record: ObjectRecord, { author, id }: Stamp, edit: object | undefined): ObjectRecord {
   const cluster = clusterOfAuthor(author);
   const others = Object.entries(record.heard ?? {}).filter(([one]) => clusterOfAuthor(one) !== cluster);
@@ -70,12 +78,13 @@ export function withReport(record: ObjectRecord, { author, id }: Stamp, edit: ob
 }
 
 /**
- * The home may have applied an edit that a later one replaces, and needs both to merge their lists. So the first edits are
- * all kept; replaced ones are dropped only if the home is away for longer.
+ * The number of leading edits that are always kept. The owner cluster may have applied an edit that a later one
+ * replaces, and needs both to merge their lists. Replaced edits are dropped only beyond this number, when the owner
+ * cluster is unreachable for longer.
  */
 const EDITS_KEPT = 16;
 
-/** Appends an edit. An autoscaler changes one number repeatedly, which stays one edit. */
+/** Appends an edit. Repeated changes of the same field, as by an autoscaler, collapse into one edit. */
 export function withEdit(edits: readonly object[] = [], edit: object): object[] {
   const later = patchOf(edit);
   const isDropped = (one: object, at: number): boolean => {
@@ -92,7 +101,10 @@ function isReplaced(earlier: unknown, later: unknown): boolean {
   return isRecord(earlier) && Object.keys(earlier).every((key) => isReplaced(earlier[key], later[key]));
 }
 
-/** The object with the edits that its home has not published yet. */
+/**
+ * The record with its pending edits applied to the object. These are the edits that the owner cluster has not published
+ * yet.
+ */
 export function inForce(record: ObjectRecord): ObjectRecord {
   if (record.edits === undefined) return record;
   return { ...record, object: record.edits.reduce<unknown>(applyMergePatch, record.object) as KubeObject };
@@ -111,11 +123,11 @@ export function editOfChanges(object: KubeObject, changes: CopyChange[]): object
 
 export interface Untaken {
   edit: object;
-  /** The effective object when the edit was made. */
+  /** The effective object at the time when the edit was made. */
   before: KubeObject;
 }
 
-/** The edits of a record that the home has not applied yet, in order. */
+/** The edits of a record that the owner cluster has not applied yet, in order. */
 export function untaken({ object, edits = [] }: ObjectRecord, atHome: KubeObject): Untaken[] {
   const taken = takenBy(atHome);
   const found: Untaken[] = [];
@@ -123,7 +135,7 @@ export function untaken({ object, edits = [] }: ObjectRecord, atHome: KubeObject
   for (const edit of edits) {
     const stamp = stampOf(edit);
     if (stamp === undefined || Number(stamp.id) > Number(taken[stamp.author] ?? -1)) found.push({ edit, before });
-    // Edits are applied in order, so earlier ones were applied or refused.
+    // Edits are applied in order, so all edits before an applied one were applied or rejected too.
     else found.length = 0;
     before = applyMergePatch(before, edit) as KubeObject;
   }
@@ -131,9 +143,9 @@ export function untaken({ object, edits = [] }: ObjectRecord, atHome: KubeObject
 }
 
 /**
- * The merge patch that applies this edit to the object at home; undefined if it is already applied. List items are merged, so
- * concurrent changes at home stay. Other fields are set even if `before` has the same value: the home may have applied an
- * edit that this one replaced.
+ * The merge patch that applies this edit to the object in the owner cluster; undefined if it is already applied. List
+ * items are merged, so that concurrent changes in the owner cluster are kept. Other fields are set even if `before` has
+ * the same value, because the owner cluster may have applied an edit that this one replaced.
  */
 export function changeAtHome({ edit, before }: Untaken, atHome: KubeObject): object | undefined {
   const type = typeNameFor(before);
@@ -144,7 +156,7 @@ export function changeAtHome({ edit, before }: Untaken, atHome: KubeObject): obj
   return differenceOf(withEmptied(sent, wanted), wanted) as object | undefined;
 }
 
-/** Undefined: nothing is left. */
+/** Removes all lists from a merge patch. Returns undefined if nothing is left. */
 function withoutLists(patch: unknown): unknown {
   if (Array.isArray(patch)) return undefined;
   if (!isRecord(patch) || Object.keys(patch).length === 0) return patch;
@@ -154,7 +166,10 @@ function withoutLists(patch: unknown): unknown {
   return left.length === 0 ? undefined : Object.fromEntries(left);
 }
 
-/** The write that applies an edit: its change and the receipt. Undefined if there is nothing to write. */
+/**
+ * The patch that applies an edit in the owner cluster, containing both the change and its receipt. Undefined if there
+ * is nothing to write.
+ */
 export function takingOf(one: Untaken, atHome: KubeObject): object | undefined {
   const change: KubeObject | undefined = changeAtHome(one, atHome);
   const stamp = stampOf(one.edit);

@@ -1,4 +1,4 @@
-/** How a copy differs from the form that it was given, and the steps that bring it back to that form. Pure. */
+/** Compares a copy with its desired form, and defines the steps that bring it back to that form. Pure. */
 import { withImplied } from '#src/api/always-written.ts';
 import { EDITABLE } from '#src/api/copy-changes.ts';
 import { applyDefaults } from '#src/api/defaults.ts';
@@ -9,7 +9,10 @@ import { HOME_LABEL } from '#src/api/well-known.ts';
 import type { ObjectKey } from './records.ts';
 import { asSent } from './sent-form.ts';
 
-/** What users changed in a copy since it was given this form, as a merge patch; undefined if nothing. */
+/**
+ * The changes that users made to a copy since it was written in this form, as a merge patch; undefined if there are
+ * none.
+ */
 export function editOf(kind: Kind, form: KubeObject, stored: KubeObject): object | undefined {
   if (!EDITABLE.has(kind.kind)) return undefined;
   const given = deepCopy(form);
@@ -17,10 +20,13 @@ export function editOf(kind: Kind, form: KubeObject, stored: KubeObject): object
   return differenceOf(comparable(kind, given), comparable(kind, stored)) as object | undefined;
 }
 
-/** On a copy: what its cluster adds by itself, for example through a webhook, as a merge patch. It is not propagated. */
+/**
+ * The annotation on a copy that holds what its cluster adds by itself, for example through a webhook, as a merge patch.
+ * These additions are not propagated.
+ */
 export const ADDED_ANNOTATION = 'kontiki/added';
 
-/** The form with what this cluster adds to it. */
+/** The desired form together with what this cluster adds to it. */
 export function withAdded(form: KubeObject, stored: KubeObject): KubeObject {
   const text = stored.metadata?.annotations?.[ADDED_ANNOTATION];
   if (text === undefined) return form;
@@ -31,7 +37,7 @@ export function withAdded(form: KubeObject, stored: KubeObject): KubeObject {
   }
 }
 
-/** The merge patch that reduces a copy to this form; undefined if it has nothing else. */
+/** The merge patch that reduces a copy to its desired form; undefined if the copy has nothing extra. */
 export function excessOf(kind: Kind, form: KubeObject, stored: KubeObject): object | undefined {
   if (!EDITABLE.has(kind.kind)) return undefined;
   const given = deepCopy(form);
@@ -39,29 +45,41 @@ export function excessOf(kind: Kind, form: KubeObject, stored: KubeObject): obje
   return differenceOf(comparable(kind, stored), comparable(kind, given)) as object | undefined;
 }
 
-/** Annotations are ignored: programs use them for things that concern one cluster. */
+/**
+ * The parts of an object that are compared. Annotations are ignored, because programs use them for things that concern
+ * only one cluster.
+ */
 function comparable({ typeName }: Kind, object: KubeObject): object {
   const { metadata = {}, apiVersion: _version, kind: _kind, ...fields } = asSent(withImplied(typeName, object));
   const { [HOME_LABEL]: _home, ...labels } = metadata.labels ?? {};
   return { ...fields, metadata: { labels } };
 }
 
-/** On a copy: the form that it was last given, so that it is written only when that changes. */
+/**
+ * The annotation on a copy that identifies the desired form it was last written with, so that it is rewritten only when
+ * that changes.
+ */
 export const FORM_ANNOTATION = 'kontiki/form';
 
 export type Step =
-  /** Create or update a copy. `takesOver`: it replaces an existing local object. `over`: the copy as the plan saw it. */
+  /**
+   * Creates or updates a copy. `takesOver` is true if it replaces an existing local object; `over` is the copy as the
+   * plan saw it.
+   */
   | { type: 'apply'; key: ObjectKey; copy: KubeObject; takesOver: boolean; over?: KubeObject | undefined }
   | { type: 'delete'; key: ObjectKey; copy: KubeObject }
-  /** The copy becomes an ordinary object of this cluster. */
+  /** Turns the copy into an ordinary object of this cluster. */
   | { type: 'release'; key: ObjectKey; copy: KubeObject }
-  /** The object at home: how it differs there. Undefined if it is no longer propagated. */
+  /**
+   * Annotates the original object with how it differs in its owner cluster. `here` is undefined if it is no longer
+   * propagated.
+   */
   | { type: 'mark'; key: ObjectKey; object: KubeObject; here: string | undefined };
 
-/** What a copy has to report. */
+/** A change that a copy has to report to the other clusters. */
 export interface Edit {
   /** A merge patch for the effective object; undefined if that already has the changes. */
   change: object | undefined;
-  /** Of the last change that is noted on the copy. */
+  /** The id of the last change that is recorded on the copy. */
   id: string;
 }

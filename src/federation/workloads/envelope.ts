@@ -1,8 +1,14 @@
 /**
- * The only path between the rounds and the records of objects. What goes out is signed, and encrypted if it is a Secret. What comes in
- * reaches the rounds only with a verified author, and only with the edits of clusters that may have a copy. The cluster that leads the
- * federation can write any record, so each cluster verifies this itself.
- * Read next: audience.ts (who may have an object), sealed-secrets.ts, known-clusters.ts (clusters that do not sign yet).
+ * The only path between the reconciliation rounds and the shared records of objects. Outgoing records are signed, and
+ * encrypted if they are Secrets. Incoming records reach the rounds only with a verified author, and only with the edits
+ * of clusters that may have a copy.
+ *
+ * The federation's leader can write any record, so each cluster verifies this for itself, against the certificates that
+ * it has pinned. Otherwise a compromised leader could forge an object in another cluster's name and have it run
+ * everywhere. A record that fails verification is not the same as a deleted one: it is reported as `Unproven`, and
+ * existing copies stay unchanged, so that a damaged record cannot take a workload down.
+ * Read next: audience.ts (which clusters may have an object), sealed-secrets.ts, known-clusters.ts (clusters that do
+ * not sign yet).
  */
 import type { KubeObject } from '#src/api/object.ts';
 import { isRecord } from '#src/base/is-record.ts';
@@ -28,12 +34,12 @@ import { holdersIn, SealedSecrets, shellOf, type SecretKey } from './sealed-secr
 import { EarlierKeys } from './secret-keys.ts';
 import { Signatures, type Statement } from './signatures.ts';
 
-/** Records that are opened at the same time. Some of them wait for another cluster. */
+/** The number of records that are verified concurrently. Some of them have to wait for another cluster. */
 const BATCH_RECORDS = 8;
 
-/** A record that is treated as absent, except that nothing is deleted because of it. */
+/** A record that failed verification. It is treated as absent, except that nothing is deleted because of it. */
 export interface Unproven {
-  /** As it claims. */
+  /** The owner cluster that the record claims. */
   home: ClusterName;
   why: string;
 }
@@ -49,20 +55,20 @@ export interface Stored {
   members: readonly Member[];
 }
 
-/** What is known of a record besides its content. */
+/** The results of verifying a record, apart from its content. */
 export interface Origin {
-  /** Undefined if an earlier release wrote it. */
+  /** The signed audience; undefined if an earlier release wrote the record. */
   audience: Audience | undefined;
-  /** Why edits were left out. */
+  /** The reasons why edits were rejected. */
   rejected: string[];
-  /** An edit names an author whose certificate is not known yet. */
+  /** True if an edit names an author whose certificate is not known yet. */
   isUndecided: boolean;
 }
 
 interface Reading extends Origin {
   stored: StoredRecord;
   record: ObjectRecord;
-  /** Including the rejected edits, which the home may still be able to verify. */
+  /** The record including its rejected edits, which the owner cluster may still be able to verify. */
   whole: ObjectRecord;
   key?: SecretKey;
 }
@@ -77,7 +83,7 @@ export class Envelope {
   readonly #exchange: KeyExchange;
   /** Records with a verified author, still encrypted and with all edits. */
   readonly #verified = new WeakMap<StoredRecord, ObjectRecord>();
-  /** Results that can no longer change. */
+  /** Cached results that can no longer change. */
   readonly #final = new WeakMap<StoredRecord, Reading>();
   readonly #readings = new WeakMap<ObjectRecord, Reading>();
 
@@ -104,7 +110,7 @@ export class Envelope {
     };
   }
 
-  /** Whether all that this cluster has written is signed; undefined: not known yet. */
+  /** Whether everything that this cluster has written is signed; undefined if that is not known yet. */
   get signs(): boolean | undefined {
     const { hasUnsigned } = this.#earlier;
     return hasUnsigned === undefined ? undefined : !hasUnsigned;
@@ -114,7 +120,7 @@ export class Envelope {
     return this.#signatures.authorOf(this.#federation.self) ?? '';
   }
 
-  /** Before each round. Returns true when another cluster has given a key. */
+  /** Updates certificates and keys before each round. Returns true if another cluster has released a key. */
   async prepare(
     view: StoreView,
     writer: LocalWriter,
@@ -148,7 +154,7 @@ export class Envelope {
     const due = [...state.records].filter(([, stored]) => !this.#final.has(stored));
     for (let at = 0; at < due.length; at += BATCH_RECORDS) {
       const lot = due.slice(at, at + BATCH_RECORDS).map(async ([key, stored]) => {
-        // Other clusters can write anything.
+        // Errors are caught per record, because other clusters can write anything.
         found.set(key, await this.#read(key, stored, state).catch((error: unknown) => messageOf(error)));
       });
       await Promise.all(lot);
@@ -163,12 +169,12 @@ export class Envelope {
     return opened;
   }
 
-  /** `record` is one that `open` has returned. */
+  /** The verification results of a record that `open` has returned. */
   originOf(record: ObjectRecord): Origin {
     return this.#readings.get(record)!;
   }
 
-  /** Returns a string with the reason if the record is rejected. */
+  /** Verifies and decrypts one record. Returns a string with the reason if the record is rejected. */
   async #read(objectKey: ObjectKey, stored: StoredRecord, state: Stored): Promise<Reading | string> {
     const proven = this.#verified.get(stored) ?? (await this.#verify(objectKey, stored));
     if (typeof proven === 'string') return proven;
@@ -216,7 +222,7 @@ export class Envelope {
   }
 
   async #isSigned(key: ObjectKey, stored: StoredRecord): Promise<boolean> {
-    // The name of a Secret is signed as part of its key only.
+    // A Secret's name is signed only as part of its record key, so the two must match.
     if (stored.sealed !== undefined && (stored.access === undefined || keyOfObject(stored.object) !== key))
       return false;
     return await this.#signatures.verify(stored.home, recordStatement(key, stored), stored.signature);
@@ -226,7 +232,10 @@ export class Envelope {
     return cluster === this.#federation.self ? this.signs === false : await this.#clusters.mayBeUnsigned(cluster);
   }
 
-  /** Undefined: the key does not fit, or the content is not what the home has signed. The home then writes it again. */
+  /**
+   * Decrypts a Secret's record. Returns undefined if the key does not fit, or if the content is not what the owner
+   * cluster signed; the owner cluster then writes the record again.
+   */
   #decrypt(objectKey: ObjectKey, stored: StoredRecord, key: SecretKey): ObjectRecord | undefined {
     try {
       const record = this.#secrets.open(objectKey, this.#verified.get(stored)!, key);
@@ -244,7 +253,7 @@ export class Envelope {
   ): Promise<Pick<Origin, 'rejected' | 'isUndecided'> & { edits: object[] }> {
     const { edits = [] } = record;
     const verdict = { edits: [] as object[], rejected: [] as string[], isUndecided: false };
-    // A home of an earlier release applies edits from any cluster.
+    // An owner cluster that runs an earlier release applies edits from any cluster.
     if (audience === undefined || edits.length === 0) return { ...verdict, edits };
     const editors = members
       .filter((one) => audience.sites.includes(one.name) || admits(record, one, this.known.isStranger(one.name)))
@@ -281,15 +290,15 @@ export class Envelope {
 
   // ── out ───────────────────────────────────────────────────────────────────
 
-  /** The stored form of a record of this cluster. */
+  /** Signs a record of this cluster for the shared state, and encrypts it if it is a Secret. */
   async close(key: ObjectKey, record: ObjectRecord, { sites, keys }: Audience): Promise<StoredRecord> {
     const stored = { ...(keys === undefined ? record : this.#secrets.sealAnew(key, record, keys)), sites };
     return { ...stored, signature: await this.#signatures.sign(recordStatement(key, stored)) };
   }
 
   /**
-   * The stored form of another cluster's record with a report of this one. `record` is one that `open` has returned,
-   * unencrypted.
+   * Adds this cluster's signed edit to another cluster's record, and returns its stored form. `record` is a decrypted
+   * record that `open` has returned.
    */
   async report(objectKey: ObjectKey, record: ObjectRecord, { change, id }: Edit): Promise<StoredRecord> {
     const { stored, whole, key } = this.#readings.get(record)!;
@@ -306,9 +315,12 @@ export class Envelope {
 const audienceIn = ({ sites, access }: StoredRecord): Audience | undefined =>
   sites && { sites, ...(access && { keys: holdersIn(access) }) };
 
-/** Other clusters write these, and the store the last one. */
+/**
+ * The fields that the owner's signature does not cover: other clusters write `edits` and `heard`, and the store writes
+ * `revision`.
+ */
 const UNSIGNED = ['edits', 'heard', 'signature', 'revision'];
-/** Of a Secret they are covered by `access.digest`. */
+/** For a Secret the content is not signed directly either; `access.digest` covers it. */
 const UNSIGNED_OF_SECRETS = [...UNSIGNED, 'sealed', 'object', 'overrides'];
 
 export function recordStatement(key: ObjectKey, stored: StoredRecord): Statement {

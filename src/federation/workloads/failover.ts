@@ -1,6 +1,7 @@
 /**
- * Application failover: an object that has been unhealthy in a cluster for too long moves to others, if its policy says so.
- * It stays away from that cluster until its template changes, since nothing else suggests that it would work there. Pure.
+ * Application failover: an object that has been unhealthy in a cluster for too long moves to other clusters, if its
+ * policy says so. It stays away from that cluster until its template changes, since nothing else suggests that it would
+ * work there. Pure.
  */
 import { formatTime, type KubeObject } from '#src/api/object.ts';
 import { sha256, toHex } from '#src/base/sha256.ts';
@@ -24,20 +25,20 @@ interface FailoverInput {
 
 const rulesOf = ({ policy }: ObjectRecord): ApplicationFailover | undefined => policy?.spec.failover?.application;
 
-/** A digest of everything that decides whether it can run, which excludes the number of replicas. */
+/** A digest of everything that decides whether the object can run, which excludes the number of replicas. */
 function formOf({ object }: ObjectRecord): string {
   const { replicas: _count, ...spec } = (object as KubeObject & { spec?: { replicas?: number } }).spec ?? {};
   return toHex(sha256(new TextEncoder().encode(JSON.stringify(spec)))).slice(0, DIGEST_DIGITS);
 }
 
-/** Clusters that it has left before, and still has to stay away from. */
+/** The clusters in which the object has failed before, and which it must still avoid. */
 export function knownFailures({ record, previous }: FailoverInput): Failures {
   if (previous?.failed === undefined || previous.uid !== record.uid || rulesOf(record) === undefined) return {};
   const form = formOf(record);
   return Object.fromEntries(Object.entries(previous.failed).filter(([, failure]) => failure.form === form));
 }
 
-/** Clusters where it has been unhealthy for too long. */
+/** The clusters in which the object has now been unhealthy for too long. */
 export function newFailures(input: FailoverInput, known: Failures): Failures {
   const { record, previous, reported, nowMs } = input;
   const rules = rulesOf(record);
@@ -53,7 +54,7 @@ export function newFailures(input: FailoverInput, known: Failures): Failures {
   return Object.fromEntries(over.map(([name, { replicas }]) => [name, { ...failure, replicas, isKept: true }]));
 }
 
-/** Whether another cluster takes over; otherwise leaving this one is pointless. */
+/** Whether another cluster takes over the replicas; otherwise leaving the failed cluster is pointless. */
 export const isTakenOver = (wanted: Shares, previous: PlacementRecord | undefined): boolean =>
   [...wanted].some(
     ([name, replicas]) => previous?.shares[name] === undefined || replicas > previous.shares[name].replicas,
@@ -76,14 +77,17 @@ export function afterwards(failures: Failures, wanted: Shares, { record, reporte
   );
 }
 
-/** With `Directly`, nothing starts elsewhere until the old copy is gone. */
+/**
+ * Whether the replacement must wait. With `purgeMode: Directly`, nothing starts elsewhere until the old copy is
+ * deleted.
+ */
 export function mustWait(failures: Failures, { record, reported }: FailoverInput): boolean {
   const mode = rulesOf(record)?.purgeMode;
   if (mode !== 'Directly' && mode !== 'Immediately') return false;
   return Object.keys(failures).some((name) => reported.has(name));
 }
 
-/** Labels for the copies that take over, with values from the status of the old one. */
+/** The labels for the copies that take over, with values from the status of the failed copy. */
 export function preservedLabels(failures: Failures, { record, reported }: FailoverInput): Record<string, string> {
   const rules = rulesOf(record)?.statePreservation?.rules ?? [];
   const [name] = Object.keys(failures);
@@ -92,7 +96,7 @@ export function preservedLabels(failures: Failures, { record, reported }: Failov
   return Object.fromEntries(values.filter((entry): entry is [string, string] => entry[1] !== undefined));
 }
 
-/** A path such as `{.jobStatus.ids[0]}`. Undefined if there is no plain value. */
+/** The value at a path such as `{.jobStatus.ids[0]}`; undefined if it is not a scalar. */
 function valueAt(status: unknown, path: string): string | undefined {
   const steps = path.match(/[^.[\]{}\s'"]+/gu) ?? [];
   let found = status;

@@ -1,4 +1,4 @@
-/** The home cluster's work: it publishes its objects, and applies the edits made to their copies. */
+/** The work of an owner cluster (`home`): it publishes its objects, and applies the edits made to their copies. */
 import { isApiError } from '#src/api/api-error.ts';
 import { decidingPolicy, isSuspendedIn } from '#src/api/claims.ts';
 import { EDITABLE } from '#src/api/copy-changes.ts';
@@ -21,23 +21,28 @@ import { type RoundContext, type Shared, slicesOf } from './round.ts';
 import { asSent, FORMER_HOME_ANNOTATION } from './sent-form.ts';
 import type { SharedWrites } from './shared-writes.ts';
 
-/** How long a new object waits for its placement. Then it starts at home, if its policy allows that. */
+/**
+ * How long a new object waits for its placement. After that it starts in its owner cluster, if its policy allows that.
+ */
 export const PLACEMENT_WAIT_MS = 15_000;
 
-/** 400, 403 and 422: a retry would be refused again. */
+/** The HTTP statuses (400, 403, 422) for which a retry would be rejected again. */
 const REFUSALS = new Set([400, 403, 422]);
 
 export class Publisher {
   readonly #context: RoundContext;
-  /** Objects that another cluster already propagates, so that each is reported once. */
+  /** The objects that another cluster already propagates, remembered so that each is reported only once. */
   #taken: ReadonlyMap<ObjectKey, ClusterName> = new Map();
-  /** By uid: since when an object waits for its placement, in monotonic ms, and whether the delay was reported. */
+  /**
+   * For each object that waits for its placement, keyed by uid: the monotonic time at which it began to wait, and
+   * whether the delay was reported.
+   */
   #waiting = new Map<string, { sinceMs: number; isReported: boolean }>();
   #selected: Publication['selected'] = new Map();
-  /** Of the Secrets among them. */
+  /** The clusters that may read each selected Secret. */
   #readers: ReadonlyMap<ObjectKey, readonly string[]> = new Map();
 
-  /** Former copies that are not propagated, as text. */
+  /** The keys of former copies that are not propagated, joined into one string. */
   #former = { keys: '', sinceMs: 0, isReported: false };
 
   constructor(context: RoundContext) {
@@ -50,17 +55,17 @@ export class Publisher {
     if (signs === undefined) throw new Fault('FEDERATION_NOT_RUNNING', 'this cluster has a new leader', 'later');
     const { object } = (asked ?? {}) as { object?: KubeObject };
     const key = object === undefined ? '' : keyOfObject(object);
-    // Other clusters could use the response to guess passwords.
+    // A Secret is confirmed only to its readers, because other clusters could use the response to guess passwords.
     const mayKnow = object?.kind !== 'Secret' || this.#readers.get(key)?.includes(known.authorOf(from) ?? '') === true;
     return { isMine: mayKnow && isConfirmed(this.#selected.get(key), asked), signs };
   }
 
-  /** What this cluster propagates, as its own store has it. */
+  /** The records of the objects that this cluster propagates, computed from its own store. */
   get selected(): ReadonlyMap<ObjectKey, ObjectRecord> {
     return this.#selected;
   }
 
-  /** Returns the objects that run nothing until they are placed. */
+  /** Publishes this cluster's objects. Returns those that must not run until they are placed. */
   async publish(shared: Shared, writer: LocalWriter, writes: SharedWrites): Promise<Set<ObjectKey>> {
     const { records, unproven, placements, members } = shared;
     const { local, federation, errors } = this.#context;
@@ -108,7 +113,7 @@ export class Publisher {
     const slices = slicesOf(this.#context);
     const hasWitness = federation.members().some(({ isWitness }) => isWitness);
     const readers = new Map<ObjectKey, readonly string[]>();
-    /** The audience of an earlier release. */
+    /** A record from an earlier release has no audience, and counts as open to all clusters. */
     const everybody = { sites: shared.members.map(({ name }) => name) };
     for (const [key, record] of plan.selected) {
       if (slices.isOver(1)) await slices.next();
@@ -130,7 +135,7 @@ export class Publisher {
       if (origin?.isUndecided === true || !(behind !== undefined || plan.put.has(key) || isStale)) continue;
       await errors.apart('record', key, async () => {
         const next = behind === undefined ? record : await this.#applyEdits(writer, behind);
-        // The object has just changed. The next round sees it.
+        // The object has just changed; the next round handles it.
         if (next === undefined) return this.#context.again();
         writes.put(OBJECTS + key, await envelope.close(key, next, audience));
         for (const why of origin?.rejected ?? []) this.#warnRefused(this.#context.local.objects().get(key), why);
@@ -149,8 +154,8 @@ export class Publisher {
   }
 
   /**
-   * Applies the edits of its copies to the object, and returns its record; undefined after a write conflict. An edit that is
-   * invalid for the object at home is invalid for its copies too.
+   * Applies the edits of an object's copies to the original, and returns its record; undefined after a write conflict.
+   * An edit that is invalid for the original is invalid for its copies too.
    */
   async #applyEdits(writer: LocalWriter, one: Behind): Promise<ObjectRecord | undefined> {
     let { object } = one;
@@ -202,7 +207,7 @@ export class Publisher {
     }
   }
 
-  /** Reports them in one Event, after their home has had time to publish them. */
+  /** Reports the former copies in one Event, after their owner cluster has had time to publish them. */
   #warnFormer(former: Publication['former']): void {
     const { options, local, federation } = this.#context;
     const keys = [...former.keys()].toSorted().join(', ');

@@ -1,4 +1,7 @@
-/** What users see at home of an object that runs in several clusters: its aggregated status, its ResourceBinding, and Events. */
+/**
+ * Writes what users see of a propagated object in its owner cluster: its aggregated status, its ResourceBinding, and
+ * Events.
+ */
 import { isSuspendedIn } from '#src/api/claims.ts';
 import { asHere } from '#src/api/local-share.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
@@ -13,12 +16,12 @@ import { summedStatus } from './status-summary.ts';
 
 export class HomeStatus {
   readonly #context: RoundContext;
-  /** What was last written to a binding, so that it is written only when it changes. */
+  /** The last written text of each binding, so that it is written only when it changes. */
   readonly #bindings = new Map<ObjectKey, string>();
   /** The inputs of the last write; nothing is compared again while they are unchanged. */
   readonly #done = new Map<ObjectKey, readonly unknown[]>();
 
-  /** The warnings of other clusters that were reported. */
+  /** The warnings from other clusters that have already been reported. */
   readonly #warned = new Map<ObjectKey, ReadonlySet<string>>();
 
   readonly #readClock: () => ClockReading;
@@ -60,7 +63,7 @@ export class HomeStatus {
     if (resource !== undefined) await performStep(writer, resource, { type: 'delete', key, copy: object });
   }
 
-  /** Warnings of other clusters become Events of the object at home, once for each text. */
+  /** Records the warnings from other clusters as Events of the original object, once for each text. */
   #recordWarnings(key: ObjectKey, object: KubeObject, { reported }: PropagatedObject): void {
     const before = this.#warned.get(key) ?? new Set<string>();
     const now = new Set<string>();
@@ -105,7 +108,10 @@ interface Finished extends KubeObject {
   status?: { conditions?: { type: string; status: string; lastTransitionTime?: string }[] };
 }
 
-/** Whether a Job's TTL has expired in all clusters. If part of it runs at home, the controller there deletes it. */
+/**
+ * Whether a Job's TTL has expired in all clusters. If part of the Job runs in the owner cluster, the controller there
+ * deletes it.
+ */
 function isTtlExpired({ kind, spec, status }: Finished, now: ClockReading): boolean {
   const seconds = spec?.ttlSecondsAfterFinished;
   if (kind !== 'Job' || seconds === undefined) return false;
@@ -122,11 +128,14 @@ export interface PropagatedObject {
   reported: Map<ClusterName, ShareRecord>;
 }
 
-/** Kinds whose controllers leave the status at home to the federation. The status of other kinds describes one cluster. */
+/**
+ * The kinds whose status in the owner cluster is aggregated by the federation and not written by their controllers. The
+ * status of other kinds describes a single cluster.
+ */
 const SUMMED = new Set(['Deployment', 'ReplicaSet', 'StatefulSet', 'DaemonSet', 'Job', 'CronJob']);
 export const hasSummedStatus = ({ kind = '' }: KubeObject): boolean => SUMMED.has(kind);
 
-/** The status of the object itself; undefined if the federation does not write it. */
+/** The aggregated status of the original object; undefined if the federation does not write it. */
 export function statusAtHome({ record, reported, placement }: PropagatedObject): Record<string, unknown> | undefined {
   if (!hasSummedStatus(record.object)) return undefined;
   const copies = Object.keys(placement.shares).map((cluster) => {
@@ -188,7 +197,7 @@ export function bindingOf({ record, placement, reported }: PropagatedObject): Ku
   return binding;
 }
 
-/** Where it has failed, in Karmada's format. */
+/** The clusters in which the object has failed, as Karmada's eviction tasks. */
 function evictions({ failed }: PlacementRecord): object {
   if (failed === undefined) return {};
   const gracefulEvictionTasks = Object.entries(failed).map(

@@ -1,4 +1,12 @@
-/** How a cluster obtains a Secret's key that the record does not give it directly, and to whom it releases its own keys. */
+/**
+ * Exchanges the keys of Secrets between clusters, for a cluster to which the record does not give the key directly.
+ *
+ * A cluster releases a key only after checking the request against its own view of the shared state. The record must
+ * carry the owner's valid signature, and the requester must be either a listed reader, or a listed standby cluster in
+ * which the Secret is now placed. The requester's identity comes from its authenticated link. Without these checks any
+ * member could obtain every Secret just by asking. A helper that cannot read the Secret itself returns only its pad,
+ * which is useless to anyone but that standby cluster (sealed-secrets.ts).
+ */
 import type { Clock } from '#src/base/ports/clock.ts';
 import { getRecord } from '#src/cluster/record-data.ts';
 import type { Federation } from '#src/federation/federation.ts';
@@ -15,10 +23,12 @@ const PATH = 'workloads.secret-key';
 const ASK_TIMEOUT_MS = 3_000;
 /** The retry interval for a key that no cluster has released. */
 const ASK_AGAIN_MS = 1_000;
-/** A cluster that did not answer is skipped for this long. */
+/** A cluster that did not respond is skipped for this long. */
 const SILENT_MS = 5_000;
 
-/** `key`: the whole key, in base64. `help`: a helper's pad (sealed-secrets.ts). */
+/**
+ * The response to a key request: either `key`, the whole key in base64, or `help`, a helper's pad (sealed-secrets.ts).
+ */
 interface Answer {
   key?: unknown;
   help?: unknown;
@@ -30,18 +40,18 @@ export interface KeyExchangeParts {
   signatures: Signatures;
   secrets: SealedSecrets;
   earlier: EarlierKeys;
-  /** Whether the home has signed this record. */
+  /** Checks that the owner cluster has signed this record. */
   isSigned: (key: ObjectKey, stored: StoredRecord) => Promise<boolean>;
 }
 
 export class KeyExchange {
   readonly #parts: KeyExchangeParts;
-  /** Keys that this cluster has got while on standby. */
+  /** The keys that were released to this cluster as a standby. */
   readonly #released = new Map<ObjectKey, SecretKey>();
-  /** By the id of a key. */
+  /** The time of the last request for each key, keyed by key id. */
   readonly #askedMs = new Map<string, number>();
   readonly #silentMs = new Map<ClusterName, number>();
-  /** Keys of earlier releases that records need, with their homes. */
+  /** The ids of missing keys from earlier releases that records need, each with its owner cluster. */
   readonly #missing = new Map<string, ClusterName>();
 
   constructor(parts: KeyExchangeParts) {
@@ -64,7 +74,7 @@ export class KeyExchange {
     if (!(await isSigned(objectKey, stored))) return {};
     const { readers, standby } = stored.access;
     const takesOver = Object.hasOwn(standby, asker) && placement !== undefined && isHere(placement, from);
-    // A reader asks when a node of an earlier release leads it.
+    // Readers are served too, because a reader has to ask for the key while a node of an earlier release leads it.
     if (!takesOver && !Object.hasOwn(readers, asker)) return {};
     const key = this.#ownKey(objectKey, stored);
     if (key !== undefined) return { key: key.bytes.toBase64() };
@@ -81,7 +91,7 @@ export class KeyExchange {
     return this.#parts.secrets.keyOfReader(home, sealed!.key, access!.readers[this.#self()]);
   }
 
-  /** The home gives this cluster neither the key nor a way to get it. */
+  /** Whether the owner cluster gives this cluster neither the key nor a way to get it. */
   isWithheld({ access }: StoredRecord): boolean {
     return access !== undefined && [access.readers, access.standby].every((of) => !Object.hasOwn(of, this.#self()));
   }
@@ -97,7 +107,7 @@ export class KeyExchange {
     const id = stored.sealed!.key;
     if (access === undefined) {
       const key = earlier.find(id);
-      // The key of a single Secret must never be mixed with those that every member gets.
+      // The key of a single Secret must never be mixed with the legacy keys, which every member gets.
       if (key === undefined && objectOfKeyId(id) === undefined) this.#missing.set(id, home);
       return key;
     }
@@ -115,7 +125,7 @@ export class KeyExchange {
     return undefined;
   }
 
-  /** Requests the missing keys of earlier releases, from their homes first. Returns true if it got one. */
+  /** Requests the missing keys of earlier releases, from their owner clusters first. Returns true if it got one. */
   async fetchEarlier(writer: LocalWriter): Promise<boolean> {
     const { federation, earlier } = this.#parts;
     const wanted = [...this.#missing].filter(([id]) => this.#isDue(id));
@@ -134,7 +144,7 @@ export class KeyExchange {
     return found.length > 0;
   }
 
-  /** Forgets everything about other objects. */
+  /** Drops the cached state of all objects except the given ones. */
   keep(keys: { has(key: ObjectKey): boolean }): void {
     const nowMs = this.#parts.clock.monotonicMs();
     for (const key of this.#released.keys()) if (!keys.has(key)) this.#released.delete(key);

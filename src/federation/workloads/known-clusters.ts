@@ -1,7 +1,12 @@
 /**
- * What this cluster remembers about the others in its own store, where the federation's leader cannot change it: the first
- * certificate of each name, and which clusters sign their writes. Once a cluster is known to sign, unsigned records in its
- * name are rejected, unless it says over its own link that a node of an earlier release leads it.
+ * What this cluster remembers about the other clusters in its own store, where the federation's leader cannot change
+ * it: the first certificate seen for each name, and which clusters sign their writes.
+ *
+ * Unsigned records must be accepted from clusters of earlier releases. That alone would allow a downgrade attack: the
+ * leader could forge a record in any cluster's name simply by omitting the signature. So once a cluster is known to
+ * sign, unsigned records in its name are rejected, unless it states over its own link that a node of an earlier release
+ * leads it. The first certificate is remembered so that a different cluster admitted under the same name does not
+ * inherit the trust placed in the old one.
  */
 import { isApiError } from '#src/api/api-error.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
@@ -18,12 +23,18 @@ import type { LocalWriter } from './default-access.ts';
 import type { Signatures } from './signatures.ts';
 
 export const KNOWN_CLUSTERS = { name: 'kontiki-federation-clusters', namespace: 'kube-system' };
-/** `openers/CLUSTER`: how a cluster reads and writes records. Version 1 does not sign. */
+/**
+ * The prefix of the records `openers/CLUSTER`, which state the format version in which a cluster reads and writes
+ * records. Version 1 does not sign.
+ */
 const OPENERS = 'openers/';
 const ASK_TIMEOUT_MS = 3_000;
-/** A cluster that did not answer is not asked again for this time. */
+/** A cluster that did not respond is not asked again for this long. */
 const SILENT_MS = 10_000;
-/** The limit of entries in the ConfigMap, two for each name. A name that does not fit is treated as having a new certificate. */
+/**
+ * The maximum number of entries in the ConfigMap, two for each name. A name that does not fit is treated as having a
+ * new certificate.
+ */
 const ENTRIES_MAX = 4_000;
 
 interface Opener {
@@ -32,7 +43,10 @@ interface Opener {
   signature?: string;
 }
 
-/** `federation`: its id. `first.NAME`: the author that is trusted with this name. `signs.NAME`: the author that is known to sign. */
+/**
+ * The ConfigMap's entries. `federation` is the federation's id, `first.NAME` the author that is trusted with this name,
+ * and `signs.NAME` the author that is known to sign.
+ */
 type Entries = Record<string, string>;
 
 export class KnownClusters {
@@ -40,10 +54,10 @@ export class KnownClusters {
   readonly #signatures: Signatures;
   readonly #clock: Clock;
   #stored: Entries | undefined;
-  /** With what has been learnt since. */
+  /** The stored entries plus what has been learned since they were stored. */
   #entries: Entries = {};
   #earlier = new Set<ClusterName>();
-  /** Of this round. */
+  /** The results of `mayBeUnsigned` in the current round. */
   readonly #answers = new Map<ClusterName, Promise<boolean>>();
   readonly #silentMs = new Map<ClusterName, number>();
 
@@ -53,11 +67,12 @@ export class KnownClusters {
     this.#signatures = signatures;
   }
 
-  /** Before each round. */
+  /** Updates what is known about the other clusters. Called before each round. */
   async learn(view: StoreView, writer: LocalWriter): Promise<void> {
     this.#answers.clear();
     const names = this.#federation.members().flatMap(({ name, isWitness }) => (isWitness ? [] : [name]));
-    // The administrator may have accepted a new certificate.
+    // The entries are reloaded while a cluster is untrusted, because the administrator may have accepted its new
+    // certificate.
     if (this.#stored === undefined || names.some((name) => this.isStranger(name))) await this.#load(writer);
     const earlier = new Set<ClusterName>();
     for (const name of names) {
@@ -99,8 +114,8 @@ export class KnownClusters {
   }
 
   /**
-   * It has the name of a cluster that had another certificate, and the administrator has not confirmed that it is the same
-   * one.
+   * Whether a cluster uses the name of an earlier cluster with a different certificate, and the administrator has not
+   * confirmed that it is the same one.
    */
   isStranger(cluster: ClusterName): boolean {
     const author = this.#signatures.authorOf(cluster);
@@ -112,7 +127,7 @@ export class KnownClusters {
     return author !== undefined && this.#entries[`signs.${cluster}`] === author;
   }
 
-  /** It runs an earlier release, and has never run a later one. */
+  /** Whether a cluster runs an earlier release, and has never run a later one. */
   isEarlier(cluster: ClusterName): boolean {
     return this.#earlier.has(cluster);
   }
@@ -132,7 +147,8 @@ export class KnownClusters {
       if ((answer as { signs?: unknown }).signs !== true) return true;
       this.#noteSigner(cluster);
     } catch {
-      // The workloads of a lost cluster must move, even if it runs an earlier release.
+      // An unreachable cluster is judged by what is already known, because its workloads must fail over even if it runs
+      // an earlier release.
       this.#silentMs.set(cluster, this.#clock.monotonicMs());
     }
     return !this.signs(cluster);
@@ -156,7 +172,7 @@ export async function trustAgain({ client, term }: LocalWriter, cluster: Cluster
       { namespace, term, fieldManager: FEDERATION_MANAGER },
     );
   } catch (error) {
-    // Then no certificate is remembered, and the present ones are taken.
+    // Without the ConfigMap no certificate is remembered, and the current ones will be trusted.
     if (!isApiError(error, 'NotFound')) throw error;
   }
 }

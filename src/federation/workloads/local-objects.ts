@@ -12,7 +12,7 @@ const POLICIES = ['PropagationPolicy', 'ClusterPropagationPolicy'];
 const OVERRIDES = ['OverridePolicy', 'ClusterOverridePolicy'];
 export const CLUSTER_TYPE = 'cluster.karmada.io/v1alpha1/Cluster';
 export const POLICY_TYPES = [...POLICIES, ...OVERRIDES].map((kind) => `${POLICY_GROUP}/${kind}`);
-/** The limit of kinds that a federation propagates; each needs a cache in memory. */
+/** The maximum number of kinds that a federation propagates; each needs a cache in memory. */
 const KINDS_MAX = 100;
 
 /** The timeout for a watch to catch up. */
@@ -27,7 +27,7 @@ export class LocalObjects {
   readonly #informers = new Map<TypeName, Informer<KubeObject>>();
   readonly #policies = new Steady<KubeObject[]>(sameItems);
   readonly #overrides = new Steady<KubeObject[]>(sameItems);
-  /** Objects that lacked their type when they were listed. */
+  /** Caches the objects that lacked apiVersion and kind when they were listed, with these fields added. */
   readonly #typed = new WeakMap<KubeObject, KubeObject>();
 
   /** `changed` is called after each change of an object that is watched. */
@@ -53,7 +53,10 @@ export class LocalObjects {
     return [...this.#informers.values()].every((informer) => informer.isSynced());
   }
 
-  /** Waits until the objects are as new as this node's store was at the call. Returns false when that takes too long. */
+  /**
+   * Waits until the caches are as new as this node's store was at the time of the call. Returns false if that takes too
+   * long.
+   */
   async catchUp(): Promise<boolean> {
     const late = Promise.withResolvers<boolean>();
     const timer = this.#setup.clock.after(CATCH_UP_MS, () => late.resolve(false));
@@ -75,7 +78,7 @@ export class LocalObjects {
     this.#informers.clear();
   }
 
-  /** Whether all objects of a type are known. */
+  /** Whether the cache of a type has synced. */
   has(type: TypeName): boolean {
     return this.#informers.get(type)?.isSynced() === true;
   }
@@ -85,12 +88,12 @@ export class LocalObjects {
     return this.#informers.get(type)?.resource;
   }
 
-  /** The same array as long as no policy has changed. */
+  /** All propagation policies. The same array is returned as long as no policy has changed. */
   policies(): PropagationPolicy[] {
     return this.#policies.of(this.#all(typesOf(POLICIES))) as PropagationPolicy[];
   }
 
-  /** The same array as long as no override has changed. */
+  /** All override policies. The same array is returned as long as no override has changed. */
   overrides(): OverridePolicy[] {
     return this.#overrides.of(this.#all(typesOf(OVERRIDES))) as OverridePolicy[];
   }

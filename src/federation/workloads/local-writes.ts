@@ -16,10 +16,13 @@ import { hasOwnObjects, type LocalWriter, openNamespace } from './default-access
 import { ADDED_ANNOTATION, editOf, excessOf, FORM_ANNOTATION, type Step } from './edits.ts';
 import { FORMER_HOME_ANNOTATION } from './sent-form.ts';
 
-/** A write of a copy is repeated this often while others write its status or annotations. */
+/** How often the write of a copy is tried while others keep changing its status or annotations. */
 const TRIES_MAX = 8;
 
-/** Returns the written copy. Throws what the API says. An object that is gone already is no failure. */
+/**
+ * Executes one step, and returns the written copy. Throws the API's errors, except that an object that is already
+ * deleted is no failure.
+ */
 export async function performStep(
   writer: LocalWriter,
   resource: ResourceRef,
@@ -53,7 +56,8 @@ export async function performStep(
       // Deleting a Namespace would delete everything in it, including this cluster's own objects.
       if (step.copy.kind === 'Namespace' && (await hasOwnObjects(writer, name)))
         return await performStep(writer, resource, { ...step, type: 'release' });
-      // A user may have just changed it, and that edit must be reported first.
+      // The deletion has preconditions, because a user may have just changed the copy, and that edit must be reported
+      // first.
       const preconditions = { ...(uid && { uid }), ...(resourceVersion && { resourceVersion }) };
       await client.delete(resource, name, { ...place, preconditions, term, propagationPolicy: 'Background' });
     } else if (step.type === 'release') {
@@ -70,7 +74,7 @@ export async function performStep(
     } else {
       const here = step.here ?? null;
       const { status } = step.object as KubeObject & { status?: object };
-      // What has run here alone so far has the status of this cluster.
+      // An object that has so far run only here has this cluster's own status, which is preserved.
       const isFirst = annotations?.[HERE_ANNOTATION] === undefined && status !== undefined;
       const own =
         here === null
@@ -79,7 +83,7 @@ export async function performStep(
       await change({ annotations: { [HERE_ANNOTATION]: here, ...own } });
     }
   } catch (error) {
-    // After a conflict the next round sees the copy as it is now.
+    // After a conflict, the next round sees the copy's current state.
     const isLater = step.type === 'delete' && isApiError(error, 'Conflict');
     if (step.type === 'apply' || !(isLater || isApiError(error, 'NotFound'))) throw error;
   }
@@ -87,8 +91,9 @@ export async function performStep(
 }
 
 /**
- * Writes a copy unless a user has changed it since it was `seen`: the write would take that change back until the next round, and start a
- * rollout of the old version. Undefined if it was changed or deleted, which wakes the next round.
+ * Writes a copy unless a user has changed it since it was `seen`. The write would otherwise revert that change until
+ * the next round, and start a rollout of the old version. Returns undefined if the copy was changed or deleted, which
+ * triggers the next round.
  */
 async function unlessEdited(
   client: Client,
@@ -152,9 +157,9 @@ async function found(
 }
 
 /**
- * Removes fields that an apply leaves because others own them: those of an older object of this name, or a user's change that
- * was reverted since. What the cluster then adds again is recorded, so that the next leader does not mistake it for an edit
- * to propagate.
+ * Removes the fields that a server-side apply leaves because others own them: those of an older object with this name,
+ * or a user's change that has since been reverted. What the cluster then adds again is recorded, so that the next
+ * leader does not mistake it for an edit to propagate.
  */
 export async function makeExact(
   { client, term }: LocalWriter,
@@ -172,7 +177,7 @@ export async function makeExact(
     if (excess !== undefined && exact === undefined) return written;
     stored = exact ?? written;
   } catch (error) {
-    // Some fields are immutable.
+    // Some fields are immutable and cannot be removed.
     if (!isApiError(error, 'Invalid')) throw error;
   }
   const added = editOf(kind, form, stored);
@@ -181,7 +186,7 @@ export async function makeExact(
   return await change({ metadata: { annotations: { [ADDED_ANNOTATION]: note ?? null } } } as unknown as KubeObject);
 }
 
-/** Writes the aggregated status of an object at home. */
+/** Writes the aggregated status of an object in its owner cluster. */
 export async function writeStatus(
   writer: LocalWriter,
   resource: ResourceRef,
@@ -210,8 +215,8 @@ export async function writeBinding({ client, term }: LocalWriter, binding: KubeO
 }
 
 /**
- * Applies the edits of its copies to an object at home, and returns it. The patch was computed for this version of the
- * object.
+ * Applies the edits of an object's copies to the original, and returns it. The patch was computed for exactly this
+ * version of the object.
  */
 export async function writeEdit(
   { client, term }: LocalWriter,

@@ -1,25 +1,25 @@
-/** The clusters of the federation as the planner of placements sees them. */
+/** Converts the federation's clusters to the form that the placement planner uses. */
 import { formatTime } from '#src/api/object.ts';
 import type { ClusterView } from '#src/federation/own-records.ts';
 import type { Capacity, ClusterName } from '#src/federation/shared-records.ts';
 import type { Amounts, Member, Taint } from '../placement/member.ts';
 import { NOT_READY, UNREACHABLE } from '../placement/taints.ts';
 
-/** A cluster that is silent for this long gets no new placements. */
+/** A cluster that is unreachable for this long gets no new placements. */
 export const SILENT_MS = 15_000;
 
-/** The label that names its infrastructure provider: `spec.provider` of the Cluster. */
+/** The label that names a cluster's infrastructure provider, shown as `spec.provider` of the Cluster. */
 export const PROVIDER_LABEL = 'provider';
 
 export interface Hearing {
   nowMs: number;
-  /** Since when this cluster leads the federation. No cluster counts as silent for longer. */
+  /** The time since which this cluster leads the federation. No cluster counts as unreachable for longer than that. */
   leadingSinceMs: number;
-  /** A cluster that is silent for this long loses its replicas. */
+  /** A cluster that is unreachable for this long loses its replicas. */
   graceMs: number;
 }
 
-/** `given`: the taints that users have set. */
+/** The member clusters for the planner. `given` holds the taints that users have set. */
 export function plannedMembers(
   views: ClusterView[],
   hearing: Hearing,

@@ -29,7 +29,7 @@ export class ObjectErrors {
     this.#now = new Map();
   }
 
-  /** A round that is under way does nothing more. */
+  /** Stops the round in progress from doing any further work. */
   stop(): void {
     this.#isOver = true;
   }
@@ -53,7 +53,10 @@ export class ObjectErrors {
     return await work();
   }
 
-  /** Without a leader or a majority there is no use in trying the next object. */
+  /**
+   * Whether an error affects only one object. Without a leader or a majority there is no point in trying the next
+   * object.
+   */
   isOfOne(error: unknown): boolean {
     if (this.#isOver || !this.#isLeading()) return false;
     if (isApiError(error)) return error.status !== 503 && error.status !== 504;

@@ -4,20 +4,20 @@ import { createLoop, type Loop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 
-/** The interval at which changes are checked for; they are batched meanwhile. */
+/** How often changes are checked for; changes in between are batched. */
 const ROUND_MS = 250;
-/** The interval of rounds without changes, since timeouts can require action. */
+/** The interval between rounds while nothing changes. They are needed because timeouts can require action. */
 const IDLE_ROUND_MS = 5_000;
-/** A round that has failed is repeated after this time, also without a change. */
+/** A failed round is repeated after this time, even without a change. */
 const RETRY_ROUND_MS = 1_000;
 
 export interface PaceOptions {
   clock: Clock;
   log: Log;
-  /** A number that changes with the shared state. */
+  /** Returns a number that changes whenever the shared state does. */
   revision: () => number;
   round: () => Promise<void>;
-  /** What is delayed while rounds fail, for the log. */
+  /** A description of the work that is delayed while rounds fail, for the log. */
   what: string;
 }
 
@@ -49,7 +49,7 @@ export class Pace {
     this.#loop.start();
   }
 
-  /** There is something to do, or a round could not finish. */
+  /** Requests a round, because there is new work or a round could not finish. */
   readonly changed = (): void => {
     this.#isChanged = true;
   };

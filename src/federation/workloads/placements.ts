@@ -1,4 +1,4 @@
-/** Where objects run: what their policies ask for, and how to get there without ever having too few replicas. */
+/** Plans where objects run: what their policies ask for, and how to get there without ever having too few replicas. */
 import { deepEqual, formatTime } from '#src/api/object.ts';
 import { type ClusterName, OBJECTS, PLACEMENTS } from '#src/federation/shared-records.ts';
 import type { Shares } from '../placement/division.ts';
@@ -27,7 +27,10 @@ import { isDivided, keptReplicas, replicasOf, requestOf } from './replicas.ts';
 import { type RoundContext, type Shared, slicesOf, reportedSharesOf } from './round.ts';
 import type { SharedWrites } from './shared-writes.ts';
 
-/** Runs on the cluster that leads the federation, and decides where objects run, fenced by its term. */
+/**
+ * Decides where objects run. It runs on the cluster that leads the federation, and its writes are fenced by that
+ * leader's term.
+ */
 export class Planner {
   readonly #context: RoundContext;
   readonly #planned = new Remembered<PlacementRecord | undefined>();
@@ -41,13 +44,14 @@ export class Planner {
     const fence = { type: 'entryTerm', term } as const;
     const slices = slicesOf(this.#context);
     const names = new Set(members.map(({ name }) => name));
-    // Dependencies follow the objects that have just been placed.
+    // Dependencies are planned last, so that they follow the objects that have just been placed.
     const ordered = [...records].toSorted(([, a], [, b]) => (a.neededBy?.length ?? 0) - (b.neededBy?.length ?? 0));
     const now = new Map(placements);
     for (const [key, record] of ordered) {
       if (slices.isOver(1)) await slices.next();
       if (!names.has(record.home)) {
-        // Nobody could change or delete it any more. Each cluster keeps what it has of it.
+        // The owner cluster has left, so nobody could change or delete the object any more. Its records are removed,
+        // and each cluster keeps its copy.
         writes.remove(OBJECTS + key, fence);
         if (placements.has(key)) writes.remove(PLACEMENTS + key, fence);
         continue;
@@ -76,7 +80,7 @@ export class Planner {
       const needed = new Set(users.flatMap((placement) => Object.keys(placement?.shares ?? {})));
       return planPlacement({ record, members, previous, needed, reported, nowMs });
     });
-    // Placements that must leave a cluster move after a timeout, without any other change.
+    // A placement that must leave a cluster moves after a timeout, without any other change, so it cannot be cached.
     const isPending =
       members.some(({ taints }) => taints.some(({ effect }) => effect === 'NoExecute')) ||
       (record.policy?.spec.failover?.application !== undefined &&
@@ -93,14 +97,14 @@ export interface PlanInput {
   record: ObjectRecord;
   members: Member[];
   previous: PlacementRecord | undefined;
-  /** Clusters where other objects need it. */
+  /** The clusters in which other objects depend on this one. */
   needed?: ReadonlySet<ClusterName>;
-  /** What each cluster reports about its share. */
+  /** The status that each cluster reports for its share. */
   reported: Map<ClusterName, ShareRecord>;
   nowMs: number;
 }
 
-/** The record to write; undefined when the previous one still holds. */
+/** Plans an object's placement. Returns the record to write, or undefined if the previous one is still valid. */
 export function planPlacement(input: PlanInput): PlacementRecord | undefined {
   const { record, members, previous, needed = new Set<ClusterName>(), nowMs } = input;
   const { lost, emptied } = leftClusters(members, record.policy?.spec, nowMs);
@@ -126,7 +130,10 @@ export function planPlacement(input: PlanInput): PlacementRecord | undefined {
   return previous !== undefined && deepEqual(next, previous) ? undefined : { ...next, plannedAt: formatTime(nowMs) };
 }
 
-/** Clusters that do not accept it. An undivided object is simply missing there; no other cluster can make up for it. */
+/**
+ * The clusters that reject a divided object. An undivided object is simply missing in such a cluster, since no other
+ * cluster can make up for it.
+ */
 const refusing = ({ record, reported }: PlanInput): ClusterName[] =>
   [...reported]
     .flatMap(([name, { uid, isRefused }]) =>
@@ -140,7 +147,7 @@ interface Moved {
   preserved: Record<string, string>;
 }
 
-/** What the policy asks for, without clusters where the object does not work. */
+/** The placement that the policy asks for, excluding the clusters in which the object has failed. */
 function withoutFailed(input: PlanInput, lost: ReadonlySet<ClusterName>): Moved {
   const { previous } = input;
   const known = knownFailures(input);
@@ -155,7 +162,7 @@ function withoutFailed(input: PlanInput, lost: ReadonlySet<ClusterName>): Moved 
   const away = Object.keys(known);
   if (away.length === 0) return { placed: placedBy(input, lost), failed: {}, preserved: kept };
   const placed = placedBy(input, new Set([...lost, ...away]));
-  // If no other cluster can run it, one where it failed is better than none.
+  // If no other cluster can run the object, one where it failed is better than none.
   if (placed.reason !== 'Success') return { placed: placedBy(input, lost), failed: {}, preserved: kept };
   return begun({ placed, failed: known, preserved: kept }, input);
 }
@@ -202,9 +209,9 @@ function placedBy({ record, members, previous }: PlanInput, lost: ReadonlySet<Cl
 }
 
 interface Left {
-  /** Unreachable clusters, which have lost their replicas. */
+  /** The unreachable clusters, which have lost their replicas. */
   lost: Set<ClusterName>;
-  /** Those that answer, and that the object must leave because of a taint. */
+  /** The reachable clusters that the object must leave because of a taint. */
   emptied: Set<ClusterName>;
 }
 
@@ -221,8 +228,8 @@ function leftClusters(members: Member[], spec: PropagationSpec | undefined, nowM
 }
 
 /**
- * The current placement as the planner should see it. A lost cluster that is reachable again still has its replicas, so they
- * return to it and their replacements are removed.
+ * The current placement as the planner should see it. A lost cluster that is reachable again still has its replicas, so
+ * they return to it and their replacements are removed.
  */
 function standing(previous: PlacementRecord | undefined, lost: ReadonlySet<ClusterName>): Shares {
   const returned = Object.entries(previous?.lost ?? {}).filter(([name]) => !lost.has(name));
@@ -235,14 +242,20 @@ const sharesOf = (shares: Shares): Record<ClusterName, Share> =>
     [...shares].toSorted(([a], [b]) => (a < b ? -1 : 1)).map(([name, replicas]) => [name, { replicas }]),
   );
 
-/** Replicas that move stay in place until as many are available in the other clusters. Unavailable ones are not waited for. */
+/**
+ * Turns the desired shares into the next safe step. Invariant: moving replicas between clusters never reduces the
+ * number that are available. A cluster that is giving up replicas keeps them until the other clusters report that their
+ * replacements are available, and releases them gradually as those reports arrive. Applying the desired shares at once
+ * would stop the old Pods while the new ones are still starting, or can never start, and cause an outage. Replicas that
+ * are not available, including those in lost clusters, are not kept, since they serve nothing.
+ */
 function settled(wanted: Shares, input: PlanInput, lost: ReadonlySet<ClusterName>): Shares {
   const { record } = input;
   const { reported } = input;
   const previous = input.previous ?? atHome(record);
   const total = replicasOf(record.object);
   if (total === undefined || previous?.uid !== record.uid) return new Map(wanted);
-  // Its home reports about its share only after it has one.
+  // The owner cluster reports on its share only once it has one, so until then the record's `began` count is used.
   const began = (name: ClusterName): number => (name === record.home ? (record.began ?? 0) : 0);
   const answering = (name: ClusterName): number => reported.get(name)?.available ?? began(name);
   if (!isDivided(record)) {
@@ -266,7 +279,7 @@ function settled(wanted: Shares, input: PlanInput, lost: ReadonlySet<ClusterName
   return shares;
 }
 
-/** It ran in its home alone before a policy selected it. */
+/** The implied previous placement of an object that ran only in its owner cluster before a policy selected it. */
 function atHome({ home, uid, began, object }: ObjectRecord): Pick<PlacementRecord, 'uid' | 'shares'> | undefined {
   return began === undefined ? undefined : { uid, shares: { [home]: { replicas: replicasOf(object) ?? 0 } } };
 }

@@ -1,4 +1,4 @@
-/** What the home cluster of an object publishes: the objects that its policies select. Pure. */
+/** Computes what an owner cluster publishes: the objects that its policies select. Pure. */
 import { decidingPolicy, mayTravel, selects } from '#src/api/claims.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import { HOME_LABEL } from '#src/api/well-known.ts';
@@ -17,7 +17,7 @@ interface Published {
   policies: PropagationPolicy[];
   overrides: OverridePolicy[];
   records: Map<ObjectKey, ObjectRecord>;
-  /** Records whose author is not proven. Those in this cluster's name are replaced or removed. */
+  /** The records whose author could not be verified. Those in this cluster's name are replaced or removed. */
   unproven: ReadonlyMap<ObjectKey, { home: ClusterName }>;
   /** All clusters of the federation. */
   members?: ReadonlySet<ClusterName>;
@@ -26,29 +26,29 @@ interface Published {
 export interface Behind {
   object: KubeObject;
   edits: Untaken[];
-  /** The record of the object without them. */
+  /** The object's record without these edits. */
   without: ObjectRecord;
 }
 
 export interface Publication {
   put: Map<ObjectKey, ObjectRecord>;
   remove: ObjectKey[];
-  /** Objects that lack changes which were made to their copies. */
+  /** The objects that still lack changes that were made to their copies. */
   behind: Map<ObjectKey, Behind>;
-  /** Objects that another cluster propagates already, with its name. */
+  /** The objects that another cluster already propagates, each with that cluster's name. */
   taken: Map<ObjectKey, ClusterName>;
-  /** Everything that is propagated from here, or is to be. */
+  /** The records of all objects that this cluster propagates or is about to propagate. */
   selected: Map<ObjectKey, ObjectRecord>;
   /**
-   * Selected objects that were copies before this cluster was restored or rejoined, with their home. The home no longer has
-   * them, so they were deleted and must not be propagated again.
+   * The selected objects that were copies before this cluster was restored or rejoined, each with its owner cluster.
+   * The owner cluster no longer has them, so they were deleted and must not be propagated again.
    */
   former: Map<ObjectKey, ClusterName>;
-  /** Objects whose policy waits for an override that is not there yet. */
+  /** The objects whose policy waits for an override that does not exist yet. */
   held: Set<ObjectKey>;
 }
 
-/** Yields after each object. */
+/** Plans the publication of all objects, and yields after each object. */
 export function* planPublication(input: Published): Generator<undefined, Publication> {
   const { self, records } = input;
   const wanted = new Map<ObjectKey, ObjectRecord>();
@@ -104,13 +104,16 @@ const isPresent = ({ metadata }: KubeObject): boolean =>
 
 const formerHomeOf = ({ metadata }: KubeObject): ClusterName => metadata?.annotations?.[FORMER_HOME_ANNOTATION] ?? '';
 
-/** Where its home has left the federation, it belongs to this cluster. */
+/**
+ * Whether an object is a former copy from another member. If its owner cluster has left the federation, it belongs to
+ * this cluster instead.
+ */
 const isFormerCopy = (object: KubeObject, { self, members }: Published): boolean =>
   formerHomeOf(object) !== self && members?.has(formerHomeOf(object)) === true;
 
 const compared = new WeakMap<ObjectRecord, ObjectRecord>();
 
-/** A record is compared with the stored one only once. */
+/** Compares a record with the stored one, and memoizes the result. */
 function isSame(record: ObjectRecord, known: ObjectRecord | undefined): boolean {
   if (known === undefined) return false;
   if (compared.get(record) === known) return true;
@@ -123,7 +126,10 @@ type Publishable = ObjectRecord | 'held' | undefined;
 
 const made = new WeakMap<KubeObject, { from: unknown[]; record: Publishable }>();
 
-/** Computed once for each version of the object, the policies, the overrides and the shared record. */
+/**
+ * The record to publish for an object, computed once for each version of the object, the policies, the overrides and
+ * the shared record.
+ */
 function recordFor(object: KubeObject, input: Published, known: ObjectRecord | undefined): Publishable {
   const from = [input.self, input.policies, input.overrides, known];
   const before = made.get(object);
@@ -133,9 +139,12 @@ function recordFor(object: KubeObject, input: Published, known: ObjectRecord | u
   return record;
 }
 
-/** Undefined if no policy has ever selected it. When its policy is deleted, the object stays where it is. */
+/**
+ * Builds an object's record; undefined if no policy has ever selected it. When its policy is deleted, the object stays
+ * where it is.
+ */
 function newRecordFor(object: KubeObject, input: Published, known: ObjectRecord | undefined): Publishable {
-  // The record of an earlier object of this name does not propagate a new one.
+  // The record of an earlier object with this name must not cause a new object to be propagated.
   const own = known?.home === input.self && known.uid === object.metadata?.uid ? known : undefined;
   const found = decidingPolicy(object, input.policies, own?.policy?.uid);
   if (found !== undefined && own?.policy === undefined && !hasOverrides(found, input.overrides)) return 'held';
@@ -146,7 +155,7 @@ function newRecordFor(object: KubeObject, input: Published, known: ObjectRecord 
   return policy && { ...recordOf(object, input, own), policy, ...(refused && { refused }) };
 }
 
-/** A policy can name overrides that must exist before anything runs. */
+/** Whether the overrides that a policy depends on exist. Nothing runs until they do. */
 const hasOverrides = ({ metadata, spec }: PropagationPolicy, overrides: OverridePolicy[]): boolean =>
   (spec.dependentOverrides ?? []).every((name) =>
     overrides.some((one) => one.metadata?.name === name && one.metadata.namespace === metadata?.namespace),
@@ -182,7 +191,10 @@ function overrideOf({ metadata = {}, spec }: OverridePolicy): OverridePolicy {
   return { metadata: { name, ...(namespace === undefined ? {} : { namespace }) }, spec };
 }
 
-/** An object's dependencies follow it. A dependency that a policy selects itself keeps that policy, and follows too. */
+/**
+ * Adds the dependencies of an object, which follow its placement. A dependency that a policy selects directly keeps
+ * that policy, and follows the object too.
+ */
 function addNeeds(key: ObjectKey, record: ObjectRecord, input: Published, wanted: Map<ObjectKey, ObjectRecord>): void {
   const { namespace = '' } = record.object.metadata ?? {};
   for (const { kind, name } of dependenciesOf(record.object)) {

@@ -1,9 +1,9 @@
 /**
- * The records that clusters exchange about the objects that run in several of them.
+ * The records that clusters exchange about objects that run in several of them.
  *
- *   objects/KEY          the object as it was written, by its home cluster, with the policy that decides about it
- *   placements/KEY       where it runs, and how much of it, by the cluster that leads the federation
- *   shares/CLUSTER/KEY   what became of it there, by that cluster
+ *   objects/KEY          the object and the policy that selects it; written by its owner cluster (`home`)
+ *   placements/KEY       the clusters that run it, with their replicas; written by the federation's leader
+ *   shares/CLUSTER/KEY   its status in one cluster; written by that cluster
  *
  * KEY is KIND.GROUP/NAMESPACE/NAME, with `-` for no namespace.
  */
@@ -17,52 +17,58 @@ import type { Author } from '#src/federation/identities.ts';
 import { type ClusterName, endOf, OBJECTS, PLACEMENTS, SHARES } from '#src/federation/shared-records.ts';
 
 export type ObjectKey = string;
-/** `apiVersion/kind` */
+/** A type in the form `apiVersion/kind`. */
 export type TypeName = string;
 export const typeOf = ({ apiVersion = '', kind = '' }: KubeObject): TypeName => `${apiVersion}/${kind}`;
 
 export interface ObjectRecord {
   home: ClusterName;
-  /** Without status and what a cluster adds by itself. */
+  /** The object without its status and without the fields that a cluster adds by itself. */
   object: KubeObject;
   uid: string;
   generation: number;
-  /** Absent: no policy selects it, and it only goes where the objects are that need it. */
+  /** The policy that selects the object. If absent, the object only follows the objects that depend on it. */
   policy?: { uid: string; name: string; namespace?: string; spec: PropagationSpec };
-  /** Changes that were made to copies in other clusters, as merge patches, until the object at home has them (edit-log.ts). */
+  /** The changes made to copies in other clusters, as merge patches, kept until the original has them (edit-log.ts). */
   edits?: object[];
   /** For each cluster, the id of its copy's last change that this record contains (`src/api/claims.ts`). */
   heard?: Record<ClusterName, string>;
-  /** Edits that the object at home refused, kept until it changes. Clusters of earlier releases read this. */
+  /** The edits that the original rejected, kept until it changes. Clusters of earlier releases read this field. */
   refused?: object[];
-  /** The overrides of the home cluster that name it. */
+  /** The owner cluster's override policies that apply to the object. */
   overrides: OverridePolicy[];
-  /** Replicas that were available at home when a policy first selected it; they stay until others are available. */
+  /**
+   * The replicas that were available in the owner cluster when a policy first selected the object. They stay until
+   * others are available.
+   */
   began?: number;
   /** The confidential part of a Secret, encrypted (sealed-secrets.ts). `object` then has only its name. */
   sealed?: { key: string; text: string };
-  /** Never stored: the home gives this cluster no key for `sealed`. */
+  /** Set if the owner cluster gives this cluster no key for `sealed`. Never stored. */
   isWithheld?: true;
-  /** The objects that depend on it, and whose placements it follows. */
+  /** The objects that depend on this one, and whose placements it follows. */
   neededBy?: ObjectKey[];
 }
 
-/** As it is in the shared state (envelope.ts). Earlier releases write none of these fields, and keep them when they add an edit. */
+/**
+ * An object's record as stored in the shared state (envelope.ts). Earlier releases write none of the extra fields, but
+ * keep them when they add an edit.
+ */
 export interface StoredRecord extends ObjectRecord {
-  /** The other clusters that may run and change it. */
+  /** The other clusters that may run and change the object. */
   sites?: ClusterName[];
   access?: Access;
-  /** Of the home. */
+  /** The owner cluster's signature. */
   signature?: string;
 }
 
 /** The key of a Secret, masked for each cluster that may have it (sealed-secrets.ts). */
 export interface Access {
   readers: Record<Author, string>;
-  /** By the cluster on standby, then by its helper. */
+  /** The masked keys for standby clusters, keyed by the standby cluster and then by its helper. */
   standby: Record<Author, Record<Author, string>>;
   hidesOverrides: boolean;
-  /** Of the content. */
+  /** The digest of the Secret's content. */
   digest: string;
 }
 
@@ -71,65 +77,68 @@ export interface Share {
 }
 
 export interface PlacementRecord {
-  /** `uid` and `generation` of the object that this was planned for. */
+  /** The `uid` and `generation` of the object that this placement was planned for. */
   uid: string;
   generation: number;
   shares: Record<ClusterName, Share>;
   /**
-   * Clusters that were silent for too long, with the replicas they had. Their copies are not deleted; that is decided when
-   * they are reachable again.
+   * The clusters that were unreachable for too long, with the replicas that they had. Their copies are not deleted;
+   * that is decided when they are reachable again.
    */
   lost?: Record<ClusterName, Share>;
-  /** Clusters that it has left because it did not work there. */
+  /** The clusters that the object has left because it failed there. */
   failed?: Record<ClusterName, Failure>;
-  /** Clusters that do not accept it, while others have their replicas. */
+  /** The clusters that reject the object, whose replicas other clusters run instead. */
   refused?: ClusterName[];
-  /** Labels of the copies, from the status of one that has failed. */
+  /** Labels for the copies, taken from the status of a failed copy. */
   preserved?: Record<string, string>;
-  /** The first ordinal of a StatefulSet in each cluster that has had a share. Numbers are never given to another one. */
+  /**
+   * The first ordinal of a StatefulSet in each cluster that has ever had a share. An ordinal range is never given to
+   * another cluster.
+   */
   ordinals?: Record<ClusterName, number>;
   reason: 'Success' | 'NoClusterFit' | 'Unschedulable';
   message?: string;
   affinityName?: string;
-  /** RFC 3339 */
+  /** When the placement was planned, in RFC 3339. */
   plannedAt: string;
 }
 
 export interface Failure {
-  /** RFC 3339 */
+  /** When the failure was detected, in RFC 3339. */
   at: string;
   replicas: number;
-  /** A digest of what failed: another form gets another chance. */
+  /** A digest of the spec that failed. A changed spec gets another chance in that cluster. */
   form: string;
-  /** The old copy still runs. */
+  /** True while the old copy still runs. */
   isKept: boolean;
-  /** The old copy becomes an ordinary object of its cluster, for users to inspect and delete. */
+  /** Set if the old copy becomes an ordinary object of its cluster, for users to inspect and delete. */
   isReleased?: true;
 }
 
 export interface ShareRecord {
   type: TypeName;
-  /** `uid` and `generation` of the object whose form is in force there. */
+  /** The `uid` and `generation` of the object version that is in effect in that cluster. */
   uid: string;
   generation: number;
   applied: boolean;
-  /** Why it was not applied. */
+  /** The reason why the object was not applied. */
   message?: string;
-  /** The cluster does not accept it, and has nothing of it. */
+  /** Set if the cluster rejects the object and has no copy of it. */
   isRefused?: true;
   health: Health;
-  /** RFC 3339; while it is `Unhealthy`. */
+  /** Since when the copy has been `Unhealthy`, in RFC 3339; absent otherwise. */
   unhealthySince?: string;
-  /** Replicas that are available now. */
+  /** The number of replicas that are available now. */
   available: number;
-  /** What goes wrong with its Pods, from the Events of that cluster. */
+  /** The warnings about the copy's Pods, from the Events of that cluster. */
   warnings?: ShareWarning[];
   status?: Record<string, unknown>;
 }
 
 export interface ShareWarning {
   reason: string;
-  /** With the kind and name of the object that it is about. */
+  /** The warning's message, including the kind and name of the object that it is about. */
   message: string;
 }
 
@@ -139,16 +148,19 @@ export function keyOfObject({ apiVersion = '', kind = '', metadata = {} }: KubeO
   return `${kind}.${group}/${metadata.namespace ?? '-'}/${metadata.name}`;
 }
 
-/** A round reads all records, and few of them have changed since the last one. */
+/** A cache of decoded records. Each round reads all records, and few of them have changed since the last one. */
 const decoded = new WeakMap<Uint8Array, object>();
 
-/** They are shared by all readers: never change one. */
+/**
+ * Reads all records with a key prefix. The returned objects are cached and shared by all readers, so they must never be
+ * modified.
+ */
 export function records<T extends object>(view: StoreView, prefix: string): Map<string, T> {
   const found = new Map<string, T>();
   for (const { key, value } of view.range({ from: prefix, to: endOf(prefix), ...WHOLE_RANGE }).items) {
     let record = decoded.get(value.bytes) as T | undefined;
     if (record === undefined) {
-      // The store adds the revision to each record.
+      // The `revision` field, which the store adds to each record, is removed.
       const { revision: _own, ...rest } = getRecord<T & { revision?: unknown }>(view, key)!;
       record = rest as unknown as T;
       decoded.set(value.bytes, record);
@@ -158,7 +170,7 @@ export function records<T extends object>(view: StoreView, prefix: string): Map<
   return found;
 }
 
-/** Nothing in them is verified; `Envelope.open` does that. */
+/** Reads all object records without verifying them; `Envelope.open` does that. */
 export const objectRecords = (view: StoreView): Map<ObjectKey, StoredRecord> => records(view, OBJECTS);
 export const placementRecords = (view: StoreView): Map<ObjectKey, PlacementRecord> => records(view, PLACEMENTS);
 export const shareRecords = (view: StoreView, cluster: ClusterName): Map<ObjectKey, ShareRecord> =>
@@ -168,7 +180,10 @@ export const shareRecords = (view: StoreView, cluster: ClusterName): Map<ObjectK
 export class Remembered<T> {
   readonly #cache = new Map<string, { inputs: readonly unknown[]; result: T }>();
 
-  /** `inputs` are compared by identity: records and objects are never changed, only replaced. */
+  /**
+   * Returns the cached result, or computes it. `inputs` are compared by identity, because records and objects are never
+   * modified, only replaced.
+   */
   of(key: string, inputs: readonly unknown[], make: () => T): T {
     const known = this.#cache.get(key);
     if (known?.inputs.length === inputs.length && known.inputs.every((one, i) => one === inputs[i]))
@@ -182,7 +197,7 @@ export class Remembered<T> {
     this.#cache.delete(key);
   }
 
-  /** Forgets all keys but these. */
+  /** Drops all keys except these. */
   keep(keys: { has(key: string): boolean }): void {
     for (const key of this.#cache.keys()) if (!keys.has(key)) this.#cache.delete(key);
   }

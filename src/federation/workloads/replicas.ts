@@ -1,4 +1,4 @@
-/** How many replicas an object asks for, and how a copy's spec is changed to its share. */
+/** Reads how many replicas an object asks for, and adapts a copy's spec to its share. */
 import type { KubeObject } from '#src/api/object.ts';
 import { parseQuantity, quantityMilliValue, quantityValue } from '#src/api/quantity.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
@@ -18,7 +18,9 @@ interface PodSpec {
   containers?: { resources?: { requests?: Record<string, string | number> } }[];
 }
 
-/** Undefined for kinds without replicas: each cluster gets the whole object. */
+/**
+ * The desired replicas of an object. Undefined for kinds without replicas, of which each cluster gets the whole object.
+ */
 export function replicasOf(object: KubeObject): number | undefined {
   const { kind, spec = {} } = object as Workload;
   if (kind === 'Deployment' || kind === 'ReplicaSet' || kind === 'StatefulSet') return spec.replicas ?? 1;
@@ -27,7 +29,7 @@ export function replicasOf(object: KubeObject): number | undefined {
   return Math.min(parallelism, spec.completions ?? parallelism);
 }
 
-/** The changes of its spec that leave a cluster with its share. `total`: the replicas of all clusters. */
+/** The spec changes that reduce an object to one cluster's share. `total` is the number of replicas in all clusters. */
 export function shareOfSpec(object: KubeObject, share: Share, total: number, ordinal = 0): Record<string, unknown> {
   const { kind, spec = {} } = object as Workload;
   const { replicas } = share;
@@ -46,14 +48,14 @@ export function isDivided({ policy }: ObjectRecord): boolean {
 }
 
 /**
- * How many of its replicas a cluster keeps. After a scale-up the placement lags for a while, and running replicas that are
- * not placed yet must not be removed meanwhile. Only the numbers tell whether it lags: a placement may have been planned for an
- * edit that was changed back, which leaves the generation as it was.
+ * How many of its running replicas a cluster keeps. After a scale-up the placement lags behind for a while, and running
+ * replicas that are not placed yet must not be removed in the meantime. Only the replica counts show whether it lags: a
+ * placement may have been planned for an edit that was later reverted, which leaves the generation unchanged.
  */
 export function keptReplicas(record: ObjectRecord, placement: Placed, cluster: ClusterName, has: number): number {
   const share = placement.shares[cluster]?.replicas ?? 0;
   const wanted = replicasOf(record.object);
-  // The copies of a Job have completions of their own, which would change, too.
+  // Jobs are excluded, because each copy has its own completions, which would change too.
   if (wanted === undefined || record.object.kind === 'Job' || placement.reason !== 'Success') return share;
   const placed = isDivided(record)
     ? Object.values(placement.shares).reduce((sum, { replicas }) => sum + replicas, 0)

@@ -1,10 +1,11 @@
 /**
- * The rights that a cluster must have in another one for what it sends there: to write the object, and for what the object does beyond that.
- * A role names the latter like subresources, which no ordinary role has. Pure.
+ * The permissions that a cluster needs in another cluster for an object that it sends there: to write the object, and
+ * for what the object does beyond that. Roles grant the latter as virtual subresources, which no ordinary role
+ * includes. Pure.
  *
- *   pods/privileged        Pods that reach their machine: host paths, host network, privileged containers, places of the control plane
- *   pods/account           Pods as a ServiceAccount, by its name, that has rights here
- *   services/externalips   Services that take addresses which are not their own
+ *   pods/privileged        Pods with access to their machine: host paths, host network, privileged containers, control plane nodes
+ *   pods/account           Pods that run as a ServiceAccount, given by name, that has permissions here
+ *   services/externalips   Services that claim addresses which are not their own
  */
 import type { Kind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
@@ -20,15 +21,15 @@ export interface Need {
   subresource?: string;
   namespace?: string;
   name?: string;
-  /** What the right is for, when it is not the object itself. */
+  /** What the permission is needed for, if not for writing the object itself. */
   why?: string;
 }
 
 /** The context of an object in the receiving cluster. */
 export interface Surroundings {
-  /** Whether roles here give something to a ServiceAccount that this cluster has not sent. */
+  /** Whether this cluster's roles grant anything to a ServiceAccount that did not come from the sending cluster. */
   hasRights(account: { namespace: string; name: string }): boolean;
-  /** The object of this name that is there now. */
+  /** The existing object with this name, if any. */
   stored: KubeObject | undefined;
   home: string;
 }
@@ -64,7 +65,10 @@ export function beyond(object: KubeObject, namespace: string, here: Surroundings
   return needs;
 }
 
-/** Labels of a namespace give rights: by Pod Security, NetworkPolicies and webhooks. */
+/**
+ * Whether a Namespace needs no permission of its own. It must have no labels, because those grant privileges through
+ * Pod Security, NetworkPolicies and webhooks.
+ */
 function isPlain({ metadata = {} }: KubeObject, { stored, home }: Surroundings): boolean {
   const labels = Object.keys(metadata.labels ?? {}).filter((one) => one !== HOME_LABEL && one !== NAMESPACE_NAME_LABEL);
   return labels.length === 0 && (stored === undefined || stored.metadata?.labels?.[HOME_LABEL] === home);

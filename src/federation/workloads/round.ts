@@ -27,17 +27,17 @@ import {
   Steady,
 } from './records.ts';
 
-/** The most objects that are processed in one turn of the event loop. */
+/** The maximum number of objects that are processed in one turn of the event loop. */
 const TURN_OBJECTS_MAX = 500;
 
 export interface WorkloadsOptions extends CacheSetup {
-  /** The term in which this node leads its cluster; undefined at its end. */
+  /** The term in which this node leads its cluster; undefined once it no longer leads. */
   term: () => number | undefined;
-  /** Signs what is propagated, and encrypts Secrets. */
+  /** Signs propagated objects, and encrypts Secrets. */
   crypto: Crypto;
-  /** The kinds that a cluster gets with the federation. */
+  /** The CRDs that a cluster gets when it joins a federation. */
   definitions: () => Promise<KubeObject[]>;
-  /** A cluster that is silent for this long loses its replicas to the others. */
+  /** A cluster that is unreachable for this long loses its replicas to the others. */
   graceMs: () => number;
 }
 
@@ -50,7 +50,7 @@ export interface RoundContext {
   acceptance: Acceptance;
   /** Records an Event on the object. */
   note(object: KubeObject | undefined, type: 'Normal' | 'Warning', reason: string, message: string): void;
-  /** There is more to do: the next round comes soon. */
+  /** Requests another round soon, because there is more to do. */
   again: () => void;
 }
 
@@ -58,11 +58,11 @@ export const slicesOf = ({ options }: RoundContext): Slices => new Slices(option
 
 export interface Shared extends Opened {
   view: StoreView;
-  /** The records with the edits that their homes have not applied yet. */
+  /** The records with their pending edits applied, which their owner clusters have not applied yet. */
   current: Map<ObjectKey, ObjectRecord>;
   placements: Map<ObjectKey, PlacementRecord>;
   members: Member[];
-  /** What each cluster reports about its shares. */
+  /** The status that each cluster reports for its shares. */
   reported: Map<ClusterName, Map<ObjectKey, ShareRecord>>;
 }
 
@@ -92,7 +92,7 @@ export class SharedReader {
     return { view, records, unproven, current, placements, members, reported };
   }
 
-  /** With the labels that users have given them. */
+  /** The member clusters, including the labels that users have given them. */
   #clusters(view: StoreView): ClusterView[] {
     const changes = labelChanges(view);
     return this.#context.federation

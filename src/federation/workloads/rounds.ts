@@ -1,4 +1,4 @@
-/** The reconciliation rounds of a cluster's leader for propagated objects. Each starts from the stored state. */
+/** The reconciliation rounds of a cluster's leader for propagated objects. Each round starts from the stored state. */
 import { isApiError } from '#src/api/api-error.ts';
 import type { Kind } from '#src/api/kinds.ts';
 import { asHere } from '#src/api/local-share.ts';
@@ -38,7 +38,7 @@ import { type RoundContext, type Shared, SharedReader, slicesOf, type WorkloadsO
 import { SharedWrites } from './shared-writes.ts';
 import { Warnings } from './warnings.ts';
 
-/** Kinds that are propagated with a workload. */
+/** The kinds that are propagated as dependencies of a workload. */
 const NEEDED_TYPES = ['v1/ConfigMap', 'v1/Secret', 'v1/PersistentVolumeClaim', 'v1/ServiceAccount'];
 /** How long a round waits for a quorum before it does the work that needs none. */
 const FIRST_READ_MS = 2_000;
@@ -59,24 +59,24 @@ export class Rounds {
   readonly #local: LocalObjects;
   readonly #recorder: EventRecorder;
   readonly #unfollow: () => void;
-  /** The version of a copy when this process last wrote it: nobody has changed it since. */
+  /** The version of each copy when this process last wrote it. While it is unchanged, nobody has edited the copy. */
   readonly #written = new Map<ObjectKey, string>();
   readonly #copyPlans = new Remembered<Result>();
   readonly #copies = new Remembered<KubeObject | undefined>();
-  /** Shares that match their published record, with that record. */
+  /** The shares that are known to equal their published record, each with that record. */
   readonly #reported = new WeakMap<ShareRecord, ShareRecord>();
   readonly #warnings: Warnings;
-  /** The objects of the clusters, as they were last written. */
+  /** The Cluster objects as they were last written. */
   readonly #clusters: Parameters<typeof showClusters>[2] = new Map();
   #hasKinds = false;
-  /** The shared state here is at least as new as any that an earlier leader of this cluster has acted on. */
+  /** True once the local shared state is at least as new as any that an earlier leader of this cluster has acted on. */
   #isCurrent = false;
   readonly #errors: ObjectErrors;
-  /** This cluster leads the federation in this term, since this time. */
+  /** The term in which this cluster leads the federation, and since when; undefined if it does not lead. */
   #leading: { term: number; sinceMs: number } | undefined;
   readonly #pace: Pace;
   readonly #acceptance: Acceptance;
-  /** What was not accepted, so that each is reported once. */
+  /** The objects that were rejected, remembered so that each is reported only once. */
   #unaccepted: ReadonlyMap<ObjectKey, Refusal> = new Map();
   readonly #context: RoundContext;
   readonly #reader: SharedReader;
@@ -138,14 +138,16 @@ export class Rounds {
     const writes = new SharedWrites(this.#federation, view);
     if (await this.#context.envelope.prepare(view, writer, writes)) this.#pace.changed();
     const shared = await this.#read(view);
-    // The records are based on what this cluster had stored when they were written. Older cached objects would undo that.
+    // The caches must catch up first. The records reflect what this cluster had stored when they were written, and
+    // publishing older cached objects would undo that.
     if (!this.#local.use(this.#types(shared)) || !(await this.#local.catchUp())) {
       this.#pace.changed();
       return;
     }
     await this.#showClusters(view, writer, writes);
     const awaiting = await this.#publisher.publish(shared, writer, writes);
-    // The founding cluster writes its own record a moment later.
+    // Nothing is placed until this cluster is listed; the founding cluster writes its own member record a moment after
+    // it starts.
     const isKnown = shared.members.some(({ name }) => name === this.#federation.self);
     if (this.#leading !== undefined && isKnown) await this.#planner.place(shared, this.#leading.term, writes);
     if (isCurrent) {
@@ -156,11 +158,17 @@ export class Rounds {
     if (!(await writes.send()) || !isCurrent) this.#pace.changed();
   }
 
-  /** A member that has just opened replays its log. Copies that followed that state would go back in time. */
+  /**
+   * Waits, once, until the local shared state is current. Invariant: this cluster never acts on a state that is older
+   * than one that an earlier leader of the cluster has already applied. A member that has just been opened replays its
+   * log, so its local view passes through past states. Copies that followed that view would go back in time: old
+   * versions would be rolled out again, and deleted objects recreated. One linearizable read rules this out. After it
+   * the local view only moves forward, so later rounds can use that view without a quorum.
+   */
   async #becomeCurrent(): Promise<boolean> {
     const { reader } = this.#federation;
     if (this.#isCurrent || reader.ageMs() === undefined) return this.#isCurrent;
-    // Without a majority the next round tries again.
+    // Without a majority, the next round tries again.
     const view = await reader.confirm({ type: 'linearizable' }, { deadlineMs: FIRST_READ_MS }).catch(() => undefined);
     this.#isCurrent = view !== undefined;
     return this.#isCurrent;
@@ -176,11 +184,15 @@ export class Rounds {
       }
       this.#hasKinds = true;
     }
-    // An administrator who removed it wants no new namespaces. The next leader must not mistake that for the first setup.
+    // An administrator who removed the new-namespaces binding wants no new namespaces. It is recreated as closed, so
+    // that the next leader does not mistake its absence for the first setup.
     if (this.#local.has(JUDGED_BY[1]!) && !this.#acceptance.isReady()) await this.#keepClosed(writer);
   }
 
-  /** The informer may not have seen yet what has just been written. */
+  /**
+   * Recreates the new-namespaces binding as closed. It checks the API first, because the informer may not have seen a
+   * recent write yet.
+   */
   async #keepClosed(writer: LocalWriter): Promise<void> {
     try {
       await writer.client.get(CLUSTER_ROLE_BINDINGS, groupOf(this.#federation.name));
@@ -190,7 +202,7 @@ export class Rounds {
     }
   }
 
-  /** Users change the taints and labels of clusters in these objects. */
+  /** Syncs the Cluster objects, in which users also change the taints and labels of clusters. */
   async #showClusters(view: StoreView, writer: LocalWriter, writes: SharedWrites): Promise<void> {
     const nowMs = this.#options.clock.wallMs();
     const views = this.#federation.members();
@@ -208,7 +220,7 @@ export class Rounds {
       if (wanted?.length === 0) writes.remove(TAINTS + name);
       else if (wanted !== undefined) writes.put(TAINTS + name, { taints: wanted });
     }
-    // A removed cluster's entries would apply to the next cluster of its name.
+    // The entries of a removed cluster are deleted, because they would apply to the next cluster with its name.
     if (this.#leading !== undefined && views.some(({ isSelf }) => isSelf))
       for (const [prefix, names] of [[TAINTS, shared] as const, [LABELS, changes] as const])
         for (const name of names.keys()) if (!taints.has(name)) writes.remove(prefix + name);
@@ -222,7 +234,9 @@ export class Rounds {
     return await this.#reader.read(view, hearing);
   }
 
-  /** Of everything that policies select, that is propagated, or of which there may be a copy. */
+  /**
+   * The types to watch: those that policies select, those that are propagated, and those of which there may be a copy.
+   */
   #types({ records, reported }: Shared): Set<TypeName> {
     const isSharing = records.size > 0;
     const types = new Set([...POLICY_TYPES, CLUSTER_TYPE]);
@@ -244,7 +258,7 @@ export class Rounds {
     const { self } = this.#federation;
     await this.#authorize(shared);
     const planned = await this.#planCopies(shared, awaiting);
-    /** Why a copy could not be written. */
+    /** The reason why each failed copy could not be written. */
     const refused = new Map<ObjectKey, string>();
     const isApply = ({ type }: Step): boolean => type === 'apply';
     for (const [key, edit] of planned.edits)
@@ -254,12 +268,16 @@ export class Rounds {
     const absent = awaitedKeys.filter((key) => present?.has(key) !== true);
     const waiting = new Set(absent.flatMap((key) => shared.records.get(key)?.neededBy ?? []));
     this.#reportUnreadable(shared, awaitedKeys);
-    // A Pod that finds its Secret at once does not fail first.
+    // Dependencies are applied first, so that a Pod finds its Secret at once and does not fail first.
     const isNeeded = ({ key }: Step): boolean => shared.records.get(key)?.neededBy !== undefined;
     const applied = planned.steps.filter(isApply).toSorted((a, b) => Number(isNeeded(b)) - Number(isNeeded(a)));
     for (const step of applied) if (!waiting.has(step.key)) await this.#perform(writer, step, refused);
     if (!planned.steps.every(isApply)) {
-      // Deletions must be confirmed by a majority of the clusters, not just by a stale copy of the shared state.
+      // Deletions are planned again from a linearizable read. Creating or updating a copy from a stale view is
+      // harmless, because a later round corrects it. Deleting one is not: it stops running Pods and can destroy data,
+      // for an object that may have been placed here again in the meantime. So a deletion must be confirmed by a
+      // majority of the clusters. It follows that a cluster that is cut off from the federation deletes nothing, and
+      // keeps running what it has.
       const view = await this.#federation.reader.confirm({ type: 'linearizable' }, { deadlineMs: DEADLINE_MS });
       const { steps } = await this.#planCopies(await this.#read(view), awaiting);
       for (const step of steps.filter((one) => !isApply(one))) {
@@ -285,7 +303,7 @@ export class Rounds {
       if (deepEqual(share, known)) this.#reported.set(share, known!);
       else writes.put(`${SHARES}${self}/${key}`, share);
     }
-    // A share is forgotten when its copy is gone: until then its type must be watched.
+    // A share record is removed only once its copy is gone, because until then its type must be watched.
     for (const key of before.keys()) {
       const placement = shared.placements.get(key);
       const object = objects.get(key);
@@ -299,7 +317,7 @@ export class Rounds {
     for (const key of this.#written.keys()) if (!shared.records.has(key)) this.#written.delete(key);
   }
 
-  /** Secrets that are placed here, and whose keys have not come yet. */
+  /** The Secrets that are placed in this cluster, but whose keys have not arrived yet. */
   #awaitedKeys({ records, placements }: Shared): ObjectKey[] {
     const { self } = this.#federation;
     return [...records].flatMap(([key, { home, sealed, isWithheld }]) => {
@@ -316,7 +334,9 @@ export class Rounds {
       problems.failed(UNREADABLE, `cluster ${records.get(key)?.home} has not given its key`, key);
   }
 
-  /** A cluster that may not read a Secret any more cannot report what was changed in its copy. */
+  /**
+   * Warns about a lost change: a cluster that may no longer read a Secret cannot report what was changed in its copy.
+   */
   #warnUnreported(step: Step, record: ObjectRecord | undefined): void {
     if (step.type !== 'delete' || record?.isWithheld !== true) return;
     if (unreported(step.copy, record, this.#context.envelope.author).length === 0) return;
@@ -324,14 +344,16 @@ export class Rounds {
     this.#note(step.copy, 'Warning', 'ChangeRefused', message);
   }
 
-  /** A placement that the policy does not allow is not applied. */
+  /** Rejects a placement in this cluster that the object's policy does not allow. */
   #misplaced(record: ObjectRecord, self: Member, records: Shared['records']): Refusal | undefined {
     const sites = this.#context.envelope.originOf(record).audience?.sites;
     if (sites === undefined || sites.includes(self.name) || admits(record, self, false, records)) return undefined;
     return { message: `it is placed in cluster ${self.name}, where its policy does not let it run`, isWaiting: true };
   }
 
-  /** Authorizes everything that other clusters want here before applying any of it, including existing copies. */
+  /**
+   * Authorizes everything that other clusters want to run here, including existing copies, before any of it is applied.
+   */
   async #authorize({ records: bases, current: records, placements, members }: Shared): Promise<void> {
     const self = members.find(({ name }) => name === this.#federation.self);
     if (self === undefined) return;
@@ -345,7 +367,7 @@ export class Rounds {
       if (slices.isOver(1)) await slices.next();
       const copy = this.#copies.of(key, [record, placement, self], () => copyOrNone(record, placement, self));
       const stored = objects.get(key);
-      // An override that cannot be applied is reported when the copy is made.
+      // An override that cannot be applied is reported later, when the copy is written.
       const base = bases.get(key)!;
       const why =
         (isHere(placement, self.name) ? this.#misplaced(base, self, bases) : undefined) ??
@@ -398,7 +420,7 @@ export class Rounds {
     if (this.#written.get(key) === versionOf(stored)) return undefined;
     const kind = this.#kindOf(stored);
     const edit = kind && editOf(kind, withAdded(form, stored), stored);
-    // What was compared once is not compared again until it changes.
+    // An unedited copy is not compared again until it changes.
     if (edit === undefined) this.#written.set(key, versionOf(stored));
     return edit;
   }
@@ -443,11 +465,13 @@ function copyOrNone(...[record, placement, self]: Parameters<typeof copyFor>): K
   }
 }
 
-/** A copy, or an object at home that is propagated. */
+/** Whether an object is a copy, or a propagated original. */
 const isMarked = ({ metadata }: KubeObject = {}): boolean =>
   metadata?.labels?.[HOME_LABEL] !== undefined || metadata?.annotations?.[HERE_ANNOTATION] !== undefined;
 
-/** Its copy is gone, or the last of its Pods at home. */
+/**
+ * Whether nothing of an object runs here any more: its copy is deleted or, in the owner cluster, its last Pod is gone.
+ */
 function runsNothing(object: KubeObject | undefined, record: ObjectRecord | undefined): boolean {
   if (object === undefined) return true;
   const { replicas = 0, active = 0 } =
@@ -455,6 +479,9 @@ function runsNothing(object: KubeObject | undefined, record: ObjectRecord | unde
   return object.metadata?.labels?.[HOME_LABEL] === undefined && record !== undefined && replicas + active === 0;
 }
 
-/** Kinds without a generation change only through users' writes. */
+/**
+ * A version string that changes when an object's spec does. Kinds without a generation change only through users'
+ * writes, so their resourceVersion is used.
+ */
 const versionOf = ({ metadata = {} }: KubeObject): string =>
   `${metadata.uid} ${metadata.generation ?? metadata.resourceVersion}`;

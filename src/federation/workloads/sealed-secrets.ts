@@ -1,12 +1,15 @@
 /**
- * The encryption of Secrets in the shared state. Each version has a key of its own, which the record carries once for each cluster that
- * may have it, masked with pads that only the home and that cluster can compute (signatures.ts):
+ * Encrypts Secrets in the shared state. Each version has its own key. The record carries that key once for each cluster
+ * that may have it, masked with pads that only the owner cluster (`home`) and that cluster can compute (signatures.ts):
  *
  *   reader    key ⊕ pad(home, reader)
  *   standby   key ⊕ pad(home, standby) ⊕ pad(home, helper)
  *
- * A helper gives its pad to a cluster on standby when the Secret is placed there. So a workload can move while its home is lost, and no
- * single cluster that does not run it can read it.
+ * Invariant: no single cluster that does not run a Secret can read it, although every member stores the record. A
+ * standby cluster lacks the helper's pad, and the helper lacks the standby's. A helper gives its pad to a standby
+ * cluster only once the Secret is placed there. Giving the key to every eligible cluster in advance would expose it to
+ * all of them. Giving it only on request from the owner cluster would make failover impossible exactly when that
+ * cluster is down.
  */
 import type { KubeObject } from '#src/api/object.ts';
 import type { Random } from '#src/base/ports/random.ts';
@@ -26,7 +29,7 @@ export interface SecretKey {
   bytes: Uint8Array;
 }
 
-/** The object whose key has this id; undefined if it is the key of a whole cluster, from an earlier release. */
+/** The object that a key id belongs to; undefined for the cluster-wide key of an earlier release. */
 export const objectOfKeyId = (id: string): ObjectKey | undefined => ID.exec(id)?.groups?.['key'];
 
 export const holdersIn = ({ readers, standby, hidesOverrides }: Access): KeyHolders => ({
@@ -48,7 +51,7 @@ export class SealedSecrets {
     this.#signatures = signatures;
   }
 
-  /** At home: encrypts the record with a new key. */
+  /** Encrypts a record with a new key. Runs in the owner cluster. */
   sealAnew(objectKey: ObjectKey, record: ObjectRecord, holders: KeyHolders): ObjectRecord & { access: Access } {
     const id = `object:${this.#random.bytes(ID_BYTES).toHex()}:${objectKey}`;
     const key = { id, bytes: this.#random.bytes(KEY_BYTES) };
@@ -78,28 +81,31 @@ export class SealedSecrets {
     return { ...open, overrides: hidesOverrides ? [] : overrides, object: shellOf(object), sealed };
   }
 
-  /** Throws when the key does not fit, or the text is damaged. */
+  /** Decrypts a record. Throws if the key does not fit or the ciphertext is damaged. */
   open(objectKey: ObjectKey, record: ObjectRecord, key: SecretKey): ObjectRecord {
     const { sealed, edits: _edits, refused: _refused, ...open } = record;
     const bytes = this.#crypto.openNow(key.bytes, Uint8Array.fromBase64(sealed!.text), contextOf(objectKey));
-    // Every reader can write this part, so nothing else is taken from it.
+    // Only these fields are taken from the plaintext, because every reader can write this part.
     const { object, edits, refused, overrides } = JSON.parse(new TextDecoder().decode(bytes)) as Confidential;
     return { ...open, object, ...(edits && { edits }), ...(refused && { refused }), ...(overrides && { overrides }) };
   }
 
-  /** What the home signs instead of the content. It includes the key, so that nobody can guess passwords from it. */
+  /**
+   * The digest that the owner cluster signs instead of the content. It includes the key, so that nobody can guess
+   * passwords from it.
+   */
   digestOf({ object, overrides }: ObjectRecord, key: SecretKey): string {
     const text = JSON.stringify([key.bytes.toBase64(), object, overrides]);
     return this.#crypto.sha256(new TextEncoder().encode(text)).toBase64();
   }
 
-  /** Undefined if this cluster is no reader. */
+  /** Unmasks a reader's key; undefined if this cluster is not a reader. */
   keyOfReader(home: ClusterName, id: string, entry: unknown): SecretKey | undefined {
     const bytes = xor(bytesOf(entry), this.#signatures.padWith(home, ['reader', id]));
     return bytes && { id, bytes };
   }
 
-  /** What a helper gives to a cluster on standby. */
+  /** The pad that this cluster, as a helper, gives to a standby cluster. */
   helpFor(home: ClusterName, id: string, standby: Author): string | undefined {
     return this.#signatures.padWith(home, ['helper', id, standby])?.toBase64();
   }
@@ -114,7 +120,7 @@ export class SealedSecrets {
   }
 }
 
-/** Undefined if it is not 32 bytes in base64. */
+/** Decodes a key or pad; undefined if the text is not 32 bytes in base64. */
 export const bytesOf = (text: unknown): Uint8Array | undefined =>
   typeof text === 'string' && /^[A-Za-z\d+/]{43}=$/u.test(text) ? Uint8Array.fromBase64(text) : undefined;
 
@@ -125,7 +131,7 @@ function xor(...parts: (Uint8Array | undefined)[]): Uint8Array | undefined {
 
 const contextOf = (key: ObjectKey): string => `federation/${key}`;
 
-/** The unencrypted part, which every cluster needs to place it. */
+/** The unencrypted part of a Secret (type, namespace and name), which every cluster needs in order to place it. */
 export const shellOf = ({ apiVersion, kind, metadata = {} }: KubeObject): KubeObject => {
   const { name, namespace } = metadata;
   return { apiVersion, kind, metadata: { name, ...(namespace === undefined ? {} : { namespace }) } } as KubeObject;

@@ -1,6 +1,7 @@
 /**
- * The keys of earlier releases, which encrypt all Secrets of a cluster with one key and give it to every member. They are kept to read the
- * Secrets of clusters that are not upgraded yet, in a Secret of `kube-system`. Nothing of this release's own is encrypted with them.
+ * The legacy keys of earlier releases, which encrypt all Secrets of a cluster with one key and give it to every member.
+ * They are kept in a Secret in `kube-system`, in order to read the Secrets of clusters that are not upgraded yet. This
+ * release encrypts nothing of its own with them.
  */
 import { isApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
@@ -11,15 +12,15 @@ import type { LocalWriter } from './default-access.ts';
 import { bytesOf, objectOfKeyId, type SecretKey } from './sealed-secrets.ts';
 
 export const KEYS_SECRET = { name: 'kontiki-federation', namespace: 'kube-system' };
-/** The oldest are dropped first, and requested again when needed. */
+/** The maximum number of stored keys. The oldest are dropped first, and requested again when needed. */
 const KEYS_MAX = 500;
 
 interface Stored {
-  /** The id of this cluster's own key. A leader of an earlier release makes one before it writes any record. */
+  /** The id of this cluster's own key. A leader of an earlier release creates one before it writes any record. */
   own?: string;
-  /** Clusters that may have been given it. */
+  /** The clusters that may have been given this cluster's own key. */
   givenTo: ClusterName[];
-  /** In base64, by id. */
+  /** The keys in base64, keyed by id. */
   keys: Record<string, string>;
 }
 
@@ -37,17 +38,21 @@ export class EarlierKeys {
       if (!isApiError(error, 'NotFound')) throw error;
     }
     const stored = text === undefined ? { givenTo: [], keys: {} } : parsed(text);
-    // A leader of an earlier release also keeps the keys of single Secrets, which are not for every member.
+    // A leader of an earlier release also stores the keys of single Secrets here. They are filtered out, because not
+    // every member may have them.
     const keys = Object.entries(stored.keys).filter(([id]) => objectOfKeyId(id) === undefined);
     this.#stored = { ...stored, keys: Object.fromEntries(keys) };
   }
 
-  /** A node of an earlier release has led this cluster, and may have left records without signatures. Undefined: not known yet. */
+  /**
+   * Whether a node of an earlier release has led this cluster, and so may have left unsigned records; undefined until
+   * loaded.
+   */
   get hasUnsigned(): boolean | undefined {
     return this.#stored && this.#stored.own !== undefined;
   }
 
-  /** All that this cluster has written is signed now. */
+  /** Drops this cluster's own legacy key, once everything that it has written is signed. */
   async retire(writer: LocalWriter): Promise<void> {
     await this.#keep(writer, { givenTo: [], keys: this.#stored!.keys });
   }

@@ -1,4 +1,7 @@
-/** An object as its home cluster sends it to others: without what a cluster adds by itself. */
+/**
+ * Converts an object to the form in which its owner cluster sends it to others, without the fields that a cluster adds
+ * by itself.
+ */
 import type { KubeObject } from '#src/api/object.ts';
 import {
   CHANGES_ANNOTATION,
@@ -9,7 +12,10 @@ import {
   TAKEN_ANNOTATION,
 } from '#src/api/well-known.ts';
 
-/** On a former copy whose home or cluster left the federation. If they share a federation again, it becomes a copy again. */
+/**
+ * The annotation on a former copy whose own cluster or owner cluster has left the federation. If the two share a
+ * federation again, the object becomes a copy again.
+ */
 export const FORMER_HOME_ANNOTATION = 'kontiki/former-home';
 
 const OWN_ANNOTATIONS = new Set([
@@ -39,7 +45,7 @@ const without =
 
 const JOB_LABELS = /(^|\/)(controller-uid|job-name)$/u;
 
-/** A Job's selector and labels contain its uid, which differs for each copy. */
+/** Removes the Job's uid from its selector and labels, because it differs for each copy. */
 function withoutUid(object: Fields): Fields {
   const { selector, template, ...spec } = object.spec as {
     selector?: unknown;

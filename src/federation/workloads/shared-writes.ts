@@ -1,11 +1,14 @@
-/** A round's writes to the shared state, sent in a few batches. A record with a conflict is left to the next round. */
+/**
+ * Collects a round's writes to the shared state, and sends them in a few batches. A record with a conflict is left to
+ * the next round.
+ */
 import { isFault } from '#src/base/fault.ts';
 import type { Condition, Operation, Transaction } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { DEADLINE_MS, putRecord } from '#src/cluster/record-data.ts';
 import type { Federation } from '#src/federation/federation.ts';
 
-/** The limit of one proposal. A larger record gets its own. */
+/** The limits of one proposal. A record that is larger gets a proposal of its own. */
 const WRITES_MAX = 500;
 const BYTES_MAX = 512 * 1024;
 
@@ -14,10 +17,13 @@ export class SharedWrites {
   readonly #view: StoreView;
   readonly #revision: number;
   readonly #transactions: Transaction[] = [];
-  /** A record was written while the change to it was being computed. */
+  /** True if a record was written by someone else while the change to it was being computed. */
   #hasConflict = false;
 
-  /** Create it before reading the records from which the changes are computed. The view follows the state. */
+  /**
+   * The instance must be created before the records that the changes are computed from are read. The view is live, so
+   * its revision is captured here.
+   */
   constructor(federation: Federation, view: StoreView) {
     this.#federation = federation;
     this.#view = view;
@@ -54,7 +60,10 @@ export class SharedWrites {
     }
   }
 
-  /** Returns true if everything was written. Faults: those of the proposer; one oversized record does not block the others. */
+  /**
+   * Sends the writes, and returns true if all succeeded. Faults: those of the proposer; one oversized record does not
+   * block the others.
+   */
   async send(): Promise<boolean> {
     let isWhole = !this.#hasConflict;
     let tooLarge: unknown;

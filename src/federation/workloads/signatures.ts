@@ -1,6 +1,6 @@
 /**
- * What a cluster does with the key it joined with: sign statements, and derive a shared secret with one other cluster. Both
- * use the certificates that this cluster has pinned, so neither depends on the federation's leader.
+ * Cryptography with the key that a cluster joined with: signing statements, and deriving a secret shared with one other
+ * cluster. Both use the certificates that this cluster has pinned, so neither depends on the federation's leader.
  */
 import { assert, isFault } from '#src/base/fault.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
@@ -8,7 +8,10 @@ import type { Federation } from '#src/federation/federation.ts';
 import { authorOf, type Author } from '#src/federation/identities.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
 
-/** JSON values. The first names the kind of statement, so that none can be mistaken for another. */
+/**
+ * A list of JSON values to sign. The first names the kind of statement, so that one kind can never be mistaken for
+ * another.
+ */
 export type Statement = readonly [kind: string, ...content: unknown[]];
 
 type Signer = Pick<Federation, 'id' | 'members' | 'certificateOf' | 'privateKeyPem'>;
@@ -32,7 +35,7 @@ export class Signatures {
     this.#privateKeyPem = federation.privateKeyPem;
   }
 
-  /** Takes the members and their certificates as they are now. */
+  /** Reloads the current members and their certificates. */
   refresh(): void {
     const pinned = (name: ClusterName): Pinned | undefined => {
       const certificatePem = this.#federation.certificateOf?.(name);
@@ -45,12 +48,12 @@ export class Signatures {
     this.#pinned = new Map(this.#federation.members().map(({ name }) => [name, pinned(name)]));
   }
 
-  /** Undefined if it is no member, or has just joined. */
+  /** The author id of a cluster; undefined if it is not a member, or has only just joined. */
   authorOf(cluster: ClusterName): Author | undefined {
     return this.#pinned.get(cluster)?.author;
   }
 
-  /** A member whose certificate is not pinned yet, so its signatures cannot be verified. */
+  /** Whether a cluster is a member whose certificate is not pinned yet, so that its signatures cannot be verified. */
   isArriving(cluster: ClusterName): boolean {
     return this.#pinned.has(cluster) && this.#pinned.get(cluster) === undefined;
   }
@@ -66,7 +69,10 @@ export class Signatures {
     return await this.#crypto.verifySignature(pinned.certificatePem, this.#bytesOf(statement), bytes);
   }
 
-  /** 32 bytes for this statement that only this cluster and the other one can compute. Undefined if it has no usable certificate. */
+  /**
+   * Derives a 32-byte pad for this statement that only this cluster and the other one can compute. Undefined if the
+   * other has no usable certificate.
+   */
   padWith(cluster: ClusterName, statement: Statement): Uint8Array | undefined {
     const pinned = this.#pinned.get(cluster);
     if (pinned === undefined) return undefined;
@@ -79,7 +85,11 @@ export class Signatures {
     return this.#crypto.sha256(Uint8Array.of(...pinned.shared, ...this.#bytesOf(statement)));
   }
 
-  /** The key also signs certificates. These begin with the byte 0x30, and a statement never does. */
+  /**
+   * The bytes that are signed for a statement. The same key also signs certificates, but those begin with the byte 0x30
+   * and a statement never does, so neither signature can pass for the other. The federation's id is included, so that a
+   * statement is valid in one federation only.
+   */
   #bytesOf(statement: Statement): Uint8Array {
     return new TextEncoder().encode(JSON.stringify(['kontiki federation', this.#federation.id, ...statement]));
   }

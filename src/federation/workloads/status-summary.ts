@@ -2,17 +2,17 @@
 
 type Status = Record<string, unknown>;
 
-/** `status` of the copy in a cluster, with the generation of that copy. */
+/** The status of an object's copy in one cluster. */
 interface CopyStatus {
   cluster: string;
   status: Status;
-  /** The cluster has acted on the newest form of the object. */
+  /** True if the cluster has acted on the newest version of the object. */
   isObserved: boolean;
 }
 
 type Summary = (copies: CopyStatus[]) => Status;
 
-/** Counters that are 0 are left out, as each controller does. */
+/** Sums the given counters over all copies. Counters that are 0 are omitted, as the controllers do. */
 function sums(copies: CopyStatus[], fields: string[]): Status {
   const added = fields.map((field): [string, number] => [
     field,
@@ -43,7 +43,8 @@ const times = (copies: CopyStatus[], field: string): string[] =>
 function ofJob(copies: CopyStatus[]): Status {
   const failed = copies.find((one) => isTrue(one, 'Failed'));
   const isComplete = copies.length > 0 && copies.every((one) => isTrue(one, 'Complete'));
-  // Kubernetes has no Job that ends without the condition that announces its end.
+  // The final condition is copied together with the one that announces it, because Kubernetes never has a Job with only
+  // the former.
   const endOf = (copy: CopyStatus | undefined, ...types: string[]): Condition[] =>
     copy === undefined ? [] : conditionsOf(copy).filter(({ type }) => types.includes(type));
   const complete = endOf(isComplete ? copies[0] : undefined, 'SuccessCriteriaMet', 'Complete');
@@ -65,7 +66,10 @@ function addresses(copies: CopyStatus[]): Status {
   return { loadBalancer: texts.length === 0 ? {} : { ingress: texts.map((text): unknown => JSON.parse(text)) } };
 }
 
-/** The first of these phases that a copy is in; a copy without one counts as `silent`. */
+/**
+ * Aggregates phases: the result is the first phase in `order` that any copy is in. A copy without a phase counts as
+ * having the phase `silent`.
+ */
 const phase =
   (order: string[], silent: string): Summary =>
   (copies) => {
@@ -104,7 +108,7 @@ function last(copies: CopyStatus[], field: string): Status {
   return latest === undefined ? {} : { [field]: latest };
 }
 
-/** Undefined for kinds whose status says nothing about all clusters together. */
+/** The aggregated status of an object's copies; undefined for kinds whose status has no meaning across clusters. */
 export function summedStatus(kind: string, copies: CopyStatus[], generation: number): Status | undefined {
   const summary = SUMMARIES[kind];
   if (summary === undefined) return undefined;

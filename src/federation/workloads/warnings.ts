@@ -1,4 +1,6 @@
-/** Collects the warning Events of unhealthy copies and their Pods in this cluster, for their home. */
+/**
+ * Collects the warning Events of unhealthy copies and their Pods in this cluster, to report them to the owner cluster.
+ */
 import type { KubeObject } from '#src/api/object.ts';
 import type { Event } from '#src/api/objects/event.ts';
 import type { LabelSelector } from '#src/api/objects/reference.ts';
@@ -10,9 +12,9 @@ import type { ObjectKey, ShareWarning } from './records.ts';
 
 /** How often the Events of an unhealthy copy are read. */
 const CHECK_MS = 10_000;
-/** The most copies that are checked in one round; the others wait for the next. */
+/** The maximum number of copies that are checked in one round; the others wait for the next. */
 const CHECKS_MAX = 10;
-/** The newest ones of a copy. */
+/** The number of most recent warnings that are kept per copy. */
 const WARNINGS_MAX = 3;
 
 interface Check {
@@ -32,7 +34,7 @@ export class Warnings {
     this.#clock = clock;
   }
 
-  /** `copies` are those that are unhealthy now. Returns the warnings of each that has any. */
+  /** Returns the warnings of each copy that has any. `copies` are the copies that are currently unhealthy. */
   async about(copies: Map<ObjectKey, KubeObject>): Promise<Map<ObjectKey, ShareWarning[]>> {
     const nowMs = this.#clock.monotonicMs();
     for (const key of this.#checks.keys()) if (!copies.has(key)) this.#checks.delete(key);
@@ -69,7 +71,7 @@ export class Warnings {
         reason,
         { reason, message: `${involvedObject?.kind} ${involvedObject?.name}: ${message}` },
       ]);
-    // One of each reason, in an order that does not change with every repetition.
+    // One warning is kept per reason, in an order that does not change each time an Event repeats.
     const newest = [...new Map(found.toReversed()).values()].toReversed().slice(0, WARNINGS_MAX);
     return newest.toSorted((a, b) => (a.reason < b.reason ? -1 : 1));
   }

@@ -1,10 +1,9 @@
 /**
- * Objects that run in several clusters. Each cluster publishes the objects that its policies select, the cluster that leads
- * the federation decides where they run, and each cluster executes what concerns it. All of it follows from stored objects
- * and records: a new leader starts by reading them.
+ * Propagates objects to several clusters. Each cluster publishes the objects that its policies select, the federation's
+ * leader decides where they run, and each cluster applies its own part. All of it follows from stored objects and
+ * records, so a new leader starts by reading them.
  *
- *   policy + object ──publish──▶ objects/ ──plan──▶ placements/ ──apply──────▶ copies ──report──▶ shares/ ──sum──▶ status at
- * home
+ *   policy + object ─publish─▶ objects/ ─plan─▶ placements/ ─apply─▶ copies ─report─▶ shares/ ─sum─▶ owner's status
  *
  * Owns: the rounds of this work on the leader of a cluster.
  * Imports: std, ports, api, the Client, and the records of the federation. Never: consensus, links.
